@@ -7,12 +7,12 @@ use crate::tools;
 /// Tells the inner run that it is inside.
 const INSIDE: &str = "WEFT_TEST_NAMESPACE";
 
-/// Runs `test`, whose full name is `name`, in a network namespace of its own, in a process of its own.
+/// Runs `test`, the body of the calling test, in a network namespace of its own, in a process of its own.
 ///
 /// Multicast leaves the machine by its default route, which a test must not do; here the loopback is all there is.
 /// Panics, with what the inner run said, when that fails; what it said otherwise is said on.
 #[expect(clippy::print_stdout, reason = "figures are for people")]
-pub fn alone(name: &str, test: impl FnOnce()) {
+pub fn alone(test: impl FnOnce()) {
     if std::env::var_os(INSIDE).is_some() {
         for arguments in ["link set lo up multicast on", "route add 224.0.0.0/4 dev lo"] {
             tools::run(Command::new("ip").args(arguments.split(' ')));
@@ -20,6 +20,8 @@ pub fn alone(name: &str, test: impl FnOnce()) {
         return test();
     }
     let itself = std::env::current_exe().expect("a test knows its own file");
+    let thread = std::thread::current();
+    let name = thread.name().expect("a test's thread has the test's name");
     let mut inner = Command::new("unshare");
     // A user namespace makes an ordinary user the root of the network namespace. Root needs none, and inside a changed
     // root folder gets none.
@@ -31,5 +33,6 @@ pub fn alone(name: &str, test: impl FnOnce()) {
     let output = inner.env(INSIDE, "1").output().unwrap_or_else(|error| panic!("unshare (util-linux): {error}"));
     let (said, complained) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(output.status.success(), "in a namespace of its own:\n{said}{complained}");
+    assert!(said.contains("running 1 test"), "there is no test called {name}:\n{said}");
     print!("{said}");
 }

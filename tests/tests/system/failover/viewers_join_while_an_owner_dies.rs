@@ -2,7 +2,7 @@
 //! playlist lists can be loaded, all of it. A run or two always, as many as `WEFT_RUNS` says when it is set:
 //!
 //! ```text
-//! WEFT_RUNS=30 cargo test -p weft-tests --test viewers_join_while_an_owner_dies -- --nocapture
+//! WEFT_RUNS=30 tests/run measure viewers_join_while_an_owner_dies
 //! ```
 
 use std::net::SocketAddr;

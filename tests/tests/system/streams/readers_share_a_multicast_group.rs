@@ -15,7 +15,7 @@ use weft_tests::{ffmpeg, http, namespace};
 
 #[test]
 fn clients_read_by_multicast() {
-    namespace::alone("clients_read_by_multicast", || {
+    namespace::alone(|| {
         let _deadline = Deadline::seconds(120);
         let media = Media::new(Video::H264, Audio::Aac);
         let original = contents(&media.nut());
@@ -43,7 +43,7 @@ fn clients_read_by_multicast() {
 
 #[test]
 fn members_of_a_group_are_listed_bounded_and_kicked() {
-    namespace::alone("members_of_a_group_are_listed_bounded_and_kicked", || {
+    namespace::alone(|| {
         let _deadline = Deadline::seconds(60);
         let server = Server::with("pathDefaults: {maxReaders: 1}");
         let _publisher = ffmpeg::publish(&server, "cam", 1);

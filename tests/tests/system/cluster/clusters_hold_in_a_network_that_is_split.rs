@@ -4,7 +4,7 @@
 //! Two runs always, more when `WEFT_RUNS` says so:
 //!
 //! ```text
-//! WEFT_RUNS=30 cargo test -p weft-tests --test clusters_hold_in_a_network_that_is_split -- --nocapture --test-threads=1
+//! WEFT_RUNS=30 tests/run measure clusters_hold_in_a_network_that_is_split
 //! ```
 
 use std::time::{Duration, Instant};
@@ -83,7 +83,7 @@ fn split(cluster: &Cluster, network: &Network, run: usize, figures: &mut [Figure
 
 #[test]
 fn the_few_refuse_and_serve_and_the_many_go_on() {
-    namespace::alone("the_few_refuse_and_serve_and_the_many_go_on", || {
+    namespace::alone(|| {
         let _limit = Deadline::seconds(180 + 20 * runs() as u64);
         let network = Network::of(5);
         let mut cluster = cluster_on(&network);
@@ -98,7 +98,7 @@ fn the_few_refuse_and_serve_and_the_many_go_on() {
 
 #[test]
 fn two_of_five_die_at_once_the_leader_among_them() {
-    namespace::alone("two_of_five_die_at_once_the_leader_among_them", || {
+    namespace::alone(|| {
         let _limit = Deadline::seconds(180 + 20 * runs() as u64);
         let network = Network::of(5);
         let mut cluster = cluster_on(&network);
@@ -130,7 +130,7 @@ fn two_of_five_die_at_once_the_leader_among_them() {
 
 #[test]
 fn a_node_whose_cable_is_pulled_out_is_down_and_comes_back() {
-    namespace::alone("a_node_whose_cable_is_pulled_out_is_down_and_comes_back", || {
+    namespace::alone(|| {
         let _limit = Deadline::seconds(180 + 20 * runs() as u64);
         let network = Network::of(5);
         let mut cluster = cluster_on(&network);

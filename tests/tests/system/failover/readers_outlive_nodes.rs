@@ -2,8 +2,8 @@
 //! `WEFT_RUNS` says when it is set, with figures:
 //!
 //! ```text
-//! WEFT_RUNS=200 cargo test -p weft-tests --test readers_outlive_nodes NAME -- --nocapture --test-threads=1
-//! WEFT_RUNS=30 WEFT_AWAY=60 cargo test -p weft-tests --test readers_outlive_nodes quorum -- --nocapture --test-threads=1
+//! WEFT_RUNS=200 tests/run measure readers_outlive_nodes::NAME
+//! WEFT_RUNS=30 WEFT_AWAY=60 tests/run measure of_a_quorum_that_is_lost
 //! ```
 //!
 //! What is asserted of times has room for a busy machine; the aims are in `BENCHMARKS.md`, beside what was seen. What is asserted

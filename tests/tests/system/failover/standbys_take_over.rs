@@ -2,7 +2,7 @@
 //! always, as many as `WEFT_RUNS` says when it is set, with figures.
 //!
 //! ```text
-//! WEFT_RUNS=50 cargo test -p weft-tests --test standbys_take_over -- --nocapture --test-threads=1
+//! WEFT_RUNS=50 tests/run measure standbys_take_over
 //! ```
 //!
 //! What is asserted has room for a busy machine; the aims are in `BENCHMARKS.md`, beside what was seen.

@@ -117,7 +117,7 @@ fn tolerance(publisher: (Client, Way), reader: (Client, Way)) -> Tolerance {
 /// The table for people, made of the cases.
 fn table() -> String {
     let mut text = String::from(
-        "<!-- Checked by tests/tests/clients_carry_every_codec_unaltered.rs; made by the same with WEFT_WRITE_CLIENTS=1. -->\n\n\
+        "<!-- Checked by tests/tests/system/streams/clients_carry_every_codec_unaltered.rs; made by the same with WEFT_WRITE_CLIENTS=1. -->\n\n\
          # What was proven with which client\n\n\
          Each row is a test: one client publishes a file, the readers record it at once. In steady state every NAL unit, OBU\n\
          and audio frame read is the one sent, in order and with none missing, at the same time after the first (1 ms; 1.5 ms\n\

@@ -53,7 +53,7 @@ fn every_way_gives_what_the_source_sends() {
 
 #[test]
 fn groups_of_cameras_are_joined() {
-    namespace::alone("groups_of_cameras_are_joined", || {
+    namespace::alone(|| {
         let _limit = Deadline::seconds(120);
         let media = Media::new(Video::H264, Audio::Aac);
         let camera = Server::with("rtspTransports: [multicast, tcp]\n");
@@ -78,7 +78,7 @@ fn groups_of_cameras_are_joined() {
 
 #[test]
 fn a_camera_that_only_sends_to_a_group_is_joined_there() {
-    namespace::alone("a_camera_that_only_sends_to_a_group_is_joined_there", || {
+    namespace::alone(|| {
         let _limit = Deadline::seconds(60);
         // It takes what is published over RTMP.
         let camera = Server::with("rtspTransports: [multicast]\n");

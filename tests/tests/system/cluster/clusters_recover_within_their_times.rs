@@ -1,7 +1,7 @@
 //! How long deaths are felt, in figures: a few runs always, as many as `WEFT_RUNS` says when it is set.
 //!
 //! ```text
-//! WEFT_RUNS=200 cargo test -p weft-tests --test clusters_recover_within_their_times -- --nocapture --test-threads=1
+//! WEFT_RUNS=200 tests/run measure clusters_recover_within_their_times
 //! ```
 //!
 //! What is asserted has room for a busy machine; the aims are in `BENCHMARKS.md`, beside what was seen.

@@ -2,7 +2,7 @@
 //! as many as `WEFT_RUNS` says when it is set. Who pulls what is counted at the origin: a connection is somebody who pulls.
 //!
 //! ```text
-//! WEFT_RUNS=20 cargo test -p weft-tests --test hls_sources_move_with_their_nodes -- --nocapture --test-threads=1
+//! WEFT_RUNS=20 tests/run measure hls_sources_move_with_their_nodes
 //! ```
 
 use std::time::{Duration, Instant};

@@ -4,7 +4,7 @@
 //! The short form takes 30 s for each kind of segments. The long one runs as long as it is told:
 //!
 //! ```sh
-//! WEFT_HLS_MINUTES=10 cargo test -p weft-tests --test hls_playlists_keep_the_rules
+//! WEFT_HLS_MINUTES=10 tests/run measure hls_playlists_keep_the_rules
 //! ```
 
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,7 +1,7 @@
 //! A node that pulls what another server has as LL-HLS is behind it by parts, and by segments where parts are not to be had.
 //!
 //! ```text
-//! cargo test -p weft-tests --test hls_is_pulled_part_by_part -- --nocapture --test-threads=1
+//! tests/run measure hls_is_pulled_part_by_part
 //! ```
 
 use std::time::{Duration, Instant};

@@ -2,7 +2,7 @@
 //! that it is made: a few runs always, as many as `WEFT_RUNS` says when it is set.
 //!
 //! ```text
-//! WEFT_RUNS=50 cargo test -p weft-tests --test configuration_is_replicated -- --nocapture --test-threads=1
+//! WEFT_RUNS=50 tests/run measure configuration_is_replicated
 //! ```
 
 use std::collections::BTreeSet;

@@ -4,7 +4,7 @@
 //! The short form takes half a minute for each kind of segments. The long one runs as long as it is told:
 //!
 //! ```sh
-//! WEFT_HLS_MINUTES=10 cargo test -p weft-tests --test any_node_lists_the_same_segments
+//! WEFT_HLS_MINUTES=10 tests/run measure any_node_lists_the_same_segments
 //! ```
 
 use std::collections::BTreeMap;

@@ -1,0 +1,8 @@
+//! What publishers and readers notice when a node fails or leaves.
+
+mod cut_off_nodes_serve_what_they_have;
+mod nodes_are_drained;
+mod paths_go_on_when_their_owner_dies;
+mod readers_outlive_nodes;
+mod standbys_take_over;
+mod viewers_join_while_an_owner_dies;

@@ -1,0 +1,7 @@
+//! Clients that are hostile, slow or not allowed, and the limits that hold against them.
+
+mod clients_that_take_nothing_cost_nothing;
+mod hostile_clients_harm_nobody;
+mod hostile_rtmp_clients_harm_nobody;
+mod hostile_webrtc_clients_harm_nobody;
+mod pages_of_others_have_no_say;

@@ -1,0 +1,12 @@
+//! The whole-system tests: real servers and real clients, one behaviour a file.
+//!
+//! They are one program, so that the harness and its dependencies are linked once. `tests/run` runs them.
+
+mod cluster;
+mod failover;
+mod hls;
+mod limits;
+mod operations;
+mod sources;
+mod streams;
+mod webrtc;
