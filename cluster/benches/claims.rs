@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use weft_cluster::membership::{
-    Cluster, ClusterConfig, Ended, Host, LEVELS, MemberConfig, MemberTimings, SeatConfig, StoredIncarnations, Way,
+    Cluster, ClusterConfig, Ended, Host, MemberConfig, MemberTimings, SeatConfig, StoredIncarnations, Way, levels,
 };
 use weft_cluster::ownership::{Claimant, MemberFacts, NodeId};
 use weft_cluster::{Clock, Storage};
@@ -59,7 +59,7 @@ async fn node(number: u64, folder: &std::path::Path, addresses: &[SocketAddr]) -
         facts: MemberFacts {
             name: format!("n{number}"),
             address: bind.to_string(),
-            level: LEVELS.1,
+            level: levels().1,
             ..MemberFacts::default()
         },
         incarnation: state.incarnation,

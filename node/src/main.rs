@@ -10,6 +10,11 @@ use weft_node::{app, cli};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    // For tests of rolling upgrades. The name does not begin with `WEFT_`, because those are keys of the configuration.
+    #[cfg(debug_assertions)]
+    if std::env::var_os("TEST_WEFT_NEXT_LEVEL").is_some() {
+        weft_proto::wire::next_level::enable();
+    }
     let exit = cli::run(std::env::args_os(), |loaded, source| {
         let guard = match logs::init(&loaded.config.log) {
             Ok(guard) => guard,

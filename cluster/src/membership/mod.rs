@@ -40,4 +40,4 @@ pub use status::{MemberStatus, NodeStatus};
 pub use steward::{Duty, Steward};
 pub use thread::{Cluster, ClusterConfig, Joining};
 pub use voters::{Change, Electorate, VOTERS_MAX};
-pub use weft_proto::wire::LEVELS;
+pub use weft_proto::wire::levels;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::Now;
-use weft_proto::wire::LEVELS;
+use weft_proto::wire::levels;
 
 use super::beats::Beats;
 use super::placer::Placer;
@@ -41,7 +41,7 @@ pub struct Steward {
     planned: u32,
     /// Sees to sources that nobody pulls.
     placer: Placer,
-    #[cfg(feature = "next-level")]
+    #[cfg(debug_assertions)]
     rehearsed: Option<Now>,
 }
 
@@ -68,7 +68,7 @@ impl Steward {
             looked: None,
             planned: 0,
             placer: Placer::new(),
-            #[cfg(feature = "next-level")]
+            #[cfg(debug_assertions)]
             rehearsed: None,
         }
     }
@@ -95,7 +95,7 @@ impl Steward {
         duties.extend(replaced(state).map(Duty::Propose));
         duties.extend(self.forget(state, now));
         duties.extend(self.level(state));
-        #[cfg(feature = "next-level")]
+        #[cfg(debug_assertions)]
         duties.extend(self.rehearse(state, standing.term, now));
         let replicated = standing.replicated.iter().filter_map(|(node, at)| Some((*node, (*at)?))).collect();
         let electorate = Electorate {
@@ -227,21 +227,23 @@ impl Steward {
     }
 
     /// Each second something that only the next level knows.
-    #[cfg(feature = "next-level")]
+    #[cfg(debug_assertions)]
     fn rehearse(&mut self, state: &State, term: u64, now: Now) -> Option<Duty> {
+        use weft_proto::wire::next_level::{self, NextLevelEntry};
+
         let is_due = self.rehearsed.is_none_or(|at| now.since(at) >= Duration::from_secs(1));
-        if state.level() < weft_proto::wire::LEVELS.1 || !is_due {
+        if !next_level::is_enabled() || state.level() < levels().1 || !is_due {
             return None;
         }
         self.rehearsed = Some(now);
-        Some(Duty::Propose(Entry::Rehearse { term }))
+        Some(Duty::Propose(Entry::NextLevel(NextLevelEntry { term })))
     }
 
     /// The cluster speaks the highest level that all of its members know. A node that is alone has nobody to agree with: it speaks the
     /// lowest, and may go back to the release that it had before.
     fn level(&self, state: &State) -> Option<Duty> {
         let known = state.members().common_level()?;
-        let level = if state.members().iter().len() == 1 { known.min(LEVELS.0) } else { known };
+        let level = if state.members().iter().len() == 1 { known.min(levels().0) } else { known };
         (level > state.level()).then_some(Duty::Propose(Entry::RaiseLevel { level }))
     }
 }
@@ -285,11 +287,11 @@ mod tests {
     fn a_node_that_is_alone_can_go_back_to_an_older_release() {
         let mut state = State::default();
         let mut join = |index, node| {
-            let facts = MemberFacts { level: LEVELS.1, ..MemberFacts::default() };
+            let facts = MemberFacts { level: levels().1, ..MemberFacts::default() };
             state.apply(index, &Entry::Join { node: NodeId(node), facts, token: None });
             Steward::new(Duration::ZERO).level(&state)
         };
         let raised = |level| Some(Duty::Propose(Entry::RaiseLevel { level }));
-        assert_eq!((join(1, 1), join(2, 2)), (raised(LEVELS.0), raised(LEVELS.1)));
+        assert_eq!((join(1, 1), join(2, 2)), (raised(levels().0), raised(levels().1)));
     }
 }

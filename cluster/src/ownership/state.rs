@@ -126,9 +126,9 @@ impl State {
                 self.seal.get_or_insert(*key);
                 Answer::Done
             }
-            #[cfg(feature = "next-level")]
-            Entry::Rehearse { term } => {
-                tracing::info!(term, "an entry of the next level was agreed on");
+            #[cfg(debug_assertions)]
+            Entry::NextLevel(entry) => {
+                tracing::info!(term = entry.term, "an entry of the next level was agreed on");
                 Answer::Done
             }
         }

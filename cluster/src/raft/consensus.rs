@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 use weft_proto::wire::control::{Proposed, ReadIndex, Request, Response};
 use weft_proto::wire::entry::{Answer, Entry, NodeId};
-use weft_proto::wire::{LEVELS, raft as wire};
+use weft_proto::wire::{levels, raft as wire};
 
 use super::clock;
 use super::disk::{Disk, Image};
@@ -174,7 +174,7 @@ impl<T: Transport> Consensus<T> {
         let machine = Machine::open(disk.clone(), observer, image.snapshot.as_ref())?;
         let state = machine.shared().clone();
         let level = state.read().level();
-        if level > LEVELS.1 {
+        if level > levels().1 {
             return Err(StartError::TooOld(level));
         }
         let settings = settings(&timings).map_err(|error| StartError::Raft(error.to_string()))?;

@@ -75,8 +75,10 @@ async fn subscription(
         }
     };
     words::write(&mut send, ToChild::Accepted(accepted).encode()).await.ok()?;
-    #[cfg(feature = "next-level")]
-    words::write(&mut send, weft_proto::wire::word_of_the_next_level()).await.ok()?;
+    #[cfg(debug_assertions)]
+    if let Some(message) = weft_proto::wire::next_level::unknown_message() {
+        words::write(&mut send, message).await.ok()?;
+    }
     let stream = attendance.stream().clone();
     if let Some(live) = stream.live(shard.relays.0.clock.now()) {
         words::write(&mut send, ToChild::Live(live).encode()).await.ok()?;

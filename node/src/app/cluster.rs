@@ -8,8 +8,8 @@ use tokio::sync::oneshot;
 use tracing::error;
 use weft_cluster::liveness::Timings;
 use weft_cluster::membership::{
-    Cluster, ClusterConfig, Ended, Follow, Host, LEVELS, MemberConfig, MemberTimings, Progress, SeatConfig,
-    StoredIncarnations, Way,
+    Cluster, ClusterConfig, Ended, Follow, Host, MemberConfig, MemberTimings, Progress, SeatConfig, StoredIncarnations,
+    Way, levels,
 };
 use weft_cluster::mesh::faults::Faults;
 use weft_cluster::ownership::MemberFacts;
@@ -174,7 +174,7 @@ fn facts(config: &Config) -> MemberFacts {
         public_host: cluster.public_host.clone(),
         zone: cluster.zone.clone(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
-        level: LEVELS.1,
+        level: levels().1,
         witness: config.mode == Mode::Witness,
     }
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use axum::http::Method;
 use serde_json::{Value, json};
-use weft_cluster::membership::LEVELS;
+use weft_cluster::membership::levels;
 use weft_cluster::ownership::{MemberFacts, NodeId};
 use weft_cluster::raft::{Disk, begin_alone, everything, read_backup};
 use weft_cluster::{NodeState, Storage};
@@ -217,7 +217,7 @@ fn begin(
     known: Option<NodeState>,
 ) -> Result<(), String> {
     let failed = |error: std::io::Error| error.to_string();
-    let facts = MemberFacts { level: LEVELS.1, ..MemberFacts::default() };
+    let facts = MemberFacts { level: levels().1, ..MemberFacts::default() };
     begin_alone(storage, state, (node, &facts), at, base()).map_err(failed)?;
     let fresh = NodeState { id: node, incarnation: 0, epoch_base: base(), cluster: None, founder: false };
     // Another cluster from here on: those that come back with the old data are refused.

@@ -212,11 +212,8 @@ pub enum Entry {
         key: SealKey,
     },
     /// Changes nothing. Stands for what the next release will bring, in tests of rolling upgrades.
-    #[cfg(feature = "next-level")]
-    Rehearse {
-        /// Of the leader that proposed it.
-        term: u64,
-    },
+    #[cfg(debug_assertions)]
+    NextLevel(super::next_level::NextLevelEntry),
 }
 
 /// A secret that all nodes share. It signs; it does not let anybody into the cluster.
@@ -321,8 +318,8 @@ impl fmt::Display for Entry {
             Self::AddToken { .. } => f.write_str("a token"),
             Self::Configure { expected, .. } => write!(f, "a configuration after {expected}"),
             Self::Seal { .. } => f.write_str("a key for what clients show"),
-            #[cfg(feature = "next-level")]
-            Self::Rehearse { term } => write!(f, "a rehearsal in term {term}"),
+            #[cfg(debug_assertions)]
+            Self::NextLevel(entry) => write!(f, "an entry of the next level in term {}", entry.term),
         }
     }
 }

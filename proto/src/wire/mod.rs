@@ -19,6 +19,8 @@ mod first_words_test;
 mod frame;
 pub mod hello;
 pub mod join;
+#[cfg(debug_assertions)]
+pub mod next_level;
 pub mod raft;
 pub mod rekey;
 pub mod relay;
@@ -64,16 +66,15 @@ fn from_bytes_with_rest<T: bincode::Decode<()>>(bytes: &[u8]) -> Option<(T, &[u8
 /// The lowest and the highest level that this program speaks.
 ///
 /// Level 2: tokens of HLS viewers are good for every address.
-pub const LEVELS: (u32, u32) = (1, if cfg!(feature = "next-level") { 3 } else { 2 });
+pub fn levels() -> (u32, u32) {
+    let (lowest, highest) = (1, 2);
+    #[cfg(debug_assertions)]
+    let highest = highest + u32::from(next_level::is_enabled());
+    (lowest, highest)
+}
 
 /// From this level on, all nodes know HLS tokens that are good for every address.
 pub const ROAMING_LEVEL: u32 = 2;
-
-/// A word of a kind that no other release knows: said, where a newer node may say more, to those that skip it.
-#[cfg(feature = "next-level")]
-pub fn word_of_the_next_level() -> Vec<u8> {
-    Frame::write(0x7fff, &"said by the next release".to_owned())
-}
 
 /// Makes an enum whose variants are messages with numbers that stay.
 macro_rules! messages {

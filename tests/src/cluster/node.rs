@@ -119,7 +119,7 @@ pub struct Node {
     mesh: u16,
     folder: PathBuf,
     bootstrap: String,
-    program: PathBuf,
+    is_upgraded: bool,
     process: Option<Process>,
     past: String,
     /// Counts its starts.
@@ -151,7 +151,7 @@ impl Node {
             mesh: ports::tcp_and_udp(),
             folder,
             bootstrap: String::new(),
-            program: tools::weft(),
+            is_upgraded: false,
             process: None,
             past: String::new(),
             lives: Arc::default(),
@@ -206,10 +206,11 @@ impl Node {
     pub fn command(&self) -> Command {
         std::fs::write(self.folder.join("weft.yml"), self.configuration()).expect("write the configuration");
         let mut command = match self.disk_megabytes {
-            None => Command::new(&self.program),
+            None => Command::new(tools::weft()),
             Some(megabytes) => self.on_small_disk(megabytes),
         };
         command.envs(self.doors.into_iter().flat_map(Doors::variables));
+        command.envs(self.is_upgraded.then_some(("TEST_WEFT_NEXT_LEVEL", "1")));
         command.arg("--config").arg("weft.yml").env("WEFT_DATADIR", self.data()).current_dir(&self.folder);
         command
     }
@@ -224,7 +225,7 @@ impl Node {
             command.arg("--map-root-user");
         }
         let script = format!("mount -t tmpfs -o size={megabytes}m tmpfs \"$0\" && exec \"$@\"");
-        command.args(["--mount", "--", "sh", "-c"]).arg(script).arg(self.data()).arg(&self.program);
+        command.args(["--mount", "--", "sh", "-c"]).arg(script).arg(self.data()).arg(tools::weft());
         command
     }
 
@@ -251,9 +252,14 @@ impl Node {
         Path::new("/proc").join(pid.to_string()).join("root").join(inside).join("filler")
     }
 
-    /// From its next start on it is this program.
-    pub fn becomes(&mut self, program: PathBuf) {
-        self.program = program;
+    /// From its next start on it acts as the next release, which knows one level more. Only a debug build can.
+    pub fn upgrade(&mut self) {
+        self.is_upgraded = true;
+    }
+
+    /// From its next start on it is this release again.
+    pub fn downgrade(&mut self) {
+        self.is_upgraded = false;
     }
 
     /// Starts it, and does not wait. In the test's own thread: it dies with that.

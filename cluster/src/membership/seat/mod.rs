@@ -27,9 +27,9 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tracing::info;
 use weft_proto::time::WallClock;
-use weft_proto::wire::LEVELS;
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::hello::ClusterId;
+use weft_proto::wire::levels;
 use weft_proto::wire::token::Token;
 
 pub(super) use self::files::Papers;
@@ -185,7 +185,7 @@ impl SeatConfig {
             identity: current.clone(),
             cluster,
             incarnation: self.state.incarnation,
-            levels: LEVELS,
+            levels: levels(),
             version: self.version.clone(),
             faults: self.faults.clone(),
         })?;

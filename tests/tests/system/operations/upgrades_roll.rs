@@ -1,4 +1,4 @@
-//! A cluster is upgraded node by node while it is used. The next release stands in for itself: a build that knows one level
+//! A cluster is upgraded node by node while it is used. The debug build is told to act as the next release: it knows one level
 //! more, proposes an entry of the log that this release cannot read, and says words everywhere that this release does not know.
 
 use std::process::Command;
@@ -35,7 +35,7 @@ fn upgrade(cluster: &mut Cluster, at: usize) {
         cluster.fail(&String::from_utf8_lossy(&output.stderr));
     }
     cluster.nodes[at].terminate();
-    cluster.nodes[at].becomes(tools::next_weft());
+    cluster.nodes[at].upgrade();
     cluster.nodes[at].start();
     cluster.wait_formed();
 }
@@ -94,11 +94,11 @@ fn node_by_node_while_it_is_read() {
 
     // There is no way back: the old program could not read what has been agreed on, says so, and leaves its data alone.
     cluster.nodes[three].terminate();
-    cluster.nodes[three].becomes(tools::weft());
+    cluster.nodes[three].downgrade();
     cluster.nodes[three].start();
     let said = wait::until("the old program to give up", 30, || cluster.nodes[three].ended());
     assert!(said.contains("newer"), "{said}");
-    cluster.nodes[three].becomes(tools::next_weft());
+    cluster.nodes[three].upgrade();
     cluster.nodes[three].start();
     cluster.wait_formed();
     check_all_ways(&cluster, "again");
