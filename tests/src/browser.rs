@@ -7,6 +7,7 @@ use std::process::Command;
 use serde_json::Value;
 
 use crate::process::Process;
+use crate::sys::Signal;
 use crate::{rust_files, tools, wait};
 
 /// A browser with one page. Dropped, it ends.
@@ -80,7 +81,7 @@ impl Browser {
     pub fn open_players(&self) {
         let opened = |state: &Value| state["opened"].as_u64();
         let before = opened(&self.wait_for("a page for players", 60, |state| opened(state).is_some()));
-        self.process.signal(libc::SIGUSR2);
+        self.process.signal(Signal::User2);
         self.wait_for("players on the page", 30, |state| opened(state) > before);
     }
 
@@ -125,7 +126,7 @@ impl Browser {
 
     /// Pictures that came late so far do not count: a browser that starts has other things to do.
     pub fn forget_gap(&self) {
-        self.process.signal(libc::SIGUSR2);
+        self.process.signal(Signal::User2);
         wait::until("the page to forget its gap", 15, || {
             self.process.log().contains("\"forgotten\":true").then_some(())
         });
@@ -138,7 +139,7 @@ impl Browser {
 
     /// Takes a picture of the page; gives the file.
     pub fn screenshot(&self) -> &Path {
-        self.process.signal(libc::SIGUSR1);
+        self.process.signal(Signal::User1);
         wait::until("a screenshot", 15, || self.process.log().contains("\"screenshot\":true").then_some(()));
         &self.screenshot
     }
@@ -147,7 +148,7 @@ impl Browser {
 impl Drop for Browser {
     fn drop(&mut self) {
         // Asked nicely it takes the processes and the folder of its own along.
-        self.process.signal(libc::SIGTERM);
+        self.process.signal(Signal::Terminate);
         let limit = std::time::Instant::now() + std::time::Duration::from_secs(10);
         while self.process.ended().is_none() && std::time::Instant::now() < limit {
             std::thread::sleep(std::time::Duration::from_millis(50));

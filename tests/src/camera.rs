@@ -13,11 +13,11 @@ use weft_proto::rtsp::auth::{Algorithm, Credentials, digest_challenge};
 use weft_proto::rtsp::machine::{Action, Capabilities, Outcome, ServerMachine};
 use weft_proto::rtsp::{Incoming, Method, Reader, Response, Status};
 
-use crate::standin::{Guests, StandIn, Stay};
+use crate::mock::{AccessGuard, AccessLog, MockServer};
 
 /// The cameras: who reads from them from PLAY on is a guest.
 #[derive(Debug)]
-pub struct Cameras(StandIn);
+pub struct Cameras(MockServer);
 
 /// The path of a camera that describes a track that it does not have, leaves out header fields, speaks between its packets, never answers while it plays, and plays only to
 /// who answers it.
@@ -62,7 +62,9 @@ impl Cameras {
 
     fn with(login: Login) -> Self {
         let login = Arc::new(login);
-        Self(StandIn::start(move |stream, guests| Seat::new(stream, login.clone(), guests.clone()).serve()))
+        Self(MockServer::start(move |stream, access_log| {
+            CameraSession::new(stream, login.clone(), access_log.clone()).serve()
+        }))
     }
 
     /// The URL of one of them.
@@ -72,30 +74,30 @@ impl Cameras {
 }
 
 impl Deref for Cameras {
-    type Target = StandIn;
+    type Target = MockServer;
 
-    fn deref(&self) -> &StandIn {
+    fn deref(&self) -> &MockServer {
         &self.0
     }
 }
 
 /// One connection.
-struct Seat {
+struct CameraSession {
     stream: TcpStream,
     login: Arc<Login>,
-    guests: Arc<Guests>,
+    access_log: Arc<AccessLog>,
     reader: Reader,
     machine: ServerMachine,
     /// While it reads.
-    stay: Option<Stay>,
+    access: Option<AccessGuard>,
     sent: u32,
     send_at: Instant,
     /// Whether the reader has answered.
     is_answered: bool,
 }
 
-impl Seat {
-    fn new(stream: TcpStream, login: Arc<Login>, guests: Arc<Guests>) -> Self {
+impl CameraSession {
+    fn new(stream: TcpStream, login: Arc<Login>, access_log: Arc<AccessLog>) -> Self {
         let capabilities = Capabilities {
             udp: None,
             tcp: true,
@@ -106,10 +108,10 @@ impl Seat {
         Self {
             stream,
             login,
-            guests,
+            access_log,
             reader: Reader::new(),
             machine: ServerMachine::new(SESSION.into(), capabilities),
-            stay: None,
+            access: None,
             sent: 0,
             send_at: Instant::now(),
             is_answered: false,
@@ -123,11 +125,11 @@ impl Seat {
 
     fn talk(&mut self) -> io::Result<()> {
         let mut chunk = [0; 4096];
-        while self.guests.is_on() {
-            if self.stay.is_some() && Instant::now() >= self.send_at {
+        while self.access_log.is_on() {
+            if self.access.is_some() && Instant::now() >= self.send_at {
                 self.send_sound()?;
             }
-            let wait = if self.stay.is_some() { EVERY.min(self.send_at - Instant::now()) } else { LOOK };
+            let wait = if self.access.is_some() { EVERY.min(self.send_at - Instant::now()) } else { LOOK };
             self.stream.set_read_timeout(Some(wait.max(Duration::from_millis(1))))?;
             match self.stream.read(&mut chunk) {
                 Ok(0) => return Ok(()),
@@ -153,7 +155,7 @@ impl Seat {
 
     /// Whether the connection goes on.
     fn answer(&mut self, request: &weft_proto::rtsp::Request) -> io::Result<bool> {
-        if self.is_odd() && self.stay.is_some() && request.method != Method::Teardown {
+        if self.is_odd() && self.access.is_some() && request.method != Method::Teardown {
             return Ok(true);
         }
         if request.method == Method::Options && request.uri.ends_with(SHY) {
@@ -195,7 +197,7 @@ impl Seat {
             ["CSeq", "Session", "Transport"].iter().for_each(|name| response.headers.remove(name));
         }
         self.write(&response)?;
-        if self.is_odd() && self.stay.is_some() {
+        if self.is_odd() && self.access.is_some() {
             self.stream.write_all(b"OPTIONS * RTSP/1.0\r\nCSeq: 1\r\n\r\n")?;
         }
         Ok(true)
@@ -215,7 +217,7 @@ impl Seat {
     }
 
     fn begin(&mut self) {
-        self.stay = Some(self.guests.come(self.machine.path()));
+        self.access = Some(self.access_log.begin(self.machine.path()));
         self.send_at = Instant::now();
     }
 

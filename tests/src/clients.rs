@@ -12,6 +12,7 @@ use weft_proto::media::Kind;
 use crate::media::{Audio, Media, QUIET, Video};
 use crate::process::Process;
 use crate::recording::{self, Packet, Recording};
+use crate::sys::Signal;
 use crate::tools;
 use crate::urls::Urls;
 
@@ -28,7 +29,7 @@ pub enum Client {
 
 /// How media travels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Way {
+pub enum Transport {
     /// Inside the RTSP connection.
     Tcp,
     /// Beside it.
@@ -54,13 +55,13 @@ pub struct Capture {
 
 impl Client {
     /// Publishes `media` once, at its own pace.
-    pub fn publish(self, server: &dyn Urls, way: Way, path: &str, media: Media) -> Process {
+    pub fn publish(self, server: &dyn Urls, way: Transport, path: &str, media: Media) -> Process {
         self.publish_times(server, way, path, media, 0)
     }
 
     /// Publishes `media` for as long as it can: over and over but for GStreamer, which may be through with it before the
     /// test is.
-    pub fn publish_on(self, server: &dyn Urls, way: Way, path: &str, media: Media) -> Process {
+    pub fn publish_on(self, server: &dyn Urls, way: Transport, path: &str, media: Media) -> Process {
         self.publish_times(server, way, path, media, if self == Self::GStreamer { 0 } else { -1 })
     }
 
@@ -70,12 +71,12 @@ impl Client {
     }
 
     /// Publishes `media` over and over. Only ffmpeg can.
-    pub fn publish_for_ever(self, server: &dyn Urls, way: Way, path: &str, media: Media) -> Process {
+    pub fn publish_for_ever(self, server: &dyn Urls, way: Transport, path: &str, media: Media) -> Process {
         assert_ne!(self, Self::GStreamer, "GStreamer's command line does not repeat a file");
         self.publish_times(server, way, path, media, -1)
     }
 
-    fn publish_times(self, server: &dyn Urls, way: Way, path: &str, media: Media, more_times: i32) -> Process {
+    fn publish_times(self, server: &dyn Urls, way: Transport, path: &str, media: Media, more_times: i32) -> Process {
         let url = way.url(server, path);
         let command = match self {
             Self::Ffmpeg | Self::Ffmpeg9 => {
@@ -111,7 +112,7 @@ impl Client {
     }
 
     /// Reads `path`, which carries `media`, and records it.
-    pub fn capture(self, server: &dyn Urls, way: Way, path: &str, media: Media) -> Capture {
+    pub fn capture(self, server: &dyn Urls, way: Transport, path: &str, media: Media) -> Capture {
         let folder = TempDir::new().expect("make a temporary folder");
         let url = way.url(server, path);
         let command = match self {
@@ -140,12 +141,16 @@ impl Client {
     }
 
     /// Since version 8 ffmpeg looks at certificates.
-    fn trust(self, way: Way) -> &'static [&'static str] {
-        if self == Self::Ffmpeg9 && matches!(way, Way::Tls | Way::Rtmps) { &["-tls_verify", "0"] } else { &[] }
+    fn trust(self, way: Transport) -> &'static [&'static str] {
+        if self == Self::Ffmpeg9 && matches!(way, Transport::Tls | Transport::Rtmps) {
+            &["-tls_verify", "0"]
+        } else {
+            &[]
+        }
     }
 }
 
-impl Way {
+impl Transport {
     fn url(self, server: &dyn Urls, path: &str) -> String {
         match self {
             Self::Tls => server.rtsps(path),
@@ -200,7 +205,7 @@ impl Capture {
             assert!(Instant::now() < limit, "{client:?} recorded only {video} + {audio} packets; it said:\n{log}");
             std::thread::sleep(Duration::from_millis(200));
         }
-        self.process.signal(libc::SIGINT);
+        self.process.signal(Signal::Interrupt);
         self.process.wait(10);
         self.recording()
     }
@@ -249,7 +254,7 @@ pub fn record_track(ffmpeg: &mut Command, folder: &Path, track: &str) {
     ffmpeg.args(["-f", "data"]).arg(folder.join(name));
 }
 
-fn gst_publish(url: &str, way: Way, media: Media) -> Command {
+fn gst_publish(url: &str, way: Transport, media: Media) -> Command {
     let video = match media.video {
         Video::H264 | Video::H264Reordered => ("! h264parse", "rtph264pay"),
         Video::H265 => ("! h265parse", "rtph265pay"),
@@ -282,7 +287,7 @@ fn gst_publish(url: &str, way: Way, media: Media) -> Command {
     ))
 }
 
-fn gst_capture(url: &str, way: Way, media: Media, folder: &Path) -> Command {
+fn gst_capture(url: &str, way: Transport, media: Media, folder: &Path) -> Command {
     let video = match media.video {
         Video::H264 | Video::H264Reordered => {
             "rtph264depay ! h264parse ! video/x-h264,stream-format=byte-stream,alignment=au"

@@ -3,9 +3,9 @@
 //! Each cluster is watched by [`watch`] from its beginning: whatever a test does, no two nodes own a path under one epoch,
 //! and no node ever goes back to an older epoch. A violation fails the test at its end.
 
-mod doors;
+mod invariants;
 mod node;
-mod watch;
+mod optional_ports;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,12 +16,12 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use self::invariants::InvariantMonitor;
 pub use self::node::{Node, Setup};
-use self::watch::Watch;
 use crate::figures::tell;
-use crate::numbered::Numbered;
+use crate::mock::MockServer;
+use crate::numbered::NumberedPublisher;
 use crate::publisher::{Publisher, Refused};
-use crate::standin::StandIn;
 use crate::{tools, wait};
 
 /// A cluster. Dropped, its processes are killed.
@@ -29,7 +29,7 @@ use crate::{tools, wait};
 pub struct Cluster {
     /// Its nodes, by the order in which they were made.
     pub nodes: Vec<Node>,
-    watch: Watch,
+    watch: InvariantMonitor,
     folder: TempDir,
 }
 
@@ -72,7 +72,7 @@ impl Cluster {
             node.bootstrap(&peers);
             node.start();
         }
-        let watch = Watch::start(&nodes);
+        let watch = InvariantMonitor::start(&nodes);
         Self { nodes, watch, folder }
     }
 
@@ -218,7 +218,7 @@ impl Cluster {
     }
 
     /// Waits until one and no more takes each of these things.
-    pub fn wait_pulled(&self, server: &StandIn, names: &[String]) {
+    pub fn wait_pulled(&self, server: &MockServer, names: &[String]) {
         self.wait("each source to be pulled by one", |_| names.iter().all(|name| server.readers(name) == 1));
     }
 
@@ -246,9 +246,9 @@ impl Cluster {
     }
 
     /// Publishes frames that say whose they are, trying again while the cluster cannot agree. `path` may have a query.
-    pub fn publish_numbered(&self, at: usize, path: &str, who: u8) -> Numbered {
+    pub fn publish_numbered(&self, at: usize, path: &str, who: u8) -> NumberedPublisher {
         let server = self.nodes[at].rtsp_address();
-        wait::until(format!("{path} to be published"), SECONDS, || match Numbered::start(server, path, who) {
+        wait::until(format!("{path} to be published"), SECONDS, || match NumberedPublisher::start(server, path, who) {
             Ok(publisher) => Some(publisher),
             Err(Refused::Status(503)) => None,
             Err(error) => self.fail(&format!("{path}: {error:?}")),

@@ -34,7 +34,7 @@ pub struct Tolerance {
 
 /// One access unit or audio frame.
 #[derive(Clone, Debug)]
-struct Access {
+struct AccessUnit {
     micros: Option<i64>,
     frames: Vec<Bytes>,
 }
@@ -83,13 +83,13 @@ fn without_adts(data: &Bytes) -> Bytes {
     }
 }
 
-fn units(media: Media, kind: Kind, packets: &[Packet]) -> Vec<Access> {
+fn units(media: Media, kind: Kind, packets: &[Packet]) -> Vec<AccessUnit> {
     let frames = |data: &Bytes| match (kind, media.video) {
         (Kind::Video, video) => video_frames(video, data),
         (_, _) if matches!(media.audio, Audio::Aac | Audio::Latm) => vec![without_adts(data)],
         _ => vec![data.clone()],
     };
-    let all = packets.iter().map(|packet| Access { micros: packet.micros, frames: frames(&packet.data) });
+    let all = packets.iter().map(|packet| AccessUnit { micros: packet.micros, frames: frames(&packet.data) });
     all.filter(|access| !access.frames.is_empty()).collect()
 }
 
@@ -194,7 +194,7 @@ fn is_keyframe(video: Video, data: &Bytes) -> bool {
     }
 }
 
-fn match_track(name: &str, original: &[Access], read: &[Access], within: i64) -> Result<Match, String> {
+fn match_track(name: &str, original: &[AccessUnit], read: &[AccessUnit], within: i64) -> Result<Match, String> {
     let first = read.first().ok_or_else(|| format!("{name}: nothing was received"))?;
     let at = original.iter().position(|access| access.frames == first.frames);
     let at =
@@ -255,7 +255,7 @@ fn describe(frames: &[Bytes]) -> String {
     format!("[{}]", each.collect::<Vec<_>>().join(" "))
 }
 
-fn elsewhere(original: &[Access], expected: usize, got: &Access) -> String {
+fn elsewhere(original: &[AccessUnit], expected: usize, got: &AccessUnit) -> String {
     original.iter().position(|access| access.frames == got.frames).map_or_else(
         || "; it was never sent".to_owned(),
         |at| format!("; it is {} units further", at as i64 - expected as i64),

@@ -11,11 +11,11 @@ use crate::process::Process;
 /// Connections that are written to, and not read from.
 #[derive(Debug)]
 pub struct Flood {
-    clients: Vec<Client>,
+    clients: Vec<FloodConnection>,
 }
 
 #[derive(Debug)]
-struct Client {
+struct FloodConnection {
     stream: TcpStream,
     /// Bytes of the text that have left, modulo its length where it is repeated.
     at: usize,
@@ -52,7 +52,7 @@ impl Flood {
     /// Goes on with a connection that somebody else has made.
     pub fn take(&mut self, stream: TcpStream) {
         stream.set_nonblocking(true).expect("write without waiting");
-        self.clients.push(Client { stream, at: 0, stuck: None, ended: false });
+        self.clients.push(FloodConnection { stream, at: 0, stuck: None, ended: false });
     }
 
     /// Sends `text` from all of them, again and again where it `repeats`, until the server takes no more of it. Gives the most memory that
@@ -79,7 +79,7 @@ impl Flood {
     }
 }
 
-impl Client {
+impl FloodConnection {
     fn is_done(&self, text: &[u8], repeats: bool) -> bool {
         let most = if repeats { BYTES_MAX } else { text.len() };
         self.ended || self.at >= most || self.stuck.is_some_and(|since| since.elapsed() > ENOUGH)

@@ -237,7 +237,7 @@ impl Viewer {
         self.last.as_ref().is_some_and(|last| last.part_target.is_none() && end(list) < end(last))
     }
 
-    fn get(&self, uri: &str, more: &str) -> http::Raw {
+    fn get(&self, uri: &str, more: &str) -> http::BinaryAnswer {
         let path = format!("{}{uri}{}{more}", self.folder, if more.is_empty() || uri.contains('?') { "" } else { "?" });
         http::fetch(self.server, "GET", &path, "", 60).unwrap_or_else(|error| panic!("{path}: {error}"))
     }
@@ -257,7 +257,8 @@ impl Viewer {
         };
         let mut answer = self.get(&self.playlist, &wait);
         let begun = Instant::now();
-        let is_behind = |answer: &http::Raw| answer.status == 200 && self.is_behind(&Playlist::parse(&answer.text()));
+        let is_behind =
+            |answer: &http::BinaryAnswer| answer.status == 200 && self.is_behind(&Playlist::parse(&answer.text()));
         let was_behind = self.asks_several_nodes && is_behind(&answer);
         while was_behind && is_behind(&answer) && begun.elapsed() < HOP {
             answer = self.get(&self.playlist, &wait);

@@ -76,7 +76,7 @@ pub fn send_with(
 
 /// An answer of bytes.
 #[derive(Clone, Debug)]
-pub struct Raw {
+pub struct BinaryAnswer {
     /// The status code.
     pub status: u16,
     /// Head, in lower case but for values.
@@ -85,7 +85,7 @@ pub struct Raw {
     pub body: Vec<u8>,
 }
 
-impl Raw {
+impl BinaryAnswer {
     /// A header's value.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.head.lines().find_map(|line| {
@@ -101,7 +101,7 @@ impl Raw {
 }
 
 /// Asks for `path` with more header lines and takes whatever bytes come, which may be up to `seconds` later.
-pub fn fetch(server: SocketAddr, method: &str, path: &str, headers: &str, seconds: u64) -> io::Result<Raw> {
+pub fn fetch(server: SocketAddr, method: &str, path: &str, headers: &str, seconds: u64) -> io::Result<BinaryAnswer> {
     let mut stream = TcpStream::connect_timeout(&server, Duration::from_secs(5))?;
     stream.set_read_timeout(Some(Duration::from_secs(seconds)))?;
     let request = format!("{method} {path} HTTP/1.1\r\nHost: {server}\r\nConnection: close\r\n{headers}\r\n");
@@ -113,7 +113,7 @@ pub fn fetch(server: SocketAddr, method: &str, path: &str, headers: &str, second
     let head = String::from_utf8_lossy(&bytes[..end]).into_owned();
     let status = head.split(' ').nth(1).and_then(|status| status.parse().ok()).ok_or_else(bad)?;
     let body = bytes.split_off(end + 4);
-    Ok(Raw { status, head, body })
+    Ok(BinaryAnswer { status, head, body })
 }
 
 fn parse(bytes: &[u8]) -> Option<Answer> {

@@ -16,7 +16,7 @@ const SPAN: Duration = Duration::from_secs(2);
 const PLAYERS: usize = 5;
 
 /// A reader of pictures.
-pub trait Viewer: Send {
+pub trait VideoReader: Send {
     /// When it asked for the path.
     fn asked(&self) -> Instant;
 
@@ -24,7 +24,7 @@ pub trait Viewer: Send {
     fn picture(&mut self, seconds: u64) -> Arrival;
 }
 
-impl Viewer for rtsp::Player {
+impl VideoReader for rtsp::Player {
     fn asked(&self) -> Instant {
         self.asked
     }
@@ -34,7 +34,7 @@ impl Viewer for rtsp::Player {
     }
 }
 
-impl Viewer for rtmp::Player {
+impl VideoReader for rtmp::Player {
     fn asked(&self) -> Instant {
         self.asked
     }
@@ -54,7 +54,7 @@ pub struct Joined {
 }
 
 /// Readers who start like that join. Each of them begins with a random access point.
-pub fn join<V: Viewer>(start: impl Fn() -> V) -> Joined {
+pub fn join<V: VideoReader>(start: impl Fn() -> V) -> Joined {
     let players: Vec<(V, Arrival)> = (0..PLAYERS)
         .map(|_| {
             let mut player = start();
@@ -75,7 +75,7 @@ pub fn join<V: Viewer>(start: impl Fn() -> V) -> Joined {
 
 /// How far a player that showed this picture when it arrived stands behind live: pictures come in real time, so it is the newest
 /// one's distance to it in their own time, against the time that passed since.
-pub fn behind_live(player: &mut impl Viewer, first: &Arrival) -> Duration {
+pub fn behind_live(player: &mut impl VideoReader, first: &Arrival) -> Duration {
     let end = Instant::now() + SPAN;
     let mut newest = player.picture(SECONDS);
     while Instant::now() < end {
@@ -87,7 +87,7 @@ pub fn behind_live(player: &mut impl Viewer, first: &Arrival) -> Duration {
 
 /// A reader that stopped reads on: what lay in buffers comes first, then a random access point, from which on it is live. Says how
 /// far it is behind that.
-pub fn read_on(player: &mut impl Viewer) -> Duration {
+pub fn read_on(player: &mut impl VideoReader) -> Duration {
     let mut previous = player.picture(SECONDS);
     let first = loop {
         let next = player.picture(SECONDS);
@@ -101,7 +101,7 @@ pub fn read_on(player: &mut impl Viewer) -> Duration {
 }
 
 /// Reads pictures for eight seconds. None is missing for long.
-pub fn read_without_holes(player: &mut impl Viewer) {
+pub fn read_without_holes(player: &mut impl VideoReader) {
     let mut last = player.picture(SECONDS);
     for _ in 0..200 {
         let next = player.picture(SECONDS);

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::tools;
+use crate::{sys, tools};
 
 /// Tells the inner run that it is inside.
 const INSIDE: &str = "WEFT_TEST_NAMESPACE";
@@ -22,13 +22,7 @@ pub fn alone(test: impl FnOnce()) {
     let itself = std::env::current_exe().expect("a test knows its own file");
     let thread = std::thread::current();
     let name = thread.name().expect("a test's thread has the test's name");
-    let mut inner = Command::new("unshare");
-    // A user namespace makes an ordinary user the root of the network namespace. Root needs none, and inside a changed
-    // root folder gets none.
-    // SAFETY: takes nothing and cannot fail.
-    if unsafe { libc::geteuid() } != 0 {
-        inner.arg("--map-root-user");
-    }
+    let mut inner = sys::unshare();
     inner.args(["--net", "--"]).arg(itself).args(["--exact", name, "--nocapture"]);
     let output = inner.env(INSIDE, "1").output().unwrap_or_else(|error| panic!("unshare (util-linux): {error}"));
     let (said, complained) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));

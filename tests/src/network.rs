@@ -3,13 +3,12 @@
 //! All of it lives inside the namespace of [`crate::namespace::alone`]: nothing has a name outside, and the kernel clears it
 //! away with the processes that hold it. A partition is another switch: packets do not arrive, and nobody is told.
 
-use std::fs::File;
 use std::net::Ipv4Addr;
-use std::os::fd::AsRawFd;
 use std::process::Command;
 use std::sync::Arc;
 
 use crate::process::Process;
+use crate::sys::NetworkNamespace;
 use crate::tools;
 
 /// A network of some machines. Dropped, it is gone.
@@ -22,23 +21,12 @@ pub struct Network {
 #[derive(Debug)]
 pub struct Machine {
     number: usize,
-    namespace: File,
+    namespace: NetworkNamespace,
     holder: Process,
 }
 
 fn ip(arguments: &str) {
     tools::run(Command::new("ip").args(arguments.split(' ')));
-}
-
-/// The namespace that this thread is in.
-fn current() -> File {
-    File::open("/proc/thread-self/ns/net").expect("a thread has a network namespace")
-}
-
-fn enter(namespace: &File) {
-    // SAFETY: takes a descriptor that is open, and changes this thread alone.
-    let entered = unsafe { libc::setns(namespace.as_raw_fd(), libc::CLONE_NEWNET) };
-    assert!(entered == 0, "setns: {}", std::io::Error::last_os_error());
 }
 
 impl Network {
@@ -83,13 +71,8 @@ impl Machine {
         let mut command = Command::new("unshare");
         command.args(["--net", "--", "sleep", "infinity"]);
         let holder = Process::start(format!("machine {number}"), command);
-        let outside = std::fs::read_link("/proc/thread-self/ns/net").expect("a namespace");
-        let path = format!("/proc/{}/ns/net", holder.pid());
         // It is a namespace of its own as soon as `unshare` has done its part.
-        let namespace = crate::wait::until("a namespace", 10, || {
-            let there = std::fs::read_link(&path).ok()?;
-            (there != outside).then(|| File::open(&path).expect("a namespace that is there"))
-        });
+        let namespace = crate::wait::until("a namespace", 10, || NetworkNamespace::unshared_by(holder.pid()));
         let machine = Self { number, namespace, holder };
         ip(&format!("link add port{number} type veth peer name mesh netns {}", machine.holder.pid()));
         machine.inside(|| {
@@ -107,15 +90,15 @@ impl Machine {
 
     /// Does something on that machine: sockets that are opened there, and processes that are started, belong to it.
     pub fn inside<R>(&self, work: impl FnOnce() -> R) -> R {
-        let home = current();
-        enter(&self.namespace);
+        let home = NetworkNamespace::current();
+        self.namespace.enter();
         let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(work));
-        enter(&home);
+        home.enter();
         result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
 
     /// This thread is on that machine from now on.
     pub fn stay(&self) {
-        enter(&self.namespace);
+        self.namespace.enter();
     }
 }

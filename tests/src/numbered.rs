@@ -30,7 +30,7 @@ static CLOCK: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 /// Publishes until dropped, or until the server ends it.
 #[derive(Debug)]
-pub struct Numbered {
+pub struct NumberedPublisher {
     state: Arc<State>,
     thread: Option<JoinHandle<()>>,
 }
@@ -44,7 +44,7 @@ struct State {
     next: AtomicU32,
 }
 
-impl Numbered {
+impl NumberedPublisher {
     /// Publishes as number `who`, 0 to 127. `path` may have a query.
     pub fn start(server: SocketAddr, path: &str, who: u8) -> Result<Self, Refused> {
         let (connection, _) = claim_with(server, path, SDP)?;
@@ -78,7 +78,7 @@ impl Numbered {
     }
 }
 
-impl Drop for Numbered {
+impl Drop for NumberedPublisher {
     fn drop(&mut self) {
         self.state.stop.store(true, Ordering::Release);
         if let Some(thread) = self.thread.take() {
@@ -149,7 +149,7 @@ pub(crate) fn number_in(nal: &[u8]) -> Option<(u8, u32)> {
 /// A reader that holds the server to what readers may rely on over changes of publishers: it is never cut off, time goes
 /// forward, no two publishers are interleaved, and each begins with a random access point.
 #[derive(Debug)]
-pub struct Strict {
+pub struct StrictReader {
     player: Player,
     last: Option<(Arrival, u8, u32)>,
     /// Publishers of before: none of their frames may come again until they publish again.
@@ -158,7 +158,7 @@ pub struct Strict {
     longest: Duration,
 }
 
-impl Strict {
+impl StrictReader {
     /// Begins to read.
     pub fn start(server: SocketAddr, path: &str) -> Self {
         let player = Player::start(server, &format!("rtsp://{server}/{path}"));

@@ -12,14 +12,14 @@ use base64::engine::general_purpose::STANDARD;
 use tempfile::TempDir;
 
 use crate::media::{Media, QUIET};
+use crate::mock::{AccessLog, MockServer};
 use crate::process::Process;
-use crate::standin::{Guests, StandIn};
 use crate::{http, tools};
 
 /// The server and its folder. Dropped, both are gone. A connection is a guest of what it asks for first: of its playlist.
 #[derive(Debug)]
 pub struct Origin {
-    server: StandIn,
+    server: MockServer,
     folder: TempDir,
     state: Arc<State>,
 }
@@ -38,9 +38,9 @@ struct State {
 }
 
 impl Deref for Origin {
-    type Target = StandIn;
+    type Target = MockServer;
 
-    fn deref(&self) -> &StandIn {
+    fn deref(&self) -> &MockServer {
         &self.server
     }
 }
@@ -71,7 +71,7 @@ impl Origin {
             asked: Mutex::default(),
         });
         let shared = state.clone();
-        let server = StandIn::start(move |stream, guests| serve(&stream, &shared, guests));
+        let server = MockServer::start(move |stream, access_log| serve(&stream, &shared, access_log));
         Self { server, folder, state }
     }
 
@@ -122,7 +122,7 @@ impl Origin {
 }
 
 /// Answers one request after the other.
-fn serve(stream: &TcpStream, state: &State, guests: &Arc<Guests>) -> io::Result<()> {
+fn serve(stream: &TcpStream, state: &State, access_log: &Arc<AccessLog>) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let mut lines = BufReader::new(stream).lines();
     let mut stay = None;
@@ -136,7 +136,7 @@ fn serve(stream: &TcpStream, state: &State, guests: &Arc<Guests>) -> io::Result<
             }
             headers.push(line);
         }
-        if !guests.is_on() {
+        if !access_log.is_on() {
             return Ok(());
         }
         let header = |name: &str| {
@@ -146,7 +146,7 @@ fn serve(stream: &TcpStream, state: &State, guests: &Arc<Guests>) -> io::Result<
             })
         };
         let target = request.split(' ').nth(1).unwrap_or_default().trim_start_matches('/').to_owned();
-        stay.get_or_insert_with(|| guests.come(&target));
+        stay.get_or_insert_with(|| access_log.begin(&target));
         state.asked.lock().expect("no thread panics").push(target.clone());
         let range = header("range");
         let (status, more, body) = answer(state, &target, header("authorization").as_deref(), range.as_deref());

@@ -54,7 +54,7 @@ impl Players {
     }
 
     /// Viewers come, in the place of those who were there: each plays, near live.
-    pub fn come(&mut self, who: &str, size: Size) {
+    pub fn begin(&mut self, who: &str, size: Size) {
         self.browser.open_players();
         self.expect(who, |kind, state, held| is_live(kind, state, held, size));
     }
@@ -73,7 +73,7 @@ impl Players {
     fn go_on(&mut self, over: &str, since: Instant, size: Size, late: f64) {
         let is_new = |state: &Value| number(state, "behind") < since.elapsed().as_secs_f64();
         if !self.expect(over, |kind, state, held| is_live(kind, state, held + late, size) && is_new(state)) {
-            self.come(&format!("who opens it anew after {over}"), size);
+            self.begin(&format!("who opens it anew after {over}"), size);
         }
     }
 

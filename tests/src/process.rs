@@ -2,13 +2,13 @@
 
 use std::fmt::Display;
 use std::io::{BufRead, BufReader, Read};
-use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use crate::wait;
+use crate::sys::Signal;
+use crate::{sys, wait};
 
 /// Bytes kept of what a child says.
 const LOG_BYTES_MAX: usize = 4 << 20;
@@ -26,13 +26,7 @@ impl Process {
     /// Starts `command`. Its output is kept. It dies with the thread that started it.
     pub fn start(name: impl Into<String>, mut command: Command) -> Self {
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        // SAFETY: prctl is async-signal-safe and touches nothing that belongs to the parent.
-        unsafe {
-            command.pre_exec(|| {
-                libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL);
-                Ok(())
-            });
-        }
+        sys::kill_with_parent(&mut command);
         let mut child = command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}"));
         let log = Arc::new(Mutex::new(String::new()));
         let outputs: [Option<Box<dyn Read + Send>>; 2] = [
@@ -59,9 +53,8 @@ impl Process {
     }
 
     /// Sends it a signal.
-    pub fn signal(&self, signal: i32) {
-        // SAFETY: the child has not been waited for, so its pid is still its own.
-        unsafe { libc::kill(self.child.id().cast_signed(), signal) };
+    pub fn signal(&self, signal: Signal) {
+        sys::signal(&self.child, signal);
     }
 
     /// Waits for its end. Panics, with what it said, when it goes on.
@@ -100,29 +93,19 @@ impl Process {
 
     /// Time that it has had on processors.
     pub fn processor_time(&self) -> Duration {
-        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.pid())).unwrap_or_default();
-        // Behind the name, which is anything in brackets, `utime` and `stime` are the 12th and 13th field.
-        let fields = stat.rsplit_once(')').map_or("", |(_, fields)| fields).split_whitespace();
-        let ticks: Vec<u64> = fields.skip(11).take(2).filter_map(|field| field.parse().ok()).collect();
-        assert_eq!(ticks.len(), 2, "{} has no processor time: it is gone", self.name);
-        // SAFETY: asks for a number.
-        let a_second = unsafe { libc::sysconf(libc::_SC_CLK_TCK) };
-        Duration::from_secs_f64(ticks.iter().sum::<u64>() as f64 / a_second as f64)
+        sys::processor_time(self.pid()).unwrap_or_else(|| panic!("{} has no processor time: it is gone", self.name))
     }
 
     /// Resident memory in bytes.
     pub fn memory(&self) -> u64 {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid())).unwrap_or_default();
-        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-        let kilobytes = line.and_then(|line| line.trim().strip_suffix(" kB")?.parse::<u64>().ok());
-        kilobytes.unwrap_or_else(|| panic!("{} has no memory: it is gone", self.name)) * 1024
+        sys::resident_bytes(self.pid()).unwrap_or_else(|| panic!("{} has no memory: it is gone", self.name))
     }
 }
 
 impl Drop for Process {
     fn drop(&mut self) {
         if self.ended().is_none() {
-            self.signal(libc::SIGKILL);
+            self.signal(Signal::Kill);
             let _ = self.child.wait();
         }
         // A grandchild may hold the pipe open; then the listener is left to itself.
@@ -132,7 +115,7 @@ impl Drop for Process {
 
 /// The code a process ended with; a signal is an error.
 pub fn code(status: ExitStatus) -> Result<i32, String> {
-    status.code().ok_or_else(|| format!("killed by signal {:?}", status.signal()))
+    status.code().ok_or_else(|| format!("killed by {status}"))
 }
 
 fn listen(pipe: impl Read + Send + 'static, log: Arc<Mutex<String>>) -> JoinHandle<()> {

@@ -1,7 +1,7 @@
 //! Holds what readers get of paths that a node pulls against what their source was made of.
 
 use crate::clients::Client::{Ffmpeg, Ffmpeg9};
-use crate::clients::Way::Tcp;
+use crate::clients::Transport::Tcp;
 use crate::clients::contents;
 use crate::compare::{Tolerance, compare};
 use crate::media::{Media, Video};

@@ -5,16 +5,17 @@ use std::process::Command;
 use serde_json::Value;
 
 use crate::process::Process;
+use crate::sys::Signal;
 use crate::{rust_files, tools, wait};
 
 /// aiortc, publishing or playing. Dropped, it is killed.
 #[derive(Debug)]
-pub struct Rtc {
+pub struct Aiortc {
     /// The process.
     pub process: Process,
 }
 
-impl Rtc {
+impl Aiortc {
     /// Publishes moving bars and a tone to a WHIP endpoint, in these codecs: `h264` or `vp8`; `opus`, `pcmu`, `pcma` or `g722`.
     pub fn publish(whip: &str, video: &str, audio: &str) -> Self {
         Self::start(&["publish", whip, "--video", video, "--audio", audio])
@@ -71,7 +72,7 @@ impl Rtc {
 
     /// Asks it to end, and waits: it tells the server.
     pub fn leave(mut self) {
-        self.process.signal(libc::SIGTERM);
+        self.process.signal(Signal::Terminate);
         self.process.wait(10);
     }
 }

@@ -12,6 +12,7 @@ use sha2::{Digest, Sha256};
 use tempfile::TempDir;
 
 use crate::process::Process;
+use crate::sys::Signal;
 use crate::{http, ports, tools, wait};
 
 /// A running node with RTSP, RTMP, both encrypted too, HLS, WebRTC and the API on free ports. Dropped, it is killed.
@@ -141,7 +142,7 @@ impl Server {
 
     /// Kills it, and starts it again where it was.
     pub fn kill_and_start(&mut self) {
-        self.process.signal(libc::SIGKILL);
+        self.process.signal(Signal::Kill);
         self.process.wait(10);
         let configuration = std::fs::read_to_string(self.folder().join("weft.yml")).expect("read the configuration");
         self.process = launch(self.folder(), &configuration);
@@ -281,7 +282,7 @@ impl Server {
     /// Asks it to end and says how it did, and how long that took.
     pub fn terminate(&mut self) -> (ExitStatus, Duration) {
         let asked = Instant::now();
-        self.process.signal(libc::SIGTERM);
+        self.process.signal(Signal::Terminate);
         let status = self.process.wait(15);
         (status, asked.elapsed())
     }

@@ -5,6 +5,7 @@ use std::process::Command;
 use tempfile::TempDir;
 
 use crate::process::Process;
+use crate::sys::Signal;
 use crate::{ports, tools, wait};
 
 /// The user that it lets in, and the password.
@@ -31,7 +32,7 @@ impl Turn {
 
     /// Kills it; whoever asks is told nothing.
     pub fn kill(&mut self) {
-        self.process.signal(libc::SIGKILL);
+        self.process.signal(Signal::Kill);
         self.process.wait(10);
     }
 

@@ -53,7 +53,7 @@ impl Urls for Server {
     }
 }
 
-/// Nodes of clusters have no doors with TLS.
+/// Nodes of clusters have no TLS listeners.
 impl Urls for Node {
     fn rtsp(&self, path: &str) -> String {
         format!("rtsp://{}/{path}", self.rtsp_address())

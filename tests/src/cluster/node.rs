@@ -11,10 +11,11 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use super::doors::Doors;
+use super::optional_ports::OptionalPorts;
 use crate::network::Machine;
 use crate::process::Process;
-use crate::{http, ports, tools, wait};
+use crate::sys::Signal;
+use crate::{http, ports, sys, tools, wait};
 
 /// What a node is to be.
 #[derive(Clone, Debug)]
@@ -25,7 +26,7 @@ pub struct Setup {
     zone: String,
     disk_megabytes: Option<u32>,
     machine: Option<Arc<Machine>>,
-    all_doors: bool,
+    all_protocols: bool,
     workers: usize,
 }
 
@@ -33,7 +34,7 @@ impl Setup {
     /// A node with this label and the defaults.
     pub fn new(name: &str) -> Self {
         let (name, more, paths, zone) = (name.to_owned(), String::new(), String::new(), String::new());
-        Self { name, more, paths, zone, disk_megabytes: None, machine: None, all_doors: false, workers: 1 }
+        Self { name, more, paths, zone, disk_megabytes: None, machine: None, all_protocols: false, workers: 1 }
     }
 
     /// On a machine of its own.
@@ -52,8 +53,8 @@ impl Setup {
 
     /// With HLS, WebRTC, and RTSP over UDP, too.
     #[must_use]
-    pub const fn with_all_doors(mut self) -> Self {
-        self.all_doors = true;
+    pub const fn with_all_protocols(mut self) -> Self {
+        self.all_protocols = true;
         self
     }
 
@@ -113,7 +114,7 @@ pub struct Node {
     machine: Option<Arc<Machine>>,
     rtsp: u16,
     rtmp: u16,
-    doors: Option<Doors>,
+    optional_ports: Option<OptionalPorts>,
     workers: usize,
     api: u16,
     mesh: u16,
@@ -145,7 +146,7 @@ impl Node {
             machine: setup.machine.clone(),
             rtsp: ports::tcp(),
             rtmp: ports::tcp(),
-            doors: setup.all_doors.then(Doors::free),
+            optional_ports: setup.all_protocols.then(OptionalPorts::free),
             workers: setup.workers,
             api: ports::tcp(),
             mesh: ports::tcp_and_udp(),
@@ -209,7 +210,7 @@ impl Node {
             None => Command::new(tools::weft()),
             Some(megabytes) => self.on_small_disk(megabytes),
         };
-        command.envs(self.doors.into_iter().flat_map(Doors::variables));
+        command.envs(self.optional_ports.into_iter().flat_map(OptionalPorts::variables));
         command.envs(self.is_upgraded.then_some(("TEST_WEFT_NEXT_LEVEL", "1")));
         command.arg("--config").arg("weft.yml").env("WEFT_DATADIR", self.data()).current_dir(&self.folder);
         command
@@ -218,12 +219,7 @@ impl Node {
     /// `weft` in a mount namespace of its own, with the same pid as the command.
     fn on_small_disk(&self, megabytes: u32) -> Command {
         std::fs::create_dir_all(self.data()).expect("make the data folder");
-        let mut command = Command::new("unshare");
-        // A user namespace makes an ordinary user the root of the mount namespace.
-        // SAFETY: takes nothing and cannot fail.
-        if unsafe { libc::geteuid() } != 0 {
-            command.arg("--map-root-user");
-        }
+        let mut command = sys::unshare();
         let script = format!("mount -t tmpfs -o size={megabytes}m tmpfs \"$0\" && exec \"$@\"");
         command.args(["--mount", "--", "sh", "-c"]).arg(script).arg(self.data()).arg(tools::weft());
         command
@@ -247,9 +243,7 @@ impl Node {
     /// A file on its small disk, as others see it.
     fn filler(&self) -> PathBuf {
         let pid = self.process.as_ref().expect("the node runs").pid();
-        let data = self.data();
-        let inside = data.strip_prefix("/").expect("an absolute path");
-        Path::new("/proc").join(pid.to_string()).join("root").join(inside).join("filler")
+        sys::path_in_mounts_of(pid, &self.data().join("filler"))
     }
 
     /// From its next start on it acts as the next release, which knows one level more. Only a debug build can.
@@ -278,7 +272,7 @@ impl Node {
 
     fn end(&mut self) {
         if let Some(mut process) = self.process.take() {
-            process.signal(libc::SIGKILL);
+            process.signal(Signal::Kill);
             process.wait(10);
             let _ = writeln!(self.past, "{}\n[killed]", process.log());
         }
@@ -293,24 +287,24 @@ impl Node {
 
     /// Stops it where it is. Says when.
     pub fn freeze(&self) -> Instant {
-        self.signal(libc::SIGSTOP)
+        self.signal(Signal::Stop)
     }
 
     /// It goes on.
     pub fn thaw(&self) -> Instant {
-        self.signal(libc::SIGCONT)
+        self.signal(Signal::Continue)
     }
 
     /// Asks it to end, and waits.
     pub fn terminate(&mut self) {
-        self.signal(libc::SIGTERM);
+        self.signal(Signal::Terminate);
         if let Some(process) = &mut self.process {
             process.wait(15);
         }
         self.end();
     }
 
-    fn signal(&self, signal: i32) -> Instant {
+    fn signal(&self, signal: Signal) -> Instant {
         self.process.as_ref().expect("the node runs").signal(signal);
         Instant::now()
     }
@@ -350,12 +344,12 @@ impl Node {
 
     /// The address of HLS, which it must have been given.
     pub fn hls_address(&self) -> SocketAddr {
-        SocketAddr::from(([127, 0, 0, 1], self.doors.expect("the node has all doors").hls))
+        SocketAddr::from(([127, 0, 0, 1], self.optional_ports.expect("the node has all protocols").hls))
     }
 
     /// The address of WebRTC's HTTP server, which it must have been given.
     pub fn webrtc_address(&self) -> SocketAddr {
-        SocketAddr::from(([127, 0, 0, 1], self.doors.expect("the node has all doors").webrtc))
+        SocketAddr::from(([127, 0, 0, 1], self.optional_ports.expect("the node has all protocols").webrtc))
     }
 
     /// The address of the API.
@@ -417,25 +411,25 @@ impl Node {
 
     /// Nothing passes between it and this peer (a label, or `*`), both ways, until [`Self::heal`] or a minute is over.
     pub fn cut_off(&self, peer: &str) {
-        let wish = json!({"peer": peer, "partition": true, "durationSeconds": 60});
-        self.inject(&wish);
+        let fault = json!({"peer": peer, "partition": true, "durationSeconds": 60});
+        self.inject(&fault);
     }
 
     /// All that it sends to other nodes takes so long, until [`Self::heal`] or five minutes are over.
     pub fn delay(&self, milliseconds: u64) {
-        let wish = json!({"peer": "*", "direction": "out", "delayMs": milliseconds, "durationSeconds": 300});
-        self.inject(&wish);
+        let fault = json!({"peer": "*", "direction": "out", "delayMs": milliseconds, "durationSeconds": 300});
+        self.inject(&fault);
     }
 
     /// So many bits a second pass from this peer to it, until [`Self::heal`] or ten minutes are over.
     pub fn narrow(&self, peer: &str, bits_per_second: u64) {
         let bandwidth = json!({"bitsPerSecond": bits_per_second, "queueBytes": 64_000});
-        let wish = json!({"peer": peer, "direction": "in", "bandwidth": bandwidth, "durationSeconds": 600});
-        self.inject(&wish);
+        let fault = json!({"peer": peer, "direction": "in", "bandwidth": bandwidth, "durationSeconds": 600});
+        self.inject(&fault);
     }
 
-    fn inject(&self, wish: &Value) {
-        let answer = self.send("POST", "/cluster/faults", wish);
+    fn inject(&self, fault: &Value) {
+        let answer = self.send("POST", "/cluster/faults", fault);
         assert_eq!(answer.status, 200, "{}", answer.body);
     }
 

@@ -5,8 +5,8 @@ use std::process::Command;
 
 use serde_json::Value;
 use weft_tests::clients::Client::{Ffmpeg, Ffmpeg9, GStreamer};
-use weft_tests::clients::Way::{Rtmp, Tcp, Udp};
-use weft_tests::clients::{Client, Way, contents};
+use weft_tests::clients::Transport::{Rtmp, Tcp, Udp};
+use weft_tests::clients::{Client, Transport, contents};
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::compare::{Tolerance, compare};
 use weft_tests::deadline::Deadline;
@@ -25,11 +25,11 @@ const RECORDED_SECONDS: u32 = 6;
 const WITHIN: Tolerance = Tolerance { track: 1_500, offset: 5_000 };
 
 fn three() -> Cluster {
-    Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with_all_doors()))
+    Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols()))
 }
 
 /// Publishes at the first node and reads at the third.
-fn carry(publisher: Client, way: Way, video: Video) {
+fn carry(publisher: Client, way: Transport, video: Video) {
     let _limit = Deadline::seconds(150);
     let media = Media::new(video, Audio::Aac);
     let original = contents(&media.nut());
@@ -81,7 +81,7 @@ fn over_two_hops_to_everything() {
     let media = Media::new(Video::H264Reordered, Audio::Aac);
     let original = contents(&media.nut());
     let zones = [("a", "x"), ("b", "y"), ("c", "y")];
-    let cluster = Cluster::with(&zones.map(|(name, zone)| Setup::new(name).with_all_doors().in_zone(zone)));
+    let cluster = Cluster::with(&zones.map(|(name, zone)| Setup::new(name).with_all_protocols().in_zone(zone)));
     let mut publishing = Ffmpeg.publish_for_ever(&cluster.nodes[0], Rtmp, PATH, media);
     cluster.wait("the path to be ready", |cluster| path(cluster, 1).is_some_and(|path| path["ready"] == true));
     let mut captures = Vec::new();

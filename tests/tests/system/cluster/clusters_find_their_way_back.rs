@@ -10,7 +10,7 @@ use weft_cluster::identity::{Authority, Leaf};
 use weft_proto::time::WallClock;
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
-use weft_tests::numbered::Strict;
+use weft_tests::numbered::StrictReader;
 use weft_tests::{tools, wait};
 
 const DAY_MICROS: i64 = 86_400 * 1_000_000;
@@ -39,7 +39,7 @@ fn nodes_whose_addresses_have_all_changed_find_each_other() {
     cluster.wait_formed();
     let publisher = cluster.publish_numbered(0, "cam", 1);
     cluster.wait_owner("cam", Some("a"));
-    let mut reader = Strict::start(cluster.nodes[1].rtsp_address(), "cam");
+    let mut reader = StrictReader::start(cluster.nodes[1].rtsp_address(), "cam");
     reader.read_from(1, 10).expect("a path of a node whose name says nothing is read elsewhere");
     assert!(publisher.is_going());
 }
@@ -142,7 +142,7 @@ fn a_cluster_gets_other_keys_while_its_streams_go_on() {
     let fourth = with_fourth(&mut cluster);
     let before = cluster.nodes[0].token(60);
     let publisher = cluster.publish_numbered(0, "cam", 1);
-    let mut reader = Strict::start(cluster.nodes[1].rtsp_address(), "cam");
+    let mut reader = StrictReader::start(cluster.nodes[1].rtsp_address(), "cam");
     reader.read_from(1, 10).expect("the path is read");
     let keys = |cluster: &Cluster| -> BTreeSet<Vec<u8>> {
         cluster.nodes.iter().map(|node| fs::read(node.data().join("ca.pem")).expect("the authority")).collect()

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use weft_proto::rtsp::Method;
-use weft_tests::clients::{Client, Way};
+use weft_tests::clients::{Client, Transport};
 use weft_tests::cluster::{Cluster, Node, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::media::{Audio, Media, Video};
@@ -114,14 +114,15 @@ fn a_drain_that_makes_no_sense_is_refused() {
 fn clients_are_told_where_to_go_on() {
     let _limit = Deadline::seconds(150);
     // Nobody is there under that name in this test; what matters is that it is told.
-    let cluster =
-        Cluster::with(&["a", "b"].map(|name| Setup::new(name).with_all_doors().known_as(&format!("{name}.example"))));
+    let cluster = Cluster::with(
+        &["a", "b"].map(|name| Setup::new(name).with_all_protocols().known_as(&format!("{name}.example"))),
+    );
     let node = &cluster.nodes[0];
-    let mut publisher = Client::Ffmpeg.publish_for_ever(node, Way::Tcp, "cam", MEDIA);
-    let mut encoder = Client::Ffmpeg9.publish_for_ever(node, Way::Rtmp, "live", MEDIA);
+    let mut publisher = Client::Ffmpeg.publish_for_ever(node, Transport::Tcp, "cam", MEDIA);
+    let mut encoder = Client::Ffmpeg9.publish_for_ever(node, Transport::Rtmp, "live", MEDIA);
     cluster.wait("both to publish", |cluster| ["cam", "live"].iter().all(|path| is_published(&cluster.nodes[0], path)));
-    let capture = Client::GStreamer.capture(node, Way::Tcp, "cam", MEDIA);
-    let mut viewer = Client::Ffmpeg.capture(node, Way::Tcp, "live", MEDIA);
+    let capture = Client::GStreamer.capture(node, Transport::Tcp, "cam", MEDIA);
+    let mut viewer = Client::Ffmpeg.capture(node, Transport::Tcp, "live", MEDIA);
     let playlist = |query: &str| http::fetch(node.hls_address(), "GET", &format!("/cam/index.m3u8{query}"), "", 5);
     wait::until("HLS to begin", 20, || playlist("?cookieCheck=1").ok().filter(|answer| answer.status == 200).map(drop));
     cluster.wait("readers to be there", |_| drain_of(&cluster, 0, 1)["readers"].as_u64() > Some(2));

@@ -15,9 +15,9 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
+use weft_tests::experiment::{Experiment, PATH};
 use weft_tests::hls::Playlist;
 use weft_tests::publisher::claim;
-use weft_tests::storm::{PATH, Storm};
 use weft_tests::{http, wait};
 
 /// Runs without a wish.
@@ -47,27 +47,27 @@ fn limit() -> Deadline {
 }
 
 /// The owner, the standby's node and the other one, where the owner leads or does not.
-fn places(storm: &Storm, leads: bool) -> [usize; 3] {
-    let roles = storm.roles();
+fn places(experiment: &Experiment, leads: bool) -> [usize; 3] {
+    let roles = experiment.roles();
     // The next owner does not lead, so that its publisher can stay where it is.
     if leads { [roles[0], roles[1], roles[2]] } else { [roles[1], roles[2], roles[0]] }
 }
 
 fn killed_with_a_standby(name: &str, leads: bool) {
     let _limit = limit();
-    let mut storm = Storm::form(name);
-    while storm.next_run(runs(), MEDIAN_MAX).is_some() {
-        let [owner, waits, third] = places(&storm, leads);
-        storm.publish_at(owner);
-        let next = storm.stand_by_at(waits);
-        let readers = storm.readers_at(&[waits, third]);
-        storm.begin(&readers);
-        storm.cluster.nodes[owner].kill();
-        storm.end(readers, &[next]);
-        storm.cluster.nodes[owner].start();
-        storm.cluster.wait_formed();
+    let mut experiment = Experiment::form(name);
+    while experiment.next_run(runs(), MEDIAN_MAX).is_some() {
+        let [owner, waits, third] = places(&experiment, leads);
+        experiment.publish_at(owner);
+        let next = experiment.stand_by_at(waits);
+        let readers = experiment.readers_at(&[waits, third]);
+        experiment.begin(&readers);
+        experiment.cluster.nodes[owner].kill();
+        experiment.end(readers, &[next]);
+        experiment.cluster.nodes[owner].start();
+        experiment.cluster.wait_formed();
     }
-    storm.report.finish(MEDIAN_MAX);
+    experiment.report.finish(MEDIAN_MAX);
 }
 
 #[test]
@@ -84,44 +84,44 @@ fn of_an_owner_that_leads_and_is_killed_and_has_a_standby() {
 #[test]
 fn of_an_owner_that_is_killed_and_its_publisher_reconnects_elsewhere() {
     let _limit = limit();
-    let mut storm = Storm::form("owner killed, publisher reconnects");
-    while let Some(run) = storm.next_run(runs(), MEDIAN_MAX) {
-        let [owner, next, third] = places(&storm, run % 2 == 1);
-        storm.publish_at(owner);
-        let readers = storm.readers_at(&[next, third]);
-        storm.begin(&readers);
-        let killed = storm.cluster.nodes[owner].kill();
-        let who = storm.reconnect_to(next);
-        storm.report.time("publisher taken", killed.elapsed());
-        storm.end(readers, &[who]);
-        storm.cluster.nodes[owner].start();
-        storm.cluster.wait_formed();
+    let mut experiment = Experiment::form("owner killed, publisher reconnects");
+    while let Some(run) = experiment.next_run(runs(), MEDIAN_MAX) {
+        let [owner, next, third] = places(&experiment, run % 2 == 1);
+        experiment.publish_at(owner);
+        let readers = experiment.readers_at(&[next, third]);
+        experiment.begin(&readers);
+        let killed = experiment.cluster.nodes[owner].kill();
+        let who = experiment.reconnect_to(next);
+        experiment.report.time("publisher taken", killed.elapsed());
+        experiment.end(readers, &[who]);
+        experiment.cluster.nodes[owner].start();
+        experiment.cluster.wait_formed();
     }
-    storm.report.finish(MEDIAN_MAX);
+    experiment.report.finish(MEDIAN_MAX);
 }
 
 fn stopped_with_a_standby(name: &str, leads: bool) {
     let _limit = limit();
-    let mut storm = Storm::form(name);
-    while storm.next_run(runs(), MEDIAN_MAX).is_some() {
-        let [owner, waits, third] = places(&storm, leads);
-        let first = storm.publish_at(owner);
-        let next = storm.stand_by_at(waits);
-        let readers = storm.readers_at(&[waits, third]);
-        storm.begin(&readers);
-        storm.cluster.nodes[owner].freeze();
-        storm.wait_for(&readers, &[next]);
-        storm.cluster.nodes[owner].thaw();
+    let mut experiment = Experiment::form(name);
+    while experiment.next_run(runs(), MEDIAN_MAX).is_some() {
+        let [owner, waits, third] = places(&experiment, leads);
+        let first = experiment.publish_at(owner);
+        let next = experiment.stand_by_at(waits);
+        let readers = experiment.readers_at(&[waits, third]);
+        experiment.begin(&readers);
+        experiment.cluster.nodes[owner].freeze();
+        experiment.wait_for(&readers, &[next]);
+        experiment.cluster.nodes[owner].thaw();
         // The first one stands by from now on, and what its node still had to send reaches nobody.
-        storm.cluster.wait_standby(PATH, owner);
-        storm.wait_for(&readers, &[]);
-        assert!(storm.is_going(first) && storm.is_going(next));
-        storm.end(readers, &[next]);
-        storm.hang_up(first);
-        storm.cluster.wait_formed();
-        wait_without_gaps(&storm, owner);
+        experiment.cluster.wait_standby(PATH, owner);
+        experiment.wait_for(&readers, &[]);
+        assert!(experiment.is_going(first) && experiment.is_going(next));
+        experiment.end(readers, &[next]);
+        experiment.hang_up(first);
+        experiment.cluster.wait_formed();
+        wait_without_gaps(&experiment, owner);
     }
-    storm.report.finish(MEDIAN_MAX);
+    experiment.report.finish(MEDIAN_MAX);
 }
 
 #[test]
@@ -138,56 +138,56 @@ fn of_an_owner_that_leads_and_is_stopped_and_goes_on() {
 #[test]
 fn of_an_owner_that_is_cut_off_and_has_a_standby() {
     let _limit = limit();
-    let mut storm = Storm::form("owner cut off");
-    while let Some(run) = storm.next_run(runs(), MEDIAN_MAX) {
-        let [owner, waits, third] = places(&storm, run % 2 == 1);
-        storm.publish_at(owner);
-        let next = storm.stand_by_at(waits);
-        let (readers, alone) = (storm.readers_at(&[waits, third]), storm.readers_cut_off_at(owner));
-        storm.begin(&readers);
-        alone.iter().for_each(weft_tests::storm::Reader::mark);
-        storm.cluster.nodes[owner].cut_off("*");
-        storm.wait_for(&readers, &[next]);
-        storm.wait_for(&alone, &[]);
+    let mut experiment = Experiment::form("owner cut off");
+    while let Some(run) = experiment.next_run(runs(), MEDIAN_MAX) {
+        let [owner, waits, third] = places(&experiment, run % 2 == 1);
+        experiment.publish_at(owner);
+        let next = experiment.stand_by_at(waits);
+        let (readers, alone) = (experiment.readers_at(&[waits, third]), experiment.readers_cut_off_at(owner));
+        experiment.begin(&readers);
+        alone.iter().for_each(weft_tests::experiment::Reader::mark);
+        experiment.cluster.nodes[owner].cut_off("*");
+        experiment.wait_for(&readers, &[next]);
+        experiment.wait_for(&alone, &[]);
         assert!(alone.iter().all(|reader| reader.verdict().changes.is_empty()), "it knows of no other publisher");
         let healed = Instant::now();
-        storm.cluster.nodes[owner].heal();
-        storm.wait_for(&alone, &[next]);
-        storm.report.time("healed: readers that were alone", healed.elapsed());
-        storm.end(readers, &[next]);
-        storm.end_alone(alone, &[next]);
-        storm.cluster.wait_formed();
-        wait_without_gaps(&storm, owner);
+        experiment.cluster.nodes[owner].heal();
+        experiment.wait_for(&alone, &[next]);
+        experiment.report.time("healed: readers that were alone", healed.elapsed());
+        experiment.end(readers, &[next]);
+        experiment.end_alone(alone, &[next]);
+        experiment.cluster.wait_formed();
+        wait_without_gaps(&experiment, owner);
     }
-    storm.report.finish(MEDIAN_MAX);
+    experiment.report.finish(MEDIAN_MAX);
 }
 
 /// Readers on other nodes wait for it, and go on with the same publisher.
 #[test]
 fn of_an_owner_that_is_cut_off_for_a_while() {
     let _limit = limit();
-    let mut storm = Storm::form("owner cut off, no standby");
-    while let Some(run) = storm.next_run(runs(), CUT_OFF_MAX) {
-        let [owner, other, third] = places(&storm, run % 2 == 1);
-        let who = storm.publish_at(owner);
-        let mut readers = storm.readers_cut_off_at(other);
-        readers.extend(storm.readers_cut_off_at(third));
-        let alone = storm.readers_cut_off_at(owner);
-        storm.begin(&readers);
-        alone.iter().for_each(weft_tests::storm::Reader::mark);
-        storm.cluster.nodes[owner].cut_off("*");
-        storm.cluster.wait("the owner to be down", |cluster| cluster.sees(other, owner, "down"));
-        storm.wait_for(&alone, &[]);
+    let mut experiment = Experiment::form("owner cut off, no standby");
+    while let Some(run) = experiment.next_run(runs(), CUT_OFF_MAX) {
+        let [owner, other, third] = places(&experiment, run % 2 == 1);
+        let who = experiment.publish_at(owner);
+        let mut readers = experiment.readers_cut_off_at(other);
+        readers.extend(experiment.readers_cut_off_at(third));
+        let alone = experiment.readers_cut_off_at(owner);
+        experiment.begin(&readers);
+        alone.iter().for_each(weft_tests::experiment::Reader::mark);
+        experiment.cluster.nodes[owner].cut_off("*");
+        experiment.cluster.wait("the owner to be down", |cluster| cluster.sees(other, owner, "down"));
+        experiment.wait_for(&alone, &[]);
         let healed = Instant::now();
-        storm.cluster.nodes[owner].heal();
-        storm.wait_for(&readers, &[]);
-        storm.report.time("healed: the others", healed.elapsed());
-        storm.end(readers, &[]);
-        storm.end_alone(alone, &[]);
-        assert!(storm.is_going(who));
-        storm.cluster.wait_formed();
+        experiment.cluster.nodes[owner].heal();
+        experiment.wait_for(&readers, &[]);
+        experiment.report.time("healed: the others", healed.elapsed());
+        experiment.end(readers, &[]);
+        experiment.end_alone(alone, &[]);
+        assert!(experiment.is_going(who));
+        experiment.cluster.wait_formed();
     }
-    storm.report.finish(CUT_OFF_MAX);
+    experiment.report.finish(CUT_OFF_MAX);
 }
 
 /// `c` takes the path from `b`, or the other way round, for both are in another zone than `a`.
@@ -195,28 +195,28 @@ fn of_an_owner_that_is_cut_off_for_a_while() {
 fn of_a_relays_parent_that_is_killed() {
     let _limit = limit();
     let zones = [("a", "x"), ("b", "y"), ("c", "y")].map(|(name, zone)| Setup::new(name).in_zone(zone));
-    let mut storm = Storm::with("relay's parent killed", &zones);
-    while storm.next_run(runs(), MEDIAN_MAX).is_some() {
-        storm.publish_at(0);
-        let both = storm.readers_at(&[1, 2]);
-        let [parent, child] = if relays(&storm.cluster, "a", "b") { [1, 2] } else { [2, 1] };
-        let [from, to] = [parent, child].map(|at| storm.cluster.nodes[at].name.clone());
-        storm.cluster.wait("one to relay to the other", |cluster| relays(cluster, &from, &to));
+    let mut experiment = Experiment::with("relay's parent killed", &zones);
+    while experiment.next_run(runs(), MEDIAN_MAX).is_some() {
+        experiment.publish_at(0);
+        let both = experiment.readers_at(&[1, 2]);
+        let [parent, child] = if relays(&experiment.cluster, "a", "b") { [1, 2] } else { [2, 1] };
+        let [from, to] = [parent, child].map(|at| experiment.cluster.nodes[at].name.clone());
+        experiment.cluster.wait("one to relay to the other", |cluster| relays(cluster, &from, &to));
         let (readers, lost): (Vec<_>, Vec<_>) = both.into_iter().partition(|reader| reader.node == to);
-        let near = storm.readers_at(&[0]);
-        storm.begin(&readers);
-        near.iter().for_each(weft_tests::storm::Reader::mark);
-        storm.cluster.nodes[parent].kill();
+        let near = experiment.readers_at(&[0]);
+        experiment.begin(&readers);
+        near.iter().for_each(weft_tests::experiment::Reader::mark);
+        experiment.cluster.nodes[parent].kill();
         drop(lost);
-        storm.wait_for(&readers, &[]);
-        storm.cluster.wait("the child to take it from the owner", |cluster| relays(cluster, "a", &to));
-        storm.wait_for(&readers, &[]);
-        storm.end(readers, &[]);
-        storm.end_alone(near, &[]);
-        storm.cluster.nodes[parent].start();
-        storm.cluster.wait_formed();
+        experiment.wait_for(&readers, &[]);
+        experiment.cluster.wait("the child to take it from the owner", |cluster| relays(cluster, "a", &to));
+        experiment.wait_for(&readers, &[]);
+        experiment.end(readers, &[]);
+        experiment.end_alone(near, &[]);
+        experiment.cluster.nodes[parent].start();
+        experiment.cluster.wait_formed();
     }
-    storm.report.finish(MEDIAN_MAX);
+    experiment.report.finish(MEDIAN_MAX);
 }
 
 fn relays(cluster: &Cluster, from: &str, to: &str) -> bool {
@@ -227,22 +227,22 @@ fn relays(cluster: &Cluster, from: &str, to: &str) -> bool {
 #[test]
 fn of_a_leader_that_is_killed_and_owns_nothing() {
     let _limit = limit();
-    let mut storm = Storm::form("leader killed");
-    while storm.next_run(runs(), MEDIAN_MAX).is_some() {
-        let [leader, owner, third] = storm.roles()[..] else { unreachable!("three nodes") };
-        storm.publish_at(owner);
-        let readers = storm.readers_at(&[owner, third]);
-        storm.begin(&readers);
-        storm.cluster.nodes[leader].kill();
-        storm.cluster.wait("another one to lead", |cluster| {
+    let mut experiment = Experiment::form("leader killed");
+    while experiment.next_run(runs(), MEDIAN_MAX).is_some() {
+        let [leader, owner, third] = experiment.roles()[..] else { unreachable!("three nodes") };
+        experiment.publish_at(owner);
+        let readers = experiment.readers_at(&[owner, third]);
+        experiment.begin(&readers);
+        experiment.cluster.nodes[leader].kill();
+        experiment.cluster.wait("another one to lead", |cluster| {
             let status = cluster.nodes[third].status();
             status.is_some_and(|status| status["quorum"] == true && status["leader"] != *cluster.nodes[leader].name)
         });
-        storm.end(readers, &[]);
-        storm.cluster.nodes[leader].start();
-        storm.cluster.wait_formed();
+        experiment.end(readers, &[]);
+        experiment.cluster.nodes[leader].start();
+        experiment.cluster.wait_formed();
     }
-    storm.report.finish(MEDIAN_MAX);
+    experiment.report.finish(MEDIAN_MAX);
 }
 
 /// Three of five nodes are gone for a while. Streams go on, those who come get them, an encoder comes back to the owner; only
@@ -250,99 +250,101 @@ fn of_a_leader_that_is_killed_and_owns_nothing() {
 #[test]
 fn of_a_quorum_that_is_lost_and_comes_back() {
     let _limit = limit();
-    let mut storm = Storm::with("quorum lost", &["a", "b", "c", "d", "e"].map(Setup::new));
-    while let Some(run) = storm.next_run(runs(), MEDIAN_MAX) {
-        let [leader, owner, other, fourth, fifth] = storm.roles()[..] else { unreachable!("five nodes") };
-        let first = storm.publish_at(owner);
-        let kept = storm.cluster.publish(owner, "kept");
-        let name = storm.cluster.nodes[owner].name.clone();
-        storm.cluster.wait_owner("kept", Some(&name));
-        let readers = storm.readers_at(&[owner, other]);
-        storm.begin(&readers);
+    let mut experiment = Experiment::with("quorum lost", &["a", "b", "c", "d", "e"].map(Setup::new));
+    while let Some(run) = experiment.next_run(runs(), MEDIAN_MAX) {
+        let [leader, owner, other, fourth, fifth] = experiment.roles()[..] else { unreachable!("five nodes") };
+        let first = experiment.publish_at(owner);
+        let kept = experiment.cluster.publish(owner, "kept");
+        let name = experiment.cluster.nodes[owner].name.clone();
+        experiment.cluster.wait_owner("kept", Some(&name));
+        let readers = experiment.readers_at(&[owner, other]);
+        experiment.begin(&readers);
         for gone in [leader, fourth, fifth] {
-            storm.cluster.nodes[gone].kill();
+            experiment.cluster.nodes[gone].kill();
         }
         for at in [owner, other] {
-            wait::until("a node to be not ready", 20, || (storm.cluster.nodes[at].ready() == Some(503)).then_some(()));
+            wait::until("a node to be not ready", 20, || {
+                (experiment.cluster.nodes[at].ready() == Some(503)).then_some(())
+            });
         }
-        storm.wait_for(&readers, &[]);
+        experiment.wait_for(&readers, &[]);
         // Those who come: to a path that their node has, and to one that it has not yet.
-        let late = storm.readers_at(&[owner, other]);
-        late.iter().for_each(weft_tests::storm::Reader::mark);
-        let uri = format!("rtsp://{}/kept", storm.cluster.nodes[other].rtsp_address());
-        let mut player = weft_tests::rtsp::Player::start(storm.cluster.nodes[other].rtsp_address(), &uri);
+        let late = experiment.readers_at(&[owner, other]);
+        late.iter().for_each(weft_tests::experiment::Reader::mark);
+        let uri = format!("rtsp://{}/kept", experiment.cluster.nodes[other].rtsp_address());
+        let mut player = weft_tests::rtsp::Player::start(experiment.cluster.nodes[other].rtsp_address(), &uri);
         let unit = player.next(Instant::now() + Duration::from_secs(5)).expect("connected");
         assert!(unit.is_some(), "a path that the node has not had so far");
-        assert!(claim(storm.cluster.nodes[other].rtsp_address(), &format!("new{run}")).is_err(), "nothing new");
+        assert!(claim(experiment.cluster.nodes[other].rtsp_address(), &format!("new{run}")).is_err(), "nothing new");
         // An encoder comes back.
-        storm.hang_up(first);
-        let again = storm.reconnect_to(owner);
-        storm.wait_for(&readers, &[again]);
-        storm.go_on(&readers, away());
+        experiment.hang_up(first);
+        let again = experiment.reconnect_to(owner);
+        experiment.wait_for(&readers, &[again]);
+        experiment.go_on(&readers, away());
         let started = Instant::now();
         for gone in [leader, fourth, fifth] {
-            storm.cluster.nodes[gone].start();
+            experiment.cluster.nodes[gone].start();
         }
         for at in [other, leader] {
             let path = format!("back{run}-{at}");
-            drop(storm.cluster.publish(at, &path));
+            drop(experiment.cluster.publish(at, &path));
         }
-        storm.report.time("full service after the start of the majority", started.elapsed());
-        storm.cluster.wait_formed();
-        storm.end(readers, &[again]);
-        storm.end_alone(late, &[again]);
-        assert!(storm.is_going(again) && kept.is_going());
+        experiment.report.time("full service after the start of the majority", started.elapsed());
+        experiment.cluster.wait_formed();
+        experiment.end(readers, &[again]);
+        experiment.end_alone(late, &[again]);
+        assert!(experiment.is_going(again) && kept.is_going());
     }
-    storm.report.finish(MEDIAN_MAX);
+    experiment.report.finish(MEDIAN_MAX);
 }
 
 /// The encoder comes back to the same node, which nobody has missed yet.
 #[test]
 fn of_an_owner_that_is_killed_and_started_at_once() {
     let _limit = limit();
-    let mut storm = Storm::form("owner killed and started at once");
-    while let Some(run) = storm.next_run(runs(), MEDIAN_MAX) {
-        let [owner, other, third] = places(&storm, run % 2 == 1);
-        storm.publish_at(owner);
-        let readers = storm.readers_at(&[other, third]);
-        storm.begin(&readers);
-        let killed = storm.cluster.nodes[owner].kill();
-        storm.cluster.nodes[owner].start();
-        storm.report.time("away", killed.elapsed());
-        let who = storm.reconnect_to(owner);
-        storm.report.time("publisher taken", killed.elapsed());
-        storm.end(readers, &[who]);
-        storm.cluster.wait_formed();
+    let mut experiment = Experiment::form("owner killed and started at once");
+    while let Some(run) = experiment.next_run(runs(), MEDIAN_MAX) {
+        let [owner, other, third] = places(&experiment, run % 2 == 1);
+        experiment.publish_at(owner);
+        let readers = experiment.readers_at(&[other, third]);
+        experiment.begin(&readers);
+        let killed = experiment.cluster.nodes[owner].kill();
+        experiment.cluster.nodes[owner].start();
+        experiment.report.time("away", killed.elapsed());
+        let who = experiment.reconnect_to(owner);
+        experiment.report.time("publisher taken", killed.elapsed());
+        experiment.end(readers, &[who]);
+        experiment.cluster.wait_formed();
     }
-    storm.report.finish(MEDIAN_MAX);
+    experiment.report.finish(MEDIAN_MAX);
 }
 
 /// All nodes one after the other, the owner each time: the path goes to the next one's standby.
 fn restarted_in_turn(name: &str, drained: bool) {
     let _limit = limit();
-    let mut storm = Storm::form(name);
-    while let Some(run) = storm.next_run(3 * runs(), MEDIAN_MAX) {
+    let mut experiment = Experiment::form(name);
+    while let Some(run) = experiment.next_run(3 * runs(), MEDIAN_MAX) {
         let [owner, next, third] = [run, run + 1, run + 2].map(|at| at % 3);
-        storm.publish_at(owner);
-        let who = storm.stand_by_at(next);
-        let readers = storm.readers_at(&[next, third]);
-        storm.begin(&readers);
+        experiment.publish_at(owner);
+        let who = experiment.stand_by_at(next);
+        let readers = experiment.readers_at(&[next, third]);
+        experiment.begin(&readers);
         if drained {
-            let wish = format!("/cluster/nodes/{}/drain", storm.cluster.nodes[owner].name);
-            let answer = storm.cluster.nodes[owner].send("POST", &wish, &json!({"deadlineSeconds": 1}));
+            let wish = format!("/cluster/nodes/{}/drain", experiment.cluster.nodes[owner].name);
+            let answer = experiment.cluster.nodes[owner].send("POST", &wish, &json!({"deadlineSeconds": 1}));
             assert_eq!(answer.status, 200, "{}", answer.body);
-            storm.cluster.wait("it to be empty", |cluster| {
+            experiment.cluster.wait("it to be empty", |cluster| {
                 let view = cluster.nodes[next].get(&wish).unwrap_or_default();
                 view["agreed"] == true && view["publishers"] == 0 && view["readers"] == 0
             });
         }
-        storm.cluster.nodes[owner].terminate();
-        storm.wait_for(&readers, &[who]);
-        storm.cluster.nodes[owner].start();
-        storm.cluster.wait_formed();
-        storm.end(readers, &[who]);
+        experiment.cluster.nodes[owner].terminate();
+        experiment.wait_for(&readers, &[who]);
+        experiment.cluster.nodes[owner].start();
+        experiment.cluster.wait_formed();
+        experiment.end(readers, &[who]);
     }
-    storm.report.finish(MEDIAN_MAX);
+    experiment.report.finish(MEDIAN_MAX);
 }
 
 #[test]
@@ -359,37 +361,37 @@ fn of_nodes_that_are_restarted_in_turn() {
 #[test]
 fn of_all_nodes_that_die_at_once_and_come_back() {
     let _limit = limit();
-    let mut storm = Storm::form("all killed");
-    while let Some(run) = storm.next_run(runs(), MEDIAN_MAX) {
-        storm.publish_at(run % 3);
-        let before = storm.readers_at(&[0, 1, 2]);
-        before.into_iter().for_each(weft_tests::storm::Reader::stop);
-        let told = playlist(&storm.cluster, run % 3);
-        for node in &mut storm.cluster.nodes {
+    let mut experiment = Experiment::form("all killed");
+    while let Some(run) = experiment.next_run(runs(), MEDIAN_MAX) {
+        experiment.publish_at(run % 3);
+        let before = experiment.readers_at(&[0, 1, 2]);
+        before.into_iter().for_each(weft_tests::experiment::Reader::stop);
+        let told = playlist(&experiment.cluster, run % 3);
+        for node in &mut experiment.cluster.nodes {
             node.kill();
         }
         let started = Instant::now();
-        storm.cluster.nodes.iter_mut().for_each(weft_tests::cluster::Node::start);
-        storm.reconnect_to((run + 1) % 3);
-        storm.report.time("publisher taken", started.elapsed());
-        storm.cluster.wait_owner(PATH, Some(&storm.cluster.nodes[(run + 1) % 3].name));
-        let readers = storm.readers_at(&[0, 1, 2]);
-        storm.report.time("all readers served", started.elapsed());
-        storm.begin(&readers);
-        storm.cluster.wait_formed();
-        storm.end(readers, &[]);
+        experiment.cluster.nodes.iter_mut().for_each(weft_tests::cluster::Node::start);
+        experiment.reconnect_to((run + 1) % 3);
+        experiment.report.time("publisher taken", started.elapsed());
+        experiment.cluster.wait_owner(PATH, Some(&experiment.cluster.nodes[(run + 1) % 3].name));
+        let readers = experiment.readers_at(&[0, 1, 2]);
+        experiment.report.time("all readers served", started.elapsed());
+        experiment.begin(&readers);
+        experiment.cluster.wait_formed();
+        experiment.end(readers, &[]);
         // Whoever watched goes on: no number is given again.
-        let next = playlist(&storm.cluster, run % 3);
+        let next = playlist(&experiment.cluster, run % 3);
         let end = told.sequence + told.segments.len() as u64;
         assert!(next.sequence >= end && next.discontinuities >= told.discontinuities, "{next:?} after {told:?}");
     }
-    storm.report.finish(MEDIAN_MAX);
+    experiment.report.finish(MEDIAN_MAX);
 }
 
 /// A node that was alone with its publisher has a gap where the others had something else in the time of what it listed last.
-fn wait_without_gaps(storm: &Storm, at: usize) {
+fn wait_without_gaps(experiment: &Experiment, at: usize) {
     wait::until("gaps to be listed no longer", 30, || {
-        playlist(&storm.cluster, at).segments.iter().all(|segment| !segment.gap).then_some(())
+        playlist(&experiment.cluster, at).segments.iter().all(|segment| !segment.gap).then_some(())
     });
 }
 

@@ -11,12 +11,12 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use serde_json::Value;
-use weft_tests::clients::{Client, Way};
+use weft_tests::clients::{Client, Transport};
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::figures::Figures;
 use weft_tests::media::{Audio, Media, Video};
-use weft_tests::numbered::{Numbered, Strict};
+use weft_tests::numbered::{NumberedPublisher, StrictReader};
 use weft_tests::publisher::Refused;
 
 /// Runs without a wish.
@@ -45,14 +45,14 @@ fn limit() -> Deadline {
 }
 
 /// A path with a publisher, one that stands by, and a reader.
-struct Scene {
+struct StandbyFixture {
     path: String,
-    first: Option<Numbered>,
-    second: Option<Numbered>,
-    reader: Strict,
+    first: Option<NumberedPublisher>,
+    second: Option<NumberedPublisher>,
+    reader: StrictReader,
 }
 
-impl Scene {
+impl StandbyFixture {
     /// The publisher at `owner`, the standby at `waits`, the reader at `reads`; all is well when this returns.
     fn set(cluster: &Cluster, path: &str, [owner, waits, reads]: [usize; 3]) -> Self {
         let reading = cluster.nodes[reads].rtsp_address();
@@ -67,7 +67,7 @@ impl Scene {
         if owner != waits {
             cluster.wait_standby(path, waits);
         }
-        let mut reader = Strict::start(reading, path);
+        let mut reader = StrictReader::start(reading, path);
         ok(cluster, reader.read_from(FIRST, 10));
         Self { path: path.to_owned(), first: Some(first), second: Some(second), reader }
     }
@@ -128,7 +128,7 @@ fn of_an_owner_that_is_killed() {
             2 => ([second, third, leader], &mut other),
             _ => ([leader, third, second], &mut leading),
         };
-        let mut scene = Scene::set(&cluster, &format!("cam{run}"), places);
+        let mut scene = StandbyFixture::set(&cluster, &format!("cam{run}"), places);
         let epoch = cluster.wait_owner(&scene.path, Some(&cluster.nodes[places[0]].name));
         cluster.nodes[places[0]].kill();
         figures.add(scene.taken_over(&cluster));
@@ -155,7 +155,7 @@ fn of_an_owner_that_is_stopped_and_its_publisher_stands_by_afterwards() {
             0 => ([second, leader, third], &mut other),
             _ => ([leader, second, third], &mut leading),
         };
-        let mut scene = Scene::set(&cluster, &format!("cam{run}"), places);
+        let mut scene = StandbyFixture::set(&cluster, &format!("cam{run}"), places);
         cluster.nodes[places[0]].freeze();
         figures.add(scene.taken_over(&cluster));
         cluster.nodes[places[0]].thaw();
@@ -163,7 +163,7 @@ fn of_an_owner_that_is_stopped_and_its_publisher_stands_by_afterwards() {
         // What the stopped node has still sent reaches nobody, and there is no way back.
         ok(&cluster, scene.reader.read_for(Duration::from_secs(1)));
         assert_eq!(scene.reader.take_changes(), []);
-        assert!([&scene.first, &scene.second].into_iter().flatten().all(Numbered::is_going));
+        assert!([&scene.first, &scene.second].into_iter().flatten().all(NumberedPublisher::is_going));
         // And once more, the other way round.
         scene.second = None;
         ok(&cluster, scene.reader.read_from(FIRST, 30));
@@ -180,9 +180,9 @@ fn of_a_publisher_that_leaves() {
     let cluster = Cluster::form(&["a", "b", "c"]);
     let mut figures = Figures::new("publisher gone");
     while let Some(run) = figures.next_run(runs(), MEDIAN_MAX) {
-        let mut scene = Scene::set(&cluster, &format!("cam{run}"), [run % 3, (run + 1) % 3, (run + 2) % 3]);
+        let mut scene = StandbyFixture::set(&cluster, &format!("cam{run}"), [run % 3, (run + 1) % 3, (run + 2) % 3]);
         // A second reader where the first publisher was, which has the path relayed from now on.
-        let mut near = Strict::start(cluster.nodes[run % 3].rtsp_address(), &scene.path);
+        let mut near = StrictReader::start(cluster.nodes[run % 3].rtsp_address(), &scene.path);
         ok(&cluster, near.read_from(FIRST, 5));
         scene.first = None;
         figures.add(scene.taken_over(&cluster));
@@ -199,14 +199,14 @@ fn of_a_publisher_that_stalls_and_there_is_no_way_back() {
     let mut figures = Figures::new("publisher stalled");
     while let Some(run) = figures.next_run(runs(), MEDIAN_MAX) {
         let places = [run % 3, (run + 1) % 3, (run + 2) % 3];
-        let mut scene = Scene::set(&cluster, &format!("cam{run}"), places);
-        scene.first.iter().for_each(Numbered::fall_silent);
+        let mut scene = StandbyFixture::set(&cluster, &format!("cam{run}"), places);
+        scene.first.iter().for_each(NumberedPublisher::fall_silent);
         figures.add(scene.taken_over(&cluster));
-        scene.first.iter().for_each(Numbered::wake_up);
+        scene.first.iter().for_each(NumberedPublisher::wake_up);
         cluster.wait_standby(&scene.path, places[0]);
         ok(&cluster, scene.reader.read_for(Duration::from_secs(1)));
         assert_eq!(scene.reader.take_changes(), [], "there is no way back");
-        assert!(scene.first.as_ref().is_some_and(Numbered::is_going));
+        assert!(scene.first.as_ref().is_some_and(NumberedPublisher::is_going));
         let why = cluster.nodes[places[2]].ask(&format!("/cluster/why/{}", scene.path));
         let (why, next) = (why["why"].to_string(), format!("on node {} takes over", cluster.nodes[places[0]].name));
         assert!(why.contains(&next), "{why}");
@@ -222,15 +222,15 @@ fn of_publishers_on_the_standbys_own_node() {
         (Figures::new("publisher gone, same node"), Figures::new("publisher stalled, same node"));
     while let Some(run) = gone.next_run(runs(), MEDIAN_MAX).or_else(|| stalled.next_run(runs(), MEDIAN_MAX)) {
         let places = [run % 3, run % 3, (run + 1) % 3];
-        let mut scene = Scene::set(&cluster, &format!("gone{run}"), places);
+        let mut scene = StandbyFixture::set(&cluster, &format!("gone{run}"), places);
         let lives = cluster.incarnations();
         let epoch = cluster.wait_owner(&scene.path, Some(&cluster.nodes[places[0]].name));
         scene.first = None;
         gone.add(scene.taken_over(&cluster));
         let after = cluster.wait_owner(&scene.path, Some(&cluster.nodes[places[0]].name));
         cluster.assert_unless_missed(&lives, after == epoch, "nobody is asked");
-        let mut scene = Scene::set(&cluster, &format!("stalled{run}"), places);
-        scene.first.iter().for_each(Numbered::fall_silent);
+        let mut scene = StandbyFixture::set(&cluster, &format!("stalled{run}"), places);
+        scene.first.iter().for_each(NumberedPublisher::fall_silent);
         stalled.add(scene.taken_over(&cluster));
         assert_eq!(cluster.nodes[places[2]].ask(&format!("/v3/paths/get/{}", scene.path))["takeovers"], 1);
     }
@@ -245,11 +245,11 @@ fn of_a_better_publisher_that_gets_its_path_back() {
     let cluster = Cluster::with(&["a", "b", "c"].map(setup));
     let [at, waits, reads] = [0, 1, 2].map(|node| cluster.nodes[node].rtsp_address());
     // By rank, not by who was first: without a query a publisher has rank 100.
-    let first = Numbered::start(at, "cam?standby=1&rank=1", FIRST).expect("published");
+    let first = NumberedPublisher::start(at, "cam?standby=1&rank=1", FIRST).expect("published");
     cluster.wait_owner("cam", Some("a"));
-    let _second = Numbered::start(waits, "cam", SECOND).expect("standing by");
+    let _second = NumberedPublisher::start(waits, "cam", SECOND).expect("standing by");
     cluster.wait_standby("cam", 1);
-    let mut reader = Strict::start(reads, "cam");
+    let mut reader = StrictReader::start(reads, "cam");
     ok(&cluster, reader.read_from(FIRST, 10));
     first.fall_silent();
     ok(&cluster, reader.read_from(SECOND, 30));
@@ -264,17 +264,17 @@ fn of_a_better_publisher_that_gets_its_path_back() {
 fn of_real_clients_over_two_protocols() {
     let _limit = Deadline::seconds(120);
     let media = Media::new(Video::H264, Audio::Aac);
-    let mut cluster = Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with_all_doors()));
+    let mut cluster = Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols()));
     let [leader, owner, waits] = roles(&cluster);
     let path = "live/cam";
-    let _lost = Client::Ffmpeg.publish_for_ever(&cluster.nodes[owner], Way::Tcp, path, media);
+    let _lost = Client::Ffmpeg.publish_for_ever(&cluster.nodes[owner], Transport::Tcp, path, media);
     cluster.wait_owner(path, Some(&cluster.nodes[owner].name));
     let query = format!("{path}?standby=1");
-    let mut standby = Client::Ffmpeg9.publish_for_ever(&cluster.nodes[waits], Way::Rtmp, &query, media);
+    let mut standby = Client::Ffmpeg9.publish_for_ever(&cluster.nodes[waits], Transport::Rtmp, &query, media);
     cluster.wait_standby(path, waits);
     let reads = &cluster.nodes[leader];
-    let readers = [Client::Ffmpeg, Client::GStreamer].map(|client| client.capture(reads, Way::Tcp, path, media));
-    let over_rtmp = Client::Ffmpeg9.capture(reads, Way::Rtmp, path, media);
+    let readers = [Client::Ffmpeg, Client::GStreamer].map(|client| client.capture(reads, Transport::Tcp, path, media));
+    let over_rtmp = Client::Ffmpeg9.capture(reads, Transport::Rtmp, path, media);
     let over_hls = Client::Ffmpeg9.capture_hls(reads, path);
     cluster.wait("all readers to be there", |cluster| {
         shown(cluster, leader, path)["readers"].as_array().is_some_and(|readers| readers.len() == 4)
@@ -306,10 +306,10 @@ fn of_what_can_stand_by_at_all() {
     let _limit = Deadline::seconds(60);
     let cluster = Cluster::form(&["a"]);
     let server = cluster.nodes[0].rtsp_address();
-    let _first = Numbered::start(server, "cam", FIRST).expect("published");
-    let bad = Numbered::start(server, "cam?standby=1&rank=0", SECOND);
+    let _first = NumberedPublisher::start(server, "cam", FIRST).expect("published");
+    let bad = NumberedPublisher::start(server, "cam?standby=1&rank=0", SECOND);
     assert!(matches!(bad, Err(Refused::Status(400))), "{bad:?}");
-    let good = Numbered::start(server, "cam?standby=1&rank=7", SECOND).expect("stands by");
+    let good = NumberedPublisher::start(server, "cam?standby=1&rank=7", SECOND).expect("stands by");
     cluster.wait("it to be ready", |cluster| {
         let path = shown(cluster, 0, "cam");
         path["standbys"][0]["rank"] == 7 && path["standbys"][0]["ready"] == true

@@ -55,8 +55,9 @@ fn join(server: SocketAddr, path: &str, contents: &Contents, knows_parts: bool) 
 fn the_first_playlist_lists_what_can_be_loaded() {
     let runs = runs();
     let _limit = Deadline::seconds(60 + 40 * runs as u64);
-    let mut cluster =
-        Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with_all_doors().with("hlsVariant: lowLatency")));
+    let mut cluster = Cluster::with(
+        &["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols().with("hlsVariant: lowLatency")),
+    );
     let mut figures = Figures::new("a playlist at a node without the path while its owner dies");
     for run in 0..runs {
         let leader = cluster.leader();

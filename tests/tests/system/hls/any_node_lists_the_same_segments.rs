@@ -15,14 +15,14 @@ use serde_json::Value;
 use weft_tests::balancer::Balancer;
 use weft_tests::browser::{Browser, screenshot};
 use weft_tests::clients::Client::{Ffmpeg, Ffmpeg9};
-use weft_tests::clients::Way::{Rtmp, Tcp};
-use weft_tests::clients::{Client, Way};
+use weft_tests::clients::Transport::{Rtmp, Tcp};
+use weft_tests::clients::{Client, Transport};
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::hls::{Contents, Playlist, Viewer};
 use weft_tests::http;
 use weft_tests::media::{Audio, Media, Video};
-use weft_tests::numbered::Numbered;
+use weft_tests::numbered::NumberedPublisher;
 use weft_tests::process::Process;
 
 /// RTMP has an application and a stream in it.
@@ -39,7 +39,7 @@ fn length() -> Duration {
 fn three(variant: &str) -> Cluster {
     // A newcomer may come late to a path whose publisher is gone, and its viewers are to wait for that.
     let more = format!("hlsVariant: {variant}\npathDefaults: {{readerHold: 60s}}");
-    Cluster::with(&NODES.map(|name| Setup::new(name).with_all_doors().with(&more)))
+    Cluster::with(&NODES.map(|name| Setup::new(name).with_all_protocols().with(&more)))
 }
 
 fn hls_of(cluster: &Cluster, nodes: &[usize]) -> Vec<SocketAddr> {
@@ -47,7 +47,7 @@ fn hls_of(cluster: &Cluster, nodes: &[usize]) -> Vec<SocketAddr> {
 }
 
 /// The publisher of one time: at another node each, over another protocol.
-fn publisher_of(turn: usize) -> (Client, Way, usize) {
+fn publisher_of(turn: usize) -> (Client, Transport, usize) {
     [(Ffmpeg, Tcp, 0), (Ffmpeg9, Tcp, 2), (Ffmpeg, Rtmp, 1), (Ffmpeg, Tcp, 0)][turn % 4]
 }
 
@@ -153,9 +153,9 @@ fn numbers_go_on_by_one_over_the_death_of_an_owner() {
     let _limit = Deadline::seconds(120);
     let mut cluster = three("lowLatency");
     let server = |cluster: &Cluster, at: usize| cluster.nodes[at].rtsp_address();
-    let _first = Numbered::start(server(&cluster, 0), PATH, 1).expect("published");
+    let _first = NumberedPublisher::start(server(&cluster, 0), PATH, 1).expect("published");
     cluster.wait_owner(PATH, Some("a"));
-    let _second = Numbered::start(server(&cluster, 1), &format!("{PATH}?standby=1"), 2).expect("it stands by");
+    let _second = NumberedPublisher::start(server(&cluster, 1), &format!("{PATH}?standby=1"), 2).expect("it stands by");
     cluster.wait_standby(PATH, 1);
     let both = |cluster: &Cluster| [1, 2].map(|at| listed(cluster, at, PATH));
     cluster.wait("four segments on both", |cluster| both(cluster).iter().all(|list| list.len() >= 4));

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use weft_tests::clients::Client::{Ffmpeg, Ffmpeg9};
-use weft_tests::clients::Way::Tcp;
+use weft_tests::clients::Transport::Tcp;
 use weft_tests::deadline::Deadline;
 use weft_tests::hls::{Contents, Viewer};
 use weft_tests::media::{Audio, Media, Video};

@@ -3,7 +3,7 @@
 use serde_json::Value;
 use weft_tests::browser::{Browser, Role, screenshot};
 use weft_tests::clients::Client::{Ffmpeg, Ffmpeg9};
-use weft_tests::clients::Way::{Rtmp, Tcp};
+use weft_tests::clients::Transport::{Rtmp, Tcp};
 use weft_tests::deadline::Deadline;
 use weft_tests::ffmpeg;
 use weft_tests::media::{Audio, Media, Video};

@@ -6,15 +6,15 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use weft_tests::clients::Client::Ffmpeg;
-use weft_tests::clients::Way::Tcp;
+use weft_tests::clients::Transport::Tcp;
 use weft_tests::deadline::Deadline;
 use weft_tests::figures::tell;
-use weft_tests::http::{Raw, fetch};
+use weft_tests::http::{BinaryAnswer, fetch};
 use weft_tests::media::{Audio, Media, Video};
 use weft_tests::server::Server;
 use weft_tests::{ffmpeg, tools, wait};
 
-fn get(server: SocketAddr, path: &str) -> Raw {
+fn get(server: SocketAddr, path: &str) -> BinaryAnswer {
     fetch(server, "GET", path, "", 20).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 

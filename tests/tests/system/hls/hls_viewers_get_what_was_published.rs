@@ -2,8 +2,8 @@
 //! segments. Errors in transport streams are failures: ffmpeg is told to explode.
 
 use weft_tests::clients::Client::{Ffmpeg, Ffmpeg9, GStreamer};
-use weft_tests::clients::Way::{Rtmp, Tcp};
-use weft_tests::clients::{Client, Way, contents};
+use weft_tests::clients::Transport::{Rtmp, Tcp};
+use weft_tests::clients::{Client, Transport, contents};
 use weft_tests::compare::{Tolerance, compare};
 use weft_tests::deadline::Deadline;
 use weft_tests::media::{Audio, Media, Video};
@@ -20,7 +20,7 @@ fn run(publisher: Client, video: Video, audio: Audio, variants: &[&str], readers
 }
 
 /// `way`: how the publisher's media comes.
-fn run_over(way: Way, publisher: Client, video: Video, audio: Audio, variants: &[&str], readers: &[Client]) {
+fn run_over(way: Transport, publisher: Client, video: Video, audio: Audio, variants: &[&str], readers: &[Client]) {
     let _deadline = Deadline::seconds(60 + 60 * variants.len() as u64);
     let media = Media::new(video, audio);
     let original = contents(&if publisher == GStreamer { media.matroska() } else { media.nut() });

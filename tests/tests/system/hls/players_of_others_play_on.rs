@@ -20,13 +20,13 @@ fn over_pauses_other_sizes_and_publishers_that_come_back() {
     };
     let mut players = Players::of(&server);
     let mut publisher = publish();
-    players.come("the first viewer", SMALL);
+    players.begin("the first viewer", SMALL);
     players.agree_with_playlists();
 
     let larger = (480, 270);
     publisher.go_on(larger);
     players.play_on("another size of the picture", Instant::now(), larger);
-    players.come("a viewer who comes late", larger);
+    players.begin("a viewer who comes late", larger);
 
     publisher.pause();
     sleep(Duration::from_secs(1));

@@ -7,7 +7,7 @@ use std::time::Duration;
 use weft_proto::webrtc::description::DESCRIPTION_BYTES_MAX;
 use weft_proto::webrtc::stun::{Class, Message, Role, Writer};
 use weft_tests::deadline::Deadline;
-use weft_tests::http::{self, Raw};
+use weft_tests::http::{self, BinaryAnswer};
 use weft_tests::process::Process;
 use weft_tests::server::Server;
 use weft_tests::{ffmpeg, wait};
@@ -33,12 +33,12 @@ fn served(more: &str) -> (Server, Process) {
     (server, publisher)
 }
 
-fn ask(server: &Server, method: &str, path: &str, kind: &str, body: &str) -> Raw {
+fn ask(server: &Server, method: &str, path: &str, kind: &str, body: &str) -> BinaryAnswer {
     let head = format!("Content-Type: {kind}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
     http::fetch(server.webrtc_address(), method, path, &head, 20).unwrap()
 }
 
-fn post(server: &Server, body: &str) -> Raw {
+fn post(server: &Server, body: &str) -> BinaryAnswer {
     ask(server, "POST", "/live/cam/whep", SDP, body)
 }
 

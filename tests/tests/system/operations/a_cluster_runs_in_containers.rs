@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use weft_tests::clients::{Capture, Client, Way};
+use weft_tests::clients::{Capture, Client, Transport};
 use weft_tests::compose::{Container, Project};
 use weft_tests::deadline::Deadline;
 use weft_tests::media::{Audio, FRAME_RATE, Media, Video};
@@ -29,7 +29,7 @@ fn a_stream_outlives_the_container_of_its_owner() {
     confined(a);
 
     let publisher = publish(&project, a);
-    let reader = Client::Ffmpeg.capture(&b, Way::Tcp, "cam", MEDIA);
+    let reader = Client::Ffmpeg.capture(&b, Transport::Tcp, "cam", MEDIA);
     let viewer = Client::Ffmpeg.capture_hls(&c, "cam");
     watch(&project, &[&reader, &viewer]);
 
@@ -54,7 +54,7 @@ fn a_stream_outlives_the_container_of_its_owner() {
     println!("the dead one is up again after {took:.1} s, at {is} instead of {was}");
 
     for node in [a, d] {
-        watch(&project, &[&Client::Ffmpeg.capture(&node, Way::Tcp, "cam", MEDIA)]);
+        watch(&project, &[&Client::Ffmpeg.capture(&node, Transport::Tcp, "cam", MEDIA)]);
         watch(&project, &[&Client::Ffmpeg.capture_hls(&node, "cam")]);
     }
     watch(&project, &[&reader, &viewer]);
@@ -96,7 +96,7 @@ fn confined(node: Container<'_>) {
 
 /// Publishes at a node, as an encoder does that tries again until it is let in.
 fn publish(project: &Project, node: Container<'_>) -> Process {
-    let start = || Client::Ffmpeg.publish_for_ever(&node, Way::Tcp, "cam", MEDIA);
+    let start = || Client::Ffmpeg.publish_for_ever(&node, Transport::Tcp, "cam", MEDIA);
     let mut publisher = start();
     project.wait(&format!("a publisher at {}", node.service), || {
         if publisher.ended().is_some() {

@@ -105,7 +105,7 @@ fn what_is_written_on_one_node_is_in_force_on_all() {
     assert!(has_path(&cluster.nodes[1], "cam"), "read where it was written");
     cluster.wait("the new camera to be read by one", |_| cameras.readers("cam") == 1);
     cluster.wait("the path on all nodes", |cluster| cluster.nodes.iter().all(|node| has_path(node, "cam")));
-    let visits = cameras.visits_of("cam").len();
+    let accesses = cameras.accesses_of("cam").len();
     // The defaults of all paths, and users.
     write(&cluster.nodes[2], "PATCH", "/v3/config/pathdefaults/patch", &json!({"readerHold": "7s"}));
     let before = revision(&cluster.nodes[2]).expect("a revision");
@@ -121,7 +121,7 @@ fn what_is_written_on_one_node_is_in_force_on_all() {
         })
     });
     assert!(undisturbed.is_going(), "a publisher of another path");
-    assert_eq!(cameras.visits_of("cam").len(), visits, "the source was left alone");
+    assert_eq!(cameras.accesses_of("cam").len(), accesses, "the source was left alone");
     // Back to before the users.
     write(&cluster.nodes[1], "POST", "/cluster/config/rollback", &json!({"revision": before}));
     let global = cluster.nodes[1].get("/v3/config/global/get").expect("the keys");

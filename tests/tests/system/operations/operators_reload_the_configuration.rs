@@ -8,6 +8,7 @@ use weft_tests::deadline::Deadline;
 use weft_tests::process::{Process, code};
 use weft_tests::rtsp::Player;
 use weft_tests::server::{Ports, Server};
+use weft_tests::sys::Signal;
 use weft_tests::{ffmpeg, ports, tools, wait};
 
 const RELOADED: &str = "configuration reloaded";
@@ -160,7 +161,7 @@ fn a_path_that_is_removed_ends_and_the_others_go_on() {
 fn a_hang_up_reads_the_file_and_the_certificate_again() {
     let _limit = Deadline::seconds(60);
     let server = Server::start();
-    server.process.signal(libc::SIGHUP);
+    server.process.signal(Signal::HangUp);
     server.wait_log(&[RELOADED]);
     let shown = || {
         let mut openssl = Command::new("openssl");

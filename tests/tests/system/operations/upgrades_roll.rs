@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use weft_tests::cluster::Cluster;
 use weft_tests::deadline::Deadline;
-use weft_tests::numbered::Strict;
+use weft_tests::numbered::StrictReader;
 use weft_tests::{tools, wait};
 
 /// What a node says when it reads an entry of the next level.
@@ -47,7 +47,7 @@ fn check_all_ways(cluster: &Cluster, round: &str) {
         let _publisher = cluster.publish_numbered(from, &path, FIRST);
         cluster.wait_owner(&path, Some(&cluster.nodes[from].name));
         for node in &cluster.nodes {
-            let mut reader = Strict::start(node.rtsp_address(), &path);
+            let mut reader = StrictReader::start(node.rtsp_address(), &path);
             ok(cluster, reader.read_from(FIRST, 15));
         }
     }
@@ -63,7 +63,7 @@ fn node_by_node_while_it_is_read() {
     let first = cluster.publish_numbered(one, "cam", FIRST);
     let second = cluster.publish_numbered(two, "cam?standby=1", SECOND);
     cluster.wait_standby("cam", two);
-    let mut reader = Strict::start(cluster.nodes[three].rtsp_address(), "cam");
+    let mut reader = StrictReader::start(cluster.nodes[three].rtsp_address(), "cam");
     ok(&cluster, reader.read_from(FIRST, 10));
 
     upgrade(&mut cluster, one);
@@ -81,7 +81,7 @@ fn node_by_node_while_it_is_read() {
     assert_eq!(changes, [SECOND, FIRST], "the reader has noticed nothing else");
     assert!(levels(&cluster).iter().all(|level| *level == Some(2)), "one node does not know the next level");
 
-    let mut elsewhere = Strict::start(cluster.nodes[two].rtsp_address(), "cam");
+    let mut elsewhere = StrictReader::start(cluster.nodes[two].rtsp_address(), "cam");
     ok(&cluster, elsewhere.read_from(FIRST, 10));
     assert!(cluster.nodes.iter().all(|node| !node.log().contains(NEXT_LEVEL)));
     upgrade(&mut cluster, three);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use weft_tests::clients::Client::Ffmpeg;
-use weft_tests::clients::Way::Tcp;
+use weft_tests::clients::Transport::Tcp;
 use weft_tests::deadline::Deadline;
 use weft_tests::media::{Audio, Media, Video};
 use weft_tests::origin::Origin;
@@ -13,10 +13,10 @@ use weft_tests::wait;
 
 /// Ways of ffmpeg's muxer to write the same media: name, options. A playlist of one file is to list all of it: when it is
 /// cut ffmpeg does not count on the number of the first segment.
-type Ways<'a> = &'a [(&'a str, &'a str)];
+type MuxerOptions<'a> = &'a [(&'a str, &'a str)];
 
 /// Pulls what each way writes, and holds what readers get against the original.
-fn comes_unaltered(media: Media, ways: Ways<'_>) {
+fn comes_unaltered(media: Media, ways: MuxerOptions<'_>) {
     let origin = Origin::start();
     std::fs::write(origin.file("key"), [7; 16]).expect("write a key");
     std::fs::write(origin.file("key.info"), "../key\nkey\n").expect("write what the muxer wants to know of it");

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use weft_tests::deadline::Deadline;
 use weft_tests::figures::Figures;
-use weft_tests::numbered::{Numbered, due, number};
+use weft_tests::numbered::{NumberedPublisher, due, number};
 use weft_tests::origin::Origin;
 use weft_tests::rtsp::{Arrival, Player};
 use weft_tests::server::Server;
@@ -18,8 +18,8 @@ const SETTLED: Duration = Duration::from_secs(6);
 const MEASURED: Duration = Duration::from_secs(6);
 
 /// Publishes to an origin.
-fn publish(origin: &Server) -> Numbered {
-    let publisher = Numbered::start(origin.rtsp_address(), "live/cam", 1).expect("it may publish");
+fn publish(origin: &Server) -> NumberedPublisher {
+    let publisher = NumberedPublisher::start(origin.rtsp_address(), "live/cam", 1).expect("it may publish");
     origin.wait_ready("live/cam");
     publisher
 }

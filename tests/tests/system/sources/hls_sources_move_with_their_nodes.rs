@@ -47,7 +47,8 @@ impl Sources {
         std::fs::create_dir(origin.file("0")).expect("make a folder");
         let options = "-hls_flags delete_segments -hls_segment_filename 0/%d.ts 0/index.m3u8";
         let muxer = origin.mux(Media::new(Video::H264, Audio::Aac), options);
-        let other = |number: usize| std::os::unix::fs::symlink("0", origin.file(&number.to_string())).expect("a link");
+        let other =
+            |number: usize| weft_tests::sys::link_folder("0", origin.file(&number.to_string())).expect("a link");
         (1..count).for_each(other);
         let playlist = origin.file("0/index.m3u8");
         wait::until("a playlist", 30, || playlist.is_file().then_some(()));
@@ -125,7 +126,7 @@ fn each_is_pulled_once_and_every_node_shows_and_serves_it() {
     let owners: Vec<_> = (0..6).filter_map(|number| cluster.owner_of(&path(number))).collect();
     assert_eq!(owners.len(), 6);
     assert!((0..3).any(|node| owners[0] != node && owners.contains(&node)), "one node pulls all: {owners:?}");
-    assert_eq!(sources.origin.visits().len(), 6, "nobody else has asked");
+    assert_eq!(sources.origin.accesses().len(), 6, "nobody else has asked");
 }
 
 #[test]
@@ -150,9 +151,9 @@ fn one_is_moved_by_command_and_its_readers_go_on() {
             readers.map(|reader| reader.join().expect("a reader that goes on"))
         });
         gaps.into_iter().for_each(|gap| figures.add(gap));
-        let visits = sources.origin.visits_of(playlist);
-        assert_eq!(visits.len(), run + 2);
-        assert!(visits[run + 1].from < visits[run].until.expect("it is over"), "made before the other was broken");
+        let accesses = sources.origin.accesses_of(playlist);
+        assert_eq!(accesses.len(), run + 2);
+        assert!(accesses[run + 1].from < accesses[run].until.expect("it is over"), "made before the other was broken");
     }
     sources.assert_overlap();
     figures.print();
@@ -170,7 +171,7 @@ fn those_of_a_killed_node_are_pulled_by_others() {
     let dies = cluster.owner_of(&path(0)).expect("somebody pulls it");
     for _ in 0..runs {
         let its: Vec<usize> = (0..6).filter(|number| cluster.owner_of(&path(*number)) == Some(dies)).collect();
-        let count = |number: &usize| sources.origin.visits_of(&sources.playlists[*number]).len();
+        let count = |number: &usize| sources.origin.accesses_of(&sources.playlists[*number]).len();
         let others: Vec<usize> = (0..6).filter(|number| !its.contains(number)).collect();
         let kept: Vec<usize> = others.iter().map(count).collect();
         let mut reader = Reader::start(&cluster, (dies + 1) % 3, &path(0));
@@ -178,8 +179,8 @@ fn those_of_a_killed_node_are_pulled_by_others() {
         gaps.add(reader.read(Duration::from_secs(8)));
         cluster.wait_pulled(&sources.origin, &sources.playlists);
         for number in &its {
-            let visits = sources.origin.visits_of(&sources.playlists[*number]);
-            back.add(visits.last().expect("somebody came").from.saturating_duration_since(killed));
+            let accesses = sources.origin.accesses_of(&sources.playlists[*number]);
+            back.add(accesses.last().expect("somebody came").from.saturating_duration_since(killed));
         }
         cluster.nodes[dies].start();
         cluster.wait_formed();
@@ -226,9 +227,9 @@ fn those_of_a_drained_node_are_pulled_by_others_first() {
         cluster.nodes[other].get(&drain).is_some_and(|view| view["publishers"] == 0)
     });
     cluster.wait_pulled(&sources.origin, &sources.playlists);
-    for visits in sources.playlists.iter().map(|playlist| sources.origin.visits_of(playlist)) {
-        let moved = visits.windows(2).all(|pair| pair[0].until.is_some_and(|until| pair[1].from < until));
-        assert!(visits.len() <= 2 && moved, "made before the other was broken: {visits:?}");
+    for accesses in sources.playlists.iter().map(|playlist| sources.origin.accesses_of(playlist)) {
+        let moved = accesses.windows(2).all(|pair| pair[0].until.is_some_and(|until| pair[1].from < until));
+        assert!(accesses.len() <= 2 && moved, "made before the other was broken: {accesses:?}");
     }
     assert!((0..6).all(|number| cluster.owner_of(&path(number)).is_some_and(|owner| owner != drained)));
     sources.assert_overlap();
@@ -239,12 +240,12 @@ fn one_on_demand_is_pulled_once_for_readers_of_all_nodes() {
     let _limit = Deadline::seconds(90);
     let sources = Sources::start(1);
     let cluster = sources.cluster(", sourceOnDemand: yes, sourceOnDemandCloseAfter: 500ms");
-    assert_eq!(sources.origin.visits().len(), 0);
+    assert_eq!(sources.origin.accesses().len(), 0);
     let mut readers = [0, 1, 2].map(|node| Reader::start(&cluster, node, &path(0)));
     readers.iter_mut().for_each(Reader::next);
-    assert_eq!(sources.origin.visits().len(), 1);
+    assert_eq!(sources.origin.accesses().len(), 1);
     drop(readers);
     // Relays stay for ten seconds after their last reader.
     cluster.wait("the origin to be let go", |_| sources.origin.readers(&sources.playlists[0]) == 0);
-    assert_eq!(sources.origin.visits().len(), 1);
+    assert_eq!(sources.origin.accesses().len(), 1);
 }

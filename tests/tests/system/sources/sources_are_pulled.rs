@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use weft_proto::rtsp::machine::ClientMachine;
 use weft_tests::camera::{Cameras, MOVED, ODD, SHY};
 use weft_tests::clients::Client::Ffmpeg;
-use weft_tests::clients::Way::{Rtmp, Tcp};
+use weft_tests::clients::Transport::{Rtmp, Tcp};
 use weft_tests::compare::Tolerance;
 use weft_tests::deadline::Deadline;
 use weft_tests::media::{Audio, Media, Video};
@@ -130,7 +130,7 @@ fn a_source_on_demand_is_pulled_while_somebody_reads() {
         "",
         &format!("  cam: {{source: '{url}', {keys}}}\n  '~^proxied/(.+)$': {{source: '{expression}', {keys}}}\n"),
     );
-    assert_eq!(cameras.visits().len(), 0);
+    assert_eq!(cameras.accesses().len(), 0);
     for (path, camera) in [("cam", "a"), ("proxied/b/c", "b/c")] {
         let mut player = Player::start(node.rtsp_address(), &node.rtsp(path));
         player.next(Instant::now() + Duration::from_secs(5)).expect("a connection").expect("media");
@@ -188,7 +188,7 @@ fn cameras_with_odd_manners_are_pulled_and_followed_where_they_are() {
             (node.path(path)?["inboundBytes"].as_u64()? > 2 * 8_000).then_some(())
         });
     }
-    assert_eq!([ODD, SHY, "a"].map(|camera| cameras.visits_of(camera).len()), [1, 1, 1], "none began anew");
+    assert_eq!([ODD, SHY, "a"].map(|camera| cameras.accesses_of(camera).len()), [1, 1, 1], "none began anew");
     node.wait_log(&["closed by the server", "by the second client"]);
 }
 
@@ -202,10 +202,10 @@ fn a_reload_touches_only_the_sources_that_differ() {
     let paths = [path("kept", ""), path("changed", ", rtspRangeType: npt, rtspRangeStart: 0s"), path("new", "")];
     node.rewrite(&(node.ports().configuration("") + &paths.concat()));
     wait::until("the new sources", 20, || {
-        let began_anew = cameras.visits_of("changed").len() == 2 && cameras.readers("changed") == 1;
+        let began_anew = cameras.accesses_of("changed").len() == 2 && cameras.readers("changed") == 1;
         (began_anew && cameras.readers("new") == 1 && cameras.readers("dropped") == 0).then_some(())
     });
-    assert_eq!(cameras.visits_of("kept").len(), 1);
+    assert_eq!(cameras.accesses_of("kept").len(), 1);
     assert!(cameras.longest_overlap() < Duration::from_secs(1));
 }
 

@@ -63,16 +63,16 @@ fn kill_and_measure(count: usize, runs: usize, longest: Duration) {
     while all_back.next_run(runs, longest).or_else(|| overlaps.next_run(runs, OVERLAP_MAX)).is_some() {
         let (its, others): (Vec<&String>, Vec<&String>) =
             names.iter().partition(|name| cluster.owner_of(name) == Some(dies));
-        let kept: Vec<usize> = others.iter().map(|name| cameras.visits_of(name).len()).collect();
+        let kept: Vec<usize> = others.iter().map(|name| cameras.accesses_of(name).len()).collect();
         let mut lives = cluster.incarnations();
         lives.remove(&cluster.nodes[dies].name);
         let killed = cluster.nodes[dies].kill();
         let new_reader = |name: &str| {
-            let visits = cameras.visits_of(name);
-            visits
+            let accesses = cameras.accesses_of(name);
+            accesses
                 .into_iter()
-                .find(|visit| visit.from >= killed && visit.until.is_none())
-                .map(|visit| visit.from - killed)
+                .find(|access| access.from >= killed && access.until.is_none())
+                .map(|access| access.from - killed)
         };
         cluster.wait("its cameras to be read again", |_| {
             its.iter().all(|name| new_reader(name).is_some() && cameras.readers(name) == 1)
@@ -84,7 +84,7 @@ fn kill_and_measure(count: usize, runs: usize, longest: Duration) {
         cluster.wait_formed();
         its.iter().for_each(|path| cluster.move_to(dies, path));
         cluster.wait_pulled(&cameras, &names);
-        let still: Vec<usize> = others.iter().map(|name| cameras.visits_of(name).len()).collect();
+        let still: Vec<usize> = others.iter().map(|name| cameras.accesses_of(name).len()).collect();
         cluster.assert_unless_missed(&lives, still == kept, "no camera of another node is taken away from it");
         overlaps.add(cameras.longest_overlap_since(killed));
     }
@@ -178,7 +178,7 @@ fn a_source_on_demand_is_pulled_once_for_readers_of_all_nodes() {
     let _limit = Deadline::seconds(90);
     let (cameras, names) = (Cameras::start(), names(1));
     let cluster = cluster(&cameras, &names, ", sourceOnDemand: yes, sourceOnDemandCloseAfter: 500ms");
-    assert_eq!(cameras.visits().len(), 0);
+    assert_eq!(cameras.accesses().len(), 0);
     let read = |node: usize| {
         let server = cluster.nodes[node].rtsp_address();
         Player::start(server, &format!("rtsp://{server}/{}", names[0]))
@@ -187,11 +187,11 @@ fn a_source_on_demand_is_pulled_once_for_readers_of_all_nodes() {
     for player in &mut players {
         player.next(Instant::now() + Duration::from_secs(10)).expect("connected").expect("media");
     }
-    assert_eq!(cameras.visits().len(), 1);
+    assert_eq!(cameras.accesses().len(), 1);
     drop(players);
     // Relays stay for ten seconds after their last reader.
     cluster.wait("the camera to be let go", |_| cameras.readers(&names[0]) == 0);
-    assert_eq!(cameras.visits().len(), 1);
+    assert_eq!(cameras.accesses().len(), 1);
 }
 
 #[test]
@@ -221,7 +221,7 @@ fn sources_go_on_without_a_quorum_unless_they_are_exclusive() {
     (0..3).filter(|node| *node != stays).for_each(|node| cluster.nodes[node].start());
     cluster.wait_formed();
     cluster.wait_pulled(&cameras, &all);
-    let is_kept = its.iter().all(|path| cameras.visits_of(path).len() == 1);
+    let is_kept = its.iter().all(|path| cameras.accesses_of(path).len() == 1);
     cluster.assert_unless_missed(&lives, is_kept, "nor is it taken anew");
 }
 
@@ -252,15 +252,15 @@ fn a_source_is_moved_by_command_without_a_gap() {
 
 /// The next node is made to read before the one before is broken off.
 fn move_and_see(cluster: &Cluster, cameras: &Cameras, names: &[String], to: usize) {
-    let (before, lives) = (cameras.visits().len(), cluster.incarnations());
+    let (before, lives) = (cameras.accesses().len(), cluster.incarnations());
     cluster.move_to(to, &names[0]);
     cluster.wait_owner(&names[0], Some(&cluster.nodes[to].name));
     cluster.wait_pulled(cameras, names);
-    let visits = cameras.visits();
-    let is_one_more = visits.len() == before + 1;
+    let accesses = cameras.accesses();
+    let is_one_more = accesses.len() == before + 1;
     cluster.assert_unless_missed(&lives, is_one_more, "a camera that is moved has one more reader");
-    let until = visits[before - 1].until.expect("the first one is over");
-    let is_made_first = is_one_more && visits[before].from < until;
+    let until = accesses[before - 1].until.expect("the first one is over");
+    let is_made_first = is_one_more && accesses[before].from < until;
     cluster.assert_unless_missed(&lives, is_made_first, "made before the other is broken");
 }
 
@@ -278,7 +278,7 @@ fn drain_and_see(cluster: &Cluster, cameras: &Cameras, names: &[String]) -> Dura
     cluster.wait_pulled(cameras, names);
     let drained = cluster.wait_owned(&names[0]);
     let its: Vec<&String> = names.iter().filter(|name| cluster.wait_owned(name) == drained).collect();
-    let before: Vec<usize> = its.iter().map(|name| cameras.visits_of(name).len()).collect();
+    let before: Vec<usize> = its.iter().map(|name| cameras.accesses_of(name).len()).collect();
     let (begun, lives) = (Instant::now(), cluster.incarnations());
     let (other, label) = (&cluster.nodes[(drained + 1) % 3], &cluster.nodes[drained].name);
     let drain = format!("/cluster/nodes/{label}/drain");
@@ -287,9 +287,9 @@ fn drain_and_see(cluster: &Cluster, cameras: &Cameras, names: &[String]) -> Dura
     cluster.wait_pulled(cameras, names);
     for (name, before) in its.into_iter().zip(before) {
         assert_ne!(cluster.wait_owned(name), drained, "{name}");
-        let visits = cameras.visits_of(name);
-        let is_made_first =
-            visits.len() == before + 1 && visits[before - 1].until.is_some_and(|until| visits[before].from < until);
+        let accesses = cameras.accesses_of(name);
+        let is_made_first = accesses.len() == before + 1
+            && accesses[before - 1].until.is_some_and(|until| accesses[before].from < until);
         cluster.assert_unless_missed(&lives, is_made_first, "made once, before the other is broken");
     }
     assert_eq!(other.send("POST", &format!("/cluster/nodes/{label}/undrain"), &json!({})).status, 200);

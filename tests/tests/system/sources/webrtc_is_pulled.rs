@@ -6,7 +6,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 
 use weft_tests::clients::Client::Ffmpeg;
-use weft_tests::clients::Way::Tcp;
+use weft_tests::clients::Transport::Tcp;
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::media::{Audio, Media, Video};

@@ -4,7 +4,7 @@ use futures_util::StreamExt;
 use retina::client::{InitialTimestampPolicy, PlayOptions, Session, SessionOptions, SetupOptions};
 use retina::codec::CodecItem;
 use weft_tests::clients::Client::Ffmpeg;
-use weft_tests::clients::Way::Tcp;
+use weft_tests::clients::Transport::Tcp;
 use weft_tests::deadline::Deadline;
 use weft_tests::media::{Audio, Media, Video};
 use weft_tests::server::Server;

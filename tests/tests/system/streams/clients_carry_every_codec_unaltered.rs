@@ -4,8 +4,8 @@
 //! Together they go through every publisher, reader, transport and codec; `CLIENTS.md` is their table.
 
 use weft_tests::clients::Client::{Ffmpeg, Ffmpeg9, GStreamer};
-use weft_tests::clients::Way::{Rtmp, Rtmps, Tcp, Tls, Udp};
-use weft_tests::clients::{Client, Way, contents};
+use weft_tests::clients::Transport::{Rtmp, Rtmps, Tcp, Tls, Udp};
+use weft_tests::clients::{Client, Transport, contents};
 use weft_tests::compare::{Tolerance, compare};
 use weft_tests::deadline::Deadline;
 use weft_tests::media::{Audio, Media, Video};
@@ -13,10 +13,10 @@ use weft_tests::server::Server;
 
 /// One stream and its readers.
 struct Case {
-    publisher: (Client, Way),
+    publisher: (Client, Transport),
     video: Video,
     audio: Audio,
-    readers: &'static [(Client, Way)],
+    readers: &'static [(Client, Transport)],
 }
 
 /// Seconds that each reader records.
@@ -103,7 +103,7 @@ fn run(name: &str) {
 /// ffmpeg keeps times to the tick. GStreamer sets both ends against a clock of its own: as a publisher it times the
 /// reports that tie the tracks together when they happen to be sent, and as a reader it applies them when they come. RTMP
 /// rounds to milliseconds.
-fn tolerance(publisher: (Client, Way), reader: (Client, Way)) -> Tolerance {
+fn tolerance(publisher: (Client, Transport), reader: (Client, Transport)) -> Tolerance {
     let ends = [publisher, reader];
     if ends.iter().all(|(client, way)| *client != GStreamer || way.is_rtmp())
         && ends.iter().any(|(_, way)| way.is_rtmp())
@@ -176,7 +176,7 @@ The canvas was shown 26 ms after it was drawn, over two nodes (median). Pictures
 killed, for 1.9 s when it was stopped, and for 1.5 s when the publisher's was killed; all on one busy machine with two cores.
 ";
 
-fn pair(client: Client, way: Way) -> String {
+fn pair(client: Client, way: Transport) -> String {
     let name = match client {
         Ffmpeg => "ffmpeg",
         Ffmpeg9 => "ffmpeg 9",

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use weft_tests::deadline::Deadline;
 use weft_tests::rtsp::Player;
 use weft_tests::server::Server;
+use weft_tests::sys::Signal;
 use weft_tests::{ffmpeg, wait};
 
 /// Reads on until `enough` frames came after a jump that only another publisher makes; time must go forward throughout.
@@ -28,7 +29,7 @@ fn a_killed_publisher_comes_back_to_the_same_readers() {
     server.wait_ready("cam");
     let mut player = Player::start(server.rtsp_address(), &server.rtsp("cam"));
     let last = (0..30).map(|_| player.video(5).micros).last().unwrap();
-    first.signal(libc::SIGKILL);
+    first.signal(Signal::Kill);
     first.wait(5);
     wait::until("the path to be without publisher", 10, || (server.path("cam")?["source"].is_null()).then_some(()));
     let _second = ffmpeg::publish(&server, "cam", 1);

@@ -4,7 +4,7 @@ use serde_json::json;
 use weft_proto::rtsp::machine::ClientMachine;
 use weft_proto::rtsp::{Delivery, LowerTransport, Transport};
 use weft_tests::clients::Client::{Ffmpeg, Ffmpeg9, GStreamer};
-use weft_tests::clients::Way::{Multicast, Tcp};
+use weft_tests::clients::Transport::{Multicast, Tcp};
 use weft_tests::clients::contents;
 use weft_tests::compare::{Tolerance, compare};
 use weft_tests::deadline::Deadline;

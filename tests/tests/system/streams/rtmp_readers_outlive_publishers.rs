@@ -6,6 +6,7 @@ use weft_proto::rtmp::ClientEvent;
 use weft_tests::deadline::Deadline;
 use weft_tests::rtmp::{Connection, Player};
 use weft_tests::server::Server;
+use weft_tests::sys::Signal;
 use weft_tests::{ffmpeg, http, wait};
 
 /// Reads on until 25 frames came after the change; time must go forward throughout.
@@ -29,7 +30,7 @@ fn a_killed_publisher_comes_back_to_the_same_readers() {
     server.wait_ready("live/cam");
     let mut player = Player::start(server.rtmp_address(), "live/cam");
     let last = (0..30).map(|_| player.video(5).micros).last().unwrap();
-    first.signal(libc::SIGKILL);
+    first.signal(Signal::Kill);
     first.wait(5);
     wait::until("the path to be without publisher", 10, || {
         (server.path("live/cam")?["source"].is_null()).then_some(())

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use weft_tests::deadline::Deadline;
 use weft_tests::process::Process;
-use weft_tests::rtc::Rtc;
+use weft_tests::rtc::Aiortc;
 use weft_tests::server::Server;
 use weft_tests::urls::Urls as _;
 use weft_tests::{rust_files, tools};
@@ -12,10 +12,10 @@ use weft_tests::{rust_files, tools};
 /// Pictures of 36 seconds: a way without any sign of life is good for 30.
 const PICTURES: u64 = 900;
 
-fn start(arguments: &[&str]) -> Rtc {
+fn start(arguments: &[&str]) -> Aiortc {
     let mut python = Command::new(tools::python());
     python.arg(rust_files::root().join("tests/clients/rtc_without_consent.py")).args(arguments);
-    Rtc { process: Process::start(format!("aiortc without checks {}", arguments.join(" ")), python) }
+    Aiortc { process: Process::start(format!("aiortc without checks {}", arguments.join(" ")), python) }
 }
 
 #[test]

@@ -1,10 +1,10 @@
 //! Clients of WebRTC that are no browsers, both ways: aiortc, and the WHIP muxer of ffmpeg 9.
 
 use weft_tests::clients::Client::Ffmpeg9;
-use weft_tests::clients::Way::Tcp;
+use weft_tests::clients::Transport::Tcp;
 use weft_tests::deadline::Deadline;
 use weft_tests::media::{Audio, Media, Video};
-use weft_tests::rtc::{Rtc, ffmpeg_whip};
+use weft_tests::rtc::{Aiortc, ffmpeg_whip};
 use weft_tests::server::Server;
 use weft_tests::urls::Urls as _;
 use weft_tests::{decoded, ffmpeg, wait};
@@ -27,10 +27,10 @@ fn codecs(server: &Server, path: &str) -> Vec<String> {
 fn carry(video: &str, audio: &str, names: [&str; 2]) {
     let _limit = Deadline::seconds(120);
     let server = patient();
-    let mut publisher = Rtc::publish(&server.whip("cam"), video, audio);
+    let mut publisher = Aiortc::publish(&server.whip("cam"), video, audio);
     server.wait_ready("cam");
     assert_eq!(codecs(&server, "cam"), names);
-    let reader = Rtc::read(&server.whep("cam"));
+    let reader = Aiortc::read(&server.whep("cam"));
     let seen = reader.wait_played(50, 30);
     assert_eq!(seen["width"], 320, "{seen}");
     decoded::wait(&server.rtsp("cam"), 25, 25);
@@ -60,7 +60,7 @@ fn what_ffmpeg_publishes_over_whip_is_played_over_whep_and_rtsp() {
     let mut publisher = ffmpeg_whip(&server.whip("cam"));
     server.wait_ready("cam");
     assert_eq!(codecs(&server, "cam"), ["H264", "Opus"]);
-    let reader = Rtc::read(&server.whep("cam"));
+    let reader = Aiortc::read(&server.whep("cam"));
     reader.wait_played(50, 30);
     decoded::wait(&server.rtsp("cam"), 25, 25);
     publisher.assert_running();
@@ -73,7 +73,7 @@ fn what_ffmpeg_publishes_over_rtsp_is_played_by_aiortc() {
     let media = Media::new(Video::Vp8, Audio::Opus);
     let _publisher = Ffmpeg9.publish_for_ever(&server, Tcp, "cam", media);
     server.wait_ready("cam");
-    let reader = Rtc::read(&server.whep("cam"));
+    let reader = Aiortc::read(&server.whep("cam"));
     reader.wait_played(50, 30);
 }
 
@@ -82,7 +82,7 @@ fn what_ffmpeg_publishes_over_rtsp_is_played_by_aiortc() {
 fn a_track_of_which_nothing_comes_is_left_out() {
     let _limit = Deadline::seconds(60);
     let server = Server::start();
-    let _publisher = Rtc::publish_silent(&server.whip("cam"));
+    let _publisher = Aiortc::publish_silent(&server.whip("cam"));
     server.wait_ready("cam");
     assert_eq!(codecs(&server, "cam"), ["H264"]);
     server.wait_log(&["tracks left out, nothing comes of them", "tracks=Opus"]);
@@ -96,7 +96,7 @@ fn pictures_without_their_sound_are_played_by_aiortc() {
     let server = Server::start();
     let _publisher = ffmpeg::publish_rtmp(&server, "cam", 25);
     server.wait_ready("cam");
-    let reader = Rtc::read(&server.whep("cam"));
+    let reader = Aiortc::read(&server.whep("cam"));
     reader.wait_for("pictures", 30, |said| said["frames"].as_u64() >= Some(50));
 }
 
@@ -104,12 +104,12 @@ fn pictures_without_their_sound_are_played_by_aiortc() {
 fn who_publishes_again_goes_on_for_those_who_play() {
     let _limit = Deadline::seconds(120);
     let server = patient();
-    let first = Rtc::publish(&server.whip("cam"), "h264", "opus");
+    let first = Aiortc::publish(&server.whip("cam"), "h264", "opus");
     server.wait_ready("cam");
-    let mut reader = Rtc::read(&server.whep("cam"));
+    let mut reader = Aiortc::read(&server.whep("cam"));
     let before = reader.wait_played(25, 30)["frames"].as_u64().unwrap_or_default();
     first.leave();
-    let _second = Rtc::publish(&server.whip("cam"), "h264", "opus");
+    let _second = Aiortc::publish(&server.whip("cam"), "h264", "opus");
     reader.wait_played(before + 100, 30);
     reader.process.assert_running();
 }

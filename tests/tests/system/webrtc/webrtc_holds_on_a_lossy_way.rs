@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use weft_tests::browser::{Browser, Role, number, screenshot};
 use weft_tests::deadline::Deadline;
 use weft_tests::figures::tell;
-use weft_tests::rtc::Rtc;
+use weft_tests::rtc::Aiortc;
 use weft_tests::server::Server;
 use weft_tests::urls::Urls as _;
 use weft_tests::{ffmpeg, http};
@@ -162,7 +162,7 @@ fn concealed(reader: &Browser) -> f64 {
 
 /// A player that lost a reference for good shows nothing until it gets a random access point.
 fn repaired(server: &Server, what: &str) -> Vec<f64> {
-    let reader = Rtc::read_with_wishes(&server.whep(PATH));
+    let reader = Aiortc::read_with_wishes(&server.whep(PATH));
     let mut millis = reader.wait_wishes(4, 90);
     millis.sort_by(f64::total_cmp);
     tell(&format!("{what}: wish to keyframe, ms: {millis:.0?}"));
@@ -173,7 +173,7 @@ fn repaired(server: &Server, what: &str) -> Vec<f64> {
 fn a_publisher_that_makes_keyframes_when_asked_repairs_what_is_lost() {
     let _limit = Deadline::seconds(150);
     let server = served();
-    let _publisher = Rtc::publish(&server.whip(PATH), "h264", "opus");
+    let _publisher = Aiortc::publish(&server.whip(PATH), "h264", "opus");
     server.wait_ready(PATH);
     let millis = repaired(&server, "a publisher over WHIP");
     // It would make one every two seconds by itself.

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use weft_tests::browser::{Browser, Role, number, screenshot};
 use weft_tests::clients::Client::Ffmpeg9;
-use weft_tests::clients::Way::Tcp;
+use weft_tests::clients::Transport::Tcp;
 use weft_tests::cluster::{Cluster, Node, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::figures::{least_of_three, tell};
@@ -26,7 +26,7 @@ const BACK: Duration = Duration::from_secs(3);
 const PATIENT: &str = "webrtcTrackGatherTimeout: 10s";
 
 fn three() -> Cluster {
-    Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with_all_doors().with(PATIENT)))
+    Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols().with(PATIENT)))
 }
 
 /// The page that plays, with sound, and knows other nodes.

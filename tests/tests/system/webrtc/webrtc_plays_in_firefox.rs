@@ -3,7 +3,7 @@
 use serde_json::Value;
 use weft_tests::browser::{Browser, Role, number, screenshot};
 use weft_tests::clients::Client::Ffmpeg9;
-use weft_tests::clients::Way::Tcp;
+use weft_tests::clients::Transport::Tcp;
 use weft_tests::deadline::Deadline;
 use weft_tests::decoded;
 use weft_tests::media::{Audio, Media, Video};

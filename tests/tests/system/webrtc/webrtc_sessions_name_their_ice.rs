@@ -1,7 +1,7 @@
 //! Requests to a WHIP session say which ICE session they mean (RFC 9725 section 4.3.1): what comes late changes nothing.
 
 use weft_tests::deadline::Deadline;
-use weft_tests::http::{self, Raw};
+use weft_tests::http::{self, BinaryAnswer};
 use weft_tests::server::Server;
 
 const SDP: &str = "application/sdp";
@@ -22,7 +22,7 @@ fn offer(name: &str) -> String {
     )
 }
 
-fn ask(server: &Server, method: &str, path: &str, kind: &str, tag: Option<&str>, body: &str) -> Raw {
+fn ask(server: &Server, method: &str, path: &str, kind: &str, tag: Option<&str>, body: &str) -> BinaryAnswer {
     let tag = tag.map_or_else(String::new, |tag| format!("If-Match: {tag}\r\n"));
     let head = format!("{tag}Content-Type: {kind}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
     http::fetch(server.webrtc_address(), method, path, &head, 20).expect("an answer")

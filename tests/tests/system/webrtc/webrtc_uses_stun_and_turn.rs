@@ -4,11 +4,11 @@ use std::net::UdpSocket;
 
 use serde_json::Value;
 use weft_tests::clients::Client::Ffmpeg9;
-use weft_tests::clients::Way::Tcp;
+use weft_tests::clients::Transport::Tcp;
 use weft_tests::deadline::Deadline;
 use weft_tests::media::{Audio, Media, Video};
 use weft_tests::process::Process;
-use weft_tests::rtc::Rtc;
+use weft_tests::rtc::Aiortc;
 use weft_tests::server::{Ports, Server};
 use weft_tests::turn::{PASSWORD, Turn};
 use weft_tests::urls::Urls as _;
@@ -46,7 +46,7 @@ fn wait_kind(server: &Server, kind: &str) -> Value {
 }
 
 /// The candidates of the answer that a client got.
-fn candidates(client: &Rtc) -> Vec<String> {
+fn candidates(client: &Aiortc) -> Vec<String> {
     let said = client.wait_for("an answer", 20, |said| said["answer"].is_string());
     let answer = said["answer"].as_str().expect("a text").to_owned();
     answer.lines().filter_map(|line| line.strip_prefix("a=candidate:")).map(str::to_owned).collect()
@@ -58,7 +58,7 @@ fn a_node_is_reached_where_a_stun_server_sees_it() {
     let stun = Turn::start();
     let server = hidden(&stun.stun());
     let _publisher = publish(&server);
-    let reader = Rtc::read(&server.whep("cam"));
+    let reader = Aiortc::read(&server.whep("cam"));
     let told = candidates(&reader);
     let [only] = &told[..] else { panic!("{told:?}") };
     let (at, base) = (format!(" 127.0.0.1 {} typ srflx", server.ports().ice), format!("rport {}", server.ports().ice));
@@ -75,7 +75,7 @@ fn servers_for_clients_only_are_not_asked() {
     let url = format!("stun:{}", stun.local_addr().expect("an address"));
     let server = Server::configured(|ports| configuration(ports, &format!("{{url: '{url}', clientOnly: yes}}"), true));
     let _publisher = publish(&server);
-    let reader = Rtc::read(&server.whep("cam"));
+    let reader = Aiortc::read(&server.whep("cam"));
     reader.wait_for("pictures", 30, |said| said["frames"].as_u64() >= Some(25));
     wait_kind(&server, "host");
     let asked = stun.recv_from(&mut [0; 100]).map_err(|error| error.kind());
@@ -90,7 +90,7 @@ fn servers_may_change_while_a_node_runs() {
     let _publisher = publish(&server);
     server.rewrite(&configuration(&server.ports(), &stun.stun(), false));
     server.wait_log(&["media is seen at"]);
-    let reader = Rtc::read(&server.whep("cam"));
+    let reader = Aiortc::read(&server.whep("cam"));
     assert!(candidates(&reader).iter().any(|one| one.contains("typ srflx")));
 }
 
@@ -98,12 +98,12 @@ fn relayed(more: &str) {
     let _limit = Deadline::seconds(150);
     let turn = Turn::start();
     let server = hidden(&turn.turn(more, PASSWORD));
-    let publisher = Rtc::publish(&server.whip("cam"), "h264", "opus");
+    let publisher = Aiortc::publish(&server.whip("cam"), "h264", "opus");
     server.wait_ready("cam");
     let told = candidates(&publisher);
     assert!(matches!(&told[..], [only] if only.contains(" udp ") && only.contains(" typ relay raddr ")), "{told:?}");
     wait_kind(&server, "relay");
-    let reader = Rtc::read(&server.whep("cam"));
+    let reader = Aiortc::read(&server.whep("cam"));
     let frames = reader.wait_played(50, 30)["frames"].as_u64().unwrap_or_default();
     let bytes = |counter: &str| server.webrtc_sessions().iter().filter_map(|one| one[counter].as_u64()).max();
     let before = (bytes("inboundBytes"), bytes("outboundBytes"));
@@ -135,7 +135,7 @@ fn a_turn_server_that_refuses_is_named_and_nobody_else_suffers() {
     let _publisher = publish(&server);
     let url = format!("turn:127.0.0.1:{}", turn.port());
     server.wait_log(&["WAR", &url, "it refuses the user or the password"]);
-    let reader = Rtc::read(&server.whep("cam"));
+    let reader = Aiortc::read(&server.whep("cam"));
     reader.wait_for("pictures", 30, |said| said["frames"].as_u64() >= Some(50));
     wait_kind(&server, "host");
     let told = candidates(&reader);
@@ -148,7 +148,7 @@ fn a_turn_server_that_comes_back_is_used_again() {
     let mut turn = Turn::start();
     let server = hidden(&turn.turn("", PASSWORD));
     let _publisher = publish(&server);
-    let first = Rtc::read(&server.whep("cam"));
+    let first = Aiortc::read(&server.whep("cam"));
     first.wait_for("pictures", 30, |said| said["frames"].as_u64() >= Some(50));
     let allocated = || server.process.log().matches("media is relayed at").count();
     assert_eq!(allocated(), 1, "one allocation for all sessions");
@@ -156,7 +156,7 @@ fn a_turn_server_that_comes_back_is_used_again() {
     server.wait_log(&["TURN server", "it is asked again later"]);
     turn.start_again();
     wait::until("another allocation", 60, || (allocated() == 2).then_some(()));
-    let second = Rtc::read(&server.whep("cam"));
+    let second = Aiortc::read(&server.whep("cam"));
     second.wait_for("pictures", 30, |said| said["frames"].as_u64() >= Some(50));
     wait::until("a session over relay", 20, || {
         let all = server.webrtc_sessions();

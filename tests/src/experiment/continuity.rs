@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 /// A unit as a reader got it.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Seen {
+pub(super) struct ReceivedUnit {
     /// When it arrived.
     pub at: Instant,
     /// Its publisher.
@@ -19,16 +19,16 @@ pub(super) struct Seen {
 
 /// The notes of one reader.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Judge {
-    last: Option<Seen>,
+pub(super) struct ContinuityChecker {
+    last: Option<ReceivedUnit>,
     /// The highest number of all publishers.
     highest: u32,
-    since_mark: Verdict,
+    since_mark: Continuity,
 }
 
 /// What came of it since the last mark.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Verdict {
+pub struct Continuity {
     /// Units.
     pub units: usize,
     /// The longest time without one; it may have begun before the mark.
@@ -43,9 +43,9 @@ pub struct Verdict {
     pub broken: Vec<String>,
 }
 
-impl Judge {
+impl ContinuityChecker {
     /// Takes note of a unit.
-    pub(super) fn note(&mut self, seen: Seen) {
+    pub(super) fn note(&mut self, seen: ReceivedUnit) {
         let verdict = &mut self.since_mark;
         verdict.units += 1;
         verdict.units_since_change += 1;
@@ -81,11 +81,11 @@ impl Judge {
 
     /// What came since the last mark is forgotten.
     pub(super) fn mark(&mut self) {
-        self.since_mark = Verdict::default();
+        self.since_mark = Continuity::default();
     }
 
     /// What came since the last mark.
-    pub(super) const fn verdict(&self) -> &Verdict {
+    pub(super) const fn verdict(&self) -> &Continuity {
         &self.since_mark
     }
 }
@@ -94,13 +94,13 @@ impl Judge {
 mod tests {
     use super::*;
 
-    fn judged(begun: Instant, units: &[(u64, u8, u32, i64)]) -> Verdict {
-        let mut judge = Judge::default();
+    fn judged(begun: Instant, units: &[(u64, u8, u32, i64)]) -> Continuity {
+        let mut checker = ContinuityChecker::default();
         for (ms, who, number, micros) in units {
             let at = begun + Duration::from_millis(*ms);
-            judge.note(Seen { at, who: *who, number: *number, micros: *micros, random_access: None });
+            checker.note(ReceivedUnit { at, who: *who, number: *number, micros: *micros, random_access: None });
         }
-        judge.verdict().clone()
+        checker.verdict().clone()
     }
 
     #[test]
@@ -125,18 +125,18 @@ mod tests {
 
     #[test]
     fn a_gap_may_have_begun_before_the_mark() {
-        let (begun, mut judge) = (Instant::now(), Judge::default());
-        let unit = |ms: u64, number| Seen {
+        let (begun, mut checker) = (Instant::now(), ContinuityChecker::default());
+        let unit = |ms: u64, number| ReceivedUnit {
             at: begun + Duration::from_millis(ms),
             who: 1,
             number,
             micros: i64::from(number),
             random_access: Some(true),
         };
-        judge.note(unit(0, 1));
-        judge.note(unit(900, 2));
-        judge.mark();
-        judge.note(unit(1000, 3));
-        assert_eq!((judge.verdict().gap.as_millis(), judge.verdict().units), (100, 1));
+        checker.note(unit(0, 1));
+        checker.note(unit(900, 2));
+        checker.mark();
+        checker.note(unit(1000, 3));
+        assert_eq!((checker.verdict().gap.as_millis(), checker.verdict().units), (100, 1));
     }
 }

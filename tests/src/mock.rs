@@ -8,22 +8,22 @@ use std::time::{Duration, Instant};
 
 /// The server. Dropped, it is gone.
 #[derive(Debug)]
-pub struct StandIn {
+pub struct MockServer {
     address: SocketAddr,
-    guests: Arc<Guests>,
+    access_log: Arc<AccessLog>,
     over: Arc<AtomicBool>,
 }
 
-/// Who is and was there, as each connection's thread sees it.
+/// Present and past accesses, shared by the threads of all connections.
 #[derive(Debug)]
-pub struct Guests {
-    visits: Mutex<Vec<Visit>>,
+pub struct AccessLog {
+    accesses: Mutex<Vec<Access>>,
     on: AtomicBool,
 }
 
-/// Somebody who took something.
+/// A client's use of a path.
 #[derive(Clone, Debug)]
-pub struct Visit {
+pub struct Access {
     /// What.
     pub path: String,
     /// Since when.
@@ -32,32 +32,32 @@ pub struct Visit {
     pub until: Option<Instant>,
 }
 
-/// A visit that goes on until this is dropped.
+/// An access that lasts until this is dropped.
 #[derive(Debug)]
-pub struct Stay {
-    guests: Arc<Guests>,
+pub struct AccessGuard {
+    access_log: Arc<AccessLog>,
     place: usize,
 }
 
-impl StandIn {
+impl MockServer {
     /// Serves each connection with this, in a thread of its own.
-    pub fn start(serve: impl Fn(TcpStream, &Arc<Guests>) -> io::Result<()> + Send + Sync + 'static) -> Self {
+    pub fn start(serve: impl Fn(TcpStream, &Arc<AccessLog>) -> io::Result<()> + Send + Sync + 'static) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("bind to any port");
         let address = listener.local_addr().expect("a bound socket has an address");
-        let guests = Arc::new(Guests { visits: Mutex::default(), on: AtomicBool::new(true) });
+        let access_log = Arc::new(AccessLog { accesses: Mutex::default(), on: AtomicBool::new(true) });
         let (over, serve) = (Arc::new(AtomicBool::new(false)), Arc::new(serve));
-        let (all, ends) = (guests.clone(), over.clone());
+        let (all, ends) = (access_log.clone(), over.clone());
         std::thread::spawn(move || {
             for stream in listener.incoming() {
                 if ends.load(Ordering::Acquire) {
                     return;
                 }
-                let (serve, guests, stream) = (serve.clone(), all.clone(), stream.expect("accept"));
+                let (serve, access_log, stream) = (serve.clone(), all.clone(), stream.expect("accept"));
                 // Who hangs up in the middle is no failure of a test.
-                std::thread::spawn(move || drop(serve(stream, &guests)));
+                std::thread::spawn(move || drop(serve(stream, &access_log)));
             }
         });
-        Self { address, guests, over }
+        Self { address, access_log, over }
     }
 
     /// Where it is.
@@ -66,18 +66,18 @@ impl StandIn {
     }
 
     /// All who have come so far.
-    pub fn visits(&self) -> Vec<Visit> {
-        self.guests.visits.lock().expect("no thread panics").clone()
+    pub fn accesses(&self) -> Vec<Access> {
+        self.access_log.accesses.lock().expect("no thread panics").clone()
     }
 
     /// Who has taken one thing.
-    pub fn visits_of(&self, path: &str) -> Vec<Visit> {
-        self.visits().into_iter().filter(|visit| visit.path == path).collect()
+    pub fn accesses_of(&self, path: &str) -> Vec<Access> {
+        self.accesses().into_iter().filter(|access| access.path == path).collect()
     }
 
     /// How many take it now.
     pub fn readers(&self, path: &str) -> usize {
-        self.visits_of(path).iter().filter(|visit| visit.until.is_none()).count()
+        self.accesses_of(path).iter().filter(|access| access.until.is_none()).count()
     }
 
     /// The longest time for which two have taken the same thing.
@@ -87,34 +87,34 @@ impl StandIn {
 
     /// The same where the second of them has come since then.
     pub fn longest_overlap_since(&self, since: Instant) -> Duration {
-        self.longest_overlap_of(|visit| visit.from >= since)
+        self.longest_overlap_of(|access| access.from >= since)
     }
 
-    fn longest_overlap_of(&self, counts: impl Fn(&Visit) -> bool) -> Duration {
-        let (visits, now) = (self.visits(), Instant::now());
-        let overlap = |(at, one): (usize, &Visit)| {
-            let others = visits[..at].iter().filter(|other| other.path == one.path);
-            let both = |other: &Visit| {
+    fn longest_overlap_of(&self, counts: impl Fn(&Access) -> bool) -> Duration {
+        let (accesses, now) = (self.accesses(), Instant::now());
+        let overlap = |(at, one): (usize, &Access)| {
+            let others = accesses[..at].iter().filter(|other| other.path == one.path);
+            let both = |other: &Access| {
                 let until = one.until.unwrap_or(now).min(other.until.unwrap_or(now));
                 until.saturating_duration_since(one.from.max(other.from))
             };
             others.map(both).max().unwrap_or_default()
         };
-        visits.iter().enumerate().filter(|(_, visit)| counts(visit)).map(overlap).max().unwrap_or_default()
+        accesses.iter().enumerate().filter(|(_, access)| counts(access)).map(overlap).max().unwrap_or_default()
     }
 
     /// Drops all and takes nobody.
     pub fn turn_off(&self) {
-        self.guests.on.store(false, Ordering::Release);
+        self.access_log.on.store(false, Ordering::Release);
     }
 
     /// Takes everybody again.
     pub fn turn_on(&self) {
-        self.guests.on.store(true, Ordering::Release);
+        self.access_log.on.store(true, Ordering::Release);
     }
 }
 
-impl Drop for StandIn {
+impl Drop for MockServer {
     fn drop(&mut self) {
         self.turn_off();
         self.over.store(true, Ordering::Release);
@@ -123,24 +123,24 @@ impl Drop for StandIn {
     }
 }
 
-impl Guests {
+impl AccessLog {
     /// Whether anybody is served.
     pub fn is_on(&self) -> bool {
         self.on.load(Ordering::Acquire)
     }
 
     /// Somebody begins to take this.
-    pub fn come(self: &Arc<Self>, path: &str) -> Stay {
-        let mut visits = self.visits.lock().expect("no thread panics");
-        visits.push(Visit { path: path.to_owned(), from: Instant::now(), until: None });
-        Stay { guests: self.clone(), place: visits.len() - 1 }
+    pub fn begin(self: &Arc<Self>, path: &str) -> AccessGuard {
+        let mut accesses = self.accesses.lock().expect("no thread panics");
+        accesses.push(Access { path: path.to_owned(), from: Instant::now(), until: None });
+        AccessGuard { access_log: self.clone(), place: accesses.len() - 1 }
     }
 }
 
-impl Drop for Stay {
+impl Drop for AccessGuard {
     fn drop(&mut self) {
-        if let Ok(mut visits) = self.guests.visits.lock() {
-            visits[self.place].until = Some(Instant::now());
+        if let Ok(mut accesses) = self.access_log.accesses.lock() {
+            accesses[self.place].until = Some(Instant::now());
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::judge::Verdict;
+use super::continuity::Continuity;
 use super::reader::Protocol;
 use crate::figures::Figures;
 
@@ -35,7 +35,7 @@ impl Report {
     }
 
     /// What came of one reader.
-    pub fn add(&mut self, protocol: Protocol, verdict: &Verdict) {
+    pub fn add(&mut self, protocol: Protocol, verdict: &Continuity) {
         let row = self
             .rows
             .entry(protocol)

@@ -14,7 +14,7 @@ use super::node::get;
 const EVERY: Duration = Duration::from_millis(25);
 
 #[derive(Debug)]
-pub(super) struct Watch {
+pub(super) struct InvariantMonitor {
     shared: Arc<Shared>,
     threads: Vec<JoinHandle<()>>,
 }
@@ -22,17 +22,17 @@ pub(super) struct Watch {
 #[derive(Debug, Default)]
 struct Shared {
     stop: AtomicBool,
-    seen: Mutex<Seen>,
+    seen: Mutex<Observations>,
 }
 
 #[derive(Debug, Default)]
-struct Seen {
+struct Observations {
     /// Who owned a path under an epoch.
     owners: BTreeMap<(String, u64), String>,
     violations: Vec<String>,
 }
 
-impl Watch {
+impl InvariantMonitor {
     pub(super) fn start(nodes: &[Node]) -> Self {
         let mut watch = Self { shared: Arc::default(), threads: Vec::new() };
         nodes.iter().for_each(|node| watch.add(node));

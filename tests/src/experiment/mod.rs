@@ -1,23 +1,23 @@
 //! Continuous readers over every protocol, of a path of a cluster to whose nodes something is done, and what they notice of it.
 //!
-//! An experiment is a [`Storm`] with some runs. Each run has a publisher, perhaps one that stands by, and [`Reader`]s; it does
+//! An experiment is a [`Experiment`] with some runs. Each run has a publisher, perhaps one that stands by, and [`Reader`]s; it does
 //! something, waits until the readers get what they should, and adds what they noticed to the [`Report`]. The path stays the same
 //! over all runs: what each of them does to its time and numbers adds up.
 
+mod continuity;
 mod fragment;
-mod judge;
 mod reader;
 mod report;
 
 use std::fmt;
 use std::time::{Duration, Instant};
 
-pub use self::judge::Verdict;
+pub use self::continuity::Continuity;
 pub use self::reader::{Protocol, Reader};
 pub use self::report::Report;
 use crate::cluster::{Cluster, Setup};
 use crate::hls::Contents;
-use crate::numbered::Numbered;
+use crate::numbered::NumberedPublisher;
 use crate::publisher::Refused;
 use crate::wait;
 
@@ -35,12 +35,12 @@ const LOOK: Duration = Duration::from_millis(20);
 
 /// An experiment: a cluster, a path, its publishers, and what its readers notice.
 #[derive(Debug)]
-pub struct Storm {
+pub struct Experiment {
     /// The cluster.
     pub cluster: Cluster,
     /// What readers noticed.
     pub report: Report,
-    publishers: Vec<Publisher>,
+    publishers: Vec<PlacedPublisher>,
     contents: Contents,
     who: u8,
     /// Who was to publish last.
@@ -50,24 +50,24 @@ pub struct Storm {
 
 /// A publisher, and where it is.
 #[derive(Debug)]
-pub struct Publisher {
+pub struct PlacedPublisher {
     /// The node.
     pub at: usize,
     /// Its number.
     pub who: u8,
-    numbered: Numbered,
+    numbered: NumberedPublisher,
 }
 
-impl Storm {
-    /// Three nodes with all doors.
+impl Experiment {
+    /// Three nodes with all protocols.
     pub fn form(name: &str) -> Self {
         Self::with(name, &["a", "b", "c"].map(Setup::new))
     }
 
-    /// Nodes of one's own, which get all doors.
+    /// Nodes of one's own, which get all protocols.
     pub fn with(name: &str, setups: &[Setup]) -> Self {
         let setups: Vec<Setup> =
-            setups.iter().map(|setup| setup.clone().with_all_doors().with("hlsVariant: lowLatency")).collect();
+            setups.iter().map(|setup| setup.clone().with_all_protocols().with("hlsVariant: lowLatency")).collect();
         Self {
             cluster: Cluster::with(&setups),
             report: Report::new(name),
@@ -135,18 +135,18 @@ impl Storm {
     }
 
     /// Tries again while the cluster cannot agree.
-    fn publish(&mut self, at: usize, path: &str) -> Publisher {
+    fn publish(&mut self, at: usize, path: &str) -> PlacedPublisher {
         self.who = self.who % PUBLISHERS + 1;
         let (who, server) = (self.who, self.cluster.nodes[at].rtsp_address());
         let numbered = wait::until(format!("{path} to be published"), SECONDS, || {
-            match Numbered::start(server, path, who) {
+            match NumberedPublisher::start(server, path, who) {
                 Ok(numbered) => Some(numbered),
                 // It is about to start, or the cluster has no quorum yet.
                 Err(Refused::Status(503) | Refused::Io(_)) => None,
                 Err(error) => self.cluster.fail(&format!("{path}: {error:?}")),
             }
         });
-        Publisher { at, who, numbered }
+        PlacedPublisher { at, who, numbered }
     }
 
     /// Readers over all protocols on each of these nodes, all of which get what is published when this returns.
@@ -165,7 +165,7 @@ impl Storm {
             .flat_map(|at| Protocol::ALL.map(|protocol| (&self.cluster.nodes[*at], protocol)))
             .map(|(node, protocol)| Reader::start(node, protocol, PATH, &self.contents, cut_off))
             .collect();
-        let what = fmt::from_fn(|f| write!(f, "readers to begin: {:#?}", Standing(&readers)));
+        let what = fmt::from_fn(|f| write!(f, "readers to begin: {:#?}", ReaderSummary(&readers)));
         wait::until(what, SECONDS, || {
             // What viewers of HLS begin with may be that of a publisher of before.
             let has_begun = |reader: &Reader| {
@@ -255,9 +255,9 @@ impl Storm {
 }
 
 /// How readers are, for people.
-struct Standing<'a>(&'a [Reader]);
+struct ReaderSummary<'a>(&'a [Reader]);
 
-impl fmt::Debug for Standing<'_> {
+impl fmt::Debug for ReaderSummary<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let each = self.0.iter().map(|reader| {
             (format!("{} at {}", reader.protocol, reader.node), (reader.verdict().units, reader.ended()))

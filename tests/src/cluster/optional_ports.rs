@@ -1,10 +1,10 @@
-//! Doors that a node of a cluster has only when a test wants them.
+//! Ports of the protocols that a node of a cluster has only when a test wants them.
 
 use crate::ports;
 
 /// Ports of HLS, of WebRTC, and of RTSP's media over UDP.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Doors {
+pub(super) struct OptionalPorts {
     pub(super) hls: u16,
     /// HTTP of WebRTC.
     pub(super) webrtc: u16,
@@ -14,7 +14,7 @@ pub(super) struct Doors {
     rtp: u16,
 }
 
-impl Doors {
+impl OptionalPorts {
     /// On free ports.
     pub(super) fn free() -> Self {
         Self { hls: ports::tcp(), webrtc: ports::tcp(), ice: ports::udp(), rtp: ports::udp_pair() }

@@ -11,8 +11,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use super::continuity::{Continuity, ContinuityChecker, ReceivedUnit};
 use super::fragment;
-use super::judge::{Judge, Seen, Verdict};
 use crate::cluster::Node;
 use crate::hls::{Contents, Viewer};
 use crate::numbered::{number, number_in};
@@ -73,7 +73,7 @@ pub struct Reader {
 #[derive(Debug, Default)]
 struct Shared {
     stop: AtomicBool,
-    judge: Mutex<Judge>,
+    checker: Mutex<ContinuityChecker>,
     ended: Mutex<Option<String>>,
 }
 
@@ -114,17 +114,17 @@ impl Reader {
 
     /// What it got is forgotten, but for its last unit.
     pub fn mark(&self) {
-        self.judge().mark();
+        self.checker().mark();
     }
 
     /// What it got since the last mark.
-    pub fn verdict(&self) -> Verdict {
-        self.judge().verdict().clone()
+    pub fn verdict(&self) -> Continuity {
+        self.checker().verdict().clone()
     }
 
     /// Whose unit came last.
     pub fn reads_from(&self) -> Option<u8> {
-        self.judge().who()
+        self.checker().who()
     }
 
     /// Why it ended, if it has.
@@ -140,8 +140,8 @@ impl Reader {
         }
     }
 
-    fn judge(&self) -> MutexGuard<'_, Judge> {
-        self.shared.judge.lock().expect("nobody panics with it")
+    fn checker(&self) -> MutexGuard<'_, ContinuityChecker> {
+        self.shared.checker.lock().expect("nobody panics with it")
     }
 }
 
@@ -156,8 +156,8 @@ impl Shared {
         !self.stop.load(Ordering::Acquire)
     }
 
-    fn note(&self, seen: Seen) {
-        self.judge.lock().expect("nobody panics with it").note(seen);
+    fn note(&self, seen: ReceivedUnit) {
+        self.checker.lock().expect("nobody panics with it").note(seen);
     }
 
     /// Notes units until it is to stop.
@@ -166,7 +166,7 @@ impl Shared {
             if let Some(arrival) = next(Instant::now() + LOOK)? {
                 let (who, number) = number(&arrival);
                 let (at, micros, random_access) = (arrival.at, arrival.micros, Some(arrival.random_access));
-                self.note(Seen { at, who, number, micros, random_access });
+                self.note(ReceivedUnit { at, who, number, micros, random_access });
             }
         }
         Ok(())
@@ -185,7 +185,7 @@ impl Shared {
                     if known.insert(sample.ticks, (who, number)) != Some((who, number)) {
                         let micros = (sample.ticks * 1_000_000 / HLS_RATE).cast_signed();
                         let random_access = Some(sample.slice[0] & 0x1f == 5);
-                        self.note(Seen { at, who, number, micros, random_access });
+                        self.note(ReceivedUnit { at, who, number, micros, random_access });
                     }
                 }
             }
