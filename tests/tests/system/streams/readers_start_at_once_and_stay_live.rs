@@ -7,40 +7,43 @@ use weft_proto::rtsp::Method;
 use weft_tests::deadline::Deadline;
 use weft_tests::ffmpeg;
 use weft_tests::figures::least_of_three;
-use weft_tests::live::{join, read_on, read_without_holes};
+use weft_tests::live::{VideoReader, join, read_on, read_without_holes};
 use weft_tests::raw::Raw;
 use weft_tests::rtsp::{Player, request};
 use weft_tests::server::Server;
 
-const FIRST_MAX: Duration = Duration::from_millis(50);
+use super::protocols::{Protocol, for_each_protocol};
+
+for_each_protocol!(
+    the_first_frame_comes_at_once_and_stands_near_the_live_edge,
+    who_stops_reading_harms_nobody_and_goes_on_live
+);
 
 const BEHIND_MAX: Duration = Duration::from_millis(300);
 
-#[test]
-fn the_first_frame_comes_at_once_and_stands_near_the_live_edge() {
+fn the_first_frame_comes_at_once_and_stands_near_the_live_edge<P: Protocol>() {
     let _limit = Deadline::seconds(90);
     let server = Server::start();
-    let _publisher = ffmpeg::publish(&server, "slow", 10);
-    server.wait_ready("slow");
+    let _publisher = P::publish(&server, 10);
+    server.wait_ready(P::PATH);
     // Somewhere in the middle of a group, some of which a player must be given.
-    let mut watcher = Player::start(server.rtsp_address(), &server.rtsp("slow"));
-    (0..75).for_each(|_| drop(watcher.video(5)));
-    let joined = join(|| Player::start(server.rtsp_address(), &server.rtsp("slow")));
-    assert!(joined.waited < FIRST_MAX && joined.behind < BEHIND_MAX, "{joined:?}");
+    let mut watcher = P::play(&server, None);
+    (0..75).for_each(|_| drop(watcher.picture(5)));
+    let joined = join(|| P::play(&server, None));
+    assert!(joined.waited < P::FIRST_PICTURE_MAX && joined.behind < BEHIND_MAX, "{joined:?}");
 }
 
-#[test]
-fn who_stops_reading_harms_nobody_and_goes_on_live() {
+fn who_stops_reading_harms_nobody_and_goes_on_live<P: Protocol>() {
     let _limit = Deadline::seconds(120);
     let server = Server::start();
-    let _publisher = ffmpeg::publish(&server, "cam", 2);
-    server.wait_ready("cam");
-    let mut stopped = Player::start_with(server.rtsp_address(), &server.rtsp("cam"), Some(8 << 10));
-    stopped.video(5);
+    let _publisher = P::publish(&server, 2);
+    server.wait_ready(P::PATH);
+    let mut stopped = P::play(&server, Some(8 << 10));
+    stopped.picture(5);
     let memory = server.process.memory();
     let behind = least_of_three(BEHIND_MAX, || {
         // One reader takes nothing and the other everything.
-        read_without_holes(&mut Player::start(server.rtsp_address(), &server.rtsp("cam")));
+        read_without_holes(&mut P::play(&server, None));
         assert!(server.process.memory() < memory + (32 << 20));
         read_on(&mut stopped)
     });
