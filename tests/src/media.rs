@@ -150,8 +150,11 @@ pub const QUIET: &[&str] = &["-hide_banner", "-nostdin", "-loglevel", "warning",
 fn cached(name: &str, make: impl FnOnce(&Path)) -> PathBuf {
     let folder = tools::target().join("test-media");
     let file = folder.join(name);
+    std::fs::create_dir_all(&folder).expect("make the folder of test media");
+    // Tests that want the same file wait for the first of them, instead of encoding it side by side.
+    let lock = std::fs::File::create(folder.join(format!("{name}.lock"))).expect("make a lock file");
+    lock.lock().expect("lock a file");
     if !file.is_file() {
-        std::fs::create_dir_all(&folder).expect("make the folder of test media");
         let beside = tempfile::Builder::new().tempfile_in(&folder).expect("make a file beside").into_temp_path();
         make(&beside);
         std::fs::rename(&beside, &file).expect("move a finished file");

@@ -142,6 +142,7 @@ fn a_cluster_gets_other_keys_while_its_streams_go_on() {
     let fourth = with_fourth(&mut cluster);
     let before = cluster.nodes[0].token(60);
     let publisher = cluster.publish_numbered(0, "cam", 1);
+    cluster.wait_owner("cam", Some("a"));
     let mut reader = StrictReader::start(cluster.nodes[1].rtsp_address(), "cam");
     reader.read_from(1, 10).expect("the path is read");
     let keys = |cluster: &Cluster| -> BTreeSet<Vec<u8>> {

@@ -53,8 +53,10 @@ fn publisher_of(turn: usize) -> (Client, Transport, usize) {
 
 fn publish(cluster: &Cluster, turn: usize) -> Process {
     let (client, way, at) = publisher_of(turn);
-    let media = Media::new(Video::H264, Audio::Aac).with_kilobits([600, 900][turn % 2]);
-    client.publish_for_ever(&cluster.nodes[at], way, PATH, media)
+    let files = [600, 900].map(|kilobits| Media::new(Video::H264, Audio::Aac).with_kilobits(kilobits));
+    // Both are encoded for the first publisher. Later the viewer would stand still meanwhile, and miss segments.
+    files.iter().for_each(|media| drop(media.nut()));
+    client.publish_for_ever(&cluster.nodes[at], way, PATH, files[turn % 2])
 }
 
 /// Watches over two nodes while the publisher moves three times.

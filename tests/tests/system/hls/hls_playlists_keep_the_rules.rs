@@ -10,7 +10,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use weft_tests::clients::Client::{Ffmpeg, Ffmpeg9};
+use weft_tests::clients::Client::{self, Ffmpeg, Ffmpeg9};
 use weft_tests::clients::Transport::Tcp;
 use weft_tests::deadline::Deadline;
 use weft_tests::hls::{Contents, Viewer};
@@ -41,13 +41,10 @@ fn source(server: &Server) -> Option<String> {
 
 /// Publishers come one after the other: killed, replaced while they run, with other codecs and sizes. The time of each counts
 /// from when it has the path. When that of the last one is over, `over` is set.
-fn publishers(server: &Server, variant: &str, over: Flag<'_>, stop: &AtomicBool) {
-    let second = if variant == "mpegts" { Video::H264Reordered } else { Video::H265 };
-    let all =
-        [(Ffmpeg, Video::H264, Audio::Aac), (Ffmpeg9, second, Audio::Opus), (Ffmpeg, Video::H264Reordered, Audio::Aac)];
+fn publishers(server: &Server, all: &[(Client, Media)], over: Flag<'_>, stop: &AtomicBool) {
     let (each, until) = (length() / 4, Instant::now() + length());
     let mut running: Option<Process> = None;
-    for (index, (client, video, audio)) in all.into_iter().cycle().enumerate() {
+    for (index, &(client, media)) in all.iter().cycle().enumerate() {
         let is_late = Instant::now() + Duration::from_secs(3) > until;
         if stop.load(Ordering::Relaxed) || (is_late && index >= all.len()) {
             break;
@@ -57,7 +54,7 @@ fn publishers(server: &Server, variant: &str, over: Flag<'_>, stop: &AtomicBool)
         if index % 2 == 1 {
             running = None;
         }
-        let next = client.publish_for_ever(server, Tcp, "cam", Media::new(video, audio));
+        let next = client.publish_for_ever(server, Tcp, "cam", media);
         wait::until(format_args!("publisher {index} to have the path"), 40, || {
             source(server).filter(|now| before.as_ref() != Some(now))
         });
@@ -87,11 +84,17 @@ fn watch(server: &Server, contents: &Contents, is_over: impl Fn() -> bool) -> Vi
 
 fn run(variant: &str) {
     let _deadline = Deadline::seconds(length().as_secs() + 120);
+    let second = if variant == "mpegts" { Video::H264Reordered } else { Video::H265 };
+    let all =
+        [(Ffmpeg, Video::H264, Audio::Aac), (Ffmpeg9, second, Audio::Opus), (Ffmpeg, Video::H264Reordered, Audio::Aac)]
+            .map(|(client, video, audio)| (client, Media::new(video, audio)));
+    // Encoded now, not while viewers wait between two publishers.
+    all.iter().for_each(|(_, media)| drop(media.nut()));
     // A newcomer may come late to a path whose publisher is gone, and its viewers are to wait for that.
     let server = Server::with(&format!("hlsVariant: {variant}\npathDefaults: {{readerHold: 60s}}"));
     let (over, stop, contents) = (AtomicBool::new(false), AtomicBool::new(false), Contents::default());
     std::thread::scope(|scope| {
-        scope.spawn(|| publishers(&server, variant, Flag(&over), &stop));
+        scope.spawn(|| publishers(&server, &all, Flag(&over), &stop));
         let _stop = Flag(&stop);
         server.wait_ready("cam");
         let late = scope.spawn(|| {

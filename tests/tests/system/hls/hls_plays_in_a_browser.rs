@@ -34,9 +34,11 @@ fn low_latency_with_parts_over_changes_of_the_publisher() {
     assert!(picture.len() > 10_000, "the picture is not one colour");
 
     // The same codecs in another size: the page goes on where it is.
+    let media = Media::new(Video::H264, Audio::Aac).with_kilobits(2_000);
+    // Encoded while the path still has a publisher.
+    media.nut();
     drop(first);
     let before = browser.frames();
-    let media = Media::new(Video::H264, Audio::Aac).with_kilobits(2_000);
     let second = Ffmpeg.publish_for_ever(&server, Tcp, "cam", media);
     browser.wait_for("the second publisher's picture", 30, |state| {
         plays(state) && state["width"] == 640 && state["frames"].as_u64() > Some(before + 20)

@@ -2,7 +2,7 @@
 //! `WEFT_RUNS` says when it is set.
 //!
 //! ```text
-//! WEFT_RUNS=100 tests/run measure sources_move_with_their_nodes
+//! WEFT_RUNS=100 tests/run measure ::sources_move_with_their_nodes
 //! ```
 //!
 //! Who pulls what is counted at the cameras. What is asserted has room for a busy machine; the aims are in `BENCHMARKS.md`.

@@ -16,6 +16,8 @@ fn publish(server: &Server, path: &str, distance: u32) -> Process {
     let mut command = Command::new(tools::ffmpeg());
     command.args(["-hide_banner", "-loglevel", "error", "-nostdin", "-re", "-f", "lavfi"]);
     command.args(["-i", "testsrc2=size=320x240:rate=25", "-c:v", "libvpx", "-deadline", "realtime", "-cpu-used", "8"]);
+    // The threads of libvpx wait for each other by spinning, which stalls it on a busy machine.
+    command.args(["-threads", "1"]);
     command.args(["-b:v", "300k", "-g", &distance.to_string(), "-f", "rtsp", "-rtsp_transport", "tcp"]);
     command.arg(server.rtsp(path));
     let publisher = Process::start(format!("ffmpeg publishing {path}"), command);
