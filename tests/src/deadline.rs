@@ -17,6 +17,7 @@ impl Deadline {
         std::thread::spawn(move || {
             if gone.recv_timeout(Duration::from_secs(seconds)) == Err(RecvTimeoutError::Timeout) {
                 eprintln!("{name} did not end within {seconds} s");
+                crate::process::print_tails();
                 std::process::exit(124);
             }
         });

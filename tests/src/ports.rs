@@ -1,30 +1,71 @@
 //! Free ports.
 //!
-//! A port that was free a moment ago may be taken a moment later; whoever uses these tries again with others. None is
-//! given twice by one process: tests run side by side, and a server that is being ended holds its ports no longer.
+//! The ports are divided into slots, and a process gives out only those of slots that it holds. It holds a slot by binding the
+//! slot's first port, so tests keep apart under any runner, even those of two runs, and a killed test leaves no lock behind.
 //!
 //! They lie below those that the kernel gives to whoever asks for any: a node that is away for a minute has its ports when it comes
 //! back, however many connections others have opened meanwhile.
 
+use std::collections::VecDeque;
 use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
 use std::net::{TcpListener, UdpSocket};
-use std::sync::LazyLock;
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::ops::Range;
+use std::sync::Mutex;
 
 /// Linux gives from 32,768 on (`net.ipv4.ip_local_port_range`); below 10,000 are the ports of known services.
 const FIRST: u16 = 10_000;
 const COUNT: u16 = 22_000;
 
-/// How many were given, from a place where no other process has begun, most likely.
-static NEXT: LazyLock<AtomicU16> =
-    LazyLock::new(|| AtomicU16::new((RandomState::new().hash_one(0) % u64::from(COUNT)) as u16));
+/// Ports in a slot: enough for most tests. One that needs more takes another slot.
+const SLOT_PORTS: u16 = 50;
+const SLOTS: u16 = COUNT / SLOT_PORTS;
 
-/// The next ports, `step` of them, beginning with a multiple of it.
+/// Slots that one process holds. A long run that starts cluster after cluster releases its oldest.
+const HELD_MAX: usize = 40;
+
+static HELD: Mutex<Slots> = Mutex::new(Slots::new());
+
+/// The slots of one process.
+struct Slots {
+    locks: VecDeque<UdpSocket>,
+    /// What is left of the newest.
+    unused: Range<u16>,
+}
+
+impl Slots {
+    const fn new() -> Self {
+        Self { locks: VecDeque::new(), unused: 0..0 }
+    }
+
+    /// The first of `step` ports that were not given yet; a multiple of `step`.
+    fn next(&mut self, step: u16) -> u16 {
+        if self.unused.start.next_multiple_of(step) + step > self.unused.end {
+            self.take_another();
+        }
+        let port = self.unused.start.next_multiple_of(step);
+        self.unused.start = port + step;
+        port
+    }
+
+    fn take_another(&mut self) {
+        // The first is chosen at random, away from connections that linger after the test before.
+        let random = || (RandomState::new().hash_one(0) % u64::from(SLOTS)) as u16;
+        let from = self.unused.end.checked_sub(FIRST).map_or_else(random, |offset| offset / SLOT_PORTS);
+        let (first, lock) = (from..from + SLOTS)
+            .map(|slot| FIRST + slot % SLOTS * SLOT_PORTS)
+            .find_map(|first| Some((first, UdpSocket::bind(("127.0.0.1", first)).ok()?)))
+            .expect("a slot of ports is free");
+        if self.locks.len() == HELD_MAX {
+            self.locks.pop_front();
+        }
+        self.locks.push_back(lock);
+        self.unused = first + 1..first + SLOT_PORTS;
+    }
+}
+
 fn next(step: u16) -> u16 {
-    let advance = |at: u16| Some((at.next_multiple_of(step) + step) % COUNT);
-    let at = NEXT.fetch_update(Ordering::Relaxed, Ordering::Relaxed, advance).unwrap_or_default();
-    FIRST + at.next_multiple_of(step) % COUNT
+    HELD.lock().expect("a slot of ports was free").next(step)
 }
 
 /// A free TCP port of the loopback.
@@ -55,4 +96,23 @@ fn is_tcp_free(port: &u16) -> bool {
 
 fn is_udp_free(port: &u16) -> bool {
     UdpSocket::bind(("127.0.0.1", *port)).is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::Slots;
+
+    #[test]
+    fn no_port_is_given_twice_whoever_asks() {
+        let mut holders: Vec<Slots> = (0..20).map(|_| Slots::new()).collect();
+        let mut given = BTreeSet::new();
+        for step in [1, 2].repeat(50) {
+            for holder in &mut holders {
+                let first = holder.next(step);
+                assert!(first.is_multiple_of(step) && (first..first + step).all(|port| given.insert(port)), "{first}");
+            }
+        }
+    }
 }

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -12,6 +12,12 @@ use crate::{sys, wait};
 
 /// Bytes kept of what a child says.
 const LOG_BYTES_MAX: usize = 4 << 20;
+
+/// Lines of each child's output that a failed test shows.
+const TAIL_LINES: usize = 60;
+
+/// Name and output of the children of this process, for a test that hangs.
+static LOGS: Mutex<Vec<(String, Weak<Mutex<String>>)>> = Mutex::new(Vec::new());
 
 /// A running child. Dropped, it is killed by its own pid and awaited.
 #[derive(Debug)]
@@ -34,7 +40,9 @@ impl Process {
             child.stderr.take().map(|pipe| Box::new(pipe) as Box<dyn Read + Send>),
         ];
         let listeners = outputs.into_iter().flatten().map(|pipe| listen(pipe, log.clone())).collect();
-        Self { name: name.into(), child, log, listeners }
+        let name = name.into();
+        LOGS.lock().expect("nothing panics with the list held").push((name.clone(), Arc::downgrade(&log)));
+        Self { name, child, log, listeners }
     }
 
     /// Its process id.
@@ -108,6 +116,9 @@ impl Drop for Process {
             self.signal(Signal::Kill);
             let _ = self.child.wait();
         }
+        if std::thread::panicking() {
+            print_tail(&self.name, &self.log);
+        }
         // A grandchild may hold the pipe open; then the listener is left to itself.
         self.listeners.retain(|listener| !listener.is_finished());
     }
@@ -116,6 +127,22 @@ impl Drop for Process {
 /// The code a process ended with; a signal is an error.
 pub fn code(status: ExitStatus) -> Result<i32, String> {
     status.code().ok_or_else(|| format!("killed by {status}"))
+}
+
+/// Prints the last output of every child that is still there.
+pub(crate) fn print_tails() {
+    for (name, log) in LOGS.lock().expect("nothing panics with the list held").iter() {
+        if let Some(log) = log.upgrade() {
+            print_tail(name, &log);
+        }
+    }
+}
+
+#[expect(clippy::print_stderr, reason = "it goes into the log of a failed test")]
+fn print_tail(name: &str, log: &Mutex<String>) {
+    let log = log.lock().unwrap_or_else(PoisonError::into_inner);
+    let lines: Vec<&str> = log.lines().collect();
+    eprintln!("--- last output of {name}:\n{}", lines[lines.len().saturating_sub(TAIL_LINES)..].join("\n"));
 }
 
 fn listen(pipe: impl Read + Send + 'static, log: Arc<Mutex<String>>) -> JoinHandle<()> {

@@ -1,0 +1,87 @@
+"""Judges a run of tests/run by its stages and nextest's JUnit reports.
+
+    summary.py retry RUN                    prints a filterset of the tests that get a second try
+    summary.py report RUN TARGET SECONDS    keeps logs, prints times and failures, and exits with 1 if anything failed
+
+The folder RUN holds `stages` (name, seconds, exit code), `first*.xml` and, after a second try, `second.xml`.
+"""
+
+import sys
+from pathlib import Path
+from typing import NamedTuple
+from xml.etree import ElementTree
+
+# Only the tests of this program get a second try.
+SYSTEM = "weft-tests::system"
+
+# More failures are not chance, and trying them one by one would take longer than the run did.
+RETRIES_MAX = 20
+
+
+class Result(NamedTuple):
+    seconds: float
+    passed: bool
+    output: str
+
+
+def read(run, attempt):
+    """The results of the first or the second try, by program and name."""
+    cases = (case for file in run.glob(f"{attempt}*.xml") for case in ElementTree.parse(file).iter("testcase"))
+    return {
+        (case.get("classname"), case.get("name")): Result(
+            float(case.get("time")),
+            case.find("failure") is None and case.find("error") is None,
+            case.findtext("system-out", "") + case.findtext("system-err", ""),
+        )
+        for case in cases
+        if case.find("skipped") is None
+    }
+
+
+def retry(run):
+    names = [name for (program, name), result in read(run, "first").items() if program == SYSTEM and not result.passed]
+    if len(names) > RETRIES_MAX:
+        print(f"{len(names)} whole-system tests failed: too many for a second try", file=sys.stderr)
+    elif names:
+        print(f"binary_id({SYSTEM}) & ({' | '.join(f'test(={name})' for name in names)})")
+
+
+def timed(seconds, what):
+    minutes, seconds = divmod(round(float(seconds)), 60)
+    return f"{minutes:4}:{seconds:02}  {what}"
+
+
+def keep_logs(folder, first, second):
+    folder.mkdir(parents=True, exist_ok=True)
+    (folder / "first-try.txt").write_text(first.output)
+    (folder / "second-try.txt").unlink(missing_ok=True)
+    if second and not second.passed:
+        (folder / "second-try.txt").write_text(second.output)
+
+
+def report(run, target, total):
+    first, second = read(run, "first"), read(run, "second")
+    stages = [line.split("\t") for line in (run / "stages").read_text().splitlines()]
+
+    by_time = sorted(first, key=lambda test: -first[test].seconds)
+    times = [timed(first[test].seconds, test[1]) for test in by_time]
+    Path(target, "test-times.txt").write_text("\n".join(times) + "\n")
+    print(f"\n== the slowest tests (all: {target}/test-times.txt)", *times[:10], sep="\n")
+    print("\n== where the time went", *(timed(seconds, name) for name, seconds, _ in stages), timed(total, "in all\n"), sep="\n")
+
+    flaky, failed = [], [name.strip() for name, _, code in stages if code != "0"]
+    for test, result in first.items():
+        if not result.passed:
+            folder, again = Path(target, "failed", test[1]), second.get(test)
+            keep_logs(folder, result, again)
+            (flaky if again and again.passed else failed).append(f"{' '.join(test)}\n        logs: {folder}")
+    for label, found in ("FLAKY ", flaky), ("FAILED", failed):
+        for what in found:
+            print(f"{label}  {what}")
+    print(f"== {'FAILED' if failed else 'passed'}: {len(first)} tests, {len(flaky)} flaky, {len(failed)} failures")
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    command, folder, *more = sys.argv[1:]
+    sys.exit({"retry": retry, "report": report}[command](Path(folder), *more))
