@@ -12,19 +12,20 @@ use tokio::time::MissedTickBehavior;
 use tracing::{debug, info, warn};
 use weft_proto::id::PathName;
 use weft_proto::time::{Now, WallClock};
-use weft_proto::wire::control::{Proposed, Request, Response, Signal};
+use weft_proto::wire::control::{Request, Response, Signal};
 
 use super::beats::Beats;
 use super::config::{Incarnations, MemberConfig, MemberTimings};
 use super::distance::Distance;
 use super::holdings::{Holdings, Host};
+use super::peer_verdicts::PeerVerdicts;
 use super::steward::{Duty, Steward};
 use super::voters::Change;
 use super::wake::Wake;
 use crate::clock::Clock;
 use crate::liveness::Sight;
 use crate::mesh::{Incoming, PeerAddress, Transport};
-use crate::ownership::{Answer, Entry, MemberFacts, NodeId, Refusal};
+use crate::ownership::{Entry, MemberFacts, NodeId};
 use crate::raft::{Consensus, ConsensusConfig, Image, Standing, StartError};
 
 /// A node's part in its cluster. Clones are the same part. To be used on the thread, and in the `LocalSet`, where it was
@@ -62,6 +63,7 @@ pub(super) struct Inner {
     pub(super) peers: BTreeMap<NodeId, PeerAddress>,
     /// Where nodes were before it was agreed that they are members.
     pub(super) remembered: BTreeMap<NodeId, PeerAddress>,
+    pub(super) peer_verdicts: PeerVerdicts,
     pub(super) removed_since: Option<Now>,
     pub(super) distance: Distance,
     /// Whom this node followed when it last looked.
@@ -116,6 +118,8 @@ pub(super) enum Task {
     Level,
     Compact,
     Down(NodeId),
+    /// Asking the members about an unknown peer.
+    CheckPeer(NodeId),
     /// Promoting, forgetting, releasing or claiming a path.
     Path(PathName),
 }
@@ -143,6 +147,7 @@ impl<T: Transport> Member<T> {
             running: BTreeSet::new(),
             peers: BTreeMap::new(),
             remembered: BTreeMap::new(),
+            peer_verdicts: PeerVerdicts::default(),
             removed_since: None,
             distance: Distance::new(config.timings.raft.heartbeat),
             leader: None,
@@ -400,6 +405,9 @@ impl<T: Transport> Member<T> {
                 // Who asked may have gone.
                 let _ = reply.send(Response::Reached(self.shared.host.reached(&path)));
             }
+            Incoming::Call { request: Request::IsMember(node), reply, .. } => {
+                let _ = reply.send(Response::IsMember(self.is_known_member(node)));
+            }
             Incoming::Call { from, request, reply } => {
                 if let Some(refusal) = self.refuses(from, &request) {
                     // Who asked may have gone.
@@ -412,29 +420,6 @@ impl<T: Transport> Member<T> {
                 });
             }
         }
-    }
-
-    /// What is not even asked of the agreement.
-    fn refuses(&self, from: NodeId, request: &Request) -> Option<Response> {
-        let Request::Propose(entry) = request else { return None };
-        let now = self.now();
-        if let Entry::NodeUp { node, incarnation, .. } = entry {
-            let beats = &self.shared.inner.lock().beats;
-            if *node != from {
-                return Some(Response::Unable(()));
-            }
-            if beats.older_lives(*node, *incarnation, now) {
-                let answer = Answer::Refused(Refusal::OlderLives);
-                return Some(Response::Proposed(Proposed::Done { index: 0, answer }));
-            }
-        }
-        let state = self.shared.consensus.state().read();
-        let stranger = state.members().iter().len() > 0 && state.members().get(from).is_none();
-        // A voter of the formation says itself that it is a member.
-        let joins = matches!(entry, Entry::Join { node, token: None, .. } if *node == from)
-            && !state.members().was_removed(from)
-            && self.shared.consensus.standing().voters.contains(&from);
-        (stranger && !joins).then_some(Response::Unable(()))
     }
 }
 

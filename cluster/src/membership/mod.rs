@@ -14,6 +14,8 @@ mod holdings;
 mod leaving;
 mod link;
 mod member;
+mod peer_check;
+mod peer_verdicts;
 mod placer;
 mod reached;
 mod resign;

@@ -443,6 +443,7 @@ impl<T: Transport> Consensus<T> {
             Request::AuthorityKey(())
             | Request::Certificate(_)
             | Request::Rekey(_)
+            | Request::IsMember(_)
             | Request::Reached(_)
             | Request::Inquire(_) => Response::Unsupported(()),
             Request::ReadIndex(()) => self.read_index_here().await.map_or(Response::Unable(()), Response::ReadIndex),

@@ -22,4 +22,5 @@ mod links;
 mod net;
 mod process;
 mod tests;
+mod unknown_peers_test;
 mod world;

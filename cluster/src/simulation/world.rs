@@ -73,12 +73,17 @@ pub(super) const EPOCH_MICROS: i64 = 1_700_000_000_000_000;
 
 /// Runs a cluster for some simulated seconds under faults.
 pub(super) fn run(seed: u64, options: Options) -> Report {
+    run_scenario(seed, options, World::live)
+}
+
+/// Runs a scenario on machines that have not been started yet.
+pub(super) fn run_scenario(seed: u64, options: Options, scenario: impl AsyncFnOnce(&mut World)) -> Report {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     let runtime = runtime.expect("a runtime");
     crate::raft::seed(seed);
     LocalSet::new().block_on(&runtime, async move {
         let mut world = World::new(seed, options);
-        world.live().await;
+        scenario(&mut world).await;
         let World { checker, .. } = world;
         Report { violations: checker.violations(), coverage: checker.coverage(), fingerprint: checker.fingerprint() }
     })

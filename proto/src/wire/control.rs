@@ -32,6 +32,8 @@ messages! {
         19 => Certificate(Vec<u8>),
         /// The cluster gets other keys.
         20 => Rekey(Rekey),
+        /// This node sends me Raft requests and is not in my log: is it a member in yours? Older releases say `Unsupported`.
+        21 => IsMember(NodeId),
         /// I have become the owner of this path: how far has it come where you are?
         24 => Reached(PathName),
         /// What do you have? Asked by those above, in words that only they know.
@@ -60,6 +62,8 @@ messages! {
         19 => Certificate(Vec<u8>),
         /// To `Rekey`: for the first step a request for a certificate (PKCS #10, DER), else nothing.
         20 => Rekeyed(Vec<u8>),
+        /// To `IsMember`.
+        21 => IsMember(bool),
         /// To `Reached`; nothing where the path is not known.
         24 => Reached(Option<Reached>),
         /// To `Inquire`, in words of those above.

@@ -103,6 +103,7 @@ fn requests() -> Vec<Request> {
         Request::Rekey(Rekey::Trust(vec![0x30, 4])),
         Request::Rekey(Rekey::Adopt { certificate: vec![0x30, 5], key: Some("-----BEGIN".into()) }),
         Request::Rekey(Rekey::Finish),
+        Request::IsMember(NodeId(9)),
     ]
 }
 
@@ -136,6 +137,7 @@ fn responses() -> Vec<Response> {
         Response::Reached(Some(reached())),
         Response::Inquired(b"me".to_vec()),
         Response::Rekeyed(vec![0x30, 6]),
+        Response::IsMember(true),
     ];
     proposed.into_iter().chain(others).collect()
 }

@@ -53,7 +53,8 @@ impl Door {
             }
             Incoming::Call { from, request: Request::Certificate(csr), reply } => {
                 let now = member.wall();
-                let signed = self.authority.get().map(|authority| authority.issue_for(from, &csr, now));
+                let authority = self.authority.get().filter(|_| member.is_known_member(from));
+                let signed = authority.map(|authority| authority.issue_for(from, &csr, now));
                 let signed = signed.and_then(Result::ok).map(|certificate| certificate.to_vec());
                 let _ = reply.send(signed.map_or(Response::Unable(()), Response::Certificate));
             }

@@ -1,0 +1,114 @@
+//! Keeps non-members away from Raft: looks at who sends a request, and asks the known members about an unknown sender.
+//! `peer_verdicts` says what their replies mean.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use tracing::{info, warn};
+use weft_proto::wire::control::{Proposed, Request, Response};
+
+use super::member::{Member, Task};
+use super::peer_verdicts::PeerVerdict;
+use crate::mesh::Transport;
+use crate::ownership::{Answer, Entry, NodeId, Refusal};
+
+/// How long a member may take to reply: some round trips between continents.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The pause between two rounds about one peer, however many requests it sends: as short as an election timeout.
+const ROUND_PAUSE: Duration = Duration::from_millis(200);
+
+impl<T: Transport> Member<T> {
+    /// Whether a node belongs to the cluster by what this one has stored. A removed node does until Raft has let it go.
+    pub(super) fn is_known_member(&self, node: NodeId) -> bool {
+        if self.knows(node) {
+            return true;
+        }
+        let raft = self.consensus().standing();
+        // A node that has just joined has no log yet, only the list that came with its certificate.
+        let is_listed = self.shared.inner.lock().remembered.contains_key(&node);
+        raft.voters.contains(&node) || raft.learners.contains(&node) || is_listed && !self.is_known_removed(node)
+    }
+
+    fn is_known_removed(&self, node: NodeId) -> bool {
+        self.consensus().state().read().members().was_removed(node)
+    }
+
+    /// What is not even asked of the agreement.
+    pub(super) fn refuses(&self, from: NodeId, request: &Request) -> Option<Response> {
+        if !self.admits(from) {
+            return Some(Response::Unable(()));
+        }
+        let Request::Propose(entry) = request else { return None };
+        let now = self.now();
+        if let Entry::NodeUp { node, incarnation, .. } = entry {
+            let beats = &self.shared.inner.lock().beats;
+            if *node != from {
+                return Some(Response::Unable(()));
+            }
+            if beats.older_lives(*node, *incarnation, now) {
+                let answer = Answer::Refused(Refusal::OlderLives);
+                return Some(Response::Proposed(Proposed::Done { index: 0, answer }));
+            }
+        }
+        let state = self.shared.consensus.state().read();
+        let stranger = state.members().iter().len() > 0 && state.members().get(from).is_none();
+        // A voter of the formation says itself that it is a member.
+        let joins = matches!(entry, Entry::Join { node, token: None, .. } if *node == from)
+            && !state.members().was_removed(from)
+            && self.shared.consensus.standing().voters.contains(&from);
+        (stranger && !joins).then_some(Response::Unable(()))
+    }
+
+    /// Whether Raft answers a peer now. No request waits for the other members: Raft repeats what is refused.
+    fn admits(&self, peer: NodeId) -> bool {
+        if self.is_known_member(peer) {
+            return true;
+        }
+        if self.is_known_removed(peer) {
+            return false;
+        }
+        self.once(Task::CheckPeer(peer), |member| async move {
+            member.check_peer(peer).await;
+            tokio::time::sleep(ROUND_PAUSE).await;
+        });
+        self.shared.inner.lock().peer_verdicts.admits(peer, self.now())
+    }
+
+    async fn check_peer(&self, peer: NodeId) {
+        let round = self.ask_members_about(peer).await;
+        let changed = self.shared.inner.lock().peer_verdicts.record(peer, round, self.now());
+        match changed {
+            Some(PeerVerdict::Confirmed) => info!(%peer, "unknown peer confirmed as a member by another node"),
+            Some(PeerVerdict::Rejected) => warn!(
+                %peer,
+                "Raft requests refused: the peer has a cluster certificate but is not a member; `weft cluster rekey` revokes it"
+            ),
+            Some(PeerVerdict::Unverifiable) => warn!(
+                %peer,
+                "unknown peer accepted on its certificate alone: the known members are unreachable or run an older release"
+            ),
+            Some(PeerVerdict::Undecided(_)) | None => {}
+        }
+    }
+
+    async fn ask_members_about(&self, peer: NodeId) -> PeerVerdict {
+        let members: BTreeSet<NodeId> = self.shared.inner.lock().peers.keys().copied().collect();
+        let ask =
+            |node| async move { (node, self.transport().call(node, Request::IsMember(peer), REPLY_TIMEOUT).await) };
+        let mut calls: FuturesUnordered<_> = members.iter().copied().filter(|node| *node != peer).map(ask).collect();
+        let mut replies = BTreeMap::from([(self.id(), Response::IsMember(false))]);
+        while let Some((node, reply)) = calls.next().await {
+            let is_confirmed = reply == Ok(Response::IsMember(true));
+            replies.extend(reply.map(|reply| (node, reply)));
+            if is_confirmed {
+                break;
+            }
+        }
+        let voters = self.consensus().standing().voters;
+        // Without a log this node does not know which of them vote.
+        PeerVerdict::of(&replies, if voters.is_empty() { &members } else { &voters }, self.now())
+    }
+}

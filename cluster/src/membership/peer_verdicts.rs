@@ -1,0 +1,136 @@
+//! Whether Raft answers a peer that has a certificate of the cluster but is no member in this node's log. Pure.
+//!
+//! Such a peer is either no member, or it joined while this node was away and may lead by now. So the known members are asked
+//! (`peer_check` does that), and their replies decide:
+//!
+//! - One of them knows the peer: it is answered.
+//! - One of them runs a release without the question: it is answered, as that member itself would answer it.
+//! - A majority of the voters does not know it: it is refused. The voters cannot change without one of that majority.
+//! - Too few reply: it is refused for [`UNDECIDED_MAX`], then answered. All members that this node knew may have been replaced,
+//!   and the new ones may need its vote; the certificate is then the only evidence that there can be.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use weft_proto::time::Now;
+use weft_proto::wire::control::Response;
+
+use crate::ownership::NodeId;
+
+/// How long a majority must be out of reach before a certificate alone counts. Members that run are connected well within it.
+const UNDECIDED_MAX: Duration = Duration::from_secs(5);
+
+/// How long a verdict is kept after the peer's last request: longer than one part of a snapshot may take.
+const VERDICT_KEPT: Duration = Duration::from_secs(60);
+
+/// What is known of a peer that is not in this node's log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PeerVerdict {
+    /// A known member knows it.
+    Confirmed,
+    /// A majority of the voters does not know it.
+    Rejected,
+    /// Too few have replied, since then.
+    Undecided(Now),
+    /// Nobody can tell: its certificate counts.
+    Unverifiable,
+}
+
+impl PeerVerdict {
+    /// What the replies to one round of `IsMember` amount to. This node's own "no" is one of them.
+    pub(super) fn of(replies: &BTreeMap<NodeId, Response>, voters: &BTreeSet<NodeId>, now: Now) -> Self {
+        let anybody_says = |response: Response| replies.values().any(|reply| *reply == response);
+        let denials = voters.iter().filter(|voter| replies.get(voter) == Some(&Response::IsMember(false))).count();
+        if anybody_says(Response::IsMember(true)) {
+            Self::Confirmed
+        } else if anybody_says(Response::Unsupported(())) {
+            Self::Unverifiable
+        } else if denials > voters.len() / 2 {
+            Self::Rejected
+        } else {
+            Self::Undecided(now)
+        }
+    }
+
+    const fn admits(self) -> bool {
+        matches!(self, Self::Confirmed | Self::Unverifiable)
+    }
+}
+
+/// The latest verdict on each such peer, with its time. The mesh bounds how many of them are connected.
+#[derive(Debug, Default)]
+pub(super) struct PeerVerdicts(BTreeMap<NodeId, (PeerVerdict, Now)>);
+
+impl PeerVerdicts {
+    /// Whether Raft answers the peer now.
+    pub(super) fn admits(&self, peer: NodeId, now: Now) -> bool {
+        self.0.get(&peer).is_some_and(|(verdict, at)| verdict.admits() && now.since(*at) < VERDICT_KEPT)
+    }
+
+    /// Takes the result of a round. Returns the verdict if it has changed.
+    pub(super) fn record(&mut self, peer: NodeId, round: PeerVerdict, now: Now) -> Option<PeerVerdict> {
+        use PeerVerdict::{Undecided, Unverifiable};
+        self.0.retain(|_, (_, at)| now.since(*at) < VERDICT_KEPT);
+        let before = self.0.get(&peer).copied();
+        let verdict = match (before, round) {
+            // A round without replies must not interrupt a snapshot.
+            (Some((decided, _)), Undecided(_)) if decided.admits() => decided,
+            // Two short outages are not one long one.
+            (Some((Undecided(since), at)), Undecided(_)) if now.since(at) < UNDECIDED_MAX => {
+                if now.since(since) < UNDECIDED_MAX { Undecided(since) } else { Unverifiable }
+            }
+            _ => round,
+        };
+        self.0.insert(peer, (verdict, now));
+        before.is_none_or(|(before, _)| before != verdict).then_some(verdict)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::PeerVerdict::{Confirmed, Rejected, Undecided, Unverifiable};
+    use super::*;
+
+    const PEER: NodeId = NodeId(9);
+    const YES: Response = Response::IsMember(true);
+    const NO: Response = Response::IsMember(false);
+
+    fn at(seconds: u64) -> Now {
+        Now::from_micros(seconds * 1_000_000)
+    }
+
+    /// Nodes 1 to 3 vote.
+    fn verdict<const N: usize>(replies: [(u64, Response); N]) -> PeerVerdict {
+        PeerVerdict::of(
+            &replies.map(|(node, reply)| (NodeId(node), reply)).into(),
+            &[1, 2, 3].map(NodeId).into(),
+            at(0),
+        )
+    }
+
+    #[test]
+    fn one_member_confirms_and_a_majority_of_voters_rejects() {
+        assert_eq!(verdict([(1, NO), (2, NO), (4, YES)]), Confirmed);
+        assert_eq!(verdict([(1, NO), (2, NO)]), Rejected);
+        assert_eq!(verdict([(1, NO), (2, Response::Busy(())), (4, NO)]), Undecided(at(0)));
+    }
+
+    #[test]
+    fn beside_an_older_release_the_certificate_counts() {
+        assert_eq!(verdict([(1, NO), (2, NO), (3, Response::Unsupported(()))]), Unverifiable);
+    }
+
+    #[test]
+    fn the_certificate_counts_only_after_an_unbroken_time_without_a_majority() {
+        let mut verdicts = PeerVerdicts::default();
+        let admitted = [0, 20, 22, 24, 25, 26].map(|second| {
+            verdicts.record(PEER, Undecided(at(second)), at(second));
+            verdicts.admits(PEER, at(second))
+        });
+        assert_eq!(admitted, [false, false, false, false, true, true]);
+        assert!(!verdicts.admits(PEER, at(100)), "verdicts expire");
+        assert_eq!(verdicts.record(PEER, Rejected, at(27)), Some(Rejected));
+        assert_eq!(verdicts.record(PEER, Rejected, at(28)), None, "it is logged once");
+        assert!(!verdicts.admits(PEER, at(28)));
+    }
+}
