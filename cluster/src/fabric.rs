@@ -3,6 +3,8 @@
 #[cfg(test)]
 mod claiming_test;
 mod drain;
+#[cfg(test)]
+mod shutdown_test;
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU8;

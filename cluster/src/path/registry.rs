@@ -308,6 +308,11 @@ impl Actor for Registry {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Self::Context) {
+        // actix starts an actor that never ran when it drops it. After a failed start of the node the runtime is gone by then,
+        // and a timer would panic.
+        if tokio::runtime::Handle::try_current().is_err() {
+            return;
+        }
         ctx.set_mailbox_capacity(PATHS_MAX);
         ctx.run_interval(ROUND, |this, ctx| {
             let lost: Vec<PathName> =
