@@ -2,38 +2,35 @@
 
 #[cfg(test)]
 mod claiming_test;
+mod description;
 mod drain;
+mod ownership_events;
+mod relays;
 #[cfg(test)]
 mod shutdown_test;
 
-use std::collections::BTreeSet;
 use std::num::NonZeroU8;
-use std::sync::Arc;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
-use actix::{Actor, Addr};
 use parking_lot::RwLock;
 use tokio::sync::watch;
-use tracing::warn;
-use weft_proto::id::{Epoch, PathName};
+use weft_proto::id::PathName;
 use weft_proto::media::Tracks;
-use weft_proto::time::{Now, WallClock};
-use weft_proto::wire::relay::Reached;
 
 use crate::clock::Clock;
 use crate::membership::Host;
-use crate::ownership::{Claimant, NodeId};
+use crate::ownership::Claimant;
 use crate::path::{
-    Assigned, Assignment, Assignments, Directory, EndReason, Identity, Notice, Passed, PathShared, Policy, Promoted,
-    PublishError, PublishRequest, PublisherSlot, ReaderRole, Reconfigured, Registry, RelayRequest, SessionId,
-    SessionInfo, SubscribeError, SubscribeRequest, TakeSource, Unassigned,
+    Assignment, Assignments, Directory, EndReason, Identity, Policy, PublishError, PublishRequest, ReaderRole,
+    Reconfigured, RegistryHandle, SessionInfo, SubscribeError, TakeSource,
 };
-use crate::publication::{Publication, Relaying};
+use crate::publication::Publication;
 use crate::relay::Relays;
 use crate::stream::{Budget, Cursor, Join, WakeGate};
 use crate::subscription::{Attendance, Subscription};
 
+pub use description::{PathDescription, SessionDescription, StandbyDescription};
 pub use drain::Occupants;
 
 /// How a fabric begins.
@@ -50,63 +47,6 @@ pub struct FabricConfig {
     pub clock: Clock,
 }
 
-/// A session in a description.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SessionDescription {
-    /// The door's name for its kind.
-    pub kind: &'static str,
-    /// Its public id.
-    pub id: String,
-}
-
-/// A publisher that waits for its turn.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StandbyDescription {
-    /// Who it is.
-    pub session: SessionDescription,
-    /// The lower the sooner its turn comes; 0 for one that came to be the active publisher.
-    pub rank: u8,
-    /// It could take over now: it sends, and decoding can begin with what it has sent.
-    pub ready: bool,
-}
-
-/// A path as the API shows it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PathDescription {
-    /// The path.
-    pub name: PathName,
-    /// The configuration entry that it matched.
-    pub conf_name: String,
-    /// The owner's label.
-    pub node: String,
-    /// The ownership.
-    pub epoch: Epoch,
-    /// Since when somebody publishes; `None` while nobody does.
-    pub online_since: Option<WallClock>,
-    /// Since when the path lives.
-    pub available_since: WallClock,
-    /// Who publishes.
-    pub publisher: Option<SessionDescription>,
-    /// Who waits on this node to publish, the next one first.
-    pub standbys: Vec<StandbyDescription>,
-    /// How often a standby has taken over on this node.
-    pub takeovers: u64,
-    /// Who reads.
-    pub readers: Vec<SessionDescription>,
-    /// To which nodes it is relayed from here.
-    pub relays: Vec<NodeId>,
-    /// The tracks in force.
-    pub tracks: Option<Tracks>,
-    /// Payload bytes from publishers.
-    pub inbound_bytes: u64,
-    /// Bytes to readers.
-    pub outbound_bytes: u64,
-    /// Units lost or damaged on the way in.
-    pub inbound_units_in_error: u64,
-    /// The newest group outgrew `groupMax`: new readers start live.
-    pub group_overgrown: bool,
-}
-
 /// A node's fabric. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Fabric {
@@ -114,10 +54,11 @@ pub struct Fabric {
 }
 
 /// What the fabric's parts share.
-pub(crate) struct Inner {
+struct Inner {
     node: String,
     directory: Arc<Directory>,
-    registry: OnceLock<Addr<Registry>>,
+    registry: Arc<RegistryHandle>,
+    relays: OnceLock<Relays>,
     draining: AtomicBool,
     quorum: watch::Sender<bool>,
 }
@@ -143,12 +84,11 @@ impl Fabric {
         let inner = Arc::new(Inner {
             node: config.node,
             directory: directory.clone(),
-            registry: OnceLock::new(),
+            registry: RegistryHandle::start(directory),
+            relays: OnceLock::new(),
             draining: AtomicBool::new(false),
             quorum: watch::Sender::default(),
         });
-        let registry = Registry::new(directory).start();
-        let _ = inner.registry.set(registry);
         Self { inner }
     }
 
@@ -195,11 +135,7 @@ impl Fabric {
     }
 
     async fn push(&self, request: PublishRequest) -> Result<Publication, PublishError> {
-        let registry = self.inner.registry.get().ok_or(PublishError::Unavailable)?;
-        let tracks = request.tracks.clone();
-        let answer = registry.send(request).await.map_err(|_| PublishError::Unavailable)?;
-        let (shared, accepted) = answer?;
-        Ok(Publication::new(self.inner.clone(), shared, accepted.slot, tracks, accepted.events))
+        Publication::open(self.inner.registry.clone(), request).await
     }
 
     /// Whether publishing to a path would be accepted now. For protocols that must answer before they know the tracks;
@@ -293,57 +229,12 @@ impl Fabric {
         if self.is_draining() && matches!(role, ReaderRole::Viewer | ReaderRole::Asking) {
             return Err(SubscribeError::Draining);
         }
-        let registry = self.inner.registry.get().ok_or(SubscribeError::Unavailable)?;
-        let request = SubscribeRequest { path, info, role };
-        let (shared, slot) = registry.send(request).await.map_err(|_| SubscribeError::Unavailable)??;
-        Ok(Attendance::new(self.inner.clone(), shared, slot))
-    }
-
-    /// Paths of other nodes are brought here from now on.
-    pub fn set_relays(&self, relays: &Relays) {
-        relays.set_fabric(&self.inner);
-        // Set once, at the start.
-        let _ = self.inner.directory.relays.set(relays.clone());
-    }
-
-    pub(crate) fn relays(&self) -> Option<&Relays> {
-        self.inner.directory.relays.get()
+        Attendance::open(self.inner.registry.clone(), path, info, role).await
     }
 
     /// Which sources this node is to pull, as that changes.
     pub fn assignments(&self) -> watch::Receiver<Vec<Assignment>> {
         self.inner.directory.assignments.watch()
-    }
-
-    /// What is known of a path; `None` when it is not live.
-    pub fn describe(&self, path: &PathName) -> Option<PathDescription> {
-        self.inner.directory.find(path).map(|shared| self.description(&shared))
-    }
-
-    /// The names of all live paths, in order.
-    pub fn names(&self) -> Vec<PathName> {
-        self.inner.directory.paths.read().keys().cloned().collect()
-    }
-
-    /// All live paths, by name.
-    pub fn list(&self) -> Vec<PathDescription> {
-        self.inner.directory.list().iter().map(|shared| self.description(shared)).collect()
-    }
-
-    /// Who owns a path, since when, under which epoch: in a sentence.
-    pub fn why(&self, path: &PathName) -> String {
-        let Some(description) = self.describe(path) else {
-            return match self.inner.directory.claimant.owner(path) {
-                Some((node, Epoch(epoch))) => format!("{path}: node {node} owns it under epoch {epoch}"),
-                None => format!("{path}: nobody publishes or reads it, so no node owns it"),
-            };
-        };
-        let Epoch(epoch) = description.epoch;
-        let publisher = match &description.publisher {
-            Some(publisher) => format!("{} {} publishes", publisher.kind, publisher.id),
-            None => "its publisher is gone and its readers are held".to_owned(),
-        };
-        format!("{path}: node {} owns it under epoch {epoch}; {publisher}", description.node)
     }
 
     /// Ends the session with this public id; says whether there was one.
@@ -365,10 +256,11 @@ impl Fabric {
     /// Pulls the source of a path that another node pulls, and takes the path over when it is published here. Whether the
     /// configuration has a source for it.
     pub fn take_source(&self, path: &PathName) -> bool {
-        let source = self.inner.directory.policy.path(path).and_then(|policy| policy.source);
-        let (Some(_), Some(registry)) = (source, self.inner.registry.get()) else { return false };
-        registry.do_send(TakeSource { path: path.clone() });
-        true
+        let has_source = self.inner.directory.policy.path(path).is_some_and(|policy| policy.source.is_some());
+        if has_source {
+            self.inner.registry.notify(TakeSource { path: path.clone() });
+        }
+        has_source
     }
 
     /// Whether this node is part of a quorum, as it changes: only then sources may be pulled that are exclusive.
@@ -379,9 +271,7 @@ impl Fabric {
     /// The [`Policy`] answers differently from now on: live paths follow it. Publishers and readers stay, unless their
     /// path is not allowed any more.
     pub fn reconfigured(&self) {
-        if let Some(registry) = self.inner.registry.get() {
-            registry.do_send(Reconfigured);
-        }
+        self.inner.registry.notify(Reconfigured);
     }
 
     /// Ends every session: the node shuts down.
@@ -390,18 +280,6 @@ impl Fabric {
         for shared in self.inner.directory.paths.read().values() {
             shared.end_all(EndReason::Shutdown);
         }
-    }
-
-    /// Tells the nodes that take paths from here, and those that paths come from, that this one goes. Behind [`Self::shut_down`].
-    pub async fn close_relays(&self) {
-        if let Some(relays) = self.inner.directory.relays.get() {
-            relays.close().await;
-        }
-    }
-
-    /// How many other nodes take a path from here.
-    pub fn relays_of(&self, path: &PathName) -> usize {
-        self.inner.children_of(path).len()
     }
 
     /// The node's label.
@@ -422,169 +300,10 @@ impl Fabric {
         }
     }
 
-    /// The source that this node pulls for a path.
-    fn source_of(&self, path: &PathName) -> Option<SessionDescription> {
-        let source = self.inner.directory.assignments.of(path)?;
-        Some(SessionDescription { kind: source.kind, id: String::new() })
-    }
-
-    fn owner_name(&self, path: &PathName) -> String {
-        self.inner.directory.claimant.owner(path).map_or_else(|| self.inner.node.clone(), |(node, _)| node)
-    }
-
     /// What the cluster tells this fabric of its paths.
     pub fn host(&self) -> Arc<dyn Host> {
         self.inner.clone()
     }
-
-    fn description(&self, shared: &PathShared) -> PathDescription {
-        let describe = |info: &SessionInfo| SessionDescription { kind: info.kind, id: info.id.clone() };
-        let publisher = shared.publisher.lock().clone();
-        let (stream, now) = (&shared.stream, self.inner.now());
-        let standby = |slot: &Arc<PublisherSlot>| StandbyDescription {
-            session: describe(&slot.info),
-            rank: slot.rank,
-            ready: slot.is_ready(now),
-        };
-        let mut standbys: Vec<_> = shared.standbys.lock().iter().map(standby).collect();
-        standbys.sort_by_key(|standby| (standby.rank, !standby.ready));
-        let counters = stream.counters();
-        let readers = shared.readers.lock();
-        let relays = readers.values().filter(|slot| slot.role == ReaderRole::Relay);
-        let viewers = readers.values().filter(|slot| slot.role == ReaderRole::Viewer);
-        PathDescription {
-            name: stream.path().clone(),
-            conf_name: shared.policy().conf_name.clone(),
-            node: self.owner_name(stream.path()),
-            epoch: stream.epoch(),
-            online_since: publisher.as_ref().map(|slot| slot.since),
-            available_since: stream.birth().wall(),
-            publisher: publisher.as_ref().map(|slot| describe(&slot.info)).or_else(|| self.source_of(stream.path())),
-            standbys,
-            takeovers: counters.takeovers.load(Ordering::Relaxed),
-            readers: viewers.map(|slot| describe(&slot.info)).collect(),
-            relays: relays.filter_map(|slot| node_of(&slot.info)).collect(),
-            tracks: stream.tracks(),
-            inbound_bytes: counters.inbound_bytes.load(Ordering::Relaxed),
-            outbound_bytes: counters.outbound_bytes.load(Ordering::Relaxed),
-            inbound_units_in_error: counters.inbound_units_in_error.load(Ordering::Relaxed),
-            group_overgrown: stream.is_overgrown(),
-        }
-    }
-}
-
-impl Host for Inner {
-    fn lost(&self, path: &PathName, _: Epoch, owner: Option<NodeId>) {
-        if self.directory.assignments.take(path)
-            && let Some(registry) = self.registry.get()
-        {
-            registry.do_send(Unassigned { path: path.clone() });
-        }
-        let Some(shared) = self.directory.find(path) else { return };
-        let Some(slot) = shared.publisher.lock().clone() else { return };
-        if slot.rank > 0 && owner.is_some() {
-            // Who has come to stand by goes on doing so.
-            self.passed(path);
-        } else {
-            slot.end(EndReason::Replaced);
-        }
-    }
-
-    fn renewed(&self, path: &PathName, epoch: Epoch) {
-        if let Some(shared) = self.directory.find(path) {
-            shared.stream.set_epoch(epoch);
-        }
-    }
-
-    fn passed(&self, path: &PathName) {
-        if let Some(registry) = self.registry.get() {
-            registry.do_send(Passed { path: path.clone() });
-        }
-    }
-
-    fn assigned(&self, path: &PathName, epoch: Epoch) -> bool {
-        let Some(registry) = self.registry.get() else { return false };
-        if self.directory.find(path).is_some_and(|shared| !shared.standbys.lock().is_empty()) {
-            registry.do_send(Promoted { path: path.clone(), epoch });
-            return true;
-        }
-        let Some(source) = self.directory.policy.path(path).and_then(|policy| policy.source) else {
-            warn!(%path, "the cluster gives this node a path for which it has no source and nobody who waits: it lets it go");
-            return false;
-        };
-        self.directory.assignments.give(path, &source);
-        registry.do_send(Assigned { path: path.clone(), epoch });
-        true
-    }
-
-    fn quorum(&self, there: bool) {
-        self.quorum.send_if_modified(|known| std::mem::replace(known, there) != there);
-    }
-
-    fn sources(&self) -> Arc<[PathName]> {
-        self.directory.policy.sources()
-    }
-
-    fn unseen(&self, nodes: BTreeSet<NodeId>) {
-        if let Some(relays) = self.directory.relays.get() {
-            relays.set_unseen(nodes);
-        }
-    }
-
-    fn reached(&self, path: &PathName) -> Option<Reached> {
-        self.directory.find(path)?.stream.reached()
-    }
-}
-
-impl Inner {
-    /// The nodes that take a path from here, each as often as it does.
-    pub(crate) fn children_of(&self, path: &PathName) -> Vec<NodeId> {
-        let Some(shared) = self.directory.find(path) else { return Vec::new() };
-        let readers = shared.readers.lock();
-        let relays = readers.values().filter(|slot| slot.role == ReaderRole::Relay);
-        relays.filter_map(|slot| node_of(&slot.info)).collect()
-    }
-
-    /// A child's place among the readers of a path.
-    pub(crate) async fn attend_relay(self: &Arc<Self>, path: PathName, info: SessionInfo) -> Option<Attendance> {
-        let registry = self.registry.get()?;
-        let request = SubscribeRequest { path, info, role: ReaderRole::Relay };
-        let (shared, slot) = registry.send(request).await.ok()?.ok()?;
-        Some(Attendance::new(self.clone(), shared, slot))
-    }
-
-    /// What is heard of another node's publisher goes into the path's stream.
-    pub(crate) async fn relay(
-        self: &Arc<Self>,
-        shared: Arc<PathShared>,
-        info: SessionInfo,
-        tracks: Tracks,
-    ) -> Result<Relaying, PublishError> {
-        let registry = self.registry.get().ok_or(PublishError::Unavailable)?;
-        let request = RelayRequest { shared: shared.clone(), info, tracks };
-        let accepted = registry.send(request).await.map_err(|_| PublishError::Unavailable)??;
-        Ok(Relaying::new(self.clone(), shared, accepted))
-    }
-
-    pub(crate) fn now(&self) -> Now {
-        self.directory.clock.now()
-    }
-
-    pub(crate) fn clocks(&self) -> (Now, WallClock) {
-        self.directory.clock.both()
-    }
-
-    /// Tells the registry that a session ended.
-    pub(crate) fn notice(&self, path: PathName, publisher: bool, id: SessionId) {
-        if let Some(registry) = self.registry.get() {
-            registry.do_send(Notice { path, publisher, id });
-        }
-    }
-}
-
-/// The node whose relay it is.
-fn node_of(relay: &SessionInfo) -> Option<NodeId> {
-    u64::from_str_radix(&relay.id, 16).ok().map(NodeId)
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@ use std::time::Duration;
 
 use super::*;
 use crate::path::{Identity, PathPolicy, PathSettings, PublisherEvent};
+use crate::publication::Relaying;
 use crate::stream::testing::{tracks, unit};
 use crate::stream::{Delivery, LogLimits, Start, StartLimits, StreamSettings, Times};
 
@@ -277,7 +278,7 @@ async fn what_another_node_sends_for_a_path_that_was_closed_meanwhile_is_refused
     until(|| fabric.inner.directory.find(&cam()).is_none()).await;
     // Others make it anew.
     let _publication = publish(&fabric, "q").await;
-    let relayed = fabric.inner.relay(former, info("r"), tracks()).await;
+    let relayed = Relaying::open(fabric.inner.registry.clone(), former, info("r"), tracks()).await;
     assert_eq!(relayed.err(), Some(PublishError::Unavailable));
     let present = fabric.describe(&cam()).unwrap();
     assert_eq!(present.publisher.map(|publisher| publisher.id).as_deref(), Some("q"));

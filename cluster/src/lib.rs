@@ -3,6 +3,21 @@
 //! Doors (protocol servers) see [`Fabric`]: publish, subscribe, describe. A door never learns where a path's owner is.
 //! Actors decide who may publish and when to let go; media never passes through a mailbox: a [`Publication`] appends to
 //! the stream's log, a [`Subscription`] reads from it, and the readers' workers are rung once per batch.
+//!
+//! # Floors
+//!
+//! A module imports only from lower floors. Tests may use any, to set up what they test.
+//!
+//! | floor | modules |
+//! |---|---|
+//! | 7 | `simulation` |
+//! | 6 | `fabric` |
+//! | 5 | `membership` |
+//! | 4 | `inquiry`, `relay`, `storage` |
+//! | 3 | `publication`, `raft`, `subscription` |
+//! | 2 | `liveness`, `mesh`, `path`, `placement` |
+//! | 1 | `identity`, `ownership`, `stream` |
+//! | 0 | `clock`, `limits`, `sabotage` |
 #![forbid(unsafe_code)]
 
 mod clock;

@@ -8,14 +8,16 @@ use weft_proto::id::{Epoch, PathName};
 use weft_proto::media::{Codec, TrackId, Tracks, Unit};
 use weft_proto::time::Now;
 
-use crate::fabric::Inner;
-use crate::path::{Accepted, PathShared, PublisherEvent, PublisherSlot};
+use crate::path::{
+    Accepted, PathShared, PublishError, PublishRequest, PublisherEvent, PublisherSlot, RegistryHandle, RelayRequest,
+    SessionInfo,
+};
 use crate::stream::{RelayedUnit, Replaced, Stream};
 
 /// What a publisher pushes into.
 #[derive(Debug)]
 pub struct Publication {
-    inner: Arc<Inner>,
+    registry: Arc<RegistryHandle>,
     shared: Arc<PathShared>,
     slot: Arc<PublisherSlot>,
     tracks: Tracks,
@@ -24,14 +26,12 @@ pub struct Publication {
 }
 
 impl Publication {
-    pub(crate) const fn new(
-        inner: Arc<Inner>,
-        shared: Arc<PathShared>,
-        slot: Arc<PublisherSlot>,
-        tracks: Tracks,
-        events: mpsc::Receiver<PublisherEvent>,
-    ) -> Self {
-        Self { inner, shared, slot, tracks, staged: Vec::new(), events }
+    /// Asks the registry to accept a publisher.
+    pub(crate) async fn open(registry: Arc<RegistryHandle>, request: PublishRequest) -> Result<Self, PublishError> {
+        let tracks = request.tracks.clone();
+        let (shared, Accepted { slot, events }) =
+            registry.request(request).await.ok_or(PublishError::Unavailable)??;
+        Ok(Self { registry, shared, slot, tracks, staged: Vec::new(), events })
     }
 
     /// The path.
@@ -56,7 +56,7 @@ impl Publication {
 
     /// Hands the staged units to the readers: one append, one wake-up per worker.
     pub fn flush(&mut self) -> Result<(), Replaced> {
-        self.flush_arrived(self.inner.now())
+        self.flush_arrived(self.registry.now())
     }
 
     /// The same for units that were held back: they count as having come `at` then, not after what was flushed later.
@@ -64,7 +64,7 @@ impl Publication {
         if self.staged.is_empty() {
             return Ok(());
         }
-        let (now, wall) = self.inner.clocks();
+        let (now, wall) = self.registry.clocks();
         self.slot.pulse.beat(now);
         // Whoever makes it the active publisher, or no longer, waits until the batch has its place.
         let outlet = self.slot.outlet.lock();
@@ -117,14 +117,14 @@ impl Drop for Publication {
         let _ = self.flush();
         self.shared.publisher.lock().take_if(|slot| slot.id == self.slot.id);
         self.shared.standbys.lock().retain(|slot| slot.id != self.slot.id);
-        self.inner.notice(self.path().clone(), true, self.slot.id);
+        self.registry.notice(self.path().clone(), true, self.slot.id);
     }
 }
 
 /// What a relay pushes into: another node's publisher, as it is heard here. Ends when dropped.
 #[derive(Debug)]
 pub(crate) struct Relaying {
-    inner: Arc<Inner>,
+    registry: Arc<RegistryHandle>,
     shared: Arc<PathShared>,
     slot: Arc<PublisherSlot>,
     generation: u32,
@@ -134,15 +134,22 @@ pub(crate) struct Relaying {
 }
 
 impl Relaying {
-    pub(crate) fn new(inner: Arc<Inner>, shared: Arc<PathShared>, accepted: Accepted) -> Self {
-        let Accepted { slot, events } = accepted;
+    /// Asks the registry to accept a relay as the publisher of a path.
+    pub(crate) async fn open(
+        registry: Arc<RegistryHandle>,
+        shared: Arc<PathShared>,
+        info: SessionInfo,
+        tracks: Tracks,
+    ) -> Result<Self, PublishError> {
+        let request = RelayRequest { shared: shared.clone(), info, tracks };
+        let Accepted { slot, events } = registry.request(request).await.ok_or(PublishError::Unavailable)??;
         let generation = slot.outlet.lock().generation;
-        Self { inner, shared, slot, generation, last: None, events }
+        Ok(Self { registry, shared, slot, generation, last: None, events })
     }
 
     /// Appends units, in order.
     pub(crate) fn push(&mut self, units: &mut Vec<RelayedUnit>) -> Result<(), Replaced> {
-        let now = self.inner.now();
+        let now = self.registry.now();
         self.slot.pulse.beat(now);
         self.shared.stream.relay(&mut self.generation, &mut self.last, units, now)
     }
@@ -156,6 +163,6 @@ impl Relaying {
 impl Drop for Relaying {
     fn drop(&mut self) {
         self.shared.publisher.lock().take_if(|slot| slot.id == self.slot.id);
-        self.inner.notice(self.shared.stream.path().clone(), true, self.slot.id);
+        self.registry.notice(self.shared.stream.path().clone(), true, self.slot.id);
     }
 }

@@ -6,23 +6,33 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use weft_proto::id::PathName;
 use weft_proto::media::{Kind, Track, TrackId, Tracks};
 
-use crate::fabric::Inner;
-use crate::path::{EndReason, PathShared, ReaderSlot};
+use crate::path::{
+    EndReason, PathShared, ReaderRole, ReaderSlot, RegistryHandle, SessionInfo, SubscribeError, SubscribeRequest,
+};
 use crate::stream::{Cursor, Delivery, Join, ReadState, Start, StartLimits, Stream, StreamKey, Times, WakeGate};
 
 /// A place among the readers of a path. Ends when dropped.
 #[derive(Debug)]
 pub struct Attendance {
-    inner: Arc<Inner>,
+    registry: Arc<RegistryHandle>,
     shared: Arc<PathShared>,
     slot: Arc<ReaderSlot>,
 }
 
 impl Attendance {
-    pub(crate) const fn new(inner: Arc<Inner>, shared: Arc<PathShared>, slot: Arc<ReaderSlot>) -> Self {
-        Self { inner, shared, slot }
+    /// Asks the registry to accept a reader.
+    pub(crate) async fn open(
+        registry: Arc<RegistryHandle>,
+        path: PathName,
+        info: SessionInfo,
+        role: ReaderRole,
+    ) -> Result<Self, SubscribeError> {
+        let request = SubscribeRequest { path, info, role };
+        let (shared, slot) = registry.request(request).await.ok_or(SubscribeError::Unavailable)??;
+        Ok(Self { registry, shared, slot })
     }
 
     /// The stream that is read.
@@ -50,7 +60,7 @@ impl Attendance {
 impl Drop for Attendance {
     fn drop(&mut self) {
         self.shared.readers.lock().remove(&self.slot.id);
-        self.inner.notice(self.shared.stream.path().clone(), false, self.slot.id);
+        self.registry.notice(self.shared.stream.path().clone(), false, self.slot.id);
     }
 }
 
@@ -121,8 +131,8 @@ impl Subscription {
     /// none comes pictures are left out after three seconds, and the publisher is asked for one. Not before: narrow ways of few must not
     /// cost all others the quality that keyframes take.
     pub fn read_within(&mut self, room: Option<usize>, out: &mut Vec<Delivery>) -> ReadState {
-        let Attendance { inner, shared, slot } = &self.attendance;
-        let state = shared.stream.read(&mut self.cursor, inner.now(), room, out);
+        let Attendance { registry, shared, slot } = &self.attendance;
+        let state = shared.stream.read(&mut self.cursor, registry.now(), room, out);
         slot.skipped.fetch_add(self.cursor.take_skipped(), Ordering::Relaxed);
         self.compare(out);
         state
@@ -140,17 +150,17 @@ impl Subscription {
     /// where `again` is set, was given before. It is not done for a group of more than `bytes_max` bytes or beyond `startMax`, nor
     /// again before pictures have waited for a tenth of a second, into which their times are squeezed. Says whether it was done.
     pub fn repair(&mut self, again: bool, bytes_max: usize) -> bool {
-        let Attendance { inner, shared, slot } = &self.attendance;
-        let is_done = shared.stream.repair(&mut self.cursor, inner.now(), again, bytes_max);
+        let Attendance { registry, shared, slot } = &self.attendance;
+        let is_done = shared.stream.repair(&mut self.cursor, registry.now(), again, bytes_max);
         slot.skipped.fetch_add(self.cursor.take_skipped(), Ordering::Relaxed);
         is_done
     }
 
     /// The beginning of what is kept, without moving this reader's place.
     pub fn peek(&self, out: &mut Vec<Delivery>) {
-        let Attendance { inner, shared, .. } = &self.attendance;
+        let Attendance { registry, shared, .. } = &self.attendance;
         let everything = Join { from: Start::Everything, times: Times::True, pace: None };
-        shared.stream.read(&mut Cursor::new(everything, StartLimits::default()), inner.now(), None, out);
+        shared.stream.read(&mut Cursor::new(everything, StartLimits::default()), registry.now(), None, out);
     }
 
     /// This reader cannot decode what it gets: the publisher should make a random access point, if it can. Wishes are coalesced.

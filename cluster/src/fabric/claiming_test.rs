@@ -3,6 +3,8 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use weft_proto::id::Epoch;
+
 use super::tests::{JOIN, fabric_of, info, push, seqs, until};
 use super::*;
 use crate::ownership::{ClaimError, Claiming, OwnedBy, Standing};

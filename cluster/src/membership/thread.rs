@@ -13,6 +13,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::{LocalSet, spawn_local};
 use tracing::error;
 use weft_proto::id::{Epoch, PathName};
+use weft_proto::time::WallClock;
 use weft_proto::wire::hello::ClusterId;
 use weft_proto::wire::token::Token;
 
@@ -26,8 +27,7 @@ use crate::identity::{Current, draw_token};
 use crate::inquiry::Inquirer;
 use crate::mesh::{Incoming, Inquiry, Whereabouts};
 use crate::ownership::{
-    Answer, ClaimError, Claimant, Claiming, Entry, Kind, MemberState, NodeId, OwnedBy, Reaching, Registering, Standby,
-    Standing,
+    Answer, ClaimError, Claimant, Claiming, Entry, Kind, MemberState, NodeId, Reaching, Registering, Standing,
 };
 use crate::raft::{ProposeError, SharedState, StartError};
 
@@ -321,22 +321,15 @@ impl Claimant for Cluster {
     }
 
     fn standing(&self, path: &PathName) -> Standing {
-        let state = self.state.read();
-        let Some(ownership) = state.paths().get(path) else { return Standing::default() };
-        let owner = match ownership.owner_node() {
-            Some(node) if node == self.id => OwnedBy::This,
-            Some(_) => OwnedBy::Other,
-            None => OwnedBy::Nobody,
-        };
-        let (here, elsewhere): (Vec<&Standby>, Vec<&Standby>) =
-            ownership.standbys.iter().partition(|standby| standby.claim.node == self.id);
-        Standing {
-            owner,
-            epoch: ownership.epoch,
-            registered: here.first().map(|standby| standby.rank),
-            is_next: ownership.standbys.first().is_some_and(|standby| standby.claim.node == self.id),
-            best_elsewhere: elsewhere.first().map(|standby| standby.rank),
-        }
+        Standing::of(&self.state.read(), self.id, path)
+    }
+
+    fn birth_time(&self, path: &PathName) -> Option<WallClock> {
+        self.state.read().paths().get(path).map(|ownership| WallClock::from_unix_micros(ownership.born_micros))
+    }
+
+    fn applied_index(&self) -> Option<u64> {
+        self.state.applied()
     }
 
     fn awaited(&self) -> Vec<PathName> {

@@ -3,9 +3,10 @@
 use std::pin::Pin;
 
 use weft_proto::id::{Epoch, PathName};
+use weft_proto::time::WallClock;
 use weft_proto::wire::relay::Reached;
 
-use super::NodeId;
+use super::{NodeId, State};
 
 /// Why a path was not given to this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -38,6 +39,26 @@ pub struct Standing {
     pub is_next: bool,
     /// The best rank of the nodes that wait beside this one.
     pub best_elsewhere: Option<u8>,
+}
+
+impl Standing {
+    /// What the state says of a path, as `node` sees it.
+    pub(crate) fn of(state: &State, node: NodeId, path: &PathName) -> Self {
+        let Some(ownership) = state.paths().get(path) else { return Self::default() };
+        let owner = match ownership.owner_node() {
+            Some(owner) if owner == node => OwnedBy::This,
+            Some(_) => OwnedBy::Other,
+            None => OwnedBy::Nobody,
+        };
+        let standbys = &ownership.standbys;
+        Self {
+            owner,
+            epoch: ownership.epoch,
+            registered: standbys.iter().find(|standby| standby.claim.node == node).map(|standby| standby.rank),
+            is_next: standbys.first().is_some_and(|standby| standby.claim.node == node),
+            best_elsewhere: standbys.iter().find(|standby| standby.claim.node != node).map(|standby| standby.rank),
+        }
+    }
 }
 
 /// Whose a path is.
@@ -88,6 +109,16 @@ pub trait Claimant: Send + Sync + 'static {
     /// What is agreed about a path, for those that wait for it.
     fn standing(&self, _: &PathName) -> Standing {
         Standing::default()
+    }
+
+    /// When a path was born, as it is agreed: the zero of its path time.
+    fn birth_time(&self, _: &PathName) -> Option<WallClock> {
+        None
+    }
+
+    /// The index of the last Raft entry that was applied here. No path changes its owner while it stays the same.
+    fn applied_index(&self) -> Option<u64> {
+        None
     }
 
     /// The paths of this node for which publishers of others wait.

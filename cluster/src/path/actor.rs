@@ -11,6 +11,7 @@ use tracing::debug;
 use weft_proto::media::Tracks;
 
 use super::core::{Command, Core, Event, ReaderRole, Refusal, SessionId};
+use super::directory::Directory;
 use super::pulling::{Unwanted, Wanted};
 use super::pulse::Pulse;
 use super::refusal::{PublishError, SubscribeError};
@@ -20,7 +21,6 @@ use super::standbys::Standby;
 use super::standing::HandOver;
 use crate::clock::Clock;
 use crate::limits::{PATH_EVENTS_MAX, PATH_MAILBOX};
-use crate::relay::Relays;
 
 /// One path's actor. Holds nothing that [`PathShared`] does not tell as well.
 pub(crate) struct PathActor {
@@ -30,7 +30,7 @@ pub(crate) struct PathActor {
     pub(super) shared: Arc<PathShared>,
     registry: Addr<Registry>,
     pub(super) clock: Clock,
-    relays: Option<Relays>,
+    directory: Arc<Directory>,
     timer: Option<SpawnHandle>,
     publishing: HashMap<SessionId, Publishing>,
     joining: HashMap<SessionId, Joining>,
@@ -110,36 +110,31 @@ pub(crate) struct SettingsChanged;
 
 impl PathActor {
     /// A new path's actor.
-    pub(crate) fn new(shared: Arc<PathShared>, registry: Addr<Registry>, clock: Clock, relays: Option<Relays>) -> Self {
+    pub(crate) fn new(shared: Arc<PathShared>, registry: Addr<Registry>, directory: Arc<Directory>) -> Self {
         let core = Core::new(shared.policy().life.clone());
-        Self::with_core((core, Vec::new()), shared, registry, clock, relays)
+        Self::with_core((core, Vec::new()), shared, registry, directory)
     }
 
     /// The successor of an actor that was lost.
-    pub(crate) fn rebuild(
-        shared: Arc<PathShared>,
-        registry: Addr<Registry>,
-        clock: Clock,
-        relays: Option<Relays>,
-    ) -> Self {
+    pub(crate) fn rebuild(shared: Arc<PathShared>, registry: Addr<Registry>, directory: Arc<Directory>) -> Self {
         let slot = shared.publisher.lock().clone();
         let relayed = slot.as_ref().is_some_and(|slot| slot.relayed);
         let publisher = slot.as_deref().map(standby);
         let standbys = shared.standbys.lock().iter().map(|slot| standby(slot)).collect();
         let readers: Vec<_> = shared.readers.lock().values().map(|slot| (slot.id, slot.role)).collect();
-        let core = Core::rebuild(shared.policy().life.clone(), publisher, standbys, relayed, readers, clock.now());
-        Self::with_core(core, shared, registry, clock, relays)
+        let now = directory.clock.now();
+        let core = Core::rebuild(shared.policy().life.clone(), publisher, standbys, relayed, readers, now);
+        Self::with_core(core, shared, registry, directory)
     }
 
     fn with_core(
         (core, first): (Core, Vec<Command>),
         shared: Arc<PathShared>,
         registry: Addr<Registry>,
-        clock: Clock,
-        relays: Option<Relays>,
+        directory: Arc<Directory>,
     ) -> Self {
         let (publishing, joining) = (HashMap::new(), HashMap::new());
-        Self { core, first, shared, registry, clock, relays, timer: None, publishing, joining }
+        Self { core, first, shared, registry, clock: directory.clock, directory, timer: None, publishing, joining }
     }
 
     pub(super) fn feed(&mut self, event: Event, ctx: &mut Context<Self>) {
@@ -192,7 +187,7 @@ impl PathActor {
     fn demand(&self) {
         let path = self.shared.stream.path();
         debug!(%path, "publisher wanted");
-        match self.relays.as_ref().filter(|_| self.is_elsewhere()) {
+        match self.directory.relays.get().filter(|_| self.is_elsewhere()) {
             Some(relays) => relays.want(self.shared.clone()),
             None if self.shared.policy().source.is_some() => self.registry.do_send(Wanted { path: path.clone() }),
             None => {}
@@ -200,7 +195,7 @@ impl PathActor {
     }
 
     fn end_relay(&self) {
-        if let Some(relays) = &self.relays {
+        if let Some(relays) = self.directory.relays.get() {
             relays.forget(self.shared.stream.path());
         }
     }
@@ -259,7 +254,7 @@ impl PathActor {
 
     /// Whether another node owns the path.
     pub(super) fn is_elsewhere(&self) -> bool {
-        self.relays.as_ref().is_some_and(|relays| relays.is_elsewhere(self.shared.stream.path()))
+        self.directory.is_elsewhere(self.shared.stream.path())
     }
 
     fn tell_publisher(&self, event: PublisherEvent) {

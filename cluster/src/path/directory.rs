@@ -10,8 +10,7 @@ use super::assignments::Assignments;
 use super::core::PathSettings;
 use super::shared::PathShared;
 use crate::clock::Clock;
-use crate::ownership::Claimant;
-use crate::relay::Relays;
+use crate::ownership::{Claimant, OwnedBy};
 use crate::stream::{Budget, StartLimits, StreamSettings};
 
 /// What the configuration says of one path.
@@ -51,12 +50,21 @@ pub trait Policy: Send + Sync + 'static {
     }
 }
 
+/// Starts and stops the relaying of other nodes' paths to this one.
+pub(crate) trait RelayControl: Send + Sync {
+    /// Brings a path of another node here.
+    fn want(&self, path: Arc<PathShared>);
+
+    /// Nobody reads the path here any more.
+    fn forget(&self, path: &PathName);
+}
+
 /// The live paths by name, written by the registry alone.
 pub(crate) struct Directory {
     /// Owns paths for this node.
     pub(crate) claimant: Arc<dyn Claimant>,
     /// What brings paths of other nodes here, where there are others.
-    pub(crate) relays: OnceLock<Relays>,
+    pub(crate) relays: OnceLock<Box<dyn RelayControl>>,
     pub(crate) clock: Clock,
     pub(crate) budget: Arc<Budget>,
     pub(crate) policy: Arc<dyn Policy>,
@@ -68,6 +76,16 @@ pub(crate) struct Directory {
 impl Directory {
     pub(crate) fn find(&self, path: &PathName) -> Option<Arc<PathShared>> {
         self.paths.read().get(path).cloned()
+    }
+
+    /// Whether there can be other nodes: a node that is alone has no relays.
+    pub(crate) fn is_clustered(&self) -> bool {
+        self.relays.get().is_some()
+    }
+
+    /// Whether another node owns the path.
+    pub(crate) fn is_elsewhere(&self, path: &PathName) -> bool {
+        self.is_clustered() && self.claimant.standing(path).owner == OwnedBy::Other
     }
 
     /// All live paths, by name.

@@ -8,6 +8,7 @@ mod pulling;
 mod pulse;
 mod refusal;
 mod registry;
+mod registry_handle;
 mod shared;
 mod standbys;
 mod standing;
@@ -22,9 +23,10 @@ pub use shared::{EndReason, PublisherEvent, SessionInfo};
 
 pub(crate) use actor::Accepted;
 pub(crate) use assignments::Assignments;
-pub(crate) use directory::Directory;
+pub(crate) use directory::{Directory, RelayControl};
 pub(crate) use pulling::{Assigned, TakeSource, Unassigned};
-pub(crate) use registry::{Notice, PublishRequest, Reconfigured, Registry, RelayRequest, SubscribeRequest};
+pub(crate) use registry::{PublishRequest, Reconfigured, RelayRequest, SubscribeRequest};
+pub(crate) use registry_handle::RegistryHandle;
 pub(crate) use shared::{PathShared, PublisherSlot, ReaderSlot};
 pub(crate) use standing::{Passed, Promoted};
 #[cfg(test)]

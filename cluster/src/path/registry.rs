@@ -223,7 +223,8 @@ impl Registry {
 
     /// When the path was born, as the cluster remembers it.
     fn birth(&self, path: &PathName) -> Option<Birth> {
-        let (wall, clock) = (self.directory.relays.get()?.born(path)?, self.directory.clock);
+        let wall = self.directory.claimant.birth_time(path).filter(|_| self.directory.is_clustered())?;
+        let clock = self.directory.clock;
         Some(Birth::remembered(wall, clock.now(), clock.wall()))
     }
 
@@ -233,14 +234,13 @@ impl Registry {
         if let Some(addr) = self.actors.get(path).filter(|addr| addr.connected()) {
             return addr.clone();
         }
-        let (record, registry, clock) = (shared.clone(), registry.clone(), self.directory.clock);
-        let relays = self.directory.relays.get().cloned();
+        let (record, registry, directory) = (shared.clone(), registry.clone(), self.directory.clone());
         let actor = if self.actors.contains_key(path) {
             error!(%path, "path actor lost, rebuilding it");
             shared.pending.store(0, Ordering::Release);
-            PathActor::rebuild(record, registry, clock, relays)
+            PathActor::rebuild(record, registry, directory)
         } else {
-            PathActor::new(record, registry, clock, relays)
+            PathActor::new(record, registry, directory)
         };
         let addr = actor.start();
         self.actors.insert(path.clone(), addr.clone());
@@ -290,14 +290,14 @@ type Forward<M> = ResponseActFuture<Registry, Option<<M as Message>::Result>>;
 impl Registry {
     /// Looks whether paths that have readers and no publisher are another node's by now.
     fn follow(&mut self, ctx: &mut Context<Self>) {
-        let Some(relays) = self.directory.relays.get().cloned() else { return };
-        if !relays.has_news(&mut self.followed) {
+        let applied = self.directory.claimant.applied_index();
+        if !self.directory.is_clustered() || std::mem::replace(&mut self.followed, applied) == applied {
             return;
         }
         let unpublished = |shared: &&Arc<PathShared>| shared.publisher.lock().is_none();
         let waiting: Vec<_> = self.directory.paths.read().values().filter(unpublished).cloned().collect();
         for shared in waiting {
-            if relays.is_elsewhere(shared.stream.path()) {
+            if self.directory.is_elsewhere(shared.stream.path()) {
                 self.tell(&shared, OwnerChanged, ctx);
             }
         }

@@ -12,6 +12,7 @@ use weft_proto::time::{Now, WallClock};
 use super::core::{Identity, ReaderRole, SessionId};
 use super::directory::PathPolicy;
 use super::pulse::Pulse;
+use crate::ownership::NodeId;
 use crate::stream::Stream;
 
 /// How a door describes one of its sessions. The fabric only passes it on.
@@ -228,5 +229,12 @@ impl PathShared {
             let _ = slot.ended.set(reason);
         }
         self.stream.bells().ring();
+    }
+
+    /// The nodes to which the path is relayed from here. A relay's session id is its node's id.
+    pub(crate) fn relay_subscribers(&self) -> Vec<NodeId> {
+        let readers = self.readers.lock();
+        let relays = readers.values().filter(|slot| slot.role == ReaderRole::Relay);
+        relays.filter_map(|slot| u64::from_str_radix(&slot.info.id, 16).ok().map(NodeId)).collect()
     }
 }

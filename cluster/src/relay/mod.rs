@@ -37,7 +37,6 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::sync::oneshot;
 use weft_proto::id::{Epoch, PathName};
-use weft_proto::time::WallClock;
 use weft_proto::wire::entry::NodeId;
 
 use self::names::Names;
@@ -47,12 +46,11 @@ use self::spread::Spread;
 use self::trouble::Troubles;
 use self::upstream::Moving;
 use crate::clock::Clock;
-use crate::fabric::Inner;
 use crate::identity::Current;
 use crate::mesh::Whereabouts;
 use crate::mesh::faults::Faults;
 use crate::ownership::{Member, MemberState};
-use crate::path::{Identity, PathShared, SessionInfo};
+use crate::path::{Identity, PathShared, ReaderRole, RegistryHandle, RelayControl, SessionInfo};
 use crate::raft::SharedState;
 use crate::subscription::Attendance;
 
@@ -90,7 +88,7 @@ struct Shared {
     clock: Clock,
     latency_max: Duration,
     faults: Option<Faults>,
-    fabric: OnceLock<Weak<Inner>>,
+    registry: OnceLock<Weak<RegistryHandle>>,
     /// Who knows what other nodes ask.
     answers: OnceLock<Arc<dyn Answers>>,
     shards: Mutex<Shards>,
@@ -140,7 +138,7 @@ impl Relays {
             clock,
             latency_max,
             faults,
-            fabric: OnceLock::new(),
+            registry: OnceLock::new(),
             answers: OnceLock::new(),
             shards: Mutex::default(),
             names: Names::new(whereabouts),
@@ -161,29 +159,12 @@ impl Relays {
         Shard::open(self.clone(), socket).map(drop)
     }
 
-    pub(crate) fn set_fabric(&self, fabric: &Arc<Inner>) {
-        let _ = self.0.fabric.set(Arc::downgrade(fabric));
+    pub(crate) fn set_registry(&self, registry: &Arc<RegistryHandle>) {
+        let _ = self.0.registry.set(Arc::downgrade(registry));
     }
 
-    fn fabric(&self) -> Option<Arc<Inner>> {
-        self.0.fabric.get()?.upgrade()
-    }
-
-    /// Brings a path of another node here.
-    pub(crate) fn want(&self, path: Arc<PathShared>) {
-        let name = path.stream.path();
-        // Without another owner its shard finds out that there is nothing to bring.
-        let parent = self.route(name).map_or(self.0.me, |route| route.parent);
-        let mut shards = self.0.shards.lock();
-        let shard = shards.spread.want(name, parent);
-        shards.tell(shard, Job::Want(path));
-    }
-
-    /// Nobody reads the path here any more.
-    pub(crate) fn forget(&self, path: &PathName) {
-        let mut shards = self.0.shards.lock();
-        let shard = shards.spread.forget(path);
-        shards.tell(shard, Job::Forget(path.clone()));
+    fn registry(&self) -> Option<Arc<RegistryHandle>> {
+        self.0.registry.get()?.upgrade()
     }
 
     /// Other nodes' questions go there.
@@ -308,24 +289,6 @@ impl Relays {
         }
     }
 
-    /// Whether another node owns the path.
-    pub(crate) fn is_elsewhere(&self, path: &PathName) -> bool {
-        let state = self.0.state.read();
-        state.paths().get(path).and_then(|ownership| ownership.owner_node()).is_some_and(|owner| owner != self.0.me)
-    }
-
-    /// Whether something was agreed since `seen`.
-    pub(crate) fn has_news(&self, seen: &mut Option<u64>) -> bool {
-        let applied = self.0.state.applied();
-        core::mem::replace(seen, applied) != applied
-    }
-
-    /// When a path was born, as it is agreed.
-    pub(crate) fn born(&self, path: &PathName) -> Option<WallClock> {
-        let state = self.0.state.read();
-        state.paths().get(path).map(|ownership| WallClock::from_unix_micros(ownership.born_micros))
-    }
-
     /// From whom the path is to be taken; `None` when no other node owns it.
     fn route(&self, path: &PathName) -> Option<Route> {
         let state = self.0.state.read();
@@ -365,7 +328,24 @@ impl Relays {
     async fn attend(&self, path: &PathName, child: NodeId) -> Option<Attendance> {
         let identity = Identity { user: String::new(), address: None };
         let info = SessionInfo { kind: upstream::RELAY_KIND, id: child.to_string(), identity };
-        self.fabric()?.attend_relay(path.clone(), info).await
+        Attendance::open(self.registry()?, path.clone(), info, ReaderRole::Relay).await.ok()
+    }
+}
+
+impl RelayControl for Relays {
+    fn want(&self, path: Arc<PathShared>) {
+        let name = path.stream.path();
+        // Without another owner its shard finds out that there is nothing to bring.
+        let parent = self.route(name).map_or(self.0.me, |route| route.parent);
+        let mut shards = self.0.shards.lock();
+        let shard = shards.spread.want(name, parent);
+        shards.tell(shard, Job::Want(path));
+    }
+
+    fn forget(&self, path: &PathName) {
+        let mut shards = self.0.shards.lock();
+        let shard = shards.spread.forget(path);
+        shards.tell(shard, Job::Forget(path.clone()));
     }
 }
 

@@ -127,7 +127,7 @@ async fn accept(shard: &Shard, child: NodeId, wish: &Subscribe) -> Result<(Atten
     if stream.epoch() < *epoch {
         return Err(RelayRefusal::NoStream);
     }
-    let children = relays.fabric().map(|fabric| fabric.children_of(path)).unwrap_or_default();
+    let children = relays.registry().map(|registry| registry.children_of(path)).unwrap_or_default();
     if let Some(others) = tree::hand_on(path, hops, &children)
         && shard.handed_on.borrow_mut().note(path, child)
     {

@@ -4,46 +4,23 @@
 //! alone.
 
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::future::LocalBoxFuture;
 use quinn::{RecvStream, SendStream};
 use tokio::sync::oneshot;
-use weft_proto::id::PathName;
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::relay::{ToChild, ToParent};
 
 use super::shard::Shard;
 use super::words;
-use crate::fabric::Fabric;
 use crate::limits::RELAY_DEADLINE;
 
 /// Who answers the other nodes' questions.
 pub trait Answers: Send + Sync {
     /// Answers on the worker that was asked; `None` when there is nothing to say.
     fn answer(&self, question: Bytes) -> LocalBoxFuture<'static, Option<Vec<Bytes>>>;
-}
-
-impl Fabric {
-    /// What other nodes ask is answered there.
-    pub fn set_answers(&self, answers: Arc<dyn Answers>) {
-        if let Some(relays) = self.relays() {
-            relays.set_answers(answers);
-        }
-    }
-
-    /// The other nodes that may have something of a path, first the one that it comes from. None for a node that is alone.
-    pub fn others(&self, path: &PathName) -> Vec<NodeId> {
-        self.relays().map_or_else(Vec::new, |relays| relays.others(path))
-    }
-
-    /// Asks another node what its [`Answers`] may know: `None` when it does not, says more than `bytes_max`, or has not
-    /// answered `within` that time.
-    pub async fn ask(&self, node: NodeId, question: Vec<u8>, within: Duration, bytes_max: usize) -> Option<Bytes> {
-        self.relays()?.ask(node, question, within, bytes_max).await
-    }
 }
 
 /// A question on its way.

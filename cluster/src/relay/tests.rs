@@ -1,6 +1,7 @@
 //! Two nodes' relays on one thread, over real sockets; and peers that have a certificate and behave as badly as they can.
 
 mod busy;
+mod fixed_ownership;
 mod moving;
 
 use std::net::SocketAddr;
@@ -19,13 +20,14 @@ use weft_proto::wire::relay::{
     Accepted, From, GroupHead, Placed, RelayRefusal, Subscribe, ToChild, ToParent, UnitWriter, encode_tracks,
 };
 
+use self::fixed_ownership::FixedOwnership;
 use super::shard::{client_config, server_config};
 use super::{Answers, RelayConfig, RelaySocket, Relays, words};
 use crate::clock::Clock;
 use crate::fabric::{Fabric, FabricConfig};
 use crate::identity::{Authority, AuthoritySeed, Current, server_name};
 use crate::mesh::Whereabouts;
-use crate::ownership::{Alone, State};
+use crate::ownership::State;
 use crate::path::{Identity, PathPolicy, PathSettings, Policy, SessionInfo};
 use crate::publication::Publication;
 use crate::raft::SharedState;
@@ -35,7 +37,7 @@ use crate::subscription::Subscription;
 
 const A: NodeId = NodeId(1);
 const B: NodeId = NodeId(2);
-/// What [`Alone`] gives its first path.
+/// The epoch of the first node's claim.
 const EPOCH: Epoch = Epoch(1001);
 const LONGEST: Duration = Duration::from_secs(20);
 
@@ -104,7 +106,7 @@ fn node_with(
 ) -> (Node, Relays) {
     let fabric = Fabric::start(FabricConfig {
         node: me.to_string(),
-        claimant: Arc::new(Alone::default()),
+        claimant: Arc::new(FixedOwnership { node: me, state: state.clone() }),
         budget_bytes: 64 << 20,
         policy: Arc::new(Everything),
         clock,

@@ -339,11 +339,11 @@ impl Upstream {
         };
         let _ = timeout(CATCH_UP, ready).await;
         let Some(tracks) = self.state.borrow().tracks.clone() else { return true };
-        let Some(fabric) = shard.relays.fabric() else { return false };
+        let Some(registry) = shard.relays.registry() else { return false };
         let identity = Identity { user: String::new(), address: None };
         let id = self.parent.get().map_or_else(String::new, |parent| parent.to_string());
         let info = SessionInfo { kind: RELAY_KIND, id, identity };
-        match fabric.relay(self.path.clone(), info, tracks).await {
+        match Relaying::open(registry, self.path.clone(), info, tracks).await {
             Ok(feed) => {
                 self.state.borrow_mut().feed = Some(feed);
                 self.pass_on();

@@ -25,7 +25,7 @@ use weft_proto::time::Now;
 use weft_proto::wire::entry::NodeId;
 
 use super::sockets::canonical;
-use crate::Clock;
+use crate::clock::Clock;
 use crate::limits::{FAULT_LINKS_MAX, FAULTS_MAX};
 
 pub use self::link::{Arrival, BadFault, Bandwidth, Bursts, Fate, Fault, Link};

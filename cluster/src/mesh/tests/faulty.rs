@@ -9,7 +9,7 @@ use weft_proto::wire::control::{Proposed, Request, Response, Signal};
 use weft_proto::wire::entry::Entry;
 
 use super::{LONGEST, Node, authority, introduce, until};
-use crate::Clock;
+use crate::clock::Clock;
 use crate::identity::Authority;
 use crate::mesh::faults::{Bandwidth, Fault, Faults, Target, Way};
 use crate::mesh::{CallError, Incoming, Transport as _};

@@ -3,6 +3,7 @@
 use std::net::UdpSocket;
 
 use super::*;
+use crate::path::RelayControl;
 use crate::relay::spread::Spread;
 
 /// Two owners whose paths belong to different shards of two.

@@ -1,0 +1,71 @@
+//! What the fabric does when the cluster thread reports that a path was given to this node, or taken from it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use tracing::warn;
+use weft_proto::id::{Epoch, PathName};
+use weft_proto::wire::relay::Reached;
+
+use super::Inner;
+use crate::membership::Host;
+use crate::ownership::NodeId;
+use crate::path::{Assigned, EndReason, Passed, Promoted, Unassigned};
+
+impl Host for Inner {
+    fn lost(&self, path: &PathName, _: Epoch, owner: Option<NodeId>) {
+        if self.directory.assignments.take(path) {
+            self.registry.notify(Unassigned { path: path.clone() });
+        }
+        let Some(shared) = self.directory.find(path) else { return };
+        let Some(slot) = shared.publisher.lock().clone() else { return };
+        if slot.rank > 0 && owner.is_some() {
+            // Who has come to stand by goes on doing so.
+            self.passed(path);
+        } else {
+            slot.end(EndReason::Replaced);
+        }
+    }
+
+    fn renewed(&self, path: &PathName, epoch: Epoch) {
+        if let Some(shared) = self.directory.find(path) {
+            shared.stream.set_epoch(epoch);
+        }
+    }
+
+    fn passed(&self, path: &PathName) {
+        self.registry.notify(Passed { path: path.clone() });
+    }
+
+    fn assigned(&self, path: &PathName, epoch: Epoch) -> bool {
+        if self.directory.find(path).is_some_and(|shared| !shared.standbys.lock().is_empty()) {
+            self.registry.notify(Promoted { path: path.clone(), epoch });
+            return true;
+        }
+        let Some(source) = self.directory.policy.path(path).and_then(|policy| policy.source) else {
+            warn!(%path, "the cluster gives this node a path for which it has no source and nobody who waits: it lets it go");
+            return false;
+        };
+        self.directory.assignments.give(path, &source);
+        self.registry.notify(Assigned { path: path.clone(), epoch });
+        true
+    }
+
+    fn quorum(&self, there: bool) {
+        self.quorum.send_if_modified(|known| std::mem::replace(known, there) != there);
+    }
+
+    fn sources(&self) -> Arc<[PathName]> {
+        self.directory.policy.sources()
+    }
+
+    fn unseen(&self, nodes: BTreeSet<NodeId>) {
+        if let Some(relays) = self.relays.get() {
+            relays.set_unseen(nodes);
+        }
+    }
+
+    fn reached(&self, path: &PathName) -> Option<Reached> {
+        self.directory.find(path)?.stream.reached()
+    }
+}

@@ -1,0 +1,67 @@
+//! The way to the registry and the live paths for what stands above `path`: publications, subscriptions, relays, the fabric.
+
+use std::sync::Arc;
+
+use actix::{Actor, Addr, Handler, Message};
+use weft_proto::id::PathName;
+use weft_proto::time::{Now, WallClock};
+
+use super::core::SessionId;
+use super::directory::Directory;
+use super::registry::{Notice, Registry};
+use crate::ownership::NodeId;
+
+/// A running registry. Usable on any thread.
+pub(crate) struct RegistryHandle {
+    directory: Arc<Directory>,
+    address: Addr<Registry>,
+}
+
+impl RegistryHandle {
+    /// Starts the registry on the current thread, which must run an actix system.
+    pub(crate) fn start(directory: Arc<Directory>) -> Arc<Self> {
+        Arc::new(Self { address: Registry::new(directory.clone()).start(), directory })
+    }
+
+    /// Sends a request and waits for the answer; `None` when the registry has stopped.
+    pub(crate) async fn request<M>(&self, request: M) -> Option<M::Result>
+    where
+        M: Message<Result: Send> + Send + 'static,
+        Registry: Handler<M>,
+    {
+        self.address.send(request).await.ok()
+    }
+
+    /// Sends a message that has no answer.
+    pub(crate) fn notify<M>(&self, message: M)
+    where
+        M: Message<Result = ()> + Send + 'static,
+        Registry: Handler<M>,
+    {
+        self.address.do_send(message);
+    }
+
+    /// Tells the registry that a session ended.
+    pub(crate) fn notice(&self, path: PathName, publisher: bool, id: SessionId) {
+        self.notify(Notice { path, publisher, id });
+    }
+
+    /// The nodes that take a path from here, each as often as it does.
+    pub(crate) fn children_of(&self, path: &PathName) -> Vec<NodeId> {
+        self.directory.find(path).map_or_else(Vec::new, |shared| shared.relay_subscribers())
+    }
+
+    pub(crate) fn now(&self) -> Now {
+        self.directory.clock.now()
+    }
+
+    pub(crate) fn clocks(&self) -> (Now, WallClock) {
+        self.directory.clock.both()
+    }
+}
+
+impl std::fmt::Debug for RegistryHandle {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("RegistryHandle").finish_non_exhaustive()
+    }
+}
