@@ -3,7 +3,6 @@
 
 use std::io::{self, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
-use std::os::fd::AsRawFd;
 use std::thread;
 use std::time::Duration;
 
@@ -13,6 +12,7 @@ use crate::probe::door::{Media, Seat, Transport};
 use crate::probe::reader::{ReaderThread, Ticket};
 use crate::probe::rtp::{PACKET_MAX, Packer, PacketBuf};
 use crate::probe::stamp::Stamp;
+use crate::sys;
 
 /// The kernel takes at most 64 segments and 64 KiB in one send (UDP_MAX_SEGMENTS, IPv4's total length).
 const SEND_MAX: usize = 45 * PACKET_MAX;
@@ -108,7 +108,7 @@ fn write_tcp(config: &Config, readers: &[ReaderThread]) -> io::Result<Written> {
 
 fn write_udp(config: &Config, readers: &[ReaderThread]) -> io::Result<Written> {
     let sender = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
-    segment(&sender, PACKET_MAX)?;
+    sys::set_udp_segment_size(&sender, PACKET_MAX)?;
     let mut targets: Vec<SocketAddr> = Vec::new();
     for index in 0..config.sockets as usize {
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
@@ -195,17 +195,6 @@ fn frame(bytes: usize, channel: Option<u8>) -> PacketBuf {
 
 fn seat(control: Option<TcpStream>, media: Media) -> Seat {
     Seat { asked_ns: now_ns(), joined_ns: now_ns(), control, keepalive: None, media }
-}
-
-/// Lets the kernel cut what is sent into datagrams of `size` bytes (udp(7), UDP_SEGMENT).
-fn segment(socket: &UdpSocket, size: usize) -> io::Result<()> {
-    let size = size as libc::c_int;
-    // SAFETY: the option takes an int, which outlives the call.
-    let failed = unsafe {
-        let value = (&raw const size).cast();
-        libc::setsockopt(socket.as_raw_fd(), libc::SOL_UDP, libc::UDP_SEGMENT, value, size_of_val(&size) as u32)
-    };
-    if failed == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
 #[cfg(test)]

@@ -6,3 +6,4 @@ pub mod bare;
 pub mod cli;
 pub mod load;
 pub mod probe;
+mod sys;

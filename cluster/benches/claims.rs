@@ -7,6 +7,9 @@
 //! ```
 #![allow(clippy::print_stdout, missing_docs, reason = "a program that measures")]
 
+#[path = "../src/sys/cpu_time.rs"]
+mod cpu_time;
+
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -19,6 +22,8 @@ use weft_cluster::membership::{
 use weft_cluster::ownership::{Claimant, MemberFacts, NodeId};
 use weft_cluster::{Clock, Storage};
 use weft_proto::id::{Epoch, PathName};
+
+use self::cpu_time::cpu;
 
 /// Claims of one measurement.
 const CLAIMS: usize = 12_000;
@@ -98,14 +103,6 @@ async fn claim(clusters: &[Cluster], prefix: &str, clients: usize, claims: usize
     let mut all: Vec<Duration> = tasks.join_all().await.into_iter().flatten().collect();
     all.sort_unstable();
     all
-}
-
-/// CPU time of this process.
-fn cpu() -> Duration {
-    let stat = std::fs::read_to_string("/proc/self/stat").expect("proc");
-    let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
-    let ticks: u64 = fields[11..13].iter().filter_map(|ticks| ticks.parse::<u64>().ok()).sum();
-    Duration::from_millis(ticks * 10)
 }
 
 async fn idle(what: &str) {

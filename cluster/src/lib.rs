@@ -17,7 +17,7 @@
 //! | 3 | `publication`, `raft`, `subscription` |
 //! | 2 | `liveness`, `mesh`, `path`, `placement` |
 //! | 1 | `identity`, `ownership`, `stream` |
-//! | 0 | `clock`, `limits`, `sabotage` |
+//! | 0 | `clock`, `limits`, `sabotage`, `sys` |
 #![forbid(unsafe_code)]
 
 mod clock;
@@ -40,6 +40,7 @@ mod simulation;
 mod storage;
 pub mod stream;
 mod subscription;
+mod sys;
 
 pub use clock::Clock;
 pub use fabric::{Fabric, FabricConfig, Occupants, PathDescription, SessionDescription, StandbyDescription};

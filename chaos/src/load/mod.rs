@@ -5,12 +5,11 @@ mod outcome;
 mod place;
 mod print;
 mod report;
-mod sampler;
 
+pub use crate::sys::sampler::{Sample, Sampler};
 pub use outcome::{Spread, Total};
 pub use place::{Hop, Place};
 pub use report::{Latency, Report, Standstill};
-pub use sampler::{Sample, Sampler};
 
 use std::process::ExitCode;
 use std::thread;

@@ -5,7 +5,6 @@
 //! [`door::Sink`] takes units, a [`door::Seat`] is a connection from which a reader thread takes packets.
 
 pub mod aac;
-pub mod clock;
 pub mod door;
 pub mod h264;
 pub mod hls;
@@ -15,11 +14,12 @@ pub mod rtmp;
 pub mod rtp;
 pub mod rtsp;
 pub mod stamp;
-mod sys;
 pub mod webrtc;
 
 use std::io;
 use std::net::SocketAddr;
+
+pub use crate::sys::clock;
 
 /// Why a probe could not do its work.
 #[derive(Debug, thiserror::Error)]

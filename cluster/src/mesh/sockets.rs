@@ -4,7 +4,9 @@ use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::time::Duration;
 
-use socket2::{Domain, Protocol, Socket, TcpKeepalive, Type};
+use socket2::{Domain, Protocol, Socket, Type};
+
+use crate::sys;
 
 /// Both, bound.
 pub(super) struct Sockets {
@@ -37,7 +39,7 @@ pub(crate) fn bind_udp(address: SocketAddr, shared: bool) -> io::Result<UdpSocke
     socket.set_recv_buffer_size(UDP_BUFFER_BYTES)?;
     socket.set_send_buffer_size(UDP_BUFFER_BYTES)?;
     if shared {
-        socket.set_reuse_port(true)?;
+        sys::reuse_port(&socket)?;
     }
     socket.set_nonblocking(true)?;
     socket.bind(&address.into())?;
@@ -48,7 +50,7 @@ fn bind_tcp(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
     both_families(&socket, address)?;
     // Or a node that has been killed could not be started again for a minute, while its connections are remembered.
-    socket.set_reuse_address(true)?;
+    sys::reuse_address(&socket)?;
     socket.set_nonblocking(true)?;
     socket.bind(&address.into())?;
     socket.listen(LISTEN_BACKLOG)?;
@@ -65,9 +67,7 @@ fn both_families(socket: &Socket, address: SocketAddr) -> io::Result<()> {
 /// Lets a lifeline end when the other side does not answer, as after a power cut, though nothing is ever sent on it.
 pub(super) fn keep_watch(stream: &tokio::net::TcpStream) -> io::Result<()> {
     let socket = socket2::SockRef::from(stream);
-    let probes = TcpKeepalive::new().with_time(PROBE_AFTER).with_interval(PROBE_AFTER).with_retries(PROBES);
-    socket.set_tcp_keepalive(&probes)?;
-    socket.set_tcp_user_timeout(Some(PROBE_AFTER * PROBES))?;
+    sys::set_keepalive(&socket, PROBE_AFTER, PROBES)?;
     socket.set_tcp_nodelay(true)
 }
 

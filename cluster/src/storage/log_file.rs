@@ -1,14 +1,13 @@
 //! Raft's log on the disk: a redb file with a table of entries and one of all else.
 
-use std::fs::OpenOptions;
 use std::io;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use redb::backends::FileBackend;
 use redb::{Database, DatabaseError, Durability, ReadableDatabase, ReadableTable, TableDefinition};
 
 use crate::raft::{Image, Write};
+use crate::sys;
 
 const ENTRIES: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("entries");
 const REST: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("rest");
@@ -28,7 +27,7 @@ pub(super) struct LogFile {
 
 impl LogFile {
     pub(super) fn open(path: &Path) -> io::Result<Self> {
-        let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).mode(0o600).open(path)?;
+        let file = sys::private_file_options().read(true).write(true).create(true).truncate(false).open(path)?;
         let backend = FileBackend::new(file).map_err(|error| opening(path, error))?;
         let builder = Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(backend);
         let database = builder.map_err(|error| opening(path, error))?;

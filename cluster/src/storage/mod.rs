@@ -3,10 +3,9 @@
 mod keeper;
 mod log_file;
 
-use std::fs::{self, File, OpenOptions};
+use std::fs;
 use std::io;
 use std::io::Write as _;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
 use std::thread;
@@ -18,6 +17,7 @@ use weft_proto::wire::hello::ClusterId;
 
 use self::keeper::{Condition, Keeper};
 use crate::raft::{Disk, Done, Image, Trouble, Write};
+use crate::sys;
 
 /// What a node knows of itself across starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,7 +58,7 @@ impl Storage {
     /// Starts the thread on a data folder, which is made with mode 0750 when it is not there. Fails when another process
     /// uses the folder.
     pub fn start(folder: &Path) -> io::Result<Self> {
-        fs::DirBuilder::new().recursive(true).mode(0o750).create(folder)?;
+        sys::create_private_folder(folder)?;
         let condition = Arc::<Condition>::default();
         let log = Keeper::open(&folder.join(LOG_FILE), condition.clone())?;
         let (jobs, queue) = mpsc::channel::<Job>();
@@ -227,11 +227,11 @@ fn parse(text: &str) -> Option<NodeState> {
 fn write_durably(folder: &Path, file: &Path, bytes: &[u8]) -> io::Result<()> {
     let target = folder.join(file);
     let fresh = target.with_extension("new");
-    let mut out = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&fresh)?;
+    let mut out = sys::private_file_options().write(true).create(true).truncate(true).open(&fresh)?;
     out.write_all(bytes)?;
     out.sync_all()?;
     fs::rename(&fresh, &target)?;
-    File::open(folder)?.sync_all()
+    sys::sync_folder(folder)
 }
 
 #[cfg(test)]

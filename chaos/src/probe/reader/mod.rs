@@ -10,7 +10,6 @@ pub use gauge::{Gauge, Meter, Stall};
 pub use order::{Arrival, Order};
 
 use std::collections::BTreeSet;
-use std::os::fd::{AsFd, OwnedFd};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
@@ -19,7 +18,7 @@ use std::time::Duration;
 use super::ProbeError;
 use super::clock::{cpu_of, now_ns};
 use super::door::Seat;
-use super::sys::{self, Epoll};
+use crate::sys::{self, Epoll, EventFd};
 use seat::{Connection, Scratch};
 
 /// Token of the event descriptor; all others are a connection's index and a lane.
@@ -71,7 +70,7 @@ impl Entrance {
 #[derive(Debug)]
 struct Shared {
     inbox: Mutex<Vec<Connection>>,
-    event: OwnedFd,
+    event: EventFd,
     measuring: AtomicBool,
     stop: AtomicBool,
     bytes: AtomicU64,
@@ -131,7 +130,7 @@ impl ReaderThread {
             ended: AtomicU64::new(0),
         });
         let epoll = Epoll::new().map_err(ProbeError::io("create epoll"))?;
-        epoll.add(shared.event.as_fd(), WAKE).map_err(ProbeError::io("watch event"))?;
+        epoll.add(&shared.event, WAKE).map_err(ProbeError::io("watch event"))?;
         let (inner, late_ns) = (Arc::clone(&shared), late.as_nanos() as u64);
         let thread = thread::Builder::new().name("read".into()).spawn(move || run(&inner, &epoll, late_ns, places));
         Ok(Self { shared, thread: thread.map_err(ProbeError::io("start thread"))? })

@@ -2,7 +2,6 @@
 
 use std::io;
 use std::net::{TcpStream, UdpSocket};
-use std::os::fd::AsFd;
 
 use super::Ticket;
 use super::gauge::{Gauge, Meter};
@@ -10,8 +9,8 @@ use super::wire::{HEAD, Wire};
 use crate::probe::clock::now_ns;
 use crate::probe::door::{Keepalive, Media, Seat};
 use crate::probe::rtmp;
-use crate::probe::sys::{self, Batch, Epoll};
 use crate::probe::webrtc::Reading;
+use crate::sys::{self, Batch, Epoll};
 
 /// Low bits of a token that say which socket of a connection is ready.
 pub(super) const LANE_BITS: u32 = 2;
@@ -79,24 +78,23 @@ impl Connection {
     /// Starts to watch its sockets as number `index`, and takes what came while it joined. Returns how many bytes that was.
     pub(super) fn enter(&mut self, epoll: &Epoll, index: u64, meter: &mut Meter) -> u64 {
         let token = index << LANE_BITS;
-        let mut added =
-            self.control.as_ref().map_or(Ok(()), |control| epoll.add(control.as_fd(), token | LANE_CONTROL));
+        let mut added = self.control.as_ref().map_or(Ok(()), |control| epoll.add(control, token | LANE_CONTROL));
         let mut early = Vec::new();
         match &mut self.media {
             Media::Parts(viewing) => {
-                let begun = self.control.as_ref().map(|control| sys::send(control.as_fd(), viewing.begin().as_bytes()));
+                let begun = self.control.as_ref().map(|control| sys::send(control, viewing.begin().as_bytes()));
                 added = added.and(begun.unwrap_or(Ok(0)).map(drop));
             }
             Media::Interleaved { early: bytes, .. } | Media::Messages { early: bytes, .. } => {
                 early = std::mem::take(bytes);
             }
             Media::Sealed(reading) => {
-                added = added.and_then(|()| epoll.add(reading.socket().as_fd(), token | LANE_VIDEO));
+                added = added.and_then(|()| epoll.add(reading.socket(), token | LANE_VIDEO));
             }
             Media::Datagrams { video, audio } => {
-                added = added.and_then(|()| epoll.add(video.0.as_fd(), token | LANE_VIDEO));
+                added = added.and_then(|()| epoll.add(&video.0, token | LANE_VIDEO));
                 if let Some((audio, _)) = audio {
-                    added = added.and_then(|()| epoll.add(audio.as_fd(), token | LANE_AUDIO));
+                    added = added.and_then(|()| epoll.add(audio, token | LANE_AUDIO));
                 }
             }
         }
@@ -132,7 +130,7 @@ impl Connection {
 
     fn read_control(&mut self, scratch: &mut [u8], meter: &mut Meter) -> u64 {
         let Some(control) = &self.control else { return 0 };
-        match sys::recv(control.as_fd(), scratch) {
+        match sys::recv(control, scratch) {
             Ok(0) => self.end(),
             Ok(count) => {
                 if !self.walk(&scratch[..count], meter) {
@@ -152,9 +150,7 @@ impl Connection {
         if let (Media::Parts(viewing), Some(control)) = (&mut self.media, &self.control) {
             // A request is small and the only one under way: the socket takes it.
             return match viewing.feed(bytes, now, &mut self.gauge, meter) {
-                Ok(Some(request)) => {
-                    sys::send(control.as_fd(), request.as_bytes()).is_ok_and(|sent| sent == request.len())
-                }
+                Ok(Some(request)) => sys::send(control, request.as_bytes()).is_ok_and(|sent| sent == request.len()),
                 Ok(None) => true,
                 Err(_) => false,
             };
@@ -200,7 +196,7 @@ impl Connection {
         {
             // Some servers end readers that do not acknowledge.
             self.received.1 = self.received.0;
-            let _ = sys::send(control.as_fd(), &rtmp::acknowledgement(self.received.0));
+            let _ = sys::send(control, &rtmp::acknowledgement(self.received.0));
         }
         let (Some(control), Some(keepalive)) = (&self.control, &mut self.keepalive) else { return };
         if now_ns < self.keepalive_ns + keepalive.every_ns {
@@ -208,7 +204,7 @@ impl Connection {
         }
         self.keepalive_ns = now_ns;
         // If the socket is full the server is not reading, and has other worries than this session.
-        let _ = sys::send(control.as_fd(), keepalive.renew().as_bytes());
+        let _ = sys::send(control, keepalive.renew().as_bytes());
         if let Media::Datagrams { video, audio } = &self.media {
             for (_, reports) in std::iter::once(video).chain(audio) {
                 let _ = reports.send(&EMPTY_REPORT);
@@ -225,7 +221,7 @@ impl Connection {
 /// Takes all that a session's socket has, but not for ever; `None` when the server has ended it.
 fn sealed(reading: &mut Reading, batch: &mut Batch, gauge: &mut Gauge, meter: &mut Meter) -> Option<u64> {
     // An error is an ICMP message about something of ours.
-    let count = batch.recv(reading.socket().as_fd()).unwrap_or(0);
+    let count = batch.recv(reading.socket()).unwrap_or(0);
     let (now, mut bytes) = (now_ns(), 0);
     for index in 0..count {
         let (datagram, len) = batch.datagram(index);
@@ -246,7 +242,7 @@ fn datagrams(
     let batch = if gauge.verifies() { &mut scratch.whole } else { &mut scratch.heads };
     let mut bytes = 0;
     loop {
-        let count = batch.recv(socket.as_fd())?;
+        let count = batch.recv(socket)?;
         let now = now_ns();
         for index in 0..count {
             let (packet, len) = batch.datagram(index);

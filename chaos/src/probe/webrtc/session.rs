@@ -2,7 +2,6 @@
 
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
-use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
@@ -11,12 +10,12 @@ use rtc::srtp::context::Context;
 use super::super::ProbeError;
 use super::super::clock::now_ns;
 use super::super::door::Url;
-use super::super::sys;
 use super::Kind;
 use super::dtls::{Association, Identity, Keys, Progress};
 use super::http::{Asking, Resource};
 use super::ice::{Agent, Heard, credentials};
 use super::offer::{self, Answered, Direction};
+use crate::sys;
 
 /// From the answer to the keys, and from there to the first packet: a way is found at once or never, a publisher may be slow.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -260,7 +259,7 @@ impl Session {
 
     /// The next datagram, if one is there.
     pub(super) fn try_receive(&self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
-        match sys::recv(self.socket.as_fd(), buffer) {
+        match sys::recv(&self.socket, buffer) {
             Ok(length) => Ok(Some(length)),
             Err(error) if is_passing(&error) => Ok(None),
             Err(error) => Err(error),

@@ -1,7 +1,8 @@
 //! The few system calls that std and socket2 do not offer, each behind a safe function.
 
 use std::io;
-use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
+use std::net::UdpSocket;
+use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 
 /// Readiness of many sockets.
 pub(crate) struct Epoll(OwnedFd);
@@ -15,7 +16,7 @@ impl Epoll {
     }
 
     /// Watches `fd` for input, level-triggered. It leaves by being closed.
-    pub(crate) fn add(&self, fd: BorrowedFd<'_>, token: u64) -> io::Result<()> {
+    pub(crate) fn add(&self, fd: &impl AsRawFd, token: u64) -> io::Result<()> {
         let mut event = libc::epoll_event { events: libc::EPOLLIN as u32, u64: token };
         // SAFETY: both descriptors are open and `event` outlives the call, which copies it.
         check(unsafe { libc::epoll_ctl(self.0.as_raw_fd(), libc::EPOLL_CTL_ADD, fd.as_raw_fd(), &raw mut event) })?;
@@ -39,7 +40,10 @@ impl Epoll {
 }
 
 /// A descriptor by which one thread wakes another out of [`Epoll::wait`].
-pub(crate) fn event_fd() -> io::Result<OwnedFd> {
+pub(crate) type EventFd = OwnedFd;
+
+/// Creates one that is not ready.
+pub(crate) fn event_fd() -> io::Result<EventFd> {
     // SAFETY: takes no pointers; the result is checked before it is owned.
     let fd = check(unsafe { libc::eventfd(0, libc::EFD_NONBLOCK | libc::EFD_CLOEXEC) })?;
     // SAFETY: the kernel just gave us this descriptor and nobody else has it.
@@ -47,28 +51,28 @@ pub(crate) fn event_fd() -> io::Result<OwnedFd> {
 }
 
 /// Makes an [`event_fd`] ready.
-pub(crate) fn wake(fd: &OwnedFd) {
+pub(crate) fn wake(fd: &EventFd) {
     let one = 1u64;
     // SAFETY: an event descriptor takes eight bytes from a valid u64. A full counter is awake already.
     unsafe { libc::write(fd.as_raw_fd(), (&raw const one).cast(), 8) };
 }
 
 /// Makes an [`event_fd`] unready.
-pub(crate) fn quiet(fd: &OwnedFd) {
+pub(crate) fn quiet(fd: &EventFd) {
     let mut count = 0u64;
     // SAFETY: an event descriptor gives eight bytes into a valid u64.
     unsafe { libc::read(fd.as_raw_fd(), (&raw mut count).cast(), 8) };
 }
 
 /// Reads without waiting.
-pub(crate) fn recv(fd: BorrowedFd<'_>, into: &mut [u8]) -> io::Result<usize> {
+pub(crate) fn recv(fd: &impl AsRawFd, into: &mut [u8]) -> io::Result<usize> {
     // SAFETY: `into` is valid for writes of its length.
     let got = unsafe { libc::recv(fd.as_raw_fd(), into.as_mut_ptr().cast(), into.len(), libc::MSG_DONTWAIT) };
     if got < 0 { Err(io::Error::last_os_error()) } else { Ok(got as usize) }
 }
 
 /// Writes without waiting and without SIGPIPE.
-pub(crate) fn send(fd: BorrowedFd<'_>, bytes: &[u8]) -> io::Result<usize> {
+pub(crate) fn send(fd: &impl AsRawFd, bytes: &[u8]) -> io::Result<usize> {
     let flags = libc::MSG_DONTWAIT | libc::MSG_NOSIGNAL;
     // SAFETY: `bytes` is valid for reads of its length.
     let sent = unsafe { libc::send(fd.as_raw_fd(), bytes.as_ptr().cast(), bytes.len(), flags) };
@@ -105,7 +109,7 @@ impl Batch {
     }
 
     /// Takes what is there and returns how many datagrams it was.
-    pub(crate) fn recv(&mut self, fd: BorrowedFd<'_>) -> io::Result<usize> {
+    pub(crate) fn recv(&mut self, fd: &impl AsRawFd) -> io::Result<usize> {
         debug_assert_eq!(self.iovecs.len(), self.headers.len());
         let flags = libc::MSG_DONTWAIT | libc::MSG_TRUNC;
         // SAFETY: headers point at the iovecs and these into the buffer, all heap memory that lives and stays in place as
@@ -130,6 +134,17 @@ impl Batch {
     }
 }
 
+/// Lets the kernel cut what is sent into datagrams of `size` bytes (udp(7), UDP_SEGMENT).
+pub(crate) fn set_udp_segment_size(socket: &UdpSocket, size: usize) -> io::Result<()> {
+    let size = size as libc::c_int;
+    // SAFETY: the option takes an int, which outlives the call.
+    let failed = unsafe {
+        let value = (&raw const size).cast();
+        libc::setsockopt(socket.as_raw_fd(), libc::SOL_UDP, libc::UDP_SEGMENT, value, size_of_val(&size) as u32)
+    };
+    if failed == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+}
+
 /// Lets this process open as many sockets as it may.
 pub(crate) fn raise_descriptor_limit() {
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
@@ -149,8 +164,6 @@ fn check(result: libc::c_int) -> io::Result<libc::c_int> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::net::UdpSocket;
-    use std::os::fd::AsFd;
 
     #[test]
     fn datagrams_come_with_their_real_length() {
@@ -158,13 +171,13 @@ mod tests {
         let sender = UdpSocket::bind("127.0.0.1:0").unwrap();
         sender.connect(receiver.local_addr().unwrap()).unwrap();
         let (epoll, mut tokens) = (Epoll::new().unwrap(), Vec::new());
-        epoll.add(receiver.as_fd(), 7).unwrap();
+        epoll.add(&receiver, 7).unwrap();
         sender.send(&[9; 1_000]).unwrap();
         sender.send(&[8; 3]).unwrap();
         epoll.wait(&mut tokens, 1_000).unwrap();
         assert_eq!(tokens, [7]);
         let mut batch = Batch::new(4, 16);
-        assert_eq!(batch.recv(receiver.as_fd()).unwrap(), 2);
+        assert_eq!(batch.recv(&receiver).unwrap(), 2);
         assert_eq!(batch.datagram(0), (&[9u8; 16][..], 1_000));
         assert_eq!(batch.datagram(1), (&[8u8; 3][..], 3));
     }
@@ -172,7 +185,7 @@ mod tests {
     #[test]
     fn waking_ends_a_wait() {
         let (epoll, event, mut tokens) = (Epoll::new().unwrap(), event_fd().unwrap(), Vec::new());
-        epoll.add(event.as_fd(), 1).unwrap();
+        epoll.add(&event, 1).unwrap();
         wake(&event);
         epoll.wait(&mut tokens, 1_000).unwrap();
         assert_eq!(tokens, [1]);

@@ -1,0 +1,9 @@
+//! Everything of this crate that differs by operating system: clocks, socket calls, what a process has used. Linux only.
+
+pub mod clock;
+pub(crate) mod sampler;
+mod socket;
+
+pub(crate) use socket::{
+    Batch, Epoll, EventFd, event_fd, quiet, raise_descriptor_limit, recv, send, set_udp_segment_size, wake,
+};
