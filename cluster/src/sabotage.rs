@@ -11,12 +11,13 @@ mod switch {
         }
     }
 
+    pub(crate) static NO_DEMOTION: Switch = Switch;
     pub(crate) static NO_FENCING: Switch = Switch;
     pub(crate) static NO_GUESTS: Switch = Switch;
     pub(crate) static NO_INCARNATION_CHECK: Switch = Switch;
 }
 
-pub(crate) use switch::{NO_FENCING, NO_GUESTS, NO_INCARNATION_CHECK};
+pub(crate) use switch::{NO_DEMOTION, NO_FENCING, NO_GUESTS, NO_INCARNATION_CHECK};
 
 #[cfg(test)]
 mod switch {
@@ -24,6 +25,7 @@ mod switch {
     use std::thread::LocalKey;
 
     thread_local! {
+        static DEMOTION: Cell<bool> = const { Cell::new(false) };
         static FENCING: Cell<bool> = const { Cell::new(false) };
         static GUESTS: Cell<bool> = const { Cell::new(false) };
         static INCARNATION: Cell<bool> = const { Cell::new(false) };
@@ -42,6 +44,7 @@ mod switch {
         }
     }
 
+    pub(crate) static NO_DEMOTION: Switch = Switch(&DEMOTION);
     pub(crate) static NO_FENCING: Switch = Switch(&FENCING);
     pub(crate) static NO_GUESTS: Switch = Switch(&GUESTS);
     pub(crate) static NO_INCARNATION_CHECK: Switch = Switch(&INCARNATION);

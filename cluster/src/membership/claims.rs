@@ -127,6 +127,11 @@ impl<T: Transport> Member<T> {
         }
     }
 
+    /// The same in the background, unless something else is being proposed about the path.
+    pub(crate) fn spawn_stand_down(&self, path: PathName) {
+        self.once(Task::Path(path.clone()), |member| async move { member.stand_down(&path).await });
+    }
+
     /// Gives a path of this node to the next node that waits for it and is well; whether there is one.
     pub fn hand_over(&self, path: &PathName) -> bool {
         let Some((epoch, id)) = self.next_standby(path) else { return false };

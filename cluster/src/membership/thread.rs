@@ -19,7 +19,7 @@ use weft_proto::wire::token::Token;
 
 use super::config::MemberConfig;
 use super::link::Link;
-use super::member::{Ended, Member, Task};
+use super::member::{Ended, Member};
 use super::seat::{Door, Order, Orders, Papers, RekeyError, Seat, SeatConfig, SeatError};
 use super::status::MemberStatus;
 use super::voters::Electorate;
@@ -333,7 +333,7 @@ impl Claimant for Cluster {
     }
 
     fn awaited(&self) -> Vec<PathName> {
-        self.state.read().paths().awaited_of(self.id).cloned().collect()
+        self.state.read().paths().with_standbys_concerning(self.id).cloned().collect()
     }
 
     fn stand_by(&self, path: &PathName, rank: u8) -> Registering {
@@ -347,9 +347,7 @@ impl Claimant for Cluster {
     fn stand_down(&self, path: &PathName) {
         let path = path.clone();
         // A thread that is gone waits for nothing.
-        let _ = self.jobs.send(Box::new(move |member| {
-            member.once(Task::Path(path.clone()), |member| async move { member.stand_down(&path).await });
-        }));
+        let _ = self.jobs.send(Box::new(move |member| member.spawn_stand_down(path)));
     }
 
     fn hand_over(&self, path: &PathName) {

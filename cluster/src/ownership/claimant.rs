@@ -121,7 +121,7 @@ pub trait Claimant: Send + Sync + 'static {
         None
     }
 
-    /// The paths of this node for which publishers of others wait.
+    /// The paths of this node for which publishers of others wait, and those for which it has a standby registered itself.
     fn awaited(&self) -> Vec<PathName> {
         Vec::new()
     }

@@ -107,6 +107,11 @@ impl Paths {
         self.index.awaited().filter(is_its)
     }
 
+    /// The same, and those for which the node itself has a standby registered.
+    pub(crate) fn with_standbys_concerning(&self, node: NodeId) -> impl Iterator<Item = &PathName> {
+        self.awaited_of(node).chain(self.index.awaited_by(node))
+    }
+
     /// How many a node owns.
     pub fn owned_count(&self, node: NodeId) -> usize {
         self.index.count(node)

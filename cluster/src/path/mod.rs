@@ -10,8 +10,10 @@ mod refusal;
 mod registry;
 mod registry_handle;
 mod shared;
+mod standby_switch;
 mod standbys;
 mod standing;
+mod takeover;
 mod tenure;
 
 pub use self::core::{Command, Core, Event, Identity, OnDemand, PathSettings, ReaderRole, Refusal, SessionId};
@@ -29,5 +31,7 @@ pub(crate) use registry::{PublishRequest, Reconfigured, RelayRequest, SubscribeR
 pub(crate) use registry_handle::RegistryHandle;
 pub(crate) use shared::{PathShared, PublisherSlot, ReaderSlot};
 pub(crate) use standing::{Passed, Promoted};
+#[cfg(test)]
+pub(crate) use takeover::{TakeoverAction, TakeoverState};
 #[cfg(test)]
 pub(crate) use tenure::Tenure;

@@ -15,6 +15,7 @@ use weft_proto::time::Now;
 
 use super::checker::{Checker, paths};
 use super::doors::{Doors, Todo};
+use super::failover::FailoverDriver;
 use super::net::{Net, SimTransport};
 use crate::membership::Member;
 use crate::ownership::{Answer, ClaimError, Entry, Fence, Kind, NodeId};
@@ -46,6 +47,12 @@ impl Clients {
         spawn_local(async move { clients.onlooker(chance).await });
         let clients = self.clone();
         spawn_local(async move { clients.puller().await });
+        FailoverDriver {
+            member: self.member.clone(),
+            node: self.doors.failover.clone(),
+            checker: self.checker.clone(),
+        }
+        .start(seed);
     }
 
     async fn publisher(&self, who: u64, mut chance: SmallRng) {

@@ -11,6 +11,7 @@ use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::Now;
 
 use super::checker::{Checker, sources};
+use super::failover::{FailoverNode, failover_path};
 use crate::membership::Host;
 use crate::ownership::NodeId;
 use crate::path::{Command, Core, Event, Identity, PathSettings, ReaderRole, SessionId, Tenure};
@@ -21,6 +22,7 @@ pub(super) struct Doors {
     /// Whose they are.
     node: Option<NodeId>,
     inner: Mutex<Inner>,
+    pub(super) failover: Arc<Mutex<FailoverNode>>,
 }
 
 #[derive(Default)]
@@ -215,6 +217,9 @@ impl Inner {
 impl Host for Doors {
     fn lost(&self, path: &PathName, _: Epoch, owner: Option<NodeId>) {
         assert!(owner.is_none() || owner != self.node, "{path} is no other node's: {owner:?} has it");
+        if *path == failover_path() {
+            return self.failover.lock().lost();
+        }
         if let Some(live) = self.inner.lock().live.get_mut(path)
             && let Some(publisher) = live.core.publisher()
         {
@@ -231,6 +236,9 @@ impl Host for Doors {
     }
 
     fn assigned(&self, path: &PathName, epoch: Epoch) -> bool {
+        if *path == failover_path() {
+            return self.failover.lock().has_standby();
+        }
         let mut inner = self.inner.lock();
         inner.hear(path, epoch);
         // What is always pulled is never let go.

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use super::checker::Coverage;
 use super::world::{Options, Report, run};
-use crate::sabotage::{NO_FENCING, NO_GUESTS, NO_INCARNATION_CHECK};
+use crate::sabotage::{NO_DEMOTION, NO_FENCING, NO_GUESTS, NO_INCARNATION_CHECK};
 
 /// Seeds of the test command.
 const SEEDS: u64 = 1000;
@@ -61,6 +61,14 @@ const MUST_HAPPEN: &[&str] = &[
     "snapshots installed",
     "splits",
     "standbys",
+    "takeover: claims for standbys",
+    "takeover: demotions",
+    "takeover: failbacks",
+    "takeover: handovers",
+    "takeover: promotions",
+    "takeover: reclaims",
+    "takeover: registrations withdrawn",
+    "takeover: registrations",
 ];
 
 /// Runs seeds on all cores; stops at the first that breaks a rule.
@@ -147,6 +155,12 @@ fn without_the_incarnation_check_living_nodes_go_down() {
 fn without_guests_who_was_away_hears_of_no_newcomer() {
     let violations = is_missed(Options::default(), || NO_GUESTS.set(true));
     assert!(violations.iter().any(|what| what.contains("hears of a newcomer")), "{violations:#?}");
+}
+
+#[test]
+fn without_demotion_two_nodes_publish_a_path() {
+    let violations = is_missed(Options::default(), || NO_DEMOTION.set(true));
+    assert!(violations.iter().any(|what| what.contains("one publisher is active")), "{violations:#?}");
 }
 
 #[test]

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use tokio::task::{LocalSet, spawn_local};
@@ -17,6 +18,7 @@ use super::checker::{Checker, Coverage, paths, sources};
 use super::clients::{Clients, Readers};
 use super::disk::SimDisk;
 use super::doors::Doors;
+use super::failover::FailoverNode;
 use super::faults;
 use super::net::{Net, SimTransport};
 use super::process::Process;
@@ -54,6 +56,8 @@ pub(super) struct Machine {
     pub(super) remembered: Vec<(NodeId, String)>,
     /// It founds the cluster with these voters, unless it has done so.
     pub(super) founds: Option<BTreeSet<NodeId>>,
+    /// Of its latest process.
+    pub(super) failover: Arc<Mutex<FailoverNode>>,
     member: Rc<RefCell<Option<Member<SimTransport>>>>,
 }
 
@@ -131,6 +135,7 @@ impl World {
             stopped: false,
             remembered: Vec::new(),
             founds: None,
+            failover: Arc::default(),
             member: Rc::default(),
         };
         self.machines.push(machine);
@@ -145,6 +150,7 @@ impl World {
         faults::storm(self).await;
         self.heal();
         self.settles().await;
+        self.check_failover().await;
         self.checker.nothing_is_lost();
     }
 
@@ -160,6 +166,7 @@ impl World {
         let mail = self.net.open(id, process, incarnation);
         self.readers.borrow_mut().insert(id, (process, Default::default()));
         let doors = Arc::new(Doors::of(id));
+        machine.failover = doors.failover.clone();
         let config = MemberConfig {
             id,
             facts: facts(id),

@@ -1,0 +1,152 @@
+//! How a path's actor switches between its active publisher and its standbys, when its core or the registry says so.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::prelude::*;
+use tracing::{info, warn};
+use weft_proto::media::Tracks;
+use weft_proto::time::Now;
+
+use super::actor::PathActor;
+use super::core::{Event, SessionId};
+use super::shared::{Outlet, PathShared, PublisherSlot};
+use crate::stream::Stream;
+
+/// A better publisher must have been well for so long to get its path back: one that comes and goes would take it to and fro.
+pub(super) const RETURN_AFTER: Duration = Duration::from_secs(5);
+
+/// It is time to look at who publishes and who waits.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(super) struct Look;
+
+/// This node owns the path, for a publisher of it that waits.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(super) struct Turn;
+
+/// Another node has the path now; the publisher here waits.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(super) struct Demoted;
+
+impl PublisherSlot {
+    /// Whether it waits for its turn.
+    pub(crate) fn waits(&self, shared: &PathShared) -> bool {
+        self.outlet.lock().stream.key() != shared.stream.key()
+    }
+
+    /// Whether it could take over now: it sends, and decoding can begin with what it has sent.
+    pub(crate) fn is_ready(&self, now: Now) -> bool {
+        self.ended.get().is_none() && !self.pulse.has_stalled(now) && self.outlet.lock().stream.has_group()
+    }
+}
+
+impl PathShared {
+    /// Publishers that wait and could take over now, the next one first.
+    pub(crate) fn ready(&self, now: Now) -> Vec<Arc<PublisherSlot>> {
+        let mut ready: Vec<_> = self.standbys.lock().iter().filter(|slot| slot.is_ready(now)).cloned().collect();
+        ready.sort_by_key(|slot| slot.rank);
+        ready
+    }
+
+    /// The publisher of this node that is active.
+    pub(crate) fn active(&self) -> Option<Arc<PublisherSlot>> {
+        self.publisher.lock().clone().filter(|slot| !slot.relayed)
+    }
+}
+
+impl PathActor {
+    /// Where the units of one that waits go.
+    pub(super) fn outlet_of_standby(&self, tracks: Tracks) -> Outlet {
+        let (path, policy) = (self.shared.stream.path(), self.shared.policy());
+        let stream = Stream::of_standby(path.clone(), tracks, &policy.stream, self.shared.stream.budget());
+        Outlet { generation: stream.generation(), stream }
+    }
+
+    /// Tells the core who can take over now.
+    pub(super) fn tell_ready(&mut self, ctx: &mut Context<Self>) {
+        if !self.shared.standbys.lock().is_empty() {
+            let ready = self.shared.ready(self.clock.now()).iter().map(|slot| slot.id).collect();
+            self.feed(Event::Ready(ready), ctx);
+        }
+    }
+
+    /// One that waited publishes from now on, beginning with the newest group that it has sent.
+    pub(super) fn take_over(&self, id: SessionId) {
+        let Some(slot) = take(&self.shared, id) else { return };
+        let (stream, now) = (&self.shared.stream, self.clock.now());
+        let mut outlet = slot.outlet.lock();
+        let group = outlet.stream.group();
+        let units = group.len();
+        let Some(tracks) = outlet.stream.tracks() else { return };
+        let generation = stream.splice(tracks, group, now);
+        *outlet = Outlet { stream: stream.clone(), generation };
+        drop(outlet);
+        let (path, epoch) = (stream.path(), stream.epoch().0);
+        info!(%path, epoch, kind = slot.info.kind, session = slot.info.id, units, "a standby has taken over");
+        *self.shared.publisher.lock() = Some(slot);
+    }
+
+    /// The active publisher waits from now on.
+    pub(super) fn demote(&self, id: SessionId) {
+        let Some(slot) = self.shared.publisher.lock().take_if(|slot| slot.id == id) else { return };
+        let stream = &self.shared.stream;
+        if let Some(tracks) = stream.tracks() {
+            *slot.outlet.lock() = self.outlet_of_standby(tracks);
+        }
+        info!(path = %stream.path(), kind = slot.info.kind, session = slot.info.id, "the publisher stands by from now on");
+        self.shared.standbys.lock().push(slot);
+    }
+}
+
+fn take(shared: &PathShared, id: SessionId) -> Option<Arc<PublisherSlot>> {
+    let mut standbys = shared.standbys.lock();
+    let at = standbys.iter().position(|slot| slot.id == id)?;
+    Some(standbys.remove(at))
+}
+
+impl Handler<Look> for PathActor {
+    type Result = ();
+
+    fn handle(&mut self, _: Look, ctx: &mut Self::Context) {
+        self.arrived();
+        self.tell_ready(ctx);
+        let now = self.clock.now();
+        let Some(active) = self.shared.active() else { return };
+        if active.pulse.has_stalled(now) {
+            self.feed(Event::Stalled { id: active.id }, ctx);
+            if self.core.publisher() != Some(active.id) {
+                let (path, silent_for) = (self.shared.stream.path(), active.pulse.silent_for(now));
+                warn!(%path, session = active.info.id, ?silent_for, "the publisher sends nothing any more");
+            }
+        } else if let Some(better) =
+            self.shared.ready(now).first().filter(|slot| slot.pulse.well_for(now) >= RETURN_AFTER)
+        {
+            self.feed(Event::Recovered { id: better.id }, ctx);
+        }
+    }
+}
+
+impl Handler<Turn> for PathActor {
+    type Result = ();
+
+    fn handle(&mut self, _: Turn, ctx: &mut Self::Context) {
+        self.arrived();
+        self.tell_ready(ctx);
+        self.feed(Event::Turn, ctx);
+    }
+}
+
+impl Handler<Demoted> for PathActor {
+    type Result = ();
+
+    fn handle(&mut self, _: Demoted, ctx: &mut Self::Context) {
+        self.arrived();
+        // Meanwhile it may have come back.
+        if self.is_elsewhere() {
+            self.feed(Event::Passed, ctx);
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! Which node takes a path over: compares what the cluster has agreed about a path with this node's publishers of it, and says
+//! what this node does next. Pure: the registry asks several times a second and carries the action out, and so does the simulation.
+//!
+//! No action has to succeed. If it fails the state stays the same, and so does the next answer.
+
+use weft_proto::id::Epoch;
+
+use crate::ownership::{OwnedBy, Standing};
+use crate::sabotage::NO_DEMOTION;
+
+/// One path as one node sees it. The lower a rank, the better.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct TakeoverState {
+    /// What the cluster has agreed.
+    pub(crate) agreed: Standing,
+    /// The rank of this node's active publisher, if it has one.
+    pub(crate) active_rank: Option<u8>,
+    /// The best rank of this node's standbys that could take over now.
+    pub(crate) ready_rank: Option<u8>,
+    /// This node has standbys, ready or not.
+    pub(crate) has_standbys: bool,
+    /// A claim or a request to the path's actor is unanswered: somebody may be about to publish.
+    pub(crate) is_busy: bool,
+    /// A better publisher gets the path back (`standbyReturn`).
+    pub(crate) fails_back: bool,
+}
+
+/// What a node does about a path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TakeoverAction {
+    /// Nothing.
+    Wait,
+    /// The active publisher is the right one: a failback that was pending is off.
+    KeepPublishing,
+    /// Hand the path to another node's standby of this rank, once that has been registered for long enough.
+    FailBack(u8),
+    /// Make the best standby of this node the active publisher, if the node holds the path under this epoch.
+    Promote(Epoch),
+    /// Give the path to the next node that has a standby, if there is one.
+    HandOver,
+    /// Make the active publisher a standby.
+    Demote,
+    /// Claim the path for the active publisher.
+    Reclaim,
+    /// Claim the path for a standby.
+    ClaimForStandby,
+    /// Tell the cluster of a standby of this rank.
+    Register(u8),
+    /// Tell the cluster that this node has no standby that is ready.
+    Unregister,
+}
+
+impl TakeoverState {
+    /// What to do now.
+    pub(crate) fn action(&self) -> TakeoverAction {
+        let Standing { owner, epoch, registered, is_next, best_elsewhere } = self.agreed;
+        let is_first = is_next || best_elsewhere.is_none();
+        match (owner, self.active_rank, self.ready_rank) {
+            (OwnedBy::This, Some(active), _) => match best_elsewhere {
+                Some(rank) if self.fails_back && rank < active => TakeoverAction::FailBack(rank),
+                _ => TakeoverAction::KeepPublishing,
+            },
+            (OwnedBy::This, None, _) if self.is_busy => TakeoverAction::Wait,
+            (OwnedBy::This, None, Some(_)) => TakeoverAction::Promote(epoch),
+            (OwnedBy::This, None, None) => TakeoverAction::HandOver,
+            // A publisher that was just being accepted has missed the news.
+            (OwnedBy::Other, Some(_), _) if !NO_DEMOTION.is_on() => TakeoverAction::Demote,
+            (OwnedBy::Other, None, Some(rank)) if registered != Some(rank) => TakeoverAction::Register(rank),
+            (OwnedBy::Nobody, Some(_), _) if !self.is_busy => TakeoverAction::Reclaim,
+            (OwnedBy::Nobody, None, Some(_)) if is_first => TakeoverAction::ClaimForStandby,
+            (_, _, None) if registered.is_some() => TakeoverAction::Unregister,
+            _ => TakeoverAction::Wait,
+        }
+    }
+
+    /// Whether the path has to be checked again even if nothing else happens to it.
+    pub(crate) fn needs_watching(&self) -> bool {
+        let publishes_unowned = self.agreed.owner != OwnedBy::This && self.active_rank.is_some();
+        self.is_busy || self.has_standbys || publishes_unowned
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::OwnedBy::{Nobody, Other, This};
+    use super::TakeoverAction::*;
+    use super::*;
+
+    fn state(owner: OwnedBy, active_rank: Option<u8>, ready_rank: Option<u8>) -> TakeoverState {
+        let agreed = Standing { owner, epoch: Epoch(7), ..Standing::default() };
+        TakeoverState { agreed, active_rank, ready_rank, has_standbys: ready_rank.is_some(), ..Default::default() }
+    }
+
+    #[test]
+    fn each_owner_and_set_of_publishers_has_its_action() {
+        // Owner, active publisher, ready standby; the action, and the action while somebody may be about to publish.
+        let cases = [
+            (This, Some(0), None, KeepPublishing, KeepPublishing),
+            (This, Some(0), Some(5), KeepPublishing, KeepPublishing),
+            (This, None, Some(5), Promote(Epoch(7)), Wait),
+            (This, None, None, HandOver, Wait),
+            (Other, Some(0), None, Demote, Demote),
+            (Other, Some(0), Some(5), Demote, Demote),
+            (Other, None, Some(5), Register(5), Register(5)),
+            (Other, None, None, Wait, Wait),
+            (Nobody, Some(0), None, Reclaim, Wait),
+            (Nobody, Some(0), Some(5), Reclaim, Wait),
+            (Nobody, None, Some(5), ClaimForStandby, ClaimForStandby),
+            (Nobody, None, None, Wait, Wait),
+        ];
+        for (owner, active, ready, when_idle, when_busy) in cases {
+            let idle = state(owner, active, ready);
+            let busy = TakeoverState { is_busy: true, ..idle };
+            assert_eq!([idle.action(), busy.action()], [when_idle, when_busy], "{idle:?}");
+        }
+    }
+
+    #[test]
+    fn the_registration_follows_the_best_ready_standby() {
+        let actions = [Some(5), Some(3), None].map(|ready| {
+            let mut state = state(Other, None, ready);
+            state.agreed.registered = Some(5);
+            state.action()
+        });
+        assert_eq!(actions, [Wait, Register(3), Unregister]);
+    }
+
+    #[test]
+    fn only_the_next_node_claims_a_path_without_an_owner() {
+        let mut state = state(Nobody, None, Some(5));
+        state.agreed.best_elsewhere = Some(5);
+        assert_eq!(state.action(), Wait);
+        state.agreed.is_next = true;
+        assert_eq!(state.action(), ClaimForStandby);
+    }
+
+    #[test]
+    fn a_path_fails_back_only_if_configured_and_only_to_a_better_rank() {
+        let actions = [(true, 4), (true, 5), (false, 4)].map(|(fails_back, rank)| {
+            let mut state = TakeoverState { fails_back, ..state(This, Some(5), None) };
+            state.agreed.best_elsewhere = Some(rank);
+            state.action()
+        });
+        assert_eq!(actions, [FailBack(4), KeepPublishing, KeepPublishing]);
+    }
+
+    #[test]
+    fn a_path_is_watched_while_something_is_left_to_decide() {
+        assert!(!state(This, Some(0), None).needs_watching());
+        assert!(state(Nobody, Some(0), None).needs_watching());
+        assert!(state(Other, Some(0), None).needs_watching(), "once demoted it has to be registered");
+        assert!(state(Other, None, Some(5)).needs_watching());
+        assert!(TakeoverState { is_busy: true, ..state(This, None, None) }.needs_watching());
+    }
+}
