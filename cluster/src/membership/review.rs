@@ -33,6 +33,20 @@ impl<T: Transport> Member<T> {
         for finding in findings {
             self.act(finding);
         }
+        if again {
+            self.withdraw_spent_standbys();
+        }
+    }
+
+    /// They would block the standbys behind them for ever. One that is still there is then registered under a new claim id.
+    fn withdraw_spent_standbys(&self) {
+        let spent = self.shared.consensus.state().read().spent_standbys(self.shared.id);
+        for (path, id) in spent {
+            self.once(Task::Path(path.clone()), |member| async move {
+                // What fails is seen again.
+                let _ = member.shared.consensus.propose(Entry::RemoveStandby { id, path }, PROPOSE).await;
+            });
+        }
     }
 
     fn review_members(&self) {

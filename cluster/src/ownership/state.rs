@@ -134,6 +134,16 @@ impl State {
         }
     }
 
+    /// The registrations of a node's standbys that can never be promoted, because their claim id has had its one answer: a
+    /// promotion came with an old epoch, or the id has expired.
+    pub(crate) fn spent_standbys(&self, node: NodeId) -> Vec<(PathName, ClaimId)> {
+        let spent = |path: &PathName| {
+            let standby = self.paths.get(path)?.standbys.iter().find(|standby| standby.claim.node == node)?;
+            self.claims.decided(standby.claim).map(|_| (path.clone(), standby.claim))
+        };
+        self.paths.with_standbys_concerning(node).filter_map(spent).collect()
+    }
+
     /// What this claim comes to, now and whenever it is proposed again.
     fn once(&mut self, id: ClaimId, decide: impl FnOnce(&mut Self) -> Result<Epoch, Refusal>) -> Answer {
         // A process that is gone asks for nothing, and must not be remembered in place of the present one.
