@@ -96,13 +96,20 @@ fn a_token_that_is_too_old_or_of_another_cluster_lets_nobody_in() {
 fn a_removed_node_stays_out_and_a_wiped_one_is_another() {
     let _limit = Deadline::seconds(120);
     let mut cluster = Cluster::form(&["a", "b", "c"]);
-    let before = cluster.wait_for("c to be up", |cluster| id(cluster, "c"));
-    // Wiped, it comes back by the secret, as another node with the same name.
-    cluster.nodes[2].kill();
-    cluster.nodes[2].wipe();
-    cluster.nodes[2].start();
-    let now = cluster.wait_for("c to be up as another node", |cluster| id(cluster, "c").filter(|id| *id != before));
-    assert_eq!(cluster.nodes[0].send("DELETE", &format!("/cluster/nodes/{before}?force=true"), &().into()).status, 200);
+    // The leader, too, removes a dead node whose name and address another has taken. If it is quicker, c is wiped again.
+    let now = (0..5).find_map(|_| {
+        cluster.wait_formed();
+        let before = cluster.wait_for("c to be up", |cluster| id(cluster, "c"));
+        // Wiped, it comes back by the secret, as another node with the same name.
+        cluster.nodes[2].kill();
+        cluster.nodes[2].wipe();
+        cluster.nodes[2].start();
+        let now = cluster.wait_for("c to be up as another node", |cluster| id(cluster, "c").filter(|id| *id != before));
+        let old = cluster.nodes[0].send("DELETE", &format!("/cluster/nodes/{before}?force=true"), &().into());
+        assert!(matches!(old.status, 200 | 404 | 409), "{}", old.body);
+        (old.status == 200).then_some(now)
+    });
+    let now = now.expect("the API removes a dead node");
     let removed = cluster.nodes[0].send("DELETE", &format!("/cluster/nodes/{now}?force=true"), &().into());
     assert_eq!(removed.status, 200, "{}", removed.body);
     cluster.wait("c to be gone", |cluster| {
