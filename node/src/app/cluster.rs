@@ -17,13 +17,14 @@ use weft_cluster::raft::{Disk, MemoryDisk, Observer, RaftTimings};
 use weft_cluster::relay::{RelayConfig, Relays};
 use weft_cluster::{Clock, Fabric, NodeState, Storage};
 
-use super::{Failure, system};
+use super::Failure;
 use crate::config::{BootstrapConfig, ClusterTimings, Config, Mode};
+use crate::sys::machine;
 use crate::worker::Pool;
 
 /// The node's label.
 pub(super) fn name(config: &Config) -> String {
-    config.cluster.node.clone().unwrap_or_else(system::host_name)
+    config.cluster.node.clone().unwrap_or_else(machine::host_name)
 }
 
 /// Starts the cluster thread and waits for the node's seat.
@@ -167,7 +168,7 @@ fn bind(config: &Config) -> Result<SocketAddr, Failure> {
 
 fn facts(config: &Config) -> MemberFacts {
     let cluster = &config.cluster;
-    let host = if cluster.address.host.is_empty() { system::host_name() } else { cluster.address.host.clone() };
+    let host = if cluster.address.host.is_empty() { machine::host_name() } else { cluster.address.host.clone() };
     MemberFacts {
         name: name(config),
         address: cluster.advertise.clone().unwrap_or_else(|| format!("{host}:{}", cluster.address.port)),

@@ -17,10 +17,11 @@ use tracing::error;
 
 use super::configuration::Configuration;
 use super::sockets::{self, Alive, Bound, Generation};
-use super::{Failure, api, cluster_api, faults, inquiry, system};
+use super::{Failure, api, cluster_api, faults, inquiry};
 use crate::auth::Authenticator;
 use crate::config::{Config, Encryption};
 use crate::http::{Access, FaultSource, Reason, router, waiting};
+use crate::sys::machine;
 use crate::web::{self, Site};
 use crate::worker::admission::Admission;
 
@@ -141,7 +142,7 @@ fn hosts(config: &Config) -> Vec<String> {
     let without_port =
         |address: &String| address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host).to_owned();
     let advertised = config.cluster.advertise.as_ref().map(without_port);
-    let names = [system::host_name(), config.cluster.public_host.clone()].into_iter().chain(advertised);
+    let names = [machine::host_name(), config.cluster.public_host.clone()].into_iter().chain(advertised);
     names.filter(|name| !name.is_empty()).collect()
 }
 

@@ -17,7 +17,6 @@ mod rtmp;
 mod rtsp;
 mod sockets;
 mod sources;
-mod system;
 mod tls;
 mod watch;
 mod webrtc;
@@ -43,6 +42,7 @@ use crate::config::value::Address;
 use crate::config::{Config, Effective, LoadSource, Loaded, Mode};
 use crate::exit::Exit;
 use crate::limits::{HAND_OVER_WITHIN, SHUTDOWN_TIMEOUT};
+use crate::sys::{machine, signal};
 use crate::telemetry::logs::LogLevels;
 use crate::worker::Pool;
 use crate::worker::bind::BindError;
@@ -52,7 +52,7 @@ pub fn serve(loaded: Loaded, source: LoadSource, levels: LogLevels) -> Exit {
     if rustls::crypto::aws_lc_rs::default_provider().install_default().is_err() {
         warn!("another TLS provider was installed before");
     }
-    system::raise_descriptor_limit();
+    machine::raise_descriptor_limit();
     let system = actix_rt::System::new();
     system.block_on(async move {
         match Node::start(loaded, source, levels).await {
@@ -164,7 +164,7 @@ impl Node {
         let node = cluster::name(config);
         let NodeState { id, incarnation, .. } = state;
         info!(%node, %id, incarnation, "weft starts");
-        if config.mode != Mode::Standalone && system::ends_with_its_container(&config.data_dir) {
+        if config.mode != Mode::Standalone && machine::ends_with_its_container(&config.data_dir) {
             warn!(
                 folder = %config.data_dir.display(),
                 "the data folder ends with this container: put it on a volume, or the node joins its cluster as a new one each time"
@@ -201,7 +201,7 @@ impl Node {
         let label = node.clone();
         sockets.announce();
         let policy = Arc::new(policy::Configured::new(config.clone()));
-        let budget = config.stream.log_budget.of(system::memory_bytes());
+        let budget = config.stream.log_budget.of(machine::memory_bytes());
         let fabric = Fabric::start(FabricConfig {
             node,
             claimant: Arc::new(cluster.clone()),
@@ -280,7 +280,7 @@ impl Node {
         let mut watch = watch::Watch::start();
         watch.set(self.files());
         self.report_file();
-        let end = system::asked_to_end();
+        let end = signal::terminated();
         let mut end = std::pin::pin!(end);
         loop {
             tokio::select! {

@@ -4,15 +4,16 @@
 //! to it through another folder. Some disks (networks, Docker Desktop) tell of nothing: there a look now and then finds it.
 
 use std::collections::BTreeSet;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use notify::{RecommendedWatcher, RecursiveMode, Watcher};
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::warn;
+
+use crate::sys;
+use crate::sys::signal::ReloadSignal;
 
 /// Editors write a file in several steps; it is read when nothing has happened for so long.
 const QUIET: Duration = Duration::from_millis(200);
@@ -32,7 +33,7 @@ pub(super) struct Watch {
     folders: BTreeSet<PathBuf>,
     files: Vec<PathBuf>,
     stamps: Vec<Option<Stamp>>,
-    hang_up: Option<Signal>,
+    hang_up: ReloadSignal,
 }
 
 /// What tells one state of a file from another.
@@ -61,7 +62,7 @@ impl Watch {
                 warn!("cannot watch files ({error}): changes are found within seconds, or after a SIGHUP");
             })
             .ok();
-        let hang_up = signal(SignalKind::hangup()).ok();
+        let hang_up = ReloadSignal::listen();
         Self { stirred, watcher, folders: BTreeSet::new(), files: Vec::new(), stamps: Vec::new(), hang_up }
     }
 
@@ -114,14 +115,8 @@ impl Watch {
                 self.stamps = now;
                 return;
             }
-            let hang_up = async {
-                match &mut self.hang_up {
-                    Some(signal) => drop(signal.recv().await),
-                    None => std::future::pending().await,
-                }
-            };
             tokio::select! {
-                () = hang_up => {
+                () = self.hang_up.received() => {
                     self.stamps = self.stamped();
                     return;
                 }
@@ -159,7 +154,7 @@ fn folders(file: &Path) -> impl Iterator<Item = PathBuf> {
 fn stamp(file: &Path) -> Option<Stamp> {
     let place = file.canonicalize().ok()?;
     let facts = std::fs::metadata(&place).ok()?;
-    Some(Stamp { place, bytes: facts.len(), written: facts.modified().ok()?, is_lost: facts.nlink() == 0 })
+    Some(Stamp { place, bytes: facts.len(), written: facts.modified().ok()?, is_lost: sys::fs::is_unlinked(&facts) })
 }
 
 #[cfg(test)]
@@ -241,11 +236,11 @@ mod tests {
             std::fs::create_dir(at(version)).unwrap();
             std::fs::write(at(version).join("weft.yml"), text).unwrap();
         }
-        std::os::unix::fs::symlink("1", at("data")).unwrap();
-        std::os::unix::fs::symlink("data/weft.yml", at("weft.yml")).unwrap();
+        sys::fs::symlink("1", at("data")).unwrap();
+        sys::fs::symlink("data/weft.yml", at("weft.yml")).unwrap();
         let mut watch = Watch::start();
         watch.set(vec![at("weft.yml")]);
-        std::os::unix::fs::symlink("2", at("next")).unwrap();
+        sys::fs::symlink("2", at("next")).unwrap();
         std::fs::rename(at("next"), at("data")).unwrap();
         assert!(timeout(Duration::from_secs(10), watch.changed()).await.is_ok());
     }

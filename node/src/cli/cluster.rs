@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::io::Write as _;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use axum::http::Method;
@@ -145,7 +144,7 @@ fn paths(paths: &Value) -> String {
 fn backup(how: &Ask, file: &Path) -> Result<String, String> {
     let bytes = ask(&how.api, Method::GET, "/cluster/backup", None).map_err(|error| error.to_string())?;
     let cannot = |error: std::io::Error| format!("cannot write {}: {error}", file.display());
-    let out = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(file);
+    let out = crate::sys::fs::private_file().create_new(true).open(file);
     let mut out = out.map_err(cannot)?;
     out.write_all(&bytes).and_then(|()| out.sync_all()).map_err(cannot)?;
     Ok(format!("{} bytes written to {}", bytes.len(), file.display()))

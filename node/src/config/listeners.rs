@@ -93,7 +93,7 @@ fn overlap(a: &Address, b: &Address) -> bool {
         host => host.parse::<IpAddr>().ok(),
     };
     match (ip(a), ip(b)) {
-        (Some(a), Some(b)) => crate::ports::overlap(a, b),
+        (Some(a), Some(b)) => crate::sys::ports::overlap(a, b),
         // Names may be anything.
         _ => a.host == b.host,
     }

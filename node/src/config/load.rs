@@ -11,6 +11,7 @@ use super::saved::Saved;
 use super::settings::Settings;
 use super::shared::KeyValues;
 use super::{build, env, rules, saved, tree};
+use crate::sys::fs::CONFIG_SEARCH;
 
 /// Where a configuration comes from. Kept by a running node, which loads again from the same places.
 #[derive(Clone, Debug, Default)]
@@ -74,7 +75,7 @@ impl Source {
         let environment = std::env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
             .collect();
-        let search = SEARCH.iter().map(PathBuf::from).collect();
+        let search = CONFIG_SEARCH.iter().map(PathBuf::from).collect();
         Self { file: None, search, environment, ..Self::default() }
     }
 
@@ -184,17 +185,3 @@ fn apply_environment(layers: &mut Layers, variables: &[(String, String)]) {
     // A list as a whole first, then its parts.
     layers.apply_pieces(pieces);
 }
-
-/// Where a file is looked for, first to last.
-const SEARCH: [&str; 9] = [
-    "weft.yml",
-    "mediamtx.yml",
-    "/etc/weft/weft.yml",
-    "/etc/mediamtx/mediamtx.yml",
-    "/usr/local/etc/weft.yml",
-    "/usr/local/etc/mediamtx.yml",
-    "/usr/etc/mediamtx.yml",
-    "/weft.yml",
-    // Where MediaMTX's image has it: Compose files mount it there.
-    "/mediamtx.yml",
-];

@@ -1,8 +1,7 @@
 //! A thread that writes lines, so that a slow terminal or disk never holds up a worker.
 
-use std::fs::{File, Metadata, OpenOptions};
+use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -50,9 +49,10 @@ impl LogFile {
     }
 
     fn is_moved(&self) -> bool {
-        let same = |known: &Metadata, there: &Metadata| (known.dev(), known.ino()) == (there.dev(), there.ino());
         let known = self.file.metadata();
-        known.is_ok_and(|known| !std::fs::metadata(&self.path).is_ok_and(|there| same(&known, &there)))
+        known.is_ok_and(|known| {
+            !std::fs::metadata(&self.path).is_ok_and(|there| crate::sys::fs::is_same_file(&known, &there))
+        })
     }
 }
 

@@ -5,7 +5,8 @@ use std::net::{SocketAddr, TcpListener, UdpSocket};
 
 use socket2::{Domain, Protocol, Socket, Type};
 
-use crate::ports::{self, Proto};
+use crate::sys::ports::{self, Proto};
+use crate::sys::socket::allow_reuse;
 
 /// Connections that wait to be accepted; the kernel cuts it to `somaxconn`.
 const BACKLOG: i32 = 4096;
@@ -112,9 +113,7 @@ fn socket(address: SocketAddr, kind: Type, protocol: Protocol, share: bool) -> i
     if address.is_ipv6() {
         socket.set_only_v6(false)?;
     }
-    // Restarting at once must work although old connections linger.
-    socket.set_reuse_address(kind == Type::STREAM)?;
-    socket.set_reuse_port(share)?;
+    allow_reuse(&socket, kind, share)?;
     socket.set_nonblocking(true)?;
     Ok(socket)
 }

@@ -6,7 +6,6 @@ mod bell;
 pub mod bind;
 mod failures;
 mod faulty;
-mod option;
 mod pool;
 pub mod proxied;
 pub mod tcp;

@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 
-use super::option;
+use crate::sys;
 
 /// Slices handed to one `writev`. A batch is rarely longer: a 4K keyframe is one slice.
 const SLICES_MAX: usize = 64;
@@ -41,7 +41,7 @@ impl Wire {
     pub fn tune(stream: &TcpStream) -> io::Result<()> {
         stream.set_nodelay(true)?;
         socket2::SockRef::from(stream).set_keepalive(true)?;
-        option::limit_unsent(stream, UNSENT_BYTES_MAX)
+        sys::socket::limit_unsent(stream, UNSENT_BYTES_MAX)
     }
 
     /// The port that the client has connected to.

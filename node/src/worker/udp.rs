@@ -21,7 +21,7 @@ use weft_cluster::mesh::faults::Faults;
 
 use super::failures::Failures;
 use super::faulty::Faulty;
-use super::option;
+use crate::sys;
 
 /// Datagrams that wait for a session. A publisher of 50 Mbit/s sends 4,500 a second: 2,048 are half a second.
 const INBOX_MAX: usize = 2048;
@@ -182,8 +182,8 @@ impl Own {
                 Ok(()) => return Ok(contents.len()),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Err(error),
                 // The card, the driver or the way takes no several at once: the same again, one by one.
-                Err(error) if matches!(error.raw_os_error(), Some(libc::EMSGSIZE)) => self.is_narrow(to),
-                Err(error) if matches!(error.raw_os_error(), Some(libc::EIO | libc::EINVAL | libc::EOPNOTSUPP)) => {}
+                Err(error) if sys::socket::exceeds_mtu(&error) => self.is_narrow(to),
+                Err(error) if sys::socket::lacks_segmentation(&error) => {}
                 Err(error) => {
                     self.failures.add(to, contents.len().div_ceil(size), &error);
                     return Ok(contents.len());
@@ -233,7 +233,7 @@ impl UdpPort {
         let state = UdpSocketState::new(UdpSockRef::from(&socket))?;
         let local = socket.local_addr()?;
         let (is_ipv6, is_wildcard) = (local.is_ipv6(), local.ip().is_unspecified());
-        option::allow_fragments(&socket, is_ipv6)?;
+        sys::socket::allow_fragments(&socket, is_ipv6)?;
         let (socket, failures) = (UdpSocket::from_std(socket)?, Failures::of(local));
         let own = Own { socket, state, is_ipv6, is_wildcard, narrow: RefCell::default(), failures };
         Ok(Self { own: Rc::new(own), faulty: None })
@@ -408,7 +408,7 @@ mod tests {
         let own = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
         own.set_nonblocking(true).unwrap();
         // Linux refuses segmentation offload without checksums, as it does where a card cannot make them.
-        option::send_no_checksums(&own).unwrap();
+        sys::socket::send_no_checksums(&own).unwrap();
         let port = UdpPort::new(own).unwrap();
         port.own.socket.writable().await.unwrap();
         let packets = [[1; 100].as_slice(), &[2; 100], &[3; 40]];

@@ -2,7 +2,6 @@
 
 use std::io;
 use std::io::Write as _;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use tracing::{error, warn};
@@ -11,6 +10,7 @@ use super::Wish;
 use crate::app::{Node, Sockets};
 use crate::config::{Config, ConfigErrors, EditError, KeyValues, LoadSource, Loaded};
 use crate::http::ConfigError;
+use crate::sys;
 
 /// The file, in the data folder.
 const FILE: &str = "edits.json";
@@ -48,12 +48,11 @@ impl Edits {
     /// Keeps this, as a whole or not at all.
     fn keep(&self, edits: &KeyValues) -> io::Result<()> {
         let (file, new) = (self.folder.join(FILE), self.folder.join(format!("{FILE}.new")));
-        let mut options = std::fs::OpenOptions::new();
-        let mut out = options.write(true).create(true).truncate(true).mode(0o600).open(&new)?;
+        let mut out = sys::fs::private_file().create(true).truncate(true).open(&new)?;
         out.write_all(serde_json::to_string_pretty(edits)?.as_bytes())?;
         out.sync_all()?;
         std::fs::rename(new, file)?;
-        std::fs::File::open(&self.folder)?.sync_all()
+        sys::fs::sync_folder(&self.folder)
     }
 }
 

@@ -46,7 +46,7 @@ impl Group {
             Socket::new(Domain::for_address(SocketAddr::new(self.address, port)), Type::DGRAM, Some(Protocol::UDP))?;
         // Others on this machine may be in the group too; and bound to its address it hears nothing that is sent elsewhere.
         socket.set_reuse_address(true)?;
-        socket.bind(&SocketAddr::new(self.address, port).into())?;
+        socket.bind(&SocketAddr::new(crate::sys::socket::multicast_bind_address(self.address), port).into())?;
         match (self.address, self.local) {
             (IpAddr::V4(group), IpAddr::V4(local)) => {
                 socket.join_multicast_v4(&group, &local)?;

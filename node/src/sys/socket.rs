@@ -1,9 +1,11 @@
-//! Socket options that no crate sets for us.
+//! Socket options and error codes.
 
 use std::io;
+use std::net::IpAddr;
 use std::os::fd::AsRawFd;
 
 use libc::{c_int, socklen_t};
+use socket2::{Socket, Type};
 
 /// Sets an option that is a number.
 fn set(socket: &impl AsRawFd, (level, name): (c_int, c_int), value: c_int) -> io::Result<()> {
@@ -15,13 +17,13 @@ fn set(socket: &impl AsRawFd, (level, name): (c_int, c_int), value: c_int) -> io
 }
 
 /// Bounds what the kernel holds of a TCP connection without having sent it.
-pub(super) fn limit_unsent(socket: &impl AsRawFd, bytes: u32) -> io::Result<()> {
+pub fn limit_unsent(socket: &impl AsRawFd, bytes: u32) -> io::Result<()> {
     set(socket, (libc::IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT), c_int::try_from(bytes).unwrap_or(c_int::MAX))
 }
 
 /// Lets datagrams be sent in fragments where the way is too narrow for them. `quinn-udp` forbids it, for QUIC finds out by itself what
 /// a way carries; RTP does not, and its packets would just vanish in a VPN.
-pub(super) fn allow_fragments(socket: &impl AsRawFd, is_ipv6: bool) -> io::Result<()> {
+pub fn allow_fragments(socket: &impl AsRawFd, is_ipv6: bool) -> io::Result<()> {
     // An IPv6 socket has IPv4 peers as well.
     set(socket, (libc::IPPROTO_IP, libc::IP_MTU_DISCOVER), libc::IP_PMTUDISC_DONT)?;
     if is_ipv6 {
@@ -32,8 +34,30 @@ pub(super) fn allow_fragments(socket: &impl AsRawFd, is_ipv6: bool) -> io::Resul
     Ok(())
 }
 
+/// Lets a listener bind while connections of an earlier process linger. `share`: several sockets may bind the address, and the
+/// kernel spreads peers over them.
+pub fn allow_reuse(socket: &Socket, kind: Type, share: bool) -> io::Result<()> {
+    socket.set_reuse_address(kind == Type::STREAM)?;
+    socket.set_reuse_port(share)
+}
+
+/// The address that a socket binds to receive a multicast group, and no other group on the same port.
+pub const fn multicast_bind_address(group: IpAddr) -> IpAddr {
+    group
+}
+
+/// Whether a send failed because its segments exceed the path's MTU.
+pub fn exceeds_mtu(error: &io::Error) -> bool {
+    error.raw_os_error() == Some(libc::EMSGSIZE)
+}
+
+/// Whether a send failed because the kernel or the driver does not segment it (GSO).
+pub fn lacks_segmentation(error: &io::Error) -> bool {
+    matches!(error.raw_os_error(), Some(libc::EIO | libc::EINVAL | libc::EOPNOTSUPP))
+}
+
 /// Has no checksums made of what is sent.
 #[cfg(test)]
-pub(super) fn send_no_checksums(socket: &impl AsRawFd) -> io::Result<()> {
+pub fn send_no_checksums(socket: &impl AsRawFd) -> io::Result<()> {
     set(socket, (libc::SOL_SOCKET, libc::SO_NO_CHECK), 1)
 }

@@ -2,15 +2,13 @@
 
 use std::path::Path;
 
-use tokio::signal::unix::{SignalKind, signal};
-
 /// The machine's name.
-pub(super) fn host_name() -> String {
+pub fn host_name() -> String {
     std::fs::read_to_string("/proc/sys/kernel/hostname").map_or_else(|_| "node".into(), |name| name.trim().to_owned())
 }
 
 /// Memory of the machine, or of the container if that has a smaller limit.
-pub(super) fn memory_bytes() -> u64 {
+pub fn memory_bytes() -> u64 {
     let machine = std::fs::read_to_string("/proc/meminfo").ok().and_then(|text| {
         let line = text.lines().find(|line| line.starts_with("MemTotal:"))?;
         line.split_whitespace().nth(1)?.parse::<u64>().ok().map(|kilobytes| kilobytes * 1024)
@@ -20,7 +18,7 @@ pub(super) fn memory_bytes() -> u64 {
 }
 
 /// Whether a folder is part of a container, and ends with it, for want of a volume.
-pub(super) fn ends_with_its_container(folder: &Path) -> bool {
+pub fn ends_with_its_container(folder: &Path) -> bool {
     use std::os::unix::fs::MetadataExt as _;
     let device = |path: &Path| std::fs::metadata(path).map(|metadata| metadata.dev()).ok();
     let is_container = ["/.dockerenv", "/run/.containerenv"].iter().any(|file| Path::new(file).exists());
@@ -28,7 +26,7 @@ pub(super) fn ends_with_its_container(folder: &Path) -> bool {
 }
 
 /// Each connection is a descriptor: the soft limit of 1,024 is a relic, the hard one is what the administrator meant.
-pub(super) fn raise_descriptor_limit() {
+pub fn raise_descriptor_limit() {
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     // SAFETY: both calls get a valid pointer to a `rlimit` that lives for the call.
     unsafe {
@@ -36,17 +34,5 @@ pub(super) fn raise_descriptor_limit() {
             limit.rlim_cur = limit.rlim_max;
             libc::setrlimit(libc::RLIMIT_NOFILE, &raw const limit);
         }
-    }
-}
-
-/// Waits until somebody asks the process to end.
-pub(super) async fn asked_to_end() {
-    let (Ok(mut terminate), Ok(mut interrupt)) = (signal(SignalKind::terminate()), signal(SignalKind::interrupt()))
-    else {
-        return std::future::pending().await;
-    };
-    tokio::select! {
-        _ = terminate.recv() => {}
-        _ = interrupt.recv() => {}
     }
 }

@@ -1,0 +1,44 @@
+//! Files: permissions, identity, durability, standard locations.
+
+use std::fs::{File, Metadata, OpenOptions};
+use std::io;
+#[cfg(test)]
+pub use std::os::unix::fs::symlink;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+use std::path::Path;
+
+/// Options to write a file that only its owner may read.
+pub fn private_file() -> OpenOptions {
+    let mut options = OpenOptions::new();
+    options.write(true).mode(0o600);
+    options
+}
+
+/// Makes a rename within a folder durable.
+pub fn sync_folder(folder: &Path) -> io::Result<()> {
+    File::open(folder)?.sync_all()
+}
+
+/// Whether both describe one file, under whatever names.
+pub fn is_same_file(a: &Metadata, b: &Metadata) -> bool {
+    (a.dev(), a.ino()) == (b.dev(), b.ino())
+}
+
+/// Whether no folder holds the file any more.
+pub fn is_unlinked(file: &Metadata) -> bool {
+    file.nlink() == 0
+}
+
+/// Where a configuration file is looked for, first to last.
+pub const CONFIG_SEARCH: [&str; 9] = [
+    "weft.yml",
+    "mediamtx.yml",
+    "/etc/weft/weft.yml",
+    "/etc/mediamtx/mediamtx.yml",
+    "/usr/local/etc/weft.yml",
+    "/usr/local/etc/mediamtx.yml",
+    "/usr/etc/mediamtx.yml",
+    "/weft.yml",
+    // Where MediaMTX's image has it: Compose files mount it there.
+    "/mediamtx.yml",
+];

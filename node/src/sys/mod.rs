@@ -1,0 +1,7 @@
+//! All that differs by operating system. Nothing outside this module uses `std::os`, `libc` or `/proc`.
+
+pub mod fs;
+pub mod machine;
+pub mod ports;
+pub mod signal;
+pub mod socket;
