@@ -29,9 +29,15 @@ impl Publication {
     /// Asks the registry to accept a publisher.
     pub(crate) async fn open(registry: Arc<RegistryHandle>, request: PublishRequest) -> Result<Self, PublishError> {
         let tracks = request.tracks.clone();
-        let (shared, Accepted { slot, events }) =
-            registry.request(request).await.ok_or(PublishError::Unavailable)??;
-        Ok(Self { registry, shared, slot, tracks, staged: Vec::new(), events })
+        let handle = |registry, (shared, Accepted { slot, events })| Self {
+            registry,
+            shared,
+            slot,
+            tracks,
+            staged: Vec::new(),
+            events,
+        };
+        registry.open(request, handle).await.ok_or(PublishError::Unavailable)?
     }
 
     /// The path.
@@ -142,9 +148,11 @@ impl Relaying {
         tracks: Tracks,
     ) -> Result<Self, PublishError> {
         let request = RelayRequest { shared: shared.clone(), info, tracks };
-        let Accepted { slot, events } = registry.request(request).await.ok_or(PublishError::Unavailable)??;
-        let generation = slot.outlet.lock().generation;
-        Ok(Self { registry, shared, slot, generation, last: None, events })
+        let handle = |registry, Accepted { slot, events }| {
+            let generation = slot.outlet.lock().generation;
+            Self { registry, shared, slot, generation, last: None, events }
+        };
+        registry.open(request, handle).await.ok_or(PublishError::Unavailable)?
     }
 
     /// Appends units, in order.

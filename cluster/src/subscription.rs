@@ -31,8 +31,8 @@ impl Attendance {
         role: ReaderRole,
     ) -> Result<Self, SubscribeError> {
         let request = SubscribeRequest { path, info, role };
-        let (shared, slot) = registry.request(request).await.ok_or(SubscribeError::Unavailable)??;
-        Ok(Self { registry, shared, slot })
+        let handle = |registry, (shared, slot)| Self { registry, shared, slot };
+        registry.open(request, handle).await.ok_or(SubscribeError::Unavailable)?
     }
 
     /// The stream that is read.

@@ -23,13 +23,24 @@ impl RegistryHandle {
         Arc::new(Self { address: Registry::new(directory.clone()).start(), directory })
     }
 
-    /// Sends a request and waits for the answer; `None` when the registry has stopped.
-    pub(crate) async fn request<M>(&self, request: M) -> Option<M::Result>
+    /// Asks for a place in a path, and wraps it in the handle that gives it back when dropped. `None` when the registry has stopped.
+    ///
+    /// Cancel safe: the request runs in a task of its own, so a place that is granted after the caller has gone is given back too.
+    pub(crate) async fn open<M, T, E, H>(
+        self: Arc<Self>,
+        request: M,
+        into_handle: impl FnOnce(Arc<Self>, T) -> H + Send + 'static,
+    ) -> Option<Result<H, E>>
     where
-        M: Message<Result: Send> + Send + 'static,
+        M: Message<Result = Result<T, E>> + Send + 'static,
         Registry: Handler<M>,
+        T: Send + 'static,
+        E: Send + 'static,
+        H: Send + 'static,
     {
-        self.address.send(request).await.ok()
+        let answer = self.address.send(request);
+        let opening = async move { Some(answer.await.ok()?.map(|granted| into_handle(self, granted))) };
+        tokio::spawn(opening).await.ok()?
     }
 
     /// Sends a message that has no answer.
