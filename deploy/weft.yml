@@ -426,7 +426,7 @@ pathDefaults:
   recordDeleteAfter: 1d
 
   ###############################################
-  # Particular sources
+  # RTSP
 
   # Take MPEG-TS inside RTSP apart. (not yet)
   rtspDemuxMpegts: no
@@ -442,10 +442,10 @@ pathDefaults:
   rtspScale: ''
   # Local ports for pulling over UDP.
   rtspUDPSourcePortRange: [32768, 60999]
-  # The SDP of a plain RTP source. (not yet)
-  rtpSDP: ''
-  # How to pull MoQ. (not yet)
-  moqTransport: quic
+
+  ###############################################
+  # WebRTC
+
   # Token for a WHEP source.
   whepBearerToken: ''
   # How long STUN servers may take.
@@ -454,6 +454,14 @@ pathDefaults:
   whepHandshakeTimeout: 10s
   # How long to wait for all tracks.
   whepTrackGatherTimeout: 2s
+
+  ###############################################
+  # Particular sources
+
+  # The SDP of a plain RTP source. (not yet)
+  rtpSDP: ''
+  # How to pull MoQ. (not yet)
+  moqTransport: quic
   # Where readers are sent when `source` is `redirect`. (not yet)
   sourceRedirect: ''
 

@@ -1,9 +1,15 @@
-//! Weft's doors: configuration, command line, HTTP API, access control and telemetry of a node.
+//! A Weft node: protocol servers, HTTP API, configuration and command line.
 //!
-//! Floors, lowest first: [`limits`], [`clock`], [`sys`], [`exit`], [`config`], [`telemetry`], [`worker`], [`egress`], [`ingress`], [`source`],
-//! [`auth`]; [`web`]; [`rtsp`], [`rtmp`], [`hls`], [`webrtc`], [`http`]; [`app`]; [`cli`]. Protocol folders never import each other; `app` alone knows every
-//! part.
+//! A module uses only those on lower floors, and those before it on its own:
+//!
+//! 0. [`limits`], [`clock`], [`text`], [`exit`]
+//! 1. [`sys`], [`config`], [`telemetry`], [`worker`], [`auth`], [`egress`], [`ingress`], [`web`]
+//! 2. [`source`], [`session`], [`server`]
+//! 3. [`api`] and the protocols, none of which uses another
+//! 4. [`app`], whose `servers.rs` is the one list of protocols
+//! 5. [`cli`]
 
+pub mod api;
 pub mod app;
 pub mod auth;
 pub mod cli;
@@ -12,11 +18,12 @@ pub mod config;
 pub mod egress;
 pub mod exit;
 pub mod hls;
-pub mod http;
 pub mod ingress;
 pub mod limits;
 pub mod rtmp;
 pub mod rtsp;
+pub mod server;
+pub mod session;
 pub mod source;
 pub mod sys;
 pub mod telemetry;

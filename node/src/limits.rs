@@ -18,6 +18,12 @@ pub const CONNECTIONS_MAX: u32 = 65_536;
 /// A connection must get past TLS handshake and first accepted request in this time.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The authenticator must decide in this time.
+pub const PERMIT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Unparsed bytes up to which a connection is read while one of its requests waits, so that a hang-up is noticed: a few requests.
+pub const READ_AHEAD_BYTES_MAX: usize = 4 << 10;
+
 /// How long an RTSP session over UDP lives without a request or a receiver report (RFC 2326 section 12.37).
 pub const RTSP_SESSION_TIMEOUT: Duration = Duration::from_secs(60);
 

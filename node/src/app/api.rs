@@ -6,25 +6,21 @@ use std::time::{Duration, Instant, SystemTime};
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
-use uuid::Uuid;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
 use weft_cluster::{Fabric, PathDescription, Policy as _, SessionDescription, StandbyDescription};
 use weft_proto::bitstream::{Prop, codec_props};
 use weft_proto::id::PathName;
 use weft_proto::media::Codec;
-use weft_proto::rtsp::machine::State;
 use weft_proto::time::WallClock;
 
 use super::drain::Drain;
 use super::policy::Configured;
-use crate::http::{
-    ApiFuture, ApiSource, CodecProps, DrainView, DrainWish, HlsMuxerInfo, HlsSessionInfo, Info, PathInfo, PeerRef,
-    ReaderRef, Readiness, RelayRef, RtmpConnInfo, RtmpServer, RtspConnInfo, RtspServer, RtspSessionInfo, RtspState,
-    StandbyRef, Timestamp, TrackInfo, Tunnel, WebrtcSessionInfo,
+use crate::api::{
+    ApiFuture, ApiSource, CodecProps, DrainView, DrainWish, Info, PathInfo, PeerRef, ReaderRef, Readiness, RelayRef,
+    StandbyRef, Timestamp, TrackInfo,
 };
-use crate::rtmp::Connections;
-use crate::rtsp::{SessionRecord, Sessions};
+use crate::session::record::Collection;
 use crate::source::Board;
 
 /// Answers for this node.
@@ -34,10 +30,7 @@ pub(super) struct Source {
     sources: Board,
     policy: Arc<Configured>,
     drain: Drain,
-    rtsp: Arc<Sessions>,
-    hls: Arc<crate::hls::Shared>,
-    rtmp: Arc<Connections>,
-    webrtc: Arc<crate::webrtc::Sessions>,
+    collections: Vec<Collection>,
     started: SystemTime,
     since: Instant,
     /// It was ready once.
@@ -49,11 +42,11 @@ const SETTLES_WITHIN: Duration = Duration::from_secs(30);
 
 impl Source {
     pub(super) fn new(
-        (fabric, cluster, sources, policy): (Fabric, Cluster, Board, Arc<Configured>),
-        rtsp: Arc<Sessions>,
-        rtmp: Arc<Connections>,
-        hls: Arc<crate::hls::Shared>,
-        webrtc: Arc<crate::webrtc::Sessions>,
+        fabric: Fabric,
+        cluster: Cluster,
+        sources: Board,
+        policy: Arc<Configured>,
+        collections: Vec<Collection>,
     ) -> Self {
         let drain = Drain::new(fabric.clone(), cluster.clone());
         Self {
@@ -62,19 +55,11 @@ impl Source {
             sources,
             policy,
             drain,
-            rtsp,
-            rtmp,
-            hls,
-            webrtc,
+            collections,
             started: SystemTime::now(),
             since: Instant::now(),
             settled: AtomicBool::new(false),
         }
-    }
-
-    fn records(&self, server: RtspServer) -> impl Iterator<Item = Arc<SessionRecord>> {
-        let secure = server == RtspServer::Secure;
-        self.rtsp.list().into_iter().filter(move |record| record.secure == secure)
     }
 
     /// What people call a node.
@@ -209,62 +194,12 @@ impl ApiSource for Source {
         self.fabric.take_source(path)
     }
 
-    fn rtsp_conns(&self, server: RtspServer) -> ApiFuture<'_, Vec<RtspConnInfo>> {
-        ready(Ok(self.records(server).filter_map(|record| connection_info(&record)).collect())).boxed()
-    }
-
-    fn rtsp_sessions(&self, server: RtspServer) -> ApiFuture<'_, Vec<RtspSessionInfo>> {
-        ready(Ok(self.records(server).filter_map(|record| session_info(&record)).collect())).boxed()
-    }
-
-    fn kick_rtsp_session(&self, server: RtspServer, id: Uuid) -> ApiFuture<'_, bool> {
-        let id = id.to_string();
-        let known = self.records(server).any(|record| record.id == id);
-        ready(Ok(known && self.fabric.kick(&id))).boxed()
+    fn collections(&self) -> &[Collection] {
+        &self.collections
     }
 
     fn drain(&self, wish: DrainWish) -> ApiFuture<'_, DrainView> {
         ready(Ok(self.drain.handle(wish))).boxed()
-    }
-
-    fn hls_muxers(&self) -> ApiFuture<'_, Vec<HlsMuxerInfo>> {
-        let muxers = self.hls.muxers.list().into_iter();
-        ready(Ok(muxers.map(|muxer| super::hls::muxer_info(&muxer)).collect())).boxed()
-    }
-
-    fn hls_sessions(&self) -> ApiFuture<'_, Vec<HlsSessionInfo>> {
-        let sessions = self.hls.sessions.list().into_iter();
-        ready(Ok(sessions.map(|record| super::hls::session_info(&record)).collect())).boxed()
-    }
-
-    fn kick_hls_session(&self, id: Uuid) -> ApiFuture<'_, bool> {
-        // Shown to another node next, its token must not be good there either.
-        let known = self.hls.sessions.end(id);
-        ready(Ok(known && self.fabric.kick(&id.to_string()))).boxed()
-    }
-
-    fn webrtc_sessions(&self) -> ApiFuture<'_, Vec<WebrtcSessionInfo>> {
-        let sessions = self.webrtc.list().into_iter();
-        ready(Ok(sessions.map(|record| super::webrtc::session_info(&record)).collect())).boxed()
-    }
-
-    fn kick_webrtc_session(&self, id: Uuid) -> ApiFuture<'_, bool> {
-        ready(Ok(self.webrtc.end(id))).boxed()
-    }
-
-    fn rtmp_conns(&self, server: RtmpServer) -> ApiFuture<'_, Vec<RtmpConnInfo>> {
-        let secure = server == RtmpServer::Secure;
-        let all = self.rtmp.list().into_iter().filter(|connection| connection.secure == secure);
-        ready(Ok(all.filter_map(|connection| super::rtmp::connection_info(&connection)).collect())).boxed()
-    }
-
-    fn kick_rtmp_conn(&self, server: RtmpServer, id: Uuid) -> ApiFuture<'_, bool> {
-        let secure = server == RtmpServer::Secure;
-        let found = self.rtmp.get(&id.to_string()).filter(|connection| connection.secure == secure);
-        if let Some(connection) = &found {
-            connection.kick();
-        }
-        ready(Ok(found.is_some())).boxed()
     }
 }
 
@@ -320,55 +255,4 @@ fn props(codec: &Codec) -> Option<CodecProps> {
 fn timestamp(at: WallClock) -> Timestamp {
     let micros = u64::try_from(at.unix_micros()).unwrap_or(0);
     Timestamp(SystemTime::UNIX_EPOCH + Duration::from_micros(micros))
-}
-
-fn connection_info(record: &SessionRecord) -> Option<RtspConnInfo> {
-    let in_session = record.facts.lock().state != State::Init;
-    let counters = &record.counters;
-    Some(RtspConnInfo {
-        id: Uuid::parse_str(&record.connection_id).ok()?,
-        created: Timestamp(record.created),
-        remote_addr: record.peer,
-        session: in_session.then(|| Uuid::parse_str(&record.id).ok()).flatten(),
-        tunnel: Tunnel::None,
-        inbound_bytes: counters.inbound_bytes.load(Ordering::Relaxed),
-        outbound_bytes: counters.outbound_bytes.load(Ordering::Relaxed),
-    })
-}
-
-fn session_info(record: &SessionRecord) -> Option<RtspSessionInfo> {
-    let facts = record.facts.lock().clone();
-    let state = match facts.state {
-        State::Init => return None,
-        State::Playing => RtspState::Read,
-        State::Recording => RtspState::Publish,
-        State::ReadyToPlay | State::ReadyToRecord => RtspState::Idle,
-    };
-    let counters = &record.counters;
-    let get = |counter: &std::sync::atomic::AtomicU64| counter.load(Ordering::Relaxed);
-    Some(RtspSessionInfo {
-        id: Uuid::parse_str(&record.id).ok()?,
-        created: Timestamp(record.created),
-        remote_addr: record.peer,
-        state,
-        path: facts.path,
-        query: facts.query,
-        user: facts.user,
-        user_agent: facts.user_agent,
-        transport: facts.transport,
-        profile: facts.transport.map(|_| "AVP"),
-        conns: Uuid::parse_str(&record.connection_id).into_iter().collect(),
-        inbound_bytes: get(&counters.inbound_bytes),
-        inbound_rtp_packets: get(&counters.inbound_packets),
-        inbound_rtp_packets_lost: get(&counters.inbound_lost),
-        inbound_rtp_packets_in_error: get(&counters.inbound_in_error),
-        inbound_rtp_packets_jitter: f64::from_bits(get(&counters.inbound_jitter)),
-        inbound_rtcp_packets: get(&counters.inbound_rtcp),
-        inbound_rtcp_packets_in_error: get(&counters.inbound_rtcp_in_error),
-        outbound_bytes: get(&counters.outbound_bytes),
-        outbound_rtp_packets: get(&counters.outbound_packets),
-        outbound_rtp_packets_reported_lost: get(&counters.outbound_reported_lost),
-        outbound_rtp_packets_discarded: get(&counters.outbound_discarded),
-        outbound_rtcp_packets: get(&counters.outbound_rtcp),
-    })
 }

@@ -11,7 +11,7 @@ use weft_cluster::relay::{LinkWay, RelayLink, Relays};
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::WallClock;
 
-use crate::http::{
+use crate::api::{
     ClusterError, ClusterFuture, ClusterSource, Mover, NamedNode, NodeView, PathView, RelayLinkView, StatusView,
     Timestamp, TokenView, WhyView,
 };

@@ -1,7 +1,7 @@
 //! The API server, put together.
 
 use std::future::Future;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,23 +13,16 @@ use hyper::body::Incoming;
 use hyper::{Request, Response};
 use tokio_rustls::TlsAcceptor;
 use tower::ServiceExt as _;
-use tracing::error;
 
 use super::configuration::Configuration;
-use super::sockets::{self, Alive, Bound, Generation};
-use super::{Failure, api, cluster_api, faults, inquiry};
+use super::{api, cluster_api, faults, inquiry};
+use crate::api::{Access, FaultSource, Reason, router, waiting};
 use crate::auth::Authenticator;
-use crate::config::{Config, Encryption};
-use crate::http::{Access, FaultSource, Reason, router, waiting};
+use crate::config::Config;
+use crate::server::{Generation, ServerError, Sockets};
 use crate::sys::machine;
 use crate::web::{self, Site};
 use crate::worker::admission::Admission;
-
-/// What the API listens on.
-#[derive(Default)]
-pub(super) struct Sockets {
-    api: Option<Bound<TcpListener>>,
-}
 
 /// Who answers, and who says who may ask.
 #[derive(Clone)]
@@ -87,17 +80,9 @@ impl Site for Api {
     }
 }
 
-impl Sockets {
-    /// Binds what `config` asks for and `old` has not.
-    pub(super) fn open(config: &Config, old: &Self) -> Result<Self, Failure> {
-        let address = config.api.enabled.then_some(&config.api.address);
-        Ok(Self { api: sockets::tcp("API", address, old.api.as_ref(), 1)? })
-    }
-
-    /// Says where it listens.
-    pub(super) fn announce(&self) {
-        self.api.iter().for_each(Bound::announce);
-    }
+/// The API's sockets under a configuration; keeps those of `old` that fit.
+pub(super) fn bind(config: &Config, old: &Sockets) -> Result<Sockets, ServerError> {
+    old.reopen(config.api.declaration(), config, 1)
 }
 
 impl Service {
@@ -120,21 +105,16 @@ impl Service {
     }
 }
 
-/// The API of a node that is in no cluster yet, until this is dropped.
-pub(super) struct Waiting {
-    _generation: Generation,
-}
-
-impl Waiting {
-    /// Serves on the sockets that the API will have.
-    pub(super) fn start(config: &Config, sockets: &Sockets, since: Instant, reason: Reason) -> Result<Self, Failure> {
-        let mut sockets = Sockets::open(config, sockets)?;
-        let router = waiting(env!("CARGO_PKG_VERSION"), since, reason);
-        let (generation, alive) = Generation::begin();
-        let site = Rc::new(Api { router, admission: Arc::default(), write_timeout: config.write_timeout });
-        accept(&site, &mut sockets, &alive);
-        Ok(Self { _generation: generation })
-    }
+/// Serves the API of a node that is in no cluster yet, on the sockets that the API will have, until the result is dropped.
+pub(super) fn serve_probes(
+    config: &Config,
+    sockets: &Sockets,
+    since: Instant,
+    reason: Reason,
+) -> Result<Generation, ServerError> {
+    let router = waiting(env!("CARGO_PKG_VERSION"), since, reason);
+    let site = Api { router, admission: Arc::default(), write_timeout: config.write_timeout };
+    Ok(accept(site, &mut bind(config, sockets)?))
 }
 
 /// The names under which this machine may be asked.
@@ -147,7 +127,6 @@ fn hosts(config: &Config) -> Vec<String> {
 }
 
 fn serve(config: &Config, answers: &Answers, sockets: &mut Sockets, admission: &Arc<Admission>) -> Generation {
-    let (generation, alive) = Generation::begin();
     let access = Access {
         authenticator: answers.authenticator.clone(),
         cluster: Some(answers.cluster.clone()),
@@ -156,26 +135,15 @@ fn serve(config: &Config, answers: &Answers, sockets: &mut Sockets, admission: &
         faults: answers.faults.clone().map(|faults| faults as Arc<dyn FaultSource>),
         allow_origins: config.api.allow_origins.clone(),
         hosts: hosts(config),
-        trusted_proxies: config.api.trusted_proxies.clone(),
-        rtsp: config.rtsp.enabled && config.rtsp.encryption != Encryption::Strict,
-        rtsps: config.rtsp.enabled && config.rtsp.encryption != Encryption::No,
-        hls: config.hls.enabled,
-        webrtc: config.webrtc.enabled,
-        rtmp: config.rtmp.enabled && config.rtmp.encryption != Encryption::Strict,
-        rtmps: config.rtmp.enabled && config.rtmp.encryption != Encryption::No,
+        trusted_proxies: sockets.trusted_proxies().to_vec(),
+        listeners: config.listeners().iter().map(|listener| listener.key).collect(),
     };
     let router = router(answers.node.clone(), access);
-    let site = Rc::new(Api { router, admission: admission.clone(), write_timeout: config.write_timeout });
-    accept(&site, sockets, &alive);
-    generation
+    accept(Api { router, admission: admission.clone(), write_timeout: config.write_timeout }, sockets)
 }
 
-fn accept(site: &Rc<Api>, sockets: &mut Sockets, alive: &Alive) {
-    for listener in sockets::take(&mut sockets.api) {
-        let site = site.clone();
-        actix_rt::spawn(alive.clone().run(async move {
-            let Err(error) = web::accept(site, listener).await else { return };
-            error!("API: {error}");
-        }));
-    }
+fn accept(site: Api, sockets: &mut Sockets) -> Generation {
+    let generation = Generation::default();
+    sockets.take_listeners(&generation).accept("apiAddress", |listener| web::accept(Rc::new(site), listener));
+    generation
 }

@@ -11,7 +11,7 @@ use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::MemberState;
 use weft_cluster::{Fabric, Occupants};
 
-use crate::http::{DrainView, DrainWish, take_source};
+use crate::api::{DrainView, DrainWish, take_source};
 
 /// The drain of this node, if there is one. Cheap to clone.
 #[derive(Clone)]

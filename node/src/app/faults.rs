@@ -8,7 +8,7 @@ use weft_cluster::membership::Cluster;
 use weft_cluster::mesh::faults::{Bandwidth, Bursts, Fault, FaultLease, FaultRefused, Faults, Target, Way};
 use weft_cluster::ownership::{NodeId, State};
 
-use crate::http::{
+use crate::api::{
     Direction, FaultBandwidth, FaultBursts, FaultError, FaultKind, FaultSource, FaultView, FaultWish, Plane,
 };
 
@@ -17,20 +17,20 @@ pub(super) struct Injected {
     /// Between nodes.
     faults: Faults,
     /// Between WebRTC's clients and this node.
-    webrtc: Faults,
+    clients: Faults,
     cluster: Cluster,
     clock: Clock,
 }
 
 impl Injected {
-    pub(super) const fn new(faults: Faults, webrtc: Faults, cluster: Cluster, clock: Clock) -> Self {
-        Self { faults, webrtc, cluster, clock }
+    pub(super) const fn new(faults: Faults, clients: Faults, cluster: Cluster, clock: Clock) -> Self {
+        Self { faults, clients, cluster, clock }
     }
 
     const fn table(&self, plane: Plane) -> &Faults {
         match plane {
             Plane::Control => &self.faults,
-            Plane::Webrtc => &self.webrtc,
+            Plane::Clients => &self.clients,
         }
     }
 
@@ -100,7 +100,7 @@ impl FaultSource for Injected {
     }
 
     fn remove(&self, id: u64) -> Result<(), FaultError> {
-        let plane = if id < first(Plane::Webrtc) { Plane::Control } else { Plane::Webrtc };
+        let plane = if id < first(Plane::Clients) { Plane::Control } else { Plane::Clients };
         self.table(plane).remove(id - first(plane)).map_err(refused)
     }
 
@@ -109,13 +109,13 @@ impl FaultSource for Injected {
     }
 }
 
-const PLANES: [Plane; 2] = [Plane::Control, Plane::Webrtc];
+const PLANES: [Plane; 2] = [Plane::Control, Plane::Clients];
 
 /// The id of a plane's first fault, less one: so that ids of all planes differ.
 const fn first(plane: Plane) -> u64 {
     match plane {
         Plane::Control => 0,
-        Plane::Webrtc => 1 << 32,
+        Plane::Clients => 1 << 32,
     }
 }
 
@@ -201,7 +201,7 @@ mod tests {
     use weft_cluster::mesh::faults::{Bandwidth, Bursts, Fault};
 
     use super::{fault, kind};
-    use crate::http::{FaultError, FaultKind};
+    use crate::api::{FaultError, FaultKind};
 
     #[test]
     fn what_is_asked_for_is_what_is_shown() {

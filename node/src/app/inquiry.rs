@@ -11,7 +11,7 @@ use weft_cluster::ownership::{Claimant as _, NodeId};
 use weft_proto::id::PathName;
 
 use super::api::Source;
-use crate::http::{self, Others};
+use crate::api::{self, Others};
 
 /// The other nodes, over the mesh.
 pub(super) struct Mesh {
@@ -49,7 +49,7 @@ pub(super) fn answer(source: Arc<Source>, cluster: &Cluster) {
             if !inquiry.is_wanted() {
                 continue;
             }
-            if let Some(answer) = http::answer(&*source, &inquiry.question).await {
+            if let Some(answer) = api::answer(&*source, &inquiry.question).await {
                 inquiry.answer(answer);
             }
         }

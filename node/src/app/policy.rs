@@ -7,13 +7,13 @@ use weft_cluster::path::{OnDemand, PathSettings};
 use weft_cluster::stream::{LogLimits, StartLimits, StreamSettings};
 use weft_cluster::{PathPolicy, Policy, PulledSource};
 use weft_proto::id::PathName;
-use weft_proto::media::marks::Cadence;
 
-use crate::config::{Config, PathConfig, Source, SourceProtocol};
+use crate::config::{Config, PathConfig, Source};
 
 /// Answers from the configuration in force.
-pub(super) struct Configured {
-    config: ArcSwap<Config>,
+pub(crate) struct Configured {
+    /// Sessions read it too.
+    pub(crate) config: Arc<ArcSwap<Config>>,
     /// The paths whose sources are always to be pulled.
     always: ArcSwap<Arc<[PathName]>>,
     /// The paths that somebody named, in order.
@@ -21,10 +21,10 @@ pub(super) struct Configured {
 }
 
 impl Configured {
-    pub(super) fn new(config: Config) -> Self {
+    pub(crate) fn new(config: Config) -> Self {
         let always = ArcSwap::from_pointee(always_pulled(&config));
         let named = ArcSwap::from_pointee(named(&config, |_| true));
-        Self { config: ArcSwap::from_pointee(config), always, named }
+        Self { config: Arc::new(ArcSwap::from_pointee(config)), always, named }
     }
 
     /// Answers from another configuration from now on.
@@ -79,7 +79,7 @@ impl Policy for Configured {
                     start_timeout: on_demand.start_timeout,
                     close_after: on_demand.close_after,
                 }),
-                has_cuts: pulled.is_some_and(|source| source.protocol == SourceProtocol::Hls),
+                has_cuts: pulled.is_some_and(|source| source.kind.has_cuts),
             },
             stream: StreamSettings {
                 log: LogLimits {
@@ -87,7 +87,7 @@ impl Policy for Configured {
                     group_bytes_max: bytes(stream.group_max_bytes),
                     group_age_max: stream.group_max_age,
                 },
-                cadence: Cadence { segment: config.hls.segment_duration, part: config.hls.part_duration },
+                cadence: stream.cadence,
             },
             start: StartLimits {
                 bytes_max: bytes(stream.start_max_bytes),
@@ -95,7 +95,7 @@ impl Policy for Configured {
                 beginning: found.reader_start,
             },
             source: pulled.map(|source| PulledSource {
-                kind: source.protocol.kind(),
+                kind: source.kind.name,
                 url: source.url_for(path.as_str(), &config.paths.groups(conf_name, path)),
                 exclusive: source.exclusive,
             }),

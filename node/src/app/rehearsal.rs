@@ -4,10 +4,12 @@
 
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
-use std::path::{Path, PathBuf, absolute};
+use std::path::{Path, absolute};
 
-use super::{cluster, tls};
-use crate::config::{Config, Encryption, Loaded, Problem};
+use super::cluster;
+use crate::config::section::CertificateFiles;
+use crate::config::{Loaded, Problem};
+use crate::server::check_certificate;
 
 /// All that is missing, each with the key that asks for it.
 pub fn missing(loaded: &Loaded) -> Vec<Problem> {
@@ -16,10 +18,10 @@ pub fn missing(loaded: &Loaded) -> Vec<Problem> {
     let config = &loaded.config;
     let problem = |key: &str, message: String| Problem::new(&loaded.place(key), message);
     let mut missing = Vec::new();
-    for (keys, switch, [certificate, key]) in certificates(config) {
+    for CertificateFiles { switch, keys, files } in config.declarations().filter_map(|declared| declared.certificate) {
         // A service may have another folder to work in: who reads the message sees where was looked.
-        let [certificate, key] = [certificate, key].map(|file| absolute(file).unwrap_or_else(|_| file.clone()));
-        if let Err(error) = tls::check(&certificate, &key) {
+        let [certificate, key] = files.map(|file| absolute(&file).unwrap_or(file));
+        if let Err(error) = check_certificate(&certificate, &key) {
             let [certificate_key, key_key] = keys;
             let message = format!(
                 "no certificate to serve with: {error}; name the files with `{certificate_key}` and `{key_key}`, or write \
@@ -50,32 +52,6 @@ pub fn missing(loaded: &Loaded) -> Vec<Problem> {
     missing
 }
 
-/// The keys of a certificate and its key, the switch that asks for them, and the files: of the servers that encrypt.
-type Wanted<'a> = ([&'static str; 2], &'static str, [&'a PathBuf; 2]);
-
-fn certificates(config: &Config) -> Vec<Wanted<'_>> {
-    let Config { rtsp, rtmp, hls, webrtc, .. } = config;
-    let all = [
-        (
-            rtsp.enabled && rtsp.encryption != Encryption::No,
-            (["rtspServerCert", "rtspServerKey"], "rtspEncryption", [&rtsp.server_cert, &rtsp.server_key]),
-        ),
-        (
-            rtmp.enabled && rtmp.encryption != Encryption::No,
-            (["rtmpServerCert", "rtmpServerKey"], "rtmpEncryption", [&rtmp.server_cert, &rtmp.server_key]),
-        ),
-        (
-            hls.enabled && hls.encryption,
-            (["hlsServerCert", "hlsServerKey"], "hlsEncryption", [&hls.server_cert, &hls.server_key]),
-        ),
-        (
-            webrtc.enabled && webrtc.encryption,
-            (["webrtcServerCert", "webrtcServerKey"], "webrtcEncryption", [&webrtc.server_cert, &webrtc.server_key]),
-        ),
-    ];
-    all.into_iter().filter(|(is_on, _)| *is_on).map(|(_, wanted)| wanted).collect()
-}
-
 /// Any port of the address does, so that nobody is in the way.
 fn is_of_this_machine(address: SocketAddr) -> bool {
     let bound = TcpListener::bind((address.ip(), 0));
@@ -89,7 +65,7 @@ fn is_folder(folder: &Path) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::LoadSource;
+    use crate::config::{Config, LoadSource};
 
     #[test]
     fn what_a_start_would_miss_is_said_before() {

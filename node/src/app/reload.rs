@@ -9,21 +9,22 @@ use std::path::PathBuf;
 use tracing::{error, info, warn};
 use weft_cluster::ownership::Claimant as _;
 
-use super::{Held, Node, Sockets};
+use super::{Node, control};
 use crate::config::{Changed, Config, Effective, keys::Reload};
+use crate::server::{PreparedServer, ServerError, Sockets};
+
+/// What all servers need for the next configuration.
+pub(super) struct PreparedReload {
+    servers: Vec<PreparedServer>,
+    api: Sockets,
+}
 
 impl Node {
     /// The files that the configuration depends on.
     pub(super) fn files(&self) -> Vec<PathBuf> {
-        let Config { rtsp, rtmp, hls, webrtc, .. } = &self.effective.config;
-        let certificates = [
-            [&rtsp.server_cert, &rtsp.server_key],
-            [&rtmp.server_cert, &rtmp.server_key],
-            [&hls.server_cert, &hls.server_key],
-            [&webrtc.server_cert, &webrtc.server_key],
-        ];
+        let certificates = self.effective.config.declarations().filter_map(|declared| declared.certificate);
         let file = &self.effective.local.file;
-        let named = file.iter().chain(certificates.into_iter().flatten()).cloned();
+        let named = file.iter().cloned().chain(certificates.flat_map(|certificate| certificate.files));
         // A file that was looked for in vain may appear.
         let searched = file.is_none().then(|| self.source.search.clone()).into_iter().flatten();
         named.chain(searched).collect()
@@ -42,13 +43,13 @@ impl Node {
         };
         let mut effective = self.over(&loaded);
         // A certificate may have changed although no key has.
-        match Sockets::open(&effective.config, self.sockets(), self.pool.len()) {
-            Ok(sockets) => {
+        match self.prepare(&effective.config) {
+            Ok(prepared) => {
                 self.report_shadowed(&effective);
                 let told = effective.warnings.drain(..).filter(|warning| !loaded.warnings.contains(warning));
                 loaded.warnings.iter().chain(&told.collect::<Vec<_>>()).for_each(|warning| warn!("{warning}"));
                 let was = self.effective.file_differs();
-                self.take(effective, sockets, "configuration reloaded");
+                self.take(effective, prepared, "configuration reloaded");
                 if self.effective.file_differs() != was {
                     self.report_file();
                 }
@@ -65,26 +66,29 @@ impl Node {
         }
     }
 
-    /// What all doors listen on.
-    pub(super) const fn sockets(&self) -> Held<'_> {
-        (self.rtsp.sockets(), self.rtmp.sockets(), self.hls.sockets(), self.webrtc.sockets(), self.control.sockets())
+    /// Does all that can fail for all servers. If something does, nothing has changed.
+    pub(super) fn prepare(&self, config: &Config) -> Result<PreparedReload, ServerError> {
+        let servers = self.servers.iter().map(|server| server.prepare(config, self.pool.len()));
+        Ok(PreparedReload {
+            servers: servers.collect::<Result<_, _>>()?,
+            api: control::bind(config, self.control.sockets())?,
+        })
     }
 
     /// Nothing in here can fail.
-    pub(super) fn take(&mut self, effective: Effective, sockets: Sockets, why: &str) {
+    pub(super) fn take(&mut self, effective: Effective, prepared: PreparedReload, why: &str) {
         let changed = effective.settings.changed(&self.effective.settings);
-        self.change_doors(&effective.config, sockets);
+        self.commit(&effective.config, prepared);
         self.put_in_force(effective);
         report(&changed, why);
     }
 
     /// Lets the doors go on with other settings and sockets.
-    pub(super) fn change_doors(&mut self, config: &Config, sockets: Sockets) {
-        self.rtsp.change(config, sockets.rtsp, &self.pool);
-        self.hls.change(config, sockets.hls, &self.pool);
-        self.webrtc.change(config, sockets.webrtc, &self.pool);
-        self.rtmp.change(config, sockets.rtmp, &self.pool);
-        self.control.change(config, sockets.control);
+    pub(super) fn commit(&mut self, config: &Config, prepared: PreparedReload) {
+        for (server, prepared) in self.servers.iter_mut().zip(prepared.servers) {
+            server.commit(prepared, &self.pool);
+        }
+        self.control.change(config, prepared.api);
         self.levels.set(config.log.level);
     }
 

@@ -10,10 +10,13 @@ use tracing::{debug, error};
 use weft_cluster::{Assignment, Fabric};
 use weft_proto::id::PathName;
 
-use crate::config::{Config, Source, SourceConfig, SourceProtocol};
+use crate::config::{Config, Source, SourceConfig};
+use crate::server::ProtocolClient;
 use crate::source::{Board, Pull, Stopper, keep};
 use crate::worker::Pool;
-use crate::{hls, rtmp, rtsp, webrtc};
+
+/// The clients, by the name of the kind of source that each pulls.
+type ProtocolClients = BTreeMap<&'static str, Arc<dyn ProtocolClient>>;
 
 /// A source that follows another one for the same path waits so long for its connection to be closed.
 const FOLLOW_AFTER: Duration = Duration::from_millis(500);
@@ -32,11 +35,11 @@ pub(super) struct Service {
 
 impl Service {
     /// Pulls what is assigned from now on.
-    pub(super) fn start(config: &Config, fabric: &Fabric, pool: &Pool, rtmp: rtmp::Sources, board: Board) -> Self {
+    pub(super) fn start(config: &Config, fabric: &Fabric, pool: &Pool, clients: ProtocolClients, board: Board) -> Self {
         let (config, changes) = watch::channel(Arc::new(config.clone()));
         let (stop, stopped) = oneshot::channel();
         let workers = pool.handles().into_iter().map(|handle| (handle, 0)).collect();
-        let pulling = Pulling { fabric: fabric.clone(), workers, rtmp, board, running: BTreeMap::new() };
+        let pulling = Pulling { fabric: fabric.clone(), workers, clients, board, running: BTreeMap::new() };
         actix_rt::spawn(pulling.run(changes, stopped));
         Self { config, stop }
     }
@@ -60,13 +63,13 @@ struct Pulling {
     fabric: Fabric,
     /// The workers, and how many sources each has.
     workers: Vec<(ArbiterHandle, usize)>,
-    rtmp: rtmp::Sources,
+    clients: ProtocolClients,
     board: Board,
     running: BTreeMap<PathName, Running>,
 }
 
 /// What a task was started with: another one means another task.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq)]
 struct Wanted {
     url: String,
     config: SourceConfig,
@@ -143,6 +146,7 @@ impl Pulling {
     }
 
     fn begin(&mut self, path: PathName, wanted: Wanted, before: Option<oneshot::Receiver<()>>) {
+        let Some(client) = self.clients.get(wanted.config.kind.name).cloned() else { return };
         let least = self.workers.iter().enumerate().min_by_key(|(_, (_, sources))| *sources);
         let Some(worker) = least.map(|(index, _)| index) else { return };
         let (stopper, stop) = Stopper::new();
@@ -150,7 +154,6 @@ impl Pulling {
         let Wanted { url, config, read_timeout } = wanted.clone();
         let (record, fabric) = (self.board.record(&path, &url), self.fabric.clone());
         let pull = Pull { path: path.clone(), url, config, read_timeout, fabric, stop, record };
-        let rtmp = self.rtmp.clone();
         let (handle, sources) = &mut self.workers[worker];
         *sources += 1;
         handle.spawn_fn(move || {
@@ -159,14 +162,7 @@ impl Pulling {
                     // Two connections at once are more than some cameras allow.
                     let _ = tokio::time::timeout(FOLLOW_AFTER, before).await;
                 }
-                match pull.config.protocol {
-                    SourceProtocol::Rtsp | SourceProtocol::Rtsps => keep(pull, rtsp::source::pull).await,
-                    SourceProtocol::Rtmp | SourceProtocol::Rtmps => {
-                        keep(pull, async |pull: &Pull| rtmp::source::pull(pull, &rtmp).await).await;
-                    }
-                    SourceProtocol::Hls => keep(pull, hls::source::pull).await,
-                    SourceProtocol::Whep | SourceProtocol::Wheps => keep(pull, webrtc::source::pull).await,
-                }
+                keep(pull, async |pull: &Pull| client.pull(pull).await).await;
                 // Nobody may want to know.
                 let _ = tell.send(());
             });

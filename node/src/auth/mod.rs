@@ -10,7 +10,9 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use subtle::ConstantTimeEq;
+use tokio::sync::watch;
 use weft_proto::id::PathName;
 
 /// What somebody wants to do.
@@ -30,29 +32,6 @@ pub enum Action {
     Pprof,
 }
 
-/// Through which door.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Protocol {
-    /// RTSP.
-    Rtsp,
-    /// RTSPS.
-    Rtsps,
-    /// RTMP.
-    Rtmp,
-    /// RTMPS.
-    Rtmps,
-    /// HLS.
-    Hls,
-    /// WebRTC.
-    Webrtc,
-    /// SRT.
-    Srt,
-    /// Media over QUIC.
-    Moq,
-    /// API, metrics, profiles and playback.
-    Http,
-}
-
 /// A question to the authenticator.
 #[derive(Clone, Debug)]
 pub struct AuthRequest<'a> {
@@ -62,8 +41,8 @@ pub struct AuthRequest<'a> {
     pub path: Option<&'a PathName>,
     /// What follows `?` in the URL, without it; empty if nothing does.
     pub query: &'a str,
-    /// Through which door.
-    pub protocol: Protocol,
+    /// The protocol, as logs name it; `HTTP` for the API.
+    pub protocol: &'static str,
     /// Who asks.
     pub peer: SocketAddr,
     /// What they show, if anything.
@@ -122,6 +101,8 @@ pub enum Decision {
     Allow {
         /// Name.
         user: Option<Arc<str>>,
+        /// Ends the session when the right is taken away; none for a right that lasts.
+        lease: Option<Lease>,
     },
     /// Nothing was shown, or it was wrong: ask for credentials, where the protocol can.
     Challenge,
@@ -129,23 +110,56 @@ pub enum Decision {
     Deny,
 }
 
+/// A right that lasts until its [`Revoker`] is dropped.
+#[derive(Clone, Debug)]
+pub struct Lease(watch::Receiver<()>);
+
+/// The authenticator's end of any number of leases. Dropping it revokes them all.
+#[derive(Debug, Default)]
+pub struct Revoker(watch::Sender<()>);
+
+impl Revoker {
+    /// One more lease.
+    pub fn lease(&self) -> Lease {
+        Lease(self.0.subscribe())
+    }
+}
+
+impl Lease {
+    /// Waits until the right is taken away.
+    pub async fn revoked(mut self) {
+        // Nothing is ever sent: this returns when the sender is dropped.
+        let _ = self.0.changed().await;
+    }
+}
+
+impl PartialEq for Lease {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.same_channel(&other.0)
+    }
+}
+
+impl Eq for Lease {}
+
 /// Decides who may do what.
+#[async_trait]
 pub trait Authenticator: Send + Sync {
-    /// Answers a question. Does not block: it is asked on worker threads.
-    fn check(&self, request: &AuthRequest<'_>) -> Decision;
+    /// May take seconds, and is dropped if the client leaves meanwhile. Must not block: it runs on worker threads.
+    async fn check(&self, request: &AuthRequest<'_>) -> Decision;
 }
 
 /// What holds without users: everybody may publish, read and play back; only this machine may use API, metrics and profiles.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OpenMedia;
 
+#[async_trait]
 impl Authenticator for OpenMedia {
-    fn check(&self, request: &AuthRequest<'_>) -> Decision {
+    async fn check(&self, request: &AuthRequest<'_>) -> Decision {
         match request.action {
-            Action::Publish | Action::Read | Action::Playback => Decision::Allow { user: None },
+            Action::Publish | Action::Read | Action::Playback => Decision::Allow { user: None, lease: None },
             // A client that came by IPv4 to an IPv6 socket has a mapped address.
             Action::Api | Action::Metrics | Action::Pprof if request.peer.ip().to_canonical().is_loopback() => {
-                Decision::Allow { user: None }
+                Decision::Allow { user: None, lease: None }
             }
             Action::Api | Action::Metrics | Action::Pprof => Decision::Challenge,
         }

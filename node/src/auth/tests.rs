@@ -2,6 +2,8 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use futures_util::FutureExt as _;
+
 use super::*;
 
 /// Knows one user.
@@ -11,8 +13,9 @@ struct OneUser {
     token: &'static str,
 }
 
+#[async_trait]
 impl Authenticator for OneUser {
-    fn check(&self, request: &AuthRequest<'_>) -> Decision {
+    async fn check(&self, request: &AuthRequest<'_>) -> Decision {
         let known = match &request.credentials {
             None => false,
             Some(Credentials::Password { user, password }) => {
@@ -25,7 +28,7 @@ impl Authenticator for OneUser {
         };
         match (known, request.action) {
             (false, _) => Decision::Challenge,
-            (true, Action::Publish | Action::Read) => Decision::Allow { user: Some(self.name.into()) },
+            (true, Action::Publish | Action::Read) => Decision::Allow { user: Some(self.name.into()), lease: None },
             (true, _) => Decision::Deny,
         }
     }
@@ -36,11 +39,13 @@ const JOE: OneUser = OneUser { name: "joe", password: "s3cret", token: "t0ken" }
 fn ask(auth: &dyn Authenticator, action: Action, credentials: Option<Credentials<'_>>) -> Decision {
     let path = PathName::new("cam").unwrap();
     let peer = "192.0.2.1:5000".parse().unwrap();
-    auth.check(&AuthRequest { action, path: Some(&path), query: "", protocol: Protocol::Rtsp, peer, credentials })
+    auth.check(&AuthRequest { action, path: Some(&path), query: "", protocol: "RTSP", peer, credentials })
+        .now_or_never()
+        .unwrap()
 }
 
 fn joe() -> Decision {
-    Decision::Allow { user: Some("joe".into()) }
+    Decision::Allow { user: Some("joe".into()), lease: None }
 }
 
 #[test]
@@ -90,7 +95,7 @@ fn digest() {
 
 #[test]
 fn without_users_media_is_open_and_the_api_is_local() {
-    let nobody = Decision::Allow { user: None };
+    let nobody = Decision::Allow { user: None, lease: None };
     for (peer, action, decision) in [
         ("192.0.2.1:1", Action::Publish, &nobody),
         ("192.0.2.1:1", Action::Read, &nobody),
@@ -103,8 +108,8 @@ fn without_users_media_is_open_and_the_api_is_local() {
         ("[::ffff:192.0.2.1]:1", Action::Metrics, &Decision::Challenge),
     ] {
         let peer = peer.parse().unwrap();
-        let request = AuthRequest { action, path: None, query: "", protocol: Protocol::Http, peer, credentials: None };
-        assert_eq!(&OpenMedia.check(&request), decision, "{peer} {action:?}");
+        let request = AuthRequest { action, path: None, query: "", protocol: "HTTP", peer, credentials: None };
+        assert_eq!(&OpenMedia.check(&request).now_or_never().unwrap(), decision, "{peer} {action:?}");
     }
 }
 

@@ -39,8 +39,11 @@ fn flags_set_keys() {
     .unwrap();
     let any = |port| Address { host: String::new(), port };
     assert_eq!(config.data_dir.to_str(), Some("/x"));
-    assert_eq!(config.rtsp.address, any(9554));
-    assert_eq!((config.rtsp.rtp_address, config.rtsp.rtcp_address), (any(9000), any(9001)));
+    assert_eq!(config.protocol_keys.address("rtspAddress"), any(9554));
+    assert_eq!(
+        (config.protocol_keys.address("rtpAddress"), config.protocol_keys.address("rtcpAddress")),
+        (any(9000), any(9001))
+    );
     assert_eq!(config.api.address, Address { host: "127.0.0.1".into(), port: 1 });
     assert_eq!(config.log.level, crate::config::LogLevel::Debug);
 }

@@ -243,7 +243,7 @@ pub(crate) fn all(table: &'static Table, layered: &[&KeyValues], own: impl Fn(&k
     let keys = table.keys().filter(|key| !matches!(key.kind, keys::Kind::PathKeys | keys::Kind::Paths));
     let value = |key: &'static keys::Key| {
         let set = layered.iter().find_map(|values| values.get(key.name)).cloned().or_else(|| own(key));
-        let default = || super::build::default_value(table, key.name).map(|value| json::of(&value));
+        let default = || super::key_set::default_value(table, key.name).map(|value| json::of(&value));
         let value = set.or_else(default).unwrap_or_default();
         (key.name.to_owned(), json::shown(&key.kind, &value))
     };

@@ -195,8 +195,8 @@ fn size(bytes: u64) -> String {
 mod tests {
     use serde_json::json;
 
-    use super::super::build::default_value;
     use super::super::check::check;
+    use super::super::key_set::default_value;
     use super::super::keys;
     use super::super::value::parse_duration;
     use super::*;

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value as Json};
 
-use super::build::default_value;
 use super::error::{Origin, Problem};
+use super::key_set::default_value;
 use super::keys::{self, Kind};
 use super::layers::{Layers, Level};
 use super::{env, json};

@@ -3,9 +3,11 @@
 use std::net::IpAddr;
 
 use super::error::{Origin, Problem};
+use super::key_set::KeySet;
 use super::layers::Layers;
-use super::model::{Config, Encryption, Mode};
+use super::model::{ApiConfig, Config, Mode};
 use super::rules::origin;
+use super::section::{Declaration, sections};
 use super::value::Address;
 
 /// A socket that a node opens.
@@ -13,40 +15,63 @@ use super::value::Address;
 pub struct Listener {
     /// The key that says where.
     pub key: &'static str,
+    /// What messages call it.
+    pub name: &'static str,
     /// Its address.
     pub address: Address,
     /// UDP, else TCP.
     pub is_udp: bool,
+    /// Connections begin with TLS.
+    pub is_encrypted: bool,
+}
+
+impl Listener {
+    /// A TCP listener at the address that `key` names, unless that is empty.
+    pub fn tcp(keys: &KeySet, key: &'static str, name: &'static str) -> Option<Self> {
+        Some(Self::at(keys.optional_address(key)?, key, name))
+    }
+
+    /// The same with TLS.
+    pub fn tls(keys: &KeySet, key: &'static str, name: &'static str) -> Option<Self> {
+        Some(Self { is_encrypted: true, ..Self::tcp(keys, key, name)? })
+    }
+
+    /// The same for UDP.
+    pub fn udp(keys: &KeySet, key: &'static str, name: &'static str) -> Option<Self> {
+        Some(Self { is_udp: true, ..Self::tcp(keys, key, name)? })
+    }
+
+    const fn at(address: Address, key: &'static str, name: &'static str) -> Self {
+        Self { key, name, address, is_udp: false, is_encrypted: false }
+    }
+}
+
+impl ApiConfig {
+    /// What the API's server needs.
+    pub fn declaration(&self) -> Declaration {
+        let listener = self.enabled.then(|| Listener::at(self.address.clone(), "apiAddress", "API"));
+        let trusted_proxies = Some(self.trusted_proxies.clone());
+        Declaration { listeners: listener.into_iter().collect(), trusted_proxies, ..Declaration::default() }
+    }
 }
 
 impl Config {
+    /// What each protocol server and the API need.
+    pub fn declarations(&self) -> impl Iterator<Item = Declaration> {
+        sections().map(|section| section.declaration(&self.protocol_keys)).chain([self.api.declaration()])
+    }
+
     /// All that the node listens on, as it is configured.
     pub fn listeners(&self) -> Vec<Listener> {
-        let Self { api, rtsp, rtmp, hls, webrtc, cluster, .. } = self;
-        let plain = |encryption: Encryption| encryption != Encryption::Strict;
-        let secure = |encryption: Encryption| encryption != Encryption::No;
-        let udp = rtsp.enabled && plain(rtsp.encryption) && (rtsp.transports.udp || rtsp.transports.multicast);
-        let media = |address: &Option<Address>| address.clone().filter(|_| webrtc.enabled);
-        let nodes = (self.mode != Mode::Standalone).then_some(&cluster.address);
-        let relays = nodes.map(|nodes| Address { port: nodes.port.saturating_add(1), ..nodes.clone() });
-        let some = |is_on: bool, address: &Address| is_on.then(|| address.clone());
-        let all = [
-            ("rtspAddress", some(rtsp.enabled && plain(rtsp.encryption), &rtsp.address), false),
-            ("rtspsAddress", some(rtsp.enabled && secure(rtsp.encryption), &rtsp.secure_address), false),
-            ("rtpAddress", some(udp, &rtsp.rtp_address), true),
-            ("rtcpAddress", some(udp, &rtsp.rtcp_address), true),
-            ("hlsAddress", some(hls.enabled, &hls.address), false),
-            ("rtmpAddress", some(rtmp.enabled && plain(rtmp.encryption), &rtmp.address), false),
-            ("rtmpsAddress", some(rtmp.enabled && secure(rtmp.encryption), &rtmp.secure_address), false),
-            ("webrtcAddress", some(webrtc.enabled, &webrtc.address), false),
-            ("webrtcLocalTCPAddress", media(&webrtc.tcp_address), false),
-            ("webrtcLocalUDPAddress", media(&webrtc.udp_address), true),
-            ("apiAddress", some(api.enabled, &api.address), false),
-            ("cluster.address", nodes.cloned(), false),
-            ("cluster.address", nodes.cloned(), true),
-            ("cluster.address", relays, true),
-        ];
-        all.into_iter().filter_map(|(key, address, is_udp)| Some(Listener { key, address: address?, is_udp })).collect()
+        let mut all: Vec<_> = self.declarations().flat_map(|declared| declared.listeners).collect();
+        if self.mode != Mode::Standalone {
+            let lifeline = Listener::at(self.cluster.address.clone(), "cluster.address", "cluster");
+            let control = Listener { is_udp: true, ..lifeline.clone() };
+            let mut relays = control.clone();
+            relays.address.port = relays.address.port.saturating_add(1);
+            all.extend([lifeline, control, relays]);
+        }
+        all
     }
 }
 

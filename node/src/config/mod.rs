@@ -3,7 +3,8 @@
 //! [`keys`] is the table of keys, as data. `tree` reads YAML and keeps places; `check` holds one value against its key;
 //! `layers` lays file, environment and command line over each other; `build` makes the typed [`Config`]; `rules` says what
 //! must hold between keys. [`Config::load`] does all of it. What the nodes of a cluster share is a [`Document`]; [`Effective`]
-//! is that over what a node itself says, and an [`Edit`] makes the next one. Nothing here knows how a key is served.
+//! is that over what a node itself says, and an [`Edit`] makes the next one. Nothing here knows how a key is served:
+//! each protocol brings its keys and rules as a [`section`].
 
 mod build;
 mod check;
@@ -14,6 +15,7 @@ mod effective;
 mod env;
 mod error;
 mod json;
+mod key_set;
 pub mod keys;
 mod layers;
 mod listed;
@@ -26,6 +28,7 @@ mod paths;
 mod rules;
 pub mod sample;
 pub mod saved;
+pub mod section;
 mod settings;
 mod shared;
 mod sources;
@@ -39,14 +42,14 @@ pub use edit::{Edit, EditError, Fields, check_own, split};
 pub use effective::{Effective, Imported, Local, import};
 pub(crate) use error::suggestion;
 pub use error::{ConfigErrors, Origin, Problem, SourceFile, Spot};
+pub use key_set::KeySet;
 pub use listeners::Listener;
 pub use load::{Change, Loaded, Override, Source as LoadSource};
 pub use model::{
-    ApiConfig, BootstrapConfig, ClusterConfig, ClusterTimings, Config, Encryption, HlsConfig, HlsVariant,
-    IceServerConfig, LogConfig, LogLevel, Mode, PathConfig, RtmpConfig, RtspAuthMethods, RtspConfig, RtspTransports,
-    Source, StreamConfig, WebrtcConfig,
+    ApiConfig, BootstrapConfig, ClusterConfig, ClusterTimings, Config, Encryption, LogConfig, LogLevel, Mode,
+    PathConfig, Source, StreamConfig,
 };
 pub use paths::Paths;
 pub use settings::{Changed, Settings};
 pub use shared::{Difference, KeyValues, Shared};
-pub use sources::{OnDemandConfig, RtspSourceTransport, SourceConfig, SourceProtocol, WhepSourceConfig};
+pub use sources::{OnDemandConfig, SourceConfig};

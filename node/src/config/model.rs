@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use weft_cluster::stream::Beginning;
 use weft_proto::id::PathName;
+use weft_proto::media::marks::Cadence;
 
-use super::network::IpRange;
+use super::key_set::KeySet;
 use super::paths::Paths;
+use super::section::TrustedProxies;
 use super::sources::SourceConfig;
-use super::value::{Address, Budget, Ipv4Range};
+use super::value::{Address, Budget};
 
 /// Everything that is configured and served.
 #[derive(Clone, Debug, PartialEq)]
@@ -36,14 +38,8 @@ pub struct Config {
     pub chaos: bool,
     /// The HTTP API.
     pub api: ApiConfig,
-    /// The RTSP server.
-    pub rtsp: RtspConfig,
-    /// The HLS server.
-    pub hls: HlsConfig,
-    /// The RTMP server.
-    pub rtmp: RtmpConfig,
-    /// The WebRTC server.
-    pub webrtc: WebrtcConfig,
+    /// The top-level keys of the protocols; each server reads its own.
+    pub protocol_keys: KeySet,
     /// Bounds of every stream.
     pub stream: StreamConfig,
     /// `paths`.
@@ -162,129 +158,7 @@ pub struct ApiConfig {
     /// `apiAllowOrigins`.
     pub allow_origins: Vec<String>,
     /// `apiTrustedProxies`.
-    pub trusted_proxies: Vec<IpRange>,
-}
-
-/// The RTSP server.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RtspConfig {
-    /// `rtsp`.
-    pub enabled: bool,
-    /// `rtspTrustedProxies`.
-    pub trusted_proxies: Vec<IpRange>,
-    /// `rtspTransports`.
-    pub transports: RtspTransports,
-    /// `rtspEncryption`.
-    pub encryption: Encryption,
-    /// `rtspAddress`.
-    pub address: Address,
-    /// `rtspsAddress`.
-    pub secure_address: Address,
-    /// `rtpAddress`, with an even port.
-    pub rtp_address: Address,
-    /// `rtcpAddress`, with the port after RTP's; both may be 0 for any free pair.
-    pub rtcp_address: Address,
-    /// `multicastIPRange`.
-    pub multicast_range: Ipv4Range,
-    /// `multicastRTPPort`.
-    pub multicast_rtp_port: u16,
-    /// `multicastRTCPPort`.
-    pub multicast_rtcp_port: u16,
-    /// `rtspServerKey`.
-    pub server_key: PathBuf,
-    /// `rtspServerCert`.
-    pub server_cert: PathBuf,
-    /// `rtspAuthMethods`.
-    pub auth_methods: RtspAuthMethods,
-}
-
-/// The RTMP server.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RtmpConfig {
-    /// `rtmp`.
-    pub enabled: bool,
-    /// `rtmpTrustedProxies`.
-    pub trusted_proxies: Vec<IpRange>,
-    /// `rtmpEncryption`.
-    pub encryption: Encryption,
-    /// `rtmpAddress`.
-    pub address: Address,
-    /// `rtmpsAddress`.
-    pub secure_address: Address,
-    /// `rtmpServerKey`.
-    pub server_key: PathBuf,
-    /// `rtmpServerCert`.
-    pub server_cert: PathBuf,
-}
-
-/// The WebRTC server.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WebrtcConfig {
-    /// `webrtc`.
-    pub enabled: bool,
-    /// `webrtcAddress`.
-    pub address: Address,
-    /// `webrtcEncryption`: HTTPS.
-    pub encryption: bool,
-    /// `webrtcServerKey`.
-    pub server_key: PathBuf,
-    /// `webrtcServerCert`.
-    pub server_cert: PathBuf,
-    /// `webrtcAllowOrigins`.
-    pub allow_origins: Vec<String>,
-    /// `webrtcTrustedProxies`.
-    pub trusted_proxies: Vec<IpRange>,
-    /// `webrtcLocalUDPAddress`; none where it is empty.
-    pub udp_address: Option<Address>,
-    /// `webrtcLocalTCPAddress`; none where it is empty.
-    pub tcp_address: Option<Address>,
-    /// `webrtcIPsFromInterfaces`.
-    pub ips_from_interfaces: bool,
-    /// `webrtcIPsFromInterfacesList`; all where it is empty.
-    pub interfaces: Vec<String>,
-    /// `webrtcAdditionalHosts`.
-    pub additional_hosts: Vec<String>,
-    /// `webrtcICEServers2`.
-    pub ice_servers: Vec<IceServerConfig>,
-    /// `webrtcSTUNGatherTimeout`.
-    pub gather_timeout: Duration,
-    /// `webrtcHandshakeTimeout`.
-    pub handshake_timeout: Duration,
-    /// `webrtcTrackGatherTimeout`: from keys on; what has sent nothing until then is left out.
-    pub track_timeout: Duration,
-}
-
-/// A server that helps WebRTC clients to find a way.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct IceServerConfig {
-    /// `stun:…`, `turn:…` or `turns:…`.
-    pub url: String,
-    /// The user.
-    pub username: String,
-    /// The password.
-    pub password: String,
-    /// Only clients use it.
-    pub client_only: bool,
-}
-
-/// What RTSP clients may ask for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RtspTransports {
-    /// UDP to one.
-    pub udp: bool,
-    /// UDP to many.
-    pub multicast: bool,
-    /// Interleaved.
-    pub tcp: bool,
-}
-
-/// How RTSP clients may prove who they are.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RtspAuthMethods {
-    /// Basic.
-    pub basic: bool,
-    /// Digest.
-    pub digest: bool,
+    pub trusted_proxies: TrustedProxies,
 }
 
 /// Which of the plain and the encrypted server run.
@@ -296,52 +170,6 @@ pub enum Encryption {
     Optional,
     /// Only the encrypted one.
     Strict,
-}
-
-/// The HLS server.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HlsConfig {
-    /// `hls`.
-    pub enabled: bool,
-    /// `hlsAddress`.
-    pub address: Address,
-    /// `hlsEncryption`: HTTPS.
-    pub encryption: bool,
-    /// `hlsServerKey`.
-    pub server_key: PathBuf,
-    /// `hlsServerCert`.
-    pub server_cert: PathBuf,
-    /// `hlsAllowOrigins`.
-    pub allow_origins: Vec<String>,
-    /// `hlsTrustedProxies`.
-    pub trusted_proxies: Vec<IpRange>,
-    /// `hlsAlwaysRemux`: make segments even when nobody asks.
-    pub always_remux: bool,
-    /// `hlsVariant`.
-    pub variant: HlsVariant,
-    /// `hlsSegmentCount`.
-    pub segment_count: usize,
-    /// `hlsSegmentDuration`.
-    pub segment_duration: Duration,
-    /// `hlsPartDuration`.
-    pub part_duration: Duration,
-    /// `hlsSegmentMaxSize` in bytes.
-    pub segment_max_size: u64,
-    /// `hlsMuxerCloseAfter`.
-    pub muxer_close_after: Duration,
-    /// `hlsCDNSecret`; empty for none.
-    pub cdn_secret: String,
-}
-
-/// Kind of playlists and segments.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HlsVariant {
-    /// Transport streams.
-    Mpegts,
-    /// Fragmented MP4.
-    Fmp4,
-    /// Fragmented MP4 in parts.
-    LowLatency,
 }
 
 /// Bounds of every stream.
@@ -357,10 +185,12 @@ pub struct StreamConfig {
     pub start_max_age: Duration,
     /// `logBudget`: memory that all stream logs, and the HLS segments made of them, may use together.
     pub log_budget: Budget,
+    /// How long the segments and parts are that owners mark.
+    pub cadence: Cadence,
 }
 
 /// What is configured for a path.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct PathConfig {
     /// `source`.
     pub source: Source,
@@ -378,10 +208,12 @@ pub struct PathConfig {
     pub standby_return: bool,
     /// `logKeep`: how much media the stream's log keeps, beside the newest group.
     pub log_keep: Duration,
+    /// The path keys of the protocols; a session gets them with its permit.
+    pub protocol_keys: KeySet,
 }
 
 /// Where a path's stream comes from.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum Source {
     /// A client that publishes.
     Publisher,

@@ -2,24 +2,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::build::default_value;
 use super::error::{Origin, Problem};
 use super::json;
+use super::key_set::default_value;
 use super::keys::{self, Concern, Table};
 use super::layers::{Doubt, Layers, Setting, Values};
 use super::listeners;
-use super::model::{Config, Encryption, HlsVariant, Mode, PathConfig, Source};
-use super::network::IpRange;
+use super::model::{Config, Mode, PathConfig, Source};
 use super::paths::is_catch_all;
-use super::sources;
+use super::section::{TrustedProxies, Violation, sections};
+use super::sources::{self, SourceConfig};
 use super::value::Value;
 
 /// Adds what is wrong with the whole, now that each key alone is right.
 pub(crate) fn check(layers: &mut Layers, config: &Config) {
     doubts(layers, config);
-    rtp_ports(layers, config);
+    protocols(layers, config);
     listeners::check(layers, config);
-    hls(layers, config);
+    trusted_proxies(layers, config);
     catch_alls(layers);
     sources(layers, config);
     cluster(layers, config);
@@ -99,58 +99,27 @@ fn warn(layers: &mut Layers, key: &str, message: &str) {
     layers.warnings.push(Problem::new(&origin, message));
 }
 
-/// RTP's port is even and RTCP's is the next one (RFC 3550 section 11).
-fn rtp_ports(layers: &mut Layers, config: &Config) {
-    let rtsp = &config.rtsp;
-    if !rtsp.enabled || rtsp.encryption == Encryption::Strict {
-        return;
-    }
-    if rtsp.transports.udp {
-        port_pair(layers, ["rtpAddress", "rtcpAddress"], [rtsp.rtp_address.port, rtsp.rtcp_address.port]);
-    }
-    if rtsp.transports.multicast {
-        let ports = [rtsp.multicast_rtp_port, rtsp.multicast_rtcp_port];
-        port_pair(layers, ["multicastRTPPort", "multicastRTCPPort"], ports);
+/// The rules of each protocol whose server is on.
+fn protocols(layers: &mut Layers, config: &Config) {
+    let keys = &config.protocol_keys;
+    for violation in sections().filter(|section| section.is_enabled(keys)).flat_map(|section| (section.check)(keys)) {
+        if !violation.keys.iter().any(|key| layers.refused.contains(key)) {
+            report(layers, None, violation);
+        }
     }
 }
 
-fn port_pair(layers: &mut Layers, [rtp_key, rtcp_key]: [&'static str; 2], [rtp, rtcp]: [u16; 2]) {
-    if layers.refused.contains(rtp_key) || layers.refused.contains(rtcp_key) || (rtp, rtcp) == (0, 0) {
-        return;
-    }
-    if rtp % 2 != 0 {
-        layers.problem(&origin(layers, rtp_key), format!("`{rtp_key}` has port {rtp}, but RTP needs an even port"));
-    } else if u32::from(rtcp) != u32::from(rtp) + 1 {
-        // The key that somebody set is the one to look at.
-        let at = if layers.global.contains_key(rtcp_key) { rtcp_key } else { rtp_key };
-        let message =
-            format!("`{rtcp_key}` has port {rtcp}, but must have {}, the port after `{rtp_key}`", u32::from(rtp) + 1);
-        layers.problem(&origin(layers, at), message);
-    }
+/// Places a violation at the first of its keys that is set: for `path`, or else at the top level.
+fn report(layers: &mut Layers, path: Option<&str>, violation: Violation) {
+    let setting = |key: &&str| path.map_or_else(|| layers.global.get(*key), |path| path_setting(layers, path, key));
+    let origin = violation.keys.iter().find_map(setting).map_or(Origin::Default, |setting| setting.origin.clone());
+    let list = if violation.is_error { &mut layers.problems } else { &mut layers.warnings };
+    list.push(Problem::new(&origin, violation.message));
 }
 
-/// Segments that players can do with; proxies are addresses.
-fn hls(layers: &mut Layers, config: &Config) {
-    let hls = &config.hls;
-    if let Some(Setting { value: Value::Int(wanted), origin }) = layers.global.get("hlsSegmentCount")
-        && usize::try_from(*wanted).ok() != Some(hls.segment_count)
-        && hls.enabled
-    {
-        let why = match hls.variant {
-            _ if *wanted > i64::try_from(hls.segment_count).unwrap_or(i64::MAX) => "that is the most",
-            HlsVariant::LowLatency => "`hlsVariant: lowLatency` needs so many",
-            _ => "players need so many",
-        };
-        let message = format!("`hlsSegmentCount` is {wanted}, and {} are listed: {why}", hls.segment_count);
-        let warning = Problem::new(origin, message);
-        layers.warnings.push(warning);
-    }
-    let lists =
-        ["apiTrustedProxies", "hlsTrustedProxies", "rtmpTrustedProxies", "rtspTrustedProxies", "webrtcTrustedProxies"];
-    for key in lists {
-        let Some(Setting { value: Value::List(proxies), .. }) = layers.global.get(key) else { continue };
-        let is_bad = |value: &Value| matches!(value, Value::Text(text) if IpRange::parse(text).is_none());
-        if proxies.iter().any(is_bad) {
+fn trusted_proxies(layers: &mut Layers, config: &Config) {
+    for TrustedProxies { key, ranges } in config.declarations().filter_map(|declared| declared.trusted_proxies) {
+        if ranges.is_none() {
             let message = format!("`{key}` expects addresses like `10.0.0.1` or blocks like `10.0.0.0/8`");
             layers.problem(&origin(layers, key), message);
         }
@@ -166,26 +135,18 @@ fn catch_alls(layers: &mut Layers) {
     }
 }
 
-/// The schemes that MediaMTX pulls from; not for all of them this version has a client.
-const SCHEMES: [&str; 22] = [
-    "rtsp",
-    "rtsps",
+/// The schemes that MediaMTX pulls from and this version has no client for.
+const UNSERVED_SCHEMES: &[&str] = &[
     "rtsp+http",
     "rtsps+http",
     "rtsp+ws",
     "rtsps+ws",
-    "rtmp",
-    "rtmps",
-    "http",
-    "https",
     "udp",
     "udp+mpegts",
     "unix+mpegts",
     "udp+rtp",
     "unix+rtp",
     "srt",
-    "whep",
-    "wheps",
     "moq",
     "moqs",
     "moqt",
@@ -197,14 +158,15 @@ fn sources(layers: &mut Layers, config: &Config) {
         let (source, mistake) = match &path.source {
             Source::Publisher => continue,
             Source::Pulled(pulled) => {
-                pulled_source(layers, name);
+                pulled_source(layers, name, pulled);
                 (&pulled.url, sources::mistake(pulled))
             }
             Source::NotServed(source) => (source, None),
         };
         let Some((setting, on_demand)) = source_of(layers, name) else { continue };
         let kind = source.split_once("://").map_or(source.as_str(), |(scheme, _)| scheme);
-        let is_url = source.contains("://") && SCHEMES.contains(&kind);
+        let is_pulled = matches!(path.source, Source::Pulled(_));
+        let is_url = is_pulled || source.contains("://") && UNSERVED_SCHEMES.contains(&kind);
         let problem = if !is_url && !matches!(kind, "redirect" | "rpiCamera") {
             // Not repeated: it may hold a password.
             Some("`source` expects `publisher`, `redirect`, `rpiCamera` or a URL like `rtsp://host/stream`".to_owned())
@@ -215,7 +177,7 @@ fn sources(layers: &mut Layers, config: &Config) {
         };
         match problem {
             Some(message) => layers.problems.push(Problem::new(&setting, message)),
-            None if matches!(path.source, Source::Pulled(_)) => {}
+            None if is_pulled => {}
             None => {
                 let message = format!("path `{name}`: this version does not pull `{kind}` sources yet; it stays empty");
                 layers.warnings.push(Problem::new(&setting, message));
@@ -225,31 +187,15 @@ fn sources(layers: &mut Layers, config: &Config) {
 }
 
 /// What must hold between the keys of a source that is pulled.
-fn pulled_source(layers: &mut Layers, name: &str) {
-    let text = |layers: &Layers, key: &str| match path_setting(layers, name, key) {
-        Some(Setting { value: Value::Text(text), origin, .. }) => (text.clone(), Some(origin.clone())),
-        _ => (String::new(), None),
-    };
-    let (fingerprint, at) = text(layers, "sourceFingerprint");
-    if let Some(origin) = at.filter(|_| !fingerprint.is_empty() && sources::fingerprint(&fingerprint).is_none()) {
+fn pulled_source(layers: &mut Layers, name: &str, source: &SourceConfig) {
+    if let Some(Setting { value: Value::Text(text), origin }) = path_setting(layers, name, "sourceFingerprint").cloned()
+        && !text.is_empty()
+        && source.fingerprint.is_none()
+    {
         layers.problem(&origin, "`sourceFingerprint` expects the 64 hexadecimal digits of a SHA-256");
     }
-    let (kind, _) = text(layers, "rtspRangeType");
-    let (start, at) = text(layers, "rtspRangeStart");
-    if let Err(expected) = sources::range(&kind, &start) {
-        let origin = at.or_else(|| text(layers, "rtspRangeType").1).unwrap_or(Origin::Default);
-        layers.problem(&origin, format!("`rtspRangeStart` expects {expected}"));
-    }
-    if let Some(Setting { value: Value::List(ports), origin, .. }) =
-        path_setting(layers, name, "rtspUDPSourcePortRange").cloned()
-    {
-        let port = |at: usize| match ports.get(at) {
-            Some(Value::Float(port)) if (1.0..=65535.0).contains(port) => Some(*port),
-            _ => None,
-        };
-        if !matches!((port(0), port(1)), (Some(first), Some(last)) if first < last) {
-            layers.problem(&origin, "`rtspUDPSourcePortRange` expects the first and the last of some ports");
-        }
+    for violation in (source.kind.check)(&source.protocol_keys) {
+        report(layers, Some(name), violation);
     }
 }
 

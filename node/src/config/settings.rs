@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::build::default_value;
+use super::key_set::default_value;
 use super::keys::{self, Reload, Table};
 use super::layers::{Layers, Values};
 use super::value::Value;

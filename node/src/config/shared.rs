@@ -64,15 +64,15 @@ impl Shared {
     fn flat(&self) -> BTreeMap<String, (&'static Table, &str, Option<&Json>)> {
         let mut all = BTreeMap::new();
         for (key, value) in &self.global {
-            all.insert(key.clone(), (&keys::GLOBAL, key.as_str(), Some(value)));
+            all.insert(key.clone(), (&*keys::GLOBAL, key.as_str(), Some(value)));
         }
         for (key, value) in &self.path_defaults {
-            all.insert(format!("pathDefaults.{key}"), (&keys::PATH, key.as_str(), Some(value)));
+            all.insert(format!("pathDefaults.{key}"), (&*keys::PATH, key.as_str(), Some(value)));
         }
         for (name, values) in &self.paths {
-            all.insert(format!("paths.{name}"), (&keys::PATH, "", None));
+            all.insert(format!("paths.{name}"), (&*keys::PATH, "", None));
             for (key, value) in values {
-                all.insert(format!("paths.{name}.{key}"), (&keys::PATH, key.as_str(), Some(value)));
+                all.insert(format!("paths.{name}.{key}"), (&*keys::PATH, key.as_str(), Some(value)));
             }
         }
         all

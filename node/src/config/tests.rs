@@ -59,7 +59,7 @@ fn nothing_configured_serves_everything() {
     assert_eq!(config.read_timeout, Duration::from_secs(10));
     assert_eq!(config.stream.group_max_bytes, 32 << 20);
     assert_eq!(config.stream.log_budget, value::Budget::Percent(25));
-    assert_eq!(config.rtsp.transports, RtspTransports { udp: true, multicast: true, tcp: true });
+    assert_eq!(transports(&config.protocol_keys), ["udp", "multicast", "tcp"]);
 }
 
 #[test]
@@ -82,8 +82,8 @@ paths:
 ";
     let config = case(text).load().config;
     assert_eq!(config.log.level, LogLevel::Debug);
-    assert_eq!(config.rtsp.transports, RtspTransports { udp: false, multicast: false, tcp: true });
-    assert_eq!(config.rtsp.encryption, Encryption::No);
+    assert_eq!(transports(&config.protocol_keys), ["tcp"]);
+    assert_eq!(config.protocol_keys.encryption("rtspEncryption"), Encryption::No);
     assert_eq!(config.read_timeout, Duration::from_secs(90));
     let path = |name: &str| config.path(&PathName::new(name).unwrap()).unwrap().1.clone();
     assert_eq!((path("cam").max_readers, path("cam").override_publisher), (Some(5), false));
@@ -114,11 +114,11 @@ fn later_layers_win() {
     let case = case("logLevel: debug\nreadTimeout: 1s\nwriteTimeout: 1s\n").env(&variables);
     let config = case.load().config;
     assert_eq!((config.log.level, config.read_timeout), (LogLevel::Error, Duration::from_secs(1)));
-    assert_eq!(config.rtsp.transports, RtspTransports { udp: true, multicast: false, tcp: true });
+    assert_eq!(transports(&config.protocol_keys), ["udp", "tcp"]);
     let case = case.set("logLevel", "info").set("rtspTransports", "[tcp]").set("paths.a.b.maxReaders", "3");
     let config = case.load().config;
     assert_eq!(config.log.level, LogLevel::Info);
-    assert_eq!(config.rtsp.transports, RtspTransports { udp: false, multicast: false, tcp: true });
+    assert_eq!(transports(&config.protocol_keys), ["tcp"]);
     assert_eq!((found(&config, "a.b"), found(&config, "x")), (Some("a.b"), Some("all_others")));
 }
 
@@ -259,8 +259,8 @@ paths:
         ]
     );
     let config = case.load().config;
-    assert!(!config.rtsp.enabled);
-    assert_eq!(config.rtsp.transports, RtspTransports { udp: false, multicast: false, tcp: true });
+    assert!(!config.protocol_keys.bool("rtsp"));
+    assert_eq!(transports(&config.protocol_keys), ["tcp"]);
 }
 
 #[test]
@@ -286,14 +286,12 @@ paths:
              `source: rpiCamera` would use it",
         ]
     );
-    assert_eq!(case.load().config.hls.segment_count, 7);
     let errors = |text: &str| self::case(text).errors();
     assert!(errors("rtmpAddress: ''\n").contains("found nothing"));
     assert!(
         errors("pathDefaults: {rpiCameraDenoise: auto}\npaths: {a: {source: rpiCamera}}\n").contains("cdn_hq, found")
     );
     assert!(errors("paths: {a: {source: rpiCamera, rpiCameraDenoise: auto}}\n").contains("cdn_hq, found"));
-    assert_eq!(self::case("hlsSegmentCount: 5000\n").load().config.hls.segment_count, 1000);
 }
 
 #[test]
@@ -318,14 +316,15 @@ authInternalUsers: [{user: joe, pass: x}]
     let loaded = case.load();
     let config = &loaded.config;
     let servers: Vec<_> =
-        config.webrtc.ice_servers.iter().map(|one| (&*one.url, &*one.username, one.client_only)).collect();
+        config.protocol_keys.records("webrtcICEServers2").iter().map(crate::webrtc::IceServer::of).collect();
+    let servers: Vec<_> = servers.iter().map(|one| (&*one.url, &*one.username, one.client_only)).collect();
     assert_eq!(
         servers,
         [("stun:c:3", "", true), ("turn:d:4", "ann", false), ("stun:a:1", "", false), ("turn:b:2", "joe", false)]
     );
-    assert_eq!(config.rtsp.transports, RtspTransports { udp: true, multicast: false, tcp: true });
+    assert_eq!(transports(&config.protocol_keys), ["udp", "tcp"]);
     let Source::Pulled(cam) = &config.path(&PathName::new("cam").unwrap()).unwrap().1.source else { panic!() };
-    assert_eq!(cam.rtsp_udp_ports, (40000, 50000));
+    assert_eq!(cam.protocol_keys.numbers("rtspUDPSourcePortRange"), [40000.0, 50000.0]);
     let users = json::of(&loaded.layers.global["authInternalUsers"].value);
     let expected = serde_json::json!([{
         "user": "joe", "pass": "x", "ips": ["10.0.0.0/8", "::1"], "permissions": [{"action": "read"}]
@@ -391,4 +390,37 @@ fn aliases_stand_for_no_more_than_a_configuration_may_have() {
     let paths: String = (0..400).map(|n| format!("  p{n}: *p\n")).collect();
     let wide = case(&format!("paths:\n  p: &p {{source: 'rtsp://{long}'}}\n{paths}")).errors();
     assert!(wide.contains("aliases stand for more"), "{}", &wide[..wide.len().min(300)]);
+}
+
+#[test]
+fn every_served_list_of_proxies_is_checked() {
+    let lists = keys::GLOBAL.keys().filter(|key| key.name.ends_with("TrustedProxies") && key.since.is_some());
+    let lists: Vec<_> = lists.map(|key| key.name).collect();
+    assert!(lists.contains(&"webrtcTrustedProxies"));
+    for key in lists {
+        assert!(
+            case(&format!("{key}: [nonsense]\n")).errors().contains(&format!("`{key}` expects addresses")),
+            "{key}"
+        );
+    }
+}
+
+#[test]
+fn every_served_address_is_a_declared_listener() {
+    let config =
+        case("rtspEncryption: optional\nrtmpEncryption: optional\nwebrtcLocalTCPAddress: :8189\n").load().config;
+    let declared: Vec<_> = config.listeners().iter().map(|listener| listener.key).collect();
+    for key in keys::GLOBAL.keys().filter(|key| key.since.is_some()) {
+        let is_address = matches!(key.kind, keys::Kind::Address | keys::Kind::OptionalAddress);
+        assert_eq!(declared.contains(&key.name), is_address, "{}", key.name);
+    }
+}
+
+fn transports(keys: &KeySet) -> Vec<&'static str> {
+    ["udp", "multicast", "tcp"].into_iter().filter(|transport| keys.lists("rtspTransports", transport)).collect()
+}
+
+/// Unit tests have no `main` that would.
+pub(super) fn register_protocols() {
+    crate::app::register_protocols();
 }

@@ -5,3 +5,5 @@ pub mod joining;
 pub mod rtp;
 pub mod rtp_reader;
 pub mod segments;
+#[cfg(test)]
+mod tests;

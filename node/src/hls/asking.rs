@@ -11,7 +11,7 @@ use axum::http::header::{
 };
 use axum::http::{HeaderMap, Method, Request};
 
-use super::door::Shared;
+use super::server::HlsServer;
 use crate::web;
 
 /// Who asks, and with what.
@@ -37,10 +37,13 @@ pub(super) struct Asking {
 
 impl Asking {
     /// Copies out of a request what is needed; the rest is to be let go before anything waits.
-    pub(super) fn new<B>(shared: &Shared, request: &Request<B>, peer: SocketAddr, secure: bool) -> Self {
+    pub(super) fn new<B>(server: &HlsServer, request: &Request<B>, peer: SocketAddr, secure: bool) -> Self {
         let headers = request.headers();
         Self {
-            peer: SocketAddr::new(shared.client(peer.ip(), headers), peer.port()),
+            peer: SocketAddr::new(
+                web::client(peer.ip(), headers, &server.settings.load().trusted_proxies),
+                peer.port(),
+            ),
             secure,
             port: web::port(request, secure),
             path: request.uri().path().into(),

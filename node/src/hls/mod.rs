@@ -1,16 +1,18 @@
-//! The HLS door: playlists, segments and parts over HTTP, and the page that plays them.
+//! HLS: playlists, segments and parts over HTTP, and the page that plays them.
 //!
-//! `web` accepts on each worker and lets hyper speak HTTP; [`request`] says what a request comes to; [`session`]
-//! knows the viewers. [`source`] is the other way round: what this node pulls. What is served is made by `egress::segments`, once for all viewers.
+//! `server` is what all viewers share, `request` answers one request, `session` knows the viewers and `api` lists them. What is served
+//! is made by `egress::segments`, once for all viewers. `source` is the client that pulls from other servers.
 
+mod api;
 mod asking;
-pub mod door;
+mod config;
 mod page;
 mod request;
 mod respond;
+mod server;
 mod session;
-pub mod source;
+mod source;
 mod token;
+mod token_key;
 
-pub use door::{Door, DoorConfig, Shared};
-pub use session::{SessionRecord, Sessions};
+pub use server::HlsServer;

@@ -7,25 +7,27 @@ use std::time::SystemTime;
 
 use axum::http::header::{HeaderName, HeaderValue, SET_COOKIE};
 use axum::http::{Method, Request};
+use futures_util::future::LocalBoxFuture;
 use uuid::Uuid;
 use weft_cluster::SubscribeError;
-use weft_cluster::path::{Identity, SessionInfo};
 use weft_proto::hls::{File, FileKind, Reload, Rendition, Template};
 use weft_proto::id::PathName;
 use weft_proto::query::parameter;
 
 use super::asking::Asking;
-use super::door::{Door, Shared};
 use super::page;
 use super::respond::{
     Answer, Failure, KEPT_BRIEFLY, KEPT_BY_ALL, KEPT_BY_VIEWERS, NEVER_KEPT, done, moved, ok, preflight, redirect,
 };
-use super::session::{Known, Newcomer, SessionRecord};
+use super::server::{HlsServer, LocalServer};
+use super::session::{Details, KIND, Known, Session};
 use super::token::{Holder, Pass};
+use crate::auth::same;
 use crate::auth::web::Shown;
-use crate::auth::{Action, AuthRequest, Decision, Protocol, same};
 use crate::egress::segments::{Answer as Made, Muxer, OpenError};
-use crate::limits::{QUERY_CHARS_MAX, USER_AGENT_CHARS_MAX};
+use crate::session::attending::Attending;
+use crate::session::permit::{Permit, PermitRequest, Refusal, Role};
+use crate::session::record::SessionRecord;
 use crate::telemetry::refusals::Refused;
 use crate::web::{self, Body};
 
@@ -47,7 +49,7 @@ enum Target {
 
 /// Under what name a viewer is served.
 struct Viewer {
-    record: Arc<SessionRecord>,
+    session: Arc<Session>,
     /// What is put behind each URI.
     words: String,
     /// The token, where it is shown as a cookie and this is another one.
@@ -57,21 +59,21 @@ struct Viewer {
 
 /// Answers a request. What waits for an answer holds nothing of the request's head, see [`Asking`].
 pub(super) fn answer<B>(
-    door: Rc<Door>,
+    site: Rc<LocalServer>,
     request: Request<B>,
     peer: SocketAddr,
     secure: bool,
 ) -> impl Future<Output = Answer> {
-    let asking = Asking::new(&door.shared, &request, peer, secure);
+    let asking = Asking::new(&site.server, &request, peer, secure);
     drop(request);
     async move {
         let mut response = match asking.method {
-            Method::GET | Method::HEAD => asking.serve(&door).await.unwrap_or_else(|failure| asking.refuse(failure)),
-            Method::DELETE => asking.leave(&door.shared).await.unwrap_or_else(|failure| asking.refuse(failure)),
+            Method::GET | Method::HEAD => asking.serve(&site).await.unwrap_or_else(|failure| asking.refuse(failure)),
+            Method::DELETE => asking.leave(&site.server).await.unwrap_or_else(|failure| asking.refuse(failure)),
             Method::OPTIONS if asking.preflight => preflight(),
             _ => Failure::Method.into(),
         };
-        web::finish(response.headers_mut(), &door.shared.config().allow_origins, asking.origin.as_ref());
+        web::finish(response.headers_mut(), &site.server.settings.load().allow_origins, asking.origin.as_ref());
         response
     }
 }
@@ -112,25 +114,25 @@ impl Asking {
         failure.into()
     }
 
-    async fn serve(&self, door: &Rc<Door>) -> Result<Answer, Failure> {
-        let shared = &door.shared;
+    async fn serve(&self, site: &Rc<LocalServer>) -> Result<Answer, Failure> {
+        let server = &site.server;
         let target = Target::of(&self.path)?;
-        if let Some(elsewhere) = self.elsewhere(shared, &target) {
+        if let Some(elsewhere) = self.elsewhere(server, &target) {
             return Ok(moved(&elsewhere));
         }
         match target {
             Target::Bare(_) => Ok(redirect(&web::folder(&self.path, &self.query))),
             Target::Page(path) => {
-                self.authorize(shared, &path)?;
+                Box::pin(self.permit(server, &path)).await?;
                 Ok(page::page())
             }
             Target::Script(_) => Ok(page::script()),
             // Asked for once a viewer: what it takes is not to be room that each waiting request has.
-            Target::Multivariant(path) => Box::pin(self.multivariant(door, path)).await,
+            Target::Multivariant(path) => Box::pin(self.multivariant(site, path)).await,
             Target::Playlist(path, rendition) => {
                 let reload = Reload::parse(&self.query).map_err(|error| Failure::Bad(error.to_string().into()))?;
-                let viewer = self.viewer(shared, &path).await?;
-                let muxer = open(door, &path).await?;
+                let viewer = self.viewer(server, &path).await?;
+                let muxer = open(site, &path).await?;
                 // Apple's player knows the standard.
                 let exact = self.user_agent.as_deref().is_some_and(|agent| agent.starts_with("AppleCoreMedia"));
                 let playlist = made(muxer.playlist(rendition, reload, exact && !muxer.has_ended()).await)?;
@@ -145,17 +147,17 @@ impl Asking {
                 }
                 Ok(response)
             }
-            Target::File(path, file) => self.file(door, path, file).await,
+            Target::File(path, file) => self.file(site, path, file).await,
         }
     }
 
     /// A viewer says that it goes: its place is free at once. Its token stays good, for a page that is loaded again has it still.
-    async fn leave(&self, shared: &Shared) -> Result<Answer, Failure> {
+    async fn leave(&self, server: &HlsServer) -> Result<Answer, Failure> {
         let Target::Multivariant(path) = Target::of(&self.path)? else { return Err(Failure::Method) };
         if let Some((token, _)) = self.token() {
-            shared.seal.ready().await;
-            if let Some(pass) = shared.seal.check(token, self.peer.ip(), path.as_str(), SystemTime::now()) {
-                shared.sessions.leave(&pass.holder.id);
+            server.seal.ready().await;
+            if let Some(pass) = server.seal.check(token, self.peer.ip(), path.as_str(), SystemTime::now()) {
+                server.sessions.leave(&pass.holder.id);
             }
         }
         Ok(done())
@@ -163,42 +165,42 @@ impl Asking {
 
     /// While the node is drained, playlists and pages are at another one, under the same URI; a viewer's token is good there too.
     /// The files of its last playlist are still here.
-    fn elsewhere(&self, shared: &Shared, target: &Target) -> Option<String> {
-        if !shared.fabric.is_draining() || matches!(target, Target::File(..)) {
+    fn elsewhere(&self, server: &HlsServer, target: &Target) -> Option<String> {
+        if !server.services.fabric.is_draining() || matches!(target, Target::File(..)) {
             return None;
         }
-        let host = shared.fabric.elsewhere()?;
+        let host = server.services.fabric.elsewhere()?;
         Some(web::at_node(&host, self.secure, self.port, &self.path, &self.query))
     }
 
-    async fn file(&self, door: &Rc<Door>, path: PathName, file: File) -> Result<Answer, Failure> {
-        let viewer = self.viewer(&door.shared, &path).await?;
-        let muxer = open(door, &path).await?;
+    async fn file(&self, site: &Rc<LocalServer>, path: PathName, file: File) -> Result<Answer, Failure> {
+        let viewer = self.viewer(&site.server, &path).await?;
+        let muxer = open(site, &path).await?;
         let mut found = muxer.file(&file).await;
         if matches!(found, Made::NotFound | Made::Later)
-            && let Some(rest) = door.shared.muxers.rest(&path)
+            && let Some(rest) = site.server.muxers.rest(&path)
         {
             // It stood in a playlist of before the publisher went.
             found = rest.file(&file).await;
         }
         let body = Body::pieces(made(found)?);
         viewer.count(&muxer, body.len());
-        viewer.record.watches();
+        viewer.session.watches();
         let cache = if viewer.is_cdn { KEPT_BY_ALL } else { KEPT_BY_VIEWERS };
         let content_type = if matches!(file.kind, FileKind::TsSegment(_)) { "video/mp2t" } else { "video/mp4" };
         Ok(ok(content_type, cache, body))
     }
 
-    async fn multivariant(&self, door: &Rc<Door>, path: PathName) -> Result<Answer, Failure> {
-        let shared = &door.shared;
-        let known = self.is_cdn(shared) || self.token().is_some();
+    async fn multivariant(&self, site: &Rc<LocalServer>, path: PathName) -> Result<Answer, Failure> {
+        let server = &site.server;
+        let known = self.is_cdn(server) || self.token().is_some();
         if known {
-            let viewer = self.viewer(shared, &path).await?;
-            let muxer = open(door, &path).await?;
+            let viewer = self.viewer(server, &path).await?;
+            let muxer = open(site, &path).await?;
             let playlist = made(muxer.multivariant().await)?;
             return Ok(viewer.playlist(&muxer, &playlist, NEVER_KEPT));
         }
-        let user = self.authorize(shared, &path)?;
+        let permit = self.permit(server, &path).await?;
         if parameter(&self.query, "cookieCheck") != Some("1") {
             let more = if self.query.is_empty() { String::new() } else { format!("{}&", self.query) };
             let mut response = redirect(&format!("index.m3u8?{more}cookieCheck=1"));
@@ -207,114 +209,113 @@ impl Asking {
             }
             return Ok(response);
         }
-        shared.seal.ready().await;
-        let id = Uuid::new_v4();
-        let record = self.attend(shared, id, path.clone(), user.clone(), false).await?;
-        let token = shared.seal.token(&Holder { id, user }, self.peer.ip(), path.as_str(), SystemTime::now());
-        let viewer = Viewer::new(record, token, self.secure && self.keeps_cookies, true);
-        let muxer = open(door, &path).await?;
+        server.seal.ready().await;
+        let (id, user) = (Uuid::new_v4(), permit.user.clone());
+        let session = self.attend(server, id, permit).await?;
+        let token = server.seal.token(&Holder { id, user }, self.peer.ip(), path.as_str(), SystemTime::now());
+        let viewer = Viewer::new(session, token, self.secure && self.keeps_cookies, true);
+        let muxer = open(site, &path).await?;
         let playlist = made(muxer.multivariant().await)?;
         Ok(viewer.playlist(&muxer, &playlist, NEVER_KEPT))
     }
 
     /// Whoever asks must be known: by a token that it was given, or as a content delivery network.
-    async fn viewer(&self, shared: &Shared, path: &PathName) -> Result<Viewer, Failure> {
-        if self.is_cdn(shared) {
-            return Box::pin(self.network(shared, path)).await;
+    async fn viewer(&self, server: &HlsServer, path: &PathName) -> Result<Viewer, Failure> {
+        if self.is_cdn(server) {
+            return Box::pin(self.network(server, path)).await;
         }
         let refused = || Failure::Unauthorized { ask: false };
         let (token, by_cookie) = self.token().ok_or_else(refused)?;
-        Box::pin(shared.seal.ready()).await;
+        Box::pin(server.seal.ready()).await;
         let (address, now) = (self.peer.ip(), SystemTime::now());
         let Pass { holder, is_over, is_old } =
-            shared.seal.check(token, address, path.as_str(), now).ok_or_else(refused)?;
-        let record = match shared.sessions.find(&holder.id) {
-            Known::Here(record) => record,
+            server.seal.check(token, address, path.as_str(), now).ok_or_else(refused)?;
+        let session = match server.sessions.find(&holder.id) {
+            Known::Here(session) => session,
             Known::Kicked => return Err(refused()),
-            Known::Left(record) => {
-                let back = Box::pin(self.attend(shared, holder.id, path.clone(), holder.user.clone(), false)).await;
-                self.or_rest(shared, path, record, back)?
+            Known::Left(session) => {
+                let back = self.attend_again(server, holder.id, path, &holder.user).await;
+                self.or_rest(server, path, session, back)?
             }
             Known::No if is_over => return Err(refused()),
             // It was here before, or on a node with the same key.
-            Known::No => Box::pin(self.attend(shared, holder.id, path.clone(), holder.user.clone(), false)).await?,
+            Known::No => self.attend_again(server, holder.id, path, &holder.user).await?,
         };
-        let token = if is_old { shared.seal.token(&holder, address, path.as_str(), now) } else { token.to_owned() };
-        Ok(Viewer::new(record, token, by_cookie, is_old))
+        let token = if is_old { server.seal.token(&holder, address, path.as_str(), now) } else { token.to_owned() };
+        Ok(Viewer::new(session, token, by_cookie, is_old))
     }
 
-    async fn network(&self, shared: &Shared, path: &PathName) -> Result<Viewer, Failure> {
-        let known = shared.sessions.network(self.peer.ip(), path).map(|id| shared.sessions.find(&id));
-        let record = match known {
-            Some(Known::Here(record)) => record,
-            Some(Known::Left(record)) => {
-                let back = self.attend(shared, record.id, path.clone(), String::new(), true).await;
-                self.or_rest(shared, path, record, back)?
+    async fn network(&self, server: &HlsServer, path: &PathName) -> Result<Viewer, Failure> {
+        let known = server.sessions.network(self.peer.ip(), path).map(|id| server.sessions.find(&id));
+        let session = match known {
+            Some(Known::Here(session)) => session,
+            Some(Known::Left(session)) => {
+                let back = self.attend_again(server, session.record.id, path, "").await;
+                self.or_rest(server, path, session, back)?
             }
-            Some(Known::Kicked) | Some(Known::No) | None => {
-                self.attend(shared, Uuid::new_v4(), path.clone(), String::new(), true).await?
-            }
+            Some(Known::Kicked) | Some(Known::No) | None => self.attend_again(server, Uuid::new_v4(), path, "").await?,
         };
-        Ok(Viewer { record, words: String::new(), cookie: None, is_cdn: true })
+        Ok(Viewer { session, words: String::new(), cookie: None, is_cdn: true })
     }
 
     /// While nobody publishes, a viewer goes on with what is left of the path.
     fn or_rest(
         &self,
-        shared: &Shared,
+        server: &HlsServer,
         path: &PathName,
-        left: Arc<SessionRecord>,
-        back: Result<Arc<SessionRecord>, Failure>,
-    ) -> Result<Arc<SessionRecord>, Failure> {
+        left: Arc<Session>,
+        back: Result<Arc<Session>, Failure>,
+    ) -> Result<Arc<Session>, Failure> {
         match back {
-            Err(Failure::NotFound(_)) if shared.muxers.rest(path).is_some() => Ok(left),
+            Err(Failure::NotFound(_)) if server.muxers.rest(path).is_some() => Ok(left),
             back => back,
         }
     }
 
-    /// Takes a place among the path's readers.
-    async fn attend(
-        &self,
-        shared: &Shared,
+    /// The same as [`Self::attend`] for a client that has proven its right by a token or a secret. Boxed, for few requests need it.
+    fn attend_again<'a>(
+        &'a self,
+        server: &'a HlsServer,
         id: Uuid,
-        path: PathName,
-        user: String,
-        is_cdn: bool,
-    ) -> Result<Arc<SessionRecord>, Failure> {
-        if !shared.sessions.has_room(self.peer.ip()) {
+        path: &PathName,
+        user: &str,
+    ) -> LocalBoxFuture<'a, Result<Arc<Session>, Failure>> {
+        Box::pin(self.attend(server, id, server.services.renew_permit(path.clone(), &self.query, user)))
+    }
+
+    /// Takes a place among the path's readers.
+    async fn attend(&self, server: &HlsServer, id: Uuid, mut permit: Permit) -> Result<Arc<Session>, Failure> {
+        if !server.sessions.has_room(self.peer.ip()) {
             return Err(Failure::Later(
                 "the node has all the viewers that it can take, in all or from one address".into(),
             ));
         }
-        let identity = Identity { user: user.clone(), address: Some(self.peer.ip()) };
-        let info = SessionInfo { kind: "hlsSession", id: id.to_string(), identity };
-        let attendance = shared.fabric.attend(path.clone(), info).await.map_err(refusal)?;
-        let user_agent = self.user_agent.as_deref().unwrap_or_default().chars().take(USER_AGENT_CHARS_MAX).collect();
-        let query = shown_query(&self.query).chars().take(QUERY_CHARS_MAX).collect();
-        let newcomer = Newcomer { id, peer: self.peer, path, query, user, user_agent, is_cdn };
-        Ok(shared.sessions.add(newcomer, attendance))
+        let mut record = SessionRecord::new(&KIND, self.peer, Details { is_cdn: self.is_cdn(server) });
+        record.id = id;
+        record.set_user_agent(self.user_agent.as_deref().unwrap_or_default());
+        permit.query = shown_query(&permit.query);
+        record.grant(&permit);
+        let record = Arc::new(record);
+        let attending =
+            Attending::begin(&server.services.fabric, permit.path, record.clone()).await.map_err(refusal)?;
+        Ok(server.sessions.add(record, attending))
     }
 
-    /// Asks who may read; gives the user's name.
-    fn authorize(&self, shared: &Shared, path: &PathName) -> Result<String, Failure> {
+    async fn permit(&self, server: &HlsServer, path: &PathName) -> Result<Permit, Failure> {
         let shown = self.authorization.as_deref().and_then(Shown::parse);
-        let decision = shared.authenticator.check(&AuthRequest {
-            action: Action::Read,
-            path: Some(path),
+        let request = PermitRequest {
+            role: Role::Reader,
+            path: path.as_str(),
             query: &self.query,
-            protocol: Protocol::Hls,
+            protocol: KIND.protocol,
             peer: self.peer,
             credentials: shown.as_ref().map(Shown::credentials),
-        });
-        match decision {
-            Decision::Allow { user } => Ok(user.map_or_else(String::new, |user| user.to_string())),
-            Decision::Challenge => Err(Failure::Unauthorized { ask: true }),
-            Decision::Deny => Err(Failure::Unauthorized { ask: false }),
-        }
+        };
+        server.services.permit(request).await.map_err(refusal)
     }
 
-    fn is_cdn(&self, shared: &Shared) -> bool {
-        let secret = &shared.config().cdn_secret;
+    fn is_cdn(&self, server: &HlsServer) -> bool {
+        let secret = &server.settings.load().cdn_secret;
         let shown = self.authorization.as_deref().and_then(|value| value.strip_prefix("Bearer "));
         !secret.is_empty() && shown.is_some_and(|shown| same(shown.as_bytes(), secret.as_bytes()))
     }
@@ -328,15 +329,15 @@ impl Asking {
 
 impl Viewer {
     /// One that shows this token, in each URI or as a cookie. `is_new`: it has not been told yet.
-    fn new(record: Arc<SessionRecord>, token: String, by_cookie: bool, is_new: bool) -> Self {
+    fn new(session: Arc<Session>, token: String, by_cookie: bool, is_new: bool) -> Self {
         let words = if by_cookie { String::new() } else { format!("?session={token}") };
-        Self { record, words, cookie: (by_cookie && is_new).then_some(token), is_cdn: false }
+        Self { session, words, cookie: (by_cookie && is_new).then_some(token), is_cdn: false }
     }
 
     fn count(&self, muxer: &Muxer, bytes: u64) {
         let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
         muxer.count_sent(bytes);
-        self.record.count_sent(bytes);
+        self.session.count_sent(bytes);
     }
 
     fn playlist(&self, muxer: &Muxer, playlist: &Template, cache: &'static str) -> Answer {
@@ -353,10 +354,10 @@ impl Viewer {
 /// Says in a playlist's head that its publisher has gone.
 const PUBLISHER: HeaderName = HeaderName::from_static("weft-publisher");
 
-async fn open(door: &Rc<Door>, path: &PathName) -> Result<Arc<Muxer>, Failure> {
-    let muxer = match door.shared.muxers.find(path) {
+async fn open(site: &Rc<LocalServer>, path: &PathName) -> Result<Arc<Muxer>, Failure> {
+    let muxer = match site.server.muxers.find(path) {
         Some(muxer) => muxer,
-        None => match (Box::pin(start(door, path)).await, door.shared.muxers.rest(path)) {
+        None => match (Box::pin(start(site, path)).await, site.server.muxers.rest(path)) {
             (Err(Failure::NotFound(_)), Some(rest)) => rest,
             (started, _) => started?,
         },
@@ -365,8 +366,8 @@ async fn open(door: &Rc<Door>, path: &PathName) -> Result<Arc<Muxer>, Failure> {
     Ok(muxer)
 }
 
-async fn start(door: &Rc<Door>, path: &PathName) -> Result<Arc<Muxer>, Failure> {
-    let muxer = door.shared.muxers.open(&door.shared.fabric, &door.worker, path).await;
+async fn start(site: &Rc<LocalServer>, path: &PathName) -> Result<Arc<Muxer>, Failure> {
+    let muxer = site.server.muxers.open(&site.server.services.fabric, &site.worker, path).await;
     muxer.map_err(|error| match error {
         OpenError::Subscribe(error) => refusal(error),
         unplayable @ OpenError::Unplayable(_) => Failure::Bad(unplayable.to_string().into()),
@@ -382,10 +383,14 @@ fn made<T>(made: Made<T>) -> Result<T, Failure> {
     }
 }
 
-fn refusal(error: SubscribeError) -> Failure {
-    match error {
-        SubscribeError::NoStream => Failure::NotFound("no one is publishing to this path"),
-        SubscribeError::NotConfigured => Failure::NotFound("the path is not configured"),
+/// A refusal in HTTP's words.
+fn refusal(refusal: impl Into<Refusal>) -> Failure {
+    match refusal.into() {
+        Refusal::Malformed(why) | Refusal::Unsupported(why) => Failure::Bad(why.into()),
+        Refusal::NoCredentials | Refusal::WrongCredentials => Failure::Unauthorized { ask: true },
+        Refusal::Forbidden => Failure::Unauthorized { ask: false },
+        Refusal::Subscribe(SubscribeError::NoStream) => Failure::NotFound("no one is publishing to this path"),
+        Refusal::Subscribe(SubscribeError::NotConfigured) => Failure::NotFound("the path is not configured"),
         other => Failure::Later(other.to_string().into()),
     }
 }

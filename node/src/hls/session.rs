@@ -4,47 +4,41 @@
 //! for longer than that: a viewer that comes back is listed again.
 
 use std::collections::{HashMap, HashSet, VecDeque};
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::SystemTime;
 
 use parking_lot::Mutex;
 use tracing::info;
 use uuid::Uuid;
+use weft_cluster::Clock;
 use weft_cluster::path::EndReason;
-use weft_cluster::{Attendance, Clock};
 use weft_proto::id::PathName;
 use weft_proto::time::Now;
 
 use crate::limits::{HLS_NEWCOMERS_MAX, HLS_SESSION_IDLE, HLS_SESSIONS_MAX};
+use crate::session::SessionEnd;
+use crate::session::attending::Attending;
+use crate::session::record::{SessionCounters, SessionKind, SessionRecord, StopReason};
 
 /// Sessions that were ended by an operator and stay so, however good their tokens are.
 const KICKED_MAX: usize = 10_000;
 
-/// A viewer, as the API shows it.
+pub(super) static KIND: SessionKind = SessionKind { name: "hlsSession", protocol: "HLS" };
+
+/// What only HLS knows of a session.
 #[derive(Debug)]
-pub struct SessionRecord {
-    /// Public id.
-    pub id: Uuid,
-    /// When it began.
-    pub created: SystemTime,
-    /// Who it is.
-    pub peer: SocketAddr,
-    /// What it watches.
-    pub path: PathName,
-    /// The query of the URL.
-    pub query: String,
-    /// The user, empty for anybody.
-    pub user: String,
-    /// The client's own name.
-    pub user_agent: String,
+pub(super) struct Details {
     /// It stands for a content delivery network.
-    pub is_cdn: bool,
-    /// Bytes sent.
-    pub outbound_bytes: AtomicU64,
+    pub(super) is_cdn: bool,
+}
+
+/// A viewer.
+#[derive(Debug)]
+pub(super) struct Session {
+    pub(super) record: Arc<SessionRecord<Details>>,
+    attending: Attending,
     seen_micros: AtomicU64,
-    attendance: Attendance,
     /// Until media is fetched.
     newcomer: Mutex<Option<Place>>,
 }
@@ -68,10 +62,15 @@ impl Drop for Place {
     }
 }
 
-impl SessionRecord {
+impl Session {
     /// It has fetched media: it is a viewer.
     pub(super) fn watches(&self) {
         drop(self.newcomer.lock().take());
+    }
+
+    /// What a content delivery network is known by.
+    fn network(&self) -> Option<(IpAddr, PathName)> {
+        self.record.details.is_cdn.then(|| (self.record.peer.ip(), self.attending.stream().path().clone()))
     }
 
     fn is_idle(&self, now: Now) -> bool {
@@ -80,36 +79,25 @@ impl SessionRecord {
 
     /// Counts bytes sent.
     pub(super) fn count_sent(&self, bytes: usize) {
-        self.outbound_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+        SessionCounters::add(&self.record.counters.outbound_bytes, bytes);
     }
-}
-
-/// What a viewer is known by when its session begins.
-pub(super) struct Newcomer {
-    pub(super) id: Uuid,
-    pub(super) peer: SocketAddr,
-    pub(super) path: PathName,
-    pub(super) query: String,
-    pub(super) user: String,
-    pub(super) user_agent: String,
-    pub(super) is_cdn: bool,
 }
 
 /// What is known of a session id.
 pub(super) enum Known {
     /// It watches.
-    Here(Arc<SessionRecord>),
+    Here(Arc<Session>),
     /// It is not listed.
     No,
     /// Its publisher has gone; it still asks.
-    Left(Arc<SessionRecord>),
+    Left(Arc<Session>),
     /// An operator ended it.
     Kicked,
 }
 
 /// All viewers of a node.
 #[derive(Debug)]
-pub struct Sessions {
+pub(super) struct Sessions {
     clock: Clock,
     inner: Mutex<Inner>,
     /// Viewers that have fetched nothing, by address.
@@ -118,7 +106,7 @@ pub struct Sessions {
 
 #[derive(Debug, Default)]
 struct Inner {
-    by_id: HashMap<Uuid, Arc<SessionRecord>>,
+    by_id: HashMap<Uuid, Arc<Session>>,
     /// Networks have no token: they are known by address and path.
     networks: HashMap<(IpAddr, PathName), Uuid>,
     kicked: HashSet<Uuid>,
@@ -127,25 +115,22 @@ struct Inner {
 
 impl Sessions {
     /// Nobody yet.
-    pub fn new(clock: Clock) -> Self {
+    pub(super) fn new(clock: Clock) -> Self {
         Self { clock, inner: Mutex::default(), newcomers: Arc::default() }
     }
 
-    /// All that watch, oldest first.
-    pub fn list(&self) -> Vec<Arc<SessionRecord>> {
-        let mut list: Vec<_> = self.inner.lock().by_id.values().cloned().collect();
-        list.sort_by_key(|record| record.created);
-        list
+    /// All that watch.
+    pub(super) fn records(&self) -> Vec<Arc<SessionRecord<Details>>> {
+        self.inner.lock().by_id.values().map(|session| session.record.clone()).collect()
     }
 
     /// An operator ends one: its token is good no more, whether it is listed here or not. Says whether it was.
-    pub fn end(&self, id: Uuid) -> bool {
+    pub(super) fn kick(&self, id: Uuid) -> bool {
         let mut inner = self.inner.lock();
-        let known = inner.by_id.contains_key(&id);
-        if !known {
-            inner.kick(id);
-        }
-        known
+        let known = inner.by_id.get(&id).cloned();
+        inner.kick(id);
+        drop(inner);
+        known.inspect(|session| session.record.stop(StopReason::Kicked)).is_some()
     }
 
     /// Looks a viewer up, and notes that it was seen.
@@ -154,15 +139,15 @@ impl Sessions {
         if inner.kicked.contains(id) {
             return Known::Kicked;
         }
-        let Some(record) = inner.by_id.get(id).cloned() else { return Known::No };
-        match record.attendance.ended() {
-            Some(EndReason::Kicked) => {
+        let Some(session) = inner.by_id.get(id).cloned() else { return Known::No };
+        match session.attending.ended() {
+            Some(SessionEnd::Stopped(_)) => {
                 inner.kick(*id);
                 Known::Kicked
             }
-            Some(EndReason::PublisherGone) => {
-                record.seen_micros.store(self.clock.now().micros(), Ordering::Relaxed);
-                Known::Left(record)
+            Some(SessionEnd::Fabric(EndReason::PublisherGone)) => {
+                session.seen_micros.store(self.clock.now().micros(), Ordering::Relaxed);
+                Known::Left(session)
             }
             // The path ended, and may be there again.
             Some(_) => {
@@ -170,8 +155,8 @@ impl Sessions {
                 Known::No
             }
             None => {
-                record.seen_micros.store(self.clock.now().micros(), Ordering::Relaxed);
-                Known::Here(record)
+                session.seen_micros.store(self.clock.now().micros(), Ordering::Relaxed);
+                Known::Here(session)
             }
         }
     }
@@ -193,29 +178,16 @@ impl Sessions {
     }
 
     /// Lists a viewer that attends its path.
-    pub(super) fn add(&self, newcomer: Newcomer, attendance: Attendance) -> Arc<SessionRecord> {
-        let Newcomer { id, peer, path, query, user, user_agent, is_cdn } = newcomer;
-        let record = Arc::new(SessionRecord {
-            id,
-            created: SystemTime::now(),
-            peer,
-            path,
-            query,
-            user,
-            user_agent,
-            is_cdn,
-            outbound_bytes: AtomicU64::new(0),
-            seen_micros: AtomicU64::new(self.clock.now().micros()),
-            attendance,
-            newcomer: Mutex::new((!is_cdn).then(|| self.place(peer.ip()))),
-        });
-        info!(path = %record.path, %peer, protocol = "HLS", "reader joined");
+    pub(super) fn add(&self, record: Arc<SessionRecord<Details>>, attending: Attending) -> Arc<Session> {
+        let (id, peer) = (record.id, record.peer);
+        info!(path = %attending.stream().path(), %peer, protocol = KIND.protocol, "reader joined");
+        let newcomer = Mutex::new((!record.details.is_cdn).then(|| self.place(peer.ip())));
+        let seen_micros = AtomicU64::new(self.clock.now().micros());
+        let session = Arc::new(Session { record, attending, seen_micros, newcomer });
         let mut inner = self.inner.lock();
-        if is_cdn {
-            inner.networks.insert((peer.ip(), record.path.clone()), id);
-        }
-        inner.by_id.insert(id, record.clone());
-        record
+        inner.networks.extend(session.network().map(|key| (key, id)));
+        inner.by_id.insert(id, session.clone());
+        session
     }
 
     /// A viewer has gone by itself.
@@ -231,21 +203,21 @@ impl Sessions {
     }
 
     /// Forgets those that have asked for nothing for a while, or whose path has ended.
-    pub fn sweep(&self) {
+    pub(super) fn sweep(&self) {
         let now = self.clock.now();
         let mut gone = Vec::new();
         let mut inner = self.inner.lock();
-        for record in inner.by_id.values() {
-            let ended = record.attendance.ended();
+        for session in inner.by_id.values() {
+            let ended = session.attending.ended();
             // Who asks for what is left of a path goes on when its publisher is back.
-            if ended.is_some_and(|reason| reason != EndReason::PublisherGone) || record.is_idle(now) {
-                gone.push((record.clone(), ended == Some(EndReason::Kicked)));
+            if !matches!(ended, None | Some(SessionEnd::Fabric(EndReason::PublisherGone))) || session.is_idle(now) {
+                gone.push((session.clone(), matches!(ended, Some(SessionEnd::Stopped(_)))));
             }
         }
-        for (record, kicked) in &gone {
-            inner.forget(&record.id);
+        for (session, kicked) in &gone {
+            inner.forget(&session.record.id);
             if *kicked {
-                inner.kick(record.id);
+                inner.kick(session.record.id);
             }
         }
         drop(inner);
@@ -254,17 +226,18 @@ impl Sessions {
     }
 }
 
-impl Drop for SessionRecord {
+impl Drop for Session {
     fn drop(&mut self) {
-        let why = self.attendance.ended().map_or("asked for nothing for a while", EndReason::as_str);
-        info!(path = %self.path, peer = %self.peer, protocol = "HLS", "reader left: {why}");
+        match self.attending.ended() {
+            Some(end) => self.record.log_end(end),
+            None => self.record.log_end("asked for nothing for a while"),
+        }
     }
 }
 
 impl Inner {
     fn forget(&mut self, id: &Uuid) {
-        let Some(record) = self.by_id.remove(id).filter(|record| record.is_cdn) else { return };
-        let key = (record.peer.ip(), record.path.clone());
+        let Some(key) = self.by_id.remove(id).and_then(|session| session.network()) else { return };
         if self.networks.get(&key) == Some(id) {
             self.networks.remove(&key);
         }

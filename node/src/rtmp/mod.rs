@@ -1,21 +1,21 @@
-//! The RTMP door: RTMP and RTMPS, publish and read.
+//! RTMP and RTMPS: publish and read.
 //!
-//! [`door`] is what all connections share, [`listener`] accepts, [`session`] runs one connection and [`request`] does
-//! what it asks for; [`publish`] is its publishing half, [`play`] its reading half.
+//! `server` is what all connections share. `session` is one connection and `request` does what it asks for; `publish` is its
+//! publishing half, `play` its reading half. `api` lists them. `source` is the client that pulls from other servers.
 
+mod api;
 mod colors;
-pub mod door;
-pub mod listener;
+mod config;
 mod pieces;
 mod play;
 mod publish;
 mod request;
+mod server;
 mod session;
-pub mod source;
-mod stats;
+mod source;
+#[cfg(test)]
+mod tests;
 mod unreadable;
 mod version;
 
-pub use door::{Door, DoorConfig, Shared};
-pub use source::Sources;
-pub use stats::{Connection, Connections, State};
+pub use server::RtmpServer;

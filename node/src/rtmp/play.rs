@@ -5,24 +5,22 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use weft_cluster::Subscription;
-use weft_cluster::path::EndReason;
 use weft_cluster::stream::Delivery;
 use weft_proto::media::{Codec, Kind, Track, TrackId, Tracks};
 use weft_proto::rtmp::message::kind;
 use weft_proto::rtmp::tag::{Form, carriage, on_metadata, write_config, write_metadata};
 use weft_proto::rtmp::{Capabilities, Outgoing};
-use weft_proto::time::{ClockRate, Now};
+use weft_proto::time::ClockRate;
 
 use super::colors::Colors;
 use crate::egress::chunks::{CHUNK_BYTES, ChunkEgress, chunked};
+use crate::session::reading::Reading;
+use crate::worker::Worker;
 use crate::worker::tcp::Outbox;
-use crate::worker::{Bell, Listening};
 
 /// A connection that reads.
 pub(super) struct Playing {
-    subscription: Subscription,
-    _listening: Listening,
-    pub(super) bell: Rc<Bell>,
+    pub(super) reading: Reading,
     egress: Arc<ChunkEgress>,
     stream_id: u32,
     /// By joined track; `None` for those that the client does not understand.
@@ -34,14 +32,9 @@ pub(super) struct Playing {
     generation: u32,
     /// Path time of the first unit sent, milliseconds.
     zero_millis: Option<i64>,
-    batch: Vec<Delivery>,
     arena: BytesMut,
     /// Where HDR and the like is looked up, and the version of it that the client has.
     colors: Option<(Arc<Colors>, u64)>,
-    pub(super) paused: bool,
-    /// Read again at this time: what comes next would be ahead of its own.
-    pub(super) resume_at: Option<Now>,
-    pub(super) skipped: u64,
 }
 
 /// A track as this client gets it.
@@ -54,9 +47,6 @@ pub(super) struct Line {
     /// The list of tracks has changed since that was looked at.
     unsure: bool,
 }
-
-/// Deliveries whose room is kept between batches.
-const BATCH_KEPT: usize = 8;
 
 /// Bytes that are allocated at once for beginnings of messages: 50 of them, the second that they live in the log.
 const ARENA_BYTES: usize = 1024;
@@ -80,19 +70,15 @@ pub(super) fn choose(tracks: &Tracks, capabilities: &Capabilities) -> Vec<Option
 impl Playing {
     pub(super) fn new(
         subscription: Subscription,
-        listening: Listening,
-        bell: Rc<Bell>,
+        worker: &Rc<Worker>,
         egress: Arc<ChunkEgress>,
         lines: Vec<Option<Line>>,
         stream_id: u32,
     ) -> Self {
-        bell.ring();
         let taken = subscription.tracks().clone();
         let taken = taken.iter().zip(&lines).filter_map(|((id, _), line)| line.as_ref().map(|_| id));
         Self {
-            subscription: subscription.relying_on(taken),
-            _listening: listening,
-            bell,
+            reading: Reading::new(subscription.relying_on(taken), worker),
             egress,
             stream_id,
             lines,
@@ -100,12 +86,8 @@ impl Playing {
             current: None,
             generation: 0,
             zero_millis: None,
-            batch: Vec::new(),
             arena: BytesMut::new(),
             colors: None,
-            paused: false,
-            resume_at: None,
-            skipped: 0,
         }
     }
 
@@ -115,36 +97,21 @@ impl Playing {
         self
     }
 
-    /// Why it is over, if it is.
-    pub(super) fn ended(&self) -> Option<EndReason> {
-        self.subscription.ended()
-    }
-
-    /// Whether the client is to be asked to connect elsewhere; says so once.
-    pub(super) fn take_drain(&self) -> bool {
-        self.subscription.take_drain()
-    }
-
     /// Describes the tracks.
     pub(super) fn send_metadata(&self, outbox: &mut Outbox) {
-        let tracks = self.subscription.tracks();
+        let tracks = self.reading.subscription.tracks();
         let described =
             tracks.iter().zip(&self.lines).filter_map(|((_, track), line)| Some((line.as_ref()?.form, track)));
         let message = Outgoing { kind: kind::DATA, stream_id: self.stream_id, payload: on_metadata(described) };
         outbox.push(chunked(message, 0, CHUNK_BYTES));
     }
 
-    /// Takes the next batch from the log and sends it. Whether there is more at once.
-    pub(super) fn pump(&mut self, outbox: &mut Outbox) -> bool {
-        let mut batch = core::mem::take(&mut self.batch);
-        let state = self.subscription.read(&mut batch);
-        self.resume_at = state.resume_at;
-        self.skipped += self.subscription.take_skipped();
-        let sent = batch.drain(..).map(|delivery| self.send(&delivery, outbox)).sum();
-        // A burst's room is given back: thousands of readers must not keep theirs.
-        self.batch = if batch.capacity() > BATCH_KEPT { Vec::new() } else { batch };
-        self.subscription.count_sent(sent);
-        state.more
+    /// Takes the next batch from the log and sends it.
+    pub(super) fn pump(&mut self, outbox: &mut Outbox) {
+        let batch = self.reading.read();
+        let sent = batch.iter().map(|delivery| self.send(delivery, outbox)).sum();
+        self.reading.recycle(batch);
+        self.reading.subscription.count_sent(sent);
     }
 
     fn send(&mut self, delivery: &Delivery, outbox: &mut Outbox) -> usize {
@@ -177,7 +144,7 @@ impl Playing {
         }
         if self.generation != generation {
             self.generation = generation;
-            self.map = self.subscription.map_tracks(tracks);
+            self.map = self.reading.subscription.map_tracks(tracks);
         }
         self.current = Some(tracks.clone());
         self.lines.iter_mut().flatten().for_each(|line| line.unsure = true);
@@ -218,7 +185,7 @@ impl Playing {
             return 0;
         }
         let mut sent = 0;
-        let described = colors.of(self.subscription.key());
+        let described = colors.of(self.reading.subscription.key());
         for (id, values) in described.iter().flat_map(|described| described.iter()) {
             let (Some(line), Some(track)) = (self.line_of(*id), tracks.get(*id)) else { continue };
             let mut body = BytesMut::new();

@@ -38,8 +38,6 @@ pub(super) struct Publishing {
 /// Why publishing ends.
 #[derive(Clone, Copy)]
 pub(super) enum Failure {
-    /// The fabric does not take it.
-    Refused(PublishError),
     /// Another publisher has the path.
     Replaced,
     /// The tracks change all the time.
@@ -120,25 +118,31 @@ impl Publishing {
         self.receiver.take_foreign().map(|codec| format!("{codec:?}"))
     }
 
-    /// Publishes once the tracks are known, and hands on what is ready. Gives the tracks when publishing begins.
-    pub(super) async fn advance(&mut self, fabric: &Fabric, now: Now) -> Result<Option<Tracks>, Failure> {
-        let mut begun = None;
-        loop {
-            if self.publication.is_none() {
-                if !self.receiver.is_ready(now) {
-                    return Ok(begun);
-                }
-                let Some(tracks) = self.receiver.begin() else { return Ok(begun) };
-                let (path, info) = (self.path.clone(), self.info.clone());
-                let published = if self.is_pulled {
-                    fabric.publish_source(path, info, tracks.clone()).await
-                } else {
-                    fabric.publish_as(path, info, tracks.clone(), self.standby).await
-                };
-                self.publication = Some(published.map_err(Failure::Refused)?);
-                begun = Some(tracks);
+    /// Asks the fabric for the path, with the tracks that [`Self::advance`] gave.
+    pub(super) fn claim(
+        &self,
+        fabric: Fabric,
+        tracks: Tracks,
+    ) -> impl Future<Output = Result<Publication, PublishError>> + use<> {
+        let (path, info, standby, is_pulled) = (self.path.clone(), self.info.clone(), self.standby, self.is_pulled);
+        async move {
+            if is_pulled {
+                fabric.publish_source(path, info, tracks).await
+            } else {
+                fabric.publish_as(path, info, tracks, standby).await
             }
-            let Some(publication) = &mut self.publication else { return Ok(begun) };
+        }
+    }
+
+    /// The claim has succeeded.
+    pub(super) fn begin(&mut self, publication: Publication) {
+        self.publication = Some(publication);
+    }
+
+    /// Hands on what is ready. Gives the tracks when they have become known: then [`Self::claim`] and [`Self::begin`] come before the
+    /// next call.
+    pub(super) fn advance(&mut self, now: Now) -> Result<Option<Tracks>, Failure> {
+        if let Some(publication) = &mut self.publication {
             // What a standby says of its picture counts from its turn on.
             if publication.is_active()
                 && let Some(described) = self.receiver.take_metadata()
@@ -157,7 +161,7 @@ impl Publishing {
             }
             publication.flush()?;
             if !self.receiver.take_stale() {
-                return Ok(begun);
+                return Ok(None);
             }
             // Other tracks: this publication ends, and the readers wait for the next.
             self.restarts += 1;
@@ -166,5 +170,6 @@ impl Publishing {
             }
             (self.publication, self.kept) = (None, None);
         }
+        Ok(if self.receiver.is_ready(now) { self.receiver.begin() } else { None })
     }
 }

@@ -1,69 +1,53 @@
-//! One RTMP connection from accept to end: handshake, chunks, its machine, and what comes out of that.
+//! One RTMP connection: handshake, chunks, its machine, and what comes out of that.
 
-use std::future::{Future, poll_fn};
-use std::io;
-use std::net::SocketAddr;
-use std::pin::Pin;
 use std::rc::Rc;
-use std::sync::atomic::Ordering;
-use std::task::{Context, Poll};
+use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::BytesMut;
 use rml_rtmp::handshake::{Handshake, HandshakeProcessResult, PeerType};
-use tokio::time::Sleep;
-use tracing::{debug, info, warn};
-use weft_cluster::path::{EndReason, PublisherEvent};
+use tracing::{info, warn};
+use weft_cluster::path::EndReason;
+use weft_cluster::{Publication, PublishError};
+use weft_proto::media::Tracks;
+use weft_proto::rtmp::message::kind::SET_CHUNK_SIZE;
 use weft_proto::rtmp::{Action, ChunkReader, Outgoing, Refusal, ServerMachine};
 use weft_proto::time::Now;
 
-use super::door::Door;
+use super::api::{ENCRYPTED, PLAIN};
 use super::play::Playing;
 use super::publish::{Failure, Publishing};
-use super::stats::{Connection, Registered, State};
+use super::request::status_of;
+use super::server::RtmpServer;
 use crate::egress::chunks::{CHUNK_BYTES, chunked};
-use crate::limits::{HANDSHAKE_TIMEOUT, PUBLISHER_CHUNK_BYTES, REQUEST_CHUNK_BYTES, ROOM_AGAIN};
-use crate::worker::admission::Admitted;
-use crate::worker::tcp::{Outbox, Wire};
-
-/// How often timeouts are looked at.
-const TICK: Duration = Duration::from_secs(1);
-
-/// Time for the last bytes to leave.
-const LAST_WORDS: Duration = Duration::from_millis(500);
+use crate::session::SessionEnd;
+use crate::session::permit::Role;
+use crate::session::reading::Reading;
+use crate::session::record::{Registration, SessionRecord};
+use crate::session::stream_loop::{Accepted, Connection, StreamSession};
+use crate::source::labels;
+use crate::worker::Worker;
 
 /// The size of chunks before another is set (RTMP 1.0 section 5.4.1).
 const CHUNK_BYTES_AT_FIRST: u32 = 128;
 
+/// A connection that has published or read may stay so long without doing it.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+
 /// One connection.
 pub(super) struct Session {
-    pub(super) door: Rc<Door>,
-    wire: Wire,
-    pub(super) peer: SocketAddr,
-    pub(super) secure: bool,
-    admitted: Admitted,
+    pub(super) activity: Activity,
+    pub(super) connection: Connection<Self>,
+    pub(super) record: Registration<()>,
+    pub(super) server: Arc<RtmpServer>,
+    pub(super) worker: Rc<Worker>,
     /// Until it is done.
     handshake: Option<Box<Handshake>>,
     pub(super) reader: ChunkReader,
     pub(super) machine: ServerMachine,
-    pub(super) outbox: Outbox,
+    /// What the machine has asked for and is not done yet, the next one last.
+    actions: Vec<Action>,
     chunk_bytes: u32,
-    pub(super) registered: Registered,
-    pub(super) activity: Activity,
-    timer: Pin<Box<Sleep>>,
-    timer_at: Now,
-    tick_at: Now,
-    opened_at: Now,
-    /// Last bytes from the client.
-    pub(super) heard_at: Now,
-    /// The connection has taken nothing since then.
-    blocked_since: Option<Now>,
-    /// There is more in the reader, which waits until the client has taken its answers.
-    is_behind: bool,
-    /// What others have begun leaves no room for what this one sends.
-    has_no_room: bool,
-    counted: (u64, u64),
-    read_bytes: u64,
-    warned_skips: u64,
 }
 
 /// What a connection does with media.
@@ -76,201 +60,32 @@ pub(super) enum Activity {
     Publishing(Box<Publishing>),
 }
 
-/// Why a connection ended.
-#[derive(Debug)]
-pub(super) enum End {
-    /// The client closed it.
-    Closed,
-    /// It broke.
-    Broken(io::Error),
-    /// The client does not speak RTMP.
-    Protocol(String),
-    /// Nothing came for too long.
-    TimedOut(&'static str),
-    /// The client was told no.
-    Refused,
-    /// The fabric ended it.
-    Fabric(EndReason),
-}
-
-impl std::fmt::Display for End {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Closed => f.write_str("closed by the client"),
-            Self::Broken(error) => write!(f, "connection failed: {error}"),
-            Self::Protocol(error) => write!(f, "protocol error: {error}"),
-            Self::TimedOut(what) => write!(f, "timed out: {what}"),
-            Self::Refused => f.write_str("refused"),
-            Self::Fabric(reason) => f.write_str(reason.as_str()),
-        }
-    }
-}
-
-/// What a session woke for.
-enum Wake {
-    Read(usize),
-    /// What was read before can be gone on with.
-    Answered,
-    Pump,
-    Publisher(PublisherEvent),
-    Kicked,
-    Timer,
-}
-
 impl Session {
-    pub(super) fn new(door: Rc<Door>, wire: Wire, peer: SocketAddr, secure: bool, admitted: Admitted) -> Self {
-        let registered = door.shared.connections.add(Connection::new(peer, secure));
-        let now = door.shared.fabric.clock().now();
+    pub(super) fn new(server: Arc<RtmpServer>, worker: Rc<Worker>, accepted: Accepted) -> Self {
+        let kind = if accepted.is_encrypted { &ENCRYPTED } else { &PLAIN };
+        let record = server.sessions.add(SessionRecord::new(kind, accepted.peer, ()));
         Self {
-            door,
-            wire,
-            peer,
-            secure,
-            admitted,
+            activity: Activity::Idle,
+            connection: Connection::new(server.services.clone(), record.clone(), accepted),
+            record,
+            server,
+            worker,
             handshake: Some(Box::new(Handshake::new(PeerType::Server))),
             reader: ChunkReader::new(),
             machine: ServerMachine::new(),
-            outbox: Outbox::default(),
+            actions: Vec::new(),
             chunk_bytes: CHUNK_BYTES_AT_FIRST,
-            registered,
-            activity: Activity::Idle,
-            timer: Box::pin(tokio::time::sleep(TICK)),
-            timer_at: now.after(TICK),
-            tick_at: now.after(TICK),
-            opened_at: now,
-            heard_at: now,
-            blocked_since: None,
-            is_behind: false,
-            has_no_room: false,
-            counted: (0, 0),
-            read_bytes: 0,
-            warned_skips: 0,
         }
-    }
-
-    /// Runs until the end, says why it ended, cleans up.
-    pub(super) async fn run(mut self) {
-        debug!(peer = %self.peer, "RTMP connection opened");
-        let end = match self.serve().await {
-            Ok(never) => match never {},
-            Err(end) => end,
-        };
-        self.log_end(&end);
-        self.say_goodbye(&end).await;
-    }
-
-    async fn serve(&mut self) -> Result<std::convert::Infallible, End> {
-        loop {
-            match self.wait().await? {
-                Wake::Read(0) => return Err(End::Closed),
-                Wake::Read(bytes) => self.on_read(bytes).await?,
-                Wake::Answered => self.on_arrival().await?,
-                Wake::Pump => self.on_pump()?,
-                Wake::Publisher(event) => self.on_publisher(event)?,
-                Wake::Kicked => return Err(End::Fabric(EndReason::Kicked)),
-                Wake::Timer => self.on_timer().await?,
-            }
-        }
-    }
-
-    async fn wait(&mut self) -> Result<Wake, End> {
-        self.arm();
-        poll_fn(|cx| self.poll_wake(cx)).await
-    }
-
-    fn poll_wake(&mut self, cx: &mut Context<'_>) -> Poll<Result<Wake, End>> {
-        let drained = self.poll_drained(cx)?;
-        // Before all else: who never stops sending is not to keep its own timeouts from being looked at.
-        if self.timer.as_mut().poll(cx).is_ready() {
-            return Poll::Ready(Ok(Wake::Timer));
-        }
-        match &mut self.activity {
-            Activity::Playing(playing)
-                if drained && !playing.paused && playing.resume_at.is_none() && playing.bell.poll(cx) =>
-            {
-                return Poll::Ready(Ok(Wake::Pump));
-            }
-            Activity::Publishing(publishing) => {
-                if let Some(publication) = publishing.publication()
-                    && let Poll::Ready(event) = publication.poll_event(cx)
-                {
-                    return Poll::Ready(Ok(Wake::Publisher(event)));
-                }
-            }
-            _ => {}
-        }
-        if self.registered.connection.poll_kicked(cx).is_ready() {
-            return Poll::Ready(Ok(Wake::Kicked));
-        }
-        self.has_no_room = !self.admitted.hold(self.reader.unfinished_bytes(), self.heard_at);
-        if !self.outbox.is_owed() && !self.has_no_room {
-            if self.is_behind {
-                return Poll::Ready(Ok(Wake::Answered));
-            }
-            let publishes = matches!(self.activity, Activity::Publishing(_));
-            let chunk = if publishes { PUBLISHER_CHUNK_BYTES } else { REQUEST_CHUNK_BYTES };
-            if let Poll::Ready(read) = self.wire.poll_read(cx, self.reader.buffer(), chunk) {
-                return Poll::Ready(read.map(Wake::Read).map_err(End::Broken));
-            }
-        }
-        Poll::Pending
-    }
-
-    /// Writes what waits. Whether nothing is left, so that more may be taken from the log.
-    fn poll_drained(&mut self, cx: &mut Context<'_>) -> Result<bool, End> {
-        if self.outbox.is_empty() && self.blocked_since.is_none() {
-            return Ok(true);
-        }
-        let before = self.outbox.written();
-        match self.outbox.poll_drain(&mut self.wire, cx) {
-            Poll::Ready(result) => {
-                result.map_err(End::Broken)?;
-                self.blocked_since = None;
-                Ok(true)
-            }
-            Poll::Pending => {
-                if self.blocked_since.is_none() || self.outbox.written() > before {
-                    self.blocked_since = Some(self.now());
-                }
-                Ok(false)
-            }
-        }
-    }
-
-    async fn on_read(&mut self, bytes: usize) -> Result<(), End> {
-        self.read_bytes += bytes as u64;
-        self.heard_at = self.now();
-        if self.handshake.is_some() && !self.shake_hands()? {
-            return Ok(());
-        }
-        let mut actions = Vec::new();
-        self.machine.received(self.read_bytes, &mut actions);
-        self.act(&mut actions).await?;
-        self.on_arrival().await
-    }
-
-    /// Takes what has been read, as far as the client takes its answers.
-    async fn on_arrival(&mut self) -> Result<(), End> {
-        let mut actions = Vec::new();
-        loop {
-            self.is_behind = self.outbox.is_owed();
-            if self.is_behind {
-                break;
-            }
-            let message = self.reader.next().map_err(|error| End::Protocol(error.to_string()))?;
-            let Some(message) = message else { break };
-            let understood = self.machine.message(message, &mut actions);
-            self.act(&mut actions).await?;
-            understood.map_err(|error| End::Protocol(error.to_string()))?;
-        }
-        self.advance().await
     }
 
     /// Goes on with the handshake; whether it is done.
-    fn shake_hands(&mut self) -> Result<bool, End> {
+    fn shake_hands(&mut self) -> Result<bool, SessionEnd> {
         let Some(handshake) = &mut self.handshake else { return Ok(true) };
         let mut arrived = self.reader.buffer().split();
-        let is_first = self.read_bytes == arrived.len() as u64;
+        if arrived.is_empty() {
+            return Ok(false);
+        }
+        let is_first = self.connection.read_bytes() == arrived.len() as u64;
         if let Some(first) = arrived.first_mut().filter(|_| is_first) {
             super::version::settle(first);
         }
@@ -279,220 +94,96 @@ impl Session {
             Ok(HandshakeProcessResult::Completed { response_bytes, remaining_bytes }) => {
                 (response_bytes, Some(remaining_bytes))
             }
-            Err(error) => return Err(End::Protocol(format!("handshake: {error}"))),
+            Err(error) => return Err(SessionEnd::Protocol(format!("handshake: {error}"))),
         };
-        self.outbox.push(response.into());
+        self.connection.outbox.push(response.into());
         let Some(rest) = rest else { return Ok(false) };
         self.handshake = None;
         self.reader.buffer().extend_from_slice(&rest);
         Ok(true)
     }
 
-    async fn act(&mut self, actions: &mut Vec<Action>) -> Result<(), End> {
-        for action in actions.drain(..) {
-            match action {
-                Action::Send(message) => self.send(message),
-                Action::SetChunkSize => {
-                    self.send(Outgoing::number(weft_proto::rtmp::message::kind::SET_CHUNK_SIZE, CHUNK_BYTES));
-                    self.chunk_bytes = CHUNK_BYTES;
-                }
-                Action::Publish { pending, path, query } => self.publish(&pending, &path, &query)?,
-                Action::Play { pending, path, query } => self.play(&pending, &path, &query).await?,
-                Action::Media(media) => {
-                    let now = self.heard_at;
-                    if let Activity::Publishing(publishing) = &mut self.activity {
-                        publishing.media(media, now);
-                    }
-                }
-                Action::Pause(on) => {
-                    if let Activity::Playing(playing) = &mut self.activity {
-                        playing.paused = on;
-                        playing.bell.ring();
-                    }
-                }
-                Action::Stop => {
-                    // What came before it counts.
-                    self.advance().await?;
-                    self.stop();
-                }
+    fn act(&mut self, action: Action) -> Result<(), SessionEnd> {
+        match (action, &mut self.activity) {
+            (Action::Send(message), _) => self.send(message),
+            (Action::SetChunkSize, _) => {
+                self.send(Outgoing::number(SET_CHUNK_SIZE, CHUNK_BYTES));
+                self.chunk_bytes = CHUNK_BYTES;
             }
+            (Action::Publish { pending, path, query }, _) => self.publish(pending, path, query),
+            (Action::Play { pending, path, query }, _) => self.play(pending, path, query),
+            (Action::Media(media), Activity::Publishing(publishing)) => {
+                publishing.media(media, self.connection.read_at())
+            }
+            (Action::Pause(on), Activity::Playing(playing)) => playing.reading.set_paused(on),
+            (Action::Stop, Activity::Playing(_) | Activity::Publishing(_)) => self.stop()?,
+            (Action::Media(_) | Action::Pause(_) | Action::Stop, _) => {}
         }
         Ok(())
     }
 
-    /// Publishes what is ready.
-    async fn advance(&mut self) -> Result<(), End> {
-        let now = self.now();
-        let protocol = self.protocol();
+    /// Publishes or reads no more; the client may begin anew.
+    fn stop(&mut self) -> Result<(), SessionEnd> {
+        // What came before it counts, even if the path must be claimed for that first.
+        self.advance()?;
+        if self.connection.is_waiting() {
+            self.actions.push(Action::Stop);
+            return Ok(());
+        }
+        self.record.log_end(SessionEnd::Closed);
+        self.record.set_role(None);
+        self.activity = Activity::Idle;
+        Ok(())
+    }
+
+    /// Publishes what is ready, and claims the path once the tracks are known.
+    fn advance(&mut self) -> Result<(), SessionEnd> {
         let Activity::Publishing(publishing) = &mut self.activity else { return Ok(()) };
+        if self.connection.is_waiting() {
+            return Ok(());
+        }
+        let (now, peer, protocol) = (self.connection.now(), self.record.peer, self.record.kind.protocol);
         while let Some(codec) = publishing.take_foreign() {
-            warn!(path = %publishing.path(), peer = %self.peer, codec, "a track is left out, its codec is not supported");
+            warn!(path = %publishing.path(), %peer, codec, "a track is left out, its codec is not supported");
         }
         if let Some(unreadable) = publishing.take_unreadable(now) {
-            warn!(path = %publishing.path(), peer = %self.peer, protocol, "{unreadable}");
+            warn!(path = %publishing.path(), %peer, protocol, "{unreadable}");
         }
-        match publishing.advance(&self.door.shared.fabric, now).await {
+        match publishing.advance(now) {
             Ok(Some(tracks)) => {
-                info!(path = %publishing.path(), peer = %self.peer, protocol, tracks = %super::request::labels(&tracks), "publisher joined");
+                let claim = publishing.claim(self.connection.services.fabric.clone(), tracks.clone());
+                self.connection.defer(claim, move |session, claimed| session.on_claimed(claimed, &tracks));
                 Ok(())
             }
             Ok(None) => Ok(()),
-            Err(failure) => Err(self.failed(failure)),
+            Err(Failure::Replaced) => Err(SessionEnd::Fabric(EndReason::Replaced)),
+            Err(Failure::Restless) => Err(SessionEnd::Protocol("the tracks change all the time".to_owned())),
         }
     }
 
-    /// Tells a publisher why it ends.
-    fn failed(&mut self, failure: Failure) -> End {
+    fn on_claimed(&mut self, claimed: Result<Publication, PublishError>, tracks: &Tracks) -> Result<(), SessionEnd> {
+        let (peer, protocol) = (self.record.peer, self.record.kind.protocol);
+        let publication = claimed.map_err(|error| {
+            info!(%peer, protocol, "publisher refused: {error}");
+            self.end_stream(Some(status_of(&error.into())));
+            SessionEnd::Refused
+        })?;
+        info!(path = %publication.path(), %peer, protocol, tracks = %labels(tracks), "publisher joined");
+        if let Activity::Publishing(publishing) = &mut self.activity {
+            publishing.begin(publication);
+        }
+        self.advance()
+    }
+
+    /// Tells the client that its stream is over.
+    fn end_stream(&mut self, refusal: Option<Refusal>) {
         let mut actions = Vec::new();
-        let end = match failure {
-            Failure::Refused(error) => {
-                info!(peer = %self.peer, protocol = self.protocol(), "publisher refused: {error}");
-                self.machine.end(Some(super::request::refuse_publisher(error)), &mut actions);
-                End::Refused
-            }
-            Failure::Replaced => End::Fabric(EndReason::Replaced),
-            Failure::Restless => End::Protocol("the tracks change all the time".to_owned()),
-        };
+        self.machine.end(refusal, &mut actions);
         self.send_all(actions);
-        end
-    }
-
-    fn on_pump(&mut self) -> Result<(), End> {
-        let Activity::Playing(playing) = &mut self.activity else { return Ok(()) };
-        let more = playing.pump(&mut self.outbox);
-        if let Some(reason) = playing.ended() {
-            return Err(End::Fabric(reason));
-        }
-        if more {
-            playing.bell.ring();
-        }
-        if playing.take_drain() {
-            self.ask_to_reconnect("reader");
-        }
-        Ok(())
-    }
-
-    fn on_publisher(&mut self, event: PublisherEvent) -> Result<(), End> {
-        match event {
-            PublisherEvent::Ended(reason) => Err(End::Fabric(reason)),
-            PublisherEvent::Drain => {
-                self.ask_to_reconnect("publisher");
-                Ok(())
-            }
-            // RTMP has no way to ask for a keyframe.
-            PublisherEvent::KeyframeWanted | PublisherEvent::DemandGone => Ok(()),
-        }
-    }
-
-    /// The node is being drained: the client is told, if it said that it understands that.
-    fn ask_to_reconnect(&mut self, who: &str) {
-        let mut actions = Vec::new();
-        let elsewhere = self.door.shared.fabric.elsewhere();
-        if self.machine.ask_to_reconnect(elsewhere.as_deref(), &mut actions) {
-            info!(peer = %self.peer, protocol = self.protocol(), "{who} asked to reconnect");
-        }
-        self.send_all(actions);
-    }
-
-    async fn on_timer(&mut self) -> Result<(), End> {
-        let now = self.now();
-        if let Activity::Playing(playing) = &mut self.activity
-            && playing.resume_at.is_some_and(|at| at <= now)
-        {
-            playing.resume_at = None;
-            playing.bell.ring();
-        }
-        self.advance().await?;
-        if self.tick_at <= now {
-            self.tick_at = now.after(TICK);
-            self.count();
-            self.warn_of_skips();
-            self.check_timeouts(now)?;
-        }
-        Ok(())
-    }
-
-    fn check_timeouts(&mut self, now: Now) -> Result<(), End> {
-        let config = self.door.shared.config();
-        if !self.admitted.is_established() && now.since(self.opened_at) > HANDSHAKE_TIMEOUT {
-            return Err(End::TimedOut("nothing was asked that is allowed"));
-        }
-        if self.blocked_since.is_some_and(|since| now.since(since) > config.write_timeout) {
-            return Err(End::TimedOut("the client takes nothing"));
-        }
-        if self.admitted.is_endless(now) {
-            return Err(End::TimedOut("a message that never ends"));
-        }
-        let silent = !self.has_no_room && now.since(self.heard_at) > config.read_timeout;
-        match &self.activity {
-            Activity::Publishing(_) if silent => Err(End::TimedOut("the publisher sends nothing")),
-            Activity::Publishing(publishing)
-                if publishing.waits_since().is_some_and(|since| now.since(since) > config.read_timeout) =>
-            {
-                info!(path = %publishing.path(), peer = %self.peer, protocol = self.protocol(), "publisher refused: none of its tracks can be read");
-                let mut actions = Vec::new();
-                self.machine.end(Some(Refusal::NoTracks), &mut actions);
-                self.send_all(actions);
-                Err(End::Refused)
-            }
-            Activity::Idle if now.since(self.heard_at) > IDLE_TIMEOUT => Err(End::TimedOut("no request")),
-            _ => Ok(()),
-        }
-    }
-
-    /// Sets the timer to the next thing that is due.
-    fn arm(&mut self) {
-        let precise = match &self.activity {
-            Activity::Publishing(publishing) => publishing.next_timeout(),
-            Activity::Playing(playing) => playing.resume_at,
-            Activity::Idle => None,
-        };
-        let looks_again = self.has_no_room.then(|| self.now().after(ROOM_AGAIN));
-        let at = precise.into_iter().chain(looks_again).fold(self.tick_at, Now::min);
-        if at != self.timer_at {
-            self.timer_at = at;
-            let instant = self.door.shared.fabric.clock().instant(at);
-            self.timer.as_mut().reset(instant.into());
-        }
-    }
-
-    /// Brings the API's figures up to date.
-    fn count(&mut self) {
-        let connection = &self.registered.connection;
-        let (read, written) = (self.read_bytes, self.outbox.written());
-        connection.inbound_bytes.fetch_add(read - self.counted.0, Ordering::Relaxed);
-        connection.outbound_bytes.fetch_add(written - self.counted.1, Ordering::Relaxed);
-        self.counted = (read, written);
-    }
-
-    fn warn_of_skips(&mut self) {
-        let Activity::Playing(playing) = &self.activity else { return };
-        let skipped = playing.skipped - self.warned_skips;
-        if skipped > 0 {
-            self.warned_skips = playing.skipped;
-            let connection = &self.registered.connection;
-            connection.outbound_discarded.fetch_add(skipped, Ordering::Relaxed);
-            let path = connection.facts.lock().path.clone();
-            warn!(%path, peer = %self.peer, skipped, "reader is too slow, units skipped");
-        }
-    }
-
-    /// The protocol's name, for people.
-    pub(super) const fn protocol(&self) -> &'static str {
-        if self.secure { "RTMPS" } else { "RTMP" }
-    }
-
-    pub(super) fn now(&self) -> Now {
-        self.door.shared.fabric.clock().now()
-    }
-
-    /// The client has shown that it may be here.
-    pub(super) fn establish(&mut self) {
-        self.admitted.establish();
     }
 
     pub(super) fn send(&mut self, message: Outgoing) {
-        self.outbox.answer(chunked(message, 0, self.chunk_bytes));
+        self.connection.outbox.answer(chunked(message, 0, self.chunk_bytes));
     }
 
     pub(super) fn send_all(&mut self, actions: Vec<Action>) {
@@ -502,41 +193,102 @@ impl Session {
             }
         }
     }
-
-    /// Publishes or reads no more; the client may begin anew.
-    fn stop(&mut self) {
-        if !matches!(self.activity, Activity::Idle) {
-            self.log_end(&End::Closed);
-        }
-        self.activity = Activity::Idle;
-        self.registered.connection.facts.lock().state = State::Idle;
-    }
-
-    fn log_end(&self, end: &End) {
-        let (peer, path) = (self.peer, self.registered.connection.facts.lock().path.clone());
-        match &self.activity {
-            Activity::Playing(_) => info!(%path, %peer, protocol = self.protocol(), "reader left: {end}"),
-            Activity::Publishing(_) => info!(%path, %peer, protocol = self.protocol(), "publisher left: {end}"),
-            Activity::Idle => debug!(%peer, "RTMP connection ended: {end}"),
-        }
-    }
-
-    /// Tells the client in its protocol, if it still listens, and lets go of everything.
-    async fn say_goodbye(mut self, end: &End) {
-        if let End::Fabric(_) = end {
-            let mut actions = Vec::new();
-            self.machine.end(None, &mut actions);
-            self.send_all(actions);
-        }
-        self.activity = Activity::Idle;
-        if matches!(end, End::Closed | End::Broken(_)) {
-            return;
-        }
-        let (outbox, wire) = (&mut self.outbox, &mut self.wire);
-        let last_words = poll_fn(|cx| outbox.poll_drain(wire, cx));
-        let _ = tokio::time::timeout(LAST_WORDS, last_words).await;
-    }
 }
 
-/// A connection that has published or read may stay so long without doing it.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+impl StreamSession for Session {
+    fn connection(&mut self) -> &mut Connection<Self> {
+        &mut self.connection
+    }
+
+    fn input(&mut self) -> &mut BytesMut {
+        self.reader.buffer()
+    }
+
+    fn on_message(&mut self) -> Result<bool, SessionEnd> {
+        if self.handshake.is_some() {
+            return self.shake_hands();
+        }
+        if let Some(action) = self.actions.pop() {
+            return self.act(action).map(|()| true);
+        }
+        let message = self.reader.next().map_err(|error| SessionEnd::Protocol(error.to_string()))?;
+        let Some(message) = message else { return Ok(false) };
+        if let Err(error) = self.machine.message(message, &mut self.actions) {
+            let last_words = std::mem::take(&mut self.actions);
+            self.send_all(last_words);
+            return Err(SessionEnd::Protocol(error.to_string()));
+        }
+        self.actions.reverse();
+        Ok(true)
+    }
+
+    fn flush(&mut self) -> Result<(), SessionEnd> {
+        if self.handshake.is_none() {
+            let mut acknowledgement = Vec::new();
+            self.machine.received(self.connection.read_bytes(), &mut acknowledgement);
+            self.send_all(acknowledgement);
+        }
+        self.advance()
+    }
+
+    fn incomplete_bytes(&self) -> usize {
+        self.reader.unfinished_bytes()
+    }
+
+    fn publication(&mut self) -> Option<&mut Publication> {
+        if let Activity::Publishing(publishing) = &mut self.activity { publishing.publication() } else { None }
+    }
+
+    fn reading(&mut self) -> Option<&mut Reading> {
+        if let Activity::Playing(playing) = &mut self.activity { Some(&mut playing.reading) } else { None }
+    }
+
+    fn send_media(&mut self) {
+        if let Activity::Playing(playing) = &mut self.activity {
+            playing.pump(&mut self.connection.outbox);
+        }
+    }
+
+    /// Only a client that has said that it understands the request gets it.
+    fn on_drain(&mut self, role: Role) {
+        let (who, mut actions) = (role.as_str(), Vec::new());
+        let elsewhere = self.connection.services.fabric.elsewhere();
+        if self.machine.ask_to_reconnect(elsewhere.as_deref(), &mut actions) {
+            info!(peer = %self.record.peer, protocol = self.record.kind.protocol, "{who} asked to reconnect");
+        }
+        self.send_all(actions);
+    }
+
+    fn next_timeout(&self) -> Option<Now> {
+        match &self.activity {
+            Activity::Publishing(publishing) if !self.connection.is_waiting() => publishing.next_timeout(),
+            _ => None,
+        }
+    }
+
+    fn on_timeout(&mut self, _: Now) -> Result<(), SessionEnd> {
+        self.advance()
+    }
+
+    fn check_idle(&mut self, now: Now) -> Result<(), SessionEnd> {
+        let heard_at = self.connection.read_at();
+        let publishing = match &self.activity {
+            Activity::Publishing(publishing) => publishing,
+            Activity::Idle if now.since(heard_at) > IDLE_TIMEOUT => return Err(SessionEnd::TimedOut("no request")),
+            _ => return Ok(()),
+        };
+        self.connection.check_publisher(heard_at, now)?;
+        let limit = self.connection.services.config.load().read_timeout;
+        if publishing.waits_since().is_some_and(|since| now.since(since) > limit) {
+            let (peer, protocol) = (self.record.peer, self.record.kind.protocol);
+            info!(path = %publishing.path(), %peer, protocol, "publisher refused: none of its tracks can be read");
+            self.end_stream(Some(Refusal::NoTracks));
+            return Err(SessionEnd::Refused);
+        }
+        Ok(())
+    }
+
+    fn say_goodbye(&mut self) {
+        self.end_stream(None);
+    }
+}

@@ -18,7 +18,6 @@ use weft_proto::time::Now;
 use super::colors::Colors;
 use super::pieces::Pieces;
 use super::publish::{Failure, Publishing};
-use crate::config::SourceProtocol;
 use crate::egress::chunks::{CHUNK_BYTES, chunked};
 use crate::limits::PUBLISHER_CHUNK_BYTES;
 use crate::source::{Pull, SourceEnd, connect, labels, login};
@@ -43,22 +42,11 @@ const MEDIA_SERVER_PORT: u16 = 1936;
 /// the 10 s that `readTimeout` gives both.
 const SERVICE_WITHIN: Duration = Duration::from_secs(3);
 
-/// What sources share with this node's RTMP server.
-#[derive(Clone)]
-pub struct Sources(Arc<Colors>);
-
-impl Sources {
-    /// Of the server.
-    pub fn of(shared: &super::Shared) -> Self {
-        Self(shared.colors.clone())
-    }
-}
-
 /// Pulls until it ends; says why it did.
-pub async fn pull(pull: &Pull, sources: &Sources) -> SourceEnd {
+pub(super) async fn pull(pull: &Pull, colors: &Arc<Colors>) -> SourceEnd {
     let begun = pull.step("no answer to play", Client::begin(pull)).await;
     match begun {
-        Ok(mut client) => client.receive(pull, &sources.0).await,
+        Ok(mut client) => client.receive(pull, colors).await,
         Err(end) => end,
     }
 }
@@ -117,7 +105,7 @@ impl Client {
 
     /// A connection that speaks RTMP, at the first port that has one.
     async fn open(pull: &Pull, url: &Url, pieces: &Pieces) -> Result<Self, SourceEnd> {
-        if pull.config.protocol != SourceProtocol::Rtmps {
+        if url.scheme() != "rtmps" {
             return Self::open_at(pull, url, RTMP_PORT, pieces).await;
         }
         if url.port().is_some() {
@@ -138,7 +126,7 @@ impl Client {
     async fn open_at(pull: &Pull, url: &Url, port: u16, pieces: &Pieces) -> Result<Self, SourceEnd> {
         let Pieces { app, tc_url, key } = pieces;
         let mut client = Self {
-            wire: connect(pull, url, port, pull.config.protocol == SourceProtocol::Rtmps).await?,
+            wire: connect(pull, url, port, url.scheme() == "rtmps").await?,
             reader: ChunkReader::new(),
             outbox: Outbox::default(),
             machine: ClientMachine::new(app, tc_url, key, false, true),
@@ -178,7 +166,7 @@ impl Client {
     async fn exchange(&mut self) -> Result<(), SourceEnd> {
         let (outbox, wire, reader) = (&mut self.outbox, &mut self.wire, &mut self.reader);
         let read = poll_fn(|cx| {
-            if let Poll::Ready(Err(error)) = outbox.poll_drain(wire, cx) {
+            if let Poll::Ready(Err(error)) = outbox.poll_drain(wire.writer(), cx) {
                 return Poll::Ready(Err(error));
             }
             wire.poll_read(cx, reader.buffer(), PUBLISHER_CHUNK_BYTES)
@@ -271,7 +259,9 @@ impl Client {
         if let Some(unreadable) = publishing.take_unreadable(now) {
             warn!(path = %pull.path, source = "rtmpSource", "{unreadable}");
         }
-        if let Some(tracks) = publishing.advance(&pull.fabric, now).await.map_err(ended)? {
+        while let Some(tracks) = publishing.advance(now).map_err(ended)? {
+            let claimed = publishing.claim(pull.fabric.clone(), tracks.clone()).await;
+            publishing.begin(claimed.map_err(SourceEnd::Refused)?);
             info!(path = %pull.path, source = "rtmpSource", tracks = labels(&tracks), "source ready");
         }
         Ok(())
@@ -284,7 +274,6 @@ fn wrong_login() -> SourceEnd {
 
 fn ended(failure: Failure) -> SourceEnd {
     match failure {
-        Failure::Refused(error) => SourceEnd::Refused(error),
         Failure::Replaced => SourceEnd::Fabric(weft_cluster::path::EndReason::Replaced),
         Failure::Restless => SourceEnd::Server("the server's tracks change all the time".into()),
     }

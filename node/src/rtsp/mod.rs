@@ -1,18 +1,20 @@
-//! The RTSP door: RTSP and RTSPS, publish and read, over TCP, UDP and multicast.
+//! RTSP and RTSPS: publish and read, over TCP, UDP and multicast.
 //!
-//! [`door`] is what all sessions share, [`listener`] accepts, [`session`] runs one connection; [`record`] is its
-//! publishing half, [`play`] its reading half.
+//! `server` is what all sessions share. `session` is one connection and `request` does what it asks for; `record` is its publishing
+//! half, `play` its reading half. `api` lists them. `source` is the client that pulls cameras.
 
-pub mod door;
-pub mod listener;
-pub mod multicast;
+mod api;
+mod auth;
+mod config;
+mod multicast;
 mod play;
 mod record;
 mod redirect;
 mod request;
+mod server;
 mod session;
-pub mod source;
-mod stats;
+mod source;
+#[cfg(test)]
+mod tests;
 
-pub use door::{Door, DoorConfig, UdpPair};
-pub use stats::{SessionRecord, Sessions};
+pub use server::RtspServer;

@@ -1,9 +1,10 @@
 //! Multicast: one sender per path and node, kept by the readers that joined its group.
 
 use std::collections::HashMap;
+use std::future::poll_fn;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::rc::Rc;
 use std::sync::{Arc, Weak};
+use std::task::Poll;
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -16,17 +17,17 @@ use weft_proto::rtsp::machine::RtpInfo;
 use weft_proto::sdp::payload_type;
 use weft_proto::time::ClockRate;
 
-use super::door::Door;
 use super::play::{Carrier, Playing, UdpTarget};
-use super::stats::SessionCounters;
+use super::server::LocalServer;
 use crate::egress::rtp::{Line, RtpEgress};
 use crate::egress::rtp_reader::{ReaderTrack, RtpReader};
-use crate::worker::Bell;
+use crate::session::reading::Reading;
+use crate::session::record::SessionCounters;
 use crate::worker::tcp::Outbox;
 
 /// The groups of a node.
 #[derive(Debug, Default)]
-pub struct Groups {
+pub(super) struct Groups {
     groups: Mutex<HashMap<PathName, Weak<Group>>>,
 }
 
@@ -72,11 +73,11 @@ impl Group {
 
 impl Groups {
     /// The group of a path, and its sender on this worker if there is none yet.
-    pub(super) async fn join(&self, door: &Rc<Door>, path: &PathName) -> Result<Arc<Group>, SubscribeError> {
+    pub(super) async fn join(&self, local: &LocalServer, path: &PathName) -> Result<Arc<Group>, SubscribeError> {
         if let Some(group) = self.find(path) {
             return Ok(group);
         }
-        let shared = &door.shared;
+        let server = &local.server;
         let info = SessionInfo {
             kind: "hidden",
             id: uuid::Uuid::new_v4().to_string(),
@@ -84,25 +85,27 @@ impl Groups {
         };
         // A group has readers at different times: it starts live.
         let join = Join { from: Start::Live, times: Times::True, pace: None };
-        let subscription = shared.fabric.subscribe_internal(path.clone(), info, join, door.worker.gate()).await?;
+        let subscription =
+            server.services.fabric.subscribe_internal(path.clone(), info, join, local.worker.gate()).await?;
         if let Some(group) = self.find(path) {
             return Ok(group);
         }
         let mut groups = self.groups.lock();
         groups.retain(|_, group| group.strong_count() > 0);
         let used: Vec<Ipv4Addr> = groups.values().filter_map(Weak::upgrade).map(|group| group.address).collect();
-        let address = free_address(shared.config().multicast_groups, &used).ok_or(SubscribeError::Unavailable)?;
+        let address =
+            free_address(server.settings.load().multicast_groups, &used).ok_or(SubscribeError::Unavailable)?;
         let (members, news) = watch::channel(());
         let tracks = subscription.tracks().clone();
-        let egress = shared.egresses.of(subscription.stream(), &tracks, shared.config().packet_bytes_max);
+        let egress = server.egresses.of(subscription.stream(), &tracks, server.settings.load().packet_bytes_max);
         let lines = egress.lines_of(&tracks);
         let clocks =
             tracks.iter().zip(&lines).map(|((_, track), line)| (track.clock_rate, line.map_or(0, |l| l.offset)));
-        let rtp_port = shared.config().multicast_rtp_port;
+        let rtp_port = server.settings.load().multicast_rtp_port;
         let group = Arc::new(Group { address, rtp_port, clocks: clocks.collect(), members });
         groups.insert(path.clone(), Arc::downgrade(&group));
         drop(groups);
-        let sender = sender(door, &group, subscription, (egress, lines));
+        let sender = sender(local, &group, subscription, (egress, lines));
         actix_rt::spawn(send(sender, path.clone(), address, news));
         Ok(group)
     }
@@ -117,12 +120,12 @@ fn free_address(range: crate::config::value::Ipv4Range, used: &[Ipv4Addr]) -> Op
 }
 
 fn sender(
-    door: &Rc<Door>,
+    local: &LocalServer,
     group: &Group,
     subscription: Subscription,
     (egress, lines): (Arc<RtpEgress>, Vec<Option<Line>>),
 ) -> Option<Playing> {
-    let udp = door.udp.clone()?;
+    let udp = local.udp.clone()?;
     let tracks = subscription.tracks().clone();
     let stream = subscription.stream();
     let set_up = tracks.iter().zip(lines).map(|((id, track), line)| {
@@ -138,10 +141,8 @@ fn sender(
     });
     let reader = RtpReader::new(egress, tracks.clone(), set_up.collect(), stream.born_wall());
     let targets = (0..tracks.len()).map(|track| Some(group.target(track))).collect();
-    let bell = Bell::new();
-    let listening = door.worker.listen(subscription.key(), &bell);
     let carrier = Carrier::Udp { sockets: udp, targets, pending: Default::default() };
-    Some(Playing::new(subscription, listening, bell, reader, carrier))
+    Some(Playing::new(Reading::new(subscription, &local.worker), reader, carrier))
 }
 
 /// When reports follow a member's join: its sockets are open by then.
@@ -153,35 +154,23 @@ async fn send(playing: Option<Playing>, path: PathName, address: Ipv4Addr, mut n
     info!(%path, %address, "multicast started");
     let (mut outbox, counters) = (Outbox::default(), SessionCounters::default());
     let mut reports = tokio::time::interval(super::session::REPORT_INTERVAL);
-    let bell = playing.bell.clone();
     loop {
-        let rung =
-            std::future::poll_fn(
-                |cx| {
-                    if bell.poll(cx) { std::task::Poll::Ready(()) } else { std::task::Poll::Pending }
-                },
-            );
+        let woken = poll_fn(|cx| if playing.reading.poll_woken(cx) { Poll::Ready(()) } else { Poll::Pending });
         tokio::select! {
             joined = news.changed() => match joined {
                 Ok(()) => reports.reset_after(WELCOME),
                 Err(_) => break,
             },
             _ = reports.tick() => playing.send_reports(&mut outbox, &counters),
-            () = rung => pump_all(&mut playing, &mut outbox, &counters),
+            () = woken => playing.pump(&mut outbox, &counters),
         }
-        if playing.ended().is_some() {
+        if playing.reading.subscription.ended().is_some() {
             playing.send_byes(&mut outbox);
             break;
         }
         if playing.is_blocked() {
-            let _ = std::future::poll_fn(|cx| playing.poll_ready(cx)).await;
-            // What was left in the log while the socket was full.
-            playing.bell.ring();
+            let _ = poll_fn(|cx| playing.poll_ready(cx)).await;
         }
     }
     info!(%path, %address, "multicast ended");
-}
-
-fn pump_all(playing: &mut Playing, outbox: &mut Outbox, counters: &SessionCounters) {
-    while !playing.is_blocked() && playing.pump(outbox, counters) {}
 }

@@ -7,22 +7,20 @@ use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
 use bytes::{Buf as _, Bytes};
-use weft_cluster::Subscription;
-use weft_cluster::path::EndReason;
-use weft_cluster::stream::{Delivery, ReadState};
+use weft_cluster::stream::Delivery;
 use weft_proto::media::TrackId;
 use weft_proto::rtp::rtcp;
 use weft_proto::rtsp::machine::RtpInfo;
 use weft_proto::rtsp::write_interleaved_header;
 use weft_proto::time::Now;
 
-use super::door::UdpPair;
-use super::stats::SessionCounters;
+use super::server::UdpPair;
 use crate::egress::rtp::FRAME_BYTES;
 use crate::egress::rtp_reader::{ReaderTrack, Rewritten, RtpReader};
+use crate::session::reading::Reading;
+use crate::session::record::SessionCounters;
 use crate::worker::tcp::Outbox;
 use crate::worker::udp::{UdpPort, gso_runs};
-use crate::worker::{Bell, Listening};
 
 /// Where a track's packets go over UDP.
 #[derive(Clone, Copy, Debug)]
@@ -58,63 +56,30 @@ pub(super) struct UdpSend {
 
 /// A session that reads.
 pub(super) struct Playing {
-    subscription: Subscription,
-    _listening: Listening,
-    pub(super) bell: Rc<Bell>,
+    pub(super) reading: Reading,
     reader: RtpReader,
-    pub(super) carrier: Carrier,
-    batch: Vec<Delivery>,
-    /// The first batch was taken already.
-    ahead: Option<ReadState>,
+    carrier: Carrier,
+    /// The first batch, taken before the reply to PLAY, and when the next is due.
+    first: Option<(Vec<Delivery>, Option<Now>)>,
     started: bool,
-    /// Read again at this time: the burst is paced.
-    pub(super) resume_at: Option<Now>,
-    pub(super) skipped: u64,
 }
 
 impl Playing {
-    pub(super) fn new(
-        subscription: Subscription,
-        listening: Listening,
-        bell: Rc<Bell>,
-        reader: RtpReader,
-        carrier: Carrier,
-    ) -> Self {
-        bell.ring();
-        Self {
-            subscription,
-            _listening: listening,
-            bell,
-            reader,
-            carrier,
-            batch: Vec::new(),
-            ahead: None,
-            started: false,
-            resume_at: None,
-            skipped: 0,
-        }
-    }
-
-    /// Why it is over, if it is.
-    /// Whether the reader is to be asked to go; once.
-    pub(super) fn take_drain(&self) -> bool {
-        self.subscription.take_drain()
-    }
-
-    pub(super) fn ended(&self) -> Option<EndReason> {
-        self.subscription.ended()
+    pub(super) const fn new(reading: Reading, reader: RtpReader, carrier: Carrier) -> Self {
+        Self { reading, reader, carrier, first: None, started: false }
     }
 
     /// Takes what comes first and says where all tracks stand then; at `now_micros` of path time where nothing is here yet. Players of
     /// several tracks want to know it before the first packet (RFC 2326 section 12.33).
     pub(super) fn begin(&mut self, now_micros: i64) -> Vec<RtpInfo> {
-        self.ahead = Some(self.subscription.read(&mut self.batch));
+        let batch = self.reading.read();
         let rate = |track| self.reader.tracks().find(|(id, _)| *id == track).map(|(_, track)| track.rate);
-        let shown = self.batch.iter().filter_map(|delivery| {
+        let shown = batch.iter().filter_map(|delivery| {
             let rate = rate(delivery.entry.unit.track)?;
             Some(rate.to_micros(delivery.pts(rate)))
         });
         let first = shown.min().unwrap_or(now_micros);
+        self.first = Some((batch, self.reading.resume_at.take()));
         let info = |(id, track): (TrackId, &ReaderTrack)| RtpInfo {
             track: usize::from(id.0),
             sequence: None,
@@ -123,12 +88,16 @@ impl Playing {
         self.reader.tracks().map(info).collect()
     }
 
-    /// Takes the next batch from the log and sends it. Whether there is more at once.
-    pub(super) fn pump(&mut self, outbox: &mut Outbox, counters: &SessionCounters) -> bool {
-        let mut batch = core::mem::take(&mut self.batch);
-        let state = self.ahead.take().unwrap_or_else(|| self.subscription.read(&mut batch));
-        self.resume_at = state.resume_at;
-        self.skipped += self.subscription.take_skipped();
+    /// Takes the next batch from the log and sends it.
+    pub(super) fn pump(&mut self, outbox: &mut Outbox, counters: &SessionCounters) {
+        let mut batch = match self.first.take() {
+            Some((batch, resume_at)) => {
+                self.reading.resume_at = resume_at;
+                self.reading.wake();
+                batch
+            }
+            None => self.reading.read(),
+        };
         let mut sent = 0;
         for delivery in batch.drain(..) {
             let Some((id, rewritten)) = self.reader.rewrite(&delivery) else { continue };
@@ -138,13 +107,11 @@ impl Playing {
             }
             sent += self.send(id, &rewritten, outbox, counters);
         }
-        // A burst's room is given back: thousands of readers must not keep theirs.
-        self.batch = if batch.capacity() > BATCH_KEPT { Vec::new() } else { batch };
-        self.subscription.count_sent(sent);
+        self.reading.recycle(batch);
+        self.reading.subscription.count_sent(sent);
         if !self.is_interleaved() {
             SessionCounters::add(&counters.outbound_bytes, sent);
         }
-        state.more
     }
 
     fn send(&mut self, id: TrackId, rewritten: &Rewritten, outbox: &mut Outbox, counters: &SessionCounters) -> usize {
@@ -216,9 +183,6 @@ impl Playing {
 
 /// The canonical name in reports. One for all: it says nothing about the machine.
 pub(super) const CNAME: &str = "weft";
-
-/// Deliveries whose room is kept between batches.
-const BATCH_KEPT: usize = 8;
 
 fn send_rtcp(carrier: &mut Carrier, id: TrackId, channel: u8, packet: Vec<u8>, outbox: &mut Outbox) {
     match carrier {

@@ -13,8 +13,8 @@ use weft_proto::rtp::{Format, Verdict, rtcp};
 use weft_proto::sdp::MediaDescription;
 use weft_proto::time::Now;
 
-use super::stats::SessionCounters;
 use crate::ingress::rtp::{Expected, RtpIngress};
+use crate::session::record::SessionCounters;
 
 /// How long packets that come out of order over UDP are waited for.
 const REORDER_WAIT: Duration = Duration::from_millis(100);

@@ -11,14 +11,15 @@ const CSEQ: &str = "1";
 impl Session {
     /// The node is being drained. RFC 2326 section 10.10 lets a server name another one; whoever does not understand that stays
     /// until it is sent away. Where nobody has said under what name clients reach the other nodes, nothing is asked.
-    pub(super) fn ask_to_go(&mut self, who: &str) {
-        let Some((host, port)) = self.door.shared.fabric.elsewhere().zip(self.wire.local_port()) else { return };
-        let scheme = if self.secure { "rtsps" } else { "rtsp" };
+    pub(super) fn redirect(&mut self, who: &str) {
+        let Some(host) = self.connection.services.fabric.elsewhere() else { return };
+        let port = self.connection.accepted.local_port;
+        let scheme = if self.connection.accepted.is_encrypted { "rtsps" } else { "rtsp" };
         let path = self.machine.path();
         // An IPv6 address stands in brackets (RFC 3986 section 3.2.2).
         let host = if host.contains(':') { format!("[{host}]") } else { host };
         let location = format!("{scheme}://{host}:{port}/{path}");
-        info!(path, peer = %self.peer, %location, "{who} asked to go on at another node");
+        info!(path, peer = %self.record.peer, %location, "{who} asked to go on at another node");
         let request = Request::new(Method::Redirect, location.clone())
             .with("CSeq", CSEQ)
             .with("Session", self.machine.session_id())

@@ -112,7 +112,7 @@ impl Pull {
     /// The source as the fabric describes it.
     pub fn info(&self) -> SessionInfo {
         let identity = Identity { user: String::new(), address: None };
-        SessionInfo { kind: self.config.protocol.kind(), id: String::new(), identity }
+        SessionInfo { kind: self.config.kind.name, id: String::new(), identity }
     }
 
     /// Does a step that must not take longer than the server may be silent, or be stopped meanwhile.

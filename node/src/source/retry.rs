@@ -11,7 +11,7 @@ use super::{Pull, SourceEnd};
 
 /// Pulls until it is enough. A source that fails is tried again, sooner than MediaMTX does it after 5 s.
 pub async fn keep(pull: Pull, attempt: impl AsyncFn(&Pull) -> SourceEnd) {
-    let (path, kind) = (&pull.path, pull.config.protocol.kind());
+    let (path, kind) = (&pull.path, pull.config.kind.name);
     info!(%path, source = kind, "source started");
     let mut pauses = Pauses::default();
     loop {
@@ -53,7 +53,7 @@ async fn watched(pull: &Pull, attempt: impl Future<Output = SourceEnd>) -> Sourc
         if by_now != 0 && by_now != before {
             pull.record.mend();
             if pull.record.told.lock().is_well(Instant::now()) {
-                info!(path = %pull.path, source = pull.config.protocol.kind(), "source is well again");
+                info!(path = %pull.path, source = pull.config.kind.name, "source is well again");
             }
         }
     }

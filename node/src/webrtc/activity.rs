@@ -6,7 +6,6 @@ use weft_proto::media::{Track, Tracks};
 use weft_proto::rtp::header::is_rtcp;
 use weft_proto::time::Now;
 
-use super::door::Shared;
 use super::end::End;
 use super::gathering::Gathering;
 use super::offer::Wanted;
@@ -14,7 +13,8 @@ use super::outgoing::Outgoing;
 use super::playing::Playing;
 use super::publishing::Publishing;
 use super::secure::Secure;
-use super::stats::{SessionCounters, SessionRecord};
+use super::server::WebrtcServer;
+use crate::session::record::{SessionCounters, SessionRecord};
 
 /// See the module.
 pub(super) enum Activity {
@@ -71,7 +71,7 @@ impl Activity {
     /// Publishes when something of all tracks has come, or of those that will come.
     pub(super) async fn publish_gathered(
         &mut self,
-        shared: &Shared,
+        server: &WebrtcServer,
         record: &SessionRecord,
         now: Now,
     ) -> Result<(), End> {
@@ -80,17 +80,17 @@ impl Activity {
         let (heard, silent, held) = gathering.finish();
         if !silent.is_empty() {
             let tracks = labels(silent.iter().map(|line| &line.track));
-            info!(path = record.path, peer = %record.peer, protocol = "WebRTC", tracks, "tracks left out, nothing comes of them");
+            info!(path = record.status().path, peer = %record.peer, protocol = "WebRTC", tracks, "tracks left out, nothing comes of them");
         }
         wanted.lines = heard;
-        let within = shared.config().handshake_timeout;
-        let published = tokio::time::timeout(within, wanted.publish(&shared.fabric, record)).await;
+        let within = server.settings.load().handshake_timeout;
+        let published = tokio::time::timeout(within, wanted.publish(&server.services.fabric, record)).await;
         let published = published.map_err(|_| End::TimedOut("the path is not given"))?;
         let publication = published.map_err(|error| End::Refused(error.to_string()))?;
         let waits = !publication.is_active();
         let lines = core::mem::take(&mut wanted.lines);
         let tracks = labels(lines.iter().map(|line| &line.track));
-        info!(path = record.path, peer = %record.peer, protocol = "WebRTC", tracks, "{} joined", if waits { "standby" } else { "publisher" });
+        info!(path = record.status().path, peer = %record.peer, protocol = "WebRTC", tracks, "{} joined", if waits { "standby" } else { "publisher" });
         let mut publishing = Box::new(Publishing::new(publication, lines, now));
         publishing.take_held(held, &record.counters).map_err(|_| End::Fabric(EndReason::Replaced))?;
         *self = Self::Publishing(publishing);
@@ -100,7 +100,7 @@ impl Activity {
     /// When [`Self::handle_timeout`] is due.
     pub(super) fn next_timeout(&self) -> Option<Now> {
         match self {
-            Self::Playing(playing) => playing.resume_at(),
+            Self::Playing(playing) => playing.reading.resume_at,
             Self::Publishing(publishing) => publishing.next_timeout(),
             Self::Waiting(_, gathering) => gathering.as_ref().and_then(Gathering::until),
         }
@@ -117,7 +117,7 @@ impl Activity {
             Self::Publishing(publishing) => publishing
                 .handle_timeout(now, &mut |packet| out.push_rtcp(packet, secure, counters))
                 .map_err(|_| End::Fabric(EndReason::Replaced))?,
-            Self::Playing(playing) => playing.resume(now),
+            Self::Playing(playing) => playing.reading.resume(now),
             Self::Waiting(..) => {}
         }
         Ok(())
@@ -143,7 +143,7 @@ impl Activity {
     /// Why a reader's stream is over, if it is.
     pub(super) fn ended(&self) -> Option<EndReason> {
         match self {
-            Self::Playing(playing) => playing.ended(),
+            Self::Playing(playing) => playing.reading.subscription.ended(),
             Self::Waiting(..) | Self::Publishing(_) => None,
         }
     }

@@ -6,12 +6,13 @@ use std::io;
 use weft_cluster::path::EndReason;
 
 use super::secure::Broken;
+use crate::session::record::StopReason;
 
 /// Why a session ended.
 #[derive(Debug)]
 pub(super) enum End {
-    /// The browser said so over HTTP.
-    Deleted,
+    /// It was stopped through its record.
+    Stopped(StopReason),
     /// It cannot be trusted, or said so by itself.
     Secure(Broken),
     /// No way was found.
@@ -33,7 +34,7 @@ pub(super) enum End {
 impl fmt::Display for End {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Deleted => f.write_str("ended by the client"),
+            Self::Stopped(reason) => f.write_str(reason.as_str()),
             Self::Secure(error) => write!(f, "{error}"),
             Self::NoWay => f.write_str("the client found no way to the UDP port (a firewall, or a missing address)"),
             Self::NoKeys => f.write_str("the client found a way, and did not agree on keys"),

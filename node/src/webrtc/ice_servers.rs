@@ -1,8 +1,8 @@
 //! The STUN and TURN servers that this node asks itself: which they are, and what they have said so far. Answers to clients have
 //! that in them. [`stun`] and [`turn`] ask.
 
-pub mod stun;
-pub mod turn;
+pub(crate) mod stun;
+pub(crate) mod turn;
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
@@ -15,7 +15,7 @@ use tracing::warn;
 use weft_proto::webrtc::answer::{Candidate, Origin};
 use weft_proto::webrtc::server_url::{ServerKind, ServerTransport, ServerUrl};
 
-use super::door::IceServer;
+use super::config::IceServer;
 
 /// A server that is to be asked.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,7 +44,7 @@ struct Gathering {
 
 /// All servers that this node asks itself.
 #[derive(Debug)]
-pub struct IceServers {
+pub(crate) struct IceServers {
     wanted: watch::Sender<Arc<[Wanted]>>,
     gathering: watch::Sender<Gathering>,
     /// Whom TURN servers are to let through, and for how many sessions.
@@ -108,7 +108,7 @@ impl Default for IceServers {
 impl IceServers {
     /// Asks these from now on, and no others. `has_udp`: there is a port for media that STUN servers can see. Answers wait for new
     /// ones for `timeout`.
-    pub fn set(&self, servers: &[IceServer], has_udp: bool, timeout: Duration) {
+    pub(crate) fn set(&self, servers: &[IceServer], has_udp: bool, timeout: Duration) {
         let is_asked = |wanted: &Wanted| has_udp || wanted.url.kind == ServerKind::Turn;
         let wanted: Arc<[Wanted]> = servers.iter().filter_map(wanted).filter(is_asked).collect();
         if *self.wanted.borrow() == wanted {

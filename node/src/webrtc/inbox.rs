@@ -8,7 +8,7 @@ use futures_util::task::AtomicWaker;
 use parking_lot::Mutex;
 use weft_proto::webrtc::ice::Way;
 
-use super::session::Order;
+use super::session::IceRestart;
 
 /// Datagrams that wait for a session. A publisher of 50 Mbit/s sends 4,500 a second: 2,048 are half a second.
 const INBOX_MAX: usize = 2048;
@@ -37,26 +37,26 @@ pub(super) struct Inbox {
 #[derive(Debug, Default)]
 struct Waiting {
     datagrams: Vec<Datagram>,
-    /// Each comes with a request by HTTP, which waits for what comes of it or ends the session.
-    orders: Vec<Order>,
+    /// Each comes with a request by HTTP, which waits for what comes of it.
+    restarts: Vec<IceRestart>,
 }
 
 /// What has come for a session.
 #[derive(Debug)]
 pub(super) enum Came {
-    /// Something is wanted of it. Goes first.
-    Order(Order),
+    /// ICE is to begin anew. Goes first.
+    Restart(IceRestart),
     /// All datagrams that have waited.
     Datagrams,
 }
 
 impl Inbox {
-    /// Takes an order, or all datagrams that wait, which are put into `out`, or arranges to be woken.
+    /// Takes a restart, or all datagrams that wait, which are put into `out`, or arranges to be woken.
     pub(super) fn poll(&self, cx: &Context<'_>, out: &mut Vec<Datagram>) -> Poll<Came> {
         self.waker.register(cx.waker());
         let mut waiting = self.waiting.lock();
-        if !waiting.orders.is_empty() {
-            return Poll::Ready(Came::Order(waiting.orders.remove(0)));
+        if !waiting.restarts.is_empty() {
+            return Poll::Ready(Came::Restart(waiting.restarts.remove(0)));
         }
         if waiting.datagrams.is_empty() {
             return Poll::Pending;
@@ -65,13 +65,13 @@ impl Inbox {
         Poll::Ready(Came::Datagrams)
     }
 
-    /// Wants something of the session. Whether it will hear of that; what it has not taken when it ends is dropped.
-    pub(super) fn order(&self, order: Order) -> bool {
+    /// Asks the session to restart ICE. Whether it will hear of that; what it has not taken when it ends is dropped.
+    pub(super) fn restart(&self, restart: IceRestart) -> bool {
         let mut waiting = self.waiting.lock();
         if self.is_closed() {
             return false;
         }
-        waiting.orders.push(order);
+        waiting.restarts.push(restart);
         drop(waiting);
         self.waker.wake();
         true
@@ -125,6 +125,12 @@ mod tests {
         Datagram { way, bytes: Bytes::copy_from_slice(&[byte]) }
     }
 
+    fn restart(ufrag: &str) -> IceRestart {
+        let mut remote = super::super::ways::new_credentials();
+        remote.ufrag = ufrag.into();
+        IceRestart { remote, answer: tokio::sync::oneshot::channel().0 }
+    }
+
     fn poll(inbox: &Inbox) -> (Poll<Came>, Vec<u8>) {
         let mut out = Vec::new();
         let came = inbox.poll(&Context::from_waker(noop_waker_ref()), &mut out);
@@ -136,10 +142,12 @@ mod tests {
         let inbox = Inbox::default();
         assert!(matches!(poll(&inbox), (Poll::Pending, none) if none.is_empty()));
         inbox.deliver(&mut vec![datagram(1), datagram(2)]);
-        assert!(inbox.order(Order::Kick) && inbox.order(Order::End));
-        assert!(matches!(poll(&inbox), (Poll::Ready(Came::Order(Order::Kick)), none) if none.is_empty()));
+        assert!(inbox.restart(restart("first")) && inbox.restart(restart("second")));
+        assert!(
+            matches!(poll(&inbox), (Poll::Ready(Came::Restart(one)), none) if one.remote.ufrag == "first" && none.is_empty())
+        );
         inbox.deliver(&mut vec![datagram(3)]);
-        assert!(matches!(poll(&inbox).0, Poll::Ready(Came::Order(Order::End))));
+        assert!(matches!(poll(&inbox).0, Poll::Ready(Came::Restart(one)) if one.remote.ufrag == "second"));
         assert!(matches!(poll(&inbox), (Poll::Ready(Came::Datagrams), all) if all == [1, 2, 3]));
         assert!(poll(&inbox).0.is_pending());
     }
@@ -149,10 +157,10 @@ mod tests {
         let inbox = Inbox::default();
         let (answer, mut answered) = tokio::sync::oneshot::channel();
         let credentials = super::super::ways::new_credentials();
-        assert!(inbox.order(Order::Restart(credentials, answer)));
+        assert!(inbox.restart(IceRestart { remote: credentials, answer }));
         inbox.close();
         assert!(matches!(answered.try_recv(), Err(tokio::sync::oneshot::error::TryRecvError::Closed)));
-        assert!(!inbox.order(Order::End));
+        assert!(!inbox.restart(restart("late")));
         inbox.deliver(&mut vec![datagram(1)]);
         assert!(poll(&inbox).0.is_pending());
     }

@@ -1,4 +1,4 @@
-//! The WebRTC door: WHIP and WHEP over HTTP, media over one UDP port.
+//! WebRTC: WHIP and WHEP over HTTP, media over one UDP port.
 //!
 //! [`request`] says what an HTTP request comes to, and [`ice_session`] which ICE session it means; [`session`] is one browser from its offer to its end: [`secure`] makes its
 //! packets its own, with [`srtp`] for what is sent, [`ways`] knows where they go, [`playing`] sends, each track over a [`line`],
@@ -6,12 +6,14 @@
 //! is reached, [`relay`] is media through them. [`source`] is the other end: streams that this node pulls by WHEP.
 
 mod activity;
+mod api;
+mod config;
 mod data;
-pub mod door;
 mod end;
 mod flow;
 mod gathering;
-pub mod ice_servers;
+mod host_candidates;
+mod ice_servers;
 mod ice_session;
 mod inbox;
 mod line;
@@ -21,17 +23,18 @@ mod outgoing;
 mod page;
 mod playing;
 mod publishing;
+mod record;
 mod relay;
 mod repair;
 mod request;
 mod respond;
 mod secure;
 mod sending;
+mod server;
 mod session;
-pub mod source;
+mod source;
 mod srtp;
-mod stats;
-pub mod tcp;
+mod tcp;
 mod ways;
 
 /// The name that descriptions and reports say of what this node sends (RFC 3550 section 6.5.1).
@@ -40,7 +43,6 @@ const CNAME: &str = "weft";
 /// The header by which another node that pulls says that it takes B-frames: it does not show them, and players of other protocols can.
 const TAKES_REORDERED: &str = "weft-takes-reordered";
 
-pub use door::{Door, DoorConfig, IceServer, Shared};
-pub use mux::Mux;
-pub use secure::Certificate;
-pub use stats::{Role, SessionCounters, SessionRecord, Sessions};
+#[cfg(test)]
+pub(crate) use config::IceServer;
+pub use server::WebrtcServer;

@@ -21,7 +21,7 @@ use crate::worker::udp::UdpPort;
 
 /// Who gets which datagrams.
 #[derive(Debug, Default)]
-pub struct Mux {
+pub(crate) struct Mux {
     /// By the name fragment that this end has said.
     names: RwLock<HashMap<Box<str>, Arc<Inbox>>>,
     /// By addresses that are proven.
@@ -196,7 +196,7 @@ impl Mux {
     }
 
     /// Gives what comes in at a socket to its sessions, for ever. What is nobody's is dropped: nobody is answered who is not known.
-    pub async fn receive(&self, port: &UdpPort) {
+    pub(crate) async fn receive(&self, port: &UdpPort) {
         let batch = std::cell::RefCell::new(Batch::default());
         let take = |from, to, bytes: Bytes| {
             let way = Way { from: Local::Udp(to), to: from };

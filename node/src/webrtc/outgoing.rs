@@ -13,7 +13,7 @@ use weft_proto::webrtc::ice::{From as Local, Way};
 use super::mux::Mux;
 use super::secure::Secure;
 use super::srtp::Index;
-use super::stats::SessionCounters;
+use crate::session::record::SessionCounters;
 use crate::worker::udp::{UdpPort, gso_runs};
 
 /// What a session sends: the packets of a turn one behind the other, so that those of one size leave together.

@@ -1,11 +1,9 @@
 //! The reading half of a session: deliveries of the fabric to protected packets.
 
-use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use weft_cluster::Subscription;
-use weft_cluster::path::EndReason;
 use weft_cluster::stream::Delivery;
 use weft_proto::media::{Codec, TrackId};
 use weft_proto::rtp::rtcp::TransportFeedback;
@@ -20,9 +18,9 @@ use super::outgoing::Outgoing;
 use super::repair::Repair;
 use super::secure::Secure;
 use super::sending::{Left, Sending, Unit};
-use super::stats::SessionCounters;
 use crate::egress::rtp_reader::{Numbered, RtpReader};
-use crate::worker::{Bell, Listening};
+use crate::session::reading::Reading;
+use crate::session::record::SessionCounters;
 
 /// Bytes of a message of metadata; browsers take 256 KB.
 const MESSAGE_BYTES_MAX: usize = 64 << 10;
@@ -36,21 +34,17 @@ const REPAIR_BYTES: usize = 1 << 20;
 
 /// A session that reads.
 pub(super) struct Playing {
-    subscription: Subscription,
-    _listening: Listening,
-    pub(super) bell: Rc<Bell>,
+    /// Its `resume_at` is set while the burst is paced, or pictures wait.
+    pub(super) reading: Reading,
     reader: RtpReader,
     sending: Sending,
     /// Tracks that go over data channels, each with what has come of its next message.
     data: Vec<(TrackId, BytesMut)>,
     /// Messages that are to go there.
     messages: Vec<(TrackId, Bytes)>,
-    batch: Vec<Delivery>,
     started: bool,
     reordered: Reordered,
-    /// Read again at this time: the burst is paced, or pictures wait.
-    resume_at: Option<Now>,
-    /// Until then sound goes on, as it comes.
+    /// Sound goes on, as it comes, before `resume_at`.
     sound_goes_on: bool,
     /// There is something that goes on while pictures wait.
     has_independent: bool,
@@ -59,7 +53,6 @@ pub(super) struct Playing {
     can_repair: bool,
     /// A group is given again: its packets are kept, for they were given long ago, and sound goes on beside it.
     is_repairing: bool,
-    pub(super) skipped: u64,
 }
 
 /// Pictures that are shown in another order than they are decoded in.
@@ -73,55 +66,38 @@ pub(super) enum Reordered {
 
 impl Playing {
     pub(super) fn new(
-        subscription: Subscription,
-        listening: Listening,
-        bell: Rc<Bell>,
+        reading: Reading,
         reader: RtpReader,
         (agreed, data): (&[ReadLine], &[TrackId]),
         reordered: Reordered,
     ) -> Self {
-        let mut lines: Vec<Option<Line>> = (0..subscription.tracks().len()).map(|_| None).collect();
+        let mut lines: Vec<Option<Line>> = (0..reading.subscription.tracks().len()).map(|_| None).collect();
         for (id, track) in reader.tracks() {
             let found = agreed.iter().find(|line| line.track == id);
             lines[usize::from(id.0)] = found.map(|line| Line::new(line.format.clone(), track.line));
         }
-        let pictures: Vec<TrackId> = pictures(&subscription).collect();
+        let pictures: Vec<TrackId> = pictures(&reading.subscription).collect();
         let has_independent = !data.is_empty() || agreed.iter().any(|line| !pictures.contains(&line.track));
         let reports = agreed.iter().any(|line| line.format.transport_cc);
         Self {
-            subscription,
-            _listening: listening,
-            bell,
+            reading,
             reader,
             sending: Sending::new(lines, Flow::new(reports)),
             data: data.iter().map(|track| (*track, BytesMut::new())).collect(),
             messages: Vec::new(),
-            batch: Vec::new(),
             started: false,
             reordered,
-            resume_at: None,
             sound_goes_on: false,
             has_independent,
             repair: Repair::default(),
             can_repair: pictures.len() == 1,
             is_repairing: false,
-            skipped: 0,
         }
     }
 
     /// Keys are agreed: media goes, once the reader is ready for it.
     pub(super) fn begin(&mut self, now: Now) {
-        self.resume_at = Some(now.after(RECEIVER_READY));
-    }
-
-    /// Why it is over, if it is.
-    pub(super) fn ended(&self) -> Option<EndReason> {
-        self.subscription.ended()
-    }
-
-    /// Whether the reader is to be sent away; once.
-    pub(super) fn take_drain(&self) -> bool {
-        self.subscription.take_drain()
+        self.reading.resume_at = Some(now.after(RECEIVER_READY));
     }
 
     /// Takes the next batch from the log. Whether there is more at once; `None` when this receiver cannot show what comes.
@@ -132,21 +108,19 @@ impl Playing {
         counters: &SessionCounters,
         now: Now,
     ) -> Option<bool> {
-        let mut batch = core::mem::take(&mut self.batch);
+        let mut batch = self.reading.empty_batch();
         let left = self.sending.send_held((secure, out), now);
         self.count(left, counters, now);
         let (waiting, data_is_ahead) = (self.pictures_wait_until(now), self.sound_goes_on);
         let mut state = match waiting {
-            Some(_) => self.subscription.read_independent(&mut batch),
-            None => self.subscription.read_within(self.sending.flow.room(now), &mut batch),
+            Some(_) => self.reading.subscription.read_independent(&mut batch),
+            None => self.reading.subscription.read_within(self.sending.flow.room(now), &mut batch),
         };
         let is_paced = state.resume_at.is_some();
         if is_paced && self.is_repairing {
-            state.more = self.subscription.read_independent(&mut batch).more;
+            state.more = self.reading.subscription.read_independent(&mut batch).more;
         }
-        let skipped = self.subscription.take_skipped();
-        if skipped > 0 {
-            self.skipped += skipped;
+        if self.reading.note_skips() {
             // Half of a message is none.
             self.data.iter_mut().filter(|_| !data_is_ahead).for_each(|(_, message)| message.clear());
         }
@@ -163,30 +137,16 @@ impl Playing {
             let left = self.send(numbered, &delivery, (secure, out), now);
             self.count(left, counters, now);
         }
-        // A burst's room is given back: thousands of readers must not keep theirs.
-        self.batch = if batch.capacity() > BATCH_KEPT { Vec::new() } else { batch };
+        self.reading.recycle(batch);
         let full = self.sending.flow.full_until(now);
         self.sound_goes_on = self.has_independent && (!is_paced || self.is_repairing);
-        self.resume_at = state.resume_at.max(waiting).max(full);
+        self.reading.resume_at = state.resume_at.max(waiting).max(full);
         Some(state.more)
     }
 
     /// Whether it may be read now: nothing has to wait, or sound goes on, or a new random access point ends the waiting.
     pub(super) const fn may_read(&self) -> bool {
-        self.resume_at.is_none() || self.sound_goes_on || self.repair.is_waiting()
-    }
-
-    /// When it is to be read though nothing has come.
-    pub(super) const fn resume_at(&self) -> Option<Now> {
-        self.resume_at
-    }
-
-    /// Goes on, if it is time.
-    pub(super) fn resume(&mut self, now: Now) {
-        if self.resume_at.is_some_and(|at| at <= now) {
-            self.resume_at = None;
-            self.bell.ring();
-        }
+        self.reading.resume_at.is_none() || self.sound_goes_on || self.repair.is_waiting()
     }
 
     /// Until when pictures wait, sound going on: the way is full, or the reader has lost what they refer to.
@@ -196,10 +156,10 @@ impl Playing {
         }
         if let Some(due) = self.repair.due_at() {
             let bytes = self.sending.flow.bytes_per_second().unwrap_or(REPAIR_BYTES);
-            if self.subscription.repair(false, bytes) {
+            if self.reading.subscription.repair(false, bytes) {
                 self.repair.over(now);
             } else if now >= due {
-                self.is_repairing = self.subscription.repair(true, bytes);
+                self.is_repairing = self.reading.subscription.repair(true, bytes);
                 self.repair.over(now);
             } else {
                 return Some(due);
@@ -211,7 +171,7 @@ impl Playing {
     /// Puts a unit of metadata into its message, which ends with the marker (RFC 6597 section 4.2). Whether it is one.
     fn take_data(&mut self, delivery: &Delivery) -> bool {
         let unit = &delivery.entry.unit;
-        let current = self.subscription.map_tracks(&delivery.entry.tracks);
+        let current = self.reading.subscription.map_tracks(&delivery.entry.tracks);
         let joined = current.get(usize::from(unit.track.0)).copied().flatten();
         let Some((track, message)) = self.data.iter_mut().find(|(track, _)| Some(*track) == joined) else {
             return false;
@@ -251,7 +211,7 @@ impl Playing {
         if left.group_goes_on {
             self.repair.goes_on(now);
         }
-        self.subscription.count_sent(left.bytes);
+        self.reading.subscription.count_sent(left.bytes);
         SessionCounters::add(&counters.outbound_packets, left.packets);
     }
 
@@ -294,26 +254,26 @@ impl Playing {
     fn hear_feedback(&mut self, feedback: &TransportFeedback<'_>, now: Now) {
         let is_back = self.sending.flow.hear(feedback, now);
         if is_back {
-            self.resume_at = None;
-            self.bell.ring();
+            self.reading.resume_at = None;
+            self.reading.wake();
         }
     }
 
     /// The reader wants a random access point.
     fn wish(&mut self, now: Now) {
         if self.repair.wish(now) {
-            self.subscription.want_keyframe();
+            self.reading.subscription.want_keyframe();
         }
         if !self.can_repair {
             self.repair.over(now);
         } else if self.repair.is_waiting() {
-            self.bell.ring();
+            self.reading.wake();
         }
     }
 
     /// Whether a source is a picture's.
     fn is_picture(&self, ssrc: u32) -> bool {
-        let mut pictures = pictures(&self.subscription).filter_map(|id| self.sending.line(id));
+        let mut pictures = pictures(&self.reading.subscription).filter_map(|id| self.sending.line(id));
         pictures.any(|line| line.ssrc() == ssrc)
     }
 
@@ -337,9 +297,6 @@ impl Playing {
 fn pictures(subscription: &Subscription) -> impl Iterator<Item = TrackId> + '_ {
     subscription.tracks().iter().filter(|(_, track)| track.codec.has_dependent_units()).map(|(id, _)| id)
 }
-
-/// Deliveries whose room is kept between batches.
-const BATCH_KEPT: usize = 8;
 
 impl Reordered {
     /// Notes a unit; `None` when it comes after one that is shown later.

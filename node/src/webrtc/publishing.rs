@@ -17,8 +17,8 @@ use weft_proto::webrtc::missing::{Missing, WAIT};
 use weft_proto::webrtc::negotiate::PublishLine;
 
 use super::CNAME;
-use super::stats::SessionCounters;
 use crate::ingress::rtp::{Expected, RtpIngress};
+use crate::session::record::SessionCounters;
 
 /// Keyframes are asked for no more often: a round trip to the other side of the world, and the time to make one.
 const KEYFRAME_EVERY_LEAST: Duration = Duration::from_millis(500);

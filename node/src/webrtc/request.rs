@@ -17,17 +17,18 @@ use weft_proto::webrtc::description::{self, Credentials, DESCRIPTION_BYTES_MAX};
 use weft_proto::webrtc::fragment::{self, FRAGMENT_BYTES_MAX};
 
 use super::TAKES_REORDERED;
-use super::door::{Door, Shared};
 use super::ice_session::{Said, entity_tag};
 use super::offer::{self, Opened};
 use super::page;
+use super::record::{Details, KIND, fits};
 use super::respond::{
     Answer, Failure, LEFT_OUT, finish, link_alternate, link_ice_servers, located, nothing, ok, preflight,
 };
-use super::session::Order;
-use super::stats::{Role, SessionRecord};
+use super::server::{LocalServer, WebrtcServer};
+use super::session::IceRestart;
 use crate::auth::web::Shown;
-use crate::auth::{Action, AuthRequest, Decision, Protocol};
+use crate::session::permit::{Permit, PermitRequest, Refusal, Role};
+use crate::session::record::{SessionRecord, StopReason};
 use crate::telemetry::refusals::Refused;
 use crate::web::{self, Body};
 
@@ -73,13 +74,13 @@ pub(super) struct Asking {
 }
 
 /// Answers a request.
-pub(super) async fn answer<B>(door: Rc<Door>, request: Request<B>, peer: SocketAddr, secure: bool) -> Answer
+pub(super) async fn answer<B>(site: Rc<LocalServer>, request: Request<B>, peer: SocketAddr, secure: bool) -> Answer
 where
     B: http_body::Body + Unpin,
 {
-    let asking = Asking::new(&door.shared, &request, peer, secure);
-    let mut response = asking.serve(&door, request.into_body()).await.unwrap_or_else(Answer::from);
-    finish(response.headers_mut(), &door.shared.config().allow_origins, asking.origin.as_ref());
+    let asking = Asking::new(&site.server, &request, peer, secure);
+    let mut response = asking.serve(&site, request.into_body()).await.unwrap_or_else(Answer::from);
+    finish(response.headers_mut(), &site.server.settings.load().allow_origins, asking.origin.as_ref());
     response
 }
 
@@ -115,11 +116,14 @@ impl Target {
 }
 
 impl Asking {
-    fn new<B>(shared: &Shared, request: &Request<B>, peer: SocketAddr, secure: bool) -> Self {
+    fn new<B>(server: &WebrtcServer, request: &Request<B>, peer: SocketAddr, secure: bool) -> Self {
         let headers = request.headers();
         let text = |name| headers.get(name).and_then(|value| value.to_str().ok()).map(str::to_owned);
         Self {
-            peer: SocketAddr::new(shared.client(peer.ip(), headers), peer.port()),
+            peer: SocketAddr::new(
+                web::client(peer.ip(), headers, &server.settings.load().trusted_proxies),
+                peer.port(),
+            ),
             secure,
             port: web::port(request, secure),
             prefix: web::prefix(headers).to_owned(),
@@ -135,7 +139,7 @@ impl Asking {
         }
     }
 
-    async fn serve<B>(&self, door: &Rc<Door>, body: B) -> Result<Answer, Failure>
+    async fn serve<B>(&self, site: &Rc<LocalServer>, body: B) -> Result<Answer, Failure>
     where
         B: http_body::Body + Unpin,
     {
@@ -143,9 +147,9 @@ impl Asking {
         let is_get = matches!(self.method, Method::GET | Method::HEAD);
         match target {
             Target::Endpoint(path, role) => match self.method {
-                Method::OPTIONS => Ok(self.options(&door.shared, &path, role)),
+                Method::OPTIONS => Ok(self.options(&site.server, &path, role).await),
                 Method::POST => {
-                    self.offer(door, path, role, body).await.inspect_err(|failure| self.refused(role, failure))
+                    self.offer(site, path, role, body).await.inspect_err(|failure| self.refused(role, failure))
                 }
                 Method::GET | Method::HEAD => Ok(nothing()),
                 _ => Err(Failure::Method),
@@ -156,21 +160,21 @@ impl Asking {
                     preflight(response.headers_mut());
                     Ok(response)
                 }
-                Method::PATCH => self.change(&door.shared, secret, role, body).await,
-                Method::DELETE => end(&door.shared, secret, role),
+                Method::PATCH => self.change(&site.server, secret, role, body).await,
+                Method::DELETE => end(&site.server, secret, role),
                 // Without content, and no error (RFC 9725 section 4.1).
-                Method::GET | Method::HEAD => find(&door.shared, secret, role).map(|_| nothing()),
+                Method::GET | Method::HEAD => find(&site.server, secret, role).map(|_| nothing()),
                 _ => Err(Failure::Method),
             },
             Target::Script(Role::Reader) if is_get => Ok(page::reader_script()),
             Target::Script(Role::Publisher) if is_get => Ok(page::publisher_script()),
             Target::Bare if is_get => Ok(located(StatusCode::FOUND, &web::folder(&self.path, &self.query))),
             Target::Reader(path) if is_get => {
-                self.authorize(&door.shared, &path, Role::Reader)?;
+                self.permit(&site.server, &path, Role::Reader).await?;
                 Ok(page::reader())
             }
             Target::Publisher(path) if is_get => {
-                self.authorize(&door.shared, &path, Role::Publisher)?;
+                self.permit(&site.server, &path, Role::Publisher).await?;
                 Ok(page::publisher())
             }
             _ if self.method == Method::OPTIONS => {
@@ -183,45 +187,46 @@ impl Asking {
     }
 
     /// What a browser may ask, and for whoever may go on which servers help.
-    fn options(&self, shared: &Shared, path: &PathName, role: Role) -> Answer {
+    async fn options(&self, server: &WebrtcServer, path: &PathName, role: Role) -> Answer {
         let mut response = nothing();
         preflight(response.headers_mut());
         response.headers_mut().insert("accept-post", HeaderValue::from_static(SDP));
         // Not to everybody: there may be passwords in them. Browsers show pages no headers of what they ask in advance.
-        if self.authorize(shared, path, role).is_ok() {
-            link_ice_servers(response.headers_mut(), &shared.config().ice_servers);
+        if self.permit(server, path, role).await.is_ok() {
+            link_ice_servers(response.headers_mut(), &server.settings.load().ice_servers);
         }
         response
     }
 
     fn refused(&self, role: Role, failure: &Failure) {
-        let who = if role == Role::Reader { "reader" } else { "publisher" };
         if let Some(why) = failure.why() {
-            Refused { who, protocol: "WebRTC", path: &self.path, peer: self.peer }.because(why);
+            Refused { who: role.as_str(), protocol: KIND.protocol, path: &self.path, peer: self.peer }.because(why);
         }
     }
 
-    async fn offer<B>(&self, door: &Rc<Door>, path: PathName, role: Role, body: B) -> Result<Answer, Failure>
+    async fn offer<B>(&self, site: &Rc<LocalServer>, path: PathName, role: Role, body: B) -> Result<Answer, Failure>
     where
         B: http_body::Body + Unpin,
     {
-        let shared = &door.shared;
+        let server = &site.server;
         if !is_type(&self.content_type, SDP) {
             return Err(Failure::Format(SDP));
         }
-        let user = self.authorize(shared, &path, role)?;
-        if let Some(elsewhere) = self.elsewhere(&shared.fabric).filter(|_| shared.fabric.is_draining()) {
+        let permit = self.permit(server, &path, role).await?;
+        if let Some(elsewhere) =
+            self.elsewhere(&server.services.fabric).filter(|_| server.services.fabric.is_draining())
+        {
             return Ok(located(StatusCode::TEMPORARY_REDIRECT, &elsewhere));
         }
-        if !shared.sessions.has_room(self.peer.ip()) {
+        if !fits(&server.sessions, self.peer.ip(), 1) {
             return Err(offer::full());
         }
         let sdp = whole_soon(body, DESCRIPTION_BYTES_MAX).await?;
         let offer = description::parse(&sdp).map_err(|error| Failure::Bad(error.to_string()))?;
-        shared.ice_servers.gathered().await;
+        server.ice_servers.gathered().await;
         let opened = match role {
-            Role::Reader => offer::read(door, self, path, user, &offer).await,
-            Role::Publisher => offer::publish(door, self, path, user, &offer),
+            Role::Reader => offer::read(site, self, permit, &offer).await,
+            Role::Publisher => offer::publish(site, self, permit, &offer),
         };
         let Opened { record, answer, entity_tag, left_out } = opened?;
         let mut response = ok(SDP, Body::from(answer));
@@ -229,7 +234,7 @@ impl Asking {
         let headers = response.headers_mut();
         for (name, value) in [
             // From the root: OBS puts what is here behind the host, whatever it begins with.
-            (LOCATION, format!("{}{}/{}", self.prefix, self.path, record.secret)),
+            (LOCATION, format!("{}{}/{}", self.prefix, self.path, record.details.secret)),
             (ETAG, entity_tag),
             ("id".parse().map_err(|_| Failure::Method)?, record.id.to_string()),
             ("accept-patch".parse().map_err(|_| Failure::Method)?, FRAGMENT.to_owned()),
@@ -239,8 +244,8 @@ impl Asking {
         if !left_out.is_empty() {
             headers.extend(HeaderValue::from_str(&left_out).map(|left_out| (LEFT_OUT, left_out)));
         }
-        link_ice_servers(headers, &shared.config().ice_servers);
-        if let Some(elsewhere) = self.elsewhere(&shared.fabric) {
+        link_ice_servers(headers, &server.settings.load().ice_servers);
+        if let Some(elsewhere) = self.elsewhere(&server.services.fabric) {
             link_alternate(headers, &elsewhere);
         }
         Ok(response)
@@ -253,64 +258,55 @@ impl Asking {
     }
 
     /// What is said of ICE later.
-    async fn change<B>(&self, shared: &Shared, secret: Uuid, role: Role, body: B) -> Result<Answer, Failure>
+    async fn change<B>(&self, server: &WebrtcServer, secret: Uuid, role: Role, body: B) -> Result<Answer, Failure>
     where
         B: http_body::Body + Unpin,
     {
-        let record = find(shared, secret, role)?;
+        let record = find(server, secret, role)?;
         if !is_type(&self.content_type, FRAGMENT) {
             return Err(Failure::Format(FRAGMENT));
         }
         let said = whole_soon(body, FRAGMENT_BYTES_MAX).await?;
         let said = fragment::parse(&said).ok_or_else(|| Failure::Bad("the fragment is no text".into()))?;
         let heard = {
-            let mut ice = record.ice.lock();
+            let mut ice = record.details.ice.lock();
             ice.check(self.if_match.as_deref())?;
             ice.hear(said.credentials)
         };
         if heard != Said::Late {
-            record.permits.lock().add(said.addresses.iter());
+            record.details.permits.lock().add(said.addresses.iter());
         }
         let Said::Restart(remote) = heard else { return Ok(nothing()) };
         let (answer, answered) = oneshot::channel();
-        if !record.inbox.order(Order::Restart(remote, answer)) {
+        if !record.details.inbox.restart(IceRestart { remote, answer }) {
             return Err(GONE);
         }
         let answered = tokio::time::timeout(WITHIN, answered).await;
         let local = answered.map_err(|_| Failure::Later("the session is busy".into()))?.map_err(|_| GONE)?;
-        let mut response = ok(FRAGMENT, Body::from(restarted(&local, &shared.candidates())));
+        let mut response = ok(FRAGMENT, Body::from(restarted(&local, &server.candidates())));
         response.headers_mut().extend(HeaderValue::from_str(&entity_tag(&local)).map(|tag| (ETAG, tag)));
         Ok(response)
     }
 
-    /// Asks who may do it; gives the user's name.
-    fn authorize(&self, shared: &Shared, path: &PathName, role: Role) -> Result<String, Failure> {
+    async fn permit(&self, server: &WebrtcServer, path: &PathName, role: Role) -> Result<Permit, Refusal> {
         let shown = self.authorization.as_deref().and_then(Shown::parse);
-        let decision = shared.authenticator.check(&AuthRequest {
-            action: if role == Role::Reader { Action::Read } else { Action::Publish },
-            path: Some(path),
-            query: &self.query,
-            protocol: Protocol::Webrtc,
-            peer: self.peer,
-            credentials: shown.as_ref().map(Shown::credentials),
-        });
-        match decision {
-            Decision::Allow { user } => Ok(user.map_or_else(String::new, |user| user.to_string())),
-            Decision::Challenge => Err(Failure::Unauthorized { ask: true }),
-            Decision::Deny => Err(Failure::Unauthorized { ask: false }),
-        }
+        let (path, query, credentials) = (path.as_str(), &self.query, shown.as_ref().map(Shown::credentials));
+        server
+            .services
+            .permit(PermitRequest { role, path, query, protocol: KIND.protocol, peer: self.peer, credentials })
+            .await
     }
 }
 
 const GONE: Failure = Failure::NotFound("session not found");
 
-fn find(shared: &Shared, secret: Uuid, role: Role) -> Result<Arc<SessionRecord>, Failure> {
-    shared.sessions.find(&secret).filter(|record| record.role == role).ok_or(GONE)
+fn find(server: &WebrtcServer, secret: Uuid, role: Role) -> Result<Arc<SessionRecord<Details>>, Failure> {
+    server.sessions.get(secret).filter(|record| record.role() == Some(role)).ok_or(GONE)
 }
 
-fn end(shared: &Shared, secret: Uuid, role: Role) -> Result<Answer, Failure> {
-    let is_heard = find(shared, secret, role)?.inbox.order(Order::End);
-    is_heard.then(|| ok("text/plain; charset=utf-8", Body::default())).ok_or(GONE)
+fn end(server: &WebrtcServer, secret: Uuid, role: Role) -> Result<Answer, Failure> {
+    find(server, secret, role)?.stop(StopReason::Deleted);
+    Ok(ok("text/plain; charset=utf-8", Body::default()))
 }
 
 /// This end's part of a restart (RFC 9725 section 4.3.3).

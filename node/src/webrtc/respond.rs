@@ -10,8 +10,10 @@ use axum::http::header::{
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use weft_cluster::{PublishError, SubscribeError};
 
-use super::door::IceServer;
+use super::config::IceServer;
+use crate::session::permit::Refusal;
 use crate::web::{self, Body};
 
 pub(super) type Answer = Response<Body>;
@@ -56,6 +58,26 @@ impl Failure {
             Self::TooLarge => Some("the offer is too long"),
             Self::Format(_) => Some("the offer is in another format"),
             Self::Unauthorized { ask: true } | Self::Method | Self::Stale | Self::Unnamed => None,
+        }
+    }
+}
+
+impl From<Refusal> for Failure {
+    fn from(refusal: Refusal) -> Self {
+        let why = refusal.to_string();
+        match refusal {
+            Refusal::Malformed(_) => Self::Bad(why),
+            Refusal::NoCredentials | Refusal::WrongCredentials => Self::Unauthorized { ask: true },
+            Refusal::Forbidden => Self::Unauthorized { ask: false },
+            Refusal::Subscribe(SubscribeError::NoStream) => Self::NotFound("no one is publishing to this path"),
+            Refusal::Subscribe(SubscribeError::NotConfigured) | Refusal::Publish(PublishError::NotConfigured) => {
+                Self::NotFound("the path is not configured")
+            }
+            Refusal::Publish(
+                PublishError::AlreadyPublished | PublishError::PublishedElsewhere | PublishError::Pulled,
+            ) => Self::Taken(why),
+            Refusal::Unsupported(_) | Refusal::Publish(PublishError::NoRandomAccess(_)) => Self::Unusable(why),
+            Refusal::Undecided | Refusal::Publish(_) | Refusal::Subscribe(_) => Self::Later(why),
         }
     }
 }

@@ -45,7 +45,7 @@ const STRANGERS_MAX: usize = 64;
 const PEER: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 1);
 
 /// What this node shows in DTLS: one certificate for all sessions, made when the node starts.
-pub struct Certificate {
+pub(crate) struct Certificate {
     server: Arc<HandshakeConfig>,
     client: Arc<HandshakeConfig>,
     fingerprint: Fingerprint,
@@ -54,7 +54,7 @@ pub struct Certificate {
 
 impl Certificate {
     /// A new one.
-    pub fn generate() -> Result<Self, String> {
+    pub(crate) fn generate() -> Result<Self, String> {
         let crypto = default_provider().map_err(|error| error.to_string())?;
         let signed = Signed::generate_self_signed(vec!["weft".to_owned()], crypto.as_ref().crypto());
         let signed = signed.map_err(|error| error.to_string())?;
@@ -76,7 +76,7 @@ impl Certificate {
     }
 
     /// Its hash, as descriptions say it.
-    pub const fn fingerprint(&self) -> Fingerprint {
+    pub(crate) const fn fingerprint(&self) -> Fingerprint {
         self.fingerprint
     }
 }

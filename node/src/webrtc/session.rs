@@ -2,7 +2,6 @@
 
 use std::convert::Infallible;
 use std::future::poll_fn;
-use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,8 +10,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use tokio::sync::oneshot;
-use tokio::time::Sleep;
-use tracing::{debug, info, warn};
+use tracing::{debug, info};
 use weft_cluster::path::{EndReason, PublisherEvent};
 use weft_proto::media::TrackId;
 use weft_proto::time::Now;
@@ -22,16 +20,19 @@ use weft_proto::webrtc::stun;
 
 use super::activity::Activity;
 use super::data::Channels;
-use super::door::Door;
 use super::end::End;
 use super::gathering::Gathering;
 use super::inbox::{Came, Datagram, Inbox};
 use super::offer::Wanted;
 use super::outgoing::Outgoing;
 use super::playing::Playing;
+use super::record::Details;
 use super::secure::{self, Secure};
-use super::stats::{Registered, Role, SessionCounters};
+use super::server::LocalServer;
 use super::ways::{self, Checked, Ways, new_credentials};
+use crate::session::SessionTimer;
+use crate::session::permit::Role;
+use crate::session::record::{Registration, SessionCounters};
 use crate::worker::udp::UdpPort;
 
 /// How often sender and receiver reports go out. Browsers send theirs so often.
@@ -40,18 +41,13 @@ pub(super) const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// When the first reports follow the burst of a join, which takes 100 ms or a little more.
 const FIRST_REPORT: Duration = Duration::from_millis(250);
 
-/// How often timeouts are looked at.
-const TICK: Duration = Duration::from_secs(1);
-
-/// What is wanted of a session by others than its browser's packets.
+/// A client's request to begin ICE anew.
 #[derive(Debug)]
-pub(super) enum Order {
-    /// ICE begins anew with these credentials of the browser; the answer is this end's.
-    Restart(Credentials, oneshot::Sender<Credentials>),
-    /// The browser ends it.
-    End,
-    /// An operator ends it.
-    Kick,
+pub(super) struct IceRestart {
+    /// The client's new credentials.
+    pub(super) remote: Credentials,
+    /// Takes this end's.
+    pub(super) answer: oneshot::Sender<Credentials>,
 }
 
 /// What a session begins with.
@@ -64,7 +60,7 @@ pub(super) enum Begin {
 
 /// What a session woke for.
 enum Wake {
-    Order(Order),
+    Restart(IceRestart),
     Pump,
     Datagrams,
     Publisher(PublisherEvent),
@@ -73,8 +69,8 @@ enum Wake {
 
 /// One session.
 pub(super) struct Session {
-    door: Rc<Door>,
-    registered: Registered,
+    site: Rc<LocalServer>,
+    record: Registration<Details>,
     ways: Ways,
     secure: Secure,
     activity: Activity,
@@ -83,21 +79,18 @@ pub(super) struct Session {
     /// Data channels, where there is something for them.
     channels: Option<Box<Channels>>,
     out: Outgoing,
-    timer: Pin<Box<Sleep>>,
-    timer_at: Now,
-    tick_at: Now,
+    timer: SessionTimer,
     report_at: Now,
     opened_at: Now,
     blocked_since: Option<Now>,
-    warned_skips: u64,
 }
 
 /// What a session is made of.
 pub(super) struct Parts {
-    pub(super) door: Rc<Door>,
+    pub(super) site: Rc<LocalServer>,
     /// None where media goes over TCP only.
     pub(super) port: Option<Rc<UdpPort>>,
-    pub(super) registered: Registered,
+    pub(super) record: Registration<Details>,
     pub(super) ice: LiteAgent,
     pub(super) secure: Secure,
     pub(super) begin: Begin,
@@ -106,33 +99,31 @@ pub(super) struct Parts {
 impl Session {
     /// A session that the mux finds from now on.
     pub(super) fn new(parts: Parts) -> Self {
-        let Parts { door, port, registered, ice, secure, begin } = parts;
-        let now = door.shared.fabric.clock().now();
-        let inbox = registered.record.inbox.clone();
-        let door_mux = door.shared.mux.clone();
-        let ways = Ways::new(door_mux.clone(), inbox.clone(), ice);
+        let Parts { site, port, record, ice, secure, begin } = parts;
+        let clock = site.server.services.fabric.clock();
+        let now = clock.now();
+        let inbox = record.details.inbox.clone();
+        let mux = site.server.mux.clone();
+        let ways = Ways::new(mux.clone(), inbox.clone(), ice);
         let (activity, data) = match begin {
             Begin::Reading(playing, data) => (Activity::Playing(playing), data),
             Begin::Publishing(wanted) => (Activity::Waiting(wanted, None), Vec::new()),
         };
         let channels = (!data.is_empty()).then(|| Box::new(Channels::new(data, secure.is_client())));
         Self {
-            door,
-            registered,
+            site,
+            record,
             ways,
             secure,
             activity,
             inbox,
             datagrams: Vec::new(),
             channels,
-            out: Outgoing::new(port, door_mux),
-            timer: Box::pin(tokio::time::sleep(TICK)),
-            timer_at: now.after(TICK),
-            tick_at: now.after(TICK),
+            out: Outgoing::new(port, mux),
+            timer: SessionTimer::new(clock),
             report_at: now.after(REPORT_INTERVAL),
             opened_at: now,
             blocked_since: None,
-            warned_skips: 0,
         }
     }
 
@@ -149,7 +140,7 @@ impl Session {
         loop {
             self.arm();
             match poll_fn(|cx| self.poll_wake(cx)).await? {
-                Wake::Order(order) => self.on_order(order)?,
+                Wake::Restart(restart) => self.on_restart(restart),
                 Wake::Pump => self.on_pump()?,
                 Wake::Datagrams => {
                     self.on_datagrams()?;
@@ -159,7 +150,7 @@ impl Session {
                 Wake::Publisher(event) => self.on_publisher(event)?,
                 Wake::Timer => self.on_timer()?,
             }
-            self.activity.publish_gathered(&self.door.shared, &self.registered.record, self.now()).await?;
+            self.activity.publish_gathered(&self.site.server, &**self.record, self.now()).await?;
             self.flush();
         }
     }
@@ -168,7 +159,7 @@ impl Session {
         let drained = self.poll_drained(cx)?;
         match &mut self.activity {
             Activity::Playing(playing)
-                if drained && self.secure.is_established() && playing.may_read() && playing.bell.poll(cx) =>
+                if drained && self.secure.is_established() && playing.may_read() && playing.reading.poll_woken(cx) =>
             {
                 return Poll::Ready(Ok(Wake::Pump));
             }
@@ -179,13 +170,16 @@ impl Session {
             }
             _ => {}
         }
+        if let Poll::Ready(reason) = self.record.poll_stopped(cx) {
+            return Poll::Ready(Err(End::Stopped(reason)));
+        }
         // First: whoever is flooded with datagrams must notice that time passes.
-        if self.timer.as_mut().poll(cx).is_ready() {
+        if self.timer.poll(cx).is_ready() {
             return Poll::Ready(Ok(Wake::Timer));
         }
         self.inbox.poll(cx, &mut self.datagrams).map(|came| {
             Ok(match came {
-                Came::Order(order) => Wake::Order(order),
+                Came::Restart(restart) => Wake::Restart(restart),
                 Came::Datagrams => Wake::Datagrams,
             })
         })
@@ -197,26 +191,19 @@ impl Session {
             Poll::Ready(Ok(())) => self.blocked_since = None,
             Poll::Ready(Err(error)) => return Err(End::Broken(error)),
             Poll::Pending => {
-                self.blocked_since.get_or_insert(self.door.shared.fabric.clock().now());
+                self.blocked_since.get_or_insert(self.site.server.services.fabric.clock().now());
                 return Ok(false);
             }
         }
         Ok(true)
     }
 
-    fn on_order(&mut self, order: Order) -> Result<(), End> {
-        match order {
-            Order::End => Err(End::Deleted),
-            Order::Kick => Err(End::Fabric(EndReason::Kicked)),
-            Order::Restart(remote, answer) => {
-                let local = new_credentials();
-                // Here, for requests that came at once are answered in any order.
-                self.registered.record.ice.lock().restart(&local, remote.clone());
-                self.ways.restart(local.clone(), remote);
-                let _ = answer.send(local);
-                Ok(())
-            }
-        }
+    fn on_restart(&mut self, IceRestart { remote, answer }: IceRestart) {
+        let local = new_credentials();
+        // Here, for requests that came at once are answered in any order.
+        self.record.details.ice.lock().restart(&local, remote.clone());
+        self.ways.restart(local.clone(), remote);
+        let _ = answer.send(local);
     }
 
     fn on_datagrams(&mut self) -> Result<(), End> {
@@ -228,7 +215,7 @@ impl Session {
                 Some(0..=3) => self.on_check(&bytes, way, now)?,
                 Some(20..=63) if self.ways.is_proven(way) => self.on_dtls(&bytes, now)?,
                 Some(128..=191) if self.secure.is_established() => {
-                    let counters = &self.registered.record.counters;
+                    let counters = &self.record.counters;
                     if self.activity.hear(&bytes, (&mut self.secure, &mut self.out), counters, now) {
                         self.ways.keep(way, now);
                     }
@@ -244,17 +231,17 @@ impl Session {
     fn on_check(&mut self, bytes: &Bytes, way: Way, now: Now) -> Result<(), End> {
         // Nobody signs a keep-alive (RFC 8445 section 11), so anybody could have a stream sent on to a reader who is gone: a reader's
         // reports count instead. A publisher is sent no more than reports, and may have nothing to say for longer than a way lasts.
-        if stun::is_indication(bytes) && self.registered.record.role == Role::Publisher {
+        if stun::is_indication(bytes) && self.record.role() == Some(Role::Publisher) {
             self.ways.keep(way, now);
         }
         let out = &self.out;
         let Some(checked) = self.ways.hear(bytes, way, now, |way, answer| out.send(way, answer)) else { return Ok(()) };
         if let Checked::Selected(way) = checked {
             let address = self.out.port.as_ref().and_then(|port| port.local_addr().ok());
-            let (shared, port) = (&self.door.shared, address.map_or(0, |address| address.port()));
-            shared.mux.select_way(way);
-            let local = shared.local_candidate(way, port);
-            *self.registered.record.way.lock() = Some((local, ways::remote_candidate(way)));
+            let (server, port) = (&self.site.server, address.map_or(0, |address| address.port()));
+            server.mux.select_way(way);
+            let local = server.local_candidate(way, port);
+            *self.record.details.selected_pair.lock() = Some((local, ways::remote_candidate(way)));
         }
         if self.ways.is_selected() {
             self.secure.begin(self.instant(now))?;
@@ -293,7 +280,7 @@ impl Session {
             }
         }
         if let Err(error) = done {
-            debug!(peer = %self.registered.record.peer, %error, "data channels ended");
+            debug!(peer = %self.record.peer, %error, "data channels ended");
             self.channels = None;
         }
         self.send_dtls();
@@ -308,18 +295,18 @@ impl Session {
 
     /// Keys are agreed: media goes.
     fn on_established(&mut self, now: Now) {
-        debug!(peer = %self.registered.record.peer, "WebRTC session established");
-        self.registered.record.established.store(true, Ordering::Relaxed);
+        debug!(peer = %self.record.peer, "WebRTC session established");
+        self.record.details.established.store(true, Ordering::Relaxed);
         self.inbox.prove();
         match &mut self.activity {
             Activity::Playing(playing) => {
                 playing.begin(now);
                 self.report_at = now.after(FIRST_REPORT);
-                let record = &self.registered.record;
-                info!(path = record.path, peer = %record.peer, protocol = "WebRTC", "reader joined");
+                let record = &self.record;
+                info!(path = record.status().path, peer = %record.peer, protocol = "WebRTC", "reader joined");
             }
             Activity::Waiting(wanted, gathering) => {
-                let within = self.door.shared.config().track_timeout;
+                let within = self.site.server.settings.load().track_timeout;
                 *gathering = Some(Gathering::new(&wanted.lines, now, within));
             }
             Activity::Publishing(_) => {}
@@ -328,18 +315,18 @@ impl Session {
 
     fn on_pump(&mut self) -> Result<(), End> {
         let now = self.now();
-        let counters = self.registered.record.counters.clone();
+        let counters = self.record.counters.clone();
         let Activity::Playing(playing) = &mut self.activity else { return Ok(()) };
         let more = playing.pump(&mut self.secure, &mut self.out, &counters, now).ok_or(End::Reordered)?;
-        if let Some(reason) = playing.ended() {
+        if let Some(reason) = playing.reading.subscription.ended() {
             return Err(End::Fabric(reason));
         }
         // There is no word for it: a browser that is sent away asks again, and is told where.
-        if playing.take_drain() {
+        if playing.reading.subscription.take_drain() {
             return Err(End::Fabric(EndReason::Drained));
         }
         if more {
-            playing.bell.ring();
+            playing.reading.wake();
         }
         let messages = playing.take_messages();
         if !messages.is_empty() {
@@ -368,31 +355,32 @@ impl Session {
         if self.channels.as_ref().and_then(|channels| channels.next_timeout()).is_some_and(|at| at <= instant) {
             self.with_channels(now, Channels::handle_timeout);
         }
-        let counters = &self.registered.record.counters;
+        let counters = &self.record.counters;
         self.activity.handle_timeout((&mut self.secure, &mut self.out), counters, now)?;
         if self.report_at <= now {
             self.report_at = now.after(REPORT_INTERVAL);
             // Nothing is added for who takes nothing.
             if self.secure.is_established() && self.blocked_since.is_none() {
-                let counters = &self.registered.record.counters;
+                let counters = &self.record.counters;
                 self.activity.send_reports((&mut self.secure, &mut self.out), counters, now);
             }
         }
-        if self.tick_at <= now {
-            self.tick_at = now.after(TICK);
+        if self.timer.take_tick(now) {
             // A reader whose way is full is not asked for more, and must hear that it is over all the same.
             if let Some(reason) = self.activity.ended() {
                 return Err(End::Fabric(reason));
             }
-            self.warn_of_skips();
+            if let Activity::Playing(playing) = &mut self.activity {
+                playing.reading.report_skips(&**self.record);
+            }
             self.check_timeouts(now)?;
         }
         Ok(())
     }
 
     fn check_timeouts(&mut self, now: Now) -> Result<(), End> {
-        let config = self.door.shared.config();
-        if !self.secure.is_established() && now.since(self.opened_at) > config.handshake_timeout {
+        let (settings, config) = (self.site.server.settings.load(), self.site.server.services.config.load());
+        if !self.secure.is_established() && now.since(self.opened_at) > settings.handshake_timeout {
             return Err(if self.ways.is_empty() { End::NoWay } else { End::NoKeys });
         }
         if !self.ways.expire(now) {
@@ -409,24 +397,14 @@ impl Session {
 
     /// Sets the timer to the next thing that is due.
     fn arm(&mut self) {
-        let clock = self.door.shared.fabric.clock();
+        let clock = self.site.server.services.fabric.clock();
         let now = clock.now();
         let channels = self.channels.as_ref().and_then(|channels| channels.next_timeout());
         let handshake = self.secure.next_timeout().into_iter().chain(channels).map(|at| {
             let left = at.saturating_duration_since(clock.instant(now));
             now.after(left)
         });
-        let at = self
-            .activity
-            .next_timeout()
-            .into_iter()
-            .chain(handshake)
-            .chain([self.report_at])
-            .fold(self.tick_at, Now::min);
-        if at != self.timer_at {
-            self.timer_at = at;
-            self.timer.as_mut().reset(clock.instant(at).into());
-        }
+        self.timer.arm(self.activity.next_timeout().into_iter().chain(handshake).chain([self.report_at]));
     }
 
     fn flush(&mut self) {
@@ -435,26 +413,9 @@ impl Session {
         SessionCounters::add(&self.counters().outbound_bytes, sent);
     }
 
-    fn warn_of_skips(&mut self) {
-        let Activity::Playing(playing) = &self.activity else { return };
-        let skipped = playing.skipped - self.warned_skips;
-        if skipped > 0 {
-            self.warned_skips = playing.skipped;
-            let record = &self.registered.record;
-            SessionCounters::add(&record.counters.outbound_discarded, skipped as usize);
-            warn!(path = record.path, peer = %record.peer, skipped, "reader is too slow, units skipped");
-        }
-    }
-
     /// Tells the client, if it still listens.
     fn say_goodbye(mut self, end: &End) {
-        let record = self.registered.record.clone();
-        let (path, peer) = (&record.path, record.peer);
-        match (&self.activity, record.role) {
-            (Activity::Playing(_), _) => info!(path, %peer, protocol = "WebRTC", "reader left: {end}"),
-            (_, Role::Publisher) => info!(path, %peer, protocol = "WebRTC", "publisher left: {end}"),
-            (_, Role::Reader) => {}
-        }
+        self.record.log_end(end);
         if let Activity::Playing(playing) = &self.activity
             && self.secure.is_established()
         {
@@ -466,14 +427,14 @@ impl Session {
     }
 
     fn counters(&self) -> &SessionCounters {
-        &self.registered.record.counters
+        &self.record.counters
     }
 
     fn now(&self) -> Now {
-        self.door.shared.fabric.clock().now()
+        self.site.server.services.fabric.clock().now()
     }
 
     fn instant(&self, now: Now) -> Instant {
-        self.door.shared.fabric.clock().instant(now)
+        self.site.server.services.fabric.clock().instant(now)
     }
 }

@@ -19,8 +19,8 @@ use tracing::debug;
 use weft_proto::webrtc::ice::{From as Local, Way};
 use weft_proto::webrtc::stun;
 
-use super::door::Door;
 use super::inbox::{Datagram, Inbox};
+use super::server::LocalServer;
 use crate::worker::accept;
 use crate::worker::admission::Admitted;
 
@@ -40,18 +40,18 @@ const LENGTH_BYTES: usize = 2;
 const PACKET_BYTES_MAX: usize = 4096;
 
 /// Accepts for ever.
-pub async fn accept(door: Rc<Door>, listener: StdListener) -> io::Result<()> {
-    let admission = door.shared.admission.clone();
-    let serve = |stream, peer, admitted| serve(door.clone(), stream, peer, admitted);
+pub(crate) async fn accept(site: Rc<LocalServer>, listener: StdListener) -> io::Result<()> {
+    let admission = site.server.services.admission.clone();
+    let serve = |stream, peer, admitted| serve(site.clone(), stream, peer, admitted);
     accept::connections("WebRTC media", listener, admission, serve).await
 }
 
-async fn serve(door: Rc<Door>, stream: TcpStream, peer: SocketAddr, admitted: Admitted) {
+async fn serve(site: Rc<LocalServer>, stream: TcpStream, peer: SocketAddr, admitted: Admitted) {
     let (queue, queued) = mpsc::channel(QUEUE_MAX);
-    let id = door.shared.mux.connect(queue);
-    let write_timeout = door.shared.config().write_timeout;
+    let id = site.server.mux.connect(queue);
+    let write_timeout = site.server.services.config.load().write_timeout;
     let mut incoming =
-        Incoming { door: door.clone(), way: Way { from: Local::Tcp(id), to: peer }, inbox: None, admitted };
+        Incoming { site: site.clone(), way: Way { from: Local::Tcp(id), to: peer }, inbox: None, admitted };
     let (reading, writing) = stream.into_split();
     // Reading goes on while nothing can be written: checks are to be heard.
     let ended = tokio::select! {
@@ -61,7 +61,7 @@ async fn serve(door: Rc<Door>, stream: TcpStream, peer: SocketAddr, admitted: Ad
     if let Err(error) = ended {
         debug!(%peer, "WebRTC connection ended: {error}");
     }
-    door.shared.mux.disconnect(id);
+    site.server.mux.disconnect(id);
 }
 
 async fn write(mut stream: OwnedWriteHalf, mut queued: mpsc::Receiver<Bytes>, limit: Duration) -> io::Result<()> {
@@ -77,7 +77,7 @@ async fn write(mut stream: OwnedWriteHalf, mut queued: mpsc::Receiver<Bytes>, li
 }
 
 struct Incoming {
-    door: Rc<Door>,
+    site: Rc<LocalServer>,
     way: Way,
     /// The session that it belongs to, once a check has named it.
     inbox: Option<Arc<Inbox>>,
@@ -109,7 +109,7 @@ impl Incoming {
             let mut frame = buffer.split_to(LENGTH_BYTES + length);
             let bytes = frame.split_off(LENGTH_BYTES).freeze();
             if self.inbox.is_none() && stun::is_stun(&bytes) {
-                self.inbox = self.door.shared.mux.named(&bytes);
+                self.inbox = self.site.server.mux.named(&bytes);
             }
             if self.inbox.as_ref().is_none_or(|inbox| inbox.is_closed()) {
                 return Err(io::ErrorKind::InvalidData.into());

@@ -61,11 +61,3 @@ pub async fn handshake(tls: &TlsAcceptor, stream: TcpStream, peer: SocketAddr) -
     }
     None
 }
-
-/// The connection as a session uses it: plain, or encrypted where there is an acceptor.
-pub async fn wire(tls: Option<&TlsAcceptor>, stream: TcpStream, peer: SocketAddr) -> Option<Wire> {
-    match tls {
-        Some(tls) => Some(Wire::Tls(Box::new(handshake(tls, stream, peer).await?.into()))),
-        None => Some(Wire::Plain(stream)),
-    }
-}

@@ -71,16 +71,19 @@ impl Admitted {
 
     /// Takes note of how much of what this one sends is begun and not ended. Whether more of it may be read: else nobody would be kept
     /// from filling the memory with what is never complete.
-    pub fn hold(&mut self, bytes: usize, now: Now) -> bool {
+    pub fn hold(&mut self, bytes: usize, now: impl FnOnce() -> Now) -> bool {
         let (held, since) = &mut self.begun;
         let wanted = bytes.saturating_sub(BEGUN_BYTES);
         if wanted <= *held {
-            self.admission.begun.fetch_sub(*held - wanted, Ordering::Relaxed);
+            // All workers share the counter: readers, who hold nothing, leave it alone.
+            if wanted < *held {
+                self.admission.begun.fetch_sub(*held - wanted, Ordering::Relaxed);
+            }
             *held = wanted;
             *since = since.filter(|_| wanted > 0);
             return true;
         }
-        since.get_or_insert(now);
+        since.get_or_insert_with(now);
         let more = wanted - *held;
         if self.admission.begun.fetch_add(more, Ordering::Relaxed) + more > BEGUN_SHARED_BYTES_MAX {
             self.admission.begun.fetch_sub(more, Ordering::Relaxed);
@@ -119,14 +122,14 @@ mod tests {
         let admit = || admission.admit("10.0.0.1".parse().unwrap()).unwrap();
         let (mut greedy, mut modest) = (admit(), admit());
         let at = |seconds: u64| Now::from_micros(seconds * 1_000_000);
-        assert!(greedy.hold(BEGUN_SHARED_BYTES_MAX, at(1)));
-        assert!(modest.hold(BEGUN_BYTES, at(1)), "each has something for itself");
-        assert!(!modest.hold(BEGUN_BYTES + (1 << 20), at(2)), "and all share the rest");
+        assert!(greedy.hold(BEGUN_SHARED_BYTES_MAX, || at(1)));
+        assert!(modest.hold(BEGUN_BYTES, || at(1)), "each has something for itself");
+        assert!(!modest.hold(BEGUN_BYTES + (1 << 20), || at(2)), "and all share the rest");
         assert!(!greedy.is_endless(at(2)));
         assert!(greedy.is_endless(at(30)));
         drop(greedy);
-        assert!(modest.hold(BEGUN_BYTES + (1 << 20), at(3)));
-        assert!(modest.hold(0, at(4)) && !modest.is_endless(at(90)), "it was ended");
+        assert!(modest.hold(BEGUN_BYTES + (1 << 20), || at(3)));
+        assert!(modest.hold(0, || at(4)) && !modest.is_endless(at(90)), "it was ended");
         assert_eq!(admission.begun.load(Ordering::Relaxed), 0);
     }
 

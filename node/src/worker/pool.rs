@@ -94,7 +94,8 @@ impl Worker {
         WORKER.with(|worker| worker.get_or_init(|| Self::start(index)).clone())
     }
 
-    fn start(index: usize) -> Rc<Self> {
+    /// A worker on the current thread.
+    pub(crate) fn start(index: usize) -> Rc<Self> {
         let worker = Rc::new(Self { index, gate: WakeGate::new(), bells: RefCell::default() });
         actix_rt::spawn(worker.clone().pump());
         worker

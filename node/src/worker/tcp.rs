@@ -44,31 +44,12 @@ impl Wire {
         sys::socket::limit_unsent(stream, UNSENT_BYTES_MAX)
     }
 
-    /// The port that the client has connected to.
-    pub fn local_port(&self) -> Option<u16> {
-        let stream = match self {
-            Self::Plain(stream) => stream,
-            Self::Tls(stream) => stream.get_ref().0,
-        };
-        stream.local_addr().ok().map(|address| address.port())
-    }
-
-    /// Reads what is there into `buffer`; 0 is the end. When less than a packet's room is left, `chunk` more bytes are
-    /// allocated: packets lie one behind the other in their chunk and share it.
+    /// Reads as [`poll_read_chunk`] does.
     pub fn poll_read(&mut self, cx: &mut Context<'_>, buffer: &mut BytesMut, chunk: usize) -> Poll<io::Result<usize>> {
-        if buffer.capacity() - buffer.len() < chunk.min(ROOM_BYTES) {
-            buffer.reserve(chunk);
+        match self {
+            Self::Plain(stream) => poll_read_chunk(stream, cx, buffer, chunk),
+            Self::Tls(stream) => poll_read_chunk(stream, cx, buffer, chunk),
         }
-        let mut target = ReadBuf::uninit(buffer.spare_capacity_mut());
-        let read = match self {
-            Self::Plain(stream) => Pin::new(stream).poll_read(cx, &mut target),
-            Self::Tls(stream) => Pin::new(stream).poll_read(cx, &mut target),
-        };
-        ready!(read)?;
-        let count = target.filled().len();
-        // SAFETY: `poll_read` has initialised the first `count` bytes of the spare capacity.
-        unsafe { buffer.set_len(buffer.len() + count) };
-        Poll::Ready(Ok(count))
     }
 
     /// Its addresses: this end's, the other one's.
@@ -80,19 +61,34 @@ impl Wire {
         Ok((stream.local_addr()?, stream.peer_addr()?))
     }
 
-    fn poll_write(&mut self, cx: &mut Context<'_>, slices: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
+    /// What an [`Outbox`] is drained into.
+    pub fn writer(&mut self) -> &mut (dyn AsyncWrite + Unpin) {
         match self {
-            Self::Plain(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
-            Self::Tls(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
+            Self::Plain(stream) => stream,
+            Self::Tls(stream) => stream,
         }
     }
+}
 
-    fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match self {
-            Self::Plain(_) => Poll::Ready(Ok(())),
-            Self::Tls(stream) => Pin::new(stream).poll_flush(cx),
-        }
+/// Reads what is there into `buffer`; 0 is the end. When less than a packet's room is left, `chunk` more bytes are
+/// allocated: packets lie one behind the other in their chunk and share it.
+pub fn poll_read_chunk(
+    reader: &mut (impl AsyncRead + Unpin),
+    cx: &mut Context<'_>,
+    buffer: &mut BytesMut,
+    chunk: usize,
+) -> Poll<io::Result<usize>> {
+    if buffer.capacity() - buffer.len() < chunk.min(ROOM_BYTES) {
+        buffer.reserve(chunk);
     }
+    let mut target = ReadBuf::uninit(buffer.spare_capacity_mut());
+    let start = target.filled().as_ptr();
+    ready!(Pin::new(reader).poll_read(cx, &mut target))?;
+    assert_eq!(start, target.filled().as_ptr(), "the reader swapped the buffer");
+    let count = target.filled().len();
+    // SAFETY: `target` is still the spare capacity, and `poll_read` has initialised its first `count` bytes.
+    unsafe { buffer.set_len(buffer.len() + count) };
+    Poll::Ready(Ok(count))
 }
 
 /// What waits to be written. Media waits in the stream's log, so this holds one batch at most.
@@ -136,7 +132,11 @@ impl Outbox {
     }
 
     /// Writes as much as the connection takes; ready when nothing is left.
-    pub fn poll_drain(&mut self, wire: &mut Wire, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+    pub fn poll_drain(
+        &mut self,
+        writer: &mut (impl AsyncWrite + Unpin + ?Sized),
+        cx: &mut Context<'_>,
+    ) -> Poll<io::Result<()>> {
         while !self.queue.is_empty() {
             let empty = IoSlice::new(&[]);
             let mut slices = [empty; SLICES_MAX];
@@ -145,7 +145,7 @@ impl Outbox {
                 *slice = IoSlice::new(bytes);
                 count += 1;
             }
-            let written = ready!(wire.poll_write(cx, &slices[..count]))?;
+            let written = ready!(Pin::new(&mut *writer).poll_write_vectored(cx, &slices[..count]))?;
             if written == 0 {
                 return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
             }
@@ -153,7 +153,7 @@ impl Outbox {
             self.flushing = true;
         }
         if self.flushing {
-            ready!(wire.poll_flush(cx))?;
+            ready!(Pin::new(writer).poll_flush(cx))?;
             self.flushing = false;
         }
         self.answers = 0;

@@ -7,8 +7,8 @@ use tracing::{error, info, warn};
 use weft_cluster::membership::Cluster;
 
 use super::agreed;
-use crate::app::{Node, Sockets};
-use crate::config::{Config, Document, Effective, Loaded, Local, Problem};
+use crate::app::Node;
+use crate::config::{Document, Effective, Loaded, Local, Problem};
 
 /// What is in force when the node starts: the newest revision that it knows, over what was loaded.
 pub(in crate::app) fn begin(loaded: &Loaded, cluster: &Cluster, agrees: &watch::Sender<u64>) -> Effective {
@@ -70,9 +70,9 @@ impl Node {
                 changed.iter().map(|changed| changed.key.as_str()).take(LOGGED_MAX).collect::<Vec<_>>().join(", "),
             "the configuration has another revision"
         );
-        if touches_doors(&self.effective.config, &effective.config) {
-            match Sockets::open(&effective.config, self.sockets(), self.pool.len()) {
-                Ok(sockets) => self.change_doors(&effective.config, sockets),
+        if self.effective.config.protocol_keys != effective.config.protocol_keys {
+            match self.prepare(&effective.config) {
+                Ok(prepared) => self.commit(&effective.config, prepared),
                 Err(failure) => error!("the doors go on as they were: {failure}"),
             }
         }
@@ -102,8 +102,3 @@ impl Node {
 
 /// Keys that are named in a line of the log.
 const LOGGED_MAX: usize = 20;
-
-/// Whether what is shared and no path's has changed: of that the doors have copies.
-fn touches_doors(before: &Config, after: &Config) -> bool {
-    before.hls != after.hls
-}

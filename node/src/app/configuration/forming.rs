@@ -8,8 +8,8 @@ use weft_cluster::membership::MemberStatus;
 use weft_cluster::ownership::{MemberState, NodeId};
 
 use super::Configuration;
+use crate::api::{Asked, ConfigSource};
 use crate::config::Edit;
-use crate::http::{Asked, ConfigSource};
 
 /// How often it is looked who is to do it, until somebody has.
 const LOOK: Duration = Duration::from_millis(100);

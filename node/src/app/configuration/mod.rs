@@ -23,8 +23,8 @@ use weft_cluster::membership::{Cluster, History};
 use weft_cluster::ownership::{Answer, Entry, Refusal, State};
 use weft_cluster::raft::{Observer, ProposeError};
 
+use crate::api::{Asked, ConfigError, ConfigFuture, ConfigSource, Revision, Tried, Written};
 use crate::config::{Difference, Document, Edit, EditError, Effective, KeyValues, Write};
-use crate::http::{Asked, ConfigError, ConfigFuture, ConfigSource, Revision, Tried, Written};
 
 pub(super) use deferred::LateHost;
 pub(super) use follow::begin;

@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use tracing::{error, warn};
 
 use super::Wish;
-use crate::app::{Node, Sockets};
+use crate::api::ConfigError;
+use crate::app::Node;
 use crate::config::{Config, ConfigErrors, EditError, KeyValues, LoadSource, Loaded};
-use crate::http::ConfigError;
 use crate::sys;
 
 /// The file, in the data folder.
@@ -103,18 +103,19 @@ impl Node {
         let loaded = tokio::task::spawn_blocking(move || Config::load(&with)).await.map_err(internal)?;
         let loaded = loaded.map_err(|errors| invalid(&errors))?;
         let effective = self.over(&loaded);
-        let sockets = Sockets::open(&effective.config, self.sockets(), self.pool.len())
+        let prepared = self
+            .prepare(&effective.config)
             .map_err(|failure| ConfigError::Edit(EditError::Invalid(failure.to_string())))?;
         let (kept, edits) = (Edits::in_folder(&self.effective.config.data_dir), source.edits.clone());
         match tokio::task::spawn_blocking(move || kept.keep(&edits)).await.map_err(internal)? {
             Ok(()) => {}
-            Err(error) if super::super::is_read_only(&error) || error.kind() == io::ErrorKind::NotFound => {
+            Err(error) if super::super::start::is_read_only(&error) || error.kind() == io::ErrorKind::NotFound => {
                 warn!("the data folder cannot be written ({error}): the edit is lost when the node ends");
             }
             Err(error) => return Err(ConfigError::Internal(format!("the edit cannot be kept: {error}"))),
         }
         self.source = source;
-        self.take(effective, sockets, "edit of the API");
+        self.take(effective, prepared, "edit of the API");
         Ok(())
     }
 }
@@ -154,7 +155,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         Edits::in_folder(folder.path()).keep(&KeyValues::from([("rtpAddress".to_owned(), json!(":9001"))])).unwrap();
         let (first, mut source) = loaded(folder.path(), "");
-        assert_eq!(read(first, &mut source).config.rtsp.rtp_address.port, 8000);
+        assert_eq!(read(first, &mut source).config.protocol_keys.address("rtpAddress").port, 8000);
         assert!(source.edits.is_empty());
     }
 }

@@ -4,9 +4,7 @@ use super::Kind::{
     Address, Bool, Budget, Choice, Choices, Duration, Int, PathKeys, Paths, PowerOfTwo, Records, Secret, Section, Size,
     Text, Texts,
 };
-use super::{Key, key};
-
-const DAY: u64 = 86_400_000;
+use super::{DAY, Key, key};
 
 pub(super) static GENERAL: &[Key] = &[
     key("logLevel", Choice(&["error", "warn", "info", "debug"]), "info", "How much is logged.").served(),

@@ -9,6 +9,10 @@ mod global;
 mod path;
 mod servers;
 
+use std::sync::LazyLock;
+
+use super::section::sections;
+
 pub use deprecated::{Deprecated, Now};
 pub use global::{BOOTSTRAP, CLUSTER};
 
@@ -138,50 +142,46 @@ impl Table {
 }
 
 /// The top level of the file.
-pub static GLOBAL: Table = Table { groups: GLOBAL_GROUPS, deprecated: deprecated::GLOBAL };
+pub static GLOBAL: LazyLock<Table> = LazyLock::new(|| {
+    let first = [group("General", global::GENERAL), group("Weft", global::WEFT), group("Authentication", global::AUTH)];
+    let groups = first.into_iter().chain(server_groups()).chain([group("Paths", global::PATHS)]);
+    Table { groups: groups.collect::<Vec<_>>().leak(), deprecated: deprecated::GLOBAL }
+});
 
 /// What `pathDefaults` and each path take.
-pub static PATH: Table = Table { groups: PATH_GROUPS, deprecated: deprecated::PATH };
-
-static GLOBAL_GROUPS: &[Group] = &[
-    Group { title: "General", keys: global::GENERAL },
-    Group { title: "Weft", keys: global::WEFT },
-    Group { title: "Authentication", keys: global::AUTH },
-    Group { title: "API", keys: servers::API },
-    Group { title: "Metrics", keys: servers::METRICS },
-    Group { title: "Profiling", keys: servers::PPROF },
-    Group { title: "Playback", keys: servers::PLAYBACK },
-    Group { title: "RTSP", keys: servers::RTSP },
-    Group { title: "RTMP", keys: servers::RTMP },
-    Group { title: "HLS", keys: servers::HLS },
-    Group { title: "WebRTC", keys: servers::WEBRTC },
-    Group { title: "SRT", keys: servers::SRT },
-    Group { title: "MoQ", keys: servers::MOQ },
-    Group { title: "Paths", keys: global::PATHS },
-];
-
-static PATH_GROUPS: &[Group] = &[
-    Group { title: "Source", keys: path::SOURCE },
-    Group { title: "Weft", keys: path::WEFT },
-    Group { title: "Recording", keys: path::RECORD },
-    Group { title: "Particular sources", keys: path::PARTICULAR },
-    Group { title: "Raspberry Pi camera", keys: camera::CAMERA },
-    Group { title: "Hooks", keys: path::HOOKS },
-];
+pub static PATH: LazyLock<Table> = LazyLock::new(|| {
+    let first = [group("Source", path::SOURCE), group("Weft", path::WEFT), group("Recording", path::RECORD)];
+    let protocols = sections().map(|section| group(section.title, section.path_keys));
+    let last = [
+        group("Particular sources", path::PARTICULAR),
+        group("Raspberry Pi camera", camera::CAMERA),
+        group("Hooks", path::HOOKS),
+    ];
+    let groups = first.into_iter().chain(protocols).chain(last).filter(|group| !group.keys.is_empty());
+    Table { groups: groups.collect::<Vec<_>>().leak(), deprecated: deprecated::PATH }
+});
 
 /// Groups whose first key switches a server on and off.
-static SERVERS: &[&[Key]] = &[
-    servers::API,
-    servers::METRICS,
-    servers::PPROF,
-    servers::PLAYBACK,
-    servers::RTSP,
-    servers::RTMP,
-    servers::HLS,
-    servers::WEBRTC,
-    servers::SRT,
-    servers::MOQ,
-];
+fn server_groups() -> impl Iterator<Item = Group> {
+    let http = [
+        group("API", servers::API),
+        group("Metrics", servers::METRICS),
+        group("Profiling", servers::PPROF),
+        group("Playback", servers::PLAYBACK),
+    ];
+    let protocols = sections().map(|section| group(section.title, section.keys));
+    http.into_iter().chain(protocols).chain([group("SRT", servers::SRT), group("MoQ", servers::MOQ)])
+}
+
+const fn group(title: &'static str, keys: &'static [Key]) -> Group {
+    Group { title, keys }
+}
+
+/// A day in milliseconds, for [`Kind::Duration`].
+pub const DAY: u64 = 86_400_000;
+
+/// The bound of durations that may mean never: people write `87600h` for that.
+pub const CENTURY: u64 = 36_525 * DAY;
 
 /// What has to be so for a key to mean anything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -193,7 +193,7 @@ pub(crate) enum Concern {
 }
 
 /// A key that is accepted but not served yet, and is each node's own.
-const fn key(name: &'static str, kind: Kind, default: &'static str, doc: &'static str) -> Key {
+pub const fn key(name: &'static str, kind: Kind, default: &'static str, doc: &'static str) -> Key {
     Key { name, kind, default, scope: Scope::Node, reload: Reload::Now, since: None, doc }
 }
 
@@ -203,36 +203,37 @@ impl Key {
         if self.name.starts_with(camera::SOURCE) {
             return Some(Concern::Source(camera::SOURCE));
         }
-        let group = SERVERS.iter().find(|keys| keys.iter().any(|key| key.name == self.name))?;
+        let group =
+            server_groups().map(|group| group.keys).find(|keys| keys.iter().any(|key| key.name == self.name))?;
         group.first().filter(|switch| switch.name != self.name).map(|switch| Concern::Server(switch.name))
     }
 
     /// Served since the first version.
-    const fn served(mut self) -> Self {
+    pub const fn served(mut self) -> Self {
         self.since = Some("0.1.0");
         self
     }
 
     /// A change waits for the next start.
-    const fn at_restart(mut self) -> Self {
+    pub const fn at_restart(mut self) -> Self {
         self.reload = Reload::Restart;
         self
     }
 
     /// A change holds for streams that begin afterwards.
-    const fn for_new_streams(mut self) -> Self {
+    pub const fn for_new_streams(mut self) -> Self {
         self.reload = Reload::NextStream;
         self
     }
 
     /// To be the same in the files of all nodes.
-    const fn alike(mut self) -> Self {
+    pub const fn alike(mut self) -> Self {
         self.scope = Scope::Alike;
         self
     }
 
     /// Shared by the nodes of a cluster.
-    const fn shared(mut self) -> Self {
+    pub const fn shared(mut self) -> Self {
         self.scope = Scope::Cluster;
         self
     }

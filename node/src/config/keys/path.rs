@@ -1,12 +1,7 @@
 //! Keys of a path.
 
-use super::Kind::{Bool, Choice, Duration, Int, Numbers, Records, Secret, Size, Text};
-use super::{Key, key};
-
-const DAY: u64 = 86_400_000;
-
-/// Who writes `87600h` means never.
-const CENTURY: u64 = 36_525 * DAY;
+use super::Kind::{Bool, Choice, Duration, Int, Records, Secret, Size, Text};
+use super::{CENTURY, DAY, Key, key};
 
 pub(super) static SOURCE: &[Key] = &[
     key(
@@ -90,26 +85,8 @@ pub(super) static RECORD: &[Key] = &[
 ];
 
 pub(super) static PARTICULAR: &[Key] = &[
-    key("rtspDemuxMpegts", Bool, "no", "Take MPEG-TS inside RTSP apart.").shared(),
-    key(
-        "rtspTransport",
-        Choice(&["automatic", "udp", "multicast", "tcp"]),
-        "automatic",
-        "How to pull RTSP; `automatic` is `tcp`, where the server does not want that `udp`, and then `multicast`.",
-    )
-    .shared()
-    .served(),
-    key("rtspAnyPort", Bool, "no", "Take RTP from other ports than promised.").shared().served(),
-    key("rtspRangeType", Choice(&["", "clock", "npt", "smpte"]), "", "Kind of range to ask for.").shared().served(),
-    key("rtspRangeStart", Text, "", "Where the range begins.").shared().served(),
-    key("rtspScale", Text, "", "The speed to ask for.").shared().served(),
-    key("rtspUDPSourcePortRange", Numbers(2), "[32768, 60999]", "Local ports for pulling over UDP.").shared().served(),
     key("rtpSDP", Text, "", "The SDP of a plain RTP source.").shared(),
     key("moqTransport", Choice(&["quic", "webtransport"]), "quic", "How to pull MoQ.").shared(),
-    key("whepBearerToken", Secret, "", "Token for a WHEP source.").shared().served(),
-    key("whepSTUNGatherTimeout", Duration(1, DAY), "5s", "How long STUN servers may take.").shared().served(),
-    key("whepHandshakeTimeout", Duration(1, DAY), "10s", "How long a handshake may take.").shared().served(),
-    key("whepTrackGatherTimeout", Duration(1, DAY), "2s", "How long to wait for all tracks.").shared().served(),
     key("sourceRedirect", Text, "", "Where readers are sent when `source` is `redirect`.").shared(),
 ];
 

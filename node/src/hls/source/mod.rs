@@ -33,7 +33,7 @@ use rendition::Rendition;
 use shelf::{Shared, Shelf};
 
 /// Pulls until it ends; says why it did.
-pub async fn pull(pull: &Pull) -> SourceEnd {
+pub(super) async fn pull(pull: &Pull) -> SourceEnd {
     match run(pull).await {
         Err(end) => end,
         Ok(()) => SourceEnd::Server("the playlist has ended".into()),

@@ -12,6 +12,7 @@ use weft_proto::rtsp::machine::{ClientEvent, ClientMachine};
 use weft_proto::rtsp::{Channels, Incoming, Method, Reader, Request, Response, Status};
 use weft_proto::sdp::Session;
 
+use super::config::Settings;
 use super::datagrams::Datagrams;
 use super::intake::{self, Heard, Tracks};
 use super::playing::Playing;
@@ -44,7 +45,7 @@ pub(super) async fn pull(pull: &Pull, url: &Url, over: Over) -> Pulled {
     let answer = pull.step("no answer to DESCRIBE", client.ask(describe)).await?;
     let session = described(&answer.body)?;
     client.machine.described(session.control.as_deref());
-    let mut datagrams = (over != Over::Connection).then(|| Datagrams::new(pull.config.rtsp_any_port));
+    let mut datagrams = (over != Over::Connection).then(|| Datagrams::new(Settings::of(pull).any_port));
     let sections = setup::all(pull, &mut client, &session, over, &mut datagrams).await?;
     client.play(pull).await?;
     if let Some(datagrams) = &datagrams {
@@ -119,7 +120,8 @@ impl Client {
 
     async fn play(&mut self, pull: &Pull) -> Result<(), Failed> {
         loop {
-            let play = self.machine.play_from(pull.config.rtsp_range.as_deref(), pull.config.rtsp_scale.as_deref());
+            let Settings { range, scale, .. } = Settings::of(pull);
+            let play = self.machine.play_from(range.as_deref(), scale.as_deref());
             match pull.step("no answer to PLAY", self.ask(play)).await {
                 Err(failed) if failed.is_url() && self.machine.try_other_session_url() => {}
                 answer => return answer.map(drop),
@@ -173,7 +175,7 @@ impl Client {
     pub(super) async fn exchange(&mut self) -> Result<(), SourceEnd> {
         let (outbox, wire, reader) = (&mut self.outbox, &mut self.wire, &mut self.reader);
         let read = poll_fn(|cx| {
-            if let std::task::Poll::Ready(Err(error)) = outbox.poll_drain(wire, cx) {
+            if let std::task::Poll::Ready(Err(error)) = outbox.poll_drain(wire.writer(), cx) {
                 return std::task::Poll::Ready(Err(error));
             }
             wire.poll_read(cx, reader.buffer(), PUBLISHER_CHUNK_BYTES)

@@ -14,8 +14,8 @@ use weft_proto::time::Now;
 use super::super::play::CNAME;
 use super::super::record::{Recording, announced};
 use super::super::session::REPORT_INTERVAL;
-use super::super::stats::SessionCounters;
 use super::Failed;
+use crate::session::record::SessionCounters;
 use crate::source::{Pull, SourceEnd};
 
 /// A packet of a media section.
@@ -61,7 +61,7 @@ pub(super) async fn receive(pull: &Pull, tracks: Tracks<'_>, feed: &mut impl Fee
     };
     // Who agrees to everything and sends nothing does so every few seconds; when media comes again, that is said.
     if !pull.record.is_troubled() {
-        info!(path = %pull.path, source = pull.config.protocol.kind(), tracks = labels, "source ready");
+        info!(path = %pull.path, source = pull.config.kind.name, tracks = labels, "source ready");
     }
     let clock = pull.fabric.clock();
     let counters = Arc::new(SessionCounters::default());

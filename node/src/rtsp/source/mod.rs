@@ -6,6 +6,7 @@
 //! publisher's.
 
 mod client;
+pub(super) mod config;
 mod datagrams;
 mod failed;
 mod group;
@@ -19,8 +20,8 @@ use std::fmt;
 use tracing::{debug, info};
 use url::Url;
 
-use crate::config::RtspSourceTransport;
 use crate::source::{Pull, SourceEnd};
+use config::{RtspSourceTransport, Settings};
 use failed::Failed;
 
 /// What RTP comes over.
@@ -58,7 +59,7 @@ const WAYS: [Way; 4] = [Way::Own(Over::Connection), Way::Own(Over::Datagrams), W
 const REDIRECTS_MAX: usize = 5;
 
 /// Pulls until it ends; says why it did.
-pub async fn pull(pull: &Pull) -> SourceEnd {
+pub(super) async fn pull(pull: &Pull) -> SourceEnd {
     let mut url = pull.url.clone();
     for _ in 0..=REDIRECTS_MAX {
         let parsed = match Url::parse(&url) {
@@ -88,10 +89,10 @@ fn may_follow(from: &Url, to: &str) -> Result<(), SourceEnd> {
 
 /// The ways that the configuration allows, in the order in which they are tried.
 fn ways(pull: &Pull, url: &Url) -> Vec<Way> {
-    let config = &pull.config;
-    let retina = config.rtsp_range.is_none() && config.rtsp_scale.is_none();
+    let settings = Settings::of(pull);
+    let retina = settings.range.is_none() && settings.scale.is_none();
     let retina = retina.then_some(Way::Retina);
-    match config.rtsp_transport {
+    match settings.transport {
         // Media over UDP would leave TLS: SRTP is not offered yet.
         _ if url.scheme() == "rtsps" => vec![Way::Own(Over::Connection)],
         RtspSourceTransport::Udp => vec![Way::Own(Over::Datagrams)],

@@ -94,6 +94,6 @@ impl Feed for Playing {
         self.client.send(&teardown);
         let (outbox, wire) = (&mut self.client.outbox, &mut self.client.wire);
         // Who does not take it sees the connection closed.
-        let _ = poll_fn(|cx| outbox.poll_drain(wire, cx)).await;
+        let _ = poll_fn(|cx| outbox.poll_drain(wire.writer(), cx)).await;
     }
 }

@@ -8,6 +8,7 @@ use weft_proto::rtsp::{Channels, Delivery, LowerTransport, Response, Status, Tra
 use weft_proto::sdp::Session;
 
 use super::client::Client;
+use super::config::Settings;
 use super::datagrams::Datagrams;
 use super::group::Group;
 use super::{Failed, Over};
@@ -61,7 +62,7 @@ async fn one(
         return Ok(datagrams.join(section, Group::of(&given, local.ip())?, senders(&given, server))?);
     }
     // An even port and the next, for this track alone.
-    offer.client_port = Some(datagrams.bind(section, local.ip(), pull.config.rtsp_udp_ports)?);
+    offer.client_port = Some(datagrams.bind(section, local.ip(), Settings::of(pull).udp_ports)?);
     let given = ask(client, control, &offer).await?.unwrap_or_default();
     Ok(datagrams.expect(senders(&given, server), given.server_port)?)
 }

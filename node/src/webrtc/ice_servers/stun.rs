@@ -18,8 +18,8 @@ use weft_proto::webrtc::server_url::{ServerKind, ServerUrl};
 use weft_proto::webrtc::stun::Message;
 
 use super::Wanted;
-use crate::webrtc::door::Shared;
 use crate::webrtc::mux::{Answered, Asked};
+use crate::webrtc::server::WebrtcServer;
 use crate::webrtc::ways::new_transaction;
 use crate::worker::udp::UdpPort;
 
@@ -30,12 +30,12 @@ const AGAIN: Duration = Duration::from_secs(15);
 const ANSWERS_MAX: usize = 16;
 
 /// Asks all STUN servers that are configured, for ever.
-pub async fn ask(shared: Arc<Shared>, port: Rc<UdpPort>) {
-    let mut wanted = shared.ice_servers.subscribe();
+pub(crate) async fn ask(webrtc: Arc<WebrtcServer>, port: Rc<UdpPort>) {
+    let mut wanted = webrtc.ice_servers.subscribe();
     loop {
         let servers: Vec<Wanted> = wanted.borrow_and_update().iter().filter(is_stun).cloned().collect();
         let asking = async {
-            join_all(servers.iter().map(|server| ask_one(&shared, &port, server))).await;
+            join_all(servers.iter().map(|server| ask_one(&webrtc, &port, server))).await;
             pending::<()>().await;
         };
         tokio::select! {
@@ -59,14 +59,14 @@ enum Told {
     Fails,
 }
 
-async fn ask_one(shared: &Shared, port: &UdpPort, wanted: &Wanted) {
+async fn ask_one(webrtc: &WebrtcServer, port: &UdpPort, wanted: &Wanted) {
     let (url, mut told) = (&wanted.server.url, Told::Nothing);
     loop {
         let failed = match addresses(&wanted.url, port).await {
-            Ok(addresses) => Asking::new(shared, port, wanted, &addresses).run(&mut told).await,
+            Ok(addresses) => Asking::new(webrtc, port, wanted, &addresses).run(&mut told).await,
             Err(error) => error.to_string(),
         };
-        shared.ice_servers.settle(&wanted.server, Vec::new());
+        webrtc.ice_servers.settle(&wanted.server, Vec::new());
         match told {
             Told::Fails => debug!("STUN server {url}: {failed}"),
             _ => warn!("STUN server {url}: {failed}; it is asked again later"),
@@ -91,7 +91,7 @@ async fn addresses(url: &ServerUrl, port: &UdpPort) -> io::Result<Vec<SocketAddr
 
 /// One server being asked.
 struct Asking<'a> {
-    shared: &'a Shared,
+    webrtc: &'a WebrtcServer,
     port: &'a UdpPort,
     wanted: &'a Wanted,
     clock: Clock,
@@ -109,17 +109,17 @@ struct Client<'a> {
 }
 
 impl<'a> Asking<'a> {
-    fn new(shared: &'a Shared, port: &'a UdpPort, wanted: &'a Wanted, addresses: &[SocketAddr]) -> Self {
+    fn new(webrtc: &'a WebrtcServer, port: &'a UdpPort, wanted: &'a Wanted, addresses: &[SocketAddr]) -> Self {
         let (sender, answers) = mpsc::channel(ANSWERS_MAX);
-        let clock = shared.fabric.clock();
+        let clock = webrtc.services.fabric.clock();
         let client = |address: &SocketAddr| Client {
             address: *address,
             binding: BindingClient::new(clock.now()),
             base: None,
-            _asked: shared.mux.ask(*address, sender.clone()),
+            _asked: webrtc.mux.ask(*address, sender.clone()),
         };
         let clients = addresses.iter().map(client).collect();
-        Self { shared, port, wanted, clock, clients, answers }
+        Self { webrtc, port, wanted, clock, clients, answers }
     }
 
     /// Asks until nobody answers; says why not.
@@ -168,7 +168,7 @@ impl<'a> Asking<'a> {
                 info!("STUN server {}: media is seen at {}", self.wanted.server.url, seen.join(", "));
                 *told = Told::Answers;
             }
-            self.shared.ice_servers.settle(&self.wanted.server, candidates);
+            self.webrtc.ice_servers.settle(&self.wanted.server, candidates);
         }
     }
 }

@@ -21,10 +21,10 @@ use weft_proto::webrtc::turn::{self, Event, Failed, Incoming, TurnClient};
 
 use super::Wanted;
 use crate::source::tls;
-use crate::webrtc::door::Shared;
 use crate::webrtc::mux::Batch;
 use crate::webrtc::relay::{Relay, Wire, Wish};
 use crate::webrtc::respond::credentials;
+use crate::webrtc::server::WebrtcServer;
 use crate::webrtc::ways::new_transaction;
 
 /// When a server is asked again that did not answer, or has lost what it had.
@@ -50,15 +50,15 @@ const DATAGRAM_BYTES_MAX: usize = 4 << 10;
 const READS_PER_TURN: usize = 64;
 
 /// Keeps an allocation at each TURN server that is configured, for ever.
-pub async fn serve(shared: Arc<Shared>) {
-    let mut wanted = shared.ice_servers.subscribe();
+pub(crate) async fn serve(webrtc: Arc<WebrtcServer>) {
+    let mut wanted = webrtc.ice_servers.subscribe();
     let mut running: Vec<(Wanted, Keeper)> = Vec::new();
     loop {
         let now = wanted.borrow_and_update().clone();
         running.retain(|(server, _)| now.contains(server));
         for server in now.iter().filter(|server| server.url.kind == ServerKind::Turn) {
             if !running.iter().any(|(known, _)| known == server) {
-                let task = actix_rt::spawn(keep(shared.clone(), server.clone()));
+                let task = actix_rt::spawn(keep(webrtc.clone(), server.clone()));
                 running.push((server.clone(), Keeper(task)));
             }
         }
@@ -96,15 +96,15 @@ impl From<Failed> for Ended {
     }
 }
 
-async fn keep(shared: Arc<Shared>, wanted: Wanted) {
+async fn keep(webrtc: Arc<WebrtcServer>, wanted: Wanted) {
     let mut is_told = false;
     loop {
         let mut had = false;
-        let Ended { why, again } = match connect(&shared, &wanted, &mut had).await {
+        let Ended { why, again } = match connect(&webrtc, &wanted, &mut had).await {
             Ok(never) => match never {},
             Err(ended) => ended,
         };
-        shared.ice_servers.settle(&wanted.server, Vec::new());
+        webrtc.ice_servers.settle(&wanted.server, Vec::new());
         let url = &wanted.server.url;
         // Each new failure is said once, and not each time that it is tried again.
         if had || !is_told {
@@ -117,24 +117,24 @@ async fn keep(shared: Arc<Shared>, wanted: Wanted) {
     }
 }
 
-async fn connect(shared: &Shared, wanted: &Wanted, had: &mut bool) -> Result<std::convert::Infallible, Ended> {
+async fn connect(webrtc: &WebrtcServer, wanted: &Wanted, had: &mut bool) -> Result<std::convert::Infallible, Ended> {
     let place = (wanted.url.host.as_str(), wanted.url.port);
     let address = lookup_host(place).await?.next().ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))?;
     match wanted.url.transport {
         ServerTransport::Udp => {
             let socket = Arc::new(udp(address)?);
-            let allocation = Allocation::new(shared, wanted, Wire::Udp(socket.clone()), had);
+            let allocation = Allocation::new(webrtc, wanted, Wire::Udp(socket.clone()), had);
             allocation.run(Source::Datagrams(socket)).await
         }
         ServerTransport::Tcp => {
             let stream = timeout(CONNECT, tcp(address)).await.map_err(io::Error::from)??;
-            over(shared, wanted, stream, had).await
+            over(webrtc, wanted, stream, had).await
         }
         ServerTransport::Tls => {
             let (connector, name) = tls::connector(&wanted.url.host, None).await.map_err(io::Error::other)?;
             let connected = async { connector.connect(name, tcp(address).await?).await };
             let stream = timeout(CONNECT, connected).await.map_err(io::Error::from)??;
-            over(shared, wanted, stream, had).await
+            over(webrtc, wanted, stream, had).await
         }
     }
 }
@@ -156,14 +156,19 @@ async fn tcp(server: SocketAddr) -> io::Result<TcpStream> {
 }
 
 /// An allocation over a connection.
-async fn over<S>(shared: &Shared, wanted: &Wanted, stream: S, had: &mut bool) -> Result<std::convert::Infallible, Ended>
+async fn over<S>(
+    webrtc: &WebrtcServer,
+    wanted: &Wanted,
+    stream: S,
+    had: &mut bool,
+) -> Result<std::convert::Infallible, Ended>
 where
     S: AsyncRead + AsyncWrite + Unpin + 'static,
 {
     let (reading, writing) = tokio::io::split(stream);
     let (queue, queued) = mpsc::channel(QUEUE_MAX);
-    let limit = shared.config().write_timeout;
-    let allocation = Allocation::new(shared, wanted, Wire::Stream(queue), had);
+    let limit = webrtc.services.config.load().write_timeout;
+    let allocation = Allocation::new(webrtc, wanted, Wire::Stream(queue), had);
     // Both go on while the other one waits.
     tokio::select! {
         ended = allocation.run(Source::Stream(Box::new(reading))) => ended,
@@ -192,7 +197,7 @@ enum Source {
 
 /// One allocation, from asking for it to its end.
 struct Allocation<'a> {
-    shared: &'a Shared,
+    webrtc: &'a WebrtcServer,
     wanted: &'a Wanted,
     clock: Clock,
     client: TurnClient,
@@ -204,16 +209,16 @@ struct Allocation<'a> {
 }
 
 impl<'a> Allocation<'a> {
-    fn new(shared: &'a Shared, wanted: &'a Wanted, wire: Wire, had: &'a mut bool) -> Self {
+    fn new(webrtc: &'a WebrtcServer, wanted: &'a Wanted, wire: Wire, had: &'a mut bool) -> Self {
         let (user, password) = credentials(&wanted.server);
         let client = TurnClient::new(user, password, matches!(wire, Wire::Stream(_)));
         let (wishes, wished) = mpsc::unbounded_channel();
-        Self { shared, wanted, clock: shared.fabric.clock(), client, wire, wishes, wished, relay: None, had }
+        Self { webrtc, wanted, clock: webrtc.services.fabric.clock(), client, wire, wishes, wished, relay: None, had }
     }
 
     async fn run(mut self, source: Source) -> Result<std::convert::Infallible, Ended> {
         let mut incoming = Reading { source, buffer: BytesMut::new(), batch: Batch::default() };
-        let mut peers = self.shared.ice_servers.peers();
+        let mut peers = self.webrtc.ice_servers.peers();
         let mut messages = Vec::new();
         peers.mark_changed();
         loop {
@@ -228,7 +233,7 @@ impl<'a> Allocation<'a> {
             let relay = self.relay.clone();
             let at = self.clock.instant(self.client.next_timeout().unwrap_or(now));
             tokio::select! {
-                message = incoming.next(self.shared, relay.as_deref()) => self.hear(&message?),
+                message = incoming.next(self.webrtc, relay.as_deref()) => self.hear(&message?),
                 Some(wish) = self.wished.recv() => self.on_wish(wish)?,
                 Ok(()) = peers.changed() => {
                     let wanted: Vec<_> = peers.borrow_and_update().keys().copied().collect();
@@ -262,9 +267,9 @@ impl<'a> Allocation<'a> {
             Event::Allocated { relayed, mapped } => {
                 info!("TURN server {}: media is relayed at {relayed}", self.wanted.server.url);
                 let make = |number| Relay::new(number, relayed, self.wire.clone(), self.wishes.clone());
-                self.relay = Some(self.shared.mux.add_relay(make));
+                self.relay = Some(self.webrtc.mux.add_relay(make));
                 *self.had = true;
-                self.shared.ice_servers.settle(&self.wanted.server, vec![Candidate::relayed(relayed, mapped)]);
+                self.webrtc.ice_servers.settle(&self.wanted.server, vec![Candidate::relayed(relayed, mapped)]);
             }
             Event::Bound(peer, channel) => self.relay.iter().for_each(|relay| relay.bound(peer, channel)),
             Event::Unbound(peer) => self.relay.iter().for_each(|relay| relay.unbound(peer)),
@@ -279,7 +284,7 @@ impl<'a> Allocation<'a> {
 
 impl Drop for Allocation<'_> {
     fn drop(&mut self) {
-        self.relay.iter().for_each(|relay| self.shared.mux.remove_relay(relay.number()));
+        self.relay.iter().for_each(|relay| self.webrtc.mux.remove_relay(relay.number()));
         // If the server still hears it, its port is free at once.
         if let Some(message) = self.client.release(&new_transaction()) {
             self.wire.send(&message);
@@ -296,7 +301,7 @@ struct Reading {
 
 impl Reading {
     /// Gives data to its sessions until something comes for the allocation itself.
-    async fn next(&mut self, shared: &Shared, relay: Option<&Relay>) -> io::Result<Bytes> {
+    async fn next(&mut self, webrtc: &WebrtcServer, relay: Option<&Relay>) -> io::Result<Bytes> {
         loop {
             let mut is_empty = false;
             for _ in 0..READS_PER_TURN {
@@ -305,7 +310,7 @@ impl Reading {
                     break;
                 };
                 let message = match relay {
-                    Some(relay) => relay.take(&shared.mux, bytes, &mut self.batch),
+                    Some(relay) => relay.take(&webrtc.mux, bytes, &mut self.batch),
                     None => Some(bytes),
                 };
                 if let Some(message) = message {

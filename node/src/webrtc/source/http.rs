@@ -43,7 +43,7 @@ pub(super) struct Answered {
 impl<'a> Server<'a> {
     /// The server of a source with this URL.
     pub(super) fn of(pull: &'a Pull, url: &Url) -> Self {
-        let token = &pull.config.whep.bearer_token;
+        let token = &pull.config.protocol_keys.text("whepBearerToken");
         let login = if token.is_empty() { basic(url) } else { secret(&format!("Bearer {token}")) };
         Self { pull, login: login.map(|login| (url.origin(), login)), line: None }
     }

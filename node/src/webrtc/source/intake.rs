@@ -18,8 +18,8 @@ use weft_proto::webrtc::negotiate::{PublishLine, receiving};
 use super::super::activity::tracks_of;
 use super::super::publishing::Publishing;
 use super::super::session::REPORT_INTERVAL;
-use super::super::stats::SessionCounters;
 use super::peer::Peer;
+use crate::session::record::SessionCounters;
 use crate::source::{Pull, SourceEnd, labels};
 
 /// Packets that are held while tracks are waited for: two seconds of 8 Mbit/s. Then it is not waited any longer.
@@ -40,7 +40,7 @@ pub(super) async fn gather(pull: &Pull, peer: &mut Peer, answer: &Description) -
     if wanted == 0 {
         return Err(SourceEnd::Server("the server sends no track that this node can take".into()));
     }
-    let until = Instant::now() + pull.config.whep.track_timeout;
+    let until = Instant::now() + pull.config.protocol_keys.duration("whepTrackGatherTimeout");
     let (mut held, mut types): (Vec<Bytes>, Vec<u8>) = (Vec::new(), Vec::new());
     let (mut lines, mut looked) = (Vec::new(), 0);
     while lines.len() < wanted && held.len() < HELD_MAX {
@@ -81,7 +81,7 @@ pub(super) async fn publish(pull: &Pull, peer: &mut Peer, gathered: Gathered) ->
     let names = labels(&tracks);
     let published = pull.fabric.publish_source(pull.path.clone(), pull.info(), tracks).await;
     let publication = published.map_err(SourceEnd::Refused)?;
-    info!(path = %pull.path, source = pull.config.protocol.kind(), tracks = names, "source ready");
+    info!(path = %pull.path, source = pull.config.kind.name, tracks = names, "source ready");
     let clock = pull.fabric.clock();
     let mut intake =
         Intake { publishing: Publishing::new(publication, lines, clock.now()), counters: SessionCounters::default() };

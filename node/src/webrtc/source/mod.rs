@@ -24,7 +24,7 @@ use crate::source::{Pull, SourceEnd};
 const LAST_WORDS: Duration = Duration::from_millis(300);
 
 /// Pulls until it ends; says why it did.
-pub async fn pull(pull: &Pull) -> SourceEnd {
+pub(super) async fn pull(pull: &Pull) -> SourceEnd {
     match run(pull).await {
         Err(end) => end,
         Ok(never) => match never {},
@@ -36,7 +36,7 @@ async fn run(pull: &Pull) -> Result<Infallible, SourceEnd> {
     let mut server = Server::of(pull, &url);
     let ice_servers = server.ice_servers(&url).await?;
     let mut peer = Peer::new(server.local(), ice_servers).await.map_err(failed)?;
-    let gather_timeout = pull.config.whep.gather_timeout;
+    let gather_timeout = pull.config.protocol_keys.duration("whepSTUNGatherTimeout");
     let offer = tokio::select! {
         biased;
         () = pull.stop.stopped() => return Err(SourceEnd::Stopped),
@@ -60,7 +60,7 @@ async fn session(pull: &Pull, peer: &mut Peer, sdp: &[u8]) -> Result<Infallible,
     let connected = tokio::select! {
         biased;
         () = pull.stop.stopped() => return Err(SourceEnd::Stopped),
-        connected = tokio::time::timeout(pull.config.whep.handshake_timeout, peer.connected()) => connected,
+        connected = tokio::time::timeout(pull.config.protocol_keys.duration("whepHandshakeTimeout"), peer.connected()) => connected,
     };
     match connected {
         Ok(true) => {}

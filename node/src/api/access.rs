@@ -1,0 +1,187 @@
+//! Who may ask: credentials out of headers, where a request comes from, and what pages of other origins may do.
+//!
+//! Rights come from a user, or from being on this machine. The latter is a weak sign: a browser on this machine asks for whatever page
+//! is open in it, and a proxy on this machine for everybody. So who shows no user must come directly, under a name of this machine, and
+//! from no page of another origin that `apiAllowOrigins` does not name.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+use axum::extract::{ConnectInfo, Request, State};
+use axum::http::header::{
+    ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS,
+    ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, HOST, ORIGIN, VARY,
+    WWW_AUTHENTICATE,
+};
+use axum::http::uri::Authority;
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Version};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+
+use super::failure;
+use crate::auth::web::{Shown, is_named};
+use crate::auth::{Action, AuthRequest, Authenticator, Decision};
+use crate::config::network::IpRange;
+use crate::web;
+
+/// Who asks, where that is known.
+#[derive(Clone, Debug)]
+pub(super) struct User(pub(super) Option<Arc<str>>);
+
+/// A user has shown a token, which no browser adds by itself: the page that asks is meant to have the answer.
+#[derive(Clone, Copy, Debug)]
+struct ByToken;
+
+/// What requests are judged by.
+pub(super) struct Rules {
+    pub(super) authenticator: Arc<dyn Authenticator>,
+    /// Origins that may use the API; `*` names none.
+    pub(super) allow_origins: Vec<String>,
+    /// Names by which this machine is asked, beside `localhost`.
+    pub(super) hosts: Vec<String>,
+    pub(super) trusted_proxies: Vec<IpRange>,
+}
+
+/// What proxies add to a request. Browsers and scripts add none of these.
+const FORWARDED: [HeaderName; 7] = [
+    HeaderName::from_static("forwarded"),
+    HeaderName::from_static("via"),
+    HeaderName::from_static("x-forwarded-for"),
+    HeaderName::from_static("x-forwarded-host"),
+    HeaderName::from_static("x-forwarded-proto"),
+    HeaderName::from_static("x-forwarded-server"),
+    HeaderName::from_static("x-real-ip"),
+];
+
+/// What browsers say of the page that asks (Fetch Metadata): `same-origin`, `same-site`, `cross-site`, or `none` for their user.
+const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+
+/// What it does with the answer: `navigate` shows it to the user.
+const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
+
+/// Lets a request pass if the authenticator agrees, and if it is not somebody else who makes the client ask.
+pub(super) async fn authenticate(State(rules): State<Arc<Rules>>, mut request: Request, next: Next) -> Response {
+    let shown = Shown::of(request.headers());
+    let question = AuthRequest {
+        action: Action::Api,
+        path: None,
+        query: request.uri().query().unwrap_or_default(),
+        protocol: "HTTP",
+        peer: rules.client(&request),
+        credentials: shown.as_ref().map(Shown::credentials),
+    };
+    match rules.authenticator.check(&question).await {
+        Decision::Allow { user, .. } => {
+            // A browser adds a password that it remembers by itself, and a token never.
+            let is_own_will = user.is_some() && matches!(shown, Some(Shown::Token(_)));
+            if !is_own_will && rules.is_foreign_page(request.headers()) {
+                return failure(StatusCode::FORBIDDEN, FOREIGN_PAGE);
+            }
+            if user.is_none() && !rules.is_this_machine(&request) {
+                return failure(StatusCode::FORBIDDEN, FOREIGN_HOST);
+            }
+            request.extensions_mut().insert(User(user));
+            let mut response = next.run(request).await;
+            if is_own_will {
+                response.extensions_mut().insert(ByToken);
+            }
+            response
+        }
+        Decision::Challenge => {
+            let mut response = failure(StatusCode::UNAUTHORIZED, "authentication error");
+            response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"mediamtx\""));
+            response
+        }
+        Decision::Deny => failure(StatusCode::UNAUTHORIZED, "authentication error"),
+    }
+}
+
+const FOREIGN_PAGE: &str = "a page of another origin may not use the API: name its origin in apiAllowOrigins";
+
+const FOREIGN_HOST: &str = "the API is asked under a name that is not this machine's: use localhost or an address, or name it in apiAllowOrigins";
+
+impl Rules {
+    /// Who asks. Whoever comes through a proxy is a stranger, unless the proxy is trusted to say who it is; and nobody is on this machine
+    /// because a proxy says so.
+    fn client(&self, request: &Request) -> SocketAddr {
+        // Without an address it is a stranger: fail closed.
+        let stranger = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
+        let Some(ConnectInfo(peer)) = request.extensions().get::<ConnectInfo<SocketAddr>>().copied() else {
+            return stranger;
+        };
+        let headers = request.headers();
+        // nginx 1.22 forwards by HTTP/1.0 and adds nothing where it is not told to.
+        let is_forwarded =
+            request.version() < Version::HTTP_11 || FORWARDED.iter().any(|name| headers.contains_key(name));
+        if !is_forwarded {
+            return peer;
+        }
+        let client = web::client(peer.ip(), headers, &self.trusted_proxies);
+        if client.to_canonical().is_loopback() { stranger } else { SocketAddr::new(client, peer.port()) }
+    }
+
+    /// Whether a page asks that is not the API's own, and not of an origin that is named.
+    fn is_foreign_page(&self, headers: &HeaderMap) -> bool {
+        let Some(origin) = headers.get(ORIGIN) else {
+            // Browsers leave the origin out of what changes nothing. Who follows a link reads the answer himself, and no page does.
+            let is_other = |site: &HeaderValue| site == "cross-site" || site == "same-site";
+            return headers.get(SEC_FETCH_SITE).is_some_and(is_other)
+                && headers.get(SEC_FETCH_MODE).is_none_or(|mode| mode != "navigate");
+        };
+        let host = headers.get(HOST).and_then(|host| host.to_str().ok());
+        let at = origin.to_str().ok().and_then(|origin| origin.split_once("://")).map(|(_, at)| at);
+        !is_named(&self.allow_origins, origin) && (at.is_none() || at != host)
+    }
+
+    /// Whether the request names this machine. A page can let its own name point to the loopback (DNS rebinding), and is of one origin
+    /// with the API then; an address it cannot take.
+    fn is_this_machine(&self, request: &Request) -> bool {
+        let Some(host) = request.headers().get(HOST) else { return true };
+        let Some(host) = host.to_str().ok().and_then(|host| host.parse::<Authority>().ok()) else { return false };
+        let name = host.host().trim_end_matches('.').to_ascii_lowercase();
+        let named = |origin: &String| origin.split_once("://").is_some_and(|(_, at)| at == host.as_str() || at == name);
+        name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+            || name == "localhost"
+            || name.ends_with(".localhost")
+            || self.hosts.iter().any(|known| known.eq_ignore_ascii_case(&name))
+            || self.allow_origins.iter().any(named)
+    }
+
+    /// Whether a page of this origin may have an answer: its origin is named, or all are and it shows a token.
+    fn allows(&self, origin: &HeaderValue, shows_token: bool) -> bool {
+        is_named(&self.allow_origins, origin) || shows_token && self.allow_origins.iter().any(|pattern| pattern == "*")
+    }
+}
+
+/// Whether a browser that asks in advance is to send credentials that the page has.
+fn will_show_credentials(headers: &HeaderMap) -> bool {
+    let names = headers.get(ACCESS_CONTROL_REQUEST_HEADERS).and_then(|names| names.to_str().ok()).unwrap_or_default();
+    names.split(',').any(|name| name.trim().eq_ignore_ascii_case("authorization"))
+}
+
+/// Tells browsers which origins may ask (CORS), and answers their question in advance.
+pub(super) async fn cross_origin(State(rules): State<Arc<Rules>>, request: Request, next: Next) -> Response {
+    let asks_first =
+        request.method() == Method::OPTIONS && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD);
+    let origin = request.headers().get(ORIGIN).cloned();
+    let will_show = asks_first && will_show_credentials(request.headers());
+    let mut response = if asks_first { preflight() } else { next.run(request).await };
+    let shows_token = will_show || response.extensions().get::<ByToken>().is_some();
+    let headers = response.headers_mut();
+    headers.insert(VARY, HeaderValue::from_static("Origin"));
+    headers.insert("cross-origin-resource-policy", HeaderValue::from_static("same-origin"));
+    if let Some(origin) = origin.filter(|origin| rules.allows(origin, shows_token)) {
+        headers.insert("cross-origin-resource-policy", HeaderValue::from_static("cross-origin"));
+        headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
+        headers.insert(ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true"));
+    }
+    response
+}
+
+fn preflight() -> Response {
+    let headers = [
+        (ACCESS_CONTROL_ALLOW_METHODS, "OPTIONS, GET, POST, PATCH, DELETE"),
+        (ACCESS_CONTROL_ALLOW_HEADERS, "Authorization, Content-Type, If-Match, Idempotency-Key"),
+    ];
+    (StatusCode::NO_CONTENT, headers).into_response()
+}

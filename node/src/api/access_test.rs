@@ -1,0 +1,137 @@
+//! Who may use the API: pages of other origins, proxies, and names that are not this machine's.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::ConnectInfo;
+use axum::http::{Request, Version};
+use tower::ServiceExt;
+use uuid::Uuid;
+
+use super::tests::{Asked, FAKE, ask};
+use super::*;
+use crate::auth::{AuthRequest, Credentials, Decision};
+
+const HERE: &str = "127.0.0.1:1";
+
+/// Knows one user, by password and by token.
+struct Joe;
+
+#[async_trait::async_trait]
+impl Authenticator for Joe {
+    async fn check(&self, request: &AuthRequest<'_>) -> Decision {
+        match request.credentials {
+            Some(Credentials::Password { user: "joe", .. } | Credentials::Token("joe")) => {
+                Decision::Allow { user: Some("joe".into()), lease: None }
+            }
+            _ => Decision::Challenge,
+        }
+    }
+}
+
+fn named() -> Access {
+    Access { allow_origins: vec!["https://a.example".into()], ..Access::default() }
+}
+
+#[tokio::test]
+async fn a_page_of_another_origin_neither_reads_nor_changes() {
+    let kick = format!("/v3/rtmpconns/kick/{}", Uuid::from_u128(3));
+    let foreign = ("origin", "https://a.example");
+    let password = ("authorization", "Basic am9lOnNlY3JldA==");
+    let token = ("authorization", "Bearer joe");
+    let joe = || Access { authenticator: Arc::new(Joe), ..Access::default() };
+    for (access, headers, status, readable) in [
+        (Access::default(), &[foreign, ("host", "127.0.0.1:9997")][..], 403, false),
+        (Access::default(), &[("origin", "http://127.0.0.1:9997"), ("host", "127.0.0.1:9997")], 200, false),
+        (Access::default(), &[("origin", "http://127.0.0.1:3000"), ("host", "127.0.0.1:9997")], 403, false),
+        (Access::default(), &[("origin", "null")], 403, false),
+        (Access::default(), &[("sec-fetch-site", "cross-site"), ("sec-fetch-mode", "no-cors")], 403, false),
+        (Access::default(), &[("sec-fetch-site", "none"), ("sec-fetch-mode", "navigate")], 200, false),
+        // Made-up credentials make nobody a user.
+        (Access::default(), &[foreign, password], 403, false),
+        (Access::default(), &[foreign, token], 403, false),
+        (named(), &[foreign], 200, true),
+        (named(), &[("origin", "https://b.example")], 403, false),
+        // Browsers show passwords that they remember, whoever asks, and tokens never.
+        (joe(), &[foreign, password], 403, false),
+        (joe(), &[password], 200, false),
+        (joe(), &[foreign, token], 200, true),
+    ] {
+        for (method, uri) in [("GET", "/v3/info"), ("POST", &kick)] {
+            let asked = ask(FAKE, access.clone(), HERE, method, uri, headers).await;
+            assert_eq!(asked.status, status, "{method} {headers:?}: {}", asked.body);
+            let allowed = asked.header("access-control-allow-origin");
+            assert_eq!(allowed, readable.then_some("https://a.example"), "{method} {headers:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn browsers_learn_in_advance_who_may_ask() {
+    let asks = |access, origin, names| async move {
+        let preflight =
+            [("access-control-request-method", "PATCH"), ("origin", origin), ("access-control-request-headers", names)];
+        ask(FAKE, access, "192.0.2.1:1", "OPTIONS", "/v3/info", &preflight).await
+    };
+    let asked = asks(named(), "https://a.example", "").await;
+    assert_eq!((asked.status, asked.body.as_str()), (204, ""));
+    assert_eq!(asked.header("access-control-allow-origin"), Some("https://a.example"));
+    assert_eq!(asked.header("access-control-allow-methods"), Some("OPTIONS, GET, POST, PATCH, DELETE"));
+    assert_eq!(
+        asked.header("access-control-allow-headers"),
+        Some("Authorization, Content-Type, If-Match, Idempotency-Key")
+    );
+    let allowed = |asked: Asked| asked.header("access-control-allow-origin").map(str::to_owned);
+    assert_eq!(allowed(asks(named(), "https://b.example", "authorization").await), None);
+    assert_eq!(allowed(asks(Access::default(), "https://b.example", "content-type").await), None);
+    let by_token = asks(Access::default(), "https://b.example", "content-type, authorization").await;
+    assert_eq!(allowed(by_token), Some("https://b.example".into()));
+}
+
+#[tokio::test]
+async fn a_name_that_points_here_is_not_this_machine() {
+    let access = Access { hosts: vec!["Box".into()], ..named() };
+    for (host, status) in [
+        ("127.0.0.1:9997", 200),
+        ("[::1]:9997", 200),
+        ("192.0.2.7", 200),
+        ("localhost:9997", 200),
+        ("box:9997", 200),
+        ("a.example", 200),
+        ("evil.example:9997", 403),
+        ("localhost.evil.example", 403),
+        ("", 403),
+    ] {
+        let headers = [("host", host), ("origin", &format!("http://{host}"))];
+        let asked = ask(FAKE, access.clone(), HERE, "GET", "/v3/info", &headers).await;
+        assert_eq!(asked.status, status, "{host}: {}", asked.body);
+        let health = ask(FAKE, access.clone(), HERE, "GET", "/health", &headers).await;
+        assert_eq!(health.status, 200, "probes ask under any name");
+    }
+    let joe = Access { authenticator: Arc::new(Joe), ..Access::default() };
+    let headers = [("host", "api.example"), ("authorization", "Basic am9lOnNlY3JldA==")];
+    assert_eq!(ask(FAKE, joe, HERE, "GET", "/v3/info", &headers).await.status, 200, "a user is one under any name");
+}
+
+#[tokio::test]
+async fn whoever_comes_through_a_proxy_is_not_on_this_machine() {
+    let trusting = Access { trusted_proxies: vec![IpRange::parse("127.0.0.1").unwrap()], ..Access::default() };
+    for access in [Access::default(), trusting] {
+        for header in [
+            ("x-forwarded-for", "192.0.2.9"),
+            ("x-forwarded-for", "127.0.0.1"),
+            ("x-real-ip", "192.0.2.9"),
+            ("forwarded", "for=192.0.2.9"),
+            ("via", "1.1 proxy"),
+        ] {
+            let asked = ask(FAKE, access.clone(), HERE, "GET", "/v3/info", &[header]).await;
+            assert_eq!(asked.status, 401, "{header:?}");
+        }
+    }
+    // nginx without a word of its own.
+    let mut request = Request::builder().version(Version::HTTP_10).uri("/v3/info").body(Body::empty()).unwrap();
+    request.extensions_mut().insert(ConnectInfo(HERE.parse::<SocketAddr>().unwrap()));
+    let response = router(Arc::new(FAKE), Access::default()).oneshot(request).await.unwrap();
+    assert_eq!(response.status().as_u16(), 401);
+}

@@ -1,0 +1,193 @@
+//! The HTTP API: MediaMTX's `/v3` with the same shapes, beside it `/cluster`, `/health` and `/ready`.
+//!
+//! [`router`] asks an [`ApiSource`] and turns answers into JSON; it holds no state and knows sessions as rows, and names no protocol.
+//! Whoever serves it must use `into_make_service_with_connect_info::<SocketAddr>()`: a request whose peer is not known is
+//! treated as a stranger's.
+
+mod access;
+#[cfg(test)]
+mod access_test;
+mod cluster;
+mod config;
+mod drain;
+mod faults;
+#[cfg(test)]
+mod faults_test;
+mod list;
+mod moving;
+mod part;
+mod revisions;
+mod round;
+mod shapes;
+mod source;
+#[cfg(test)]
+mod tests;
+mod v3;
+mod waiting;
+mod whole;
+#[cfg(test)]
+mod whole_test;
+
+use std::sync::Arc;
+
+use axum::body::{Body, to_bytes};
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use axum::middleware::{Next, from_fn, from_fn_with_state, map_response};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use axum::{Json, Router};
+use http_body::Body as _;
+use serde_json::json;
+use tokio::sync::Semaphore;
+
+use crate::auth::{Authenticator, OpenMedia};
+use crate::config::network::IpRange;
+use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_BODY_SMALL_BYTES, HTTP_BODY_WITHIN, HTTP_LARGE_BODIES_MAX};
+
+pub use cluster::{
+    ClusterError, ClusterFuture, ClusterSource, NodeView, PathView, RelayLinkView, StatusView, TokenView, WhyView,
+};
+pub use config::{Asked, ConfigError, ConfigFuture, ConfigSource, Revision, Tried, Written};
+pub use drain::{DrainView, DrainWish, NamedNode};
+pub use faults::{
+    Direction, FaultBandwidth, FaultBursts, FaultError, FaultKind, FaultSource, FaultView, FaultWish, Plane,
+};
+pub use moving::{Mover, take_source};
+pub use part::answer;
+pub use shapes::{CodecProps, PathInfo, PeerRef, ReaderRef, RelayRef, StandbyRef, Timestamp, TrackInfo};
+pub use source::{ApiError, ApiFuture, ApiSource, Info, Readiness};
+pub use waiting::{Reason, waiting};
+pub use whole::Others;
+
+/// Who may use the API, and which parts of it there are.
+#[derive(Clone)]
+pub struct Access {
+    /// Asked for every request except those for `/health` and `/ready`.
+    pub authenticator: Arc<dyn Authenticator>,
+    /// Web origins whose pages may ask. `*` stands for all that show a token.
+    pub allow_origins: Vec<String>,
+    /// Names of this machine, beside `localhost`: who shows no user must ask under one of these, or an address.
+    pub hosts: Vec<String>,
+    /// Proxies whose word on the client's address is taken.
+    pub trusted_proxies: Vec<IpRange>,
+    /// Answers for the cluster; without it, `/cluster` is not there.
+    pub cluster: Option<Arc<dyn ClusterSource>>,
+    /// Knows the configuration; without it, `/v3/config` and `/cluster/config` are not there.
+    pub config: Option<Arc<dyn ConfigSource>>,
+    /// The other nodes, whose part belongs into each answer; without them the node is alone.
+    pub others: Option<Arc<dyn Others>>,
+    /// Keeps injected faults; without it, `/cluster/faults` is not there.
+    pub faults: Option<Arc<dyn FaultSource>>,
+    /// The keys of the listeners that are open: a server's lists have routes only while it listens.
+    pub listeners: Vec<&'static str>,
+}
+
+impl Default for Access {
+    /// Without users only this machine may ask.
+    fn default() -> Self {
+        Self {
+            authenticator: Arc::new(OpenMedia),
+            allow_origins: vec!["*".into()],
+            hosts: Vec::new(),
+            trusted_proxies: Vec::new(),
+            cluster: None,
+            config: None,
+            others: None,
+            faults: None,
+            listeners: Vec::new(),
+        }
+    }
+}
+
+/// The routes of the API.
+pub fn router(source: Arc<dyn ApiSource>, access: Access) -> Router {
+    let cluster = access.cluster.clone().map(|cluster| cluster::routes(cluster, source.clone(), &access));
+    let routes = v3::routes(source.clone(), &access)
+        .merge(cluster.unwrap_or_default())
+        .merge(access.config.map(config::routes).unwrap_or_default())
+        .merge(access.faults.map(faults::routes).unwrap_or_default());
+    let rules = Arc::new(access::Rules {
+        authenticator: access.authenticator,
+        allow_origins: access.allow_origins,
+        hosts: access.hosts,
+        trusted_proxies: access.trusted_proxies,
+    });
+    let protected = routes
+        .fallback(unknown_route)
+        .method_not_allowed_fallback(wrong_method)
+        .layer(from_fn(whole_soon))
+        .layer(from_fn_with_state(rules.clone(), access::authenticate));
+    Router::new()
+        .route("/health", get(health))
+        .route("/ready", get(ready))
+        .merge(protected)
+        .layer(from_fn_with_state(rules, access::cross_origin))
+        .layer(map_response(no_sniffing))
+        .with_state(source)
+}
+
+async fn health(State(source): State<Arc<dyn ApiSource>>) -> Response {
+    let Info { version, uptime, .. } = source.info();
+    Json(json!({"status": "up", "version": version, "uptime": uptime.as_secs()})).into_response()
+}
+
+async fn ready(State(source): State<Arc<dyn ApiSource>>) -> Response {
+    match source.readiness().await {
+        Readiness::Ready => Json(json!({"status": "ready"})).into_response(),
+        Readiness::NotReady(reason) => {
+            (StatusCode::SERVICE_UNAVAILABLE, Json(json!({"status": "not ready", "reason": reason}))).into_response()
+        }
+    }
+}
+
+async fn unknown_route() -> Response {
+    failure(StatusCode::NOT_FOUND, "not found")
+}
+
+async fn wrong_method() -> Response {
+    failure(StatusCode::METHOD_NOT_ALLOWED, "method not allowed")
+}
+
+/// Takes the body before anybody answers: one that never ends is not to hold a handler. How long it may be for what it is sent to is
+/// the route's own to say.
+async fn whole_soon(request: Request, next: Next) -> Response {
+    static LARGE: Semaphore = Semaphore::const_new(HTTP_LARGE_BODIES_MAX);
+    let (parts, body) = request.into_parts();
+    let is_large = body.size_hint().upper().is_none_or(|bytes| bytes > HTTP_BODY_SMALL_BYTES);
+    let whole = async {
+        let _place = if is_large { LARGE.acquire().await.ok() } else { None };
+        to_bytes(body, HTTP_BODY_BYTES_MAX).await
+    };
+    match tokio::time::timeout(HTTP_BODY_WITHIN, whole).await {
+        Ok(Ok(body)) => next.run(Request::from_parts(parts, Body::from(body))).await,
+        Ok(Err(_)) => failure(StatusCode::PAYLOAD_TOO_LARGE, "the request's body is too long, or ended early"),
+        Err(_) => failure(StatusCode::REQUEST_TIMEOUT, "the request's body does not end"),
+    }
+}
+
+/// Answers hold texts that clients chose; no browser shall take one for a page.
+async fn no_sniffing(mut response: Response) -> Response {
+    let value = axum::http::HeaderValue::from_static("nosniff");
+    response.headers_mut().insert(axum::http::header::X_CONTENT_TYPE_OPTIONS, value);
+    response
+}
+
+/// `{"status":"error","error":…}`.
+fn failure(status: StatusCode, error: &str) -> Response {
+    (status, Json(json!({"status": "error", "error": error}))).into_response()
+}
+
+impl IntoResponse for ApiError {
+    fn into_response(self) -> Response {
+        match self {
+            Self::BadRequest(error) => failure(StatusCode::BAD_REQUEST, &error),
+            Self::NotFound(error) => failure(StatusCode::NOT_FOUND, &error),
+            Self::Unavailable(error) => failure(StatusCode::SERVICE_UNAVAILABLE, &error),
+            Self::Internal(error) => {
+                tracing::error!(error, "API request failed");
+                failure(StatusCode::INTERNAL_SERVER_ERROR, &error)
+            }
+        }
+    }
+}

@@ -1,0 +1,178 @@
+//! Starts a node: binds its ports, joins its cluster, then wires fabric, protocol servers and API.
+
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tokio::sync::watch;
+use tracing::{info, warn};
+use weft_cluster::membership::{Cluster, History, Progress};
+use weft_cluster::mesh::faults::Faults;
+use weft_cluster::ownership::{Claimant as _, NodeId};
+use weft_cluster::{Clock, Fabric, FabricConfig, NodeState, Storage};
+
+use super::configuration::{self, Agreed, Configuration, LateHost};
+use super::policy::Configured;
+use super::servers::PROTOCOLS;
+use super::{Failure, Node, api, cluster, cluster_api, control, faults, inquiry, sources};
+use crate::auth::OpenMedia;
+use crate::config::{Config, LoadSource, Loaded, Mode};
+use crate::server::{RunningServer, Sockets};
+use crate::session::Services;
+use crate::source::Board;
+use crate::sys::machine;
+use crate::telemetry::logs::LogLevels;
+use crate::worker::Pool;
+
+impl Node {
+    pub(super) async fn start(loaded: Loaded, mut source: LoadSource, levels: LogLevels) -> Result<Self, Failure> {
+        let loaded = configuration::read(loaded, &mut source);
+        let config = &loaded.config;
+        let cores = || std::thread::available_parallelism().map_or(1, usize::from);
+        let workers = config.workers.unwrap_or_else(cores).max(1);
+        let sockets = PROTOCOLS.iter().map(|protocol| protocol.bind(config, workers)).collect::<Result<Vec<_>, _>>()?;
+        let api_sockets = control::bind(config, &Sockets::default())?;
+
+        let clock = Clock::start();
+        let storage = node_state(config, clock).await?;
+        log_start(config, &storage.0);
+        let [(revision, in_force), (agrees, agreed)] = [watch::channel(0), watch::channel(0)];
+        let host = Arc::new(LateHost::new(agreed.clone(), in_force));
+        let history = Arc::new(History::new(clock));
+        let observer = Arc::new(Agreed { history: history.clone(), revision: agrees.clone() });
+        let (chaos, progress) = (config.chaos.then(|| Faults::new(clock)), Progress::default());
+        let joining = cluster::start(config, (storage, progress.clone()), clock, host.clone(), observer, chaos.clone());
+        let (cluster, ended) = answering_probes(joining, config, &api_sockets, progress).await?;
+
+        let effective = configuration::begin(&loaded, &cluster, &agrees);
+        let config = &effective.config;
+        levels.set(config.log.level);
+        sockets.iter().chain([&api_sockets]).for_each(Sockets::announce);
+        let policy = Arc::new(Configured::new(config.clone()));
+        let services = start_services(config, &policy, &cluster, clock);
+        let fabric = services.fabric.clone();
+        host.set(fabric.host());
+        let pool = Pool::start(workers);
+        let relays = cluster::open_relays(config, &cluster, &fabric, &pool, clock, chaos.clone())?;
+        let servers = PROTOCOLS
+            .iter()
+            .zip(sockets)
+            .map(|(protocol, sockets)| protocol.start(&services, sockets, &cluster, &pool));
+        let servers = servers.collect::<Result<Vec<_>, _>>()?;
+        let (board, clients) = (Board::default(), servers.iter().filter_map(RunningServer::client).collect());
+        let sources = sources::Service::start(config, &fabric, &pool, clients, board.clone());
+
+        let collections = servers.iter().flat_map(RunningServer::collections).collect();
+        let api = Arc::new(api::Source::new(fabric.clone(), cluster.clone(), board, policy.clone(), collections));
+        inquiry::answer(api.clone(), &cluster);
+        let label = cluster::name(config);
+        let (configuration, wishes) =
+            Configuration::new((cluster.clone(), clock), label.clone(), effective.clone(), revision);
+        host.look_again().iter().for_each(|path| cluster.let_go(path));
+        let injected = |(mesh, clients)| Arc::new(faults::Injected::new(mesh, clients, cluster.clone(), clock));
+        let answers = control::Answers {
+            node: api,
+            cluster: Arc::new(cluster_api::View::new(cluster.clone(), history, label, relays)),
+            config: configuration.clone(),
+            others: Arc::new(inquiry::Mesh::new(cluster.clone())),
+            faults: chaos.zip(services.faults.clone()).map(injected),
+            authenticator: services.authenticator.clone(),
+        };
+        let control = control::Service::start(config, answers, api_sockets);
+        cluster.sources_changed();
+        actix_rt::spawn(configuration::import(configuration.clone()));
+        Ok(Self {
+            effective,
+            configuration,
+            agreed,
+            wishes,
+            host,
+            source,
+            levels,
+            fabric,
+            policy,
+            pool,
+            servers,
+            control,
+            sources,
+            cluster,
+            ended,
+        })
+    }
+}
+
+fn log_start(config: &Config, state: &NodeState) {
+    info!(node = %cluster::name(config), id = %state.id, incarnation = state.incarnation, "weft starts");
+    if config.mode != Mode::Standalone && machine::ends_with_its_container(&config.data_dir) {
+        warn!(
+            folder = %config.data_dir.display(),
+            "the data folder ends with this container: put it on a volume, or the node joins its cluster as a new one each time"
+        );
+    }
+}
+
+/// Waits until the node has joined its cluster. If that takes long, `/health` and `/ready` are answered meanwhile.
+async fn answering_probes<T>(
+    joining: impl Future<Output = Result<T, Failure>>,
+    config: &Config,
+    sockets: &Sockets,
+    progress: Progress,
+) -> Result<T, Failure> {
+    let (begun, mut joining) = (Instant::now(), pin!(joining));
+    if let Ok(joined) = tokio::time::timeout(WAITS_AFTER, &mut joining).await {
+        return joined;
+    }
+    let reason = Arc::new(move || format!("this node is in no cluster yet: {}", progress.words()));
+    let _serving = control::serve_probes(config, sockets, begun, reason)?;
+    joining.await
+}
+
+/// Starts the fabric, and gathers what the protocol servers need beside it.
+fn start_services(config: &Config, policy: &Arc<Configured>, cluster: &Cluster, clock: Clock) -> Arc<Services> {
+    let budget = config.stream.log_budget.of(machine::memory_bytes());
+    let fabric = Fabric::start(FabricConfig {
+        node: cluster::name(config),
+        claimant: Arc::new(cluster.clone()),
+        budget_bytes: usize::try_from(budget).unwrap_or(usize::MAX),
+        policy: policy.clone(),
+        clock,
+    });
+    Arc::new(Services {
+        fabric,
+        authenticator: Arc::new(OpenMedia),
+        config: policy.config.clone(),
+        admission: Arc::default(),
+        faults: config.chaos.then(|| Faults::new(clock)),
+    })
+}
+
+/// A node that is alone, or comes back to its cluster, has its seat sooner.
+const WAITS_AFTER: Duration = Duration::from_millis(500);
+
+/// Counts this start on disk. Where the folder cannot be written the node runs without memory of itself.
+async fn node_state(config: &Config, clock: Clock) -> Result<(NodeState, Option<Storage>), Failure> {
+    let folder = &config.data_dir;
+    let wall_micros = u64::try_from(clock.wall().unix_micros()).unwrap_or(0);
+    // Half of a random UUID has 61 random bits, and nobody needs more to tell 64 nodes apart.
+    let new_id = NodeId(uuid::Uuid::new_v4().as_u64_pair().1);
+    let begun = match Storage::start(folder) {
+        Ok(storage) => storage.begin(new_id, wall_micros).await.map(|state| (state, storage)),
+        Err(error) => Err(error),
+    };
+    match begun {
+        Ok((state, storage)) => Ok((state, Some(storage))),
+        Err(error) if is_read_only(&error) => {
+            warn!("data folder {} cannot be written ({error}): state is kept in memory only", folder.display());
+            let state =
+                NodeState { id: new_id, incarnation: 1, epoch_base: wall_micros, cluster: None, founder: false };
+            Ok((state, None))
+        }
+        Err(error) => Err(Failure::Data { folder: folder.display().to_string(), error }),
+    }
+}
+
+/// Whether an error means that the data folder may not be written.
+pub(super) fn is_read_only(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem)
+}

@@ -1,0 +1,81 @@
+//! Units are packed once, and each reader can still take what it gets apart.
+
+use std::sync::Arc;
+
+use bytes::BytesMut;
+use weft_cluster::Subscription;
+use weft_cluster::stream::{Delivery, Join, Start, Times};
+use weft_proto::media::Payload;
+use weft_proto::rtmp::message::kind;
+use weft_proto::rtmp::tag::Form;
+use weft_proto::rtmp::{ChunkReader, Outgoing};
+
+use super::chunks::{CHUNK_BYTES, ChunkEgresses, chunked};
+use super::rtp::{RtpEgress, RtpEgresses, WARM_BYTES};
+use crate::session::testing::{TestNode, cam, frame, session_info};
+
+/// A stream of frames of these sizes, as a reader gets it.
+async fn delivered(sizes: &[usize]) -> (Subscription, Vec<Delivery>) {
+    let node = TestNode::start("");
+    let mut publication = node.publish().await;
+    for (number, size) in (0..).zip(sizes) {
+        let mut unit = frame(number);
+        unit.payload = Payload::single(vec![number; *size].into());
+        publication.push(unit);
+    }
+    publication.flush().unwrap();
+    let join = Join { from: Start::Everything, times: Times::True, pace: None };
+    let mut subscription =
+        node.services.fabric.subscribe(cam(), session_info(), join, node.worker.gate()).await.unwrap();
+    let mut all = Vec::new();
+    while subscription.read(&mut all).more {}
+    assert_eq!(all.len(), sizes.len());
+    (subscription, all)
+}
+
+#[actix::test]
+async fn readers_share_rtp_packets_within_the_size_limit() {
+    let (subscription, all) = delivered(&[3000, 160]).await;
+    let egresses = RtpEgresses::new(WARM_BYTES);
+    let [one, other] = [(); 2].map(|()| egresses.of(subscription.stream(), subscription.tracks(), 1200));
+    let (first, second) = (one.pack(&all[0].entry), one.pack(&all[1].entry));
+    assert!(Arc::ptr_eq(&first, &other.pack(&all[0].entry)));
+    assert!(first.packets().all(|packet| packet.len() <= 1200));
+    assert_eq!(first.packets().map(|packet| packet.len() - 12).sum::<usize>(), 3000);
+    assert_eq!(second.first_sequence, first.first_sequence.wrapping_add(first.count()));
+}
+
+#[actix::test]
+async fn a_unit_that_is_packed_again_has_the_same_numbers() {
+    let (subscription, all) = delivered(&[160; 200]).await;
+    let egress = RtpEgress::new(subscription.tracks(), 1200, 0);
+    let pack_all = || all.iter().map(|delivery| egress.pack(&delivery.entry).framed().to_vec()).collect::<Vec<_>>();
+    let first = Arc::downgrade(&egress.pack(&all[0].entry));
+    let before = pack_all();
+    assert!(first.upgrade().is_none(), "packets go when nobody sends them");
+    assert_eq!(pack_all(), before);
+}
+
+#[actix::test]
+async fn a_shared_message_bears_each_readers_own_time_and_stream() {
+    let chunk = CHUNK_BYTES as usize;
+    let sizes = [160, chunk - 1, chunk, 2 * chunk + 7];
+    let (subscription, all) = delivered(&sizes).await;
+    let egress = ChunkEgresses::default().of(subscription.stream());
+    let mut reader = ChunkReader::new();
+    reader.allow_media();
+    reader.buffer().extend_from_slice(&chunked(Outgoing::number(kind::SET_CHUNK_SIZE, CHUNK_BYTES), 0, 128));
+    while reader.next().unwrap().is_some() {}
+    for (delivery, size) in all.iter().zip(sizes) {
+        let packed = egress.pack(&delivery.entry, Form::First).unwrap();
+        assert!(Arc::ptr_eq(&packed, &egress.pack(&delivery.entry, Form::First).unwrap()));
+        // From 0xff_ffff on, timestamps are extended.
+        for (stream_id, timestamp) in (1..).zip([0, 0xff_fffe, 0xff_ffff, u32::MAX]) {
+            let sent =
+                packed.send(timestamp, stream_id, 0, &mut BytesMut::new(), |bytes| reader.buffer().extend(bytes));
+            assert_eq!(sent, reader.buffer().len());
+            let message = reader.next().unwrap().unwrap();
+            assert_eq!((message.stream_id, message.timestamp, message.body.len()), (stream_id, timestamp, 1 + size));
+        }
+    }
+}

@@ -1,0 +1,54 @@
+//! Muxers and viewers as the API lists them. Names and order are MediaMTX's.
+
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use super::session::{Details, Sessions};
+use crate::clock::rfc3339;
+use crate::egress::segments::{Muxer, Muxers};
+use crate::session::record::{Collection, CollectionKind, CollectionRow, KickScope, SessionRecord};
+
+pub(super) fn muxers(muxers: Arc<Muxers>) -> Collection {
+    let row = |one: Arc<Muxer>| CollectionRow::named(one.path().to_string(), move || muxer(&one));
+    let rows = move || muxers.list().into_iter().map(row).collect();
+    Collection::read_only(CollectionKind::by_path("hlsmuxers", "muxer"), "hlsAddress", rows)
+}
+
+pub(super) fn sessions(sessions: Arc<Sessions>) -> Collection {
+    let row = |one: Arc<SessionRecord<Details>>| CollectionRow::dated(one.created, one.id, move || session(&one));
+    let listed = sessions.clone();
+    Collection {
+        kind: CollectionKind { kick: Some(KickScope::AllNodes), ..CollectionKind::by_id("hlssessions", "session") },
+        listener: "hlsAddress",
+        rows: Box::new(move || listed.records().into_iter().map(row).collect()),
+        kick: Box::new(move |id| sessions.kick(id)),
+    }
+}
+
+fn muxer(muxer: &Muxer) -> Value {
+    let sent = muxer.outbound_bytes();
+    json!({
+        "path": muxer.path().as_str(),
+        "created": rfc3339(muxer.created()),
+        "lastRequest": rfc3339(muxer.last_request()),
+        "outboundBytes": sent,
+        "outboundFramesDiscarded": muxer.discarded(),
+        "bytesSent": sent,
+    })
+}
+
+fn session(record: &SessionRecord<Details>) -> Value {
+    let status = record.status();
+    json!({
+        "id": record.id,
+        "created": rfc3339(record.created),
+        "remoteAddr": record.peer,
+        "path": status.path,
+        "query": status.query,
+        "user": status.user,
+        "userAgent": status.user_agent,
+        "isCDN": record.details.is_cdn,
+        "outboundBytes": record.counters.snapshot().outbound_bytes,
+    })
+}

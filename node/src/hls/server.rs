@@ -1,0 +1,155 @@
+//! What all HLS viewers of a node share, and what those of one worker do.
+
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use futures_util::future::LocalBoxFuture;
+use hyper::body::Incoming;
+use hyper::{Request, Response};
+use tokio_rustls::TlsAcceptor;
+use tracing::debug;
+use weft_cluster::membership::Cluster;
+
+use super::config::{SECTION, Settings};
+use super::session::Sessions;
+use super::token::Seal;
+use super::{api, request, token_key};
+use crate::config::Config;
+use crate::config::section::ProtocolSection;
+use crate::egress::segments::{Muxers, Windows};
+use crate::server::{Listeners, ProtocolClient, ProtocolServer, ServerError, Sockets};
+use crate::session::Services;
+use crate::session::record::Collection;
+use crate::source::{Pull, SourceEnd};
+use crate::web::{self, Body, Site};
+use crate::worker::admission::Admission;
+use crate::worker::{Pool, Worker};
+
+/// How often viewers that have gone are looked for.
+const SWEEP: Duration = Duration::from_millis(250);
+
+/// How often paths without a muxer are looked for, when all are to have one.
+const ALWAYS: Duration = Duration::from_millis(500);
+
+/// The HLS server.
+pub struct HlsServer {
+    pub(super) services: Arc<Services>,
+    pub(super) settings: ArcSwap<Settings>,
+    /// What makes the segments.
+    pub(super) muxers: Arc<Muxers>,
+    /// The viewers.
+    pub(super) sessions: Arc<Sessions>,
+    pub(super) seal: Seal,
+}
+
+/// The server on one worker.
+pub(super) struct LocalServer {
+    pub(super) server: Arc<HlsServer>,
+    pub(super) worker: Rc<Worker>,
+    tls: Option<TlsAcceptor>,
+}
+
+impl ProtocolServer for HlsServer {
+    const SECTION: &'static ProtocolSection = &SECTION;
+
+    type Settings = Settings;
+
+    fn prepare(config: &Config, sockets: &Sockets) -> Result<Settings, ServerError> {
+        Ok(Settings::of(&config.protocol_keys, sockets))
+    }
+
+    fn new(services: Arc<Services>, settings: Settings) -> Result<Self, ServerError> {
+        let (fabric, muxers) = (&services.fabric, Arc::new(Muxers::new(settings.muxer.clone())));
+        fabric.set_answers(Arc::new(Windows::new(muxers.clone(), fabric.clone())));
+        let (sessions, seal) = (Arc::new(Sessions::new(fabric.clock())), Seal::new(&token_key::random()));
+        Ok(Self { services, settings: ArcSwap::from_pointee(settings), muxers, sessions, seal })
+    }
+
+    /// Muxers that run keep their settings.
+    fn commit(&self, settings: Settings) {
+        self.muxers.set_config(settings.muxer.clone());
+        self.settings.store(Arc::new(settings));
+    }
+
+    fn listen(self: Arc<Self>, worker: Rc<Worker>, mut listeners: Listeners) {
+        if worker.index() == 0 && self.muxers.runs_always() && !listeners.is_empty() {
+            listeners.spawn(remux_always(self.clone(), worker.clone()));
+        }
+        let site = Rc::new(LocalServer { server: self, worker, tls: listeners.tls().map(with_http2) });
+        listeners.accept("hlsAddress", |listener| web::accept(site, listener));
+    }
+
+    fn collections(&self) -> Vec<Collection> {
+        vec![api::muxers(self.muxers.clone()), api::sessions(self.sessions.clone())]
+    }
+
+    fn spawn_tasks(self: Arc<Self>, cluster: &Cluster, _: &Pool) {
+        actix_rt::spawn(token_key::share(self.clone(), cluster.clone()));
+        actix_rt::spawn(async move {
+            loop {
+                tokio::time::sleep(SWEEP).await;
+                self.sessions.sweep();
+            }
+        });
+    }
+
+    fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>> {
+        Some(self)
+    }
+}
+
+impl ProtocolClient for HlsServer {
+    fn pull<'a>(&'a self, pull: &'a Pull) -> LocalBoxFuture<'a, SourceEnd> {
+        Box::pin(super::source::pull(pull))
+    }
+}
+
+impl Site for LocalServer {
+    const NAME: &'static str = "HLS";
+
+    type Body = Body;
+
+    fn admission(&self) -> &Arc<Admission> {
+        &self.server.services.admission
+    }
+
+    fn tls(&self) -> Option<&TlsAcceptor> {
+        self.tls.as_ref()
+    }
+
+    fn write_timeout(&self) -> Duration {
+        self.server.services.config.load().write_timeout
+    }
+
+    fn answer(
+        self: Rc<Self>,
+        request: Request<Incoming>,
+        peer: SocketAddr,
+        secure: bool,
+    ) -> impl Future<Output = Response<Body>> + 'static {
+        request::answer(self, request, peer, secure)
+    }
+}
+
+/// Offers HTTP/2, which Safari wants for low latency.
+fn with_http2(acceptor: &TlsAcceptor) -> TlsAcceptor {
+    let mut config = (**acceptor.config()).clone();
+    config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+    Arc::new(config).into()
+}
+
+/// Gives each path that somebody publishes to a muxer.
+async fn remux_always(server: Arc<HlsServer>, worker: Rc<Worker>) {
+    loop {
+        let (fabric, muxers) = (&server.services.fabric, &server.muxers);
+        for path in fabric.list().iter().filter(|path| path.online_since.is_some()) {
+            if let Err(error) = muxers.open(fabric, &worker, &path.name).await {
+                debug!(path = %path.name, "no HLS muxer: {error}");
+            }
+        }
+        tokio::time::sleep(ALWAYS).await;
+    }
+}

@@ -1,0 +1,38 @@
+//! The keys of RTMP.
+
+use crate::config::keys::Kind::{self, Address, Bool, Text, Texts};
+use crate::config::keys::{Key, key};
+use crate::config::section::{CertificateFiles, Declaration, ProtocolSection, SourceKind, TrustedProxies, no_rules};
+use crate::config::{Encryption, KeySet, Listener};
+
+pub(super) static SECTION: ProtocolSection = ProtocolSection {
+    title: "RTMP",
+    keys: KEYS,
+    path_keys: &[],
+    declare,
+    check: no_rules,
+    source: Some(SourceKind { name: "rtmpSource", schemes: &["rtmp", "rtmps"], has_cuts: false, check: no_rules }),
+};
+
+static KEYS: &[Key] = &[
+    key("rtmp", Bool, "yes", "The RTMP server.").served(),
+    key("rtmpEncryption", Kind::Encryption, "no", "Only RTMP, both, or only RTMPS.").served(),
+    key("rtmpAddress", Address, ":1935", "RTMP over TCP.").served(),
+    key("rtmpsAddress", Address, ":1936", "RTMPS over TCP.").served(),
+    key("rtmpServerKey", Text, "server.key", "File with the private key, for RTMPS.").served(),
+    key("rtmpServerCert", Text, "server.crt", "File with the certificate, for RTMPS.").served(),
+    key("rtmpTrustedProxies", Texts, "[]", "Proxies whose word on the client's address is taken (PROXY protocol).")
+        .served(),
+];
+
+fn declare(keys: &KeySet) -> Declaration {
+    let encryption = keys.encryption("rtmpEncryption");
+    let plain = Listener::tcp(keys, "rtmpAddress", "RTMP").filter(|_| encryption != Encryption::Strict);
+    let encrypted = Listener::tls(keys, "rtmpsAddress", "RTMPS").filter(|_| encryption != Encryption::No);
+    Declaration {
+        listeners: plain.into_iter().chain(encrypted).collect(),
+        certificate: Some(CertificateFiles::of(keys, "rtmpEncryption", ["rtmpServerCert", "rtmpServerKey"])),
+        trusted_proxies: Some(TrustedProxies::of(keys, "rtmpTrustedProxies")),
+        ..Declaration::default()
+    }
+}

@@ -1,0 +1,121 @@
+//! What all RTSP sessions of a node share, and what those of one worker do.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use futures_util::future::LocalBoxFuture;
+use weft_proto::rtsp::Ports;
+use weft_proto::rtsp::machine::Capabilities;
+
+use super::api::{self, Details};
+use super::config::{SECTION, Settings};
+use super::multicast::Groups;
+use super::session::Session;
+use crate::config::Config;
+use crate::config::section::ProtocolSection;
+use crate::egress::rtp::{RtpEgresses, WARM_BYTES};
+use crate::server::{Listeners, ProtocolClient, ProtocolServer, ServerError, Sockets};
+use crate::session::Services;
+use crate::session::record::{Collection, SessionTable};
+use crate::source::{Pull, SourceEnd};
+use crate::worker::Worker;
+use crate::worker::udp::{Port, Routes, UdpPort};
+
+/// The RTSP server.
+pub struct RtspServer {
+    pub(super) services: Arc<Services>,
+    /// Sessions follow a change at their next request.
+    pub(super) settings: ArcSwap<Settings>,
+    pub(super) sessions: Arc<SessionTable<Details>>,
+    /// Packets shared by readers.
+    pub(super) egresses: RtpEgresses,
+    /// Which UDP sender belongs to which session.
+    pub(super) routes: Routes,
+    /// Multicast groups in use.
+    pub(super) groups: Groups,
+}
+
+/// The server on one worker.
+pub(super) struct LocalServer {
+    pub(super) server: Arc<RtspServer>,
+    pub(super) worker: Rc<Worker>,
+    /// Its UDP sockets, unless UDP is off.
+    pub(super) udp: Option<Rc<UdpPair>>,
+}
+
+/// A worker's UDP sockets.
+#[derive(Debug)]
+pub(super) struct UdpPair {
+    pub(super) rtp: Rc<UdpPort>,
+    pub(super) rtcp: Rc<UdpPort>,
+}
+
+impl ProtocolServer for RtspServer {
+    const SECTION: &'static ProtocolSection = &SECTION;
+
+    type Settings = Settings;
+
+    fn prepare(config: &Config, _: &Sockets) -> Result<Settings, ServerError> {
+        Ok(Settings::of(config))
+    }
+
+    fn new(services: Arc<Services>, settings: Settings) -> Result<Self, ServerError> {
+        Ok(Self {
+            services,
+            settings: ArcSwap::from_pointee(settings),
+            sessions: Arc::default(),
+            egresses: RtpEgresses::new(WARM_BYTES),
+            routes: Routes::default(),
+            groups: Groups::default(),
+        })
+    }
+
+    fn commit(&self, settings: Settings) {
+        self.settings.store(Arc::new(settings));
+    }
+
+    fn listen(self: Arc<Self>, worker: Rc<Worker>, mut listeners: Listeners) {
+        let [rtp, rtcp] = [("rtpAddress", Port::Rtp), ("rtcpAddress", Port::Rtcp)].map(|(key, port)| {
+            let server = self.clone();
+            listeners.receive(key, UdpPort::new, async move |socket| socket.receive(port, &server.routes).await)
+        });
+        let udp = rtp.zip(rtcp).map(|(rtp, rtcp)| Rc::new(UdpPair { rtp, rtcp }));
+        let local = Rc::new(LocalServer { server: self.clone(), worker, udp });
+        for key in ["rtspAddress", "rtspsAddress"] {
+            let local = local.clone();
+            listeners.accept_sessions(key, &self.services, move |accepted| Session::new(local.clone(), accepted));
+        }
+    }
+
+    fn collections(&self) -> Vec<Collection> {
+        api::collections(&self.sessions)
+    }
+
+    fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>> {
+        Some(self)
+    }
+}
+
+impl ProtocolClient for RtspServer {
+    fn pull<'a>(&'a self, pull: &'a Pull) -> LocalBoxFuture<'a, SourceEnd> {
+        Box::pin(super::source::pull(pull))
+    }
+}
+
+impl LocalServer {
+    /// What a session may offer.
+    pub(super) fn capabilities(&self, secure: bool) -> Capabilities {
+        let settings = self.server.settings.load();
+        let port = |port: &UdpPort| port.local_addr().map_or(0, |address| address.port());
+        let ports = self.udp.as_ref().map(|udp| Ports { rtp: port(&udp.rtp), rtcp: port(&udp.rtcp) });
+        Capabilities {
+            // Over TLS media must not leave it: SRTP is not offered yet.
+            udp: ports.filter(|_| settings.udp && !secure),
+            tcp: settings.tcp,
+            multicast: settings.multicast && !secure,
+            encrypted: false,
+            session_timeout: crate::limits::RTSP_SESSION_TIMEOUT,
+        }
+    }
+}

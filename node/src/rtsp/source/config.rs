@@ -1,0 +1,128 @@
+//! The path keys of RTSP sources, their rules, and a source's settings.
+
+use crate::config::KeySet;
+use crate::config::keys::Kind::{Bool, Choice, Numbers, Text};
+use crate::config::keys::{Key, key};
+use crate::config::section::{SourceKind, Violation};
+use crate::config::value::parse_duration;
+use crate::source::Pull;
+
+pub(in crate::rtsp) const KIND: SourceKind =
+    SourceKind { name: "rtspSource", schemes: &["rtsp", "rtsps"], has_cuts: false, check };
+
+pub(in crate::rtsp) static KEYS: &[Key] = &[
+    key("rtspDemuxMpegts", Bool, "no", "Take MPEG-TS inside RTSP apart.").shared(),
+    key(
+        "rtspTransport",
+        Choice(&["automatic", "udp", "multicast", "tcp"]),
+        "automatic",
+        "How to pull RTSP; `automatic` is `tcp`, where the server does not want that `udp`, and then `multicast`.",
+    )
+    .shared()
+    .served(),
+    key("rtspAnyPort", Bool, "no", "Take RTP from other ports than promised.").shared().served(),
+    key("rtspRangeType", Choice(&["", "clock", "npt", "smpte"]), "", "Kind of range to ask for.").shared().served(),
+    key("rtspRangeStart", Text, "", "Where the range begins.").shared().served(),
+    key("rtspScale", Text, "", "The speed to ask for.").shared().served(),
+    key("rtspUDPSourcePortRange", Numbers(2), "[32768, 60999]", "Local ports for pulling over UDP.").shared().served(),
+];
+
+/// How one source is pulled.
+pub(super) struct Settings {
+    pub(super) transport: RtspSourceTransport,
+    /// Packets may come from other ports than the server has named.
+    pub(super) any_port: bool,
+    /// The `Range` header; none for live.
+    pub(super) range: Option<String>,
+    /// The `Scale` header.
+    pub(super) scale: Option<String>,
+    /// The first and the last local port for media over UDP.
+    pub(super) udp_ports: (u16, u16),
+}
+
+/// What RTP comes over.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RtspSourceTransport {
+    /// The connection; where the server does not want that, UDP, and then a multicast group.
+    Automatic,
+    /// UDP to this node.
+    Udp,
+    /// UDP to a multicast group.
+    Multicast,
+    /// The connection.
+    Tcp,
+}
+
+impl Settings {
+    pub(super) fn of(pull: &Pull) -> Self {
+        let keys = &pull.config.protocol_keys;
+        Self {
+            transport: match keys.text("rtspTransport").as_str() {
+                "udp" => RtspSourceTransport::Udp,
+                "multicast" => RtspSourceTransport::Multicast,
+                "tcp" => RtspSourceTransport::Tcp,
+                _ => RtspSourceTransport::Automatic,
+            },
+            any_port: keys.bool("rtspAnyPort"),
+            range: range(&keys.text("rtspRangeType"), &keys.text("rtspRangeStart")).ok().flatten(),
+            scale: Some(keys.text("rtspScale")).filter(|scale| !scale.is_empty()),
+            udp_ports: udp_ports(keys).unwrap_or_default(),
+        }
+    }
+}
+
+fn check(keys: &KeySet) -> Vec<Violation> {
+    let mut found = Vec::new();
+    if let Err(expected) = range(&keys.text("rtspRangeType"), &keys.text("rtspRangeStart")) {
+        let message = format!("`rtspRangeStart` expects {expected}");
+        found.push(Violation::error(&["rtspRangeStart", "rtspRangeType"], message));
+    }
+    if udp_ports(keys).is_none() {
+        let message = "`rtspUDPSourcePortRange` expects the first and the last of some ports";
+        found.push(Violation::error(&["rtspUDPSourcePortRange"], message));
+    }
+    found
+}
+
+fn udp_ports(keys: &KeySet) -> Option<(u16, u16)> {
+    let [first, last] = keys.numbers("rtspUDPSourcePortRange")[..] else { return None };
+    (1.0 <= first && first < last && last <= 65535.0).then_some((first as u16, last as u16))
+}
+
+/// The header `Range` (RFC 2326 section 12.29); `Err` says what `rtspRangeStart` should be.
+fn range(kind: &str, start: &str) -> Result<Option<String>, &'static str> {
+    let seconds = || parse_duration(start).map(|start| start.as_secs_f64());
+    match kind {
+        "" => Ok(None),
+        "clock" if is_clock(start) => Ok(Some(format!("clock={start}-"))),
+        "clock" => Err("a time like `20230812T120000Z`"),
+        "npt" => seconds().map(|from| Some(format!("npt={from}-"))).ok_or("a duration like `30s`"),
+        _ => seconds().map(|from| Some(smpte(from))).ok_or("a duration like `30s`"),
+    }
+}
+
+fn is_clock(text: &str) -> bool {
+    let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
+    text.strip_suffix('Z')
+        .and_then(|text| text.split_once('T'))
+        .is_some_and(|(day, time)| day.len() == 8 && time.len() >= 6 && is_digits(day) && is_digits(time))
+}
+
+fn smpte(seconds: f64) -> String {
+    let whole = seconds as u64;
+    format!("smpte={}:{:02}:{:02}-", whole / 3600, whole / 60 % 60, whole % 60)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ranges_are_written_as_the_standard_says() {
+        assert_eq!(range("", "x"), Ok(None));
+        assert_eq!(range("clock", "20230812T120000Z").unwrap().as_deref(), Some("clock=20230812T120000Z-"));
+        assert_eq!(range("npt", "1m0.5s").unwrap().as_deref(), Some("npt=60.5-"));
+        assert_eq!(range("smpte", "1h2m3s").unwrap().as_deref(), Some("smpte=1:02:03-"));
+        assert!(range("clock", "yesterday").is_err() && range("npt", "").is_err());
+    }
+}

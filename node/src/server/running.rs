@@ -1,0 +1,128 @@
+//! Protocol servers with their types erased, so that the node can keep them in one list.
+
+use std::sync::Arc;
+
+use weft_cluster::membership::Cluster;
+
+use super::{Generation, ProtocolClient, ProtocolServer, ServerError, Sockets};
+use crate::config::Config;
+use crate::config::section::ProtocolSection;
+use crate::session::Services;
+use crate::session::record::Collection;
+use crate::worker::Pool;
+
+/// An entry in the list of protocols.
+pub struct Protocol {
+    /// Its part of the configuration.
+    pub section: &'static ProtocolSection,
+    create: fn(&Arc<Services>, &Sockets) -> CreatedServer,
+}
+
+type CreatedServer = Result<Arc<dyn AnyServer>, ServerError>;
+
+/// A server that listens.
+pub struct RunningServer {
+    section: &'static ProtocolSection,
+    server: Arc<dyn AnyServer>,
+    sockets: Sockets,
+    /// Replacing it ends the tasks that accept for the configuration before.
+    _generation: Generation,
+}
+
+/// A server's next configuration, which can no longer fail. Dropping it changes nothing.
+pub struct PreparedServer {
+    sockets: Sockets,
+    commit: Box<dyn FnOnce()>,
+}
+
+impl Protocol {
+    /// The entry for a server.
+    pub const fn of<S: ProtocolServer>() -> Self {
+        Self {
+            section: S::SECTION,
+            create: |services, sockets| {
+                let settings = S::prepare(&services.config.load(), sockets)?;
+                Ok(Arc::new(S::new(services.clone(), settings)?))
+            },
+        }
+    }
+
+    /// Binds its ports. A node does so first of all: one that cannot serve is not to join a cluster.
+    pub fn bind(&self, config: &Config, workers: usize) -> Result<Sockets, ServerError> {
+        Sockets::default().reopen(self.section.declaration(&config.protocol_keys), config, workers)
+    }
+
+    /// Serves on all workers.
+    pub fn start(
+        &self,
+        services: &Arc<Services>,
+        mut sockets: Sockets,
+        cluster: &Cluster,
+        pool: &Pool,
+    ) -> Result<RunningServer, ServerError> {
+        let server = (self.create)(services, &sockets)?;
+        let _generation = server.clone().listen(&mut sockets, pool);
+        server.clone().spawn_tasks(cluster, pool);
+        Ok(RunningServer { section: self.section, server, sockets, _generation })
+    }
+}
+
+impl RunningServer {
+    /// Does all that can fail with another configuration.
+    pub fn prepare(&self, config: &Config, workers: usize) -> Result<PreparedServer, ServerError> {
+        let sockets = self.sockets.reopen(self.section.declaration(&config.protocol_keys), config, workers)?;
+        Ok(PreparedServer { commit: self.server.clone().prepare(config, &sockets)?, sockets })
+    }
+
+    /// Goes on with what was prepared.
+    pub fn commit(&mut self, PreparedServer { mut sockets, commit }: PreparedServer, pool: &Pool) {
+        commit();
+        self._generation = self.server.clone().listen(&mut sockets, pool);
+        self.sockets = sockets;
+    }
+
+    /// Its lists in the API.
+    pub fn collections(&self) -> Vec<Collection> {
+        self.server.collections()
+    }
+
+    /// Its client, with the name of the kind of source that it pulls.
+    pub fn client(&self) -> Option<(&'static str, Arc<dyn ProtocolClient>)> {
+        Some((self.section.source.as_ref()?.name, self.server.clone().client()?))
+    }
+}
+
+/// [`ProtocolServer`] as a trait object.
+trait AnyServer {
+    fn prepare(self: Arc<Self>, config: &Config, sockets: &Sockets) -> Result<Box<dyn FnOnce()>, ServerError>;
+    fn listen(self: Arc<Self>, sockets: &mut Sockets, pool: &Pool) -> Generation;
+    fn spawn_tasks(self: Arc<Self>, cluster: &Cluster, pool: &Pool);
+    fn collections(&self) -> Vec<Collection>;
+    fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>>;
+}
+
+impl<S: ProtocolServer> AnyServer for S {
+    fn prepare(self: Arc<Self>, config: &Config, sockets: &Sockets) -> Result<Box<dyn FnOnce()>, ServerError> {
+        let settings = <S as ProtocolServer>::prepare(config, sockets)?;
+        Ok(Box::new(move || self.commit(settings)))
+    }
+
+    fn listen(self: Arc<Self>, sockets: &mut Sockets, pool: &Pool) -> Generation {
+        let generation = Generation::default();
+        let each = (0..pool.len()).map(|_| sockets.take_listeners(&generation)).collect();
+        pool.run(each, move |worker, listeners| ProtocolServer::listen(self.clone(), worker, listeners));
+        generation
+    }
+
+    fn spawn_tasks(self: Arc<Self>, cluster: &Cluster, pool: &Pool) {
+        ProtocolServer::spawn_tasks(self, cluster, pool);
+    }
+
+    fn collections(&self) -> Vec<Collection> {
+        ProtocolServer::collections(self)
+    }
+
+    fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>> {
+        ProtocolServer::client(self)
+    }
+}

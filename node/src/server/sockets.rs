@@ -1,0 +1,127 @@
+//! Listening sockets that outlive a reload: what a changed configuration leaves alone stays bound, with its queue of
+//! connections, and is handed to the next generation of accepting tasks as a copy of its descriptor.
+
+use std::io;
+use std::net::{SocketAddr, TcpListener};
+use std::sync::Arc;
+
+use socket2::Socket;
+use tracing::info;
+
+use super::tls::Certificate;
+use super::{Generation, Listeners, ServerError};
+use crate::config::network::IpRange;
+use crate::config::section::{CertificateFiles, Declaration};
+use crate::config::value::Address;
+use crate::config::{Config, Listener};
+use crate::worker::bind::{self, Holders};
+
+/// What one server has declared, bound and loaded.
+#[derive(Default)]
+pub struct Sockets {
+    bound: Vec<BoundListener>,
+    certificate: Option<Certificate>,
+    trusted_proxies: Arc<[IpRange]>,
+}
+
+/// One address with a socket for each worker.
+struct BoundListener {
+    declared: Listener,
+    /// Keeps the address, and what waits there to be accepted, over generations of tasks.
+    sockets: Arc<[Socket]>,
+    /// For the tasks of the next generation, one for each worker: made with all else that can fail.
+    copies: Vec<Socket>,
+}
+
+impl Sockets {
+    /// The sockets for another declaration: binds what these lack, and reads the certificate again.
+    pub fn reopen(&self, declared: Declaration, config: &Config, workers: usize) -> Result<Self, ServerError> {
+        let encrypted = declared.listeners.iter().find(|listener| listener.is_encrypted);
+        let certificate = match (encrypted, &declared.certificate) {
+            (Some(listener), Some(CertificateFiles { files: [certificate, key], .. })) => {
+                Some(Certificate::load(listener.name, certificate, key)?)
+            }
+            _ => None,
+        };
+        let bound = declared.listeners.into_iter().map(|listener| self.keep_or_bind(listener, config, workers));
+        let trusted_proxies = declared.trusted_proxies.and_then(|proxies| proxies.ranges).unwrap_or_default().into();
+        Ok(Self { bound: bound.collect::<Result<_, _>>()?, certificate, trusted_proxies })
+    }
+
+    /// Where the listener of this key is bound, if it is open.
+    pub fn local_addr(&self, key: &str) -> Option<SocketAddr> {
+        self.find(key)?.local_addr()
+    }
+
+    /// The proxies that may name the real client.
+    pub const fn trusted_proxies(&self) -> &Arc<[IpRange]> {
+        &self.trusted_proxies
+    }
+
+    /// Logs where they listen.
+    pub fn announce(&self) {
+        for bound in &self.bound {
+            if let Some(address) = bound.local_addr() {
+                let transport = if bound.declared.is_udp { "UDP" } else { "TCP" };
+                info!(%address, transport, "{} listening", bound.declared.name);
+            }
+        }
+    }
+
+    /// The share of the next worker.
+    pub fn take_listeners(&mut self, generation: &Generation) -> Listeners {
+        let sockets = self.bound.iter_mut().filter_map(|bound| Some((bound.declared.clone(), bound.copies.pop()?)));
+        let tls = self.certificate.as_ref().map(Certificate::acceptor);
+        Listeners::new(sockets.collect(), tls, self.trusted_proxies.clone(), generation)
+    }
+
+    fn find(&self, key: &str) -> Option<&BoundListener> {
+        self.bound.iter().find(|bound| bound.declared.key == key)
+    }
+
+    fn keep_or_bind(&self, declared: Listener, config: &Config, workers: usize) -> Result<BoundListener, ServerError> {
+        let (what, address) = (declared.name, &declared.address);
+        let bind = |at, holders| -> Result<Arc<[Socket]>, ServerError> {
+            Ok(if declared.is_udp {
+                bind::udp(what, at, workers, config.udp_read_buffer_size, holders)?
+                    .into_iter()
+                    .map(Socket::from)
+                    .collect()
+            } else {
+                bind::tcp(what, at, workers, holders)?.into_iter().map(Socket::from).collect()
+            })
+        };
+        let sockets = match self.find(declared.key) {
+            Some(old) if old.declared.address == *address => old.sockets.clone(),
+            old => {
+                let resolved = resolve(what, address)?;
+                match old.and_then(|old| Some((old, old.local_addr()?))) {
+                    // The same in other words.
+                    Some((old, local)) if local == resolved => old.sockets.clone(),
+                    // The old sockets go when the new ones are there: a client finds one of the two at any time.
+                    Some((_, local)) if local.port() == resolved.port() => bind(resolved, Holders::Ourselves)?,
+                    _ => bind(resolved, Holders::Nobody)?,
+                }
+            }
+        };
+        let copies = sockets.iter().map(Socket::try_clone).collect::<io::Result<_>>();
+        let copies = copies.map_err(|error| ServerError::Address { what, address: address.clone(), error })?;
+        Ok(BoundListener { declared, sockets, copies })
+    }
+}
+
+impl BoundListener {
+    fn local_addr(&self) -> Option<SocketAddr> {
+        self.sockets.first()?.local_addr().ok()?.as_socket()
+    }
+}
+
+/// The address to bind. On a machine without IPv6 "all addresses" are those of IPv4.
+fn resolve(what: &'static str, address: &Address) -> Result<SocketAddr, ServerError> {
+    let resolved = address.resolve().map_err(|error| ServerError::Address { what, address: address.clone(), error })?;
+    let all = resolved.ip().is_unspecified() && resolved.is_ipv6();
+    if all && TcpListener::bind("[::]:0").is_err() {
+        return Ok(SocketAddr::from(([0, 0, 0, 0], resolved.port())));
+    }
+    Ok(resolved)
+}

@@ -1,0 +1,130 @@
+//! May this client publish or read? One question and one set of refusals for all protocols.
+//!
+//! The answer may take seconds, so a session waits for it beside its other work. Once it is
+//! [granted](super::record::SessionRecord::grant) to a session, revoking it stops that session.
+
+use std::net::SocketAddr;
+use std::num::NonZeroU8;
+
+use weft_cluster::path::STANDBY_RANK;
+use weft_cluster::{PublishError, SubscribeError};
+use weft_proto::id::PathName;
+use weft_proto::query::StandbyWish;
+
+use super::Services;
+use crate::auth::{Action, AuthRequest, Credentials, Decision, Lease};
+use crate::config::KeySet;
+use crate::limits::{PERMIT_TIMEOUT, QUERY_CHARS_MAX};
+
+/// What a client does with a path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    /// It reads.
+    Reader,
+    /// It publishes.
+    Publisher,
+}
+
+/// What a client asks for, as it wrote it.
+#[derive(Debug)]
+pub struct PermitRequest<'a> {
+    /// Read or publish.
+    pub role: Role,
+    /// The path, not checked yet.
+    pub path: &'a str,
+    /// What follows `?` in the URL.
+    pub query: &'a str,
+    /// The protocol, as logs name it.
+    pub protocol: &'static str,
+    /// The client.
+    pub peer: SocketAddr,
+    /// What it shows, if anything.
+    pub credentials: Option<Credentials<'a>>,
+}
+
+/// The right to publish or read one path.
+#[derive(Debug)]
+pub struct Permit {
+    /// The path.
+    pub path: PathName,
+    /// The query, cut to its limit.
+    pub query: String,
+    /// The user; empty for anybody.
+    pub user: String,
+    /// The protocols' keys of the path, such as a passphrase that the handshake must prove. `None` if the path is not configured:
+    /// the fabric will refuse it.
+    pub path_keys: Option<KeySet>,
+    pub(super) lease: Option<Lease>,
+}
+
+/// Why a client may not publish or read. Each protocol turns this into its own status.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Refusal {
+    /// The path's name, the query or the description is malformed.
+    #[error("{0}")]
+    Malformed(String),
+    /// Credentials are needed and none were shown. Protocols that can ask for them do.
+    #[error("authentication required")]
+    NoCredentials,
+    /// Other credentials might help.
+    #[error("wrong user or password")]
+    WrongCredentials,
+    /// No credentials would help.
+    #[error("not allowed")]
+    Forbidden,
+    /// The authenticator gave no answer in time.
+    #[error("authentication timed out")]
+    Undecided,
+    /// The client and the stream have no codec in common.
+    #[error("{0}")]
+    Unsupported(String),
+    /// The fabric does not take the publisher.
+    #[error(transparent)]
+    Publish(#[from] PublishError),
+    /// The fabric does not take the reader.
+    #[error(transparent)]
+    Subscribe(#[from] SubscribeError),
+}
+
+impl Role {
+    /// As logs name it.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Reader => "reader",
+            Self::Publisher => "publisher",
+        }
+    }
+}
+
+impl Services {
+    /// Asks the authenticator, for [`PERMIT_TIMEOUT`] at most.
+    pub async fn permit(&self, request: PermitRequest<'_>) -> Result<Permit, Refusal> {
+        let PermitRequest { role, path, query, protocol, peer, credentials } = request;
+        let path = PathName::new(path).map_err(|error| Refusal::Malformed(error.to_string()))?;
+        let action = if role == Role::Reader { Action::Read } else { Action::Publish };
+        let request = AuthRequest { action, path: Some(&path), query, protocol, peer, credentials };
+        let decision = tokio::time::timeout(PERMIT_TIMEOUT, self.authenticator.check(&request)).await;
+        match decision.map_err(|_| Refusal::Undecided)? {
+            Decision::Allow { user, lease } => {
+                let permit = self.renew_permit(path, query, user.as_deref().unwrap_or_default());
+                Ok(Permit { lease, ..permit })
+            }
+            Decision::Challenge if request.credentials.is_none() => Err(Refusal::NoCredentials),
+            Decision::Challenge => Err(Refusal::WrongCredentials),
+            Decision::Deny => Err(Refusal::Forbidden),
+        }
+    }
+
+    /// The permit of a client that proves an earlier decision, as with a signed token. The authenticator is not asked.
+    pub fn renew_permit(&self, path: PathName, query: &str, user: &str) -> Permit {
+        let path_keys = self.config.load().path(&path).map(|(_, config)| config.protocol_keys.clone());
+        let query = query.chars().take(QUERY_CHARS_MAX).collect();
+        Permit { path, query, user: user.to_owned(), path_keys, lease: None }
+    }
+}
+
+/// The rank of a publisher whose query asks to stand by.
+pub fn standby_rank(query: &str) -> Result<Option<NonZeroU8>, Refusal> {
+    let standby = StandbyWish::of(query).map_err(|error| Refusal::Malformed(error.to_string()))?;
+    Ok(standby.map(|standby| standby.rank.unwrap_or(STANDBY_RANK)))
+}

@@ -1,0 +1,108 @@
+//! A list that a server offers to the API: `/v3/NAME/list`, `get` and `kick`.
+
+use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use serde_json::Value;
+use uuid::Uuid;
+
+use super::{SessionRecord, SessionTable, StopReason};
+
+/// A list, and where this node's rows of it come from.
+pub struct Collection {
+    /// Which list it is.
+    pub kind: CollectionKind,
+    /// The key of a listener: the list has routes while that one is open.
+    pub listener: &'static str,
+    /// This node's rows, in any order.
+    pub rows: Box<dyn Fn() -> Vec<CollectionRow> + Send + Sync>,
+    /// Ends the session with this id; false if this node has none.
+    pub kick: Box<dyn Fn(Uuid) -> bool + Send + Sync>,
+}
+
+/// What the API must know of a list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CollectionKind {
+    /// As it stands in URLs. Other nodes are asked by this name, so a released one never changes.
+    pub name: &'static str,
+    /// What errors call one item.
+    pub noun: &'static str,
+    /// Items go by the name of a path instead of an id.
+    pub is_named: bool,
+    /// Who is told of a kick; `None` if items cannot be kicked.
+    pub kick: Option<KickScope>,
+}
+
+/// Which nodes a kick goes to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KickScope {
+    /// The one that has the session.
+    OneNode,
+    /// All: the client may send its next request to any of them.
+    AllNodes,
+}
+
+/// One item of a list.
+pub struct CollectionRow {
+    /// Orders the list: the creation time in nanoseconds since 1970 (0 in a list by name), then the id or name.
+    pub key: (u64, String),
+    /// Makes its JSON. Called only for the page that is asked for.
+    pub render: Box<dyn Fn() -> Value + Send + Sync>,
+}
+
+impl Collection {
+    /// The sessions of a table that `is_listed` picks.
+    pub fn of_sessions<D: Send + Sync + 'static>(
+        kind: CollectionKind,
+        listener: &'static str,
+        table: &Arc<SessionTable<D>>,
+        is_listed: impl Fn(&SessionRecord<D>) -> bool + Copy + Send + Sync + 'static,
+        render: fn(&SessionRecord<D>) -> Value,
+    ) -> Self {
+        let table = table.clone();
+        let listed = move || table.scan(|all| all.filter(|record| is_listed(record)).cloned().collect::<Vec<_>>());
+        let kickable = listed.clone();
+        let row = move |record: Arc<SessionRecord<D>>| {
+            CollectionRow::dated(record.created, record.id, move || render(&record))
+        };
+        let kick = move |id| {
+            let found = kickable().into_iter().find(|record| record.id == id);
+            found.inspect(|record| record.stop(StopReason::Kicked)).is_some()
+        };
+        Self { kind, listener, rows: Box::new(move || listed().into_iter().map(row).collect()), kick: Box::new(kick) }
+    }
+
+    /// A list whose items cannot be kicked.
+    pub fn read_only(
+        kind: CollectionKind,
+        listener: &'static str,
+        rows: impl Fn() -> Vec<CollectionRow> + Send + Sync + 'static,
+    ) -> Self {
+        Self { kind: CollectionKind { kick: None, ..kind }, listener, rows: Box::new(rows), kick: Box::new(|_| false) }
+    }
+}
+
+impl CollectionKind {
+    /// A list of items that have ids, live on one node, and can be kicked.
+    pub const fn by_id(name: &'static str, noun: &'static str) -> Self {
+        Self { name, noun, is_named: false, kick: Some(KickScope::OneNode) }
+    }
+
+    /// A list of items that go by the name of their path.
+    pub const fn by_path(name: &'static str, noun: &'static str) -> Self {
+        Self { name, noun, is_named: true, kick: None }
+    }
+}
+
+impl CollectionRow {
+    /// An item of a list that begins with the oldest.
+    pub fn dated(created: SystemTime, id: Uuid, render: impl Fn() -> Value + Send + Sync + 'static) -> Self {
+        let nanos = created.duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
+        Self { key: (u64::try_from(nanos).unwrap_or(u64::MAX), id.to_string()), render: Box::new(render) }
+    }
+
+    /// An item of a list in the order of names.
+    pub fn named(name: String, render: impl Fn() -> Value + Send + Sync + 'static) -> Self {
+        Self { key: (0, name), render: Box::new(render) }
+    }
+}

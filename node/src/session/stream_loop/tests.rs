@@ -1,0 +1,266 @@
+//! What holds for every protocol on the stream loop. Each runs these cases with its own client: see [`shared_cases`].
+//!
+//! Time is the runtime's paused clock, so seconds cost nothing and are exact.
+
+use std::time::Duration;
+
+use tokio::io::AsyncWriteExt as _;
+use tokio::time::{Instant, sleep, timeout};
+use weft_cluster::Occupants;
+use weft_cluster::path::EndReason;
+
+use crate::auth::Revoker;
+use crate::limits::{HANDSHAKE_TIMEOUT, PERMIT_TIMEOUT};
+use crate::session::SessionEnd;
+use crate::session::permit::Role::{self, Publisher, Reader};
+use crate::session::record::StopReason;
+use crate::session::testing::{FRAME_BYTES, TestClient, TestNode, cam, push_frame};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Makes a test of each case for one [`TestClient`].
+macro_rules! shared_cases {
+    ($client:ty) => {
+        $crate::session::stream_loop::tests::shared_cases!($client:
+            frames_go_from_publisher_to_reader,
+            a_client_that_asks_and_never_reads_is_read_no_further,
+            a_slow_authenticator_is_waited_for,
+            an_authenticator_that_hangs_is_given_up,
+            the_timer_runs_while_the_authenticator_thinks,
+            a_kick_works_while_the_authenticator_thinks,
+            a_hang_up_is_noticed_while_the_authenticator_thinks,
+            a_flood_is_not_read_while_the_authenticator_thinks,
+            a_drain_does_not_wait_for_the_authenticator,
+            only_the_right_password_is_let_in,
+            a_revoked_permit_ends_the_session,
+            a_publisher_that_leaves_during_its_claim_leaves_nothing_behind,
+            a_reader_that_leaves_before_its_source_starts_leaves_nothing_behind,
+            a_source_on_demand_may_take_longer_than_a_handshake,
+            a_silent_client_is_dropped,
+            a_silent_publisher_is_dropped,
+            a_reader_that_takes_nothing_is_dropped,
+            readers_are_told_when_the_publisher_stays_away
+        );
+    };
+    ($client:ty: $($case:ident),*) => {$(
+        #[actix::test]
+        async fn $case() {
+            let case = $crate::session::stream_loop::tests::$case::<$client>();
+            tokio::time::timeout(std::time::Duration::from_secs(300), case).await.expect("the case hangs");
+        }
+    )*};
+}
+pub(crate) use shared_cases;
+
+async fn begun<C: TestClient>(node: &TestNode, role: Role) -> C {
+    let mut client = C::connect(node).await;
+    assert!(client.begin(role, None).await);
+    client
+}
+
+/// A node whose authenticator answers after 5 s.
+fn slow_node() -> TestNode {
+    let node = TestNode::start("");
+    *node.backend.auth_delay.lock() = 5 * SECOND;
+    node
+}
+
+/// A reader whose request has waited for half a second.
+async fn waiting<C: TestClient>(node: &TestNode) -> C {
+    let mut client = C::connect(node).await;
+    timeout(SECOND / 2, client.begin(Reader, None)).await.expect_err("no answer yet");
+    client
+}
+
+/// Sends requests until the server takes none for a second, which must be soon.
+async fn flood<C: TestClient>(client: &mut C) {
+    let (ping, mut sent) = (C::ping(), 0);
+    while let Ok(written) = timeout(SECOND, client.connection().stream.write_all(&ping)).await {
+        written.unwrap();
+        sent += ping.len();
+        assert!(sent < 64 << 10, "the server reads on");
+    }
+}
+
+/// Publishes five seconds, more than any protocol needs to know the tracks.
+async fn send_frames<C: TestClient>(client: &mut C) {
+    for number in 0..250 {
+        client.send_frame(number).await;
+        sleep(SECOND / 50).await;
+    }
+}
+
+pub(crate) async fn frames_go_from_publisher_to_reader<C: TestClient>() {
+    let node = TestNode::start("");
+    *node.backend.claim_delay.lock() = SECOND / 2;
+    let mut publisher: C = begun(&node, Publisher).await;
+    send_frames(&mut publisher).await;
+    let path = node.services.fabric.describe(&cam()).unwrap();
+    assert_eq!(path.inbound_bytes, 250 * FRAME_BYTES as u64, "nothing is lost while the claim waits");
+    let mut reader: C = begun(&node, Reader).await;
+    publisher.send_frame(250).await;
+    while reader.next_frame().await.unwrap() < 250 {}
+    for number in 251..=255 {
+        publisher.send_frame(number).await;
+        assert_eq!(reader.next_frame().await, Some(number));
+    }
+    let states = [&mut publisher, &mut reader].map(|client| client.connection().record.status().state());
+    assert_eq!(states, ["publish", "read"]);
+}
+
+pub(crate) async fn a_client_that_asks_and_never_reads_is_read_no_further<C: TestClient>() {
+    let node = TestNode::start("writeTimeout: 3s");
+    let mut client = C::connect(&node).await;
+    flood(&mut client).await;
+    assert!(matches!(client.connection().ended_within(5).await, SessionEnd::TimedOut(_)));
+}
+
+pub(crate) async fn a_slow_authenticator_is_waited_for<C: TestClient>() {
+    let node = slow_node();
+    let mut publication = node.publish().await;
+    let mut reader: C = begun(&node, Reader).await;
+    push_frame(&mut publication, 1);
+    assert_eq!(reader.next_frame().await, Some(1));
+}
+
+pub(crate) async fn an_authenticator_that_hangs_is_given_up<C: TestClient>() {
+    let node = TestNode::start("");
+    *node.backend.auth_delay.lock() = 3600 * SECOND;
+    let asked = Instant::now();
+    assert!(!C::connect(&node).await.begin(Publisher, None).await);
+    assert_eq!(asked.elapsed().as_secs(), PERMIT_TIMEOUT.as_secs());
+}
+
+pub(crate) async fn the_timer_runs_while_the_authenticator_thinks<C: TestClient>() {
+    let mut client: C = waiting(&slow_node()).await;
+    let counters = client.connection().record.counters.clone();
+    assert_eq!(counters.snapshot().inbound_bytes, 0);
+    sleep(SECOND).await;
+    assert!(counters.snapshot().inbound_bytes > 0, "the tick counts what was read");
+}
+
+pub(crate) async fn a_kick_works_while_the_authenticator_thinks<C: TestClient>() {
+    let mut client: C = waiting(&slow_node()).await;
+    let kicked = Instant::now();
+    client.connection().record.stop(StopReason::Kicked);
+    assert!(matches!(client.connection().ended_within(1).await, SessionEnd::Stopped(StopReason::Kicked)));
+    assert_eq!(kicked.elapsed(), Duration::ZERO);
+}
+
+pub(crate) async fn a_hang_up_is_noticed_while_the_authenticator_thinks<C: TestClient>() {
+    let mut client: C = waiting(&slow_node()).await;
+    client.connection().stream.shutdown().await.unwrap();
+    assert!(matches!(client.connection().ended_within(2).await, SessionEnd::Closed));
+}
+
+pub(crate) async fn a_flood_is_not_read_while_the_authenticator_thinks<C: TestClient>() {
+    flood(&mut waiting::<C>(&slow_node()).await).await;
+}
+
+pub(crate) async fn a_drain_does_not_wait_for_the_authenticator<C: TestClient>() {
+    let node = slow_node();
+    let mut client = C::connect(&node).await;
+    let drain = async {
+        sleep(SECOND).await;
+        node.services.fabric.drain();
+        node.services.fabric.occupants()
+    };
+    assert_eq!(tokio::join!(client.begin(Publisher, None), drain), (false, Occupants::default()));
+}
+
+pub(crate) async fn only_the_right_password_is_let_in<C: TestClient>() {
+    let node = TestNode::start("");
+    *node.backend.password.lock() = Some("secret");
+    let _publication = node.publish().await;
+    for role in [Reader, Publisher] {
+        for (password, user) in [(None, ""), (Some("wrong"), ""), (Some("secret"), "joe")] {
+            let mut client = C::connect(&node).await;
+            assert_eq!(client.begin(role, password).await, user == "joe", "{role:?} {password:?}");
+            assert_eq!(client.connection().record.status().user, user);
+        }
+    }
+}
+
+pub(crate) async fn a_revoked_permit_ends_the_session<C: TestClient>() {
+    let node = TestNode::start("");
+    let _publication = node.publish().await;
+    let mut reader: C = begun(&node, Reader).await;
+    *node.backend.revoker.lock() = Revoker::default();
+    assert!(matches!(reader.connection().ended_within(1).await, SessionEnd::Stopped(StopReason::Revoked)));
+    assert_eq!(reader.next_frame().await, None);
+    assert_eq!(node.services.fabric.occupants().readers, 0);
+}
+
+pub(crate) async fn a_publisher_that_leaves_during_its_claim_leaves_nothing_behind<C: TestClient>() {
+    let node = TestNode::start("");
+    *node.backend.claim_delay.lock() = 8 * SECOND;
+    let mut client = C::connect(&node).await;
+    let publish = async {
+        client.begin(Publisher, None).await;
+        send_frames(&mut client).await;
+    };
+    let _ = timeout(5 * SECOND, publish).await;
+    client.connection().record.stop(StopReason::Kicked);
+    client.connection().ended_within(1).await;
+    sleep(10 * SECOND).await;
+    assert_eq!(node.services.fabric.occupants(), Occupants::default());
+}
+
+/// Nobody pulls it: the tests publish in its place.
+const ON_DEMAND: &str =
+    "paths: {cam: {source: 'rtsp://localhost/x', sourceOnDemand: yes, sourceOnDemandStartTimeout: 30s}}";
+
+pub(crate) async fn a_reader_that_leaves_before_its_source_starts_leaves_nothing_behind<C: TestClient>() {
+    let node = TestNode::start(ON_DEMAND);
+    drop(waiting::<C>(&node).await);
+    sleep(3 * SECOND).await;
+    let publication = node.publish().await;
+    sleep(SECOND).await;
+    assert!(!publication.is_read());
+}
+
+pub(crate) async fn a_source_on_demand_may_take_longer_than_a_handshake<C: TestClient>() {
+    let node = TestNode::start(ON_DEMAND);
+    let source = async {
+        sleep(2 * HANDSHAKE_TIMEOUT).await;
+        node.publish().await
+    };
+    let (mut reader, mut publication) = tokio::join!(begun::<C>(&node, Reader), source);
+    push_frame(&mut publication, 1);
+    assert_eq!(reader.next_frame().await, Some(1));
+}
+
+pub(crate) async fn a_silent_client_is_dropped<C: TestClient>() {
+    let mut client = C::connect(&TestNode::start("")).await;
+    let end = client.connection().ended_within(HANDSHAKE_TIMEOUT.as_secs() + 2).await;
+    assert!(matches!(end, SessionEnd::TimedOut(_)));
+}
+
+pub(crate) async fn a_silent_publisher_is_dropped<C: TestClient>() {
+    let node = TestNode::start("readTimeout: 4s");
+    let mut publisher: C = begun(&node, Publisher).await;
+    send_frames(&mut publisher).await;
+    assert_eq!(node.services.fabric.occupants().publishers, 1);
+    assert!(matches!(publisher.connection().ended_within(6).await, SessionEnd::TimedOut(_)));
+    assert_eq!(node.services.fabric.occupants().publishers, 0);
+}
+
+pub(crate) async fn a_reader_that_takes_nothing_is_dropped<C: TestClient>() {
+    let node = TestNode::start("writeTimeout: 2s");
+    let mut publication = node.publish().await;
+    let mut reader: C = begun(&node, Reader).await;
+    for number in 0..100 {
+        push_frame(&mut publication, number);
+        sleep(SECOND / 50).await;
+    }
+    assert!(matches!(reader.connection().ended_within(4).await, SessionEnd::TimedOut(_)));
+}
+
+pub(crate) async fn readers_are_told_when_the_publisher_stays_away<C: TestClient>() {
+    let node = TestNode::start("");
+    let publication = node.publish().await;
+    let mut reader: C = begun(&node, Reader).await;
+    drop(publication);
+    assert_eq!(reader.next_frame().await, None);
+    assert!(matches!(reader.connection().ended_within(1).await, SessionEnd::Fabric(EndReason::PublisherGone)));
+}

@@ -1,0 +1,140 @@
+//! The keys of WebRTC, and the server's settings.
+
+use std::sync::Arc;
+use std::time;
+
+use weft_proto::webrtc::answer::Candidate;
+
+use super::host_candidates::HostCandidates;
+use crate::config::keys::Kind::{Address, Bool, Duration, OptionalAddress, Records, Secret, Text, Texts};
+use crate::config::keys::{DAY, Key, key};
+use crate::config::network::IpRange;
+use crate::config::section::{CertificateFiles, Declaration, ProtocolSection, SourceKind, TrustedProxies, no_rules};
+use crate::config::{KeySet, Listener};
+use crate::server::Sockets;
+
+pub(super) static SECTION: ProtocolSection = ProtocolSection {
+    title: "WebRTC",
+    keys: KEYS,
+    path_keys: PATH_KEYS,
+    declare,
+    check: no_rules,
+    source: Some(SourceKind { name: "webRTCSource", schemes: &["whep", "wheps"], has_cuts: false, check: no_rules }),
+};
+
+static KEYS: &[Key] = &[
+    key("webrtc", Bool, "yes", "The WebRTC server.").served(),
+    key("webrtcAddress", Address, ":8889", "Where its HTTP server listens.").served(),
+    key("webrtcEncryption", Bool, "no", "Serve HTTPS.").served(),
+    key("webrtcServerKey", Text, "server.key", "File with the private key, for HTTPS.").served(),
+    key("webrtcServerCert", Text, "server.crt", "File with the certificate, for HTTPS.").served(),
+    key("webrtcAllowOrigins", Texts, "['*']", "Web origins that may ask (CORS).").served(),
+    key("webrtcTrustedProxies", Texts, "[]", "Proxies whose word on the client's address is taken.").served(),
+    key("webrtcLocalUDPAddress", OptionalAddress, ":8189", "ICE over UDP.").served(),
+    key("webrtcLocalTCPAddress", OptionalAddress, "", "ICE over TCP.").served(),
+    key("webrtcIPsFromInterfaces", Bool, "yes", "Tell clients the addresses of the interfaces.").served(),
+    key("webrtcIPsFromInterfacesList", Texts, "[]", "Only of these interfaces.").served(),
+    key("webrtcAdditionalHosts", Texts, "[]", "More hosts and addresses to tell clients.").served(),
+    key(
+        "webrtcICEServers2",
+        Records(&["url", "username", "password", "clientOnly"]),
+        "[]",
+        "STUN and TURN servers, for clients and for this node; those with `clientOnly: yes` only for clients.",
+    )
+    .served(),
+    key("webrtcSTUNGatherTimeout", Duration(1, DAY), "5s", "How long STUN and TURN servers may take.").served(),
+    key("webrtcHandshakeTimeout", Duration(1, DAY), "10s", "How long a handshake may take.").served(),
+    key("webrtcTrackGatherTimeout", Duration(1, DAY), "2s", "How long to wait for all tracks.").served(),
+];
+
+static PATH_KEYS: &[Key] = &[
+    key("whepBearerToken", Secret, "", "Token for a WHEP source.").shared().served(),
+    key("whepSTUNGatherTimeout", Duration(1, DAY), "5s", "How long STUN servers may take.").shared().served(),
+    key("whepHandshakeTimeout", Duration(1, DAY), "10s", "How long a handshake may take.").shared().served(),
+    key("whepTrackGatherTimeout", Duration(1, DAY), "2s", "How long to wait for all tracks.").shared().served(),
+];
+
+/// A server that helps clients to find a way (RFC 8489, RFC 8656).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct IceServer {
+    /// `stun:…`, `turn:…` or `turns:…`.
+    pub url: String,
+    /// The user, empty for none; `AUTH_SECRET` where the password is a secret that both servers share.
+    pub username: String,
+    /// The password.
+    pub password: String,
+    /// Only clients are to ask it.
+    pub client_only: bool,
+}
+
+/// The server's settings.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// Web origins that may ask; `*` is all.
+    pub(super) allow_origins: Vec<String>,
+    /// Proxies that may name the real client.
+    pub(super) trusted_proxies: Arc<[IpRange]>,
+    /// What `candidates` are gathered from.
+    pub(super) hosts: HostCandidates,
+    /// Where clients reach this node's own addresses, the best first.
+    pub(super) candidates: Vec<Candidate>,
+    /// STUN and TURN servers; none while the server is off.
+    pub(super) ice_servers: Vec<IceServer>,
+    /// How long these may take.
+    pub(super) gather_timeout: time::Duration,
+    /// How long ICE and DTLS may take.
+    pub(super) handshake_timeout: time::Duration,
+    /// How long all tracks of a publisher are waited for, from the end of the handshake.
+    pub(super) track_timeout: time::Duration,
+}
+
+impl Settings {
+    pub(super) fn of(keys: &KeySet, sockets: &Sockets) -> Self {
+        let hosts = HostCandidates {
+            udp: sockets.local_addr("webrtcLocalUDPAddress"),
+            tcp: sockets.local_addr("webrtcLocalTCPAddress"),
+            ips_from_interfaces: keys.bool("webrtcIPsFromInterfaces"),
+            interfaces: keys.texts("webrtcIPsFromInterfacesList"),
+            additional_hosts: keys.texts("webrtcAdditionalHosts"),
+        };
+        let ice_servers = if SECTION.is_enabled(keys) { keys.records("webrtcICEServers2") } else { Vec::new() };
+        Self {
+            allow_origins: keys.texts("webrtcAllowOrigins"),
+            trusted_proxies: sockets.trusted_proxies().clone(),
+            candidates: hosts.gather(true),
+            hosts,
+            ice_servers: ice_servers.iter().map(IceServer::of).collect(),
+            gather_timeout: keys.duration("webrtcSTUNGatherTimeout"),
+            handshake_timeout: keys.duration("webrtcHandshakeTimeout"),
+            track_timeout: keys.duration("webrtcTrackGatherTimeout"),
+        }
+    }
+}
+
+impl IceServer {
+    /// Reads an entry of `webrtcICEServers2`.
+    pub(crate) fn of(record: &serde_json::Value) -> Self {
+        let text = |name: &str| record.get(name).and_then(serde_json::Value::as_str).unwrap_or_default().to_owned();
+        let client_only = match record.get("clientOnly") {
+            Some(serde_json::Value::Bool(only)) => *only,
+            Some(serde_json::Value::String(word)) => matches!(word.as_str(), "yes" | "true"),
+            _ => false,
+        };
+        Self { url: text("url"), username: text("username"), password: text("password"), client_only }
+    }
+}
+
+fn declare(keys: &KeySet) -> Declaration {
+    let http = if keys.bool("webrtcEncryption") { Listener::tls } else { Listener::tcp };
+    let listeners = [
+        http(keys, "webrtcAddress", "WebRTC"),
+        Listener::udp(keys, "webrtcLocalUDPAddress", "WebRTC media"),
+        Listener::tcp(keys, "webrtcLocalTCPAddress", "WebRTC media"),
+    ];
+    Declaration {
+        listeners: listeners.into_iter().flatten().collect(),
+        certificate: Some(CertificateFiles::of(keys, "webrtcEncryption", ["webrtcServerCert", "webrtcServerKey"])),
+        trusted_proxies: Some(TrustedProxies::of(keys, "webrtcTrustedProxies")),
+        ..Declaration::default()
+    }
+}

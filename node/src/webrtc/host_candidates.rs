@@ -1,0 +1,70 @@
+//! The node's own addresses, as ICE candidates.
+
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
+
+use tracing::{debug, warn};
+use weft_proto::webrtc::answer::Candidate;
+
+/// What host candidates are gathered from.
+#[derive(Clone, Debug)]
+pub(super) struct HostCandidates {
+    /// The media socket for UDP.
+    pub(super) udp: Option<SocketAddr>,
+    /// The media listener for TCP.
+    pub(super) tcp: Option<SocketAddr>,
+    /// `webrtcIPsFromInterfaces`.
+    pub(super) ips_from_interfaces: bool,
+    /// `webrtcIPsFromInterfacesList`; empty for all.
+    pub(super) interfaces: Vec<String>,
+    /// `webrtcAdditionalHosts`.
+    pub(super) additional_hosts: Vec<String>,
+}
+
+impl HostCandidates {
+    /// Where clients reach media, UDP first. Blocks while names are looked up; `is_loud` warns of those that do not resolve.
+    pub(super) fn gather(&self, is_loud: bool) -> Vec<Candidate> {
+        let of = |bound: Option<SocketAddr>| bound.into_iter().flat_map(|bound| addresses(self, bound, is_loud));
+        of(self.udp).map(Candidate::udp).chain(of(self.tcp).map(Candidate::tcp)).collect()
+    }
+}
+
+/// Where clients reach a port: what the operator names first, then the machine's own addresses, its loopback last.
+fn addresses(config: &HostCandidates, bound: SocketAddr, is_loud: bool) -> Vec<SocketAddr> {
+    let mut addresses: Vec<IpAddr> = Vec::new();
+    for host in &config.additional_hosts {
+        match (host.as_str(), bound.port()).to_socket_addrs() {
+            Ok(found) => addresses.extend(found.map(|address| address.ip())),
+            Err(error) if is_loud => warn!("webrtcAdditionalHosts: {host}: {error}; it is looked up again later"),
+            Err(error) => debug!("webrtcAdditionalHosts: {host}: {error}"),
+        }
+    }
+    if !bound.ip().is_unspecified() {
+        addresses.push(bound.ip());
+    } else if config.ips_from_interfaces {
+        addresses.extend(interfaces(&config.interfaces));
+    }
+    let mut told: Vec<IpAddr> = Vec::new();
+    for address in addresses.into_iter().map(|address| address.to_canonical()) {
+        let is_reached = address.is_ipv4() || bound.is_ipv6();
+        if is_reached && !told.contains(&address) {
+            told.push(address);
+        }
+    }
+    told.into_iter().map(|ip| SocketAddr::new(ip, bound.port())).collect()
+}
+
+/// Addresses of these interfaces, or of all; those that are good on one link only are left out.
+fn interfaces(wanted: &[String]) -> Vec<IpAddr> {
+    let found = match if_addrs::get_if_addrs() {
+        Ok(found) => found,
+        Err(error) => {
+            warn!("the addresses of the interfaces are not known: {error}");
+            return Vec::new();
+        }
+    };
+    let is_wanted = |name: &String| wanted.is_empty() || wanted.contains(name);
+    let named = found.into_iter().filter(|interface| is_wanted(&interface.name) && !interface.is_link_local());
+    let mut addresses: Vec<IpAddr> = named.map(|interface| interface.ip()).collect();
+    addresses.sort_by_key(IpAddr::is_loopback);
+    addresses
+}

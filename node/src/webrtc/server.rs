@@ -1,0 +1,196 @@
+//! What all WebRTC sessions of a node share, and what those of one worker do.
+
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use futures_util::future::LocalBoxFuture;
+use hyper::body::Incoming;
+use hyper::{Request, Response};
+use tokio_rustls::TlsAcceptor;
+use weft_cluster::membership::Cluster;
+use weft_proto::webrtc::answer::Candidate;
+use weft_proto::webrtc::ice::{From as Local, Way};
+
+use super::config::{SECTION, Settings};
+use super::ice_servers::{IceServers, stun, turn};
+use super::mux::Mux;
+use super::record::Details;
+use super::secure::Certificate;
+use super::{api, request, tcp};
+use crate::config::Config;
+use crate::config::section::ProtocolSection;
+use crate::egress::rtp::{HISTORY_BYTES, RtpEgresses};
+use crate::server::{Listeners, ProtocolClient, ProtocolServer, ServerError, Sockets};
+use crate::session::Services;
+use crate::session::record::{Collection, SessionTable};
+use crate::source::{Pull, SourceEnd};
+use crate::web::{self, Body, Site};
+use crate::worker::admission::Admission;
+use crate::worker::udp::UdpPort;
+use crate::worker::{Pool, Worker};
+
+/// How often the node's own addresses are gathered again.
+const GATHER_INTERVAL: Duration = Duration::from_secs(15);
+
+/// The WebRTC server.
+pub struct WebrtcServer {
+    pub(super) services: Arc<Services>,
+    pub(super) settings: ArcSwap<Settings>,
+    /// By the secrets in their URLs.
+    pub(super) sessions: Arc<SessionTable<Details>>,
+    /// What this node shows in DTLS.
+    pub(super) certificate: Arc<Certificate>,
+    /// Finds a datagram's session.
+    pub(super) mux: Arc<Mux>,
+    /// What STUN and TURN servers say of this node.
+    pub(super) ice_servers: IceServers,
+    /// The packets of the streams that are read.
+    pub(super) egresses: RtpEgresses,
+}
+
+/// The server on one worker.
+pub(super) struct LocalServer {
+    pub(super) server: Arc<WebrtcServer>,
+    pub(super) worker: Rc<Worker>,
+    /// The media port, unless UDP is off.
+    pub(super) udp: Option<Rc<UdpPort>>,
+    tls: Option<TlsAcceptor>,
+}
+
+impl ProtocolServer for WebrtcServer {
+    const SECTION: &'static ProtocolSection = &SECTION;
+
+    type Settings = Settings;
+
+    fn prepare(config: &Config, sockets: &Sockets) -> Result<Settings, ServerError> {
+        Ok(Settings::of(&config.protocol_keys, sockets))
+    }
+
+    fn new(services: Arc<Services>, settings: Settings) -> Result<Self, ServerError> {
+        let certificate = Certificate::generate().map_err(|error| ServerError::Tls { what: "WebRTC", error })?;
+        let server = Self {
+            services,
+            settings: ArcSwap::from_pointee(settings),
+            sessions: Arc::default(),
+            certificate: Arc::new(certificate),
+            mux: Arc::default(),
+            ice_servers: IceServers::default(),
+            egresses: RtpEgresses::new(HISTORY_BYTES),
+        };
+        server.use_ice_servers();
+        Ok(server)
+    }
+
+    fn commit(&self, settings: Settings) {
+        self.settings.store(Arc::new(settings));
+        self.use_ice_servers();
+    }
+
+    fn listen(self: Arc<Self>, worker: Rc<Worker>, mut listeners: Listeners) {
+        let open = |socket| match self.services.faults.clone() {
+            Some(faults) => UdpPort::with_faults(socket, faults, self.services.fabric.clock()),
+            None => UdpPort::new(socket),
+        };
+        let mux = self.mux.clone();
+        let udp = listeners.receive("webrtcLocalUDPAddress", open, async move |port| mux.receive(port).await);
+        if let Some(port) = udp.clone().filter(|_| worker.index() == 0) {
+            listeners.spawn(stun::ask(self.clone(), port));
+        }
+        let site = Rc::new(LocalServer { server: self, worker, udp, tls: listeners.tls().cloned() });
+        listeners.accept("webrtcLocalTCPAddress", |listener| tcp::accept(site.clone(), listener));
+        listeners.accept("webrtcAddress", |listener| web::accept(site, listener));
+    }
+
+    fn collections(&self) -> Vec<Collection> {
+        vec![api::sessions(&self.sessions)]
+    }
+
+    fn spawn_tasks(self: Arc<Self>, _: &Cluster, pool: &Pool) {
+        actix_rt::spawn(self.clone().follow_addresses());
+        // Not where STUN servers are asked and the first sessions live.
+        if let Some(worker) = pool.handles().last() {
+            worker.spawn_fn(move || drop(actix_rt::spawn(turn::serve(self))));
+        }
+    }
+
+    fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>> {
+        Some(self)
+    }
+}
+
+impl ProtocolClient for WebrtcServer {
+    fn pull<'a>(&'a self, pull: &'a Pull) -> LocalBoxFuture<'a, SourceEnd> {
+        Box::pin(super::source::pull(pull))
+    }
+}
+
+impl WebrtcServer {
+    /// All candidates that clients are told of now.
+    pub(super) fn candidates(&self) -> Vec<Candidate> {
+        self.ice_servers.candidates(&self.settings.load().candidates)
+    }
+
+    /// This end of a way as operators know it: kind, transport, address and port. `port` is the one of media.
+    pub(super) fn local_candidate(&self, way: Way, port: u16) -> String {
+        match way.from {
+            Local::Relay(number) => {
+                let relayed = self.mux.relay(number).map(|relay| relay.relayed);
+                relayed.map_or_else(String::new, |relayed| format!("relay/udp/{}/{}", relayed.ip(), relayed.port()))
+            }
+            Local::Tcp(_) => format!("host/tcp//{port}"),
+            Local::Udp(ip) => {
+                self.ice_servers.local_candidate((ip, port), way.to.ip(), &self.settings.load().candidates)
+            }
+        }
+    }
+
+    /// Asks those servers that are not for clients only.
+    fn use_ice_servers(&self) {
+        let settings = self.settings.load();
+        let servers: Vec<_> = settings.ice_servers.iter().filter(|server| !server.client_only).cloned().collect();
+        self.ice_servers.set(&servers, settings.hosts.udp.is_some(), settings.gather_timeout);
+    }
+
+    /// Addresses come and go with networks, and names may not be known yet when a node starts: what clients are told follows.
+    async fn follow_addresses(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(GATHER_INTERVAL).await;
+            let before = self.settings.load_full();
+            let hosts = before.hosts.clone();
+            if let Ok(candidates) = actix_rt::task::spawn_blocking(move || hosts.gather(false)).await {
+                // A reload that came meanwhile wins.
+                self.settings.compare_and_swap(&before, Arc::new(Settings { candidates, ..(*before).clone() }));
+            }
+        }
+    }
+}
+
+impl Site for LocalServer {
+    const NAME: &'static str = "WebRTC";
+
+    type Body = Body;
+
+    fn admission(&self) -> &Arc<Admission> {
+        &self.server.services.admission
+    }
+
+    fn tls(&self) -> Option<&TlsAcceptor> {
+        self.tls.as_ref()
+    }
+
+    fn write_timeout(&self) -> Duration {
+        self.server.services.config.load().write_timeout
+    }
+
+    fn answer(
+        self: Rc<Self>,
+        request: Request<Incoming>,
+        peer: SocketAddr,
+        secure: bool,
+    ) -> impl Future<Output = Response<Body>> + 'static {
+        request::answer(self, request, peer, secure)
+    }
+}
