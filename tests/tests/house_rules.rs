@@ -13,6 +13,12 @@ const LINE: &[&str] = &["weft-proto", "weft-cluster", "weft-node"];
 /// Crates at the end of the line; nobody uses them.
 const ENDS: &[&str] = &["weft-chaos", "weft-tests"];
 
+/// The folders of all crates.
+const CRATES: [&str; 5] = ["proto", "cluster", "node", "chaos", "tests"];
+
+/// The one list of protocols.
+const SERVERS: &str = "node/src/app/servers.rs";
+
 /// Production lines of one file, and of nine files in ten.
 const LINES_MAX: usize = 800;
 const LINES_P90_MAX: usize = 400;
@@ -46,6 +52,46 @@ fn assert_nowhere(files: &[RustFile], is_bad: impl Fn(&RustFile, &str) -> Option
 
 fn names(line: &str, words: &[&str]) -> Option<String> {
     words.iter().find(|word| line.contains(**word)).map(|word| format!("`{word}` in `{}`", line.trim()))
+}
+
+/// The modules that the list of protocols names.
+fn protocols() -> Vec<String> {
+    let list = std::fs::read_to_string(root().join(SERVERS)).expect("the list of protocols");
+    let found: Vec<String> =
+        list.split("Protocol::of::<crate::").skip(1).map(|rest| first_word(rest).to_owned()).collect();
+    assert!(found.iter().any(|protocol| protocol == "rtsp"), "{SERVERS} is no longer understood");
+    found
+}
+
+fn first_word(text: &str) -> &str {
+    text.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap_or_default()
+}
+
+/// `["a", "b"]` for `CRATE/src/a/b.rs` and for `CRATE/src/a/b/mod.rs`.
+fn module_path(file: &RustFile) -> Vec<String> {
+    let path = file.path.with_extension("");
+    path.iter().skip(2).map(|part| part.to_string_lossy().into_owned()).filter(|part| part != "mod").collect()
+}
+
+/// Each top-level module stands on one of `floors`, lowest first, and uses only modules of lower ones.
+fn assert_floors(folder: &str, floors: &[&str]) {
+    let floor = |module: &str| floors.iter().position(|floor| floor.split(' ').any(|name| name == module));
+    assert_nowhere(&production(folder), |file, line| {
+        let path = module_path(file);
+        let own = path[0].as_str();
+        if ["lib", "main"].contains(&own) {
+            return None;
+        }
+        let own_floor = floor(own).unwrap_or_else(|| panic!("{folder}/{own} stands on no floor"));
+        let line = line.replace(&"super::".repeat(path.len()), "crate::");
+        let mut used = line.split("crate::").skip(1).flat_map(|rest| match rest.strip_prefix('{') {
+            Some(list) => list.split(", ").map(first_word).collect(),
+            None => vec![first_word(rest)],
+        });
+        // What the root exports stands on no floor: using it would hide where it comes from.
+        let above = used.find(|used| *used != own && floor(used).is_none_or(|floor| floor >= own_floor));
+        above.map(|used| format!("`{own}` uses `{used}`"))
+    });
 }
 
 #[test]
@@ -119,24 +165,99 @@ fn cluster_names_no_protocol() {
 }
 
 #[test]
-fn protocols_of_the_node_do_not_know_each_other() {
-    let doors = ["rtsp", "rtmp", "webrtc", "hls", "srt", "moq", "mpegts", "http"];
-    let folders: Vec<&str> = doors.into_iter().filter(|door| root().join("node/src").join(door).is_dir()).collect();
-    assert!(folders.contains(&"rtsp"), "node/src/rtsp is gone; is this test still looking at the right place?");
-    for own in &folders {
-        let others: Vec<String> = folders
+fn modules_of_the_node_use_only_lower_floors() {
+    // The API and the protocols share a floor, so none of them uses another.
+    let servers = format!("api {}", protocols().join(" "));
+    let floors = [
+        "limits clock text exit",
+        "sys",
+        "config",
+        "telemetry worker auth",
+        "egress ingress web",
+        "source session",
+        "server",
+        &servers,
+        "app",
+        "cli",
+    ];
+    assert_floors("node/src", &floors);
+}
+
+#[test]
+fn modules_of_the_cluster_use_only_lower_floors() {
+    let floors = [
+        "clock limits sabotage sys",
+        "identity ownership stream",
+        "liveness mesh path placement",
+        "publication raft subscription",
+        "inquiry relay storage",
+        "membership",
+        "fabric",
+        "simulation",
+    ];
+    assert_floors("cluster/src", &floors);
+}
+
+#[test]
+fn modules_of_proto_use_only_lower_floors() {
+    let floors = [
+        "limits bits query time",
+        "id",
+        "media",
+        "bitstream",
+        "rtp",
+        "sdp",
+        "opaque",
+        "ts mp4",
+        "rtsp rtmp hls webrtc",
+        "wire",
+    ];
+    assert_floors("proto/src", &floors);
+}
+
+#[test]
+fn only_the_list_of_servers_names_protocols() {
+    let protocols = protocols();
+    // `egress` packs each protocol's format once for all readers, and `limits` adds up the bounds of all.
+    let may_name = |file: &RustFile| {
+        let module = &module_path(file)[0];
+        protocols.contains(module)
+            || ["egress", "limits", "lib"].contains(&module.as_str())
+            || file.path.ends_with(SERVERS)
+    };
+    let others: Vec<RustFile> = production("node/src").into_iter().filter(|file| !may_name(file)).collect();
+    assert_nowhere(&others, |_, line| {
+        // Keys, flags and messages are texts.
+        let code = line.split(['"', '`']).step_by(2).collect::<String>().to_ascii_lowercase();
+        protocols
             .iter()
-            .filter(|other| other != &own)
-            .flat_map(|other| [format!("crate::{other}"), format!("super::super::{other}")])
-            .collect();
-        let others: Vec<&str> = others.iter().map(String::as_str).collect();
-        assert_nowhere(&production(&format!("node/src/{own}")), |_, line| names(line, &others));
-    }
+            .find(|protocol| code.contains(*protocol))
+            .map(|protocol| format!("`{protocol}` in `{}`", line.trim()))
+    });
+}
+
+#[test]
+fn only_sys_knows_the_operating_system() {
+    let words = [
+        "os::unix",
+        "os::fd",
+        "os::linux",
+        "signal::unix",
+        "libc::",
+        "\"/proc",
+        "\"/sys/",
+        "set_reuse_port",
+        "cfg(unix",
+        "target_os",
+    ];
+    let files = CRATES.iter().flat_map(|name| production(&format!("{name}/src")));
+    let others: Vec<RustFile> = files.filter(|file| module_path(file)[0] != "sys").collect();
+    assert_nowhere(&others, |_, line| names(line, &words));
 }
 
 #[test]
 fn files_stay_small() {
-    let mut sizes: Vec<(usize, String)> = ["proto", "cluster", "node", "chaos", "tests"]
+    let mut sizes: Vec<(usize, String)> = CRATES
         .iter()
         .flat_map(|part| production(&format!("{part}/src")))
         .map(|file| (file.production_lines, file.path.display().to_string()))
@@ -162,7 +283,7 @@ fn one_cryptography_and_it_is_not_ring_or_openssl() {
 
 #[test]
 fn every_crate_follows_the_workspace_lints() {
-    for part in ["proto", "cluster", "node", "chaos", "tests"] {
+    for part in CRATES {
         let manifest = root().join(part).join("Cargo.toml");
         let text =
             std::fs::read_to_string(&manifest).unwrap_or_else(|error| panic!("{}: {error}", Path::new(part).display()));
