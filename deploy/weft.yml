@@ -1,17 +1,17 @@
-# Weft's configuration: every key with the value that it has when nobody sets it. A file needs only what it changes.
+# Weft's configuration: every key with its default value. A file needs only the keys that it changes.
 #
-# Made by `weft config sample`. Also as environment variables (WEFT_LOGLEVEL, MTX_LOGLEVEL) and flags (--set logLevel=debug).
-# `weft config check FILE` says what is wrong with a file; a running node takes a changed file at once, or leaves it
-# as a whole and says why. Keys marked (not yet) are accepted and have no effect in this version.
+# Made by `weft config sample`. Keys can also be set by environment variables (WEFT_LOGLEVEL, MTX_LOGLEVEL) and flags
+# (--set logLevel=debug). `weft config check FILE` validates a file. A running node reloads a changed file at once; an
+# invalid file changes nothing. Keys marked (not yet) are accepted and have no effect in this version.
 
 ###############################################
 # General
 
-# How much is logged.
+# Log verbosity.
 logLevel: info
 # Where the log goes (syslog: not yet).
 logDestinations: [stdout]
-# One JSON object a line instead of text.
+# Log one JSON object per line instead of text.
 logStructured: no
 # The log file, when `logDestinations` has `file`.
 logFile: mediamtx.log
@@ -19,19 +19,19 @@ logFile: mediamtx.log
 sysLogPrefix: mediamtx
 # Write all packets to disk. (not yet)
 dumpPackets: no
-# A peer that sends nothing for so long is dropped.
+# Disconnect a peer that sends nothing for this long.
 readTimeout: 10s
-# A peer that takes nothing for so long is dropped.
+# Disconnect a peer that accepts no data for this long.
 writeTimeout: 10s
 # Packets queued for a reader. Weft bounds bytes and age instead: `groupMaxBytes`, `groupMaxAge`. (not yet)
 writeQueueSize: 512
 # Largest UDP payload sent.
 udpMaxPayloadSize: 1452
-# Receive buffer of UDP sockets in bytes; 0 leaves the system's.
+# Receive buffer of UDP sockets in bytes; 0 keeps the system default.
 udpReadBufferSize: 0
 # A command run when a client connects. (not yet)
 runOnConnect: ''
-# Run it again when it ends. (not yet)
+# Restart the command when it exits. (not yet)
 runOnConnectRestart: no
 # A command run when a client disconnects. (not yet)
 runOnDisconnect: ''
@@ -39,7 +39,7 @@ runOnDisconnect: ''
 ###############################################
 # Weft
 
-# Alone, with others, or only voting; with a `cluster` section `cluster`.
+# Run standalone, in a cluster, or as a witness that only votes; `cluster` if there is a `cluster` section.
 mode: standalone
 # Where the node keeps its state.
 dataDir: weft-data
@@ -51,41 +51,41 @@ logBudget: 25%
 groupMaxBytes: 32M
 # A group of pictures that lasts longer than this is cut.
 groupMaxAge: 20s
-# The most that a new reader is sent at once to start with a whole group.
+# Maximum size of the cached group of pictures that a new reader starts with.
 startMaxBytes: 8M
-# The oldest group that a new reader is started with.
+# Maximum age of the cached group of pictures that a new reader starts with.
 startMaxAge: 20s
-# Faults between nodes may be injected through the API, for drills: `/cluster/faults`.
+# Allow injecting network faults between nodes through the API, for drills: `/cluster/faults`.
 chaos: no
-# This node's place in a cluster.
+# Cluster settings of this node.
 # cluster:
 #   # The node's name; the host name by default.
 #   node: ''
 #   # Rack, site or region.
 #   zone: ''
-#   # Control, join and lifeline (UDP and TCP); media relays on the next port (UDP).
+#   # Listen address for control, join and lifeline (UDP and TCP); media relays use the next port (UDP).
 #   address: :8700
-#   # What other nodes dial; `address` by default.
+#   # The address that other nodes connect to; `address` by default.
 #   advertise: ''
-#   # Addresses of other nodes. They are looked for there too when they are not where they were, as are those of `bootstrap`.
+#   # Addresses of other nodes, tried like those of `bootstrap` when a member is not at its last known address.
 #   peers: []
-#   # The host that clients are told.
+#   # The host name under which clients reach this node.
 #   publicHost: ''
-#   # How often the leader says that it lives. Unset, at least the measured round trip between the nodes.
+#   # Interval of the Raft leader's heartbeats. If unset, at least the measured round trip between the nodes.
 #   heartbeat: 40ms
-#   # How long a silent leader is followed; at least four heartbeats. Unset, five of those that are measured.
+#   # Time without a heartbeat before an election; at least four heartbeats. If unset, five measured heartbeats.
 #   electionTimeout: 200ms
-#   # A node that is not heard of for so long is suspect. Unset, at least two measured round trips.
+#   # A node that is silent for this long is suspect. If unset, at least two measured round trips.
 #   suspectAfter: 300ms
-#   # After so long an observer says that a node is down. Unset, at least four measured round trips.
+#   # A node that is silent for this long is reported as down. If unset, at least four measured round trips.
 #   downAfter: 600ms
-#   # How long a publisher waits for the nodes to agree.
+#   # How long a publisher waits for the cluster to commit its claim of a path.
 #   claimTimeout: 3s
-#   # How long a dead node keeps its vote.
+#   # How long a voter may be down before another node replaces it.
 #   voterReplaceAfter: 10m
-#   # Between nodes, media older than this gives way to the next group, where a connection cannot carry all.
+#   # A congested relay drops media older than this and continues with the next group of pictures.
 #   relayLatencyMax: 500ms
-#   # A token of `weft cluster token`, with which a node that is in no cluster joins one.
+#   # A join token from `weft cluster token`; used if the node is not in a cluster yet.
 #   join: ''
 #   # How a new cluster forms.
 #   # bootstrap:
@@ -99,17 +99,17 @@ chaos: no
 ###############################################
 # Authentication
 
-# Who decides what users may do. (not yet)
+# Authentication method. (not yet)
 authMethod: internal
 # Users and permissions. By default everybody may publish and read; API and metrics only from this machine. (not yet)
 authInternalUsers: [{user: any, permissions: [{action: publish}, {action: read}, {action: playback}]}, {user: any, ips: ['127.0.0.1', '::1'], permissions: [{action: api}, {action: metrics}, {action: pprof}]}]
-# URL that is asked, for `http`. (not yet)
+# URL of the authentication server, for `http`. (not yet)
 authHTTPAddress: ''
 # Fingerprint of that server's certificate. (not yet)
 authHTTPFingerprint: ''
-# Actions that need no question. (not yet)
+# Actions that skip HTTP authentication. (not yet)
 authHTTPExclude: []
-# URL of the keys, for `jwt`. (not yet)
+# URL of the JWKS, for `jwt`. (not yet)
 authJWTJWKS: ''
 # Fingerprint of that server's certificate. (not yet)
 authJWTJWKSFingerprint: ''
@@ -117,9 +117,9 @@ authJWTJWKSFingerprint: ''
 authJWTClaimKey: mediamtx_permissions
 # Actions that need no token. (not yet)
 authJWTExclude: []
-# The issuer that is asked for. (not yet)
+# Required issuer of tokens. (not yet)
 authJWTIssuer: ''
-# The audience that is asked for. (not yet)
+# Required audience of tokens. (not yet)
 authJWTAudience: ''
 
 ###############################################
@@ -127,7 +127,7 @@ authJWTAudience: ''
 
 # The HTTP API. On by default, unlike MediaMTX: without users it answers this machine only.
 api: yes
-# Where it listens.
+# Listen address.
 apiAddress: :9997
 # Serve HTTPS. (not yet)
 apiEncryption: no
@@ -135,9 +135,9 @@ apiEncryption: no
 apiServerKey: server.key
 # File with the certificate, for HTTPS. (not yet)
 apiServerCert: server.crt
-# Web origins whose pages may use the API. `*` stands for all pages that show a token.
+# Web origins whose pages may use the API. `*` allows any page that sends a token.
 apiAllowOrigins: ['*']
-# Proxies whose word on the client's address is taken.
+# Proxies trusted to report the client's address.
 apiTrustedProxies: []
 
 ###############################################
@@ -145,7 +145,7 @@ apiTrustedProxies: []
 
 # Metrics for Prometheus. (not yet)
 metrics: no
-# Where it listens. (not yet)
+# Listen address. (not yet)
 metricsAddress: :9998
 # Serve HTTPS. (not yet)
 metricsEncryption: no
@@ -153,9 +153,9 @@ metricsEncryption: no
 metricsServerKey: server.key
 # File with the certificate, for HTTPS. (not yet)
 metricsServerCert: server.crt
-# Web origins that may ask (CORS). (not yet)
+# Allowed origins (CORS). (not yet)
 metricsAllowOrigins: ['*']
-# Proxies whose word on the client's address is taken. (not yet)
+# Proxies trusted to report the client's address. (not yet)
 metricsTrustedProxies: []
 
 ###############################################
@@ -163,7 +163,7 @@ metricsTrustedProxies: []
 
 # Profiles for developers. (not yet)
 pprof: no
-# Where it listens. (not yet)
+# Listen address. (not yet)
 pprofAddress: :9999
 # Serve HTTPS. (not yet)
 pprofEncryption: no
@@ -171,9 +171,9 @@ pprofEncryption: no
 pprofServerKey: server.key
 # File with the certificate, for HTTPS. (not yet)
 pprofServerCert: server.crt
-# Web origins that may ask (CORS). (not yet)
+# Allowed origins (CORS). (not yet)
 pprofAllowOrigins: ['*']
-# Proxies whose word on the client's address is taken. (not yet)
+# Proxies trusted to report the client's address. (not yet)
 pprofTrustedProxies: []
 
 ###############################################
@@ -181,7 +181,7 @@ pprofTrustedProxies: []
 
 # Serves recordings. (not yet)
 playback: no
-# Where it listens. (not yet)
+# Listen address. (not yet)
 playbackAddress: :9996
 # Serve HTTPS. (not yet)
 playbackEncryption: no
@@ -189,9 +189,9 @@ playbackEncryption: no
 playbackServerKey: server.key
 # File with the certificate, for HTTPS. (not yet)
 playbackServerCert: server.crt
-# Web origins that may ask (CORS). (not yet)
+# Allowed origins (CORS). (not yet)
 playbackAllowOrigins: ['*']
-# Proxies whose word on the client's address is taken. (not yet)
+# Proxies trusted to report the client's address. (not yet)
 playbackTrustedProxies: []
 
 ###############################################
@@ -199,7 +199,7 @@ playbackTrustedProxies: []
 
 # The RTSP server.
 rtsp: yes
-# What clients may ask for.
+# Transports that clients may use.
 rtspTransports: [udp, multicast, tcp]
 # Only RTSP, both, or only RTSPS.
 rtspEncryption: no
@@ -229,9 +229,9 @@ multicastSRTCPPort: 8007
 rtspServerKey: server.key
 # File with the certificate, for RTSPS.
 rtspServerCert: server.crt
-# How clients may prove who they are.
+# Authentication methods offered to clients.
 rtspAuthMethods: [basic]
-# Proxies whose word on the client's address is taken (PROXY protocol).
+# Proxies trusted to report the client's address (PROXY protocol).
 rtspTrustedProxies: []
 
 ###############################################
@@ -249,7 +249,7 @@ rtmpsAddress: :1936
 rtmpServerKey: server.key
 # File with the certificate, for RTMPS.
 rtmpServerCert: server.crt
-# Proxies whose word on the client's address is taken (PROXY protocol).
+# Proxies trusted to report the client's address (PROXY protocol).
 rtmpTrustedProxies: []
 
 ###############################################
@@ -257,7 +257,7 @@ rtmpTrustedProxies: []
 
 # The HLS server.
 hls: yes
-# Where it listens.
+# Listen address.
 hlsAddress: :8888
 # Serve HTTPS.
 hlsEncryption: no
@@ -265,9 +265,9 @@ hlsEncryption: no
 hlsServerKey: server.key
 # File with the certificate, for HTTPS.
 hlsServerCert: server.crt
-# Web origins that may ask (CORS).
+# Allowed origins (CORS).
 hlsAllowOrigins: ['*']
-# Proxies whose word on the client's address is taken.
+# Proxies trusted to report the client's address.
 hlsTrustedProxies: []
 # Make segments even when nobody reads.
 hlsAlwaysRemux: no
@@ -275,17 +275,17 @@ hlsAlwaysRemux: no
 hlsVariant: lowLatency
 # Segments in the playlist, up to 1000; 7 or more for low latency, else 3.
 hlsSegmentCount: 7
-# Shortest segment.
+# Minimum segment duration.
 hlsSegmentDuration: 1s
-# Shortest part, for low latency.
+# Minimum part duration, for low latency.
 hlsPartDuration: 200ms
-# Largest segment.
+# Maximum segment size.
 hlsSegmentMaxSize: 50M
 # Keep segments here instead of in memory. (not yet)
 hlsDirectory: ''
-# Stop making segments so long after the last request.
+# Stop the muxer this long after the last request.
 hlsMuxerCloseAfter: 60s
-# What a CDN says to be let in.
+# Secret with which a CDN authenticates.
 hlsCDNSecret: ''
 
 ###############################################
@@ -293,7 +293,7 @@ hlsCDNSecret: ''
 
 # The WebRTC server.
 webrtc: yes
-# Where its HTTP server listens.
+# Listen address for WHIP, WHEP and the pages.
 webrtcAddress: :8889
 # Serve HTTPS.
 webrtcEncryption: no
@@ -301,25 +301,25 @@ webrtcEncryption: no
 webrtcServerKey: server.key
 # File with the certificate, for HTTPS.
 webrtcServerCert: server.crt
-# Web origins that may ask (CORS).
+# Allowed origins (CORS).
 webrtcAllowOrigins: ['*']
-# Proxies whose word on the client's address is taken.
+# Proxies trusted to report the client's address.
 webrtcTrustedProxies: []
 # ICE over UDP.
 webrtcLocalUDPAddress: :8189
 # ICE over TCP.
 webrtcLocalTCPAddress: ''
-# Tell clients the addresses of the interfaces.
+# Advertise the interfaces' addresses as ICE candidates.
 webrtcIPsFromInterfaces: yes
-# Only of these interfaces.
+# Advertise only these interfaces.
 webrtcIPsFromInterfacesList: []
-# More hosts and addresses to tell clients.
+# More hosts and addresses to advertise to clients.
 webrtcAdditionalHosts: []
 # STUN and TURN servers, for clients and for this node; those with `clientOnly: yes` only for clients.
 webrtcICEServers2: []
-# How long STUN and TURN servers may take.
+# Timeout for gathering STUN and TURN candidates.
 webrtcSTUNGatherTimeout: 5s
-# How long a handshake may take.
+# Timeout of the WebRTC handshake.
 webrtcHandshakeTimeout: 10s
 # How long to wait for all tracks.
 webrtcTrackGatherTimeout: 2s
@@ -347,15 +347,15 @@ moqQUICAddress: :8893
 moqServerKey: auto.key
 # File with the certificate. (not yet)
 moqServerCert: auto.crt
-# Web origins that may ask (CORS). (not yet)
+# Allowed origins (CORS). (not yet)
 moqAllowOrigins: ['*']
-# Proxies whose word on the client's address is taken. (not yet)
+# Proxies trusted to report the client's address. (not yet)
 moqTrustedProxies: []
 
 ###############################################
 # Paths
 #
-# What every path has unless it says otherwise.
+# Default settings of every path.
 
 pathDefaults:
 
@@ -368,41 +368,41 @@ pathDefaults:
   sourceFingerprint: ''
   # Pull the source only while somebody reads.
   sourceOnDemand: no
-  # How long readers wait for it.
+  # How long readers wait for an on-demand source to start.
   sourceOnDemandStartTimeout: 10s
-  # How long it stays without readers.
+  # How long it keeps running after the last reader has left.
   sourceOnDemandCloseAfter: 10s
-  # Most readers at a time; 0 is no limit.
+  # Maximum number of readers; 0 is no limit.
   maxReaders: 0
-  # What SRT readers must know; 10 to 79 characters. (not yet)
+  # Passphrase for SRT readers; 10 to 79 characters. (not yet)
   srtReadPassphrase: ''
-  # Keep the times that the source sends. (not yet)
+  # Keep the source's absolute timestamps. (not yet)
   useAbsoluteTimestamp: no
-  # A new publisher replaces the one that is there.
+  # A new publisher replaces the current one.
   overridePublisher: yes
-  # What SRT publishers must know; 10 to 79 characters. (not yet)
+  # Passphrase for SRT publishers; 10 to 79 characters. (not yet)
   srtPublishPassphrase: ''
   # The path can be read even without a publisher. (not yet)
   alwaysAvailable: no
-  # The tracks it then has. (not yet)
+  # Tracks of the path while it has no publisher. (not yet)
   alwaysAvailableTracks: []
-  # The file it then plays. (not yet)
+  # File to play while the path has no publisher. (not yet)
   alwaysAvailableFile: ''
-  # Send the stream on to these. (not yet)
+  # Destinations to forward the stream to. (not yet)
   forward: []
 
   ###############################################
   # Weft
 
-  # Pull the source only while the node is part of a quorum: never from two at once.
+  # Pull the source only while the node is part of a quorum, so that two nodes never pull it at once.
   sourceExclusive: no
   # How long readers wait for the publisher to come back.
   readerHold: 10s
-  # How readers over RTSP and RTMP begin: with the newest group whole, at once and squeezed to the live edge, or with the next one.
+  # Where RTSP and RTMP readers start: at the latest keyframe, catching up to live, or at the next keyframe.
   readerStart: automatic
   # A second publisher waits until the active one fails, instead of replacing it.
   standby: no
-  # A publisher of a better rank gets the path back once it has been well for 5 s.
+  # A publisher with a better rank gets the path back once it has been healthy for 5 s.
   standbyReturn: no
   # How much media the stream's log keeps, beside the two newest groups.
   logKeep: 4s
@@ -412,33 +412,33 @@ pathDefaults:
 
   # Record the stream. (not yet)
   record: no
-  # Where to, without the ending. (not yet)
+  # Path of recordings, without the file extension. (not yet)
   recordPath: './recordings/%path/%Y-%m-%d_%H-%M-%S-%f'
   # Format of the files. (not yet)
   recordFormat: fmp4
-  # What is lost at most when the machine dies. (not yet)
+  # Duration of a part: the most that is lost in a crash. (not yet)
   recordPartDuration: 1s
-  # Largest part. (not yet)
+  # Maximum size of a part. (not yet)
   recordMaxPartSize: 50M
-  # Shortest file. (not yet)
+  # Minimum duration of a file. (not yet)
   recordSegmentDuration: 1h
-  # When files are removed; 0s is never. (not yet)
+  # Delete recordings after this time; 0s is never. (not yet)
   recordDeleteAfter: 1d
 
   ###############################################
   # RTSP
 
-  # Take MPEG-TS inside RTSP apart. (not yet)
+  # Demultiplex MPEG-TS carried in RTSP. (not yet)
   rtspDemuxMpegts: no
-  # How to pull RTSP; `automatic` is `tcp`, where the server does not want that `udp`, and then `multicast`.
+  # Transport for pulling RTSP; `automatic` tries `tcp`, then `udp`, then `multicast`.
   rtspTransport: automatic
-  # Take RTP from other ports than promised.
+  # Accept RTP from ports that the server did not announce.
   rtspAnyPort: no
-  # Kind of range to ask for.
+  # Type of the Range header.
   rtspRangeType: ''
-  # Where the range begins.
+  # Start of the range.
   rtspRangeStart: ''
-  # The speed to ask for.
+  # Playback speed (Scale header).
   rtspScale: ''
   # Local ports for pulling over UDP.
   rtspUDPSourcePortRange: [32768, 60999]
@@ -448,9 +448,9 @@ pathDefaults:
 
   # Token for a WHEP source.
   whepBearerToken: ''
-  # How long STUN servers may take.
+  # Timeout for gathering STUN candidates.
   whepSTUNGatherTimeout: 5s
-  # How long a handshake may take.
+  # Timeout of the WebRTC handshake.
   whepHandshakeTimeout: 10s
   # How long to wait for all tracks.
   whepTrackGatherTimeout: 2s
@@ -468,7 +468,7 @@ pathDefaults:
   ###############################################
   # Raspberry Pi camera
 
-  # Which camera. (not yet)
+  # Camera ID. (not yet)
   rpiCameraCamID: 0
   # A second, smaller stream of the same camera. (not yet)
   rpiCameraSecondary: no
@@ -478,7 +478,7 @@ pathDefaults:
   rpiCameraHeight: 1080
   # Mirror. (not yet)
   rpiCameraHFlip: no
-  # Upside down. (not yet)
+  # Flip vertically. (not yet)
   rpiCameraVFlip: no
   # Brightness, -1 to 1. (not yet)
   rpiCameraBrightness: 0
@@ -504,7 +504,7 @@ pathDefaults:
   rpiCameraGain: 0
   # Exposure compensation, -10 to 10. (not yet)
   rpiCameraEV: 0
-  # Part of the picture: x,y,width,height. (not yet)
+  # Region of interest: x,y,width,height. (not yet)
   rpiCameraROI: ''
   # High dynamic range. (not yet)
   rpiCameraHDR: no
@@ -526,9 +526,9 @@ pathDefaults:
   rpiCameraAfWindow: ''
   # Flicker period in microseconds. (not yet)
   rpiCameraFlickerPeriod: 0
-  # Write a text over the picture. (not yet)
+  # Enable the text overlay. (not yet)
   rpiCameraTextOverlayEnable: no
-  # That text. (not yet)
+  # Text of the overlay. (not yet)
   rpiCameraTextOverlay: '%Y-%m-%d %H:%M:%S - MediaMTX'
   # Encoder. (not yet)
   rpiCameraCodec: auto
@@ -548,33 +548,33 @@ pathDefaults:
 
   # A command run when the path is set up; not for regular expressions. (not yet)
   runOnInit: ''
-  # Run it again when it ends. (not yet)
+  # Restart the command when it exits. (not yet)
   runOnInitRestart: no
   # A command run while somebody reads. (not yet)
   runOnDemand: ''
-  # Run it again when it ends. (not yet)
+  # Restart the command when it exits. (not yet)
   runOnDemandRestart: no
-  # How long it may take until the stream is there. (not yet)
+  # How long readers wait for the command to publish. (not yet)
   runOnDemandStartTimeout: 10s
-  # How long it stays without readers. (not yet)
+  # How long it keeps running after the last reader has left. (not yet)
   runOnDemandCloseAfter: 10s
   # A command run when nobody reads any more. (not yet)
   runOnUnDemand: ''
   # A command run while the stream can be read. (not yet)
   runOnAvailable: ''
-  # Run it again when it ends. (not yet)
+  # Restart the command when it exits. (not yet)
   runOnAvailableRestart: no
   # A command run when the stream cannot be read any more. (not yet)
   runOnUnavailable: ''
-  # A command run while the source is there. (not yet)
+  # A command run while the source is online. (not yet)
   runOnOnline: ''
-  # Run it again when it ends. (not yet)
+  # Restart the command when it exits. (not yet)
   runOnOnlineRestart: no
-  # A command run when the source has gone. (not yet)
+  # A command run when the source goes offline. (not yet)
   runOnOffline: ''
   # A command run when somebody begins to read. (not yet)
   runOnRead: ''
-  # Run it again when it ends. (not yet)
+  # Restart the command when it exits. (not yet)
   runOnReadRestart: no
   # A command run when a reader has gone. (not yet)
   runOnUnread: ''

@@ -15,7 +15,7 @@ pub struct Cli {
     pub command: Command,
 }
 
-/// The storms we have.
+/// The subcommands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Publish synthetic streams, read them many times, and measure what arrives and what it costs.
@@ -36,20 +36,20 @@ pub struct LoadArgs {
     pub publishers: u32,
     /// Where to read [default: where we publish]; http://HOST:8888/PATH/index.m3u8 for HLS with parts, whep://HOST:8889/PATH for
     /// WebRTC, rtspu:// and rtspt:// for RTSP over UDP and TCP whatever --read-transport says. Several: readers are spread evenly over them, each is
-    /// reported by itself, and how much later units come than at the first one of the same protocol: name the owner's first.
+    /// reported separately, with its added latency over the first URL of the same protocol: list the owner's first.
     #[arg(long, value_name = "URL")]
     pub read: Vec<Url>,
-    /// Number of readers, spread evenly over the places to read from, then over the paths.
+    /// Number of readers, spread evenly over the URLs to read from, then over the paths.
     #[arg(long, value_name = "R", default_value_t = 200)]
     pub readers: u32,
-    /// How media travels to and from the server; WebRTC knows one way only.
+    /// Media transport of publishers and readers; ignored for WebRTC.
     #[arg(long, value_enum, default_value_t)]
     pub transport: Transport,
-    /// How media travels from the server, if not the same way.
+    /// Media transport of readers, if it differs from --transport.
     #[arg(long, value_enum)]
     pub read_transport: Option<Transport>,
-    /// WebRTC readers send reports only. Otherwise they do as browsers: ten times a second they say which packets came and when
-    /// (transport-wide congestion control), and they ask for those that are missing.
+    /// WebRTC readers send only RTCP reports. By default they act like browsers: they send feedback ten times a second
+    /// (transport-wide congestion control), and NACKs for lost packets.
     #[arg(long)]
     pub plain_rtcp: bool,
     /// Video bits per second of each stream: 500k, 2M, 1.5M.
@@ -97,7 +97,7 @@ pub struct LoadArgs {
     /// Fail if a reader is further behind live two seconds after its first frame.
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub max_behind: Option<Duration>,
-    /// Fail if units come later by more, at the 99th percentile, than at the first place of the same protocol.
+    /// Fail if the added latency over the first URL of the same protocol is longer, at the 99th percentile.
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub max_hop: Option<Duration>,
     /// Also measure what this machine can do at most: one thread that only writes frames to sockets.
@@ -176,7 +176,7 @@ fn duration(text: &str) -> Result<Duration, String> {
         "" | "s" => 1.0,
         "m" | "min" => 60.0,
         "h" => 3_600.0,
-        _ => return Err("a time is a number with ms, s, m or h".into()),
+        _ => return Err("expected a number with a unit: ms, s, m or h".into()),
     };
     Duration::try_from_secs_f64(positive(number)? * scale).map_err(|error| error.to_string())
 }
@@ -188,17 +188,17 @@ fn bitrate(text: &str) -> Result<u64, String> {
         "k" | "K" => 1e3,
         "M" => 1e6,
         "G" => 1e9,
-        _ => return Err("a bitrate is a number with k, M or G".into()),
+        _ => return Err("expected a number, optionally followed by k, M or G".into()),
     };
     match positive(number)? * scale {
-        bits if !(1.0..=1e10).contains(&bits) => Err("a bitrate lies between 1 and 10G".into()),
+        bits if !(1.0..=1e10).contains(&bits) => Err("the bitrate must be between 1 and 10G".into()),
         bits => Ok(bits as u64),
     }
 }
 
 fn rate(text: &str) -> Result<f64, String> {
     match positive(text.strip_suffix("/s").unwrap_or(text))? {
-        0.0 => Err("nobody would ever join".into()),
+        0.0 => Err("the join rate must be greater than 0".into()),
         rate => Ok(rate),
     }
 }

@@ -13,10 +13,10 @@ pub struct StandbyWish {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadWish {
     /// Of `standby`.
-    #[error("`standby` is 1 or 0")]
+    #[error("`standby` must be 1 or 0")]
     Standby,
     /// Of `rank`.
-    #[error("`rank` is a number from 1 to 255")]
+    #[error("`rank` must be a number from 1 to 255")]
     Rank,
 }
 

@@ -115,12 +115,12 @@ impl Running {
 /// Runs the load and measures.
 pub fn run(args: &LoadArgs) -> Result<Report, LoadError> {
     if args.places().len() > PLACES_MAX {
-        return Err(LoadError::Usage(format!("more than {PLACES_MAX} places to read from")));
+        return Err(LoadError::Usage(format!("more than {PLACES_MAX} URLs to read from")));
     }
     if args.publishers > 10_000 || args.gop.is_zero() || args.duration.is_zero() {
-        return Err(LoadError::Usage("too many publishers, or a time of zero".into()));
+        return Err(LoadError::Usage("--publishers must be at most 10000; --gop and --duration must not be 0".into()));
     }
-    let wrong_pid = |error| LoadError::Usage(format!("look at the server's process: {error}"));
+    let wrong_pid = |error| LoadError::Usage(format!("cannot inspect the server process: {error}"));
     let sampler = (!args.pid.is_empty()).then(|| Sampler::new(&args.pid)).transpose().map_err(wrong_pid)?;
     let mut running = Running { publishers: None, readers: Vec::new(), sampler, quiet: args.quiet };
     for _ in 0..args.read_threads {

@@ -97,7 +97,7 @@ fn table(report: &Report) -> Table {
         ),
     );
     if loss.parts > 0 {
-        row("HLS parts", loss.parts.to_string(), "each asked for, after a playlist that waited for it".to_owned());
+        row("HLS parts", loss.parts.to_string(), "each fetched after a blocking playlist reload".to_owned());
     }
     row(
         "readers",
@@ -108,7 +108,7 @@ fn table(report: &Report) -> Table {
         ),
     );
     if let (Some(Spread { p50, p99, max }), Some(rate)) = (times_ms.joined, report.joins_per_second) {
-        row("let in", format!("p50 {p50:.2} ms"), format!("p99 {p99:.2} ms, max {max:.2} ms; {rate:.1} a second"));
+        row("join time", format!("p50 {p50:.2} ms"), format!("p99 {p99:.2} ms, max {max:.2} ms; {rate:.1} a second"));
     }
     for (what, spread) in [
         ("first frame", times_ms.first_frame),
@@ -129,7 +129,7 @@ fn table(report: &Report) -> Table {
             let until = stalls().map(|stall| stall.begin_seconds + stall.seconds).fold(0.0, f64::max);
             let more =
                 format!("longest {:.2} s, on path {}; the last ended at {until:.1} s", longest.seconds, longest.path);
-            row(&format!("{of} stood still"), stalls().count().to_string(), more);
+            row(&format!("{of} stalls"), stalls().count().to_string(), more);
         }
     }
     let figure = |value: Option<f64>| value.map_or_else(|| "-".to_owned(), |value| format!("{value:.3}"));

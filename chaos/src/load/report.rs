@@ -323,7 +323,7 @@ fn failures(args: &LoadArgs, total: &Total, refused: &[(u16, ProbeError)], publi
     let mut failures = publishers.to_vec();
     let ms = |time: std::time::Duration| time.as_secs_f64() * 1e3;
     if let Some((_, first)) = refused.first() {
-        failures.push(format!("{} readers did not get in: {first}", refused.len()));
+        failures.push(format!("{} readers failed to connect: {first}", refused.len()));
     }
     if total.loss_percent() > args.max_loss {
         failures.push(format!("{:.4} % of the units lost, {} % allowed", total.loss_percent(), args.max_loss));
@@ -331,7 +331,7 @@ fn failures(args: &LoadArgs, total: &Total, refused: &[(u16, ProbeError)], publi
     for (count, what) in [
         (total.corrupt, "units with wrong bytes"),
         (total.ended, "readers were disconnected"),
-        (total.blind, "readers never had a picture"),
+        (total.blind, "readers received no video"),
     ] {
         if count > 0 {
             failures.push(format!("{count} {what}"));

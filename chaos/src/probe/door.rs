@@ -156,7 +156,7 @@ pub fn publish(url: &Url, transport: Transport, offer: Offer<'_>) -> Result<Box<
     let transport = url.transport.unwrap_or(transport);
     match url.scheme {
         Scheme::Rtsp => Ok(Box::new(rtsp::record(&url.plain(), transport, offer)?)),
-        Scheme::Http => Err(ProbeError::Url { url: url.to_string(), reason: "one cannot publish to a playlist" }),
+        Scheme::Http => Err(ProbeError::Url { url: url.to_string(), reason: "cannot publish to an HLS URL" }),
         Scheme::Rtmp => Ok(Box::new(rtmp::record(url, offer)?)),
         Scheme::Webrtc => Ok(Box::new(webrtc::record(url, offer)?)),
     }
@@ -267,7 +267,7 @@ impl FromStr for Url {
         let mut known = Scheme::ALL.into_iter().map(|scheme| (scheme.prefix(), scheme, None)).chain(told).chain(whip);
         let found = known.find_map(|(prefix, scheme, transport)| Some((scheme, transport, url.strip_prefix(prefix)?)));
         let (scheme, transport, rest) =
-            found.ok_or_else(|| wrong("only rtsp://, rtmp://, whip://, whep:// and http:// are known"))?;
+            found.ok_or_else(|| wrong("the URL must start with rtsp://, rtmp://, whip://, whep:// or http://"))?;
         let (authority, path) = rest.split_once('/').ok_or_else(|| wrong("a path is missing"))?;
         let (user, host) = match authority.rsplit_once('@') {
             Some((user, host)) => (Some(user.to_owned()), host),

@@ -95,7 +95,7 @@ impl Fabric {
         let Epoch(epoch) = description.epoch;
         let publisher = match &description.publisher {
             Some(publisher) => format!("{} {} publishes", publisher.kind, publisher.id),
-            None => "its publisher is gone and its readers are held".to_owned(),
+            None => "its publisher disconnected and its readers are waiting".to_owned(),
         };
         format!("{path}: node {} owns it under epoch {epoch}; {publisher}", description.node)
     }

@@ -43,7 +43,7 @@ impl Host for Inner {
             return true;
         }
         let Some(source) = self.directory.policy.path(path).and_then(|policy| policy.source) else {
-            warn!(%path, "the cluster gives this node a path for which it has no source and nobody who waits: it lets it go");
+            warn!(%path, "releasing a path assigned to this node: it has no source or standby here");
             return false;
         };
         self.directory.assignments.give(path, &source);

@@ -22,16 +22,16 @@ pub enum IdentityError {
     #[error("the cluster's secret has {0} bytes, but must have at least {least}", least = crate::limits::SECRET_BYTES_MIN)]
     ShortSecret(usize),
     /// Bytes that are no key.
-    #[error("the key cannot be read")]
+    #[error("invalid private key")]
     BadKey,
     /// Bytes that are no certificate of a node or of an authority.
-    #[error("the certificate cannot be read")]
+    #[error("invalid certificate")]
     BadCertificate,
     /// A certificate of another key.
-    #[error("the certificate belongs to another key")]
+    #[error("the certificate does not match the private key")]
     OtherKey,
     /// A request for a certificate that is not one, or is not signed by the key that it names.
-    #[error("the certificate request cannot be read")]
+    #[error("invalid certificate request")]
     BadRequest,
     /// The library could not sign.
     #[error("cannot sign: {0}")]

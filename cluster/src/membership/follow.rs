@@ -33,12 +33,14 @@ impl<T: Transport> Member<T> {
         let (heartbeat, election) = (timings.raft.heartbeat * factor, timings.raft.election_max * factor);
         if timings.follow.raft {
             info!(
-                "the way to the other nodes takes up to {reach:?}: heartbeat is {heartbeat:?}, electionTimeout {election:?}"
+                "timings adjusted to a round-trip time of up to {reach:?} between nodes: heartbeat is {heartbeat:?}, \
+                 electionTimeout {election:?}"
             );
         } else if factor > 1 {
             // Timings that are shorter than the way cost elections and false alarms: somebody has to know.
             warn!(
-                "the way to a node takes {longest:?}: heartbeat should be {heartbeat:?}, electionTimeout {election:?}"
+                "round-trip time to a peer is {longest:?}, too long for the configured timings: heartbeat should be \
+                 {heartbeat:?}, electionTimeout {election:?}"
             );
         }
     }

@@ -55,9 +55,9 @@ impl Reason {
         match self {
             Self::Released => "its publisher left",
             Self::TakenOver => "another publisher took it over",
-            Self::Moved => "the other node pulls its source now",
-            Self::Died => "a majority of the voters did not hear of it any more",
-            Self::Restarted => "it started again",
+            Self::Moved => "its source was moved to another node",
+            Self::Died => "a majority of the voters lost contact with it",
+            Self::Restarted => "it restarted",
             Self::Suspected => "two nodes suspected it and a standby was ready",
             Self::Removed => "it was removed from the cluster",
         }

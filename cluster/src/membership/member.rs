@@ -80,14 +80,14 @@ impl Inner {
         if self.leader != standing.leader {
             self.leader = standing.leader;
             match standing.leader {
-                Some(leader) => info!(%leader, term = standing.term, "a node leads"),
-                None => info!(term = standing.term, "no node leads, as far as this one knows"),
+                Some(leader) => info!(%leader, term = standing.term, "Raft leader elected"),
+                None => info!(term = standing.term, "waiting for a Raft leader"),
             }
         }
         let interruptions = self.beats.interruptions();
         if self.interruptions != interruptions {
             self.interruptions = interruptions;
-            debug!(interruptions, "this node was late itself: it has seen nobody's silence");
+            debug!(interruptions, "this node stalled: failure detection window reset");
         }
     }
 }
@@ -105,7 +105,7 @@ pub enum Ended {
     #[error("the node was removed from the cluster")]
     Removed,
     /// The cluster speaks a level that this program does not know.
-    #[error("the cluster speaks a level that this program does not know: it needs a newer one")]
+    #[error("this node does not support the cluster's protocol level: upgrade it to a newer version of Weft")]
     TooOld,
 }
 
@@ -361,10 +361,10 @@ impl<T: Transport> Member<T> {
             match duty {
                 Duty::Propose(entry) => {
                     if matches!(entry, Entry::NodeDown { .. }) {
-                        warn!("{entry}: a majority of the voters has not heard of it");
+                        warn!("{entry}: a majority of the voters lost contact with it");
                     }
                     if let Entry::Remove { node } = &entry {
-                        info!(%node, "a dead node is removed: a living one has its name and address");
+                        info!(%node, "removing a dead node: a running node has its name and address");
                     }
                     // What fails is seen again with the next tick.
                     let _ = consensus.propose(entry, PROPOSE).await;
@@ -372,7 +372,7 @@ impl<T: Transport> Member<T> {
                 Duty::Change(Change::Listen(node)) => drop(consensus.add_learner(node).await),
                 Duty::Change(Change::Leave(node)) => drop(consensus.remove_learner(node).await),
                 Duty::Change(Change::Vote(voters)) => {
-                    info!(?voters, "voters change");
+                    info!(voters = ?voters.iter().map(ToString::to_string).collect::<Vec<_>>(), "changing Raft voters");
                     consensus.change_voters(voters).await;
                 }
             }
@@ -398,7 +398,7 @@ impl<T: Transport> Member<T> {
                 self.cut(from, goodbye.incarnation);
             }
             Incoming::Cut { node, incarnation } => {
-                debug!(%node, incarnation, "lifeline cut");
+                debug!(%node, incarnation, "lifeline connection lost");
                 self.cut(node, incarnation);
             }
             Incoming::Call { request: Request::Reached(path), reply, .. } => {

@@ -89,12 +89,12 @@ impl<T: Transport> Member<T> {
             }
             Finding::Lost(path, epoch, owner) => {
                 self.shared.inner.lock().holdings.let_go(&path);
-                info!(%path, epoch = epoch.0, ?owner, "the path is another node's");
+                info!(%path, epoch = epoch.0, owner = owner.map(tracing::field::display), "path ownership lost");
                 self.shared.host.lost(&path, epoch, owner);
             }
             Finding::Passed(path, epoch, owner) => {
                 self.shared.inner.lock().holdings.let_go(&path);
-                info!(%path, epoch = epoch.0, %owner, "a standby of another node has the path");
+                info!(%path, epoch = epoch.0, %owner, "path taken over by a standby on another node");
                 self.shared.host.passed(&path);
             }
             Finding::Reclaim(path, kind) => self.once(Task::Path(path.clone()), |member| async move {
@@ -104,7 +104,7 @@ impl<T: Transport> Member<T> {
                     Err(ClaimError::Owned(node)) if node == member.shared.id => {}
                     Err(ClaimError::Owned(node)) => member.shared.host.lost(&path, Epoch::default(), Some(node)),
                     Err(error) => {
-                        debug!(%path, %error, "the path could not be claimed again");
+                        debug!(%path, %error, "cannot reclaim path");
                         member.shared.host.lost(&path, Epoch::default(), None);
                     }
                 }

@@ -83,7 +83,7 @@ impl Cluster {
                 Err(error) => drop(started.send(Err(error.into()))),
             }
         })?;
-        start.await.unwrap_or_else(|_| Err(io::Error::other("the cluster thread is gone").into()))
+        start.await.unwrap_or_else(|_| Err(io::Error::other("the cluster thread has stopped").into()))
     }
 
     /// Who this node is.
@@ -240,7 +240,7 @@ async fn run(
         tokio::select! {
             biased;
             why = &mut life => {
-                error!("{why}: the node takes no part in its cluster any more");
+                error!("{why}: this node no longer takes part in the cluster");
                 let _ = ended.send(why);
                 break;
             }
@@ -274,7 +274,7 @@ async fn begin(config: ClusterConfig) -> Result<Begun, SeatError> {
         Joining::Found(base) if is_new => {
             let voters = Electorate::first(member.id(), members.iter().map(|(node, _)| *node));
             let founding = tokio::time::timeout(ALONE_WITHIN, member.found(base, &voters)).await;
-            founding.map_err(|_| StartError::Raft("the cluster could not be founded".into()))??;
+            founding.map_err(|_| StartError::Raft("cannot bootstrap the cluster".into()))??;
         }
         // A node that is its only voter need not wait to see whether another one leads.
         _ if matches!(link, Link::Alone) => member.consensus().campaign().await,

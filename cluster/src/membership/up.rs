@@ -132,7 +132,7 @@ impl<T: Transport> Member<T> {
     async fn begin_anew(&self) -> bool {
         match self.shared.incarnations.next().await {
             Ok(incarnation) => {
-                warn!(incarnation, "the cluster thought this node dead; it comes up again");
+                warn!(incarnation, "the cluster declared this node down; rejoining");
                 let mut inner = self.shared.inner.lock();
                 let before = std::mem::replace(&mut inner.incarnation, incarnation);
                 inner.holdings.note_all();
@@ -146,7 +146,7 @@ impl<T: Transport> Member<T> {
                 true
             }
             Err(error) => {
-                warn!(%error, "cannot write the node's incarnation");
+                warn!(%error, "cannot save the node's incarnation in the data folder");
                 false
             }
         }

@@ -182,7 +182,7 @@ async fn run(shared: Arc<Shared>, node: NodeId, link: Link<Connection>) {
     shared.changed.send_replace(());
     let remote = canonical(connection.remote_address());
     shared.met(node, remote);
-    tracing::info!(%node, incarnation = link.incarnation, %remote, dialed = link.dialed, "connected to a node");
+    tracing::info!(%node, incarnation = link.incarnation, %remote, dialed = link.dialed, "peer connected");
     shared.since.lock().insert(link.serial, Instant::now());
     let error = calls::serve(&shared, node, connection).await;
     shared.since.lock().remove(&link.serial);
@@ -192,7 +192,7 @@ async fn run(shared: Arc<Shared>, node: NodeId, link: Link<Connection>) {
         calls::goodbye(&shared, node, link.incarnation).await;
     }
     if was_in_use {
-        tracing::info!(%node, incarnation = link.incarnation, %error, "the connection to a node has ended");
+        tracing::info!(%node, incarnation = link.incarnation, %error, "peer disconnected");
     }
 }
 
@@ -222,7 +222,7 @@ pub(super) async fn keep(shared: Arc<Shared>, node: NodeId) {
             Ok(None) => {}
             Err(refusal) => {
                 if backoff.is_second() && refusal != Refusal::Simultaneous {
-                    tracing::info!(%node, %address, %refusal, "a node cannot be reached; trying again");
+                    tracing::info!(%node, %address, %refusal, "peer not reachable, retrying");
                 }
                 if matches!(refusal, Refusal::OlderIncarnation | Refusal::SecondProcess) {
                     shared.notice(Notice::Superseded { by: node, refusal });

@@ -59,13 +59,13 @@ pub enum JoinError {
     #[error("{0}")]
     Refused(JoinRefusal),
     /// Nobody could be asked: the last reason.
-    #[error("no node of the cluster can be asked: it {0}")]
+    #[error("cannot reach any node of the cluster: the peer {0}")]
     Unreachable(Refusal),
     /// What answered has another authority than the token names: it is another cluster, or somebody in between.
-    #[error("the node that answers is not of the cluster that the token names")]
+    #[error("the node that responded does not belong to the join token's cluster")]
     OtherCluster,
     /// The answer was none.
-    #[error("the answer cannot be read")]
+    #[error("malformed join response")]
     BadAnswer,
     /// This machine has no more sockets or no network.
     #[error("cannot open a socket: {0}")]
@@ -180,7 +180,7 @@ pub(super) async fn hear(shared: &Arc<Shared>, connection: &Connection, from: So
     };
     let (mut to, ask) = timeout(NEWCOMER_DEADLINE, ask).await.unwrap_or(Err(Refusal::Deadline))?;
     if let JoinAsk::Join(request) = &ask {
-        tracing::info!(node = %request.node, name = request.facts.name, %from, "a node wants to join");
+        tracing::info!(node = %request.node, name = request.facts.name, %from, "join request received");
     }
     let (reply, decided) = oneshot::channel();
     let answer = match shared.joins.try_send(JoinAsked { ask, from, reply }) {

@@ -40,12 +40,12 @@ async fn look(shared: &Arc<Shared>, leads: &[String], missing: &BTreeSet<NodeId>
         match answer {
             Ok((hello, at)) if hello.cluster == cluster && missing.contains(&hello.node) => {
                 if !shared.whereabouts.of(hello.node).contains(&at) {
-                    info!(node = %hello.node, %address, "a member of the cluster is at an address that the configuration names");
+                    info!(node = %hello.node, %address, "found a member at a configured peer address");
                 }
                 shared.met(hello.node, at);
             }
             Ok(_) => {}
-            Err(refusal) => debug!(%address, %refusal, "no member is there"),
+            Err(refusal) => debug!(%address, %refusal, "no member found at a configured peer address"),
         }
     }
 }

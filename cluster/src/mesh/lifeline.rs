@@ -48,7 +48,7 @@ pub(super) async fn listen(shared: Arc<Shared>, listener: TcpListener, acceptor:
             Ok((stream, from)) => (stream, canonical(from)),
             Err(error) => {
                 // The newcomer has gone, or there are no descriptors left: some are freed soon.
-                tracing::debug!(%error, "accepting a lifeline");
+                tracing::debug!(%error, "cannot accept a lifeline connection");
                 sleep(ACCEPT_PAUSE).await;
                 continue;
             }
@@ -128,8 +128,8 @@ pub(super) async fn keep(shared: Arc<Shared>, node: NodeId) {
                 backoff.reset();
                 hold(&shared, hello, stream).await;
             }
-            Ok(Err(refusal)) => tracing::debug!(%node, %remote, %refusal, "no lifeline yet"),
-            Err(_) => tracing::debug!(%node, %remote, "no lifeline yet: it took too long"),
+            Ok(Err(refusal)) => tracing::debug!(%node, %remote, %refusal, "lifeline connection failed"),
+            Err(_) => tracing::debug!(%node, %remote, "lifeline connection timed out"),
         }
         sleep(backoff.next()).await;
     }
@@ -165,7 +165,7 @@ async fn hold(shared: &Shared, hello: Hello, stream: impl AsyncRead + AsyncWrite
     if end == Ended::Cut {
         // The kernel has seen it; across a partition it would not have.
         shared.passable(node, Way::In).await;
-        tracing::info!(%node, incarnation, "the lifeline of a node was cut");
+        tracing::info!(%node, incarnation, "lifeline connection to a peer lost");
         // Fails when the cluster thread is shutting down.
         let _ = shared.incoming.send(Incoming::Cut { node, incarnation }).await;
     }

@@ -296,7 +296,7 @@ impl Transport for Mesh {
             && connection.send_datagram(signal.encode().into()).is_err()
         {
             // It is lost, as it may be: the connection has just ended, or the signal is too large for the path.
-            tracing::debug!(%to, "a signal could not be sent");
+            tracing::debug!(%to, "cannot send a control datagram");
         }
     }
 

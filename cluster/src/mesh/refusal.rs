@@ -16,52 +16,52 @@ use crate::limits::COMPLAINTS_MAX;
 #[repr(u8)]
 pub enum Refusal {
     /// It took too long to say who it is.
-    #[error("said nothing in time")]
+    #[error("did not respond in time")]
     Deadline = 1,
     /// Its first words were none.
-    #[error("does not speak this language")]
+    #[error("does not speak Weft's cluster protocol")]
     BadHello = 2,
     /// A control connection without a certificate.
-    #[error("showed no certificate")]
+    #[error("presented no certificate")]
     NoCertificate = 3,
     /// Its certificate is another cluster's, another node's, or its time is over.
     #[error(
-        "has no valid certificate: it has another secret, is of another cluster, is another node than was expected there, or \
-         was off for months"
+        "has no valid certificate: it has a different secret, belongs to another cluster, is not the node expected \
+         at that address, or its certificate has expired"
     )]
     Certificate = 4,
     /// TLS or QUIC failed otherwise.
-    #[error("broke off the handshake")]
+    #[error("aborted the handshake")]
     Handshake = 5,
     /// It is of another cluster, although of the same authority.
     #[error("belongs to another cluster")]
     Cluster = 6,
     /// It is not, or not any more, a member.
-    #[error("is no member")]
+    #[error("is not a member of the cluster")]
     NotAMember = 7,
     /// A later process of the same node is known.
-    #[error("is an earlier process of a node that has been started again")]
+    #[error("is an old process of a node that has restarted")]
     OlderIncarnation = 8,
     /// It has this node's own id.
     #[error("has this node's own id")]
     OwnId = 9,
     /// Another process of the same node and incarnation is connected.
-    #[error("is a second process of a node that is connected")]
+    #[error("is a second process of a node that is already connected")]
     SecondProcess = 10,
     /// There is no level that both speak.
-    #[error("speaks no level that this node speaks")]
+    #[error("runs an incompatible version (no common protocol level)")]
     Level = 11,
     /// Both dialed at the same time; the other connection is kept.
-    #[error("is being dialed")]
+    #[error("is already being dialed")]
     Simultaneous = 12,
     /// There are too many newcomers.
-    #[error("came while there were too many")]
+    #[error("exceeded the limit of pending connections")]
     TooMany = 13,
     /// A request or what should have been one could not be read.
-    #[error("sent a request that cannot be read")]
+    #[error("sent a malformed request")]
     BadRequest = 14,
     /// A lifeline of a process that is not connected.
-    #[error("has no connection that belongs to its lifeline")]
+    #[error("opened a lifeline without a control connection")]
     NoConnection = 15,
     /// It was a member, and never will be again.
     #[error("was removed from the cluster")]
@@ -150,7 +150,7 @@ impl Complaints {
         }
         // Happens whenever two nodes start together, and is nobody's fault.
         if refusal != Refusal::Simultaneous && self.may_log((from.ip().to_canonical(), refusal), Instant::now()) {
-            tracing::warn!(%from, about, "refused a connection of the cluster: it {refusal}");
+            tracing::warn!(%from, about, "cluster connection refused: the peer {refusal}");
         }
     }
 

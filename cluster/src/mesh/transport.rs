@@ -57,7 +57,7 @@ pub enum CallError {
     #[error("the node did not answer in time")]
     TimedOut,
     /// The answer was no answer.
-    #[error("the node answered with something else")]
+    #[error("the node sent an unexpected response")]
     BadAnswer,
 }
 

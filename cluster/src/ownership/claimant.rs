@@ -16,13 +16,13 @@ pub enum ClaimError {
     #[error("another node owns the path")]
     Owned(NodeId),
     /// In all the time there was no quorum.
-    #[error("the cluster has no quorum: nobody can say who owns the path")]
+    #[error("the cluster has no quorum: the path cannot be claimed")]
     NoQuorum,
     /// The node takes no publishers: it is being drained, was removed, or has lost its disk.
-    #[error("the node takes no publishers")]
+    #[error("the node does not accept publishers")]
     NotServing,
     /// There are as many paths as there may be.
-    #[error("the cluster has as many paths as it may have")]
+    #[error("the cluster has reached its maximum number of paths")]
     TooMany,
 }
 

@@ -89,7 +89,7 @@ impl Registry {
         match claimed {
             Ok(epoch) => self.keep(path, epoch, ctx),
             Err(error) => {
-                warn!(%path, "the source could not be taken over: {error}");
+                warn!(%path, "cannot take over the source: {error}");
                 self.directory.assignments.take(path);
                 // It may be granted all the same, a moment later.
                 self.directory.claimant.let_go(path);
@@ -150,7 +150,7 @@ impl Handler<TakeSource> for Registry {
         self.directory.assignments.give(&path, &source);
         ctx.run_later(TAKE_WITHIN, move |this, _| {
             if this.taking.remove(&path) {
-                warn!(%path, "the source could not be taken over: it stays where it is");
+                warn!(%path, "taking over the source timed out: it stays on its current node");
                 this.directory.assignments.take(&path);
             }
         });
@@ -177,7 +177,7 @@ impl Handler<Wanted> for Registry {
                     relays.want(shared);
                 }
             }
-            Err(error) => warn!(%path, "the source is not pulled: {error}"),
+            Err(error) => warn!(%path, "cannot start pulling the source: {error}"),
         }))
     }
 }

@@ -13,7 +13,7 @@ pub enum PublishError {
     #[error("someone is already publishing to this path on another node, and overridePublisher is off")]
     PublishedElsewhere,
     /// It is to stand by, and nobody knows where decoding of this codec can begin.
-    #[error("a publisher of {0} cannot stand by: it is not known where decoding of it can begin")]
+    #[error("a publisher of {0} cannot be a standby: keyframes cannot be detected in this codec")]
     NoRandomAccess(&'static str),
     /// The nodes that have to agree cannot be reached.
     #[error("the cluster has no quorum: new publishers have to wait")]
@@ -22,16 +22,19 @@ pub enum PublishError {
     #[error("the path is not configured")]
     NotConfigured,
     /// A node pulls the path's stream.
-    #[error("the path has a `source`: nobody can publish to it")]
+    #[error("cannot publish to a path that has a `source`")]
     Pulled,
     /// The node takes no new sessions.
     #[error("the node is being drained")]
     Draining,
     /// The cluster gives the node no paths.
-    #[error("the node takes no publishers: it is a witness, is being drained, was removed, or has lost its disk")]
+    #[error(
+        "the node does not accept publishers: it is a witness, is being drained, was removed, or cannot write its \
+         data folder"
+    )]
     NotServing,
     /// The fabric cannot answer.
-    #[error("the node cannot take publishers right now")]
+    #[error("the node cannot accept publishers right now")]
     Unavailable,
 }
 
@@ -52,7 +55,7 @@ pub enum SubscribeError {
     #[error("the node is being drained")]
     Draining,
     /// The fabric cannot answer.
-    #[error("the node cannot take readers right now")]
+    #[error("the node cannot accept readers right now")]
     Unavailable,
 }
 

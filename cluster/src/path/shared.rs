@@ -49,13 +49,13 @@ impl EndReason {
     /// The reason in words.
     pub const fn as_str(self) -> &'static str {
         match self {
-            Self::PublisherGone => "the publisher left and none followed",
+            Self::PublisherGone => "the publisher left and did not return",
             Self::Kicked => "kicked by an operator",
             Self::NotConfigured => "the configuration no longer allows the path",
             Self::Replaced => "replaced by another publisher",
-            Self::TracksChanged => "the publisher has come back with another codec: connect again",
-            Self::Drained => "the node is drained",
-            Self::Shutdown => "the node shuts down",
+            Self::TracksChanged => "the publisher came back with a different codec: reconnect",
+            Self::Drained => "the node was drained",
+            Self::Shutdown => "the node is shutting down",
         }
     }
 }

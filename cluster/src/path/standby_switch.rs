@@ -96,7 +96,7 @@ impl PathActor {
         if let Some(tracks) = stream.tracks() {
             *slot.outlet.lock() = self.outlet_of_standby(tracks);
         }
-        info!(path = %stream.path(), kind = slot.info.kind, session = slot.info.id, "the publisher stands by from now on");
+        info!(path = %stream.path(), kind = slot.info.kind, session = slot.info.id, "publisher is now a standby");
         self.shared.standbys.lock().push(slot);
     }
 }
@@ -119,7 +119,7 @@ impl Handler<Look> for PathActor {
             self.feed(Event::Stalled { id: active.id }, ctx);
             if self.core.publisher() != Some(active.id) {
                 let (path, silent_for) = (self.shared.stream.path(), active.pulse.silent_for(now));
-                warn!(%path, session = active.info.id, ?silent_for, "the publisher sends nothing any more");
+                warn!(%path, session = active.info.id, ?silent_for, "publisher stalled: no media received");
             }
         } else if let Some(better) =
             self.shared.ready(now).first().filter(|slot| slot.pulse.well_for(now) >= RETURN_AFTER)

@@ -142,7 +142,7 @@ impl Registry {
             *waits = (rank, now);
         }
         if now.since(waits.1) >= RETURN_AFTER {
-            info!(%path, "the path goes back to a better publisher");
+            info!(%path, "returning the path to a publisher with a better rank");
             self.guarded.returning.remove(path);
             self.directory.claimant.hand_over(path);
         }
@@ -158,9 +158,9 @@ impl Registry {
         let answered = asked.map(move |answer, this, _| {
             this.guarded.asking.remove(&path);
             match answer {
-                Ok(()) => info!(%path, rank, "the cluster knows of the standby"),
+                Ok(()) => info!(%path, rank, "standby registered"),
                 // Seen again with the next look.
-                Err(error) => debug!(%path, %error, "the cluster does not know of the standby yet"),
+                Err(error) => debug!(%path, %error, "cannot register the standby yet"),
             }
         });
         ctx.spawn(answered);
@@ -210,7 +210,7 @@ impl Registry {
                 // The publisher has left meanwhile.
                 Ok(_) => this.directory.claimant.let_go(&path),
                 // Seen again with the next look.
-                Err(error) => debug!(%path, %error, "the path is not claimed again yet"),
+                Err(error) => debug!(%path, %error, "cannot reclaim the path yet"),
             }
         });
         ctx.spawn(claimed);

@@ -64,10 +64,13 @@ pub struct ConsensusConfig<T> {
 #[non_exhaustive]
 pub enum StartError {
     /// The log cannot be read.
-    #[error("cannot read the log: {0}")]
+    #[error("cannot read the Raft log: {0}")]
     Disk(#[from] io::Error),
     /// The data folder is of a cluster that speaks a level which this program does not know.
-    #[error("the cluster speaks level {0}, which this program does not know: start a newer one with this data folder")]
+    #[error(
+        "this node does not support the cluster's protocol level {0}: start a newer version of Weft with this data \
+         folder"
+    )]
     TooOld(u32),
     /// Raft does not start.
     #[error("cannot start Raft: {0}")]
@@ -82,7 +85,7 @@ pub enum ProposeError {
     #[error("the cluster has no quorum")]
     NoQuorum,
     /// This node cannot write its disk, or is shutting down.
-    #[error("this node cannot take part now")]
+    #[error("this node is shutting down or cannot write its data folder")]
     Stopped,
     /// It must last, and this node, which is alone, cannot write its disk. It may be in force until the node ends.
     #[error("this node's disk cannot be written")]

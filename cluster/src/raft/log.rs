@@ -76,13 +76,13 @@ impl Log {
     async fn write(&self, write: Write) -> io::Result<()> {
         let (done, durable) = oneshot::channel();
         self.disk.write(write, Box::new(|result| drop(done.send(result))));
-        durable.await.unwrap_or_else(|_| Err(io::Error::other("the disk is gone")))
+        durable.await.unwrap_or_else(|_| Err(io::Error::other("storage is unavailable")))
     }
 }
 
 /// Bytes of the log that are not what was written.
 fn damaged() -> io::Error {
-    let what = "the log on the disk is damaged, or was written by a newer program";
+    let what = "the Raft log on disk is damaged, or was written by a newer version of Weft";
     io::Error::new(io::ErrorKind::InvalidData, what)
 }
 

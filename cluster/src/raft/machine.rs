@@ -144,7 +144,7 @@ impl Machine {
     async fn keep(&self, meta: SnapshotMeta, bytes: Vec<u8>) -> io::Result<()> {
         let (done, durable) = oneshot::channel();
         self.disk.write(Write::Snapshot(bytes.clone()), Box::new(|result| drop(done.send(result))));
-        durable.await.unwrap_or_else(|_| Err(io::Error::other("the disk is gone")))?;
+        durable.await.unwrap_or_else(|_| Err(io::Error::other("storage is unavailable")))?;
         self.inner.write().snapshot = Some((meta, bytes));
         Ok(())
     }
@@ -156,10 +156,13 @@ pub(super) fn is_snapshot(bytes: &[u8], meta: &SnapshotMeta) -> bool {
 }
 
 pub(super) fn read_snapshot(bytes: &[u8]) -> io::Result<(SnapshotMeta, State)> {
-    let damaged = || io::Error::new(io::ErrorKind::InvalidData, "the snapshot is damaged");
+    let damaged = || io::Error::new(io::ErrorKind::InvalidData, "the Raft snapshot is damaged");
     let (version, body) = bytes.split_first().ok_or_else(damaged)?;
     if *version != SNAPSHOT_VERSION {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "the snapshot is of a newer version"));
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidData,
+            "the Raft snapshot was written by a newer version of Weft",
+        ));
     }
     let kept: Kept = from_bytes(body).ok_or_else(damaged)?;
     let (said_at, membership) = kept.membership;
@@ -198,7 +201,7 @@ impl RaftStateMachine<Types> for Machine {
         // The bytes say for themselves what is in them; the library's word for it must be the same.
         let (told, state) = read_snapshot(&snapshot)?;
         if told != *meta {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "the snapshot is another one"));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "the Raft snapshot is not the expected one"));
         }
         self.keep(told, snapshot).await?;
         *self.shared.state.write() = state;

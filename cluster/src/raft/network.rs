@@ -78,7 +78,9 @@ impl<T: Transport> Peer<T> {
     async fn call(&self, action: RPCTypes, request: Request, within: Duration) -> Rpc<Response> {
         let answer = self.transport.call(self.peer, request, within).await;
         match answer {
-            Ok(Response::Busy(()) | Response::Unable(()) | Response::Unsupported(())) => Err(unreachable("it cannot")),
+            Ok(Response::Busy(()) | Response::Unable(()) | Response::Unsupported(())) => {
+                Err(unreachable("the peer cannot handle the request"))
+            }
             Ok(answer) => Ok(answer),
             Err(CallError::TimedOut) => {
                 let (id, target) = (self.id, self.peer);
@@ -141,7 +143,7 @@ fn unreachable(error: impl ToString) -> RPCError<Types> {
 
 /// A peer that answers something else is no better than one that is not there.
 fn confused() -> RPCError<Types> {
-    RPCError::Network(NetworkError::new(&AnyError::error("the answer belongs to another question")))
+    RPCError::Network(NetworkError::new(&AnyError::error("the response does not match the request")))
 }
 
 pub(crate) fn append_to_wire(rpc: AppendEntriesRequest<Types>) -> wire::Append {

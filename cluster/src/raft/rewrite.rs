@@ -24,13 +24,13 @@ pub fn backup(state: &State) -> Vec<u8> {
 
 /// Reads a backup.
 pub fn read_backup(bytes: &[u8]) -> io::Result<State> {
-    let damaged = || io::Error::new(io::ErrorKind::InvalidData, "this is no backup of a cluster, or it is damaged");
+    let damaged = || io::Error::new(io::ErrorKind::InvalidData, "the file is not a cluster backup, or it is damaged");
     bytes.strip_prefix(MAGIC).and_then(from_bytes).ok_or_else(damaged)
 }
 
 /// All that a node has in its log, whether a majority agreed to it or not, and the last term and index of it.
 pub fn everything(image: &Image) -> io::Result<(State, u64, u64)> {
-    let damaged = || io::Error::new(io::ErrorKind::InvalidData, "the log on the disk is damaged");
+    let damaged = || io::Error::new(io::ErrorKind::InvalidData, "the Raft log on disk is damaged");
     let (mut state, mut term, mut last) = (State::default(), 0, 0);
     if let Some(snapshot) = &image.snapshot {
         let (meta, kept) = read_snapshot(snapshot)?;
@@ -78,5 +78,5 @@ pub fn begin_alone(
 fn write(disk: &dyn Disk, write: Write) -> io::Result<()> {
     let (done, result) = std::sync::mpsc::sync_channel(1);
     disk.write(write, Box::new(move |outcome| drop(done.send(outcome))));
-    result.recv().map_err(|_| io::Error::other("the disk is gone"))?
+    result.recv().map_err(|_| io::Error::other("storage is unavailable"))?
 }

@@ -296,7 +296,7 @@ impl Lane {
             index += 1;
             index < target
         });
-        debug!(path = %stream.path(), track = self.track.0, groups = given_up.len(), "pictures that are too old are not sent to a node");
+        debug!(path = %stream.path(), track = self.track.0, groups = given_up.len(), "relay is behind: old groups dropped");
         for (epoch, _, group) in given_up {
             outlet.dropped(self.subscription, Dropped { epoch, group, track: self.track.0 });
         }

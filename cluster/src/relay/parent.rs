@@ -23,7 +23,7 @@ const WORDS_WAITING: usize = 256;
 
 /// Serves a child until its connection ends.
 pub(super) async fn serve(shard: &Rc<Shard>, connection: Connection, child: NodeId) {
-    info!(%child, "a node takes paths from here");
+    info!(%child, "relay subscriber connected");
     let relays = &shard.relays.0;
     let carrier = Carrier::new(connection.clone(), relays.clock, relays.latency_max);
     let number = shard.children.borrow_mut().add(child, connection.clone(), carrier.clone());
@@ -32,7 +32,7 @@ pub(super) async fn serve(shard: &Rc<Shard>, connection: Connection, child: Node
             let (shard, carrier) = (shard.clone(), carrier.clone());
             spawn_local(async move {
                 if subscription(&shard, &carrier, child, send, recv).await.is_none() {
-                    debug!(%child, "a subscription ended before it began");
+                    debug!(%child, "relay subscription closed during setup");
                 }
             });
         }
@@ -43,7 +43,7 @@ pub(super) async fn serve(shard: &Rc<Shard>, connection: Connection, child: Node
     }
     shard.children.borrow_mut().remove(number);
     let reason = connection.close_reason().map(|reason| reason.to_string()).unwrap_or_default();
-    info!(%child, reason, "a node takes no paths from here any more");
+    info!(%child, reason, "relay subscriber disconnected");
 }
 
 async fn subscription(
@@ -68,7 +68,7 @@ async fn subscription(
     let (attendance, accepted) = match accept(shard, child, &wish).await {
         Ok(accepted) => accepted,
         Err(refusal) => {
-            debug!(%child, path = %wish.path, %refusal, "a node does not get a path from here");
+            debug!(%child, path = %wish.path, %refusal, "relay subscription refused");
             words::write(&mut send, ToChild::Refused(refusal).encode()).await.ok()?;
             let _ = send.finish();
             return Some(());
@@ -85,7 +85,7 @@ async fn subscription(
     }
     let (to_child, mut waiting) = mpsc::channel(WORDS_WAITING);
     let from = stream.find(wish.from);
-    debug!(%child, path = %wish.path, after = ?wish.from, "a node takes a path from here");
+    debug!(%child, path = %wish.path, after = ?wish.from, "relay subscription started");
     carrier.add(id, attendance, from, to_child);
     shard.listen_to(&stream, carrier, id);
     loop {

@@ -121,7 +121,7 @@ impl Peer {
         }
         match dialed {
             Ok(Some(connection)) => {
-                info!(node = %self.node, remote = %connection.remote_address(), "paths can be taken from a node");
+                info!(node = %self.node, remote = %connection.remote_address(), "relay upstream connected");
                 let _ = self.connection.set(connection.clone());
                 self.end_if_over();
                 self.changed.notify_waiters();
@@ -130,9 +130,9 @@ impl Peer {
                     spawn_local(async move { this.read(recv).await });
                 }
                 let reason = connection.close_reason().map(|reason| reason.to_string()).unwrap_or_default();
-                info!(node = %self.node, reason, "the relay connection to a node has ended");
+                info!(node = %self.node, reason, "relay upstream disconnected");
             }
-            Ok(None) | Err(_) => debug!(node = %self.node, "no relay connection to a node"),
+            Ok(None) | Err(_) => debug!(node = %self.node, "relay upstream not connected"),
         }
         self.closed.set(true);
         self.changed.notify_waiters();
@@ -154,7 +154,7 @@ impl Peer {
                 }
                 let connecting = shard.dial(address, name).ok_or(())?;
                 connecting.await.map_err(|error| {
-                    debug!(node = %self.node, %address, %error, "a relay connection could not be made");
+                    debug!(node = %self.node, %address, %error, "cannot connect to relay upstream");
                 })
             })
         });
@@ -186,7 +186,7 @@ impl Peer {
             match take(&mut reader, &inbox, key) {
                 Ok(()) => {}
                 Err(error) => {
-                    warn!(node = %self.node, path = %inbox.path(), %error, "a node sends what is no media: its connection is closed");
+                    warn!(node = %self.node, path = %inbox.path(), %error, "relay upstream sent malformed media: closing the connection");
                     if let Some(connection) = self.connection() {
                         connection.close(VarInt::from_u32(GARBAGE), b"garbage");
                     }

@@ -273,11 +273,11 @@ impl Shard {
         let from = incoming.remote_address();
         let Ok(connecting) = incoming.accept() else { return };
         let Ok(Ok(connection)) = tokio::time::timeout(RELAY_DEADLINE, connecting).await else {
-            debug!(%from, "nobody came to an end with a relay's handshake");
+            debug!(%from, "relay handshake failed");
             return;
         };
         let Some(child) = tls::peer_of(&connection).filter(|node| self.relays.is_member(*node)) else {
-            info!(%from, "a relay was asked for by somebody who is no member");
+            info!(%from, "relay connection refused: the peer is not a member of the cluster");
             return connection.close(VarInt::from_u32(NO_MEMBER), b"no member");
         };
         if let Some(faults) = &self.relays.0.faults {
@@ -311,7 +311,7 @@ impl Shard {
             None => match self.open_client() {
                 Ok(client) => self.client.get_or_init(|| client),
                 Err(error) => {
-                    warn!(%error, "no socket to take paths from other nodes");
+                    warn!(%error, "cannot open a UDP socket for relays");
                     return None;
                 }
             },

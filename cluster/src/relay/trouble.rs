@@ -38,7 +38,8 @@ impl Troubles {
             trouble.told = Some(now);
             warn!(
                 %node, %address,
-                "paths of a node cannot be read here: its relays do not answer; is this UDP port open, and the address right?"
+                "relay upstream unreachable: its paths cannot be read on this node; check that the address is right \
+                 and its UDP port is open"
             );
         }
     }
@@ -47,7 +48,7 @@ impl Troubles {
     pub(super) fn over(&self, node: NodeId) {
         let trouble = self.0.lock().remove(&node);
         if trouble.is_some_and(|trouble| trouble.told.is_some()) {
-            info!(%node, "paths of a node can be read here again");
+            info!(%node, "relay upstream reachable again");
         }
     }
 

@@ -275,7 +275,7 @@ impl Upstream {
     /// Listens to a session from now on.
     fn switch(self: &Rc<Self>, relays: &Relays, session: &Session, accepted: Accepted) {
         let Accepted { epoch, tracks, above, newest } = accepted;
-        info!(path = %self.name(), parent = %session.peer.node(), ?epoch, "the path comes from another node");
+        info!(path = %self.name(), parent = %session.peer.node(), epoch = epoch.0, "relaying path from another node");
         self.parent.set(Some(session.peer.node()));
         relays.0.above.lock().insert(self.name().clone(), above);
         let mut state = self.state.borrow_mut();
@@ -313,7 +313,7 @@ impl Upstream {
             () = self.changed.notified() => {}
             event = event => match event {
                 PublisherEvent::Ended(reason) => {
-                    debug!(path = %self.name(), ?reason, "the relay of a path is over");
+                    debug!(path = %self.name(), ?reason, "relay ended");
                     return false;
                 }
                 PublisherEvent::DemandGone => return false,
@@ -351,7 +351,7 @@ impl Upstream {
             }
             // A publisher has come here meanwhile.
             Err(error) => {
-                debug!(path = %self.name(), %error, "the relay of a path is not wanted");
+                debug!(path = %self.name(), %error, "relay no longer needed");
                 false
             }
         }
@@ -407,7 +407,7 @@ impl Upstream {
         let before = units.len();
         merge.take(now, units);
         if let Some(unit) = units[before..].iter().find(|unit| unit.missed) {
-            debug!(path = %self.name(), position = ?unit.position, after = ?unit.relayed.after, told = unit.relayed.missed, "something of a path has not come here");
+            debug!(path = %self.name(), position = ?unit.position, after = ?unit.relayed.after, told = unit.relayed.missed, "relay lost units");
         }
         let wake_at = merge.wake_at();
         let is_new = !units.is_empty();

@@ -71,7 +71,7 @@ impl Keeper {
         if self.image.is_none() {
             self.image = Some(self.file.load()?);
         }
-        self.image.as_mut().ok_or_else(|| io::Error::other("the log was not read"))
+        self.image.as_mut().ok_or_else(|| io::Error::other("the Raft log is not loaded"))
     }
 
     /// Makes writes durable, all or none, and tells those who wait; where that cannot be, later.
@@ -104,12 +104,12 @@ impl Keeper {
     fn fail(&mut self, cause: &io::Error) {
         let folder = self.path.parent().unwrap_or(&self.path).display();
         let meanwhile = match self.condition.alone.load(Ordering::Acquire) {
-            true => "publishers are taken, but changes of the configuration are not",
-            false => "streams go on, but this node takes no new publishers",
+            true => "publishers are accepted, but configuration changes are not",
+            false => "streams continue, but this node accepts no new publishers",
         };
         error!(
-            "the data folder {folder} cannot be written: {cause}. Make room there, or put the disk in order: the node finds out by \
-             itself. Until then {meanwhile}"
+            "the data folder {folder} cannot be written: {cause}. Free some space or repair the disk; the node \
+             recovers by itself. Until then {meanwhile}"
         );
         *self.condition.cause.lock() = Some(format!("the data folder cannot be written: {cause}"));
         self.again_at = Some(Instant::now() + AGAIN);
@@ -128,7 +128,7 @@ impl Keeper {
                 self.file = file;
                 self.again_at = None;
                 *self.condition.cause.lock() = None;
-                info!("the data folder can be written again: all of the log is there");
+                info!("the data folder can be written again: the Raft log is complete");
                 self.tell();
             }
             Err(_) => {

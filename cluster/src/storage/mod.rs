@@ -206,7 +206,7 @@ impl Disk for Storage {
 
 /// The thread ended: it panicked, for its last handle is in the caller's hand.
 fn gone<E>(_: E) -> io::Error {
-    io::Error::other("the storage thread is gone")
+    io::Error::other("the storage thread has stopped")
 }
 
 fn parse(text: &str) -> Option<NodeState> {

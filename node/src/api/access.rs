@@ -96,9 +96,10 @@ pub(super) async fn authenticate(State(rules): State<Arc<Rules>>, mut request: R
     }
 }
 
-const FOREIGN_PAGE: &str = "a page of another origin may not use the API: name its origin in apiAllowOrigins";
+const FOREIGN_PAGE: &str = "cross-origin API request refused: add the page's origin to apiAllowOrigins";
 
-const FOREIGN_HOST: &str = "the API is asked under a name that is not this machine's: use localhost or an address, or name it in apiAllowOrigins";
+const FOREIGN_HOST: &str = "API request refused because its Host header is not a name of this machine: use localhost or an IP address, or \
+     add the name to apiAllowOrigins";
 
 impl Rules {
     /// Who asks. Whoever comes through a proxy is a stranger, unless the proxy is trusted to say who it is; and nobody is on this machine

@@ -253,7 +253,7 @@ async fn why(whole: Whole, State(source): Source, Path(path): Path<String>) -> R
     // The nodes that carry it know how it comes to them. Who does not answer leaves a hole in the tree.
     if let Ok((mut path, missing)) = whole.get(PATHS, path.as_str(), false).await {
         if let Some(error) = path["sourceError"].as_str() {
-            view.why += &format!(" Its source gives nothing: {error}.");
+            view.why += &format!(" Its source is failing: {error}.");
         }
         view.why += &who_is_next(&path, view.path.node.as_deref(), &view.path.standbys);
         view.relays = path["relays"].as_array_mut().map(std::mem::take).unwrap_or_default();
@@ -277,7 +277,7 @@ fn who_is_next(path: &Value, owner: Option<&str>, registered: &[String]) -> Stri
             format!(" If its publisher fails, {kind} {id} on node {node} takes over.")
         }
         _ if standbys.is_empty() => String::new(),
-        _ => " None of those that stand by can take over now.".to_owned(),
+        _ => " No standby can take over now.".to_owned(),
     }
 }
 
@@ -359,7 +359,7 @@ mod tests {
         let next = |owner| who_is_next(&path, Some(owner), &registered);
         assert_eq!(next("a"), " If its publisher fails, t 3 on node c takes over.");
         assert_eq!(next("b"), " If its publisher fails, t 1 on node b takes over.");
-        assert_eq!(who_is_next(&path, Some("a"), &[]), " None of those that stand by can take over now.");
+        assert_eq!(who_is_next(&path, Some("a"), &[]), " No standby can take over now.");
         assert_eq!(who_is_next(&json!({}), Some("a"), &[]), "");
     }
 

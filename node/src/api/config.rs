@@ -36,10 +36,10 @@ pub enum ConfigError {
     #[error(transparent)]
     Edit(#[from] EditError),
     /// It is not kept any more, or never was (404).
-    #[error("revision {0} is not kept")]
+    #[error("revision {0} is not in the history")]
     NoRevision(u64),
     /// Somebody has changed the configuration meanwhile (412): it has this revision.
-    #[error("the configuration has revision {0}")]
+    #[error("the configuration has changed: it is now at revision {0}")]
     OtherRevision(u64),
     /// Another change was made under the same `Idempotency-Key` (422).
     #[error("another change was made under this Idempotency-Key")]
@@ -211,7 +211,7 @@ fn fields(body: &[u8]) -> Result<Fields, ConfigError> {
         return Ok(Fields::new());
     }
     let read = serde_json::from_slice(body);
-    read.map_err(|error| EditError::Invalid(format!("the body is no JSON object: {error}")).into())
+    read.map_err(|error| EditError::Invalid(format!("the body is not a JSON object: {error}")).into())
 }
 
 pub(super) fn asked(headers: &HeaderMap, who: Who) -> Result<Asked, ConfigError> {
@@ -221,12 +221,12 @@ pub(super) fn asked(headers: &HeaderMap, who: Who) -> Result<Asked, ConfigError>
         None | Some("*") => None,
         Some(tag) => {
             let number = tag.trim_start_matches("W/").trim_matches('"').parse();
-            Some(number.map_err(|_| invalid("If-Match expects the number of a revision, as ETag has it"))?)
+            Some(number.map_err(|_| invalid("If-Match expects a revision number, as given in ETag"))?)
         }
     };
     let id = match text(&IDEMPOTENCY_KEY) {
         Some(id) if id.is_empty() || id.len() > KEY_MAX => {
-            return Err(invalid("Idempotency-Key expects up to 64 letters"));
+            return Err(invalid("Idempotency-Key expects up to 64 characters"));
         }
         id => id.map(str::to_owned),
     };

@@ -162,7 +162,7 @@ async fn whole_soon(request: Request, next: Next) -> Response {
     match tokio::time::timeout(HTTP_BODY_WITHIN, whole).await {
         Ok(Ok(body)) => next.run(Request::from_parts(parts, Body::from(body))).await,
         Ok(Err(_)) => failure(StatusCode::PAYLOAD_TOO_LARGE, "the request's body is too long, or ended early"),
-        Err(_) => failure(StatusCode::REQUEST_TIMEOUT, "the request's body does not end"),
+        Err(_) => failure(StatusCode::REQUEST_TIMEOUT, "timed out reading the request body"),
     }
 }
 

@@ -160,7 +160,7 @@ pub async fn answer(source: &dyn ApiSource, question: &[u8]) -> Option<Vec<u8>> 
     match answered {
         Ok(answer) => answer.ok(),
         Err(error) => {
-            tracing::warn!(%error, "another node's question cannot be answered");
+            tracing::warn!(%error, "cannot answer an API query from another node");
             None
         }
     }

@@ -164,7 +164,7 @@ async fn rollback(State(source): Source, who: Who, headers: HeaderMap, body: Byt
     let old = find(&source.revisions().await?, revision)?.document;
     let in_force = source.in_force();
     if old.whole.is_none() && in_force.document.whole.is_some() {
-        let message = format!("revision {revision} was made before this node was in a cluster, and lies over its file");
+        let message = format!("cannot roll back to revision {revision}: it was made before this node was in a cluster");
         return Err(EditError::Invalid(message).into());
     }
     let edit = Edit::Rollback(revision, old.over(&in_force.local.shared));

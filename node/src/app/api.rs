@@ -160,18 +160,16 @@ impl ApiSource for Source {
                     // Asked before another node is stopped: later changes of votes are the cluster's own.
                     let is_new = !self.settled.load(Ordering::Relaxed) && self.since.elapsed() < SETTLES_WITHIN;
                     if is_new && status.is_settling(self.cluster.id()) {
-                        return Readiness::NotReady(
-                            "the nodes are about to give it a vote, or a dead one's place".into(),
-                        );
+                        return Readiness::NotReady("waiting to become a voter or to replace a dead node".into());
                     }
                     self.settled.store(true, Ordering::Relaxed);
                     Readiness::Ready
                 }
                 Some(status) => Readiness::NotReady(match status.standing.stalled {
-                    Some(why) => format!("{why}: streams go on, new publishers have to wait"),
-                    None => "no quorum: streams go on, new publishers have to wait".into(),
+                    Some(why) => format!("{why}: streams continue, new publishers have to wait"),
+                    None => "no quorum: streams continue, new publishers have to wait".into(),
                 }),
-                None => Readiness::NotReady("the node takes no part in its cluster any more".into()),
+                None => Readiness::NotReady("this node no longer takes part in the cluster".into()),
             }
         }
         .boxed()

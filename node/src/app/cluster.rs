@@ -76,7 +76,7 @@ pub(super) async fn start(
     let cluster = cluster.map_err(|error| Failure::Cluster(error.to_string()))?;
     // A node that is alone is up after a few writes to its disk; others may have to wait for a quorum, and serve meanwhile.
     if alone && !cluster.is_up(UP_WITHIN).await {
-        return Err(Failure::Cluster("the node does not come up: is its disk in order?".into()));
+        return Err(Failure::Cluster("timed out starting the node: check the disk of its data folder".into()));
     }
     Ok((cluster, ended))
 }
@@ -93,7 +93,9 @@ pub(super) fn open_relays(
     let Some(identity) = cluster.identity() else { return Ok(None) };
     let mut address = bind(config)?;
     let port = address.port().checked_add(1);
-    address.set_port(port.ok_or_else(|| Failure::Cluster("cluster.address: relays need the next port".into()))?);
+    address.set_port(port.ok_or_else(|| {
+        Failure::Cluster("cluster.address: the port must be below 65535, because relays use the next one".into())
+    })?);
     let sockets = Relays::bind(address, pool.len())
         .map_err(|error| Failure::Cluster(format!("cannot listen on UDP {address} for relays: {error}")))?;
     let relays = Relays::new(RelayConfig {
@@ -109,7 +111,7 @@ pub(super) fn open_relays(
     let opened = relays.clone();
     pool.run(sockets, move |_, socket| {
         if let Err(error) = opened.open(socket) {
-            error!(%error, "a worker cannot open its relays");
+            error!(%error, "a worker cannot open its relay endpoint");
         }
     });
     Ok(Some(relays))

@@ -52,13 +52,13 @@ impl View {
         let state = self.cluster.state().read();
         let sentence = |(node, address): (NodeId, String)| {
             let node = label(&state, node);
-            format!("paths of {node} cannot be read here: UDP {address} does not answer")
+            format!("paths of {node} cannot be read here: relay address {address} (UDP) does not answer")
         };
         unreachable.into_iter().map(sentence).collect()
     }
 
     async fn member_status(&self) -> Result<MemberStatus, ClusterError> {
-        let gone = || ClusterError::Unavailable("the node takes no part in its cluster any more".into());
+        let gone = || ClusterError::Unavailable("this node no longer takes part in the cluster".into());
         self.cluster.status().await.ok_or_else(gone)
     }
 
@@ -117,7 +117,7 @@ impl View {
 
 fn before(state: &State, story: &Story) -> Option<String> {
     let (node, reason) = story.before?;
-    Some(format!(" Before, node {} had it and lost it because {}.", label(state, node), reason.as_str()))
+    Some(format!(" Node {} owned it before and lost it because {}.", label(state, node), reason.as_str()))
 }
 
 /// What people call a node; its id, where it is not a member any more.
@@ -215,7 +215,8 @@ impl ClusterSource for View {
         async move {
             self.refresh().await;
             let state = self.cluster.state().read();
-            let nobody = || ClusterError::NotFound(format!("{path}: nobody owns it, and nobody did a minute ago"));
+            let nobody =
+                || ClusterError::NotFound(format!("{path}: nobody owns it, and nobody did in the last minute"));
             let ownership = state.paths().get(&path).ok_or_else(nobody)?;
             let why = self.sentence(&state, &path, ownership);
             Ok(WhyView { path: Self::path_view(&state, &path, ownership), why, relays: Vec::new() })
@@ -229,7 +230,9 @@ impl ClusterSource for View {
             let status = self.member_status().await?;
             let known = named(&status, &node)?;
             if known.state != MemberState::Up || known.facts.witness {
-                return Err(ClusterError::Conflict(format!("node {node} takes no sources now")));
+                return Err(ClusterError::Conflict(format!(
+                    "node {node} cannot pull sources: it is not up, is being drained, or is a witness"
+                )));
             }
             let state = self.cluster.state().read();
             let owner = state.paths().get(&path).and_then(|ownership| ownership.owner);
@@ -253,7 +256,7 @@ impl ClusterSource for View {
                 }
                 tokio::time::sleep(LOOK).await;
             }
-            Err(ClusterError::Conflict(format!("node {node} cannot pull {path}: it stays where it is")))
+            Err(ClusterError::Conflict(format!("node {node} cannot pull {path}: the source stays on its current node")))
         }
         .boxed()
     }
@@ -261,7 +264,7 @@ impl ClusterSource for View {
     fn invite(&self, valid_for: Duration) -> ClusterFuture<'_, TokenView> {
         async move {
             let token = self.cluster.invite(valid_for).await.map_err(unavailable)?;
-            let alone = || ClusterError::Conflict("this node is alone: start it with a `cluster` section".into());
+            let alone = || ClusterError::Conflict("this node is standalone: start it with a `cluster` section".into());
             let token = token.ok_or_else(alone)?.to_string();
             Ok(TokenView { token, expires: Timestamp(SystemTime::now() + valid_for) })
         }
@@ -273,8 +276,8 @@ impl ClusterSource for View {
             let status = self.member_status().await?;
             let known = named(&status, &node)?;
             if !force && !can_spare(&status, known) {
-                let message = format!("without {node} the cluster would have no majority of voters that are up");
-                return Err(ClusterError::Conflict(message + "; `--force` removes it all the same"));
+                let message = format!("removing {node} would leave the cluster without a quorum");
+                return Err(ClusterError::Conflict(message + "; `--force` removes it anyway"));
             }
             let view = node_view(known, &self.links());
             let (_, answer) =

@@ -63,12 +63,12 @@ impl Drain {
         match wish {
             DrainWish::Begin { deadline_seconds } => {
                 let within = deadline_seconds.map(Duration::from_secs_f64);
-                info!(deadline = ?within, again = fabric.is_draining(), "the node is drained");
+                info!(deadline = ?within, again = fabric.is_draining(), "draining the node");
                 fabric.drain();
                 self.wanted.send_replace(Wanted::Empty { until: within.map(|within| Instant::now() + within) });
             }
             DrainWish::End => {
-                info!("the node takes publishers and readers");
+                info!("node undrained: accepting publishers and readers");
                 fabric.undrain();
                 self.wanted.send_replace(Wanted::Full);
             }
@@ -131,7 +131,7 @@ impl Shared {
             });
             match attempt.await {
                 Ok(Ok(_)) | Err(_) => return,
-                Ok(Err(error)) => warn!(%error, drained, "the others do not know yet whether the node is drained"),
+                Ok(Err(error)) => warn!(%error, drained, "cannot commit the node's drain state to the cluster yet"),
             }
             sleep(LOOK).await;
         }
@@ -141,13 +141,13 @@ impl Shared {
     async fn hand_over(&self) {
         self.agree(true).await;
         if !self.cluster.resign().await {
-            warn!("no other node leads yet");
+            warn!("Raft leadership not transferred yet");
         }
         let mut asked: Option<Instant> = None;
         loop {
             match self.cluster.hand_to_standbys(AGREE).await {
                 Ok(0) => {}
-                Ok(paths) => info!(paths, "standbys of other nodes go on with paths"),
+                Ok(paths) => info!(paths, "paths handed over to standbys on other nodes"),
                 Err(error) => warn!(%error, "standbys cannot be promoted yet"),
             }
             if asked.is_none_or(|asked| asked.elapsed() >= ASK_AGAIN) {
@@ -162,7 +162,7 @@ impl Shared {
     async fn move_sources(&self) {
         let questions: Vec<_> = self.cluster.sources_elsewhere();
         if !questions.is_empty() {
-            info!(sources = questions.len(), "other nodes are asked to pull sources");
+            info!(sources = questions.len(), "moving sources to other nodes");
             let questions = questions.iter().map(|(path, to)| (*to, take_source(path))).collect();
             // Who does not answer, or is not willing, is asked again.
             let _ = self.cluster.inquirer().ask_each(questions, AGREE).await;
@@ -175,12 +175,12 @@ impl Shared {
         loop {
             let left = self.fabric.occupants();
             if left != Occupants::default() && until.is_some_and(|until| until <= Instant::now()) {
-                warn!(left.publishers, left.readers, "the time to go is over");
+                warn!(left.publishers, left.readers, "drain deadline reached: disconnecting the remaining clients");
                 self.fabric.evict();
             }
             if !said && left == Occupants::default() {
                 said = true;
-                info!("nobody publishes or reads here any more");
+                info!("drain complete: no publishers or readers left");
             }
             sleep(LOOK).await;
         }

@@ -142,7 +142,7 @@ fn target(state: &State, peer: &str) -> Result<Target, FaultError> {
         [] => {
             let address = peer.parse::<SocketAddr>().map(Target::Socket);
             let target = address.or_else(|_| peer.parse::<IpAddr>().map(Target::Host));
-            target.map_err(|_| FaultError::NotFound(format!("{peer:?} is no node and no address")))
+            target.map_err(|_| FaultError::NotFound(format!("{peer:?} is neither a node nor an address")))
         }
         _ => Err(FaultError::Conflict(format!("several nodes are called {peer}; name one by its id"))),
     }

@@ -15,13 +15,13 @@ pub fn greet(loaded: &Loaded) {
             info!("weft {version}, configured by {}", file.display());
         }
         None => {
-            info!("weft {version}, without a configuration file: every key has its default, flags and variables apart");
+            info!("weft {version}, without a configuration file: using defaults, flags and environment variables");
         }
     }
     let api = if loaded.config.api.enabled { "only this machine may use the API" } else { "the API is off" };
     info!("everybody may publish and read; {api}");
     if loaded.file.is_some() && !loaded.layers.file_has_paths {
-        info!("the configuration names no `paths`: every name may be published to and read");
+        info!("the configuration has no `paths`: any path name is allowed");
     }
     loaded.warnings.iter().for_each(|warning| warn!("{warning}"));
 }

@@ -44,7 +44,7 @@ use crate::worker::bind::BindError;
 /// Serves until a signal asks to stop. `source`: where to load the configuration from again when it changes.
 pub fn serve(loaded: Loaded, source: LoadSource, levels: LogLevels) -> Exit {
     if rustls::crypto::aws_lc_rs::default_provider().install_default().is_err() {
-        warn!("another TLS provider was installed before");
+        warn!("a TLS crypto provider is already installed");
     }
     machine::raise_descriptor_limit();
     let system = actix_rt::System::new();
@@ -142,7 +142,7 @@ impl Node {
             self.cluster.hand_to_standbys(HAND_OVER_WITHIN).await
         };
         if let Ok(Ok(paths @ 1..)) = tokio::time::timeout(HAND_OVER_WITHIN, hand_over).await {
-            info!(paths, "standbys of other nodes go on with paths");
+            info!(paths, "paths handed over to standbys on other nodes");
         }
         self.sources.stop().await;
         self.fabric.shut_down();

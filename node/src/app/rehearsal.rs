@@ -24,7 +24,7 @@ pub fn missing(loaded: &Loaded) -> Vec<Problem> {
         if let Err(error) = check_certificate(&certificate, &key) {
             let [certificate_key, key_key] = keys;
             let message = format!(
-                "no certificate to serve with: {error}; name the files with `{certificate_key}` and `{key_key}`, or write \
+                "cannot load the TLS certificate: {error}; set `{certificate_key}` and `{key_key}`, or write \
                  `{switch}: no`"
             );
             // The switch is what somebody has written for sure.
@@ -43,7 +43,7 @@ pub fn missing(loaded: &Loaded) -> Vec<Problem> {
         missing.push(problem(listener.key, format!("`{}`: {message}", listener.key)));
     }
     if config.data_dir.exists() && !config.data_dir.is_dir() {
-        missing.push(problem("dataDir", format!("`dataDir`: {} is no folder", config.data_dir.display())));
+        missing.push(problem("dataDir", format!("`dataDir`: {} is not a folder", config.data_dir.display())));
     }
     if let Some(folder) = config.log.file.as_deref().and_then(Path::parent).filter(|folder| !is_folder(folder)) {
         missing.push(problem("logFile", format!("`logFile`: there is no folder {}", folder.display())));
@@ -88,7 +88,7 @@ mod tests {
             ("hlsEncryption: yes\nhlsServerCert: HERE/a.crt\nhlsServerKey: HERE/secret\n", "/secret"),
             (&secret("none"), "cannot read the cluster's secret"),
             ("hlsAddress: 192.0.2.1:8888\n", "`hlsAddress`: this machine has no address 192.0.2.1"),
-            ("dataDir: HERE/secret\n", "is no folder"),
+            ("dataDir: HERE/secret\n", "is not a folder"),
             ("logDestinations: [file]\nlogFile: HERE/none/weft.log\n", "there is no folder"),
         ] {
             let found = said(text);

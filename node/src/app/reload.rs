@@ -37,7 +37,7 @@ impl Node {
             Ok(Ok(loaded)) => loaded,
             Ok(Err(errors)) => {
                 errors.0.iter().for_each(|problem| error!("{problem}"));
-                return error!("the configuration has {} errors and is not taken: nothing changes", errors.0.len());
+                return error!("configuration not reloaded: it has {} errors; nothing changes", errors.0.len());
             }
             Err(error) => return error!("the configuration cannot be loaded: {error}"),
         };
@@ -54,7 +54,7 @@ impl Node {
                     self.report_file();
                 }
             }
-            Err(failure) => error!("the configuration is not taken: {failure}"),
+            Err(failure) => error!("configuration not reloaded: {failure}"),
         }
     }
 
@@ -62,7 +62,7 @@ impl Node {
     fn report_shadowed(&self, effective: &Effective) {
         let own = effective.local.own_shadowed(&self.effective.local);
         for key in effective.shadowed(&self.effective.local.shared).into_iter().chain(own) {
-            warn!("`{key}` has changed in the file, but an edit of the API lies over it: the edit holds");
+            warn!("`{key}` has changed in the file, but a change made through the API overrides it");
         }
     }
 
@@ -114,6 +114,6 @@ fn report(changed: &[Changed], why: &str) {
     let (now, restart) = (list(Reload::Now), list(Reload::Restart));
     info!(changed = now, for_new_streams = list(Reload::NextStream), "{why}");
     if !restart.is_empty() {
-        warn!("a change of {restart} takes effect when the node is started again");
+        warn!("a change of {restart} takes effect after a restart");
     }
 }

@@ -112,7 +112,7 @@ impl Pulling {
             Err(oneshot::error::TryRecvError::Empty) => true,
             ended => {
                 if ended.is_err() {
-                    error!(%path, "the source's task was lost");
+                    error!(%path, "source task ended unexpectedly");
                 }
                 workers[it.worker].1 -= 1;
                 false
@@ -174,7 +174,7 @@ impl Pulling {
         self.running.values().for_each(|it| it.stopper.stop());
         for (path, it) in self.running {
             if it.ended.await.is_err() {
-                debug!(%path, "the source's task is gone");
+                debug!(%path, "source task has stopped");
             }
         }
         // Nobody may want to know.

@@ -103,11 +103,12 @@ impl Node {
 }
 
 fn log_start(config: &Config, state: &NodeState) {
-    info!(node = %cluster::name(config), id = %state.id, incarnation = state.incarnation, "weft starts");
+    info!(node = %cluster::name(config), id = %state.id, incarnation = state.incarnation, "node starting");
     if config.mode != Mode::Standalone && machine::ends_with_its_container(&config.data_dir) {
         warn!(
             folder = %config.data_dir.display(),
-            "the data folder ends with this container: put it on a volume, or the node joins its cluster as a new one each time"
+            "the data folder is not on a volume and is lost with this container: mount a volume, or the node joins \
+             its cluster as a new member each time"
         );
     }
 }
@@ -123,7 +124,7 @@ async fn answering_probes<T>(
     if let Ok(joined) = tokio::time::timeout(WAITS_AFTER, &mut joining).await {
         return joined;
     }
-    let reason = Arc::new(move || format!("this node is in no cluster yet: {}", progress.words()));
+    let reason = Arc::new(move || format!("this node is not in a cluster yet: {}", progress.words()));
     let _serving = control::serve_probes(config, sockets, begun, reason)?;
     joining.await
 }

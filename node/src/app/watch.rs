@@ -106,8 +106,8 @@ impl Watch {
                 for (at, file) in self.files.iter().enumerate().filter(|(at, _)| is_lost(&now, *at)) {
                     if !is_lost(&self.stamps, at) {
                         warn!(
-                            "{} was replaced where it is mounted from, and this container still has the old one: \
-                             mount its folder instead, or start the container again",
+                            "{} was replaced on the host, but this container still sees the old file: mount its \
+                             folder instead, or restart the container",
                             file.display()
                         );
                     }

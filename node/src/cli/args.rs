@@ -22,17 +22,17 @@ pub(super) struct Cli {
 /// What to do instead of serving.
 #[derive(Debug, Subcommand)]
 pub(super) enum Task {
-    /// Look at the configuration, and change what all nodes share
+    /// Check, import, compare and roll back the configuration
     #[command(subcommand)]
     Config(ConfigTask),
-    /// Look at a cluster and change it, through any of its nodes
+    /// Inspect and manage a cluster through any of its nodes
     #[command(subcommand)]
     Cluster(ClusterTask),
-    /// The paths of the whole cluster, with their publishers and readers
+    /// List the paths of the cluster with their publishers and readers
     Paths(Ask),
-    /// Ask a node whether it lives: exit code 0 or 1, for health checks
+    /// Check whether a node is up: exit code 0 or 1, for health checks
     Health {
-        /// Whether it serves publishers as well: it belongs to a cluster that can agree, and is not about to end
+        /// Also check that it accepts publishers: its cluster has a quorum and it is not shutting down
         #[arg(long)]
         ready: bool,
         #[command(flatten)]
@@ -43,20 +43,20 @@ pub(super) enum Task {
 /// What to do with the cluster.
 #[derive(Debug, Subcommand)]
 pub(super) enum ClusterTask {
-    /// Who belongs, who leads, and whether the nodes can agree
+    /// Show the members, the leader and whether there is a quorum
     Status(Ask),
-    /// The nodes and the ways to them
+    /// List the nodes and the connections to them
     Nodes(Ask),
-    /// Which node owns which path
+    /// Show which node owns each path
     Paths(Ask),
-    /// Why a path is where it is
+    /// Explain which node owns a path, and why
     Why {
         /// The path
         path: String,
         #[command(flatten)]
         ask: Ask,
     },
-    /// Let another node pull a path's source
+    /// Move a path's source to another node
     Move {
         /// The path
         path: String,
@@ -65,7 +65,7 @@ pub(super) enum ClusterTask {
         #[command(flatten)]
         ask: Ask,
     },
-    /// Make a token that lets one node in, once
+    /// Create a single-use join token
     Token {
         /// How long it is valid, in seconds; at most a day
         #[arg(long, value_name = "SECONDS", value_parser = number, default_value_t = 3600)]
@@ -73,53 +73,53 @@ pub(super) enum ClusterTask {
         #[command(flatten)]
         ask: Ask,
     },
-    /// Give all nodes new keys while they run: a removed node, or who has a lost disk, has the old ones
+    /// Rotate the cluster's keys without a restart, after a node was removed or a disk was lost
     Rekey(Ask),
-    /// Remove a node for good
+    /// Remove a node permanently
     Remove {
         /// Its name or its id
         node: String,
-        /// Even if the others cannot agree without it
+        /// Remove it even if the cluster loses its quorum
         #[arg(long)]
         force: bool,
         #[command(flatten)]
         ask: Ask,
     },
-    /// Empty a node before it is stopped: it takes nothing new, lets another one lead, and asks publishers and readers to go
+    /// Empty a node before stopping it: refuse new clients, transfer leadership, ask clients to reconnect elsewhere
     Drain {
-        /// Its name or its id [default: the node that is asked]
+        /// Its name or its id [default: the node at --api]
         node: Option<String>,
         /// Wait until nobody publishes or reads there
         #[arg(long)]
         wait: bool,
-        /// Send away whoever is still there after this time
+        /// Disconnect the remaining clients after this time
         #[arg(long, value_name = "TIME", value_parser = duration)]
         deadline: Option<Duration>,
         #[command(flatten)]
         ask: Ask,
     },
-    /// Let a drained node take everything again
+    /// Return a drained node to service
     Undrain {
-        /// Its name or its id [default: the node that is asked]
+        /// Its name or its id [default: the node at --api]
         node: Option<String>,
         #[command(flatten)]
         ask: Ask,
     },
-    /// Write what the nodes agree on to a file, without keys and tokens
+    /// Write the cluster's state to a file, without keys and tokens
     Backup {
         /// The file
         file: PathBuf,
         #[command(flatten)]
         ask: Ask,
     },
-    /// Begin a new cluster on this machine with what a backup holds; its data folder must be new
+    /// Create a new cluster on this machine from a backup; the data folder must be new
     Restore {
         /// The file
         file: PathBuf,
     },
-    /// Go on alone with what this machine's node has, when the majority of the voters is lost for good
+    /// Make this machine's node the only member, when a majority of the voters is permanently lost
     Recover {
-        /// Yes: what the lost nodes alone had agreed to is lost
+        /// Confirm that changes stored only on the lost nodes are discarded
         #[arg(long, required = true)]
         force: bool,
     },
@@ -131,13 +131,13 @@ pub(super) struct Ask {
     /// The API of any node
     #[arg(long, value_name = "URL", env = "WEFT_API", default_value = "http://127.0.0.1:9997")]
     pub(super) api: String,
-    /// Answer as JSON
+    /// Print JSON
     #[arg(long)]
     pub(super) json: bool,
 }
 
 fn duration(text: &str) -> Result<Duration, String> {
-    parse_duration(text).ok_or_else(|| "a time is written as 30s or 2m".to_owned())
+    parse_duration(text).ok_or_else(|| "expected a duration like 30s or 2m".to_owned())
 }
 
 fn port_number(text: &str) -> Result<u16, String> {
@@ -151,40 +151,40 @@ fn number(text: &str) -> Result<u64, String> {
 /// What to do with the configuration.
 #[derive(Debug, Subcommand)]
 pub(super) enum ConfigTask {
-    /// Check a configuration file and say all that is wrong with it
+    /// Check a configuration file and list all its errors
     Check {
         /// The file; without it, the one that `weft` would use
         file: Option<PathBuf>,
     },
-    /// Let the cluster take what a file says of paths, users and whatever else all nodes share
+    /// Import paths, users and the other cluster-wide settings from a file
     Import {
         /// The file
         file: PathBuf,
-        /// Only say what would change
+        /// Only show what would change
         #[arg(long)]
         dry_run: bool,
         #[command(flatten)]
         ask: Ask,
     },
-    /// Say what differs between two revisions of what all nodes share
+    /// Compare two revisions of the cluster-wide configuration
     Diff {
-        /// The older one [default: what is in force, against the file of the node that is asked]
+        /// The older revision [default: compare the current one with the file of the node at --api]
         #[arg(value_parser = number)]
         from: Option<u64>,
-        /// The newer one [default: what is in force]
+        /// The newer revision [default: the current one]
         #[arg(value_parser = number)]
         to: Option<u64>,
         #[command(flatten)]
         ask: Ask,
     },
-    /// Who has changed what all nodes share, and when
+    /// Show who changed the cluster-wide configuration, and when
     History(Ask),
-    /// Go back to what a revision said, as a new revision
+    /// Restore an earlier revision, as a new revision
     Rollback {
-        /// Its number; 0 is the file alone, on a node that is in no cluster
+        /// Its number; on a standalone node, 0 is the file without API changes
         #[arg(value_parser = number)]
         revision: u64,
-        /// Only say what would change
+        /// Only show what would change
         #[arg(long)]
         dry_run: bool,
         #[command(flatten)]
@@ -212,7 +212,7 @@ pub(super) struct ServeArgs {
     /// standalone, cluster or witness [default: cluster with a `cluster` section or --join, else standalone]
     #[arg(long, value_name = "MODE")]
     mode: Option<String>,
-    /// Join a cluster with a token of `weft cluster token`, if the node is in none
+    /// Join a cluster with a token from `weft cluster token`, unless the node is already in one
     #[arg(long, value_name = "TOKEN", env = "WEFT_JOIN", hide_env_values = true)]
     join: Option<String>,
     /// Set any key: --set logLevel=debug --set paths.cam.maxReaders=5
@@ -220,9 +220,9 @@ pub(super) struct ServeArgs {
     set: Vec<(String, String)>,
 }
 
-const AFTER_HELP: &str = "Without a file and without a flag, weft serves on MediaMTX's ports.
+const AFTER_HELP: &str = "Without a file or flags, weft serves on MediaMTX's ports.
 
-Exit codes: 0 ok; 1 failed while running; 2 wrong usage or configuration; 3 a port is taken; 4 the data folder cannot be used; 5 what was compared differs.";
+Exit codes: 0 ok; 1 runtime failure; 2 wrong usage or configuration; 3 a port is in use; 4 the data folder cannot be used; 5 differences found.";
 
 /// Flags that replace a listener's port, and the keys whose address they change. Several: each takes the next port.
 const PORTS: [(&str, &[&str]); 13] = [
@@ -244,7 +244,7 @@ const PORTS: [(&str, &[&str]); 13] = [
 /// The command with its flags, those of the listeners from the table above.
 pub(super) fn command() -> Command {
     let port = |(flag, keys): &(&'static str, &[&str])| {
-        let help = format!("Port of `{}`; 0 is any free one", keys.join("`, then `"));
+        let help = format!("Port of `{}`; 0 picks a free port", keys.join("`, then `"));
         Arg::new(*flag).long(*flag).value_name("N").value_parser(port_number).help(help)
     };
     Cli::command().args(PORTS.iter().map(port)).term_width(HELP_WIDTH)
@@ -274,7 +274,7 @@ pub(super) fn no_command(first: &OsStr) -> Option<String> {
     let parents = || command.get_subcommands().filter(|parent| parent.get_name() != "help");
     let hint = near(&commands, "").or_else(|| parents().find_map(|parent| below(&parent)));
     let hint = hint.unwrap_or_else(|| "`weft --help` lists the commands".to_owned());
-    Some(format!("there is no command and no file `{word}`: {hint}"))
+    Some(format!("no such command or file `{word}`: {hint}"))
 }
 
 /// The parsed flags and where to load the configuration from.

@@ -24,7 +24,7 @@ pub(super) enum AskError {
     #[error("{0}")]
     Wrong(String),
     /// The answer cannot be read.
-    #[error("the answer cannot be read: {0}")]
+    #[error("invalid API response: {0}")]
     BadAnswer(String),
 }
 
@@ -84,7 +84,7 @@ async fn exchange(api: &str, method: Method, path: &str, body: Option<Value>) ->
     let said = serde_json::from_slice::<Value>(&bytes).ok();
     // `/ready` gives a reason.
     let said = said.as_ref().and_then(|said| said["error"].as_str().or(said["reason"].as_str())).map(str::to_owned);
-    let said = said.unwrap_or_else(|| format!("the node answers {status}"));
+    let said = said.unwrap_or_else(|| format!("the node responded with {status}"));
     let is_wrong = status == StatusCode::BAD_REQUEST || status == StatusCode::NOT_FOUND;
     Err(if is_wrong { AskError::Wrong(said) } else { AskError::Refused(said) })
 }

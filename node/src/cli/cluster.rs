@@ -36,7 +36,7 @@ pub(super) fn run(task: ClusterTask, source: &LoadSource) -> Exit {
         }
         ClusterTask::Rekey(how) => {
             let said = |done: &Value| {
-                format!("{} nodes have new keys; tokens and the secret of before let nobody in", done["nodes"])
+                format!("{} nodes have new keys; earlier join tokens and the old secret are now invalid", done["nodes"])
             };
             // Each step takes each node a moment.
             change(&how, Method::POST, "/cluster/rekey", None, said)
@@ -87,7 +87,7 @@ pub(super) fn finish(result: Result<String, String>) -> Exit {
 }
 
 fn status(status: &Value) -> String {
-    let quorum = if status["quorum"] == true { "yes" } else { "NO: running streams go on, new publishers wait" };
+    let quorum = if status["quorum"] == true { "yes" } else { "NO: running streams continue, new publishers wait" };
     let leader = text(&status["leader"]);
     let configuration = configuration(&status["configuration"]);
     let (level, nodes) = (&status["level"], table_of_nodes(&status["nodes"]));
@@ -174,7 +174,7 @@ fn restore(config: &Config, file: &Path) -> Result<String, String> {
     let state = read_backup(&bytes).map_err(|error| format!("{}: {error}", file.display()))?;
     let storage = open(config)?;
     if storage.recall().is_ok() {
-        return Err(format!("{} has a node already: restore into a new folder", config.data_dir.display()));
+        return Err(format!("{} already holds a node's data: restore into a new folder", config.data_dir.display()));
     }
     let node = NodeId(uuid::Uuid::new_v4().as_u64_pair().1);
     begin(&storage, &state, node, (0, 0), None)?;
@@ -194,8 +194,8 @@ fn recover(config: &Config) -> Result<String, String> {
     }
     begin(&storage, &state, node, (term, last), Some(known))?;
     Ok(format!(
-        "recovered: this node goes on alone, without {others} others. They must not come back with their data: wipe it, \
-         then invite them with `weft cluster token`"
+        "recovered: this node is now the only member, without {others} others. They must not come back with their \
+         data: wipe it, then invite them with `weft cluster token`"
     ))
 }
 

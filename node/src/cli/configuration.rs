@@ -81,7 +81,7 @@ fn change(how: &Ask, path: &str, wish: Value) -> Exit {
         list("warnings").iter().for_each(|warning| complain(&format!("warning: {warning}")));
         let own = list("own");
         if !own.is_empty() {
-            complain(&format!("not taken, for they are each node's own: {}", own.join(", ")));
+            complain(&format!("not imported, because these keys are node-local: {}", own.join(", ")));
         }
     }
     let is_same = answer["differences"].as_array().is_none_or(Vec::is_empty);

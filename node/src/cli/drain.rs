@@ -48,7 +48,7 @@ fn named(how: &Ask, node: Option<String>) -> Result<String, String> {
 
 fn told(how: &Ask, method: Method, path: &str, body: Option<Value>) -> Result<Value, String> {
     let bytes = ask(&how.api, method, path, body).map_err(|error| error.to_string())?;
-    serde_json::from_slice(&bytes).map_err(|error| format!("the answer cannot be read: {error}"))
+    serde_json::from_slice(&bytes).map_err(|error| format!("invalid API response: {error}"))
 }
 
 fn until_empty(how: &Ask, path: &str, deadline: Option<Duration>) -> Result<Value, String> {
@@ -57,13 +57,13 @@ fn until_empty(how: &Ask, path: &str, deadline: Option<Duration>) -> Result<Valu
     loop {
         let view = told(how, Method::GET, path, None)?;
         if view["draining"] != true {
-            return Err(format!("node {} is not drained any more", text(&view["node"])));
+            return Err(format!("the drain of node {} was cancelled", text(&view["node"])));
         }
         if view["publishers"] == 0 && view["readers"] == 0 {
             return Ok(view);
         }
         if deadline.is_some_and(|deadline| begun.elapsed() > deadline + GRACE) {
-            return Err(format!("{} They should have been sent away by now.", sentence(&view)));
+            return Err(format!("{} The drain deadline has passed.", sentence(&view)));
         }
         let now = sentence(&view);
         if !how.json && now != said {
@@ -77,11 +77,11 @@ fn until_empty(how: &Ask, path: &str, deadline: Option<Duration>) -> Result<Valu
 fn sentence(view: &Value) -> String {
     let node = text(&view["node"]);
     match (view["draining"] == true, view["publishers"].as_u64(), view["readers"].as_u64()) {
-        (false, ..) => format!("Node {node} takes publishers and readers."),
+        (false, ..) => format!("Node {node} accepts publishers and readers."),
         (true, Some(0), Some(0)) => format!("Node {node} is empty."),
         (true, publishers, readers) => {
             let [publishers, readers] = [publishers, readers].map(Option::unwrap_or_default);
-            format!("Node {node} is drained: {publishers} publishers and {readers} readers are still there.")
+            format!("Node {node} is draining: {publishers} publishers and {readers} readers are still connected.")
         }
     }
 }

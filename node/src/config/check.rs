@@ -49,7 +49,7 @@ fn found(text: &str, style: Style, kind: &Kind) -> String {
             format!("`{shown}`, which is not from {min} to {max}")
         }
         Kind::Text if style == Style::Plain => format!("the boolean {shown}; put it in quotes"),
-        _ if numeric && style == Style::Quoted => format!("the text \"{shown}\"; take the quotes away"),
+        _ if numeric && style == Style::Quoted => format!("the text \"{shown}\"; remove the quotes"),
         Kind::Choice(words) => format!("`{shown}`{}", suggestion(text, words.iter().copied())),
         _ => format!("`{shown}`"),
     }

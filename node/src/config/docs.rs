@@ -23,22 +23,22 @@ const HEAD: &str = "<!-- Made by `weft config docs > node/docs/configuration.md`
 
 Weft looks for `weft.yml`, then `mediamtx.yml`, in the working directory, then in `/etc/weft` and `/etc/mediamtx`. Each key can
 also be set by an environment variable (`WEFT_LOGLEVEL`, `MTX_LOGLEVEL`, `WEFT_PATHS_CAM_MAXREADERS`) or with
-`--set logLevel=debug`. Defaults give way to the file, the file to `MTX_*`, that to `WEFT_*`, and that to the command line.
+`--set logLevel=debug`. The command line overrides `WEFT_*`, which overrides `MTX_*`, which overrides the file.
 `WEFT_API` is the URL of a node for the admin commands; use `MTX_API` for the key `api`.
 A field of a list's entry is `MTX_WEBRTCICESERVERS2_0_URL`; entries count from 0.
 
 A key without a version under *Served since* is accepted and has no effect yet: the node says so in a warning.
 
-*Scope* says whose a key is. What is the *node*'s stands in the node's file, and what the API changes of it (`PATCH
-/v3/config/global/patch`) is kept in its data folder, over the file. What is the *cluster*'s all nodes share: in a cluster of two nodes
-and more it is taken from the file of one node when the cluster forms, and from then on is changed by the API or by `weft config import`
-alone; a file that says something else is reported and not applied. On a node that is alone the file counts, and what the API changes lies
-over it. What should be *alike on all* is needed before the nodes can agree, and stands in each node's file.
+*Scope* says where a key is stored. A *node* key is read from the node's file; changes made through the API (`PATCH
+/v3/config/global/patch`) are saved in its data folder and override the file. A *cluster* key is shared by all nodes. With two or more
+nodes it is imported from one node's file when the cluster forms, and after that only the API or `weft config import` changes it;
+a file that differs is reported and not applied. A standalone node reads it from the file, and API changes override the file.
+A key marked *same on all* is needed before the cluster has formed: give it the same value in every node's file.
 
-A running node takes a changed file at once, or when it gets a `SIGHUP`. *Reload* says what holds at once, what for streams that
-begin afterwards, and what waits for a restart. A file with a mistake in it changes nothing.
+A running node reloads its file when it changes, or on `SIGHUP`. *Reload* says whether a change applies at once, to new streams,
+or after a restart. An invalid file changes nothing.
 
-Path names are looked up as they are, then in regular expressions (names that begin with `~`) in order of their names, then in
+A path is looked up by its exact name, then in regular expressions (names that begin with `~`) in order of their names, then in
 `all_others` (or `all`). Without `paths` in the file there is one path, `all_others`, with the defaults.
 
 ## Keys
@@ -61,7 +61,7 @@ fn rows(page: &mut String, keys: &[Key]) {
     for key in keys {
         let scope = match key.scope {
             Scope::Node => "node",
-            Scope::Alike => "node, alike on all",
+            Scope::Alike => "node, same on all",
             Scope::Cluster => "cluster",
         };
         let reload = match key.reload {

@@ -168,7 +168,10 @@ fn checked(level: Level<'_>, fields: &Fields, old: &KeyValues) -> Result<(KeyVal
         let kind = key.map_or(keys::Kind::Text, |key| key.kind);
         match json::with_secrets(&kind, written, old.get(name)) {
             Some(value) => layers.apply_json(level, name, &Origin::Request, &value),
-            None => layers.problem(&Origin::Request, format!("`{name}` says {}: write the secret", json::REDACTED)),
+            None => layers.problem(
+                &Origin::Request,
+                format!("`{name}` is the placeholder {}: send the real secret", json::REDACTED),
+            ),
         }
     }
     // Who writes a value now can write it right, whoever it concerns.
@@ -193,13 +196,15 @@ pub fn split(fields: Fields) -> Result<(Fields, BTreeMap<String, Json>), EditErr
         let found = keys::GLOBAL.find(&name);
         match name.as_str() {
             "pathDefaults" | "paths" => {
-                problems.push(format!("`{name}` is not changed here, but under /v3/config/{}", name.to_lowercase()));
+                problems.push(format!("`{name}` cannot be changed here: use /v3/config/{}", name.to_lowercase()));
             }
             old if keys::GLOBAL.find_deprecated(old).is_some() => {
                 problems.extend(keys::GLOBAL.find_deprecated(old).map(keys::Deprecated::advice));
             }
             "cluster" | "mode" | "dataDir" => {
-                problems.push(format!("`{name}` belongs to the file: it is needed before anything else is known"));
+                problems.push(format!(
+                    "`{name}` cannot be changed through the API, because it is needed at startup: set it in the file"
+                ));
             }
             _ if found.is_some_and(is_shared) => drop(shared.insert(name, value)),
             _ => drop(own.insert(name, value)),

@@ -83,7 +83,7 @@ impl Effective {
         let shared = document.over(&local.shared);
         let (mut layers, config) = local.with(&shared, &Origin::Agreed(revision));
         let problems = layers.problems.iter().map(|problem| {
-            Problem::new(&problem.origin, format!("{}; this node goes on without that", problem.message))
+            Problem::new(&problem.origin, format!("{}; this node ignores the setting", problem.message))
         });
         let warnings = problems.chain(layers.warnings.drain(..)).collect();
         let settings = Settings::of(&layers);
@@ -228,7 +228,7 @@ mod tests {
         assert_eq!(add("a/../b", json!({})).split(':').next(), Some("`a/../b` cannot be a path"));
         assert_eq!(add("x", json!({"maxReader": 1})), "unknown key `maxReader`; did you mean `maxReaders`?");
         assert!(add("x", json!({"maxReaders": "1"})).starts_with("`maxReaders` expects a whole number"));
-        assert!(add("x", json!({"source": 5})).starts_with("`source` expects a text"));
+        assert!(add("x", json!({"source": 5})).starts_with("`source` expects a string"));
         assert!(add("x", json!({"source": "nonsense"})).starts_with("`source` expects `publisher`"));
         assert!(add("~^x", json!({"source": "rtsp://a/b"})).contains("needs `sourceOnDemand: yes`"));
         assert!(add("x", json!({"forward": null})).contains("may not be empty"));

@@ -39,7 +39,7 @@ pub(crate) fn meaning(variable: &str, value: &str, paths: &[&str]) -> Meaning {
     }
     piece(name, paths).unwrap_or_else(|| {
         let hint = suggestion(name, keys::GLOBAL.keys().map(|key| key.name));
-        Meaning::Useless(format!("no key belongs to this variable; it has no effect{hint}"))
+        Meaning::Useless(format!("this variable matches no configuration key; it has no effect{hint}"))
     })
 }
 
@@ -83,7 +83,9 @@ fn piece(name: &str, paths: &[&str]) -> Option<Meaning> {
     };
     Some(match steps {
         Some(steps) => Meaning::Piece(Piece { key, steps: [vec![Step::At(first)], steps].concat() }),
-        None if fields.is_empty() => Meaning::Useless(format!("an entry of `{key}` is one text; this has no effect")),
+        None if fields.is_empty() => {
+            Meaning::Useless(format!("an entry of `{key}` is a single string; this has no effect"))
+        }
         None => Meaning::Useless(format!("an entry of `{key}` has {}; this has no effect", fields.join(", "))),
     })
 }
@@ -166,7 +168,7 @@ mod tests {
         }
         let told = |variable: &str| if let Meaning::Useless(text) = key(variable) { text } else { String::new() };
         assert!(told("MTX_WEBRTCICESERVERS2_0_URI").starts_with("an entry of `webrtcICEServers2` has url, username"));
-        assert!(told("MTX_LOGLEVEL_0").starts_with("no key belongs"));
+        assert!(told("MTX_LOGLEVEL_0").starts_with("this variable matches no configuration key"));
         assert_eq!(key("PATH"), Meaning::None);
         assert_eq!(key("WEFT_SERVICE_HOST"), Meaning::None);
         assert_eq!(key("WEFT_JOIN"), Meaning::None);

@@ -53,7 +53,7 @@ impl fmt::Display for Origin {
             Self::Environment(name) => write!(f, "environment variable {name}"),
             Self::CommandLine(flag) => write!(f, "command line {flag}"),
             Self::Request => f.write_str("request"),
-            Self::Edit => f.write_str("edit of the API"),
+            Self::Edit => f.write_str("API change"),
             Self::Agreed(revision) => write!(f, "configuration revision {revision}"),
         }
     }

@@ -92,7 +92,7 @@ pub(super) fn check(layers: &mut Layers, config: &Config) {
         if let Some(first) = used[..at].iter().find(clashes) {
             let transport = if one.is_udp { "UDP" } else { "TCP" };
             let message = format!(
-                "`{}` and `{}` both want {transport} port {}: give one of them another port, or switch its server off",
+                "`{}` and `{}` both use {transport} port {}: give one of them another port, or switch its server off",
                 one.key, first.key, one.address.port
             );
             // What somebody has written is what to look at.
@@ -137,17 +137,17 @@ mod tests {
     #[test]
     fn two_servers_on_one_port_are_found_before_the_start() {
         for (text, message) in [
-            ("webrtcAddress: :8888\n", "`webrtcAddress` and `hlsAddress` both want TCP port 8888"),
+            ("webrtcAddress: :8888\n", "`webrtcAddress` and `hlsAddress` both use TCP port 8888"),
             (
                 "webrtcAddress: 127.0.0.1:8554\nrtspAddress: localhost:8554\n",
-                "`webrtcAddress` and `rtspAddress` both want TCP port 8554",
+                "`webrtcAddress` and `rtspAddress` both use TCP port 8554",
             ),
             (
                 "webrtcLocalTCPAddress: 0.0.0.0:9997\n",
-                "`apiAddress` and `webrtcLocalTCPAddress` both want TCP port 9997",
+                "`apiAddress` and `webrtcLocalTCPAddress` both use TCP port 9997",
             ),
-            ("webrtcLocalUDPAddress: :8001\n", "`webrtcLocalUDPAddress` and `rtcpAddress` both want UDP port 8001"),
-            ("cluster: {address: ':8188'}\n", "`cluster.address` and `webrtcLocalUDPAddress` both want UDP port 8189"),
+            ("webrtcLocalUDPAddress: :8001\n", "`webrtcLocalUDPAddress` and `rtcpAddress` both use UDP port 8001"),
+            ("cluster: {address: ':8188'}\n", "`cluster.address` and `webrtcLocalUDPAddress` both use UDP port 8189"),
         ] {
             assert_eq!(clash(text).as_deref(), Some(message), "{text}");
         }

@@ -8,7 +8,7 @@ use super::tree::{Body, Entry, Node};
 /// What to say where keys and values are expected and something else stands.
 pub(super) fn no_map(level: Level<'_>, node: &Node) -> String {
     if matches!(&node.body, Body::Scalar(text, _) if text.contains('\u{a0}')) {
-        return "a no-break space stands here, as copied from a web page: write a plain one".to_owned();
+        return "this is a no-break space, perhaps copied from a web page: replace it with a plain space".to_owned();
     }
     let (place, example) = match level {
         Level::Global => return "expected keys and values, as in `logLevel: debug`".to_owned(),
@@ -16,7 +16,7 @@ pub(super) fn no_map(level: Level<'_>, node: &Node) -> String {
         Level::Path(name) => (format!("path `{name}`"), "source: publisher"),
     };
     let instead = if matches!(node.body, Body::List(_)) { ", without dashes" } else { "" };
-    format!("the keys of {place} stand on lines below it, indented further{instead}, as in `{example}`")
+    format!("the keys of {place} go on the lines below it, indented further{instead}, as in `{example}`")
 }
 
 /// What to do about an unknown key.
@@ -44,7 +44,7 @@ pub(super) fn key_for_path(entry: &Entry, before: &[Entry]) -> Option<String> {
     let path = before.iter().rev().find(|before| !is_key_for_path(before)).filter(|path| path.value.is_null());
     let path = path.map_or_else(|| "a path".to_owned(), |path| format!("path `{}`", path.key));
     let name = &entry.key;
-    Some(format!("`{name}` is a key of a path, not a path: indent it further, so that it stands below {path}"))
+    Some(format!("`{name}` is a key of a path, not a path: indent it further, so that it is below {path}"))
 }
 
 /// `record:` may be a path, and `record: yes` is none.
@@ -58,7 +58,7 @@ pub(super) fn no_yaml(info: &str) -> &'static str {
         ("tabs", "; indent with spaces"),
         ("anchor or alias", "; put a value that begins with `*` or `&` in quotes"),
         ("expected ':'", "; write a space after the colon, as in `logLevel: debug`"),
-        ("expected key", "; indent this line as the others beside it"),
+        ("expected key", "; indent this line like the other keys of its level"),
     ];
     ways.iter().find(|(word, _)| info.contains(word)).map_or("", |(_, way)| way)
 }
@@ -92,7 +92,7 @@ mod tests {
 
     #[test]
     fn wrong_indentation_is_named() {
-        let below = |path: &str| format!("indent it further, so that it stands below {path}");
+        let below = |path: &str| format!("indent it further, so that it is below {path}");
         assert!(told("paths:\n  yard:\n  source: rtsp://h/x\n").ends_with(&below("path `yard`")));
         let both = load::text("f", "paths:\n  yard:\n  source: rtsp://h/x\n  maxReaders: 3\n").unwrap_err().0;
         assert!(both.len() == 2 && both[1].message.ends_with(&below("path `yard`")), "{both:?}");
@@ -103,7 +103,7 @@ mod tests {
         assert!(told("yard:\n").contains("belongs below `paths`"));
         assert!(told("pathDefaults:\n  yard:\n    record: yes\n").contains("indent it less"));
         assert!(told("rtspAdress:\n").ends_with("did you mean `rtspAddress`?"));
-        assert!(told("paths:\n  cam: rtsp://h/x\n").starts_with("the keys of path `cam` stand on lines below it"));
+        assert!(told("paths:\n  cam: rtsp://h/x\n").starts_with("the keys of path `cam` go on the lines below it"));
         assert!(told("paths:\n  cam:\n  - source: rtsp://h/x\n").contains("without dashes"));
     }
 
@@ -113,7 +113,10 @@ mod tests {
             ("paths:\n\tcam:\n", "indent with spaces"),
             ("hlsAllowOrigins: [*]\n", "in quotes"),
             ("logLevel: debug\nrtsp:yes\nhls: no\n", "a space after the colon, as in `logLevel: debug`"),
-            ("paths:\n  cam:\n    source: publisher\n   maxReaders: 3\n", "indent this line as the others beside it"),
+            (
+                "paths:\n  cam:\n    source: publisher\n   maxReaders: 3\n",
+                "indent this line like the other keys of its level",
+            ),
         ] {
             assert!(told(text).ends_with(way), "{text}: {}", told(text));
         }
@@ -121,7 +124,7 @@ mod tests {
 
     #[test]
     fn no_break_spaces_are_named() {
-        assert!(told("logLevel:\u{a0}debug\n").starts_with("a no-break space stands here"));
+        assert!(told("logLevel:\u{a0}debug\n").starts_with("this is a no-break space"));
     }
 
     #[test]

@@ -26,7 +26,7 @@ pub(crate) fn check(layers: &mut Layers, config: &Config) {
     if let Some(Setting { value: Value::List(words), .. }) = layers.global.get("logDestinations")
         && words.contains(&Value::Text("syslog".into()))
     {
-        warn(layers, "logDestinations", "`syslog` is accepted, but this version does not serve it yet");
+        warn(layers, "logDestinations", "`syslog` is accepted, but this version does not support it yet");
     }
     unserved(layers);
 }
@@ -52,7 +52,7 @@ fn doubts(layers: &mut Layers, config: &Config) {
             };
             let holds = set.map_or_else(|| key.default.into(), |setting| json::of(&setting.value));
             let holds = holds.as_str().map_or_else(|| holds.to_string(), str::to_owned);
-            let message = format!("{}; `{holds}` holds, {only}", problem.message);
+            let message = format!("{}; `{holds}` is used instead, {only}", problem.message);
             layers.warnings.push(Problem::new(&problem.origin, message));
         }
     }
@@ -70,7 +70,7 @@ fn cluster(layers: &mut Layers, config: &Config) {
     }
     let timings = &config.cluster.timings;
     let clash = if timings.election_timeout < timings.heartbeat * 4 {
-        Some("`electionTimeout` must be at least four times `heartbeat`, or a late packet costs an election")
+        Some("`electionTimeout` must be at least four times `heartbeat`, or a late packet causes an election")
     } else if timings.down_after < timings.suspect_after {
         Some("`downAfter` must not be shorter than `suspectAfter`")
     } else {
@@ -171,7 +171,7 @@ fn sources(layers: &mut Layers, config: &Config) {
             // Not repeated: it may hold a password.
             Some("`source` expects `publisher`, `redirect`, `rpiCamera` or a URL like `rtsp://host/stream`".to_owned())
         } else if (name.starts_with('~') || is_catch_all(name)) && is_url && !on_demand {
-            Some(format!("`{name}` stands for many paths: with a `source` it needs `sourceOnDemand: yes`"))
+            Some(format!("`{name}` matches many paths: with a `source` it needs `sourceOnDemand: yes`"))
         } else {
             mistake
         };
@@ -236,7 +236,7 @@ fn unserved(layers: &mut Layers) {
     for group in keys::GLOBAL.groups.iter().chain(keys::PATH.groups) {
         let names: Vec<&str> = group.keys.iter().map(|key| key.name).filter(|name| unchanged.contains(name)).collect();
         if !names.is_empty() {
-            let message = format!("{}: not served yet, set to the defaults: {}", group.title, names.join(", "));
+            let message = format!("{}: not supported yet, set to the defaults: {}", group.title, names.join(", "));
             layers.warnings.push(Problem::new(&Origin::Default, message));
         }
     }
@@ -256,11 +256,12 @@ fn without_effect_text(name: &str, times: usize) -> String {
     let again = if times > 1 { format!(" (set {times} times)") } else { String::new() };
     match name {
         "authInternalUsers" | "authMethod" => format!(
-            "security: `{name}` is accepted, but this version does not serve it yet: everybody may publish and read{again}"
+            "security: `{name}` is accepted, but this version does not support it yet: everybody may publish and \
+             read{again}"
         ),
         "writeQueueSize" => {
             format!("`{name}` has no effect: Weft bounds readers by `groupMaxBytes` and `groupMaxAge`{again}")
         }
-        _ => format!("`{name}` is accepted, but this version does not serve it yet: it has no effect{again}"),
+        _ => format!("`{name}` is accepted, but this version does not support it yet: it has no effect{again}"),
     }
 }

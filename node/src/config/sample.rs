@@ -24,18 +24,18 @@ pub fn yaml() -> String {
 }
 
 const HEAD: &str = "\
-# Weft's configuration: every key with the value that it has when nobody sets it. A file needs only what it changes.
+# Weft's configuration: every key with its default value. A file needs only the keys that it changes.
 #
-# Made by `weft config sample`. Also as environment variables (WEFT_LOGLEVEL, MTX_LOGLEVEL) and flags (--set logLevel=debug).
-# `weft config check FILE` says what is wrong with a file; a running node takes a changed file at once, or leaves it
-# as a whole and says why. Keys marked (not yet) are accepted and have no effect in this version.
+# Made by `weft config sample`. Keys can also be set by environment variables (WEFT_LOGLEVEL, MTX_LOGLEVEL) and flags
+# (--set logLevel=debug). `weft config check FILE` validates a file. A running node reloads a changed file at once; an
+# invalid file changes nothing. Keys marked (not yet) are accepted and have no effect in this version.
 ";
 
 const DEFAULTS: &str = "
 ###############################################
 # Paths
 #
-# What every path has unless it says otherwise.
+# Default settings of every path.
 
 pathDefaults:
 ";

@@ -69,14 +69,14 @@ pub(super) fn mistake(config: &SourceConfig) -> Option<String> {
             let sign = &tail[..1];
             let code = format!("%{:02X}", sign.as_bytes()[0]);
             return Some(format!(
-                "the password in `source` has a `{sign}`, which ends it there: write `{code}` instead"
+                "the password in `source` contains `{sign}`, which must be percent-encoded: write `{code}` instead"
             ));
         }
     }
     match parsed {
-        Ok(url) if url.host_str().is_none_or(str::is_empty) => Some("the URL in `source` names no host".to_owned()),
+        Ok(url) if url.host_str().is_none_or(str::is_empty) => Some("the URL in `source` has no host".to_owned()),
         Ok(_) => None,
-        Err(error) => Some(format!("the URL in `source` makes no sense: {error}")),
+        Err(error) => Some(format!("the URL in `source` is invalid: {error}")),
     }
 }
 

@@ -164,7 +164,7 @@ weft.yml:10:3: `cam/` cannot be a path: path name must not begin or end with '/'
 weft.yml:11:5: unknown key `maxReader`; did you mean `maxReaders`?
   11 |     maxReader: 1
      |     ^^^^^^^^^
-weft.yml:12:24: `overridePublisher` expects yes or no, found the text \"no\"; take the quotes away
+weft.yml:12:24: `overridePublisher` expects yes or no, found the text \"no\"; remove the quotes
   12 |     overridePublisher: \"no\"
      |                        ^^^^"
     );
@@ -185,12 +185,12 @@ fn rules_between_keys() {
         ("multicastRTPPort: 8005\n", "weft.yml:1:1: `multicastRTPPort` has port 8005, but RTP needs an even port"),
         (
             "apiAddress: 127.0.0.1:8554\n",
-            "weft.yml:1:1: `apiAddress` and `rtspAddress` both want TCP port 8554: give one of them another port, or \
+            "weft.yml:1:1: `apiAddress` and `rtspAddress` both use TCP port 8554: give one of them another port, or \
              switch its server off",
         ),
         (
             "paths:\n  cam: {source: 'rtsp://joe:a#b@h/x'}\n",
-            "weft.yml:2:9: the password in `source` has a `#`, which ends it there: write `%23` instead",
+            "weft.yml:2:9: the password in `source` contains `#`, which must be percent-encoded: write `%23` instead",
         ),
         ("paths:\n  all:\n  all_others:\n", "weft.yml:3:3: `all` and `all_others` mean the same; keep one"),
         ("paths:\n  ~a(:\n", "weft.yml:2:3: `~a(` is not a regular expression: error: unclosed group"),
@@ -198,7 +198,7 @@ fn rules_between_keys() {
         ("- a\n", "weft.yml:1:1: expected keys and values, as in `logLevel: debug`"),
         (
             "paths:\n  ~^x: {source: 'rtsp://h/x'}\n",
-            "weft.yml:2:9: `~^x` stands for many paths: with a `source` it needs `sourceOnDemand: yes`",
+            "weft.yml:2:9: `~^x` matches many paths: with a `source` it needs `sourceOnDemand: yes`",
         ),
         (
             "paths:\n  cam: {source: 'rtsps://h/x', sourceFingerprint: abc}\n",
@@ -210,7 +210,7 @@ fn rules_between_keys() {
         ),
         (
             "paths:\n  cam: {source: 'rtsp://h/x', rtspUDPSourcePortRange: [9, 8]}\n",
-            "weft.yml:2:31: `rtspUDPSourcePortRange` expects the first and the last of some ports",
+            "weft.yml:2:31: `rtspUDPSourcePortRange` expects the first and the last port of a range",
         ),
     ] {
         assert_eq!(case(text).errors().lines().next(), Some(error), "{text}");
@@ -226,7 +226,7 @@ fn secrets_are_not_repeated() {
     assert!(!errors.contains("hunter2"), "{errors}");
     assert_eq!(errors.lines().count(), 2, "{errors}");
     let errors = case("webrtcICEServers: turn:joe:hunter2:host:1\n").errors();
-    assert!(errors.contains("expects a list of texts") && !errors.contains("hunter2"), "{errors}");
+    assert!(errors.contains("expects a list of strings") && !errors.contains("hunter2"), "{errors}");
 }
 
 #[test]
@@ -246,16 +246,18 @@ paths:
     assert_eq!(
         case.warnings(),
         [
-            "weft.yml:2:1: `srtAddress` is accepted, but this version does not serve it yet: it has no effect",
+            "weft.yml:2:1: `srtAddress` is accepted, but this version does not support it yet: it has no effect",
             "weft.yml:5:1: `protocols` is deprecated; write `rtspTransports`",
             "weft.yml:6:1: `rtspDisable` is deprecated; write `rtsp` with the opposite value",
-            "weft.yml:9:7: `record` is accepted, but this version does not serve it yet: it has no effect (set 2 times)",
+            "weft.yml:9:7: `record` is accepted, but this version does not support it yet: it has no effect (set 2 \
+             times)",
             "weft.yml:10:20: path `b`: this version does not pull `srt` sources yet; it stays empty",
             "weft.yml:10:45: `publishUser` has no effect any more and protects nothing; write `authInternalUsers`",
-            "environment variable MTX_LOGLEVLE: no key belongs to this variable; it has no effect; did you mean `logLevel`?",
-            "environment variable MTX_AUTHINTERNALUSERS_0_USER: security: `authInternalUsers` is accepted, but this version \
-             does not serve it yet: everybody may publish and read",
-            "RTSP: not served yet, set to the defaults: srtpAddress",
+            "environment variable MTX_LOGLEVLE: this variable matches no configuration key; it has no effect; did \
+             you mean `logLevel`?",
+            "environment variable MTX_AUTHINTERNALUSERS_0_USER: security: `authInternalUsers` is accepted, but this \
+             version does not support it yet: everybody may publish and read",
+            "RTSP: not supported yet, set to the defaults: srtpAddress",
         ]
     );
     let config = case.load().config;
@@ -277,13 +279,13 @@ paths:
     assert_eq!(
         case.warnings(),
         [
-            "weft.yml:2:1: `hlsSegmentCount` is 2, and 7 are listed: `hlsVariant: lowLatency` needs so many",
+            "weft.yml:2:1: `hlsSegmentCount` is 2, but 7 is used: that is the minimum for `hlsVariant: lowLatency`",
             "weft.yml:5:3: `rtmpAddress` expects an address like `:8554` or `127.0.0.1:8554`, found nothing; `:1935` \
-             holds, and `rtmp` is off",
-            "weft.yml:7:28: `rpiCameraDenoise` expects one of off, cdn_off, cdn_fast, cdn_hq, found `auto`; `off` holds, \
-             and only `source: rpiCamera` would use it",
-            "weft.yml:7:50: `rpiCameraWidth` expects a whole number from 1 to 16384, found `0`; `1920` holds, and only \
-             `source: rpiCamera` would use it",
+             is used instead, and `rtmp` is off",
+            "weft.yml:7:28: `rpiCameraDenoise` expects one of off, cdn_off, cdn_fast, cdn_hq, found `auto`; `off` is \
+             used instead, and only `source: rpiCamera` would use it",
+            "weft.yml:7:50: `rpiCameraWidth` expects a whole number from 1 to 16384, found `0`; `1920` is used \
+             instead, and only `source: rpiCamera` would use it",
         ]
     );
     let errors = |text: &str| self::case(text).errors();
@@ -350,7 +352,7 @@ authInternalUsers:
 apiAllowOrigins: ['*']
 webrtcAllowOrigins: ['*']
 ";
-    assert_eq!(case(stock).warnings(), ["Authentication: not served yet, set to the defaults: authInternalUsers",]);
+    assert_eq!(case(stock).warnings(), ["Authentication: not supported yet, set to the defaults: authInternalUsers",]);
     let closed = case(&stock.replace("pass:", "pass: secret")).warnings();
     assert!(closed[0].starts_with("weft.yml:2:1: security: `authInternalUsers` is accepted"), "{closed:?}");
     assert_eq!(case(stock).load().config.api.allow_origins, ["*"]);
@@ -385,11 +387,11 @@ fn timings_of_the_cluster_follow_the_way_unless_they_are_set() {
 fn aliases_stand_for_no_more_than_a_configuration_may_have() {
     let chain: String = (1..=100).map(|n| format!(", &a{n} [*a{}]", n - 1)).collect();
     let deep = case(&format!("x: [&a0 [a]{chain}]\n")).errors();
-    assert!(deep.contains("aliases stand for more"), "{deep}");
+    assert!(deep.contains("aliases expand beyond the size limit"), "{deep}");
     let long = "a".repeat(100_000);
     let paths: String = (0..400).map(|n| format!("  p{n}: *p\n")).collect();
     let wide = case(&format!("paths:\n  p: &p {{source: 'rtsp://{long}'}}\n{paths}")).errors();
-    assert!(wide.contains("aliases stand for more"), "{}", &wide[..wide.len().min(300)]);
+    assert!(wide.contains("aliases expand beyond the size limit"), "{}", &wide[..wide.len().min(300)]);
 }
 
 #[test]

@@ -163,8 +163,8 @@ impl Builder<'_> {
             Event::SequenceEnd | Event::MappingEnd => self.close(),
             Event::Alias(id) => match self.anchors.get(&id).cloned() {
                 Some((node, size)) if self.may_repeat(size) => self.place(node, &origin, size),
-                Some(_) => self.place_nothing(&origin, "aliases stand for more than a configuration may have"),
-                None => self.place_nothing(&origin, "this alias is inside the value it stands for"),
+                Some(_) => self.place_nothing(&origin, "YAML aliases expand beyond the size limit of a configuration"),
+                None => self.place_nothing(&origin, "this YAML alias refers to a value that contains it"),
             },
             _ => {}
         }
@@ -243,7 +243,7 @@ impl Builder<'_> {
                 let is_scalar = matches!(node.body, Body::Scalar(..));
                 *key = Some(Key { text, origin: at.clone(), merge });
                 if !is_scalar {
-                    self.problem(at, "a key must be a plain text");
+                    self.problem(at, "a key must be a plain string");
                 }
             }
             Open::Map { entries, seen, merges, key } => {
@@ -318,8 +318,8 @@ mod tests {
         assert_eq!(read("# nothing\n"), (String::new(), vec![]));
         assert_eq!(read("a: 1\n---\nb: 2\n").1.len(), 1);
         assert!(read("a: [1\nb: 2\n").1[0].starts_with("f:"), "{:?}", read("a: [1\n"));
-        assert_eq!(read("a: &a [*a]\n").1, ["f:1:8: this alias is inside the value it stands for"]);
-        assert_eq!(read("? [a]\n: b\n").1, ["f:1:3: a key must be a plain text"]);
+        assert_eq!(read("a: &a [*a]\n").1, ["f:1:8: this YAML alias refers to a value that contains it"]);
+        assert_eq!(read("? [a]\n: b\n").1, ["f:1:3: a key must be a plain string"]);
         assert_eq!(read("a: {<<: 3}\n").1, ["f:1:9: `<<` needs a map, or a list of maps"]);
     }
 }

@@ -66,7 +66,7 @@ impl Address {
             return Ok((ip, self.port).into());
         }
         let mut found = (self.host.as_str(), self.port).to_socket_addrs()?;
-        found.next().ok_or_else(|| std::io::Error::other(format!("no address is known for the host `{}`", self.host)))
+        found.next().ok_or_else(|| std::io::Error::other(format!("cannot resolve the host `{}`", self.host)))
     }
 }
 

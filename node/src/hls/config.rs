@@ -26,12 +26,12 @@ pub(super) static SECTION: ProtocolSection = ProtocolSection {
 
 static KEYS: &[Key] = &[
     key("hls", Bool, "yes", "The HLS server.").served(),
-    key("hlsAddress", Address, ":8888", "Where it listens.").served(),
+    key("hlsAddress", Address, ":8888", "Listen address.").served(),
     key("hlsEncryption", Bool, "no", "Serve HTTPS.").served(),
     key("hlsServerKey", Text, "server.key", "File with the private key, for HTTPS.").served(),
     key("hlsServerCert", Text, "server.crt", "File with the certificate, for HTTPS.").served(),
-    key("hlsAllowOrigins", Texts, "['*']", "Web origins that may ask (CORS).").served(),
-    key("hlsTrustedProxies", Texts, "[]", "Proxies whose word on the client's address is taken.").served(),
+    key("hlsAllowOrigins", Texts, "['*']", "Allowed origins (CORS).").served(),
+    key("hlsTrustedProxies", Texts, "[]", "Proxies trusted to report the client's address.").served(),
     key("hlsAlwaysRemux", Bool, "no", "Make segments even when nobody reads.").shared().served(),
     key("hlsVariant", Choice(&["mpegts", "fmp4", "lowLatency"]), "lowLatency", "Kind of playlist and segments.")
         .shared()
@@ -46,17 +46,17 @@ static KEYS: &[Key] = &[
     .shared()
     .for_new_streams()
     .served(),
-    key("hlsSegmentDuration", Duration(1, DAY), "1s", "Shortest segment.").shared().for_new_streams().served(),
-    key("hlsPartDuration", Duration(1, DAY), "200ms", "Shortest part, for low latency.")
+    key("hlsSegmentDuration", Duration(1, DAY), "1s", "Minimum segment duration.").shared().for_new_streams().served(),
+    key("hlsPartDuration", Duration(1, DAY), "200ms", "Minimum part duration, for low latency.")
         .shared()
         .for_new_streams()
         .served(),
-    key("hlsSegmentMaxSize", Size, "50M", "Largest segment.").shared().for_new_streams().served(),
+    key("hlsSegmentMaxSize", Size, "50M", "Maximum segment size.").shared().for_new_streams().served(),
     key("hlsDirectory", Text, "", "Keep segments here instead of in memory."),
-    key("hlsMuxerCloseAfter", Duration(0, CENTURY), "60s", "Stop making segments so long after the last request.")
+    key("hlsMuxerCloseAfter", Duration(0, CENTURY), "60s", "Stop the muxer this long after the last request.")
         .shared()
         .served(),
-    key("hlsCDNSecret", Secret, "", "What a CDN says to be let in.").shared().served(),
+    key("hlsCDNSecret", Secret, "", "Secret with which a CDN authenticates.").shared().served(),
 ];
 
 /// The server's settings.
@@ -101,11 +101,11 @@ fn check(keys: &KeySet) -> Vec<Violation> {
     let (wanted, listed) = (keys.int("hlsSegmentCount"), segment_count(keys));
     let why = match variant(keys) {
         _ if usize::try_from(wanted) == Ok(listed) => return Vec::new(),
-        _ if listed == SEGMENTS_MAX => "that is the most",
-        Variant::LowLatency => "`hlsVariant: lowLatency` needs so many",
-        _ => "players need so many",
+        _ if listed == SEGMENTS_MAX => "that is the maximum",
+        Variant::LowLatency => "that is the minimum for `hlsVariant: lowLatency`",
+        _ => "that is the minimum for players",
     };
-    let message = format!("`hlsSegmentCount` is {wanted}, and {} are listed: {why}", segment_count(keys));
+    let message = format!("`hlsSegmentCount` is {wanted}, but {} is used: {why}", segment_count(keys));
     vec![Violation::warning(&["hlsSegmentCount"], message)]
 }
 

@@ -286,9 +286,7 @@ impl Asking {
     /// Takes a place among the path's readers.
     async fn attend(&self, server: &HlsServer, id: Uuid, mut permit: Permit) -> Result<Arc<Session>, Failure> {
         if !server.sessions.has_room(self.peer.ip()) {
-            return Err(Failure::Later(
-                "the node has all the viewers that it can take, in all or from one address".into(),
-            ));
+            return Err(Failure::Later("too many HLS viewers on this node, in total or from one address".into()));
         }
         let mut record = SessionRecord::new(&KIND, self.peer, Details { is_cdn: self.is_cdn(server) });
         record.id = id;
@@ -378,7 +376,7 @@ fn made<T>(made: Made<T>) -> Result<T, Failure> {
     match made {
         Made::Here(made) => Ok(made),
         Made::NotFound => Err(Failure::NotFound("not found")),
-        Made::TooFar => Err(Failure::Bad("what is asked for lies too far ahead".into())),
+        Made::TooFar => Err(Failure::Bad("the requested segment or part is too far ahead of the live edge".into())),
         Made::Later => Err(Failure::Later("not there yet".into())),
     }
 }

@@ -230,7 +230,7 @@ impl Drop for Session {
     fn drop(&mut self) {
         match self.attending.ended() {
             Some(end) => self.record.log_end(end),
-            None => self.record.log_end("asked for nothing for a while"),
+            None => self.record.log_end("inactive for too long"),
         }
     }
 }

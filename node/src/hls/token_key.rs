@@ -28,7 +28,7 @@ pub(super) async fn share(server: Arc<HlsServer>, cluster: Cluster) {
         // Whichever node comes first: the others' keys change nothing.
         let proposed = cluster.propose(Entry::Seal { key: SealKey(random()) }, SEALED_WITHIN).await;
         if let Err(error) = proposed {
-            debug!(%error, "no key that all nodes share yet");
+            debug!(%error, "the cluster's key for HLS session tokens is not available yet");
         }
         // What was agreed is known here a moment later.
         tokio::time::sleep(SEALED_AGAIN).await;

@@ -231,7 +231,7 @@ impl RtpIngress {
             self.aligner.saw(id, received.ticks, *arrived, receiver.captured(received.ticks));
         }
         if !tied && self.aligner.is_tied() {
-            debug!(path = %self.publication.path(), "sender reports tie all tracks together");
+            debug!(path = %self.publication.path(), "tracks synchronized by RTCP sender reports");
         }
         if let Some(next) = self.held.get_mut(first)
             && core::mem::take(&mut line.lost_next)

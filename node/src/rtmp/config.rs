@@ -21,8 +21,7 @@ static KEYS: &[Key] = &[
     key("rtmpsAddress", Address, ":1936", "RTMPS over TCP.").served(),
     key("rtmpServerKey", Text, "server.key", "File with the private key, for RTMPS.").served(),
     key("rtmpServerCert", Text, "server.crt", "File with the certificate, for RTMPS.").served(),
-    key("rtmpTrustedProxies", Texts, "[]", "Proxies whose word on the client's address is taken (PROXY protocol).")
-        .served(),
+    key("rtmpTrustedProxies", Texts, "[]", "Proxies trusted to report the client's address (PROXY protocol).").served(),
 ];
 
 fn declare(keys: &KeySet) -> Declaration {

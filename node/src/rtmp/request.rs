@@ -50,13 +50,13 @@ impl Session {
         let left_out = subscription.tracks().iter().zip(&lines).filter(|(_, line)| line.is_none());
         let left_out = left_out.map(|((_, track), _)| track.codec.label()).collect::<Vec<_>>().join(", ");
         if lines.iter().all(Option::is_none) {
-            return Err(Refusal::Unsupported(format!("it understands none of the codecs ({left_out})")));
+            return Err(Refusal::Unsupported(format!("the client supports none of the codecs ({left_out})")));
         }
         self.accept(pending, Role::Reader);
         let (path, peer) = (subscription.stream().path(), self.record.peer);
         info!(%path, %peer, protocol = self.record.kind.protocol, "reader joined");
         if !left_out.is_empty() {
-            info!(%path, %peer, tracks = left_out, "the reader does not get all tracks");
+            info!(%path, %peer, tracks = left_out, "skipping tracks that the reader cannot receive");
         }
         let egress = self.server.egresses.of(subscription.stream());
         let playing = Playing::new(subscription, &self.worker, egress, lines, pending.stream_id());

@@ -144,7 +144,7 @@ impl Session {
         }
         let (now, peer, protocol) = (self.connection.now(), self.record.peer, self.record.kind.protocol);
         while let Some(codec) = publishing.take_foreign() {
-            warn!(path = %publishing.path(), %peer, codec, "a track is left out, its codec is not supported");
+            warn!(path = %publishing.path(), %peer, codec, "skipping a track: its codec is not supported");
         }
         if let Some(unreadable) = publishing.take_unreadable(now) {
             warn!(path = %publishing.path(), %peer, protocol, "{unreadable}");
@@ -157,7 +157,7 @@ impl Session {
             }
             Ok(None) => Ok(()),
             Err(Failure::Replaced) => Err(SessionEnd::Fabric(EndReason::Replaced)),
-            Err(Failure::Restless) => Err(SessionEnd::Protocol("the tracks change all the time".to_owned())),
+            Err(Failure::Restless) => Err(SessionEnd::Protocol("the tracks change too often".to_owned())),
         }
     }
 

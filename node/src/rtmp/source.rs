@@ -66,11 +66,12 @@ impl Client {
     async fn begin(pull: &Pull) -> Result<Self, SourceEnd> {
         let url = Url::parse(&pull.url).ok();
         let found = url.as_ref().and_then(|url| Some((url, Pieces::of(url)?)));
-        let (url, pieces) = found.ok_or_else(|| SourceEnd::Server("the URL makes no sense".into()))?;
+        let (url, pieces) = found.ok_or_else(|| SourceEnd::Server("invalid URL".into()))?;
         let mut client = Self::open(pull, url, &pieces).await?;
         for _ in 0..LOGIN_QUESTIONS {
             let Some(refusal) = client.play().await? else { return Ok(client) };
-            let (user, password) = login(url).ok_or_else(|| SourceEnd::Server("the server wants a password".into()))?;
+            let (user, password) =
+                login(url).ok_or_else(|| SourceEnd::Server("the server requires a password".into()))?;
             let nonce = uuid::Uuid::new_v4().simple().to_string();
             let answer = log_in(&refusal, &user, &password, &nonce).ok_or_else(wrong_login)?;
             client = Self::open(pull, url, &pieces.saying(&answer)).await?;
@@ -140,7 +141,7 @@ impl Client {
     }
 
     async fn shake_hands(&mut self) -> Result<(), SourceEnd> {
-        let failed = |_| SourceEnd::Server("the server's handshake makes no sense".into());
+        let failed = |_| SourceEnd::Server("invalid RTMP handshake from the server".into());
         let mut handshake = Handshake::new(PeerType::Client);
         self.outbox.push(handshake.generate_outbound_p0_and_p1().map_err(failed)?.into());
         loop {
@@ -195,7 +196,7 @@ impl Client {
         match event {
             ClientEvent::Send(message) => self.send(message, CHUNK_BYTES),
             ClientEvent::Ended { code, description } => {
-                return Err(SourceEnd::Server(format!("the server ends the stream: {code} {description}")));
+                return Err(SourceEnd::Server(format!("the server ended the stream: {code} {description}")));
             }
             // The next attempt connects again, to the URL that is configured.
             ClientEvent::Reconnect { .. } => return Err(SourceEnd::Closed),
@@ -254,7 +255,7 @@ impl Client {
             }
         }
         while let Some(codec) = publishing.take_foreign() {
-            warn!(path = %pull.path, source = "rtmpSource", codec, "a track is left out, its codec is not supported");
+            warn!(path = %pull.path, source = "rtmpSource", codec, "skipping a track: its codec is not supported");
         }
         if let Some(unreadable) = publishing.take_unreadable(now) {
             warn!(path = %pull.path, source = "rtmpSource", "{unreadable}");
@@ -269,12 +270,12 @@ impl Client {
 }
 
 fn wrong_login() -> SourceEnd {
-    SourceEnd::Server("the server does not take the user and the password".into())
+    SourceEnd::Server("the server rejected the user or password".into())
 }
 
 fn ended(failure: Failure) -> SourceEnd {
     match failure {
         Failure::Replaced => SourceEnd::Fabric(weft_cluster::path::EndReason::Replaced),
-        Failure::Restless => SourceEnd::Server("the server's tracks change all the time".into()),
+        Failure::Restless => SourceEnd::Server("the server's tracks change too often".into()),
     }
 }

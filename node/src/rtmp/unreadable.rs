@@ -45,8 +45,8 @@ impl Unreadable {
 impl fmt::Display for Told {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.times {
-            1 => write!(f, "a message that cannot be read is left out ({})", self.why),
-            times => write!(f, "{times} messages that cannot be read are left out (the last one: {})", self.why),
+            1 => write!(f, "skipped a malformed message ({})", self.why),
+            times => write!(f, "skipped {times} malformed messages (the last one: {})", self.why),
         }
     }
 }
@@ -69,10 +69,7 @@ mod tests {
             assert_eq!(unreadable.take(at(second)), None);
         }
         let told = unreadable.take(at(61)).unwrap();
-        assert_eq!(
-            told.to_string(),
-            "59 messages that cannot be read are left out (the last one: media: tag ended early)"
-        );
+        assert_eq!(told.to_string(), "skipped 59 malformed messages (the last one: media: tag ended early)");
         assert_eq!(unreadable.take(at(200)), None, "nothing came since");
     }
 }

@@ -18,8 +18,13 @@ pub(super) static SECTION: ProtocolSection = ProtocolSection {
 
 static KEYS: &[Key] = &[
     key("rtsp", Bool, "yes", "The RTSP server.").served(),
-    key("rtspTransports", Choices(&["udp", "multicast", "tcp"]), "[udp, multicast, tcp]", "What clients may ask for.")
-        .served(),
+    key(
+        "rtspTransports",
+        Choices(&["udp", "multicast", "tcp"]),
+        "[udp, multicast, tcp]",
+        "Transports that clients may use.",
+    )
+    .served(),
     key("rtspEncryption", Kind::Encryption, "no", "Only RTSP, both, or only RTSPS.").served(),
     key("rtspAddress", Address, ":8554", "RTSP over TCP.").served(),
     key("rtspsAddress", Address, ":8322", "RTSPS over TCP.").served(),
@@ -34,9 +39,9 @@ static KEYS: &[Key] = &[
     key("multicastSRTCPPort", Port, "8007", "SRTCP over multicast; the port after SRTP's."),
     key("rtspServerKey", Text, "server.key", "File with the private key, for RTSPS.").served(),
     key("rtspServerCert", Text, "server.crt", "File with the certificate, for RTSPS.").served(),
-    key("rtspAuthMethods", Choices(&["basic", "digest"]), "[basic]", "How clients may prove who they are.").served(),
-    key("rtspTrustedProxies", Texts, "[]", "Proxies whose word on the client's address is taken (PROXY protocol).")
+    key("rtspAuthMethods", Choices(&["basic", "digest"]), "[basic]", "Authentication methods offered to clients.")
         .served(),
+    key("rtspTrustedProxies", Texts, "[]", "Proxies trusted to report the client's address (PROXY protocol).").served(),
 ];
 
 /// The server's settings.

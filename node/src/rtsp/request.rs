@@ -46,7 +46,7 @@ impl Session {
         match action {
             Action::Respond(response) => {
                 if !response.status.is_success() {
-                    let why = format_args!("{} is answered with {}", method.name(), response.status);
+                    let why = format_args!("{} failed with {}", method.name(), response.status);
                     self.record.log_refusal("client", self.machine.path(), why);
                 }
                 self.send(&response);
@@ -158,8 +158,7 @@ impl Session {
         let (path, permit) = (request.path.clone(), self.permit(Role::Publisher, request));
         let work = async move {
             let permit = permit.await?;
-            let description =
-                sdp::parse(&body).map_err(|error| Refusal::Malformed(format!("its description: {error}")))?;
+            let description = sdp::parse(&body).map_err(|error| Refusal::Malformed(format!("ANNOUNCE: {error}")))?;
             Ok((permit, description.media))
         };
         self.reply_later(pending, Role::Publisher, path, work, |session, (permit, media)| {

@@ -249,7 +249,9 @@ impl StreamSession for Session {
             // A reader over TCP shows that it lives by taking what is written.
             Activity::Playing(playing) if playing.is_interleaved() => Ok(()),
             _ if now.since(self.alive_at) <= RTSP_SESSION_TIMEOUT => Ok(()),
-            Activity::Playing(_) | Activity::Attending(_) => Err(SessionEnd::TimedOut("no request and no report")),
+            Activity::Playing(_) | Activity::Attending(_) => {
+                Err(SessionEnd::TimedOut("no keepalive request or RTCP report"))
+            }
             Activity::Idle => Err(SessionEnd::TimedOut("no request")),
         }
     }

@@ -131,7 +131,7 @@ impl<S: StreamSession, F: Fn(Accepted) -> S> SessionAcceptor<F> {
     async fn serve(self: Rc<Self>, mut stream: TcpStream, peer: SocketAddr, admitted: Admitted) {
         let peer = match proxied::client(&mut stream, peer, &self.trusted_proxies).await {
             Ok(client) => client,
-            Err(error) => return debug!(%peer, "what a proxy says cannot be understood: {error}"),
+            Err(error) => return debug!(%peer, "invalid PROXY protocol header: {error}"),
         };
         let Ok(local) = stream.local_addr() else { return };
         let accepted = Accepted { peer, local_port: local.port(), is_encrypted: self.tls.is_some() };

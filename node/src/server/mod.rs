@@ -76,7 +76,7 @@ pub enum ServerError {
     #[error(transparent)]
     Bind(#[from] BindError),
     /// A certificate cannot be read or made.
-    #[error("{what} has no certificate to serve with: {error}")]
+    #[error("{what}: cannot load the TLS certificate: {error}")]
     Tls {
         /// The listener.
         what: &'static str,

@@ -47,7 +47,7 @@ const SOON: Duration = Duration::from_secs(14 * 86_400);
 async fn remind(what: &'static str, file: PathBuf, ends: SystemTime, used: Weak<ServerConfig>) {
     while used.strong_count() > 0 {
         if let Some(words) = running_out(ends, SystemTime::now()) {
-            warn!(file = %file.display(), "the certificate of {what} {words}: clients refuse it then");
+            warn!(file = %file.display(), "the TLS certificate of {what} {words}: renew it, because clients refuse expired certificates");
         }
         tokio::time::sleep(Duration::from_secs(86_400)).await;
     }
@@ -56,8 +56,8 @@ async fn remind(what: &'static str, file: PathBuf, ends: SystemTime, used: Weak<
 fn running_out(ends: SystemTime, now: SystemTime) -> Option<String> {
     match ends.duration_since(now) {
         Ok(left) if left > SOON => None,
-        Ok(left) => Some(format!("runs out in {} days", left.as_secs() / 86_400)),
-        Err(since) => Some(format!("has run out {} days ago", since.duration().as_secs() / 86_400)),
+        Ok(left) => Some(format!("expires in {} days", left.as_secs() / 86_400)),
+        Err(since) => Some(format!("expired {} days ago", since.duration().as_secs() / 86_400)),
     }
 }
 
@@ -90,8 +90,8 @@ mod tests {
     fn a_certificate_is_mentioned_two_weeks_before_its_end() {
         let day = |day: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(day * 86_400);
         assert_eq!(running_out(day(100), day(80)), None);
-        assert_eq!(running_out(day(100), day(90)).unwrap(), "runs out in 10 days");
-        assert_eq!(running_out(day(100), day(103)).unwrap(), "has run out 3 days ago");
+        assert_eq!(running_out(day(100), day(90)).unwrap(), "expires in 10 days");
+        assert_eq!(running_out(day(100), day(103)).unwrap(), "expired 3 days ago");
         let made = rcgen::generate_simple_self_signed(vec!["a.example".into()]).unwrap();
         assert!(end_of(made.cert.der()).unwrap() > SystemTime::now());
     }

@@ -49,7 +49,7 @@ pub struct Pull {
 #[derive(Debug, thiserror::Error)]
 pub enum SourceEnd {
     /// It is not to be pulled any more.
-    #[error("it is not to be pulled any more")]
+    #[error("no longer needed on this node")]
     Stopped,
     /// The fabric has ended it.
     #[error("{}", .0.as_str())]

@@ -46,7 +46,7 @@ struct Pinned {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Refused {
     /// It is another one.
-    #[error("the certificate has the fingerprint {0}, which `sourceFingerprint` does not say")]
+    #[error("the certificate has the fingerprint {0}, which does not match `sourceFingerprint`")]
     OtherFingerprint(String),
     /// It may be the one, but the server chose a proof that is not known for keys as short as its own.
     #[error("the certificate's key is too short")]

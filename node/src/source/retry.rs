@@ -24,7 +24,7 @@ pub async fn keep(pull: Pull, attempt: impl AsyncFn(&Pull) -> SourceEnd) {
         }
         let (pause, reason) = (pauses.next(begun.elapsed()), pull.record.fail(&end));
         if pull.record.told.lock().is_news(&reason, Instant::now()) {
-            warn!(%path, source = kind, "source failed: {reason}; it is tried again in {} s", pause.as_secs());
+            warn!(%path, source = kind, "source failed: {reason}; retrying in {} s", pause.as_secs());
         }
         tokio::select! {
             biased;
@@ -53,7 +53,7 @@ async fn watched(pull: &Pull, attempt: impl Future<Output = SourceEnd>) -> Sourc
         if by_now != 0 && by_now != before {
             pull.record.mend();
             if pull.record.told.lock().is_well(Instant::now()) {
-                info!(path = %pull.path, source = pull.config.kind.name, "source is well again");
+                info!(path = %pull.path, source = pull.config.kind.name, "source recovered");
             }
         }
     }

@@ -20,7 +20,7 @@ pub async fn connector(
     fingerprint: Option<[u8; 32]>,
 ) -> Result<(TlsConnector, ServerName<'static>), String> {
     let server = ServerName::try_from(name.trim_matches(['[', ']']).to_owned())
-        .map_err(|_| format!("TLS: {name} is no name of a server"))?;
+        .map_err(|_| format!("TLS: {name} is not a valid server name"))?;
     let config = match fingerprint {
         Some(hash) => Arc::new(pinned::config(hash, false).map_err(|error| format!("TLS: {error}"))?),
         None => trusted().await?,
@@ -53,8 +53,8 @@ fn advice(error: &io::Error) -> &'static str {
     let inner = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
     let Some(Error::InvalidCertificate(problem)) = inner else { return "" };
     match problem {
-        CertificateError::Expired | CertificateError::ExpiredContext { .. } => ": it has run out and must be renewed",
-        CertificateError::UnknownIssuer => ": the system does not trust it; `sourceFingerprint` can name it",
+        CertificateError::Expired | CertificateError::ExpiredContext { .. } => ": it has expired and must be renewed",
+        CertificateError::UnknownIssuer => ": the system does not trust it; set `sourceFingerprint` to accept it",
         _ => "",
     }
 }

@@ -82,10 +82,10 @@ fn sentence(address: SocketAddr, proto: Proto, holder: Option<Holder>) -> String
     };
     match holder {
         Some(holder) if holder.pid == std::process::id() => {
-            format!("port {port} ({word}) is taken by another server of this configuration")
+            format!("port {port} ({word}) is already in use by another server of this configuration")
         }
-        Some(holder) => format!("port {port} ({word}) is taken by {holder}"),
-        None => format!("port {port} ({word}) is taken by another process"),
+        Some(holder) => format!("port {port} ({word}) is already in use by {holder}"),
+        None => format!("port {port} ({word}) is already in use by another process"),
     }
 }
 
@@ -152,7 +152,7 @@ mod tests {
         let ports = [(tcp.local_addr(), Proto::Tcp), (udp.local_addr(), Proto::Udp)];
         for (address, proto) in ports.map(|(address, proto)| (address.unwrap(), proto)) {
             assert_eq!(who_holds(address, proto).unwrap().pid, std::process::id());
-            assert!(taken(address, proto).ends_with("is taken by another server of this configuration"));
+            assert!(taken(address, proto).ends_with("is already in use by another server of this configuration"));
         }
         let free = tcp.local_addr().unwrap();
         drop(tcp);

@@ -80,12 +80,12 @@ impl Activity {
         let (heard, silent, held) = gathering.finish();
         if !silent.is_empty() {
             let tracks = labels(silent.iter().map(|line| &line.track));
-            info!(path = record.status().path, peer = %record.peer, protocol = "WebRTC", tracks, "tracks left out, nothing comes of them");
+            info!(path = record.status().path, peer = %record.peer, protocol = "WebRTC", tracks, "skipping tracks that sent no media");
         }
         wanted.lines = heard;
         let within = server.settings.load().handshake_timeout;
         let published = tokio::time::timeout(within, wanted.publish(&server.services.fabric, record)).await;
-        let published = published.map_err(|_| End::TimedOut("the path is not given"))?;
+        let published = published.map_err(|_| End::TimedOut("waiting to publish to the path"))?;
         let publication = published.map_err(|error| End::Refused(error.to_string()))?;
         let waits = !publication.is_active();
         let lines = core::mem::take(&mut wanted.lines);

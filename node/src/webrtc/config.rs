@@ -24,17 +24,17 @@ pub(super) static SECTION: ProtocolSection = ProtocolSection {
 
 static KEYS: &[Key] = &[
     key("webrtc", Bool, "yes", "The WebRTC server.").served(),
-    key("webrtcAddress", Address, ":8889", "Where its HTTP server listens.").served(),
+    key("webrtcAddress", Address, ":8889", "Listen address for WHIP, WHEP and the pages.").served(),
     key("webrtcEncryption", Bool, "no", "Serve HTTPS.").served(),
     key("webrtcServerKey", Text, "server.key", "File with the private key, for HTTPS.").served(),
     key("webrtcServerCert", Text, "server.crt", "File with the certificate, for HTTPS.").served(),
-    key("webrtcAllowOrigins", Texts, "['*']", "Web origins that may ask (CORS).").served(),
-    key("webrtcTrustedProxies", Texts, "[]", "Proxies whose word on the client's address is taken.").served(),
+    key("webrtcAllowOrigins", Texts, "['*']", "Allowed origins (CORS).").served(),
+    key("webrtcTrustedProxies", Texts, "[]", "Proxies trusted to report the client's address.").served(),
     key("webrtcLocalUDPAddress", OptionalAddress, ":8189", "ICE over UDP.").served(),
     key("webrtcLocalTCPAddress", OptionalAddress, "", "ICE over TCP.").served(),
-    key("webrtcIPsFromInterfaces", Bool, "yes", "Tell clients the addresses of the interfaces.").served(),
-    key("webrtcIPsFromInterfacesList", Texts, "[]", "Only of these interfaces.").served(),
-    key("webrtcAdditionalHosts", Texts, "[]", "More hosts and addresses to tell clients.").served(),
+    key("webrtcIPsFromInterfaces", Bool, "yes", "Advertise the interfaces' addresses as ICE candidates.").served(),
+    key("webrtcIPsFromInterfacesList", Texts, "[]", "Advertise only these interfaces.").served(),
+    key("webrtcAdditionalHosts", Texts, "[]", "More hosts and addresses to advertise to clients.").served(),
     key(
         "webrtcICEServers2",
         Records(&["url", "username", "password", "clientOnly"]),
@@ -42,15 +42,15 @@ static KEYS: &[Key] = &[
         "STUN and TURN servers, for clients and for this node; those with `clientOnly: yes` only for clients.",
     )
     .served(),
-    key("webrtcSTUNGatherTimeout", Duration(1, DAY), "5s", "How long STUN and TURN servers may take.").served(),
-    key("webrtcHandshakeTimeout", Duration(1, DAY), "10s", "How long a handshake may take.").served(),
+    key("webrtcSTUNGatherTimeout", Duration(1, DAY), "5s", "Timeout for gathering STUN and TURN candidates.").served(),
+    key("webrtcHandshakeTimeout", Duration(1, DAY), "10s", "Timeout of the WebRTC handshake.").served(),
     key("webrtcTrackGatherTimeout", Duration(1, DAY), "2s", "How long to wait for all tracks.").served(),
 ];
 
 static PATH_KEYS: &[Key] = &[
     key("whepBearerToken", Secret, "", "Token for a WHEP source.").shared().served(),
-    key("whepSTUNGatherTimeout", Duration(1, DAY), "5s", "How long STUN servers may take.").shared().served(),
-    key("whepHandshakeTimeout", Duration(1, DAY), "10s", "How long a handshake may take.").shared().served(),
+    key("whepSTUNGatherTimeout", Duration(1, DAY), "5s", "Timeout for gathering STUN candidates.").shared().served(),
+    key("whepHandshakeTimeout", Duration(1, DAY), "10s", "Timeout of the WebRTC handshake.").shared().served(),
     key("whepTrackGatherTimeout", Duration(1, DAY), "2s", "How long to wait for all tracks.").shared().served(),
 ];
 

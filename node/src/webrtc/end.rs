@@ -36,8 +36,10 @@ impl fmt::Display for End {
         match self {
             Self::Stopped(reason) => f.write_str(reason.as_str()),
             Self::Secure(error) => write!(f, "{error}"),
-            Self::NoWay => f.write_str("the client found no way to the UDP port (a firewall, or a missing address)"),
-            Self::NoKeys => f.write_str("the client found a way, and did not agree on keys"),
+            Self::NoWay => f.write_str(
+                "ICE failed: the client did not reach the UDP port; check the firewall and `webrtcAdditionalHosts`",
+            ),
+            Self::NoKeys => f.write_str("ICE connected, but the DTLS handshake timed out"),
             Self::TimedOut(what) => write!(f, "timed out: {what}"),
             Self::Fabric(reason) => f.write_str(reason.as_str()),
             Self::Refused(why) => write!(f, "publisher refused: {why}"),

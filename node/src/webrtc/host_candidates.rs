@@ -34,7 +34,7 @@ fn addresses(config: &HostCandidates, bound: SocketAddr, is_loud: bool) -> Vec<S
     for host in &config.additional_hosts {
         match (host.as_str(), bound.port()).to_socket_addrs() {
             Ok(found) => addresses.extend(found.map(|address| address.ip())),
-            Err(error) if is_loud => warn!("webrtcAdditionalHosts: {host}: {error}; it is looked up again later"),
+            Err(error) if is_loud => warn!("webrtcAdditionalHosts: cannot resolve {host}: {error}; will retry"),
             Err(error) => debug!("webrtcAdditionalHosts: {host}: {error}"),
         }
     }
@@ -58,7 +58,7 @@ fn interfaces(wanted: &[String]) -> Vec<IpAddr> {
     let found = match if_addrs::get_if_addrs() {
         Ok(found) => found,
         Err(error) => {
-            warn!("the addresses of the interfaces are not known: {error}");
+            warn!("cannot list the addresses of the network interfaces: {error}");
             return Vec::new();
         }
     };

@@ -217,7 +217,7 @@ fn wanted(server: &IceServer) -> Option<Wanted> {
     let url = match ServerUrl::parse(&server.url) {
         Ok(url) => url,
         Err(error) => {
-            warn!("webrtcICEServers2: {}: {error}; this node does not ask it", server.url);
+            warn!("webrtcICEServers2: {}: {error}; this node does not use it", server.url);
             return None;
         }
     };
@@ -225,13 +225,13 @@ fn wanted(server: &IceServer) -> Option<Wanted> {
         (ServerKind::Stun, ServerTransport::Udp) => Some(Wanted { server: server.clone(), url }),
         (ServerKind::Stun, _) => {
             warn!(
-                "webrtcICEServers2: {}: only by UDP a STUN server sees the port of media; this node does not ask it",
+                "webrtcICEServers2: {}: STUN can discover the media port only over UDP; this node does not use it",
                 server.url
             );
             None
         }
         (ServerKind::Turn, _) if server.username.is_empty() => {
-            warn!("webrtcICEServers2: {}: it has no username; this node does not ask it", server.url);
+            warn!("webrtcICEServers2: {}: it has no username; this node does not use it", server.url);
             None
         }
         (ServerKind::Turn, _) => Some(Wanted { server: server.clone(), url }),

@@ -79,7 +79,7 @@ pub(super) fn publish(
     let agreed = negotiate::publishing(offer);
     if agreed.lines.is_empty() {
         return Err(Failure::Unusable(
-            "the offer has no codec that can be taken: H.264, H.265, AV1, VP8, VP9, Opus, G.711, G.722 or L16".into(),
+            "the offer has no supported codec: H.264, H.265, AV1, VP8, VP9, Opus, G.711, G.722 or L16".into(),
         ));
     }
     let wanted = Box::new(Wanted { path: permit.path, standby, lines: agreed.lines });
@@ -110,7 +110,7 @@ pub(super) async fn read(
     let reordered = reordered(&subscription, &agreed.lines, asking)?;
     let left_out = labels(agreed.left_out.iter().filter_map(|id| tracks.get(*id)));
     if !left_out.is_empty() {
-        info!(%path, peer = %asking.peer, protocol = "WebRTC", "tracks left out, the client cannot take them: {left_out}");
+        info!(%path, peer = %asking.peer, protocol = "WebRTC", "skipping tracks that the client does not support: {left_out}");
     }
     let reader = reader(site, &subscription, &tracks, &agreed.lines);
     name_sources(&mut agreed.sections, &agreed.lines, &reader);
@@ -134,8 +134,8 @@ fn reordered(subscription: &Subscription, agreed: &[ReadLine], asking: &Asking) 
     for delivery in kept.iter().filter(|delivery| agreed.iter().any(|line| line.track == delivery.entry.unit.track)) {
         state.note(delivery).ok_or_else(|| {
             Failure::Unusable(
-                "the stream has B-frames, which browsers cannot play over WebRTC; encode without them (x264: bframes=0, \
-                 tune zerolatency), or say ?reordered=1 if this client can"
+                "the stream has B-frames, which browsers cannot play over WebRTC; encode without them (x264: \
+                 bframes=0, tune zerolatency), or add ?reordered=1 to the URL if this client can"
                     .into(),
             )
         })?;
@@ -202,7 +202,7 @@ fn open(
     let server = &site.server;
     let candidates = server.candidates();
     if candidates.is_empty() {
-        return Err(Failure::Later("the node has no address for WebRTC's media".into()));
+        return Err(Failure::Later("the node has no address to offer as an ICE candidate".into()));
     }
     let remote = offer.transport.credentials.clone();
     let entity_tag = entity_tag(&local);
@@ -236,5 +236,5 @@ fn open(
 
 /// The answer to who would be one too many.
 pub(super) fn full() -> Failure {
-    Failure::Later("the node has all the sessions it can take".into())
+    Failure::Later("too many WebRTC sessions on this node".into())
 }

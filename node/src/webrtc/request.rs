@@ -239,7 +239,11 @@ impl Asking {
             ("id".parse().map_err(|_| Failure::Method)?, record.id.to_string()),
             ("accept-patch".parse().map_err(|_| Failure::Method)?, FRAGMENT.to_owned()),
         ] {
-            headers.insert(name, HeaderValue::from_str(&value).map_err(|_| Failure::Bad("the path".into()))?);
+            headers.insert(
+                name,
+                HeaderValue::from_str(&value)
+                    .map_err(|_| Failure::Bad("the path is not valid in a Location header".into()))?,
+            );
         }
         if !left_out.is_empty() {
             headers.extend(HeaderValue::from_str(&left_out).map(|left_out| (LEFT_OUT, left_out)));
@@ -267,7 +271,7 @@ impl Asking {
             return Err(Failure::Format(FRAGMENT));
         }
         let said = whole_soon(body, FRAGMENT_BYTES_MAX).await?;
-        let said = fragment::parse(&said).ok_or_else(|| Failure::Bad("the fragment is no text".into()))?;
+        let said = fragment::parse(&said).ok_or_else(|| Failure::Bad("the SDP fragment is not valid UTF-8".into()))?;
         let heard = {
             let mut ice = record.details.ice.lock();
             ice.check(self.if_match.as_deref())?;
@@ -327,7 +331,7 @@ const WITHIN: Duration = Duration::from_secs(10);
 /// The whole body, if it comes soon.
 async fn whole_soon<B: http_body::Body + Unpin>(body: B, bytes_max: usize) -> Result<Vec<u8>, Failure> {
     let whole = tokio::time::timeout(WITHIN, whole(body, bytes_max)).await;
-    whole.map_err(|_| Failure::Bad("the request does not end".into()))?
+    whole.map_err(|_| Failure::Bad("timed out reading the request body".into()))?
 }
 
 /// The whole body, if it is no longer than that.

@@ -56,7 +56,7 @@ impl Failure {
             Self::NotFound(why) => Some(why),
             Self::Unauthorized { ask: false } => Some("not allowed"),
             Self::TooLarge => Some("the offer is too long"),
-            Self::Format(_) => Some("the offer is in another format"),
+            Self::Format(_) => Some("the offer has the wrong Content-Type"),
             Self::Unauthorized { ask: true } | Self::Method | Self::Stale | Self::Unnamed => None,
         }
     }
@@ -141,9 +141,9 @@ impl From<Failure> for Answer {
             }
             Failure::Unusable(text) => (StatusCode::NOT_ACCEPTABLE, text),
             Failure::Taken(text) => (StatusCode::CONFLICT, text),
-            Failure::Stale => (StatusCode::PRECONDITION_FAILED, "ICE has begun anew since".into()),
+            Failure::Stale => (StatusCode::PRECONDITION_FAILED, "the ETag is out of date: ICE was restarted".into()),
             Failure::Unnamed => (StatusCode::PRECONDITION_REQUIRED, "expected If-Match with the last ETag".into()),
-            Failure::TooLarge => (StatusCode::PAYLOAD_TOO_LARGE, "the description is too large".into()),
+            Failure::TooLarge => (StatusCode::PAYLOAD_TOO_LARGE, "the SDP is too large".into()),
             Failure::Format(wanted) => (StatusCode::UNSUPPORTED_MEDIA_TYPE, format!("expected {wanted}")),
             Failure::Later(text) => {
                 extra = Some((RETRY_AFTER, "1"));

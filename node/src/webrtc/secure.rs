@@ -97,16 +97,16 @@ pub(super) enum Broken {
     #[error("closed by the client")]
     Closed,
     /// More than any handshake takes.
-    #[error("DTLS: the handshake does not end")]
+    #[error("DTLS: too many handshake packets")]
     Flood,
     /// It has another certificate than its description said.
-    #[error("the client's certificate is not the one of its description")]
+    #[error("the client's certificate does not match the fingerprint in its SDP")]
     Stranger,
     /// The handshake failed.
     #[error("DTLS: {0}")]
     Dtls(#[from] Error),
     /// Nothing that both ends know protects media.
-    #[error("DTLS: no SRTP profile is known to both ends")]
+    #[error("DTLS: no common SRTP profile")]
     NoProfile,
     /// What DTLS has agreed on makes no keys of AES-GCM.
     #[error("SRTP: no keys can be derived")]

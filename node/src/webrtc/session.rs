@@ -384,13 +384,13 @@ impl Session {
             return Err(if self.ways.is_empty() { End::NoWay } else { End::NoKeys });
         }
         if !self.ways.expire(now) {
-            return Err(End::TimedOut("the client answers no more"));
+            return Err(End::TimedOut("the client stopped responding"));
         }
         if self.blocked_since.is_some_and(|since| now.since(since) > config.write_timeout) {
             return Err(End::TimedOut("nothing can be sent to the client"));
         }
         if self.activity.heard_at().is_some_and(|heard_at| now.since(heard_at) > config.read_timeout) {
-            return Err(End::TimedOut("the publisher sends nothing"));
+            return Err(End::TimedOut("no data from the publisher"));
         }
         Ok(())
     }

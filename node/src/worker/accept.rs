@@ -36,7 +36,7 @@ where
                 // Who came by IPv4 to an IPv6 socket is known by the address that people know.
                 let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
                 let Some(admitted) = admission.admit(peer.ip()) else {
-                    debug!(%peer, "too many connections that have not proven anything, refused");
+                    debug!(%peer, "connection refused: too many unauthenticated connections");
                     continue;
                 };
                 match Wire::tune(&stream) {
@@ -57,7 +57,7 @@ pub async fn handshake(tls: &TlsAcceptor, stream: TcpStream, peer: SocketAddr) -
     match timeout(HANDSHAKE_TIMEOUT, tls.accept(stream)).await {
         Ok(Ok(stream)) => return Some(stream),
         Ok(Err(error)) => debug!(%peer, "TLS handshake failed: {error}"),
-        Err(_) => debug!(%peer, "TLS handshake took too long"),
+        Err(_) => debug!(%peer, "TLS handshake timed out"),
     }
     None
 }

@@ -15,7 +15,7 @@ const BACKLOG: i32 = 4096;
 #[derive(Debug, thiserror::Error)]
 pub enum BindError {
     /// Another process holds it.
-    #[error("{what}: {holder}; end that, or choose another port")]
+    #[error("{what}: {holder}; stop it, or choose another port")]
     Taken {
         /// Which listener.
         what: &'static str,
@@ -149,7 +149,7 @@ mod tests {
         let address = listeners[0].local_addr().unwrap();
         assert_eq!(listeners[1].local_addr().unwrap(), address);
         let error = tcp("RTSP", address, 1, Holders::Nobody).unwrap_err().to_string();
-        assert!(error.contains("is taken by another server of this configuration"), "{error}");
+        assert!(error.contains("is already in use by another server of this configuration"), "{error}");
         let sockets = udp("RTP", any, 2, None, Holders::Nobody).unwrap();
         assert!(udp("RTP", sockets[0].local_addr().unwrap(), 1, None, Holders::Nobody).is_err());
     }

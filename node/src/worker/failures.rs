@@ -28,7 +28,7 @@ impl Failures {
     pub(super) fn add(&self, to: SocketAddr, datagrams: usize, error: &io::Error) {
         if error.kind() == io::ErrorKind::ConnectionRefused {
             // The client has closed its port; its session notices by itself.
-            debug!(%to, "nobody takes datagrams any more");
+            debug!(%to, "the client's UDP port is closed");
             return;
         }
         self.count.set(self.count.get() + datagrams);

@@ -49,7 +49,7 @@ pub enum AmfError {
     #[error("AMF0 ended early")]
     Ended,
     /// A type that is not part of AMF0.
-    #[error("AMF0 type {0:#04x}")]
+    #[error("unsupported AMF0 type {0:#04x}")]
     Type(u8),
     /// Deeper than [`AMF_DEPTH_MAX`].
     #[error("AMF0 deeper than {AMF_DEPTH_MAX} levels")]

@@ -31,7 +31,7 @@ pub enum ChunkError {
     #[error("chunk stream {0} begins without a full header")]
     NoHeader(u32),
     /// Zero, or with the highest bit set (section 5.4.1).
-    #[error("chunk size of {0:#x}")]
+    #[error("invalid chunk size {0:#x}")]
     ChunkSize(u32),
     /// A control message of the chunk layer has another length than it must.
     #[error("control message of the wrong length")]
@@ -45,7 +45,7 @@ pub enum ChunkError {
         max: usize,
     },
     /// More is begun than may be at once.
-    #[error("too much is begun and not finished")]
+    #[error("too much data in incomplete messages")]
     TooMuchUnfinished,
     /// More than [`RTMP_CHUNK_STREAMS_MAX`].
     #[error("more than {RTMP_CHUNK_STREAMS_MAX} chunk streams")]

@@ -47,7 +47,7 @@ pub enum Incoming {
 #[non_exhaustive]
 pub enum ReadError {
     /// Not RTSP.
-    #[error("bytes are no RTSP message")]
+    #[error("malformed RTSP message")]
     Syntax,
     /// The first line does not end within the bound of a head.
     #[error("request line above {RTSP_HEAD_BYTES_MAX} bytes")]

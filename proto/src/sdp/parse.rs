@@ -11,16 +11,16 @@ use super::{Direction, MediaDescription, Session, names};
 #[non_exhaustive]
 pub enum SdpError {
     /// Larger than any RTSP body may be.
-    #[error("description is too large")]
+    #[error("SDP is too large")]
     TooLarge,
     /// No `m=` line.
-    #[error("description has no media")]
+    #[error("SDP has no media")]
     NoMedia,
     /// More media sections than [`crate::limits::TRACKS_MAX`].
-    #[error("description has too many media sections")]
+    #[error("SDP has too many media sections")]
     TooManyTracks,
     /// What the repairs left is still no SDP.
-    #[error("description is malformed: {0}")]
+    #[error("SDP is malformed: {0}")]
     Syntax(String),
 }
 

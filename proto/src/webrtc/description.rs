@@ -164,25 +164,25 @@ pub struct Extension {
 #[non_exhaustive]
 pub enum DescriptionError {
     /// Longer than [`DESCRIPTION_BYTES_MAX`].
-    #[error("the description has more than {} KB", DESCRIPTION_BYTES_MAX >> 10)]
+    #[error("the SDP is larger than {} KB", DESCRIPTION_BYTES_MAX >> 10)]
     TooLarge,
     /// No SDP.
-    #[error("the description is malformed: {0}")]
+    #[error("the SDP is malformed: {0}")]
     Syntax(String),
     /// No `m=` line, or too many.
-    #[error("the description has {0} media sections; from 1 to {SECTIONS_MAX} can be answered")]
+    #[error("the SDP has {0} media sections; from 1 to {SECTIONS_MAX} are supported")]
     Sections(usize),
     /// No ICE.
-    #[error("the description has no ICE credentials (a=ice-ufrag, a=ice-pwd)")]
+    #[error("the SDP has no ICE credentials (a=ice-ufrag, a=ice-pwd)")]
     NoIce,
     /// No DTLS, or one by a hash that nobody should believe.
-    #[error("the description has no SHA-256 fingerprint of a certificate (a=fingerprint)")]
+    #[error("the SDP has no SHA-256 certificate fingerprint (a=fingerprint)")]
     NoFingerprint,
     /// More than one way would be needed.
     #[error("section {0} is not bundled with the first one (a=group:BUNDLE)")]
     NotBundled(String),
     /// RTCP on a port of its own.
-    #[error("section {0} wants RTCP on a port of its own (a=rtcp-mux is missing)")]
+    #[error("section {0} does not multiplex RTCP (a=rtcp-mux is missing)")]
     NoMux(String),
 }
 

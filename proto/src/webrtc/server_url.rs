@@ -36,7 +36,8 @@ pub struct ServerUrl {
 /// Why a text is no URL of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "no URL of a STUN or TURN server: write stun:host[:port], turn:host[:port][?transport=udp|tcp] or turns:host[:port]"
+    "invalid STUN or TURN server URL: write stun:host[:port], turn:host[:port][?transport=udp|tcp] or \
+     turns:host[:port]"
 )]
 pub struct NoServerUrl;
 

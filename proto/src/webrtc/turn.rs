@@ -66,7 +66,7 @@ pub fn stream_length(bytes: &[u8]) -> Result<Option<usize>, NoMessage> {
 
 /// Neither a message nor a channel's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("what came is no TURN")]
+#[error("malformed TURN message")]
 pub struct NoMessage;
 
 /// Puts a packet behind the head of its channel. `is_stream`: with padding, as over TCP (RFC 8656 section 12.5). A packet that is too

@@ -257,43 +257,43 @@ pub enum Answer {
 #[non_exhaustive]
 pub enum Refusal {
     /// No such member.
-    #[error("the node is no member of the cluster")]
+    #[error("the node is not a member of the cluster")]
     NotAMember,
     /// The id has been used.
     #[error("the node's id has been used before")]
     IdUsed,
     /// The member has started again since, or its process is not the one that is meant.
-    #[error("the node has another incarnation")]
+    #[error("the node's incarnation has changed")]
     OtherIncarnation,
     /// The member is down or drained.
-    #[error("the node takes no publishers")]
+    #[error("the node does not accept publishers")]
     NotServing,
     /// Somebody else owns the path.
     #[error("another node owns the path")]
     Owned(NodeId),
     /// The path's ownership has moved on, or there is none.
-    #[error("the path has another epoch")]
+    #[error("the path's epoch has changed")]
     OtherEpoch,
     /// The claim is so old that nobody knows what became of it.
     #[error("the claim has expired")]
     Expired,
     /// As many as there may be are there.
-    #[error("there are too many")]
+    #[error("a limit of the cluster has been reached")]
     TooMany,
     /// No such token, or it has been used, or its time is over.
     #[error("the token is not valid")]
     BadToken,
     /// A member does not know that level, or it is not above the present one.
-    #[error("the level cannot be raised to that")]
+    #[error("the cluster cannot be raised to that protocol level")]
     BadLevel,
     /// Somebody has changed the configuration meanwhile: it has this revision.
-    #[error("the configuration has revision {0}")]
+    #[error("the configuration has changed: it is now at revision {0}")]
     OtherRevision(u64),
     /// An older process of the node is still heard: the newer one is a second one, or has started just now.
-    #[error("an older process of the node is still heard")]
+    #[error("an older process of the node is still running")]
     OlderLives,
     /// The node's program does not know the level that the cluster speaks.
-    #[error("the cluster speaks a level that the node's program does not know: it needs a newer one")]
+    #[error("the node does not support the cluster's protocol level: upgrade it to a newer version of Weft")]
     TooOld,
 }
 

@@ -33,13 +33,13 @@ pub struct Frame {
 #[non_exhaustive]
 pub enum FrameError {
     /// Another framing.
-    #[error("the frame has version {0}, which this node does not speak")]
+    #[error("unsupported frame version {0}")]
     Version(u8),
     /// Longer than the reader allows.
-    #[error("the frame has {0} bytes, which is more than is allowed here")]
+    #[error("a frame of {0} bytes exceeds the size limit")]
     TooLong(usize),
     /// Shorter than it says, or with something behind it.
-    #[error("the frame is cut or has something behind it")]
+    #[error("the frame is truncated or has trailing bytes")]
     Length,
 }
 

@@ -72,22 +72,22 @@ pub struct Joined {
 #[non_exhaustive]
 pub enum JoinRefusal {
     /// No such token, or it has been used, or its time is over.
-    #[error("the token is not valid: it is used, expired or of another cluster")]
+    #[error("the token is not valid: it was already used, has expired or belongs to another cluster")]
     BadToken,
     /// The request for a certificate is none.
-    #[error("the certificate request cannot be read")]
+    #[error("invalid certificate request")]
     BadRequest,
     /// The id has been used.
     #[error("the node's id has been used before")]
     IdUsed,
     /// As many members as there may be are there.
-    #[error("the cluster has as many members as it may have")]
+    #[error("the cluster has reached its maximum number of members")]
     TooMany,
     /// The cluster speaks a level that the node does not know.
-    #[error("the cluster speaks a level that this program does not know: it needs a newer one")]
+    #[error("this node does not support the cluster's protocol level: upgrade it to a newer version of Weft")]
     Level,
     /// The cluster cannot decide now: it has no leader, or too much to do. Worth another try.
-    #[error("the cluster cannot decide at the moment")]
+    #[error("the cluster cannot process join requests right now")]
     NotNow,
     /// What was shown is no certificate of a member. Said only to those who show one.
     #[error("the cluster does not know this node: it was removed, or belongs to another cluster")]

@@ -41,7 +41,7 @@ const ENCODING: Configuration<LittleEndian, Varint, Limit<BODY_MEMORY_MAX>> =
 
 /// Bytes that are not what they should be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a message of kind {kind} cannot be read")]
+#[error("malformed message of kind {kind}")]
 pub struct BadBody {
     /// Which kind.
     pub kind: u16,

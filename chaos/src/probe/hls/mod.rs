@@ -37,13 +37,13 @@ pub fn watch(url: &Url) -> Result<Seat, ProbeError> {
             200 => {
                 let text = String::from_utf8_lossy(&answer.body);
                 let playlist = text.lines().find(|line| !line.starts_with('#') && !line.is_empty());
-                let playlist = playlist.ok_or_else(|| wrong("no playlist is named"))?;
+                let playlist = playlist.ok_or_else(|| wrong("no media playlist found"))?;
                 let viewing = Viewing::new(&url.authority, &folder, playlist);
                 let media = Media::Parts(Box::new(viewing));
                 return Ok(Seat { asked_ns, joined_ns: now_ns(), control: Some(stream), keepalive: None, media });
             }
             301 | 302 | 307 | 308 => {
-                let to = answer.location.ok_or_else(|| wrong("a redirection to nowhere"))?;
+                let to = answer.location.ok_or_else(|| wrong("redirect without a valid Location"))?;
                 file = to.rsplit_once('/').map_or(to.as_str(), |(_, file)| file).to_owned();
             }
             status => {
@@ -52,7 +52,7 @@ pub fn watch(url: &Url) -> Result<Seat, ProbeError> {
             }
         }
     }
-    Err(wrong("too many redirections"))
+    Err(wrong("too many redirects"))
 }
 
 struct Answer {
@@ -75,9 +75,9 @@ fn ask(
         {
             return Ok(Answer { status: head.status, location: head.location, body });
         }
-        let count = stream.read(&mut chunk).map_err(ProbeError::io("wait for an answer"))?;
+        let count = stream.read(&mut chunk).map_err(ProbeError::io("wait for response"))?;
         if count == 0 || bytes.len() > ANSWER_MAX {
-            return Err(wrong("the answer is not complete"));
+            return Err(wrong("incomplete response"));
         }
         bytes.extend_from_slice(&chunk[..count]);
     }

@@ -130,7 +130,7 @@ impl Viewing {
     ) -> Result<Option<String>, &'static str> {
         self.buffer.extend_from_slice(bytes);
         if self.buffer.len() > ANSWER_MAX {
-            return Err("an endless answer");
+            return Err("response is too large");
         }
         let Some(head) = Head::parse(&self.buffer) else { return Ok(None) };
         let buffer = std::mem::take(&mut self.buffer);
@@ -139,7 +139,7 @@ impl Viewing {
             return Ok(None);
         };
         if head.status != 200 {
-            return Err("an answer that is none");
+            return Err("malformed HTTP response");
         }
         match self.waiting {
             Waiting::Playlist => self.take_playlist(&String::from_utf8_lossy(&body))?,

@@ -44,7 +44,7 @@ pub(super) fn begin(url: &Url, publish: bool) -> Result<Begun, ProbeError> {
     let mut early = Vec::new();
     while begun.is_none() {
         let mut chunk = [0; 4096];
-        let count = socket.read(&mut chunk).map_err(ProbeError::io("wait for an answer"))?;
+        let count = socket.read(&mut chunk).map_err(ProbeError::io("wait for response"))?;
         if count == 0 {
             return Err(refused(url, publish, "the server closed the connection"));
         }
@@ -60,7 +60,7 @@ pub(super) fn begin(url: &Url, publish: bool) -> Result<Begun, ProbeError> {
                 failed = machine.message(message, &mut events).err();
             });
             if walked.is_err() || failed.is_some() {
-                return Err(refused(url, publish, "an answer that makes no sense"));
+                return Err(refused(url, publish, "malformed response"));
             }
             let mut answers = Vec::new();
             for event in events {

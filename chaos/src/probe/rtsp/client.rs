@@ -158,11 +158,11 @@ impl Client {
 
     fn fill(&mut self) -> Result<(), ProbeError> {
         if self.buffer.len() + self.early.len() > ANSWER_MAX {
-            return Err(self.wrong("answer is too large"));
+            return Err(self.wrong("response is too large"));
         }
         let mut chunk = [0; 16 << 10];
-        match self.stream.read(&mut chunk).map_err(ProbeError::io("read answer"))? {
-            0 => Err(self.wrong("connection closed before the answer")),
+        match self.stream.read(&mut chunk).map_err(ProbeError::io("read response"))? {
+            0 => Err(self.wrong("connection closed before the response")),
             count => {
                 self.buffer.extend_from_slice(&chunk[..count]);
                 Ok(())

@@ -19,7 +19,7 @@ pub fn play(url: &Url, transport: Transport) -> Result<Seat, ProbeError> {
     client.request("OPTIONS", &url, "", "")?;
     let answer = client.request("DESCRIBE", &url, "Accept: application/sdp\r\n", "")?;
     let base = answer.header("content-base").unwrap_or(&url).to_owned();
-    let tracks = sdp::tracks(&answer.body, &base).ok_or_else(|| client.wrong("no H.264 track is described"))?;
+    let tracks = sdp::tracks(&answer.body, &base).ok_or_else(|| client.wrong("the SDP has no H.264 track"))?;
     let media = match transport {
         Transport::Tcp => {
             let video = channel(&mut client, &tracks.video, 0)?;
@@ -65,7 +65,7 @@ pub(super) fn connect(
     answer: &Answer,
     (media, reports): &(UdpSocket, UdpSocket),
 ) -> Result<(), ProbeError> {
-    let ports = answer.transport("server_port").ok_or_else(|| client.wrong("SETUP names no server port"))?;
+    let ports = answer.transport("server_port").ok_or_else(|| client.wrong("the SETUP response has no server port"))?;
     let ip = client.peer().ip();
     media.connect((ip, ports.0)).and_then(|()| reports.connect((ip, ports.1))).map_err(ProbeError::io("connect UDP"))
 }

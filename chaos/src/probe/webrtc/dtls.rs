@@ -144,9 +144,9 @@ impl Association {
     /// The keys, if the other end is the one that it said.
     pub(super) fn keys(&self, expected: Fingerprint) -> Result<Keys> {
         let state = self.endpoint.get_connection_state(self.peer).ok_or("no association")?;
-        let certificate = state.peer_certificates.first().ok_or("the server has shown no certificate")?;
+        let certificate = state.peer_certificates.first().ok_or("the server presented no certificate")?;
         if hash(certificate) != expected {
-            return Err("the server's certificate is not the one of its answer".into());
+            return Err("the server's certificate does not match the fingerprint in its SDP answer".into());
         }
         keys(state, self.identity.provider.as_ref()).map_err(|error| error.to_string())
     }

@@ -94,9 +94,9 @@ impl Asking {
             {
                 return Ok((head, body));
             }
-            let count = self.stream.read(&mut chunk).map_err(ProbeError::io("wait for an answer"))?;
+            let count = self.stream.read(&mut chunk).map_err(ProbeError::io("wait for response"))?;
             if count == 0 || bytes.len() > ANSWER_MAX {
-                return Err(ProbeError::Protocol { peer: self.peer, what: "the answer is not complete" });
+                return Err(ProbeError::Protocol { peer: self.peer, what: "incomplete response" });
             }
             bytes.extend_from_slice(&chunk[..count]);
         }

@@ -148,7 +148,7 @@ pub(super) fn read(sdp: &[u8], peer: IpAddr) -> Result<Answered, String> {
     let mut known = std::collections::HashSet::new();
     candidates.retain(|address| known.insert(*address));
     if candidates.is_empty() {
-        return Err("the answer names no address that can be reached by UDP".into());
+        return Err("the SDP answer has no reachable UDP candidate".into());
     }
     Ok(Answered { description, candidates })
 }

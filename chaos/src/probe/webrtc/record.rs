@@ -46,7 +46,7 @@ pub fn record(url: &Url, offer: Offer<'_>) -> Result<WhipSink, ProbeError> {
         sections.any(|section| section.payloads.iter().any(|payload| payload.payload_type == payload_type))
     };
     if !takes(VIDEO_TYPE) {
-        let what = "the server does not take H.264".into();
+        let what = "the server does not accept H.264".into();
         return Err(ProbeError::Session { peer: session.peer(), what });
     }
     let track = |payload_type, ssrc| Track {

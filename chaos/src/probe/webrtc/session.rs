@@ -135,8 +135,8 @@ impl Joining {
             }
         }
         Err(match refusal {
-            Some(code) => format!("the server refuses our checks with {code}"),
-            None => format!("none of its addresses answers: {candidates:?}"),
+            Some(code) => format!("the server rejected the ICE checks with {code}"),
+            None => format!("no ICE candidate responds: {candidates:?}"),
         })
     }
 
@@ -164,14 +164,14 @@ impl Joining {
             flush(&mut dtls, &self.socket);
             match progress {
                 Progress::Waiting => {}
-                Progress::Closed => return Err("the server has ended DTLS".into()),
+                Progress::Closed => return Err("the server closed the DTLS connection".into()),
                 Progress::Done => {
                     let keys = dtls.keys(answered.description.transport.fingerprint)?;
                     return Ok((dtls, keys));
                 }
             }
         }
-        Err("DTLS comes to no end".into())
+        Err("DTLS handshake timed out".into())
     }
 }
 
@@ -220,7 +220,8 @@ impl Session {
                 Err(_) => {}
             }
         }
-        let what = if self.ended { "the server has ended the session" } else { "there is a session, but no media" };
+        let what =
+            if self.ended { "the server has ended the session" } else { "session established, but no media received" };
         Err(ProbeError::Protocol { peer: self.peer, what })
     }
 

@@ -90,7 +90,7 @@ impl Door {
             JoinAsk::Renew(Renewal { certificate, csr }) => {
                 let answer = match authority.renew(&certificate, &csr, now) {
                     Ok((node, certificate)) if member.knows(node) => {
-                        info!(%node, %from, "the certificate of a member had run out, and is renewed");
+                        info!(%node, %from, "renewed the expired certificate of a member");
                         joined(member, certificate.to_vec())
                     }
                     Ok(_) | Err(IdentityError::BadCertificate) => JoinAnswer::Refused(JoinRefusal::NoMember),
@@ -116,11 +116,11 @@ impl Door {
             };
             let answer = match let_in(&member, request, welcome, now.unix_micros()).await {
                 Ok(()) => {
-                    info!(%node, %from, "a node joins");
+                    info!(%node, %from, "join request accepted");
                     joined(&member, certificate)
                 }
                 Err(refusal) => {
-                    warn!(%node, %from, "a node is not let in: {refusal}");
+                    warn!(%node, %from, "join request refused: {refusal}");
                     JoinAnswer::Refused(refusal)
                 }
             };
@@ -172,7 +172,7 @@ fn complain(notice: Notice) {
             warn!(%address, incarnation, "another process has this node's id: was its data folder copied?");
         }
         Notice::Superseded { by, refusal } => {
-            warn!(%by, %refusal, "a node does not talk to this process: another one has this node's id");
+            warn!(%by, %refusal, "a peer refused the connection: another process has this node's id");
         }
         Notice::Removed { by } => warn!(%by, "this node was removed from the cluster"),
     }

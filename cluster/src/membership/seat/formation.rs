@@ -90,7 +90,7 @@ impl SeatConfig {
                 Err(error @ (JoinError::Unreachable(_) | JoinError::Refused(JoinRefusal::NotNow))) => {
                     let asked = token.addresses.join(", ");
                     self.progress
-                        .waits(&format!("it asks the nodes that its token names ({asked}) to be let in: {error}"));
+                        .waits(&format!("trying to join through the nodes in the join token ({asked}): {error}"));
                     sleep(JOIN_AGAIN).await;
                 }
                 decided => return decided,
@@ -104,7 +104,7 @@ impl SeatConfig {
         let papers = Papers::under(authority, self.state.id, storage.clone(), now).await?;
         let cluster = ClusterId(rand::random());
         self.settle(&storage, cluster, true).await?;
-        info!("this node has a state of its own; the others may join it");
+        info!("starting a cluster from this node's existing data; other nodes can join it");
         let (mesh, output) = self.start_mesh(&papers.current, cluster)?;
         Ok(seat(mesh, output, papers, Welcome::of(&self.way), Joining::Found(self.state.epoch_base)))
     }
@@ -125,7 +125,7 @@ impl SeatConfig {
         let (mesh, output) = self.start_mesh(&papers.current, ClusterId::NONE)?;
         let welcome = Welcome::of(&self.way);
         let key = LeafKey::draw()?;
-        info!(expect, peers = peers.join(", "), "looking for the nodes of the cluster");
+        info!(expect, peers = peers.join(", "), "looking for bootstrap peers");
         loop {
             let (seen, missing) = look(&mesh, peers).await;
             let clustered = seen.iter().find(|(_, (_, cluster))| *cluster != ClusterId::NONE);
@@ -137,13 +137,13 @@ impl SeatConfig {
                         self.settle(&storage, joined.cluster, false).await?;
                         mesh.set_cluster(joined.cluster);
                         greet(&mesh, joined.members.clone());
-                        self.progress.over("the cluster has let this node in");
+                        self.progress.over("joined the cluster");
                         return Ok(seat(mesh, output, papers, welcome, Joining::LetIn).among(joined.members));
                     }
                     Err(error @ JoinError::Refused(refusal)) if refusal != JoinRefusal::NotNow => {
                         return Err(error.into());
                     }
-                    Err(error) => self.progress.waits(&format!("the cluster at {address} is to let it in: {error}")),
+                    Err(error) => self.progress.waits(&format!("trying to join the cluster at {address}: {error}")),
                 }
             } else if seen.len() >= expect && is_founder(self.state.id, &seen) {
                 let cluster = ClusterId(rand::random());
@@ -154,7 +154,7 @@ impl SeatConfig {
                 self.settle(&storage, cluster, true).await?;
                 mesh.set_cluster(cluster);
                 greet(&mesh, members.clone());
-                self.progress.over("all nodes are here; this one founds the cluster");
+                self.progress.over("all expected nodes found; this node bootstraps the cluster");
                 let joining = Joining::Found(self.state.epoch_base);
                 return Ok(seat(mesh, output, papers, welcome, joining).among(members));
             } else {
@@ -188,16 +188,18 @@ async fn look(mesh: &Mesh, peers: &[String]) -> (Seen, Vec<(String, Refusal)>) {
 /// For whom a node waits, in words.
 fn waits_for(expect: usize, seen: &Seen, missing: &[(String, Refusal)]) -> String {
     let reason = |refusal: &Refusal| match refusal {
-        Refusal::Certificate => "has another secret (`cluster.bootstrap.secretFile`), or other keys".to_owned(),
+        Refusal::Certificate => "has a different secret (`cluster.bootstrap.secretFile`) or different keys".to_owned(),
         Refusal::Deadline | Refusal::Handshake => "does not answer".to_owned(),
         refusal => refusal.to_string(),
     };
     let missing: Vec<String> =
         missing.iter().map(|(address, refusal)| format!("{address} {}", reason(refusal))).collect();
     match missing.as_slice() {
-        [] if seen.len() >= expect => "all nodes are here, and another one founds the cluster".to_owned(),
-        [] => format!("{} of {expect} nodes are here; `cluster.bootstrap.peers` names no others", seen.len()),
-        missing => format!("{} of {expect} nodes are here; {}", seen.len(), missing.join("; ")),
+        [] if seen.len() >= expect => {
+            "all expected nodes found; waiting for another node to bootstrap the cluster".to_owned()
+        }
+        [] => format!("{} of {expect} nodes found; `cluster.bootstrap.peers` lists no others", seen.len()),
+        missing => format!("{} of {expect} nodes found; {}", seen.len(), missing.join("; ")),
     }
 }
 
@@ -218,7 +220,8 @@ mod tests {
         let missing = [("b:1".to_owned(), Refusal::Deadline), ("c:1".to_owned(), Refusal::Certificate)];
         assert_eq!(
             waits_for(3, &seen, &missing),
-            "1 of 3 nodes are here; b:1 does not answer; c:1 has another secret (`cluster.bootstrap.secretFile`), or other keys"
+            "1 of 3 nodes found; b:1 does not answer; c:1 has a different secret (`cluster.bootstrap.secretFile`) or \
+             different keys"
         );
     }
 }

@@ -102,15 +102,15 @@ pub enum SeatError {
     Join(#[from] JoinError),
     /// It is a member whose certificate is not good any more, and nobody gives it another one.
     #[error(
-        "this node has no valid certificate any more ({0}). If it is still a member, start it once with \
-         `weft --join TOKEN`, a token of `weft cluster token`; if it was removed, give it a new data folder as well"
+        "this node no longer has a valid certificate ({0}). If it is still a member, start it once with `weft --join \
+         TOKEN`, using a token from `weft cluster token`; if it was removed, give it a new data folder as well"
     )]
     Papers(JoinError),
     /// A step of a change of keys without the one before.
-    #[error("the step before is missing")]
+    #[error("the previous step of the key rotation is missing")]
     NoStep,
     /// Keys and certificates are not in order.
-    #[error("cannot prove who this node is: {0}")]
+    #[error("cannot set up this node's certificate: {0}")]
     Identity(#[from] IdentityError),
     /// The disk or the network.
     #[error("{0}")]
@@ -119,10 +119,10 @@ pub enum SeatError {
     #[error("{0}")]
     Start(#[from] StartError),
     /// Clusters never merge.
-    #[error("this node has a state of its own and cannot join another cluster with it: give it a new data folder")]
+    #[error("this node already has data and cannot join another cluster: give it a new data folder")]
     HasData,
     /// A cluster needs a disk.
-    #[error("a node of a cluster must be able to write its data folder")]
+    #[error("a cluster node needs a writable data folder")]
     NoDisk,
 }
 
@@ -203,7 +203,7 @@ impl SeatConfig {
         let papers = Papers::draw(self.state.id, storage.clone(), now).await?;
         let cluster = ClusterId(rand::random());
         self.settle(&storage, cluster, true).await?;
-        info!("this node founds a cluster");
+        info!("bootstrapping a new cluster");
         let (mesh, output) = self.start_mesh(&papers.current, cluster)?;
         Ok(seat(mesh, output, papers, None, Joining::Found(self.state.epoch_base)))
     }
@@ -215,7 +215,7 @@ impl SeatConfig {
         files::keep_members(&storage, &joined.members).await?;
         self.settle(&storage, joined.cluster, false).await?;
         files::forget_waiting_key(&self.folder);
-        self.progress.over("the cluster has let this node in");
+        self.progress.over("joined the cluster");
         let (mesh, output) = self.start_mesh(&papers.current, joined.cluster)?;
         greet(&mesh, joined.members.clone());
         Ok(seat(mesh, output, papers, None, Joining::LetIn).among(joined.members))

@@ -37,16 +37,16 @@ pub(in crate::membership) type Orders = mpsc::Sender<Order>;
 #[non_exhaustive]
 pub enum RekeyError {
     /// The node is alone: others have no keys of it.
-    #[error("this node is in no cluster")]
+    #[error("this node is not in a cluster")]
     Alone,
     /// A member that is away would be locked out.
-    #[error("{0} is not there: start it, or remove it from the cluster first")]
+    #[error("{0} is unreachable: start it, or remove it from the cluster first")]
     Away(String),
     /// A member has not made a step.
-    #[error("{0} has not taken the new keys; the old ones count still. Try it again")]
+    #[error("{0} has not installed the new keys; the old keys are still valid. Try again")]
     Unfinished(String),
     /// No keys could be drawn.
-    #[error("cannot draw new keys: {0}")]
+    #[error("cannot generate new keys: {0}")]
     Keys(String),
 }
 
@@ -80,7 +80,7 @@ impl Papers {
             Rekey::Finish => {
                 self.trust_nobody_else().await?;
                 if core::mem::take(&mut coming.is_new) {
-                    info!("the cluster has other keys, and the old ones count for nothing");
+                    info!("cluster keys rotated; the old keys are no longer valid");
                 }
                 Ok(Vec::new())
             }
@@ -115,7 +115,7 @@ impl Member<Link> {
         }
         let members = self.all_members()?;
         if members.len() != count {
-            return Err(RekeyError::Unfinished("a node that has joined meanwhile".into()));
+            return Err(RekeyError::Unfinished("a node that joined during the rotation".into()));
         }
         for node in members {
             self.order(node, &own, Rekey::Finish).await?;
@@ -149,7 +149,7 @@ impl Member<Link> {
         }
         let name = self.consensus().state().read().members().get(node).map(|member| member.facts.name.clone());
         let name = name.unwrap_or_else(|| node.to_string());
-        warn!(node = name, "a member has not taken the cluster's new keys");
+        warn!(node = name, "a member has not installed the new cluster keys");
         Err(RekeyError::Unfinished(name))
     }
 }

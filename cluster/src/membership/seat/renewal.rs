@@ -36,7 +36,7 @@ impl SeatConfig {
                 let renewed = self.renewed(&trusted, expired.as_ref(), &storage, facts).await?;
                 let papers = Papers::of(renewed.leaf, renewed.authority, storage.clone()).await?;
                 files::keep_members(&storage, &renewed.members).await?;
-                self.progress.over("this node has another certificate, and goes on in its cluster");
+                self.progress.over("received a new node certificate; rejoining the cluster");
                 Ok(papers)
             }
         }
@@ -56,8 +56,8 @@ impl SeatConfig {
         addresses.extend(leads.cloned().collect::<Vec<_>>());
         warn!(
             nodes = addresses.join(", "),
-            "this node's certificate {}; asking the other nodes for another one",
-            if expired.is_some() { "has run out" } else { "is damaged" }
+            "this node's certificate {}; requesting a new one from the other nodes",
+            if expired.is_some() { "has expired" } else { "is damaged" }
         );
         let invitation = match &self.way {
             Way::Bootstrap { secret, .. } => Some(formation::invitation(secret, trusted.hash(), addresses.clone())),
@@ -75,7 +75,8 @@ impl SeatConfig {
             }
             match answer {
                 Err(error) if is_passing(&error) => {
-                    self.progress.waits(&format!("it asks {} for another certificate: {error}", addresses.join(", ")));
+                    self.progress
+                        .waits(&format!("requesting a new certificate from {}: {error}", addresses.join(", ")));
                     sleep(AGAIN).await;
                 }
                 Err(error) => return Err(SeatError::Papers(error)),

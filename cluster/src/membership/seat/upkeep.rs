@@ -45,7 +45,7 @@ impl Papers {
                         mesh.dismiss_guests();
                     }
                     let refused = |error: SeatError| {
-                        warn!("cannot take the cluster's new keys: {error}");
+                        warn!("cannot install the new cluster keys: {error}");
                         Response::Unable(())
                     };
                     // Who asked may have gone.
@@ -58,7 +58,7 @@ impl Papers {
             if let Some(error) = &error
                 && failed != Some(error.clone())
             {
-                warn!("cannot renew this node's papers, and will try again: {error}");
+                warn!("cannot renew the node certificate, will retry: {error}");
             }
             failed = error;
         }
@@ -72,7 +72,7 @@ impl Papers {
             && let Some(pem) = authority_key(mesh, leader).await
         {
             self.take_authority(Authority::from_key_pem(pem.as_bytes())?).await?;
-            info!("this node votes, and can let others in");
+            info!("this node is a voter and can accept join requests");
         }
         if self.leaf.is_due(member.wall()) {
             let key = LeafKey::draw()?;
@@ -85,7 +85,7 @@ impl Papers {
             };
             if let Some(certificate) = certificate {
                 self.renew(key.certified(certificate.into())?).await?;
-                info!("this node's certificate is renewed");
+                info!("node certificate renewed");
             }
         }
         Ok(())

@@ -137,7 +137,7 @@ impl Faults {
         }
         table.last += 1;
         let number = table.last;
-        tracing::warn!(number, target = ?lease.target, way = ?lease.way, fault = ?lease.fault, seed, ?lasts, "a fault is injected");
+        tracing::warn!(number, target = ?lease.target, way = ?lease.way, fault = ?lease.fault, seed, ?lasts, "network fault injected");
         table.leases.insert(number, Active { lease, links: BTreeMap::new() });
         drop(table);
         self.has_changed();

@@ -87,7 +87,7 @@ async fn without_a_certificate_nothing_is_read() {
     let mut config = tls::newcomer(a.identity.authority().hash()).unwrap();
     config.alpn_protocols = vec![CONTROL_PROTOCOLS[0].as_bytes().to_vec()];
     let connection = connect(&a, config).await.unwrap();
-    assert!(closed(&connection).await.contains("showed no certificate"));
+    assert!(closed(&connection).await.contains("presented no certificate"));
     assert_eq!(a.mesh.refusals()[&Refusal::NoCertificate], 1);
     // Nor with another protocol.
     let mut config = tls::newcomer(a.identity.authority().hash()).unwrap();
@@ -103,10 +103,10 @@ async fn hellos_that_are_wrong_are_refused_with_the_reason() {
     let cases = [
         (hello(3), "no valid certificate"),
         (Hello { cluster: ClusterId([2; 16]), ..hello(2) }, "belongs to another cluster"),
-        (Hello { level_min: 5, level_max: 6, ..hello(2) }, "speaks no level"),
-        (Hello { incarnation: 0, ..hello(2) }, "earlier process"),
+        (Hello { level_min: 5, level_max: 6, ..hello(2) }, "no common protocol level"),
+        (Hello { incarnation: 0, ..hello(2) }, "old process"),
         (hello(2), "second process"),
-        (Hello { purpose: Purpose::Lifeline, ..hello(2) }, "does not speak this language"),
+        (Hello { purpose: Purpose::Lifeline, ..hello(2) }, "does not speak Weft's cluster protocol"),
     ];
     for (hello, reason) in cases {
         let connection = with_identity(&a, &mine).await.unwrap();
@@ -118,7 +118,7 @@ async fn hellos_that_are_wrong_are_refused_with_the_reason() {
         let connection = with_identity(&a, &mine).await.unwrap();
         say(&connection, &bytes).await;
         let said = closed(&connection).await;
-        assert!(said.contains("does not speak this language"), "{said}");
+        assert!(said.contains("does not speak Weft's cluster protocol"), "{said}");
     }
     let connection = with_identity(&a, &identity(&ours, &ours, 1, now())).await.unwrap();
     say(&connection, &Greeting::Hello(hello(1)).encode()).await;
@@ -143,7 +143,7 @@ async fn a_hello_that_never_comes_is_not_waited_for() {
         }
     };
     let said = tokio::select! { said = closed(&connection) => said, () = alive => unreachable!() };
-    assert!(said.contains("said nothing in time"), "{said}");
+    assert!(said.contains("did not respond in time"), "{said}");
     let silent = TcpStream::connect(a.mesh.address()).await.unwrap();
     until("refused", || a.mesh.refusals()[&Refusal::Deadline] == 2).await;
     drop(silent);

@@ -139,7 +139,7 @@ async fn what_is_no_wish_to_join_is_cut_and_counted() {
         let (mut send, _receive) = connection.open_bi().await.unwrap();
         let _ = send.write_all(&bytes).await;
         let _ = send.finish();
-        assert!(closed(&connection).await.contains("cannot be read"));
+        assert!(closed(&connection).await.contains("malformed request"));
         assert_eq!(a.mesh.refusals()[&Refusal::BadRequest], number as u64 + 1);
         // It may not open a second stream, nor send what is not asked for.
         assert!(connection.open_uni().await.is_err());

@@ -21,7 +21,7 @@ pub(in crate::app) fn begin(loaded: &Loaded, cluster: &Cluster, agrees: &watch::
         Some((revision, Some(document))) => (revision, document),
         Some((revision, None)) => {
             // Not in force, so that nobody builds a change upon it.
-            error!(revision, "the configuration cannot be read: this node goes on with its file");
+            error!(revision, "cannot read the stored configuration: using this node's file");
             (0, Document::default())
         }
         None => (0, Document::default()),
@@ -30,7 +30,7 @@ pub(in crate::app) fn begin(loaded: &Loaded, cluster: &Cluster, agrees: &watch::
     let is_new = |warning: &&Problem| !loaded.warnings.iter().any(|known| known.message == warning.message);
     effective.warnings.iter().filter(is_new).for_each(|warning| warn!("{warning}"));
     if !effective.document.edits.is_empty() {
-        info!(revision, "edits of the API lie over the file");
+        info!(revision, "changes made through the API override the configuration file");
     }
     effective
 }
@@ -52,8 +52,8 @@ impl Node {
         });
         match made.await {
             Ok(Some(effective)) => self.take_agreed(effective),
-            Ok(None) => error!(revision, "the configuration cannot be read: the one before stays in force"),
-            Err(error) => error!(revision, "the configuration is not taken: {error}"),
+            Ok(None) => error!(revision, "cannot read the configuration revision: keeping the previous one"),
+            Err(error) => error!(revision, "configuration revision not applied: {error}"),
         }
     }
 
@@ -68,12 +68,12 @@ impl Node {
             what = write.what,
             changed =
                 changed.iter().map(|changed| changed.key.as_str()).take(LOGGED_MAX).collect::<Vec<_>>().join(", "),
-            "the configuration has another revision"
+            "applying configuration revision"
         );
         if self.effective.config.protocol_keys != effective.config.protocol_keys {
             match self.prepare(&effective.config) {
                 Ok(prepared) => self.commit(&effective.config, prepared),
-                Err(failure) => error!("the doors go on as they were: {failure}"),
+                Err(failure) => error!("the protocol servers keep their previous settings: {failure}"),
             }
         }
         self.put_in_force(effective);
@@ -89,13 +89,14 @@ impl Node {
             return;
         }
         let file = self.effective.local.file.as_ref();
-        let file = file.map_or_else(|| "what this node was started with".to_owned(), |file| file.display().to_string());
+        let file =
+            file.map_or_else(|| "this node's startup configuration".to_owned(), |file| file.display().to_string());
         let keys = differs.iter().map(|one| one.key.as_str()).take(LOGGED_MAX).collect::<Vec<_>>().join(", ");
         warn!(
             revision = self.effective.revision,
             count = differs.len(),
-            "{file} differs from the configuration of the cluster and is not applied, in {keys}; \
-             `weft config import` takes it"
+            "{file} differs from the configuration of the cluster in {keys} and is not applied; run `weft config \
+             import` to apply it"
         );
     }
 }

@@ -33,7 +33,7 @@ pub(in crate::app) async fn import(configuration: Arc<Configuration>) {
             let asked = Asked { expected: Some(in_force.revision), ..Asked::default() };
             let edit = Edit::Import(format!("{name} at formation"), in_force.shared.clone());
             match ConfigSource::write(&*configuration, edit, asked).await {
-                Ok(written) => info!(revision = written.revision, "the cluster's configuration is that of {name}"),
+                Ok(written) => info!(revision = written.revision, "cluster configuration imported from {name}"),
                 Err(error) => debug!(%error, "the configuration could not be imported"),
             }
         }

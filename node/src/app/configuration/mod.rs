@@ -101,7 +101,9 @@ impl Configuration {
         let made = tokio::task::spawn_blocking(newest).await;
         // What cannot be read is not nothing: a change of it would do away with all the rest.
         made.map_err(|error| ConfigError::Internal(error.to_string()))?.ok_or_else(|| {
-            ConfigError::Unavailable(format!("this node cannot read revision {revision}: it may need a newer program"))
+            ConfigError::Unavailable(format!(
+                "this node cannot read revision {revision}: it may need a newer version of Weft"
+            ))
         })
     }
 
@@ -149,7 +151,7 @@ impl Configuration {
                 // Somebody else was first, or this was agreed already and the answer lost: the next round tells.
                 Ok((_, Answer::Refused(Refusal::OtherRevision(_)))) => {}
                 Ok((_, answer)) => {
-                    return Err(ConfigError::Internal(format!("the configuration is not agreed: {answer}")));
+                    return Err(ConfigError::Internal(format!("the configuration change was not committed: {answer}")));
                 }
                 Err(error) => return Err(unavailable(error, true)),
             }
@@ -172,7 +174,7 @@ impl Configuration {
         match tokio::time::timeout(IN_FORCE_WITHIN, in_force).await {
             Ok(Ok(_)) => Ok(written),
             _ => Err(ConfigError::Unavailable(format!(
-                "agreed as revision {}, but not yet in force on this node",
+                "committed as revision {}, but not yet applied on this node",
                 written.revision
             ))),
         }
@@ -198,13 +200,12 @@ fn agreed(state: &State) -> Option<(u64, String)> {
 
 fn too_large(bytes: usize) -> ConfigError {
     let most = DOCUMENT_BYTES_MAX >> 20;
-    ConfigError::Edit(EditError::Invalid(format!(
-        "the configuration would have {bytes} bytes; the nodes share {most} MB at most"
-    )))
+    ConfigError::Edit(EditError::Invalid(format!("the configuration would have {bytes} bytes; the limit is {most} MB")))
 }
 
 fn unavailable(error: ProposeError, asked: bool) -> ConfigError {
-    let after = if asked { "; whether the change is made will show when there is one" } else { ": nothing is changed" };
+    let after =
+        if asked { "; the change may still be applied when the quorum returns" } else { ": nothing is changed" };
     match error {
         ProposeError::NoQuorum => ConfigError::Unavailable(format!("no quorum{after}")),
         error => ConfigError::Unavailable(error.to_string()),

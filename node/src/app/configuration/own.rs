@@ -40,8 +40,8 @@ impl Edits {
     fn put_aside(&self) {
         let (file, aside) = (self.folder.join(FILE), self.folder.join(format!("{FILE}.unused")));
         match std::fs::rename(&file, &aside) {
-            Ok(()) => warn!("they are kept in {}", aside.display()),
-            Err(error) => error!("they cannot be put aside: {error}"),
+            Ok(()) => warn!("the unused API changes were moved to {}", aside.display()),
+            Err(error) => error!("cannot rename the file of unused API changes: {error}"),
         }
     }
 
@@ -64,7 +64,7 @@ pub(in crate::app) fn read(loaded: Loaded, source: &mut LoadSource) -> Loaded {
         Ok(edits) if edits.is_empty() => return loaded,
         Ok(edits) => edits,
         Err(error) => {
-            error!("the edits of the API cannot be read, and have no effect: {error}");
+            error!("cannot read the saved API changes, ignoring them: {error}");
             kept.put_aside();
             return loaded;
         }
@@ -77,7 +77,7 @@ pub(in crate::app) fn read(loaded: Loaded, source: &mut LoadSource) -> Loaded {
         }
         Err(errors) => {
             errors.0.iter().for_each(|problem| error!("{problem}"));
-            error!("edits of the API do not go together with the file, and have no effect");
+            error!("the saved API changes conflict with the configuration file and are ignored");
             kept.put_aside();
             loaded
         }
@@ -110,12 +110,12 @@ impl Node {
         match tokio::task::spawn_blocking(move || kept.keep(&edits)).await.map_err(internal)? {
             Ok(()) => {}
             Err(error) if super::super::start::is_read_only(&error) || error.kind() == io::ErrorKind::NotFound => {
-                warn!("the data folder cannot be written ({error}): the edit is lost when the node ends");
+                warn!("the data folder cannot be written ({error}): the change is lost when the node stops");
             }
-            Err(error) => return Err(ConfigError::Internal(format!("the edit cannot be kept: {error}"))),
+            Err(error) => return Err(ConfigError::Internal(format!("cannot save the change: {error}"))),
         }
         self.source = source;
-        self.take(effective, prepared, "edit of the API");
+        self.take(effective, prepared, "API change");
         Ok(())
     }
 }

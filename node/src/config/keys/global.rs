@@ -7,16 +7,16 @@ use super::Kind::{
 use super::{DAY, Key, key};
 
 pub(super) static GENERAL: &[Key] = &[
-    key("logLevel", Choice(&["error", "warn", "info", "debug"]), "info", "How much is logged.").served(),
+    key("logLevel", Choice(&["error", "warn", "info", "debug"]), "info", "Log verbosity.").served(),
     key("logDestinations", Choices(&["stdout", "file", "syslog"]), "[stdout]", "Where the log goes (syslog: not yet).")
         .served()
         .at_restart(),
-    key("logStructured", Bool, "no", "One JSON object a line instead of text.").served().at_restart(),
+    key("logStructured", Bool, "no", "Log one JSON object per line instead of text.").served().at_restart(),
     key("logFile", Text, "mediamtx.log", "The log file, when `logDestinations` has `file`.").served().at_restart(),
     key("sysLogPrefix", Text, "mediamtx", "The name in the system log."),
     key("dumpPackets", Bool, "no", "Write all packets to disk."),
-    key("readTimeout", Duration(1, DAY), "10s", "A peer that sends nothing for so long is dropped.").served(),
-    key("writeTimeout", Duration(1, DAY), "10s", "A peer that takes nothing for so long is dropped.").served(),
+    key("readTimeout", Duration(1, DAY), "10s", "Disconnect a peer that sends nothing for this long.").served(),
+    key("writeTimeout", Duration(1, DAY), "10s", "Disconnect a peer that accepts no data for this long.").served(),
     key(
         "writeQueueSize",
         PowerOfTwo,
@@ -24,10 +24,15 @@ pub(super) static GENERAL: &[Key] = &[
         "Packets queued for a reader. Weft bounds bytes and age instead: `groupMaxBytes`, `groupMaxAge`.",
     ),
     key("udpMaxPayloadSize", Int(64, 1472), "1452", "Largest UDP payload sent.").served(),
-    key("udpReadBufferSize", Int(0, 1 << 30), "0", "Receive buffer of UDP sockets in bytes; 0 leaves the system's.")
-        .served(),
+    key(
+        "udpReadBufferSize",
+        Int(0, 1 << 30),
+        "0",
+        "Receive buffer of UDP sockets in bytes; 0 keeps the system default.",
+    )
+    .served(),
     key("runOnConnect", Text, "", "A command run when a client connects."),
-    key("runOnConnectRestart", Bool, "no", "Run it again when it ends."),
+    key("runOnConnectRestart", Bool, "no", "Restart the command when it exits."),
     key("runOnDisconnect", Text, "", "A command run when a client disconnects."),
 ];
 
@@ -36,7 +41,7 @@ pub(super) static WEFT: &[Key] = &[
         "mode",
         Choice(&["standalone", "cluster", "witness"]),
         "standalone",
-        "Alone, with others, or only voting; with a `cluster` section `cluster`.",
+        "Run standalone, in a cluster, or as a witness that only votes; `cluster` if there is a `cluster` section.",
     )
     .served()
     .at_restart(),
@@ -52,35 +57,51 @@ pub(super) static WEFT: &[Key] = &[
     .at_restart(),
     key("groupMaxBytes", Size, "32M", "A group of pictures that grows beyond this is cut.").served(),
     key("groupMaxAge", Duration(100, DAY), "20s", "A group of pictures that lasts longer than this is cut.").served(),
-    key("startMaxBytes", Size, "8M", "The most that a new reader is sent at once to start with a whole group.")
+    key("startMaxBytes", Size, "8M", "Maximum size of the cached group of pictures that a new reader starts with.")
         .served(),
-    key("startMaxAge", Duration(0, DAY), "20s", "The oldest group that a new reader is started with.").served(),
-    key("chaos", Bool, "no", "Faults between nodes may be injected through the API, for drills: `/cluster/faults`.")
-        .served()
-        .at_restart(),
-    key("cluster", Section(CLUSTER), "", "This node's place in a cluster.").at_restart().served(),
+    key(
+        "startMaxAge",
+        Duration(0, DAY),
+        "20s",
+        "Maximum age of the cached group of pictures that a new reader starts with.",
+    )
+    .served(),
+    key(
+        "chaos",
+        Bool,
+        "no",
+        "Allow injecting network faults between nodes through the API, for drills: `/cluster/faults`.",
+    )
+    .served()
+    .at_restart(),
+    key("cluster", Section(CLUSTER), "", "Cluster settings of this node.").at_restart().served(),
 ];
 
 /// The `cluster:` section.
 pub static CLUSTER: &[Key] = &[
     key("node", Text, "", "The node's name; the host name by default.").served(),
     key("zone", Text, "", "Rack, site or region.").served(),
-    key("address", Address, ":8700", "Control, join and lifeline (UDP and TCP); media relays on the next port (UDP).")
-        .served(),
-    key("advertise", Text, "", "What other nodes dial; `address` by default.").served(),
+    key(
+        "address",
+        Address,
+        ":8700",
+        "Listen address for control, join and lifeline (UDP and TCP); media relays use the next port (UDP).",
+    )
+    .served(),
+    key("advertise", Text, "", "The address that other nodes connect to; `address` by default.").served(),
     key(
         "peers",
         Texts,
         "[]",
-        "Addresses of other nodes. They are looked for there too when they are not where they were, as are those of `bootstrap`.",
+        "Addresses of other nodes, tried like those of `bootstrap` when a member is not at its last known address.",
     )
     .served(),
-    key("publicHost", Text, "", "The host that clients are told.").served(),
+    key("publicHost", Text, "", "The host name under which clients reach this node.").served(),
     key(
         "heartbeat",
         Duration(10, 5_000),
         "40ms",
-        "How often the leader says that it lives. Unset, at least the measured round trip between the nodes.",
+        "Interval of the Raft leader's heartbeats. If unset, at least the measured round trip between the nodes.",
     )
     .alike()
     .served(),
@@ -88,7 +109,7 @@ pub static CLUSTER: &[Key] = &[
         "electionTimeout",
         Duration(50, 50_000),
         "200ms",
-        "How long a silent leader is followed; at least four heartbeats. Unset, five of those that are measured.",
+        "Time without a heartbeat before an election; at least four heartbeats. If unset, five measured heartbeats.",
     )
     .alike()
     .served(),
@@ -96,7 +117,7 @@ pub static CLUSTER: &[Key] = &[
         "suspectAfter",
         Duration(100, 60_000),
         "300ms",
-        "A node that is not heard of for so long is suspect. Unset, at least two measured round trips.",
+        "A node that is silent for this long is suspect. If unset, at least two measured round trips.",
     )
     .alike()
     .served(),
@@ -104,23 +125,35 @@ pub static CLUSTER: &[Key] = &[
         "downAfter",
         Duration(200, 120_000),
         "600ms",
-        "After so long an observer says that a node is down. Unset, at least four measured round trips.",
+        "A node that is silent for this long is reported as down. If unset, at least four measured round trips.",
     )
     .alike()
     .served(),
-    key("claimTimeout", Duration(100, 60_000), "3s", "How long a publisher waits for the nodes to agree.")
-        .alike()
-        .served(),
-    key("voterReplaceAfter", Duration(1_000, DAY), "10m", "How long a dead node keeps its vote.").alike().served(),
+    key(
+        "claimTimeout",
+        Duration(100, 60_000),
+        "3s",
+        "How long a publisher waits for the cluster to commit its claim of a path.",
+    )
+    .alike()
+    .served(),
+    key(
+        "voterReplaceAfter",
+        Duration(1_000, DAY),
+        "10m",
+        "How long a voter may be down before another node replaces it.",
+    )
+    .alike()
+    .served(),
     key(
         "relayLatencyMax",
         Duration(50, 10_000),
         "500ms",
-        "Between nodes, media older than this gives way to the next group, where a connection cannot carry all.",
+        "A congested relay drops media older than this and continues with the next group of pictures.",
     )
     .alike()
     .served(),
-    key("join", Secret, "", "A token of `weft cluster token`, with which a node that is in no cluster joins one.")
+    key("join", Secret, "", "A join token from `weft cluster token`; used if the node is not in a cluster yet.")
         .served(),
     key("bootstrap", Section(BOOTSTRAP), "", "How a new cluster forms.").served(),
 ];
@@ -136,7 +169,7 @@ const OPEN_MEDIA: &str = "[{user: any, permissions: [{action: publish}, {action:
     {user: any, ips: ['127.0.0.1', '::1'], permissions: [{action: api}, {action: metrics}, {action: pprof}]}]";
 
 pub(super) static AUTH: &[Key] = &[
-    key("authMethod", Choice(&["internal", "http", "jwt"]), "internal", "Who decides what users may do.").shared(),
+    key("authMethod", Choice(&["internal", "http", "jwt"]), "internal", "Authentication method.").shared(),
     key(
         "authInternalUsers",
         Records(&["user", "pass", "ips", "permissions"]),
@@ -144,19 +177,19 @@ pub(super) static AUTH: &[Key] = &[
         "Users and permissions. By default everybody may publish and read; API and metrics only from this machine.",
     )
     .shared(),
-    key("authHTTPAddress", Secret, "", "URL that is asked, for `http`.").shared(),
+    key("authHTTPAddress", Secret, "", "URL of the authentication server, for `http`.").shared(),
     key("authHTTPFingerprint", Text, "", "Fingerprint of that server's certificate.").shared(),
-    key("authHTTPExclude", Records(&["action", "path"]), "[]", "Actions that need no question.").shared(),
-    key("authJWTJWKS", Text, "", "URL of the keys, for `jwt`.").shared(),
+    key("authHTTPExclude", Records(&["action", "path"]), "[]", "Actions that skip HTTP authentication.").shared(),
+    key("authJWTJWKS", Text, "", "URL of the JWKS, for `jwt`.").shared(),
     key("authJWTJWKSFingerprint", Text, "", "Fingerprint of that server's certificate.").shared(),
     key("authJWTClaimKey", Text, "mediamtx_permissions", "The claim that holds the permissions.").shared(),
     key("authJWTExclude", Records(&["action", "path"]), "[]", "Actions that need no token.").shared(),
-    key("authJWTIssuer", Text, "", "The issuer that is asked for.").shared(),
-    key("authJWTAudience", Text, "", "The audience that is asked for.").shared(),
+    key("authJWTIssuer", Text, "", "Required issuer of tokens.").shared(),
+    key("authJWTAudience", Text, "", "Required audience of tokens.").shared(),
 ];
 
 pub(super) static PATHS: &[Key] = &[
-    key("pathDefaults", PathKeys, "", "What every path has unless it says otherwise.").shared().served(),
+    key("pathDefaults", PathKeys, "", "Default settings of every path.").shared().served(),
     key(
         "paths",
         Paths,

@@ -21,26 +21,43 @@ pub(super) static SOURCE: &[Key] = &[
     .shared()
     .served(),
     key("sourceOnDemand", Bool, "no", "Pull the source only while somebody reads.").shared().served(),
-    key("sourceOnDemandStartTimeout", Duration(1, DAY), "10s", "How long readers wait for it.").shared().served(),
-    key("sourceOnDemandCloseAfter", Duration(0, CENTURY), "10s", "How long it stays without readers.")
-        .shared()
-        .served(),
-    key("maxReaders", Int(0, i64::MAX), "0", "Most readers at a time; 0 is no limit.").shared().served(),
-    key("srtReadPassphrase", Secret, "", "What SRT readers must know; 10 to 79 characters.").shared(),
-    key("useAbsoluteTimestamp", Bool, "no", "Keep the times that the source sends.").shared(),
-    key("overridePublisher", Bool, "yes", "A new publisher replaces the one that is there.").shared().served(),
-    key("srtPublishPassphrase", Secret, "", "What SRT publishers must know; 10 to 79 characters.").shared(),
+    key(
+        "sourceOnDemandStartTimeout",
+        Duration(1, DAY),
+        "10s",
+        "How long readers wait for an on-demand source to start.",
+    )
+    .shared()
+    .served(),
+    key(
+        "sourceOnDemandCloseAfter",
+        Duration(0, CENTURY),
+        "10s",
+        "How long it keeps running after the last reader has left.",
+    )
+    .shared()
+    .served(),
+    key("maxReaders", Int(0, i64::MAX), "0", "Maximum number of readers; 0 is no limit.").shared().served(),
+    key("srtReadPassphrase", Secret, "", "Passphrase for SRT readers; 10 to 79 characters.").shared(),
+    key("useAbsoluteTimestamp", Bool, "no", "Keep the source's absolute timestamps.").shared(),
+    key("overridePublisher", Bool, "yes", "A new publisher replaces the current one.").shared().served(),
+    key("srtPublishPassphrase", Secret, "", "Passphrase for SRT publishers; 10 to 79 characters.").shared(),
     key("alwaysAvailable", Bool, "no", "The path can be read even without a publisher.").shared(),
     key(
         "alwaysAvailableTracks",
         Records(&["codec", "sampleRate", "channelCount", "muLaw"]),
         "[]",
-        "The tracks it then has.",
+        "Tracks of the path while it has no publisher.",
     )
     .shared(),
-    key("alwaysAvailableFile", Text, "", "The file it then plays.").shared(),
-    key("forward", Records(&["dest", "destFingerprint", "whipBearerToken"]), "[]", "Send the stream on to these.")
-        .shared(),
+    key("alwaysAvailableFile", Text, "", "File to play while the path has no publisher.").shared(),
+    key(
+        "forward",
+        Records(&["dest", "destFingerprint", "whipBearerToken"]),
+        "[]",
+        "Destinations to forward the stream to.",
+    )
+    .shared(),
 ];
 
 pub(super) static WEFT: &[Key] = &[
@@ -48,7 +65,7 @@ pub(super) static WEFT: &[Key] = &[
         "sourceExclusive",
         Bool,
         "no",
-        "Pull the source only while the node is part of a quorum: never from two at once.",
+        "Pull the source only while the node is part of a quorum, so that two nodes never pull it at once.",
     )
     .shared()
     .served(),
@@ -59,16 +76,21 @@ pub(super) static WEFT: &[Key] = &[
         "readerStart",
         Choice(&["automatic", "whole", "quick", "live"]),
         "automatic",
-        "How readers over RTSP and RTMP begin: with the newest group whole, at once and squeezed to the live edge, or with the next one.",
+        "Where RTSP and RTMP readers start: at the latest keyframe, catching up to live, or at the next keyframe.",
     )
     .shared()
     .served(),
     key("standby", Bool, "no", "A second publisher waits until the active one fails, instead of replacing it.")
         .shared()
         .served(),
-    key("standbyReturn", Bool, "no", "A publisher of a better rank gets the path back once it has been well for 5 s.")
-        .shared()
-        .served(),
+    key(
+        "standbyReturn",
+        Bool,
+        "no",
+        "A publisher with a better rank gets the path back once it has been healthy for 5 s.",
+    )
+    .shared()
+    .served(),
     key("logKeep", Duration(0, DAY), "4s", "How much media the stream's log keeps, beside the two newest groups.")
         .shared()
         .served(),
@@ -76,12 +98,18 @@ pub(super) static WEFT: &[Key] = &[
 
 pub(super) static RECORD: &[Key] = &[
     key("record", Bool, "no", "Record the stream.").shared(),
-    key("recordPath", Text, "./recordings/%path/%Y-%m-%d_%H-%M-%S-%f", "Where to, without the ending.").shared(),
+    key(
+        "recordPath",
+        Text,
+        "./recordings/%path/%Y-%m-%d_%H-%M-%S-%f",
+        "Path of recordings, without the file extension.",
+    )
+    .shared(),
     key("recordFormat", Choice(&["fmp4", "mpegts"]), "fmp4", "Format of the files.").shared(),
-    key("recordPartDuration", Duration(1, DAY), "1s", "What is lost at most when the machine dies.").shared(),
-    key("recordMaxPartSize", Size, "50M", "Largest part.").shared(),
-    key("recordSegmentDuration", Duration(1, DAY), "1h", "Shortest file.").shared(),
-    key("recordDeleteAfter", Duration(0, CENTURY), "1d", "When files are removed; 0s is never.").shared(),
+    key("recordPartDuration", Duration(1, DAY), "1s", "Duration of a part: the most that is lost in a crash.").shared(),
+    key("recordMaxPartSize", Size, "50M", "Maximum size of a part.").shared(),
+    key("recordSegmentDuration", Duration(1, DAY), "1h", "Minimum duration of a file.").shared(),
+    key("recordDeleteAfter", Duration(0, CENTURY), "1d", "Delete recordings after this time; 0s is never.").shared(),
 ];
 
 pub(super) static PARTICULAR: &[Key] = &[
@@ -92,20 +120,27 @@ pub(super) static PARTICULAR: &[Key] = &[
 
 pub(super) static HOOKS: &[Key] = &[
     key("runOnInit", Text, "", "A command run when the path is set up; not for regular expressions.").shared(),
-    key("runOnInitRestart", Bool, "no", "Run it again when it ends.").shared(),
+    key("runOnInitRestart", Bool, "no", "Restart the command when it exits.").shared(),
     key("runOnDemand", Text, "", "A command run while somebody reads.").shared(),
-    key("runOnDemandRestart", Bool, "no", "Run it again when it ends.").shared(),
-    key("runOnDemandStartTimeout", Duration(1, DAY), "10s", "How long it may take until the stream is there.").shared(),
-    key("runOnDemandCloseAfter", Duration(0, CENTURY), "10s", "How long it stays without readers.").shared(),
+    key("runOnDemandRestart", Bool, "no", "Restart the command when it exits.").shared(),
+    key("runOnDemandStartTimeout", Duration(1, DAY), "10s", "How long readers wait for the command to publish.")
+        .shared(),
+    key(
+        "runOnDemandCloseAfter",
+        Duration(0, CENTURY),
+        "10s",
+        "How long it keeps running after the last reader has left.",
+    )
+    .shared(),
     key("runOnUnDemand", Text, "", "A command run when nobody reads any more.").shared(),
     key("runOnAvailable", Text, "", "A command run while the stream can be read.").shared(),
-    key("runOnAvailableRestart", Bool, "no", "Run it again when it ends.").shared(),
+    key("runOnAvailableRestart", Bool, "no", "Restart the command when it exits.").shared(),
     key("runOnUnavailable", Text, "", "A command run when the stream cannot be read any more.").shared(),
-    key("runOnOnline", Text, "", "A command run while the source is there.").shared(),
-    key("runOnOnlineRestart", Bool, "no", "Run it again when it ends.").shared(),
-    key("runOnOffline", Text, "", "A command run when the source has gone.").shared(),
+    key("runOnOnline", Text, "", "A command run while the source is online.").shared(),
+    key("runOnOnlineRestart", Bool, "no", "Restart the command when it exits.").shared(),
+    key("runOnOffline", Text, "", "A command run when the source goes offline.").shared(),
     key("runOnRead", Text, "", "A command run when somebody begins to read.").shared(),
-    key("runOnReadRestart", Bool, "no", "Run it again when it ends.").shared(),
+    key("runOnReadRestart", Bool, "no", "Restart the command when it exits.").shared(),
     key("runOnUnread", Text, "", "A command run when a reader has gone.").shared(),
     key("runOnRecordSegmentCreate", Text, "", "A command run when a recorded file is begun.").shared(),
     key("runOnRecordSegmentComplete", Text, "", "A command run when a recorded file is complete.").shared(),

@@ -8,12 +8,12 @@ macro_rules! http_server {
     ($name:literal, $address:literal, $on:literal, $what:literal) => {
         [
             key($name, Bool, $on, $what),
-            key(concat!($name, "Address"), Address, $address, "Where it listens."),
+            key(concat!($name, "Address"), Address, $address, "Listen address."),
             key(concat!($name, "Encryption"), Bool, "no", "Serve HTTPS."),
             key(concat!($name, "ServerKey"), Text, "server.key", "File with the private key, for HTTPS."),
             key(concat!($name, "ServerCert"), Text, "server.crt", "File with the certificate, for HTTPS."),
-            key(concat!($name, "AllowOrigins"), Texts, "['*']", "Web origins that may ask (CORS)."),
-            key(concat!($name, "TrustedProxies"), Texts, "[]", "Proxies whose word on the client's address is taken."),
+            key(concat!($name, "AllowOrigins"), Texts, "['*']", "Allowed origins (CORS)."),
+            key(concat!($name, "TrustedProxies"), Texts, "[]", "Proxies trusted to report the client's address."),
         ]
     };
 }
@@ -26,7 +26,7 @@ pub(super) static API: &[Key] = &{
         "The HTTP API. On by default, unlike MediaMTX: without users it answers this machine only."
     );
     let origins =
-        Key { doc: "Web origins whose pages may use the API. `*` stands for all pages that show a token.", ..origins };
+        Key { doc: "Web origins whose pages may use the API. `*` allows any page that sends a token.", ..origins };
     [on.served(), address.served(), encryption, key, cert, origins.served(), proxies.served()]
 };
 pub(super) static METRICS: &[Key] = &http_server!("metrics", ":9998", "no", "Metrics for Prometheus.");
@@ -43,6 +43,6 @@ pub(super) static MOQ: &[Key] = &[
     key("moqQUICAddress", Address, ":8893", "Native QUIC, over UDP."),
     key("moqServerKey", Text, "auto.key", "File with the private key."),
     key("moqServerCert", Text, "auto.crt", "File with the certificate."),
-    key("moqAllowOrigins", Texts, "['*']", "Web origins that may ask (CORS)."),
-    key("moqTrustedProxies", Texts, "[]", "Proxies whose word on the client's address is taken."),
+    key("moqAllowOrigins", Texts, "['*']", "Allowed origins (CORS)."),
+    key("moqTrustedProxies", Texts, "[]", "Proxies trusted to report the client's address."),
 ];

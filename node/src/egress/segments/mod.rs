@@ -165,10 +165,10 @@ impl Muxers {
 
 fn say_what_is_left_out(path: &PathName, variant: Variant, tracks: &Tracks) {
     let out = left_out(variant, tracks);
-    tracing::info!(%path, ?variant, "HLS muxer starts");
+    tracing::info!(%path, ?variant, "HLS muxer started");
     if !out.is_empty() {
         let tracks = labels(out.iter().map(|(_, track)| track.codec.label()));
-        tracing::warn!(%path, tracks, "HLS cannot carry these tracks, they are left out");
+        tracing::warn!(%path, tracks, "skipping tracks that HLS cannot carry");
     }
 }
 

@@ -51,7 +51,7 @@ pub(super) async fn run(
         }
         let idle = |limit| muxer.idle(clock.now()) > limit;
         if !muxers.runs_always() && config.close_after.is_some_and(idle) {
-            break ("nobody asks for it any more", false);
+            break ("no more requests", false);
         }
         let _ = tokio::time::timeout(ROUND, poll_fn(|cx| if bell.poll(cx) { Poll::Ready(()) } else { Poll::Pending }))
             .await;
@@ -61,7 +61,7 @@ pub(super) async fn run(
     muxer.take(cuts, 0);
     muxer.end();
     muxers.forget(&muxer, rests);
-    info!(path = %muxer.path(), why, "HLS muxer ends");
+    info!(path = %muxer.path(), why, "HLS muxer stopped");
 }
 
 /// Does something beside, unless it is being done.

@@ -99,7 +99,7 @@ impl Client {
             match (status, response.headers().get(LOCATION)) {
                 (StatusCode::OK, _) if range.is_some_and(|(start, _)| start > 0) => {
                     self.line = None;
-                    return Err(SourceEnd::Server(format!("the server gives no part of {what}")));
+                    return Err(SourceEnd::Server(format!("the server ignored the byte range of {what}")));
                 }
                 (StatusCode::OK | StatusCode::PARTIAL_CONTENT, _) => {
                     return Ok(Answer { body: response.into_body(), url });
@@ -107,7 +107,7 @@ impl Client {
                 (status, Some(location)) if status.is_redirection() => {
                     let next = location.to_str().ok().and_then(|location| url.join(location).ok());
                     let next = next.filter(|next| matches!(next.scheme(), "http" | "https"));
-                    url = next.ok_or_else(|| SourceEnd::Server(format!("the server sends {what} nowhere")))?;
+                    url = next.ok_or_else(|| SourceEnd::Server(format!("invalid redirect for {what}")))?;
                     // An answer with a body that nobody reads is in the way.
                     self.line = None;
                 }
@@ -117,7 +117,7 @@ impl Client {
                 }
             }
         }
-        Err(SourceEnd::Server(format!("the server sends {what} from place to place")))
+        Err(SourceEnd::Server(format!("too many redirects for {what}")))
     }
 
     async fn ask(&mut self, pull: &Pull, url: &Url, range: Option<Range>) -> Result<Response<Incoming>, SourceEnd> {
@@ -129,7 +129,7 @@ impl Client {
             {
                 return Ok(response);
             }
-            debug!(path = %pull.path, "a kept connection is gone");
+            debug!(path = %pull.path, "keep-alive connection was closed");
         }
         self.line = None;
         let line = self.line.insert(Line::to(pull, url).await?);
@@ -153,7 +153,7 @@ impl Session {
         if let Some(cookies) = self.cookies.header(url) {
             builder = builder.header(COOKIE, cookies);
         }
-        builder.body(String::new()).map_err(|error| SourceEnd::Server(format!("no request can be made: {error}")))
+        builder.body(String::new()).map_err(|error| SourceEnd::Server(format!("cannot build the request: {error}")))
     }
 }
 
@@ -176,15 +176,15 @@ impl Answer {
                 }
             }
         };
-        pull.step("the server stops in the middle of an answer", next).await
+        pull.step("the server stopped in the middle of a response", next).await
     }
 }
 
 fn refused(what: &str, status: StatusCode) -> SourceEnd {
     let hint = match status.as_u16() {
         401 | 403 => ": wrong user or password",
-        404 => ": there is no such thing",
+        404 => ": check the URL",
         _ => "",
     };
-    SourceEnd::Server(format!("the server answers {what} with {status}{hint}"))
+    SourceEnd::Server(format!("the server answered the request for {what} with {status}{hint}"))
 }

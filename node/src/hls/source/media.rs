@@ -49,7 +49,7 @@ impl Media {
                     Self::Packed(packed)
                 }
                 [_, _, _, _, b'f' | b's', b't', b'y', b'p', ..] => Self::Mp4(Box::default()),
-                [b'<', ..] => return Err("a segment is a page of text".into()),
+                [b'<', ..] => return Err("a segment contains HTML or XML instead of media".into()),
                 _ => return Err("segments are neither MPEG-TS nor fragmented MP4".into()),
             };
         }

@@ -50,7 +50,7 @@ struct Found {
 }
 
 async fn run(pull: &Pull) -> Result<(), SourceEnd> {
-    let url = Url::parse(&pull.url).map_err(|error| SourceEnd::Server(format!("the URL makes no sense: {error}")))?;
+    let url = Url::parse(&pull.url).map_err(|error| SourceEnd::Server(format!("invalid URL: {error}")))?;
     let found = find(pull, url).await?;
     let shared = Rc::new(Shared::default());
     let shelves: Vec<Rc<Shelf>> = found.iter().map(|_| Rc::new(Shelf::new(shared.clone()))).collect();
@@ -109,10 +109,9 @@ async fn find(pull: &Pull, url: Url) -> Result<Vec<Found>, SourceEnd> {
         RemotePlaylist::Multivariant(multivariant) => multivariant,
     };
     let best = multivariant.best();
-    let best =
-        best.ok_or_else(|| SourceEnd::Server("the playlist names no variant whose codecs are supported".into()))?;
+    let best = best.ok_or_else(|| SourceEnd::Server("the playlist has no variant with supported codecs".into()))?;
     info!(path = %pull.path, source = "hlsSource", bandwidth = best.bandwidth, codecs = best.codecs.join(","), "variant chosen");
-    let join = |uri: &str| base.join(uri).map_err(|_| SourceEnd::Server("a URI in the playlist makes no sense".into()));
+    let join = |uri: &str| base.join(uri).map_err(|_| SourceEnd::Server("invalid URI in the playlist".into()));
     let of = |url: Url, client| Found { base: url.clone(), url, client, playlist: None };
     let mut found = vec![of(join(&best.uri)?, client)];
     for audio in multivariant.audio_of(best) {

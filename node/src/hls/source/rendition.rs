@@ -189,7 +189,7 @@ impl<'a> Rendition<'a> {
             return Err(end);
         }
         let (path, url) = (&self.pull.path, self.first_url.path());
-        warn!(%path, source = "hlsSource", playlist = url, "a sound is left out: {end}");
+        warn!(%path, source = "hlsSource", playlist = url, "skipping an audio rendition: {end}");
         self.shelf.begin(Vec::new(), false);
         Ok(())
     }
@@ -198,7 +198,7 @@ impl<'a> Rendition<'a> {
     async fn pause(&self, follower: &Follower, until: Now) -> Result<(), SourceEnd> {
         let clock = self.pull.fabric.clock();
         if follower.is_stalled(clock.now(), self.pull.read_timeout) {
-            return Err(SourceEnd::TimedOut("no segment is added to the playlist"));
+            return Err(SourceEnd::TimedOut("no new segments in the playlist"));
         }
         tokio::time::sleep_until(tokio::time::Instant::from_std(clock.instant(until))).await;
         Ok(())
@@ -236,12 +236,12 @@ impl<'a> Rendition<'a> {
             }
             Err(Failed { end, .. }) if is_final(&end) || self.failures == FAILURES_MAX => Err(end),
             Err(Failed { end, partly }) if is_part => {
-                warn!(%path, source = "hlsSource", number, "no more parts are read, but segments: {end}");
+                warn!(%path, source = "hlsSource", number, "falling back from low-latency parts to whole segments: {end}");
                 self.jumped = true;
                 Ok(Came::NoPart { partly })
             }
             Err(Failed { end, .. }) => {
-                warn!(%path, source = "hlsSource", number, "a segment is left out: {end}");
+                warn!(%path, source = "hlsSource", number, "skipping a segment: {end}");
                 self.failures += 1;
                 self.jumped = true;
                 Ok(Came::Whole)
@@ -340,7 +340,7 @@ impl<'a> Rendition<'a> {
             warn!(%path, source, units = dropped, "units of a segment are damaged");
         }
         while let Some(codec) = self.media.take_foreign() {
-            warn!(%path, source, codec, "a track is left out, its codec is not supported");
+            warn!(%path, source, codec, "skipping a track: its codec is not supported");
         }
     }
 
@@ -368,7 +368,7 @@ impl<'a> Rendition<'a> {
     fn note_untold(&mut self) {
         self.untold += 1;
         if self.told.is_none() && self.untold == UNTOLD_MAX {
-            warn!(path = %self.pull.path, source = "hlsSource", "no track is found in a playlist");
+            warn!(path = %self.pull.path, source = "hlsSource", "no tracks found in a playlist");
             self.shelf.begin(Vec::new(), false);
         }
     }
@@ -402,7 +402,7 @@ impl<'a> Rendition<'a> {
 
     fn join(&self, uri: &str) -> Result<Url, SourceEnd> {
         let url = self.base.join(uri).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-        url.ok_or_else(|| SourceEnd::Server("a URI in the playlist makes no sense".into()))
+        url.ok_or_else(|| SourceEnd::Server("invalid URI in the playlist".into()))
     }
 }
 

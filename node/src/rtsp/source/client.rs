@@ -59,7 +59,7 @@ pub(super) async fn pull(pull: &Pull, url: &Url, over: Over) -> Pulled {
 pub(super) fn described(sdp: &[u8]) -> Result<Session, SourceEnd> {
     let session = weft_proto::sdp::parse(sdp).map_err(|error| SourceEnd::Server(error.to_string()))?;
     if session.sent().is_empty() {
-        return Err(SourceEnd::Server("the server describes no track that it sends".into()));
+        return Err(SourceEnd::Server("the server's SDP has no track to receive".into()));
     }
     Ok(session)
 }

@@ -11,19 +11,19 @@ pub(in crate::rtsp) const KIND: SourceKind =
     SourceKind { name: "rtspSource", schemes: &["rtsp", "rtsps"], has_cuts: false, check };
 
 pub(in crate::rtsp) static KEYS: &[Key] = &[
-    key("rtspDemuxMpegts", Bool, "no", "Take MPEG-TS inside RTSP apart.").shared(),
+    key("rtspDemuxMpegts", Bool, "no", "Demultiplex MPEG-TS carried in RTSP.").shared(),
     key(
         "rtspTransport",
         Choice(&["automatic", "udp", "multicast", "tcp"]),
         "automatic",
-        "How to pull RTSP; `automatic` is `tcp`, where the server does not want that `udp`, and then `multicast`.",
+        "Transport for pulling RTSP; `automatic` tries `tcp`, then `udp`, then `multicast`.",
     )
     .shared()
     .served(),
-    key("rtspAnyPort", Bool, "no", "Take RTP from other ports than promised.").shared().served(),
-    key("rtspRangeType", Choice(&["", "clock", "npt", "smpte"]), "", "Kind of range to ask for.").shared().served(),
-    key("rtspRangeStart", Text, "", "Where the range begins.").shared().served(),
-    key("rtspScale", Text, "", "The speed to ask for.").shared().served(),
+    key("rtspAnyPort", Bool, "no", "Accept RTP from ports that the server did not announce.").shared().served(),
+    key("rtspRangeType", Choice(&["", "clock", "npt", "smpte"]), "", "Type of the Range header.").shared().served(),
+    key("rtspRangeStart", Text, "", "Start of the range.").shared().served(),
+    key("rtspScale", Text, "", "Playback speed (Scale header).").shared().served(),
     key("rtspUDPSourcePortRange", Numbers(2), "[32768, 60999]", "Local ports for pulling over UDP.").shared().served(),
 ];
 
@@ -78,7 +78,7 @@ fn check(keys: &KeySet) -> Vec<Violation> {
         found.push(Violation::error(&["rtspRangeStart", "rtspRangeType"], message));
     }
     if udp_ports(keys).is_none() {
-        let message = "`rtspUDPSourcePortRange` expects the first and the last of some ports";
+        let message = "`rtspUDPSourcePortRange` expects the first and the last port of a range";
         found.push(Violation::error(&["rtspUDPSourcePortRange"], message));
     }
     found

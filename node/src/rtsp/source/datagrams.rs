@@ -99,7 +99,8 @@ impl Datagrams {
     /// Who sends to the pair that was bound last.
     pub(super) fn expect(&mut self, from: [IpAddr; 2], ports: Option<Ports>) -> Result<(), SourceEnd> {
         if ports.is_none() && !self.any_port {
-            let why = "the server does not say its UDP ports; `rtspAnyPort: yes` takes packets from any";
+            let why =
+                "the server did not announce its UDP ports; set `rtspAnyPort: yes` to accept packets from any port";
             return Err(SourceEnd::Server(why.into()));
         }
         if let Some(pair) = self.pairs.last_mut() {

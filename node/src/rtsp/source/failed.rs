@@ -30,13 +30,13 @@ impl Failed {
     pub(super) fn refused(method: &str, response: &Response, moved: Option<String>, has_login: bool) -> Self {
         let status = response.status;
         let hint = match status {
-            Status::UNAUTHORIZED if !has_login => ": it wants a user and a password in the URL",
+            Status::UNAUTHORIZED if !has_login => ": add a user and a password to the URL",
             Status::UNAUTHORIZED | Status::FORBIDDEN => ": wrong user or password",
             Status::NOT_FOUND => ": no such stream",
             _ => "",
         };
         let answer = format!("{} {}", status.code(), response.reason);
-        let end = SourceEnd::Server(format!("the server answers {method} with {}{hint}", answer.trim_end()));
+        let end = SourceEnd::Server(format!("the server answered {method} with {}{hint}", answer.trim_end()));
         Self { end, status: Some(status), moved, has_played: false }
     }
 
@@ -112,10 +112,10 @@ mod tests {
         let said = |has_login| {
             Failed::refused("DESCRIBE", &Response::new(Status::UNAUTHORIZED), None, has_login).end.to_string()
         };
-        assert_eq!(said(true), "the server answers DESCRIBE with 401 Unauthorized: wrong user or password");
+        assert_eq!(said(true), "the server answered DESCRIBE with 401 Unauthorized: wrong user or password");
         assert_eq!(
             said(false),
-            "the server answers DESCRIBE with 401 Unauthorized: it wants a user and a password in the URL"
+            "the server answered DESCRIBE with 401 Unauthorized: add a user and a password to the URL"
         );
     }
 }

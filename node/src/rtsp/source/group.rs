@@ -31,7 +31,7 @@ impl Group {
         // Some say the ports of the group as those of the server.
         let ports = answer.port.or(answer.server_port);
         let (Some(address), Some(ports)) = (address, ports) else {
-            return Err(SourceEnd::Server("the server answers SETUP without a multicast group".into()));
+            return Err(SourceEnd::Server("the server answered SETUP without a multicast group".into()));
         };
         Ok(Self { address, ports, ttl: answer.ttl, local: local.to_canonical() })
     }
@@ -76,7 +76,7 @@ fn is_for_media(group: &IpAddr) -> bool {
 /// Why a group could not be joined.
 pub(super) fn failed(group: &Group, error: &io::Error) -> SourceEnd {
     let Group { address, ports, local, .. } = group;
-    SourceEnd::Server(format!("the group {address}, ports {ports}, cannot be joined on {local}: {error}"))
+    SourceEnd::Server(format!("cannot join multicast group {address}, ports {ports}, on {local}: {error}"))
 }
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ pub(super) struct Tracks<'a> {
 pub(super) async fn receive(pull: &Pull, tracks: Tracks<'_>, feed: &mut impl Feed) -> Failed {
     let Tracks { media, sections, ordered } = tracks;
     let Some(published) = announced(media, sections) else {
-        return SourceEnd::Server("the server describes too many tracks".into()).into();
+        return SourceEnd::Server("the server's SDP has too many tracks".into()).into();
     };
     let labels = crate::source::labels(&published);
     let publication = match pull.fabric.publish_source(pull.path.clone(), pull.info(), published).await {

@@ -47,7 +47,7 @@ impl fmt::Display for Way {
             Self::Own(Over::Connection) => "over TCP",
             Self::Own(Over::Datagrams) => "over UDP",
             Self::Own(Over::Group) => "over multicast",
-            Self::Retina => "by the second client",
+            Self::Retina => "with the fallback RTSP client",
         })
     }
 }
@@ -64,7 +64,7 @@ pub(super) async fn pull(pull: &Pull) -> SourceEnd {
     for _ in 0..=REDIRECTS_MAX {
         let parsed = match Url::parse(&url) {
             Ok(parsed) => parsed,
-            Err(error) => return SourceEnd::Server(format!("the URL makes no sense: {error}")),
+            Err(error) => return SourceEnd::Server(format!("invalid URL: {error}")),
         };
         let failed = any_way(pull, &parsed).await;
         let Some(to) = failed.moved else { return failed.end };
@@ -73,16 +73,16 @@ pub(super) async fn pull(pull: &Pull) -> SourceEnd {
         }
         url = to;
     }
-    SourceEnd::Server("the server sends from one URL to the next without an end".into())
+    SourceEnd::Server("too many redirects".into())
 }
 
 /// Whether a source may go where its server sends it.
 fn may_follow(from: &Url, to: &str) -> Result<(), SourceEnd> {
     let scheme = Url::parse(to).map(|to| to.scheme().to_owned()).unwrap_or_default();
     let problem = match (from.scheme(), scheme.as_str()) {
-        ("rtsps", "rtsp") => "the server sends to an rtsp:// URL, which is not encrypted",
+        ("rtsps", "rtsp") => "the server redirects to an rtsp:// URL, which is not encrypted",
         (_, "rtsp" | "rtsps") => return Ok(()),
-        _ => "the server sends to a URL that is no rtsp://",
+        _ => "the server redirects to a URL that is not rtsp://",
     };
     Err(SourceEnd::Server(problem.into()))
 }
@@ -122,7 +122,7 @@ async fn any_way(pull: &Pull, url: &Url) -> Failed {
             continue;
         }
         if let Some(failed) = &first {
-            debug!(path = %pull.path, "{}; the server is spoken to {way}", failed.end);
+            debug!(path = %pull.path, "{}; retrying {way}", failed.end);
         }
         let failed = by(pull, url, way).await;
         // What is said is what the first way met, unless another one got further.
@@ -145,7 +145,7 @@ async fn by(pull: &Pull, url: &Url, way: Way) -> Failed {
     let number = WAYS.iter().position(|known| *known == way).map_or(0, |index| index as u8 + 1);
     if failed.has_played && pull.record.way() != number {
         if way != WAYS[0] {
-            info!(path = %pull.path, "the server is spoken to {way} first from now on");
+            info!(path = %pull.path, "the source is tried {way} first from now on");
         }
         pull.record.remember(number);
     }

@@ -39,7 +39,7 @@ pub(super) async fn all(
     match refused {
         Some((failed, _)) if taken.is_empty() => Err(failed),
         Some((failed, label)) => {
-            warn!(path = %pull.path, "the track {label} is left out: {}", failed.end);
+            warn!(path = %pull.path, "skipping track {label}: {}", failed.end);
             Ok(taken)
         }
         None => Ok(taken),

@@ -112,7 +112,7 @@ impl<S: 'static> Connection<S> {
     /// Ends a publisher that has sent nothing since `heard_at` for longer than `readTimeout`.
     pub fn check_publisher(&self, heard_at: Now, now: Now) -> Result<(), SessionEnd> {
         if !self.is_throttled && now.since(heard_at) > self.services.config.load().read_timeout {
-            return Err(SessionEnd::TimedOut("the publisher sends nothing"));
+            return Err(SessionEnd::TimedOut("no data from the publisher"));
         }
         Ok(())
     }

@@ -227,10 +227,10 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
             return Err(SessionEnd::Closed);
         }
         if is_over(connection.blocked_since, connection.services.config.load().write_timeout) {
-            return Err(SessionEnd::TimedOut("the client takes nothing"));
+            return Err(SessionEnd::TimedOut("the client is not reading"));
         }
         if self.admitted.is_endless(now) {
-            return Err(SessionEnd::TimedOut("a message that never ends"));
+            return Err(SessionEnd::TimedOut("incomplete message"));
         }
         // A source on demand may take longer to start than a client may be silent.
         if connection.is_waiting() {
@@ -242,7 +242,7 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
 
     fn check_handshake(&mut self, now: Now) -> Result<(), SessionEnd> {
         if !self.session.connection().is_established && now.since(self.opened_at) > HANDSHAKE_TIMEOUT {
-            return Err(SessionEnd::TimedOut("nothing was asked that is allowed"));
+            return Err(SessionEnd::TimedOut("no authorized request received"));
         }
         Ok(())
     }

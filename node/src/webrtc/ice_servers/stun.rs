@@ -69,7 +69,7 @@ async fn ask_one(webrtc: &WebrtcServer, port: &UdpPort, wanted: &Wanted) {
         webrtc.ice_servers.settle(&wanted.server, Vec::new());
         match told {
             Told::Fails => debug!("STUN server {url}: {failed}"),
-            _ => warn!("STUN server {url}: {failed}; it is asked again later"),
+            _ => warn!("STUN server {url}: {failed}; will retry"),
         }
         told = Told::Fails;
         sleep(AGAIN).await;
@@ -84,7 +84,7 @@ async fn addresses(url: &ServerUrl, port: &UdpPort) -> io::Result<Vec<SocketAddr
     let v6 = found.iter().find(|address| address.is_ipv6() && is_ipv6);
     let found: Vec<SocketAddr> = v4.into_iter().chain(v6).copied().collect();
     if found.is_empty() {
-        return Err(io::Error::other("it has no address that webrtcLocalUDPAddress can ask"));
+        return Err(io::Error::other("it has no address that is reachable from webrtcLocalUDPAddress"));
     }
     Ok(found)
 }
@@ -165,7 +165,7 @@ impl<'a> Asking<'a> {
         if !candidates.is_empty() {
             if *told != Told::Answers {
                 let seen: Vec<String> = candidates.iter().map(|one| one.address.to_string()).collect();
-                info!("STUN server {}: media is seen at {}", self.wanted.server.url, seen.join(", "));
+                info!("STUN server {}: the public media address is {}", self.wanted.server.url, seen.join(", "));
                 *told = Told::Answers;
             }
             self.webrtc.ice_servers.settle(&self.wanted.server, candidates);

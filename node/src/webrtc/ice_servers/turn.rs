@@ -108,7 +108,7 @@ async fn keep(webrtc: Arc<WebrtcServer>, wanted: Wanted) {
         let url = &wanted.server.url;
         // Each new failure is said once, and not each time that it is tried again.
         if had || !is_told {
-            warn!("TURN server {url}: {why}; it is asked again later");
+            warn!("TURN server {url}: {why}; will retry");
         } else {
             debug!("TURN server {url}: {why}");
         }
@@ -274,7 +274,7 @@ impl<'a> Allocation<'a> {
             Event::Bound(peer, channel) => self.relay.iter().for_each(|relay| relay.bound(peer, channel)),
             Event::Unbound(peer) => self.relay.iter().for_each(|relay| relay.unbound(peer)),
             Event::Refused(peer, code) => {
-                debug!("TURN server {}: {peer} is not let through (error {code})", self.wanted.server.url);
+                debug!("TURN server {}: permission for {peer} refused (error {code})", self.wanted.server.url);
             }
             Event::Failed(failed) => return Err(failed.into()),
         }

@@ -77,7 +77,7 @@ impl<'a> Server<'a> {
     /// Ends a session.
     pub(super) async fn end(&mut self, resource: &Url) {
         if let Err(end) = self.ask(&Method::DELETE, resource, "").await {
-            debug!(path = %self.pull.path, "the server was not told that it is over: {end}");
+            debug!(path = %self.pull.path, "cannot delete the WHEP session on the server: {end}");
         }
     }
 
@@ -92,11 +92,11 @@ impl<'a> Server<'a> {
                 return Ok((response, url));
             };
             let next = location.to_str().ok().and_then(|location| url.join(location).ok()).filter(is_http);
-            url = next.ok_or_else(|| SourceEnd::Server("the server sends this node nowhere".into()))?;
+            url = next.ok_or_else(|| SourceEnd::Server("invalid redirect from the server".into()))?;
             // An answer with a body that nobody reads is in the way.
             self.line = None;
         }
-        Err(SourceEnd::Server("the server sends this node from place to place".into()))
+        Err(SourceEnd::Server("too many redirects".into()))
     }
 
     /// Asks over the connection that is there, or another one.
@@ -129,7 +129,7 @@ impl<'a> Server<'a> {
             builder = builder.header(AUTHORIZATION, login);
         }
         let request = builder.body(body.to_owned());
-        request.map_err(|error| SourceEnd::Server(format!("no request can be made: {error}")))
+        request.map_err(|error| SourceEnd::Server(format!("cannot build the request: {error}")))
     }
 
     /// All of a body, so that the connection can be used again.
@@ -146,7 +146,7 @@ impl<'a> Server<'a> {
             }
             Ok(all.freeze())
         };
-        self.pull.step("the server stops in the middle of an answer", read).await
+        self.pull.step("the server stopped in the middle of a response", read).await
     }
 
     async fn refused(&mut self, response: Response<Incoming>) -> SourceEnd {
@@ -157,7 +157,7 @@ impl<'a> Server<'a> {
             // What the matter is servers say in words.
             _ => self.read(response.into_body()).await.ok().and_then(|body| words(&body)).unwrap_or_default(),
         };
-        SourceEnd::Server(format!("the server answers the offer with {status}{hint}"))
+        SourceEnd::Server(format!("the server answered the offer with {status}{hint}"))
     }
 }
 

@@ -38,7 +38,7 @@ pub(super) struct Gathered {
 pub(super) async fn gather(pull: &Pull, peer: &mut Peer, answer: &Description) -> Result<Gathered, SourceEnd> {
     let wanted = answer.sections.iter().filter(|section| section.sends && !section.payloads.is_empty()).count();
     if wanted == 0 {
-        return Err(SourceEnd::Server("the server sends no track that this node can take".into()));
+        return Err(SourceEnd::Server("the server offers no track with a supported codec".into()));
     }
     let until = Instant::now() + pull.config.protocol_keys.duration("whepTrackGatherTimeout");
     let (mut held, mut types): (Vec<Bytes>, Vec<u8>) = (Vec::new(), Vec::new());
@@ -63,7 +63,7 @@ pub(super) async fn gather(pull: &Pull, peer: &mut Peer, answer: &Description) -
         }
     }
     if lines.is_empty() {
-        return Err(SourceEnd::TimedOut("the server sends nothing that this node can take"));
+        return Err(SourceEnd::TimedOut("the server sends no supported media"));
     }
     Ok(Gathered { lines, held })
 }

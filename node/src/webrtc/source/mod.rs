@@ -64,8 +64,8 @@ async fn session(pull: &Pull, peer: &mut Peer, sdp: &[u8]) -> Result<Infallible,
     };
     match connected {
         Ok(true) => {}
-        Ok(false) => return Err(SourceEnd::Server("no way to the server, or no keys agreed with it".into())),
-        Err(_) => return Err(SourceEnd::TimedOut("no way to the server's UDP port")),
+        Ok(false) => return Err(SourceEnd::Server("the ICE or DTLS handshake with the server failed".into())),
+        Err(_) => return Err(SourceEnd::TimedOut("ICE did not reach the server's UDP port")),
     }
     debug!(path = %pull.path, "WebRTC source connected");
     let gathered = intake::gather(pull, peer, &answer).await?;
@@ -76,12 +76,12 @@ async fn session(pull: &Pull, peer: &mut Peer, sdp: &[u8]) -> Result<Infallible,
 fn over_http(url: &str) -> Result<Url, SourceEnd> {
     let plain = url.strip_prefix("whep://").map(|rest| format!("http://{rest}"));
     let url = plain.or_else(|| url.strip_prefix("wheps://").map(|rest| format!("https://{rest}"))).unwrap_or_default();
-    Url::parse(&url).map_err(|error| SourceEnd::Server(format!("the URL makes no sense: {error}")))
+    Url::parse(&url).map_err(|error| SourceEnd::Server(format!("invalid URL: {error}")))
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "as `map_err` gives it")]
 fn failed(error: webrtc::error::Error) -> SourceEnd {
-    SourceEnd::Server(format!("no session can be offered: {error}"))
+    SourceEnd::Server(format!("cannot create the SDP offer: {error}"))
 }
 
 #[cfg(test)]

@@ -30,16 +30,16 @@ pub enum RemotePlaylist {
 #[non_exhaustive]
 pub enum PlaylistError {
     /// It is none.
-    #[error("no playlist: it does not begin with #EXTM3U")]
+    #[error("not a playlist: it does not begin with #EXTM3U")]
     NotOne,
     /// It is no text.
-    #[error("the playlist is no UTF-8")]
+    #[error("the playlist is not valid UTF-8")]
     NotText,
     /// It has too many lines, or too long ones.
     #[error("the playlist is too large")]
     TooLarge,
     /// A tag has no value that makes sense.
-    #[error("{0} makes no sense in the playlist")]
+    #[error("invalid {0} in the playlist")]
     Tag(&'static str),
 }
 

@@ -92,7 +92,7 @@ fn run(
     mut line: Option<(usize, &mut Line)>,
     out: &mut Vec<Sample>,
 ) -> Result<u64, Mp4Error> {
-    const BAD: Mp4Error = Mp4Error::Bad("a time or place of a sample");
+    const BAD: Mp4Error = Mp4Error::Bad("a sample's time or offset");
     let mut fields = Fields::new(b"trun", trun);
     let (_, flags) = fields.version()?;
     let is_set = |flag: u32| flags & flag != 0;

@@ -25,7 +25,7 @@ use init::Described;
 #[non_exhaustive]
 pub enum Mp4Error {
     /// A box ends outside of the one that holds it, or before what it must have.
-    #[error("MP4: `{}` is cut", .0.escape_ascii())]
+    #[error("MP4: `{}` is truncated", .0.escape_ascii())]
     Cut([u8; 4]),
     /// A box is larger than we take.
     #[error("MP4: `{}` is too large", .0.escape_ascii())]
@@ -34,7 +34,7 @@ pub enum Mp4Error {
     #[error("MP4: there is no initialisation segment")]
     NoInit,
     /// A value that makes no sense.
-    #[error("MP4: {0} makes no sense")]
+    #[error("MP4: {0} is invalid")]
     Bad(&'static str),
 }
 

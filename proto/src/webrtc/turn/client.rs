@@ -60,13 +60,13 @@ pub enum Failed {
     #[error("it does not answer")]
     Silent,
     /// The user or the password is wrong.
-    #[error("it refuses the user or the password")]
+    #[error("wrong user or password")]
     Credentials,
     /// Another error (RFC 8656 section 18.4).
-    #[error("it refuses with error {0}")]
+    #[error("request refused with error {0}")]
     Code(u16),
     /// An answer that makes no sense.
-    #[error("it answers what makes no sense")]
+    #[error("malformed response")]
     Nonsense,
 }
 

@@ -99,10 +99,10 @@ pub struct Placed {
 #[non_exhaustive]
 pub enum RelayedError {
     /// A head that cannot be read.
-    #[error("a head cannot be read")]
+    #[error("malformed relay header")]
     Head,
     /// More than a unit, or a group's track, may have.
-    #[error("something is larger than it may be")]
+    #[error("relayed data exceeds a size limit")]
     TooLarge,
     /// Numbers or times that cannot be, or tracks that do not have the track.
     #[error("a number is out of range")]

@@ -107,10 +107,10 @@ pub enum RelayRefusal {
     #[error("the node does not have the path")]
     NoStream,
     /// The parent gets the path through the child, or would.
-    #[error("the path would go in a circle, or over too many nodes")]
+    #[error("the relay would form a loop or have too many hops")]
     Loop,
     /// The parent serves as many as it wants to; these have the path as well.
-    #[error("the node has enough subscribers")]
+    #[error("the node has reached its maximum number of relay subscribers")]
     Busy(Vec<NodeId>),
 }
 

@@ -41,7 +41,7 @@ fn carry(publisher: Client, way: Transport, video: Video) {
     });
     if !way.is_rtmp() {
         cluster.wait("the tracks to stand on one time axis", |cluster| {
-            cluster.nodes[0].log().contains("sender reports tie all tracks together")
+            cluster.nodes[0].log().contains("tracks synchronized by RTCP sender reports")
         });
     }
     let captures = [(Ffmpeg, Tcp), (Ffmpeg9, Udp), (GStreamer, Tcp), (Ffmpeg, Rtmp)];

@@ -55,7 +55,7 @@ fn a_node_that_waits_says_for_whom() {
         health.is_some_and(|answer| answer.status == 200)
             && ready.is_some_and(|answer| {
                 let is_named = answer.body.contains(&format!("{} does not answer", missing.peer()));
-                answer.status == 503 && answer.body.contains("2 of 3 nodes are here") && is_named
+                answer.status == 503 && answer.body.contains("2 of 3 nodes found") && is_named
             })
     });
     cluster.nodes[2].start();
@@ -73,7 +73,7 @@ fn a_node_without_a_vote_goes_on_alone_and_lets_others_in() {
     });
     let mut recover = cluster.nodes[fourth].command();
     let said = tools::run(recover.args(["cluster", "recover", "--force"]));
-    assert!(said.contains("goes on alone"), "{said}");
+    assert!(said.contains("is now the only member"), "{said}");
     cluster.nodes[fourth].start();
     cluster.wait("it to lead", |cluster| cluster.nodes[fourth].ready() == Some(200));
     let token = cluster.nodes[fourth].token(60);
@@ -102,7 +102,7 @@ fn a_member_whose_certificate_is_over_or_damaged_comes_back() {
     fs::write(folder.join("node.key"), old.key_pem()).expect("write a key");
     cluster.nodes[fourth].start();
     cluster.wait_formed();
-    assert!(cluster.nodes[fourth].log().contains("certificate has run out"));
+    assert!(cluster.nodes[fourth].log().contains("node's certificate has expired"));
 
     // It died between writing its key and its certificate, as nodes of the first release could: nothing of it is good.
     cluster.nodes[fourth].kill();

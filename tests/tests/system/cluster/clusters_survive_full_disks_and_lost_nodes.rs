@@ -35,7 +35,11 @@ fn a_node_whose_disk_is_full_says_so_and_goes_on_with_its_streams() {
     assert!(matches!(refused, Err(Refused::Status(503))), "{refused:?}");
     wait::until("the refusal to be logged", 5, || {
         let log = cluster.nodes[2].log();
-        log.lines().any(|line| line.contains("publisher refused") && line.contains("has lost its disk")).then_some(())
+        log.lines()
+            .any(|line| {
+                line.contains("publisher refused") && line.contains("was removed, or cannot write its data folder")
+            })
+            .then_some(())
     });
     let owner = |cluster: &Cluster| (0..2).filter_map(|at| cluster.owner(at, "later")).next();
     assert!(owner(&cluster).is_none(), "what was refused is nobody's");
@@ -75,7 +79,7 @@ fn two_nodes_and_a_witness_survive_a_death() {
     wait::until("the witness to say why", 5, || {
         cluster.nodes[2]
             .log()
-            .contains("publisher refused: the node takes no publishers: it is a witness")
+            .contains("publisher refused: the node does not accept publishers: it is a witness")
             .then_some(())
     });
     let _lost = cluster.publish(0, "cam");
@@ -98,14 +102,14 @@ fn the_survivor_of_a_majority_goes_on_alone() {
     drop(lost);
     let mut recover = cluster.nodes[0].command();
     let said = tools::run(recover.args(["cluster", "recover", "--force"]));
-    assert!(said.contains("goes on alone"), "{said}");
+    assert!(said.contains("is now the only member"), "{said}");
     cluster.nodes[0].start();
     let _publisher = cluster.publish(0, "cam");
     assert!(cluster.wait_owner("cam", Some("a")) > first, "epochs go on above");
     // Those that were lost and come back with their data are not let in.
     cluster.nodes[1].start();
     wait::until("a lost node to be refused", 20, || {
-        cluster.nodes[0].log().contains("refused a connection of the cluster").then_some(())
+        cluster.nodes[0].log().contains("cluster connection refused").then_some(())
     });
     assert_eq!(cluster.nodes[0].ready(), Some(200));
     cluster.nodes[1].kill();

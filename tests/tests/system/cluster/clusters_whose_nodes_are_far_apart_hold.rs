@@ -9,7 +9,7 @@ use weft_tests::wait;
 const EACH_WAY_MS: u64 = 150;
 
 /// What a node says when its timings follow: eight times 40 ms are the first that is not below 300 ms.
-const FOLLOWS: &str = "the way to the other nodes takes up to 320ms";
+const FOLLOWS: &str = "timings adjusted to a round-trip time of up to 320ms";
 
 /// Each node is looked at so often, each time with a question to the leader that takes 200 ms: some 20 s.
 const LOOKS: usize = 35;
@@ -32,7 +32,10 @@ fn the_timings_follow_and_nobody_is_thought_dead() {
     let _limit = Deadline::seconds(240);
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     for node in &cluster.nodes {
-        assert!(!node.log().contains("the way to the other nodes"), "on one machine nothing is longer than usual");
+        assert!(
+            !node.log().contains("timings adjusted to a round-trip time"),
+            "on one machine nothing is longer than usual"
+        );
         node.delay(EACH_WAY_MS);
     }
     cluster.wait("all timings to follow", all_follow);

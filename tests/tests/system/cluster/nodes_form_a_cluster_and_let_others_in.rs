@@ -54,7 +54,7 @@ fn a_token_is_good_for_a_node_that_dies_before_it_has_read_the_answer() {
     for run in 0..3 {
         let token = cluster.nodes[0].token(60);
         let asked = |cluster: &Cluster| {
-            cluster.nodes.iter().map(|node| node.log().matches("a node wants to join").count()).sum::<usize>()
+            cluster.nodes.iter().map(|node| node.log().matches("join request received").count()).sum::<usize>()
         };
         let before = asked(&cluster);
         let joins = cluster.add(&Setup::new(&format!("d{run}")));
@@ -128,7 +128,7 @@ fn a_cluster_goes_on_when_its_founder_dies_as_soon_as_it_is_there() {
     // Formed, and nothing waited for but the first word of the founder.
     let mut cluster = Cluster::begin(&["a", "b", "c"]);
     let founder = wait::until("a founder that is ready", 20, || {
-        let founds = |at: &usize| cluster.nodes[*at].log().contains("this one founds the cluster");
+        let founds = |at: &usize| cluster.nodes[*at].log().contains("this node bootstraps the cluster");
         (0..3).find(founds).filter(|at| cluster.nodes[*at].ready() == Some(200))
     });
     cluster.nodes[founder].kill();
@@ -147,7 +147,7 @@ fn a_founder_that_dies_before_the_others_are_there_founds_the_same_cluster_again
     let _limit = Deadline::seconds(120);
     let mut cluster = Cluster::begin(&["a", "b", "c"]);
     let founder = wait::until("a founder", 20, || {
-        (0..3).find(|at| cluster.nodes[*at].log().contains("this one founds the cluster"))
+        (0..3).find(|at| cluster.nodes[*at].log().contains("this node bootstraps the cluster"))
     });
     cluster.nodes[founder].kill();
     cluster.nodes[founder].start();

@@ -29,7 +29,7 @@ fn run_over(way: Transport, publisher: Client, video: Video, audio: Audio, varia
         let mut publishing = publisher.publish_on(&server, way, PATH, media);
         server.wait_ready(PATH);
         if way == Tcp {
-            server.wait_log(&["sender reports tie all tracks together"]);
+            server.wait_log(&["tracks synchronized by RTCP sender reports"]);
         }
         let captures: Vec<_> = readers.iter().map(|reader| (*reader, reader.capture_hls(&server, PATH))).collect();
         for (reader, capture) in captures {

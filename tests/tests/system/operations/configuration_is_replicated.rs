@@ -335,8 +335,8 @@ fn a_node_that_is_alone_keeps_its_edits_over_its_file() {
     send(&server, "PATCH", "/v3/config/global/patch", json!({"writeTimeout": "7s"}));
     let changed = server.ports().configuration("writeTimeout: 8s") + "  cam: {maxReaders: 5, readerHold: 3s}\n";
     server.rewrite(&changed);
-    server.wait_log(&["`paths.cam.maxReaders` has changed in the file", "the edit holds"]);
-    server.wait_log(&["`writeTimeout` has changed in the file", "the edit holds"]);
+    server.wait_log(&["`paths.cam.maxReaders` has changed in the file", "the API overrides it"]);
+    server.wait_log(&["`writeTimeout` has changed in the file", "the API overrides it"]);
     server.wait_log(&["configuration reloaded"]);
     for _ in 0..2 {
         let cam = server.api("/v3/config/paths/get/cam").json();

@@ -40,7 +40,7 @@ fn two_hundred_readers_feel_nothing_of_other_keys() {
     server.wait_log(&[RELOADED, "logLevel", "writeTimeout", "paths.other", "rtspEncryption"]);
     wait_closed(([127, 0, 0, 1], ports.rtsps).into());
     server.rewrite("rtspAddress: [\n");
-    server.wait_log(&["is not taken"]);
+    server.wait_log(&["configuration not reloaded"]);
     let status = load.wait(60);
     assert_eq!(code(status), Ok(0), "{}", load.log());
 }
@@ -53,7 +53,7 @@ fn a_broken_file_changes_nothing_and_says_where() {
     server.rewrite(&broken.replace("rtspEncryption: optional", "rtspEncryption: no"));
     server.wait_log(&["weft.yml:", "readTimeout"]);
     server.wait_log(&["unknown key `rtspAdress`", "rtspAddress"]);
-    server.wait_log(&["2 errors", "not taken"]);
+    server.wait_log(&["2 errors", "not reloaded"]);
     assert!(TcpStream::connect(("127.0.0.1", server.ports().rtsps)).is_ok(), "RTSPS is still on");
     server.process.assert_running();
 }
@@ -113,7 +113,7 @@ fn a_port_that_another_holds_on_the_wanted_host_changes_nothing() {
     let wide = format!("rtspAddress: 0.0.0.0:{}", server.ports().rtsp);
     let here = server.ports().configuration("");
     server.rewrite(&here.replace(&format!("rtspAddress: 127.0.0.1:{}", server.ports().rtsp), &wide));
-    server.wait_log(&["not taken", "RTSP", &format!("pid {}", std::process::id())]);
+    server.wait_log(&["not reloaded", "RTSP", &format!("pid {}", std::process::id())]);
     assert!(TcpStream::connect(server.rtsp_address()).is_ok());
     drop(other);
 }
@@ -125,7 +125,7 @@ fn a_port_that_cannot_be_had_changes_nothing() {
     let holder = Server::start();
     let wanted = Ports { rtsp: holder.ports().rtsp, ..server.ports() };
     server.rewrite(&wanted.configuration("pathDefaults: {maxReaders: 1}"));
-    server.wait_log(&["not taken", "RTSP", &format!("pid {}", holder.process.pid())]);
+    server.wait_log(&["not reloaded", "RTSP", &format!("pid {}", holder.process.pid())]);
     assert!(TcpStream::connect(server.rtsp_address()).is_ok());
     assert!(!server.process.log().contains(RELOADED));
 }

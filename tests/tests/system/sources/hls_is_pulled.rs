@@ -132,7 +132,7 @@ fn our_own_transport_streams_are_pulled_encrypted() {
         ),
     );
     assert_unaltered(&node, media, &[("cam", WITHIN)]);
-    assert!(node.process.log().contains("which `sourceFingerprint` does not say"));
+    assert!(node.process.log().contains("which does not match `sourceFingerprint`"));
     assert_eq!(node.path("other").expect("it is listed")["ready"], false);
 }
 
@@ -178,7 +178,7 @@ fn a_redirect_is_followed_once_and_a_sound_of_no_use_is_left_out() {
     wait::until("segments", 30, || origin.file("stream.m3u8").is_file().then_some(()));
     let node = Server::with_paths("", &format!("  cam: {{source: '{}'}}\n", origin.url("all.m3u8")));
     node.wait_ready("cam");
-    node.wait_log(&["a sound is left out", "none.m3u8"]);
+    node.wait_log(&["skipping an audio rendition", "none.m3u8"]);
     let times = |name: &str| origin.asked().iter().filter(|asked| *asked == name).count();
     wait::until("the playlist to be read again", 20, || (times("stream.m3u8") > 3).then_some(()));
     assert_eq!(times("moved/stream.m3u8"), 1, "where it leads to may be a session");

@@ -97,7 +97,7 @@ fn parts_that_cannot_be_had_are_left_for_segments() {
     let parts = asked.iter().filter(|asked| asked.contains("_part")).count();
     assert!(parts > 10, "{asked:?}");
     origin.deny("_part");
-    node.wait_log(&["no more parts are read"]);
+    node.wait_log(&["falling back from low-latency parts"]);
     // What was missing costs no more than a segment, and time goes forward.
     let (mut last, end) = (None::<Arrival>, Instant::now() + Duration::from_secs(8));
     let mut missing = 0;

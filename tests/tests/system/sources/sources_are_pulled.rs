@@ -22,7 +22,7 @@ fn every_way_gives_what_the_source_sends() {
     let camera = Server::start();
     let mut publisher = Ffmpeg.publish_for_ever(&camera, Tcp, "live/cam", media);
     camera.wait_ready("live/cam");
-    camera.wait_log(&["sender reports tie all tracks together"]);
+    camera.wait_log(&["tracks synchronized by RTCP sender reports"]);
     let print = camera.fingerprint();
     let (rtsp, rtsps) = (camera.rtsp("live/cam"), camera.rtsps("live/cam"));
     let (rtmp, rtmps) = (camera.rtmp("live/cam"), camera.rtmps("live/cam"));
@@ -48,7 +48,7 @@ fn every_way_gives_what_the_source_sends() {
     assert_eq!(node.path("live/tcp").expect("it lives")["source"]["type"], "rtspSource");
     assert_eq!(node.path("live/rtmps").expect("it lives")["source"]["type"], "rtmpSource");
     assert_eq!(node.path("live/other").expect("it is listed")["ready"], false, "another certificate");
-    assert!(node.process.log().contains("which `sourceFingerprint` does not say"));
+    assert!(node.process.log().contains("which does not match `sourceFingerprint`"));
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn groups_of_cameras_are_joined() {
         let camera = Server::with("rtspTransports: [multicast, tcp]\n");
         let mut publisher = Ffmpeg.publish_for_ever(&camera, Tcp, "cam", media);
         camera.wait_ready("cam");
-        camera.wait_log(&["sender reports tie all tracks together"]);
+        camera.wait_log(&["tracks synchronized by RTCP sender reports"]);
         let keys = format!("source: '{}', rtspTransport: multicast", camera.rtsp("cam"));
         let node = || Server::with_paths("", &format!("  one: {{{keys}}}\n  two: {{{keys}}}\n"));
         // Two sources of one node, and those of another one, are all in the same group.
@@ -189,7 +189,7 @@ fn cameras_with_odd_manners_are_pulled_and_followed_where_they_are() {
         });
     }
     assert_eq!([ODD, SHY, "a"].map(|camera| cameras.accesses_of(camera).len()), [1, 1, 1], "none began anew");
-    node.wait_log(&["closed by the server", "by the second client"]);
+    node.wait_log(&["closed by the server", "with the fallback RTSP client"]);
 }
 
 #[test]

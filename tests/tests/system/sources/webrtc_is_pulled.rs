@@ -26,7 +26,7 @@ fn comes_unaltered(media: Media) {
     let origin = Server::start();
     let mut publisher = Ffmpeg.publish_for_ever(&origin, Tcp, "cam", media);
     origin.wait_ready("cam");
-    origin.wait_log(&["sender reports tie all tracks together"]);
+    origin.wait_log(&["tracks synchronized by RTCP sender reports"]);
     let node = Server::with_paths("", &format!("  cam: {{source: '{}'}}\n", whep(&origin, "", "cam")));
     assert_unaltered(&node, media, &[("cam", WITHIN)]);
     publisher.assert_running();
@@ -112,7 +112,7 @@ fn encrypted_servers_are_believed_by_their_fingerprint() {
     );
     node.wait_ready("right");
     decoded::wait(&node.rtsp("right"), 50, 50);
-    node.wait_log(&["source failed", "which `sourceFingerprint` does not say"]);
+    node.wait_log(&["source failed", "which does not match `sourceFingerprint`"]);
     assert_eq!(node.path("wrong").expect("it is listed")["ready"], false);
 }
 

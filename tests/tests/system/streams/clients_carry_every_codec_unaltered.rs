@@ -85,7 +85,7 @@ fn run(name: &str) {
     let mut publisher = client.publish_on(&server, way, PATH, media);
     server.wait_ready(PATH);
     if !way.is_rtmp() {
-        server.wait_log(&["sender reports tie all tracks together"]);
+        server.wait_log(&["tracks synchronized by RTCP sender reports"]);
     }
     let captures: Vec<_> =
         case.readers.iter().map(|(reader, by)| (*reader, *by, reader.capture(&server, *by, PATH, media))).collect();

@@ -22,7 +22,7 @@ fn clients_read_by_multicast() {
         let server = Server::start();
         let mut publisher = Ffmpeg.publish_for_ever(&server, Tcp, "cam", media);
         server.wait_ready("cam");
-        server.wait_log(&["sender reports tie all tracks together"]);
+        server.wait_log(&["tracks synchronized by RTCP sender reports"]);
         // GStreamer hears its own reports come back, takes that for a collision and says good-bye to the group, which
         // ffmpeg takes for the sender's: on one machine they read one after the other.
         for readers in [&[Ffmpeg, Ffmpeg9][..], &[GStreamer]] {

@@ -85,7 +85,7 @@ fn a_track_of_which_nothing_comes_is_left_out() {
     let _publisher = Aiortc::publish_silent(&server.whip("cam"));
     server.wait_ready("cam");
     assert_eq!(codecs(&server, "cam"), ["H264"]);
-    server.wait_log(&["tracks left out, nothing comes of them", "tracks=Opus"]);
+    server.wait_log(&["skipping tracks that sent no media", "tracks=Opus"]);
     decoded::wait(&server.rtsp("cam"), 25, 0);
 }
 

@@ -89,7 +89,7 @@ fn servers_may_change_while_a_node_runs() {
     let server = Server::configured(|ports| configuration(ports, "", false));
     let _publisher = publish(&server);
     server.rewrite(&configuration(&server.ports(), &stun.stun(), false));
-    server.wait_log(&["media is seen at"]);
+    server.wait_log(&["the public media address is"]);
     let reader = Aiortc::read(&server.whep("cam"));
     assert!(candidates(&reader).iter().any(|one| one.contains("typ srflx")));
 }
@@ -134,7 +134,7 @@ fn a_turn_server_that_refuses_is_named_and_nobody_else_suffers() {
     let server = Server::configured(|ports| configuration(ports, &turn.turn("", "a guess"), true));
     let _publisher = publish(&server);
     let url = format!("turn:127.0.0.1:{}", turn.port());
-    server.wait_log(&["WAR", &url, "it refuses the user or the password"]);
+    server.wait_log(&["WAR", &url, "wrong user or password"]);
     let reader = Aiortc::read(&server.whep("cam"));
     reader.wait_for("pictures", 30, |said| said["frames"].as_u64() >= Some(50));
     wait_kind(&server, "host");
@@ -153,7 +153,7 @@ fn a_turn_server_that_comes_back_is_used_again() {
     let allocated = || server.process.log().matches("media is relayed at").count();
     assert_eq!(allocated(), 1, "one allocation for all sessions");
     turn.kill();
-    server.wait_log(&["TURN server", "it is asked again later"]);
+    server.wait_log(&["TURN server", "will retry"]);
     turn.start_again();
     wait::until("another allocation", 60, || (allocated() == 2).then_some(()));
     let second = Aiortc::read(&server.whep("cam"));

@@ -58,7 +58,7 @@ impl Rendition<'_> {
         }
         let playlist = RemotePlaylist::parse(&bytes).map_err(|error| SourceEnd::Server(error.to_string()))?;
         let RemotePlaylist::Media(playlist) = playlist else {
-            return Err(SourceEnd::Server("a playlist of playlists names another one".into()));
+            return Err(SourceEnd::Server("a multivariant playlist refers to another multivariant playlist".into()));
         };
         self.base = base;
         // One that was waited for is as new as it comes.
