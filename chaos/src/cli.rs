@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 
-use crate::probe::door::{Rtcp, Scheme, Transport, Url};
+use crate::probe::protocol::{RtcpMode, Scheme, Transport, Url};
 
 /// Load, probes and experiments against a live-media server.
 #[derive(Debug, Parser)]
@@ -113,12 +113,12 @@ pub struct LoadArgs {
 
 /// What one reader reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct View {
-    /// From which of the places.
-    pub place: u16,
+pub struct ReaderTarget {
+    /// From which of the endpoints.
+    pub endpoint: u16,
     /// Which publisher's stream.
     pub path: u16,
-    /// How many read from that place before it.
+    /// How many read from that endpoint before it.
     pub turn: usize,
     /// Where that is.
     pub url: Url,
@@ -126,14 +126,14 @@ pub struct View {
 
 impl LoadArgs {
     /// What WebRTC readers say of what they get.
-    pub const fn rtcp(&self) -> Rtcp {
-        if self.plain_rtcp { Rtcp::Plain } else { Rtcp::AsBrowsers }
+    pub const fn rtcp(&self) -> RtcpMode {
+        if self.plain_rtcp { RtcpMode::Plain } else { RtcpMode::AsBrowsers }
     }
 
     /// How readers get their media.
     pub fn read_transport(&self) -> Transport {
         // Nothing else is there to be chosen.
-        let is_webrtc = self.places().iter().all(|url| url.scheme == Scheme::Webrtc);
+        let is_webrtc = self.endpoints().iter().all(|url| url.scheme == Scheme::Webrtc);
         if is_webrtc { Transport::Udp } else { self.read_transport.unwrap_or(self.transport) }
     }
 
@@ -148,24 +148,24 @@ impl LoadArgs {
     }
 
     /// Where readers read.
-    pub fn places(&self) -> &[Url] {
+    pub fn endpoints(&self) -> &[Url] {
         if self.read.is_empty() { std::slice::from_ref(&self.publish) } else { &self.read }
     }
 
     /// What reader `index` reads.
-    pub fn view(&self, index: u32) -> View {
-        let places = self.places();
-        let count = places.len() as u32;
-        let (place, turn) = (index % count, index / count);
+    pub fn view(&self, index: u32) -> ReaderTarget {
+        let endpoints = self.endpoints();
+        let count = endpoints.len() as u32;
+        let (endpoint, turn) = (index % count, index / count);
         let path = turn % self.publishers.max(1);
-        let url = places[place as usize].numbered(path, self.publishers);
-        View { place: place as u16, path: path as u16, turn: turn as usize, url }
+        let url = endpoints[endpoint as usize].numbered(path, self.publishers);
+        ReaderTarget { endpoint: endpoint as u16, path: path as u16, turn: turn as usize, url }
     }
 
-    /// How many readers read from a place.
-    pub fn readers_of(&self, place: usize) -> u32 {
-        let (count, place) = (self.places().len() as u32, place as u32);
-        self.readers / count + u32::from(place < self.readers % count)
+    /// How many readers read from an endpoint.
+    pub fn readers_of(&self, endpoint: usize) -> u32 {
+        let (count, endpoint) = (self.endpoints().len() as u32, endpoint as u32);
+        self.readers / count + u32::from(endpoint < self.readers % count)
     }
 }
 
@@ -238,7 +238,7 @@ mod tests {
     fn readers_spread_over_numbered_paths() {
         let args = load(&["--publishers", "3", "--read", "rtsp://b:1/x"]).unwrap();
         assert_eq!(args.publish_url(2).path, "load-2");
-        let View { path, url, .. } = args.view(7);
+        let ReaderTarget { path, url, .. } = args.view(7);
         assert_eq!((path, url.to_string().as_str()), (1, "rtsp://b:1/x-1"));
         assert_eq!(load(&[]).unwrap().view(7).url.path, "load");
     }
@@ -250,7 +250,7 @@ mod tests {
         let views: Vec<String> = (0..7).map(|index| args.view(index).url.to_string()).collect();
         let (first, second) = (["rtsp://a:1/x-0", "rtmp://b:1/x-0"], ["rtsp://a:1/x-1", "rtmp://b:1/x-1"]);
         assert_eq!(views, [first, second, first, ["rtsp://a:1/x-1", ""]].concat()[..7]);
-        assert_eq!((args.view(6).turn, args.view(6).place), (3, 0));
+        assert_eq!((args.view(6).turn, args.view(6).endpoint), (3, 0));
         assert_eq!((args.readers_of(0), args.readers_of(1)), (4, 3));
     }
 

@@ -1,8 +1,8 @@
-//! Weft's storm: load, probes and experiments against any media server.
+//! Weft's chaos tool: load, probes and experiments against any media server.
 //!
 //! This crate is the library behind the `weft-chaos` binary, so that tests can start the same publishers and readers.
 
-pub mod bare;
+pub mod baseline;
 pub mod cli;
 pub mod load;
 pub mod probe;

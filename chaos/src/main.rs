@@ -1,4 +1,4 @@
-//! `weft-chaos`: the storm's command line.
+//! `weft-chaos`: the command line.
 
 use std::process::ExitCode;
 

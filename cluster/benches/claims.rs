@@ -1,5 +1,6 @@
-//! Durable claims at three nodes, through the cluster's handle alone: no doors, no clients. The nodes are three threads of
-//! this process with three storage threads, real disks (a temporary folder) and a real mesh on the loopback.
+//! Durable claims at three nodes, through the cluster's handle alone: no protocol servers, no clients. The nodes are
+//! three threads of this process with three storage threads, real disks (a temporary folder) and a real mesh on the
+//! loopback.
 //!
 //! ```text
 //! cargo bench -p weft-cluster --bench claims                  # claims a second, one to 256 at a time
@@ -17,9 +18,10 @@ use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use weft_cluster::membership::{
-    Cluster, ClusterConfig, Ended, Host, MemberConfig, MemberTimings, SeatConfig, StoredIncarnations, Way, levels,
+    BootstrapMode, BootstrapOptions, Cluster, ClusterConfig, MemberConfig, MemberExit, MemberTimings, OwnershipEvents,
+    StoredIncarnations, levels,
 };
-use weft_cluster::ownership::{Claimant, MemberFacts, NodeId};
+use weft_cluster::ownership::{MemberInfo, NodeId, OwnershipClient};
 use weft_cluster::{Clock, Storage};
 use weft_proto::id::{Epoch, PathName};
 
@@ -33,7 +35,7 @@ const IDLE: Duration = Duration::from_secs(10);
 
 struct Nobody;
 
-impl Host for Nobody {
+impl OwnershipEvents for Nobody {
     fn lost(&self, _: &PathName, _: Epoch, _: Option<NodeId>) {}
     fn renewed(&self, _: &PathName, _: Epoch) {}
     fn assigned(&self, _: &PathName, _: Epoch) -> bool {
@@ -52,7 +54,11 @@ fn address() -> SocketAddr {
     }
 }
 
-async fn node(number: u64, folder: &std::path::Path, addresses: &[SocketAddr]) -> (Cluster, oneshot::Receiver<Ended>) {
+async fn node(
+    number: u64,
+    folder: &std::path::Path,
+    addresses: &[SocketAddr],
+) -> (Cluster, oneshot::Receiver<MemberExit>) {
     let bind = addresses[number as usize];
     let folder = folder.join(number.to_string());
     let storage = Storage::start(&folder).expect("a data folder");
@@ -61,11 +67,11 @@ async fn node(number: u64, folder: &std::path::Path, addresses: &[SocketAddr]) -
     let peers: Vec<String> = addresses.iter().map(SocketAddr::to_string).collect();
     let member = MemberConfig {
         id: state.id,
-        facts: MemberFacts {
+        facts: MemberInfo {
             name: format!("n{number}"),
             address: bind.to_string(),
             level: levels().1,
-            ..MemberFacts::default()
+            ..MemberInfo::default()
         },
         incarnation: state.incarnation,
         incarnations: StoredIncarnations::after(state.incarnation, Some(storage.clone())),
@@ -73,15 +79,16 @@ async fn node(number: u64, folder: &std::path::Path, addresses: &[SocketAddr]) -
         disk: Arc::new(storage.clone()),
         transport: (),
         clock: Clock::start(),
-        host: Arc::new(Nobody),
+        events: Arc::new(Nobody),
         observer: None,
     };
-    let way = Way::Bootstrap { expect: addresses.len(), peers, secret };
+    let mode = BootstrapMode::Bootstrap { expect: addresses.len(), peers, secret };
     let (version, faults) = (String::new(), None);
-    let (leads, progress) = Default::default();
-    let seat = SeatConfig { way, leads, bind, folder, storage: Some(storage), state, version, faults, progress };
+    let (seeds, progress) = Default::default();
+    let bootstrap =
+        BootstrapOptions { mode, seeds, bind, folder, storage: Some(storage), state, version, faults, progress };
     let (tell, ended) = oneshot::channel();
-    (Cluster::start(ClusterConfig { seat, member }, tell).await.expect("the node starts"), ended)
+    (Cluster::start(ClusterConfig { bootstrap, member }, tell).await.expect("the node starts"), ended)
 }
 
 /// Claims in parallel, spread over the nodes. Says how long each took, in order of length.
@@ -124,7 +131,7 @@ async fn measure() {
     loop {
         let mut voters = Vec::new();
         for cluster in &clusters {
-            voters.push(cluster.status().await.map_or(0, |status| status.standing.voters.len()));
+            voters.push(cluster.status().await.map_or(0, |status| status.raft_status.voters.len()));
         }
         if voters == [3, 3, 3] && clusters[2].is_up(Duration::from_secs(10)).await {
             break;

@@ -11,11 +11,11 @@ use weft_proto::time::{Now, WallClock};
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     start: Instant,
-    wall: Wall,
+    wall: WallSource,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Wall {
+enum WallSource {
     Machine,
     /// Microseconds since 1970 at the clock's start; it goes on with the monotonic clock, and a simulation sets it.
     Simulated(&'static AtomicI64),
@@ -24,13 +24,13 @@ enum Wall {
 impl Clock {
     /// A clock whose [`Now`] begins one hour in, so that "a while ago" never falls before its start.
     pub fn start() -> Self {
-        Self { start: Instant::now(), wall: Wall::Machine }
+        Self { start: Instant::now(), wall: WallSource::Machine }
     }
 
     /// A clock of a simulation: time is the runtime's, which may be paused, and the wall clock is what `start_micros` says
     /// plus the time that has passed.
     pub fn simulated(start_micros: &'static AtomicI64) -> Self {
-        Self { start: Instant::now(), wall: Wall::Simulated(start_micros) }
+        Self { start: Instant::now(), wall: WallSource::Simulated(start_micros) }
     }
 
     /// The present on the monotonic clock.
@@ -59,7 +59,7 @@ impl Clock {
 
     /// The present on the wall clock. For people and capture times only: no rule depends on it.
     pub fn wall(&self) -> WallClock {
-        if let Wall::Simulated(start) = self.wall {
+        if let WallSource::Simulated(start) = self.wall {
             let passed = i64::try_from(self.start.elapsed().as_micros()).unwrap_or(i64::MAX);
             return WallClock::from_unix_micros(start.load(Ordering::Relaxed).saturating_add(passed));
         }

@@ -1,4 +1,4 @@
-//! The interface that doors see, the same whether a path lives here or on another node.
+//! The interface that protocol servers see, the same whether a path lives here or on another node.
 
 #[cfg(test)]
 mod claiming_test;
@@ -19,16 +19,16 @@ use weft_proto::id::PathName;
 use weft_proto::media::Tracks;
 
 use crate::clock::Clock;
-use crate::membership::Host;
-use crate::ownership::Claimant;
+use crate::membership::OwnershipEvents;
+use crate::ownership::OwnershipClient;
 use crate::path::{
     Assignment, Assignments, Directory, EndReason, Identity, Policy, PublishError, PublishRequest, ReaderRole,
     Reconfigured, RegistryHandle, SessionInfo, SubscribeError, TakeSource,
 };
 use crate::publication::Publication;
 use crate::relay::Relays;
-use crate::stream::{Budget, Cursor, Join, WakeGate};
-use crate::subscription::{Attendance, Subscription};
+use crate::stream::{Budget, Cursor, Join, WorkerWaker};
+use crate::subscription::{ReaderHandle, Subscription};
 
 pub use description::{PathDescription, SessionDescription, StandbyDescription};
 pub use drain::Occupants;
@@ -38,7 +38,7 @@ pub struct FabricConfig {
     /// The node's label.
     pub node: String,
     /// Owns paths for this node.
-    pub claimant: Arc<dyn Claimant>,
+    pub claimant: Arc<dyn OwnershipClient>,
     /// Bytes that all stream logs may hold together.
     pub budget_bytes: usize,
     /// The configuration.
@@ -73,7 +73,7 @@ impl Fabric {
     /// Begins on the current thread, which must run an actix system: the control thread.
     pub fn start(config: FabricConfig) -> Self {
         let directory = Arc::new(Directory {
-            claimant: config.claimant,
+            ownership: config.claimant,
             relays: OnceLock::new(),
             clock: config.clock,
             budget: Budget::new(config.budget_bytes),
@@ -151,7 +151,7 @@ impl Fabric {
         if stands_by || policy.life.standby {
             return Ok(());
         }
-        let elsewhere = self.inner.directory.claimant.owner(path).is_some_and(|(node, _)| node != self.inner.node);
+        let elsewhere = self.inner.directory.ownership.owner(path).is_some_and(|(node, _)| node != self.inner.node);
         if elsewhere && !policy.life.override_publisher {
             return Err(PublishError::PublishedElsewhere);
         }
@@ -171,15 +171,15 @@ impl Fabric {
         shared.is_some_and(|shared| shared.publisher.lock().as_ref().is_some_and(|slot| !slot.relayed))
     }
 
-    /// Reads a path. `gate` is rung when there is something to read.
+    /// Reads a path. `waker` is woken when there is something to read.
     pub async fn subscribe(
         &self,
         path: PathName,
         info: SessionInfo,
         join: Join,
-        gate: &Arc<WakeGate>,
+        waker: &Arc<WorkerWaker>,
     ) -> Result<Subscription, SubscribeError> {
-        self.read(path, info, ReaderRole::Viewer, join, gate).await
+        self.read(path, info, ReaderRole::Viewer, join, waker).await
     }
 
     /// Reads a path for the node itself, on behalf of viewers who [`attend`](Self::attend), or of a recording: counts
@@ -189,14 +189,14 @@ impl Fabric {
         path: PathName,
         info: SessionInfo,
         join: Join,
-        gate: &Arc<WakeGate>,
+        waker: &Arc<WorkerWaker>,
     ) -> Result<Subscription, SubscribeError> {
-        self.read(path, info, ReaderRole::Internal, join, gate).await
+        self.read(path, info, ReaderRole::Internal, join, waker).await
     }
 
     /// Takes a viewer's place among the readers of a path without reading from its log: somebody who is served by an
     /// internal reader. Bound by `maxReaders`, listed, kicked and held as any other.
-    pub async fn attend(&self, path: PathName, info: SessionInfo) -> Result<Attendance, SubscribeError> {
+    pub async fn attend(&self, path: PathName, info: SessionInfo) -> Result<ReaderHandle, SubscribeError> {
         self.place(path, info, ReaderRole::Viewer).await
     }
 
@@ -216,20 +216,20 @@ impl Fabric {
         info: SessionInfo,
         role: ReaderRole,
         join: Join,
-        gate: &Arc<WakeGate>,
+        waker: &Arc<WorkerWaker>,
     ) -> Result<Subscription, SubscribeError> {
         let start = self.inner.directory.policy.path(&path).ok_or(SubscribeError::NotConfigured)?.start;
         let place = self.place(path, info, role).await?;
         let tracks = place.stream().tracks().ok_or(SubscribeError::NoStream)?;
-        Ok(Subscription::new(place, gate, Cursor::new(join, start), tracks))
+        Ok(Subscription::new(place, waker, Cursor::new(join, start), tracks))
     }
 
-    async fn place(&self, path: PathName, info: SessionInfo, role: ReaderRole) -> Result<Attendance, SubscribeError> {
+    async fn place(&self, path: PathName, info: SessionInfo, role: ReaderRole) -> Result<ReaderHandle, SubscribeError> {
         // Other nodes still take what is published here, and whoever reads here still gets it.
         if self.is_draining() && matches!(role, ReaderRole::Viewer | ReaderRole::Asking) {
             return Err(SubscribeError::Draining);
         }
-        Attendance::open(self.inner.registry.clone(), path, info, role).await
+        ReaderHandle::open(self.inner.registry.clone(), path, info, role).await
     }
 
     /// Which sources this node is to pull, as that changes.
@@ -247,7 +247,7 @@ impl Fabric {
             }
             if let Some(slot) = &reader {
                 let _ = slot.ended.set(EndReason::Kicked);
-                shared.stream.bells().ring();
+                shared.stream.wakers().wake();
             }
             publisher.is_some() || reader.is_some()
         })
@@ -301,7 +301,7 @@ impl Fabric {
     }
 
     /// What the cluster tells this fabric of its paths.
-    pub fn host(&self) -> Arc<dyn Host> {
+    pub fn host(&self) -> Arc<dyn OwnershipEvents> {
         self.inner.clone()
     }
 }

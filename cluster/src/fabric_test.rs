@@ -2,14 +2,14 @@ use std::time::Duration;
 
 use super::*;
 use crate::path::{Identity, PathPolicy, PathSettings, PublisherEvent};
-use crate::publication::Relaying;
+use crate::publication::RelayPublication;
 use crate::stream::testing::{tracks, unit};
 use crate::stream::{Delivery, LogLimits, Start, StartLimits, StreamSettings, Times};
 
 /// Allows every path, until it is changed.
-struct Everything(parking_lot::Mutex<Option<PathSettings>>);
+struct MutablePolicy(parking_lot::Mutex<Option<PathSettings>>);
 
-impl Policy for Everything {
+impl Policy for MutablePolicy {
     fn path(&self, _: &PathName) -> Option<PathPolicy> {
         Some(PathPolicy {
             conf_name: "all_others".into(),
@@ -22,16 +22,16 @@ impl Policy for Everything {
 }
 
 fn fabric(settings: PathSettings) -> Fabric {
-    fabric_with(Arc::new(Everything(Some(settings).into())))
+    fabric_with(Arc::new(MutablePolicy(Some(settings).into())))
 }
 
-fn fabric_with(policy: Arc<Everything>) -> Fabric {
-    let claimant = Arc::new(crate::ownership::Alone::default());
+fn fabric_with(policy: Arc<MutablePolicy>) -> Fabric {
+    let claimant = Arc::new(crate::ownership::LocalOwnership::default());
     Fabric::start(FabricConfig { node: "a".into(), claimant, budget_bytes: 64 << 20, policy, clock: Clock::start() })
 }
 
-pub(super) fn fabric_of(claimant: impl Claimant) -> Fabric {
-    let (policy, claimant) = (Arc::new(Everything(Some(PathSettings::default()).into())), Arc::new(claimant));
+pub(super) fn fabric_of(claimant: impl OwnershipClient) -> Fabric {
+    let (policy, claimant) = (Arc::new(MutablePolicy(Some(PathSettings::default()).into())), Arc::new(claimant));
     Fabric::start(FabricConfig { node: "a".into(), claimant, budget_bytes: 64 << 20, policy, clock: Clock::start() })
 }
 
@@ -70,16 +70,16 @@ pub(super) async fn until(mut condition: impl FnMut() -> bool) {
 }
 
 #[actix::test]
-async fn what_is_published_is_read_and_the_gate_rings_once() {
+async fn what_is_published_is_read_and_the_worker_is_woken_once() {
     let fabric = fabric(PathSettings::default());
     let mut publication = publish(&fabric, "p").await;
     push(&mut publication, 0..30);
-    let gate = WakeGate::new();
-    let mut subscription = fabric.subscribe(cam(), info("r"), JOIN, &gate).await.unwrap();
+    let waker = WorkerWaker::new();
+    let mut subscription = fabric.subscribe(cam(), info("r"), JOIN, &waker).await.unwrap();
     assert_eq!(seqs(&mut subscription), [25, 26, 27, 28, 29]);
     push(&mut publication, 30..32);
     let mut keys = Vec::new();
-    gate.rung(&mut keys).await;
+    waker.rung(&mut keys).await;
     assert_eq!(keys, [subscription.key()]);
     assert_eq!(seqs(&mut subscription), [30, 31]);
 }
@@ -89,8 +89,8 @@ async fn readers_outlive_a_publisher_that_is_replaced() {
     let fabric = fabric(PathSettings::default());
     let mut first = publish(&fabric, "p1").await;
     push(&mut first, 0..2);
-    let gate = WakeGate::new();
-    let mut subscription = fabric.subscribe(cam(), info("r"), JOIN, &gate).await.unwrap();
+    let waker = WorkerWaker::new();
+    let mut subscription = fabric.subscribe(cam(), info("r"), JOIN, &waker).await.unwrap();
     assert_eq!(seqs(&mut subscription), [0, 1]);
     let mut second = publish(&fabric, "p2").await;
     assert_eq!(first.event().await, PublisherEvent::Ended(EndReason::Replaced));
@@ -111,9 +111,9 @@ async fn a_reader_whose_picture_comes_back_in_another_codec_is_told_to_come_anew
     let fabric = fabric(PathSettings::default());
     let mut first = publish(&fabric, "p1").await;
     push(&mut first, 0..2);
-    let gate = WakeGate::new();
+    let waker = WorkerWaker::new();
     let subscribe = async |id, track| {
-        let subscription = fabric.subscribe(cam(), info(id), JOIN, &gate).await.unwrap();
+        let subscription = fabric.subscribe(cam(), info(id), JOIN, &waker).await.unwrap();
         subscription.relying_on([TrackId(track)])
     };
     let (mut viewer, mut listener) = (subscribe("viewer", 0).await, subscribe("listener", 1).await);
@@ -134,7 +134,7 @@ async fn a_path_without_publisher_and_readers_is_forgotten() {
     assert_eq!(fabric.list().len(), 1);
     drop(publication);
     until(|| fabric.list().is_empty()).await;
-    let refused = fabric.subscribe(cam(), info("r"), JOIN, &WakeGate::new()).await;
+    let refused = fabric.subscribe(cam(), info("r"), JOIN, &WorkerWaker::new()).await;
     assert_eq!(refused.err(), Some(SubscribeError::NoStream));
     until(|| fabric.list().is_empty()).await;
 }
@@ -144,8 +144,8 @@ async fn held_readers_are_told_when_nobody_returns() {
     let fabric = fabric(PathSettings { reader_hold: Duration::from_millis(20), ..PathSettings::default() });
     let mut publication = publish(&fabric, "p").await;
     push(&mut publication, 0..1);
-    let gate = WakeGate::new();
-    let subscription = fabric.subscribe(cam(), info("r"), JOIN, &gate).await.unwrap();
+    let waker = WorkerWaker::new();
+    let subscription = fabric.subscribe(cam(), info("r"), JOIN, &waker).await.unwrap();
     drop(publication);
     until(|| subscription.ended() == Some(EndReason::PublisherGone)).await;
     drop(subscription);
@@ -157,10 +157,10 @@ async fn a_lost_actor_is_rebuilt_and_nobody_notices() {
     let fabric = fabric(PathSettings { override_publisher: false, ..PathSettings::default() });
     let mut publication = publish(&fabric, "p").await;
     push(&mut publication, 0..1);
-    let gate = WakeGate::new();
-    let mut subscription = fabric.subscribe(cam(), info("r"), JOIN, &gate).await.unwrap();
+    let waker = WorkerWaker::new();
+    let mut subscription = fabric.subscribe(cam(), info("r"), JOIN, &waker).await.unwrap();
     fabric.panic_next(&cam());
-    let other = fabric.subscribe(cam(), info("r2"), JOIN, &gate).await.unwrap();
+    let other = fabric.subscribe(cam(), info("r2"), JOIN, &waker).await.unwrap();
     // The rebuilt actor still knows the publisher: a second one is refused. It is somebody else, for on a busy machine the panic
     // takes longer than a publisher may be silent before it can come back.
     let identity = Identity { user: "somebody else".into(), address: None };
@@ -179,8 +179,8 @@ async fn sessions_can_be_kicked_and_a_draining_node_takes_nobody() {
     let fabric = fabric(PathSettings::default());
     let mut publication = publish(&fabric, "p").await;
     push(&mut publication, 0..1);
-    let gate = WakeGate::new();
-    let subscription = fabric.subscribe(cam(), info("r"), JOIN, &gate).await.unwrap();
+    let waker = WorkerWaker::new();
+    let subscription = fabric.subscribe(cam(), info("r"), JOIN, &waker).await.unwrap();
     assert!(!fabric.kick("nobody"));
     assert!(fabric.kick("r"));
     assert_eq!(subscription.ended(), Some(EndReason::Kicked));
@@ -197,8 +197,8 @@ async fn who_is_there_when_a_node_is_drained_is_asked_once_and_stays() {
     let fabric = fabric(PathSettings::default());
     let mut publication = publish(&fabric, "p").await;
     push(&mut publication, 0..1);
-    let gate = WakeGate::new();
-    let mut reader = fabric.subscribe(cam(), info("r"), JOIN, &gate).await.unwrap();
+    let waker = WorkerWaker::new();
+    let mut reader = fabric.subscribe(cam(), info("r"), JOIN, &waker).await.unwrap();
     let viewer = fabric.attend(cam(), info("v")).await.unwrap();
     assert!(!reader.take_drain());
     fabric.drain();
@@ -217,25 +217,25 @@ async fn who_is_there_when_a_node_is_drained_is_asked_once_and_stays() {
 
 #[actix::test]
 async fn a_changed_policy_reaches_live_paths_and_disturbs_nobody() {
-    let policy = Arc::new(Everything(Some(PathSettings::default()).into()));
+    let policy = Arc::new(MutablePolicy(Some(PathSettings::default()).into()));
     let fabric = fabric_with(policy.clone());
     let _publication = publish(&fabric, "p").await;
-    let gate = WakeGate::new();
-    let first = fabric.subscribe(cam(), info("r"), JOIN, &gate).await.unwrap();
+    let waker = WorkerWaker::new();
+    let first = fabric.subscribe(cam(), info("r"), JOIN, &waker).await.unwrap();
     *policy.0.lock() = Some(PathSettings { max_readers: 1, ..PathSettings::default() });
     fabric.reconfigured();
-    let second = fabric.subscribe(cam(), info("r2"), JOIN, &gate).await;
+    let second = fabric.subscribe(cam(), info("r2"), JOIN, &waker).await;
     assert_eq!(second.err(), Some(SubscribeError::TooManyReaders));
     assert_eq!(first.ended(), None);
 }
 
 #[actix::test]
 async fn a_path_that_is_not_allowed_any_more_ends() {
-    let policy = Arc::new(Everything(Some(PathSettings::default()).into()));
+    let policy = Arc::new(MutablePolicy(Some(PathSettings::default()).into()));
     let fabric = fabric_with(policy.clone());
     let mut publication = publish(&fabric, "p").await;
-    let gate = WakeGate::new();
-    let reader = fabric.subscribe(cam(), info("r"), JOIN, &gate).await.unwrap();
+    let waker = WorkerWaker::new();
+    let reader = fabric.subscribe(cam(), info("r"), JOIN, &waker).await.unwrap();
     *policy.0.lock() = None;
     fabric.reconfigured();
     assert_eq!(publication.event().await, PublisherEvent::Ended(EndReason::NotConfigured));
@@ -245,18 +245,20 @@ async fn a_path_that_is_not_allowed_any_more_ends() {
 #[actix::test]
 async fn a_path_that_may_not_be_taken_over_is_let_go_when_its_publisher_leaves() {
     for override_publisher in [true, false] {
-        let claimant = Arc::new(crate::ownership::Alone::default());
+        let claimant = Arc::new(crate::ownership::LocalOwnership::default());
         let fabric = Fabric::start(FabricConfig {
             node: "a".into(),
             claimant: claimant.clone(),
             budget_bytes: 64 << 20,
-            policy: Arc::new(Everything(Some(PathSettings { override_publisher, ..PathSettings::default() }).into())),
+            policy: Arc::new(MutablePolicy(
+                Some(PathSettings { override_publisher, ..PathSettings::default() }).into(),
+            )),
             clock: Clock::start(),
         });
         let mut publication = publish(&fabric, "p").await;
         push(&mut publication, 0..1);
-        let gate = WakeGate::new();
-        let _reader = fabric.subscribe(cam(), info("r"), JOIN, &gate).await.unwrap();
+        let waker = WorkerWaker::new();
+        let _reader = fabric.subscribe(cam(), info("r"), JOIN, &waker).await.unwrap();
         let first = fabric.describe(&cam()).unwrap().epoch;
         drop(publication);
         until(|| fabric.describe(&cam()).unwrap().publisher.is_none()).await;
@@ -278,7 +280,7 @@ async fn what_another_node_sends_for_a_path_that_was_closed_meanwhile_is_refused
     until(|| fabric.inner.directory.find(&cam()).is_none()).await;
     // Others make it anew.
     let _publication = publish(&fabric, "q").await;
-    let relayed = Relaying::open(fabric.inner.registry.clone(), former, info("r"), tracks()).await;
+    let relayed = RelayPublication::open(fabric.inner.registry.clone(), former, info("r"), tracks()).await;
     assert_eq!(relayed.err(), Some(PublishError::Unavailable));
     let present = fabric.describe(&cam()).unwrap();
     assert_eq!(present.publisher.map(|publisher| publisher.id).as_deref(), Some("q"));
@@ -293,8 +295,8 @@ async fn a_standby_takes_over_when_the_publisher_leaves_and_no_reader_sees_what_
     let fabric = fabric(PathSettings::default());
     let mut first = publish(&fabric, "p").await;
     push(&mut first, 0..5);
-    let gate = WakeGate::new();
-    let mut subscription = fabric.subscribe(cam(), info("r"), JOIN, &gate).await.unwrap();
+    let waker = WorkerWaker::new();
+    let mut subscription = fabric.subscribe(cam(), info("r"), JOIN, &waker).await.unwrap();
     let mut second = stand_by(&fabric, "s", 1).await;
     assert!(first.is_active() && !second.is_active());
     push(&mut second, 0..30);

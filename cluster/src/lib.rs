@@ -1,8 +1,8 @@
 //! The fabric of Weft: stream logs, path actors, ownership. Blind to protocols.
 //!
-//! Doors (protocol servers) see [`Fabric`]: publish, subscribe, describe. A door never learns where a path's owner is.
-//! Actors decide who may publish and when to let go; media never passes through a mailbox: a [`Publication`] appends to
-//! the stream's log, a [`Subscription`] reads from it, and the readers' workers are rung once per batch.
+//! Protocol servers see [`Fabric`]: publish, subscribe, describe. A protocol server never learns where a path's owner
+//! is. Actors decide who may publish and when to let go; media never passes through a mailbox: a [`Publication`]
+//! appends to the stream's log, a [`Subscription`] reads from it, and the readers' workers are woken once per batch.
 //!
 //! # Floors
 //!
@@ -13,17 +13,17 @@
 //! | 7 | `simulation` |
 //! | 6 | `fabric` |
 //! | 5 | `membership` |
-//! | 4 | `inquiry`, `relay`, `storage` |
+//! | 4 | `query`, `relay`, `storage` |
 //! | 3 | `publication`, `raft`, `subscription` |
 //! | 2 | `liveness`, `mesh`, `path`, `placement` |
 //! | 1 | `identity`, `ownership`, `stream` |
-//! | 0 | `clock`, `limits`, `sabotage`, `sys` |
+//! | 0 | `clock`, `failpoints`, `limits`, `sys` |
 #![forbid(unsafe_code)]
 
 mod clock;
 mod fabric;
+mod failpoints;
 pub mod identity;
-pub mod inquiry;
 pub mod limits;
 pub mod liveness;
 pub mod membership;
@@ -32,9 +32,9 @@ pub mod ownership;
 pub mod path;
 pub mod placement;
 mod publication;
+pub mod query;
 pub mod raft;
 pub mod relay;
-mod sabotage;
 #[cfg(test)]
 mod simulation;
 mod storage;
@@ -52,4 +52,8 @@ pub fn draw_cluster_id() -> weft_proto::wire::hello::ClusterId {
 }
 
 pub use storage::{NodeState, Storage};
-pub use subscription::{Attendance, Subscription, map_tracks};
+pub use subscription::{ReaderHandle, Subscription, map_tracks};
+
+/// The released name of [`ReaderHandle`].
+#[deprecated(note = "renamed to `ReaderHandle`")]
+pub type Attendance = ReaderHandle;

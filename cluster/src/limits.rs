@@ -1,8 +1,8 @@
 //! Every bound of the fabric, and their sum.
 //!
 //! Memory that the network can make the fabric hold is `Budget` (25 % of the machine by default) for all stream logs
-//! and what doors have made of them together, plus per path [`PATH_EVENTS_MAX`] control events of a few hundred bytes, plus [`READERS_PER_PATH_MAX`]
-//! reader records of about 300 bytes: 100,000 readers are 30 MB.
+//! and what protocol servers have made of them together, plus per path [`PATH_EVENTS_MAX`] control events of a few
+//! hundred bytes, plus [`READERS_PER_PATH_MAX`] reader records of about 300 bytes: 100,000 readers are 30 MB.
 
 use core::time::Duration;
 
@@ -57,17 +57,17 @@ pub const SNAPSHOT_PART_BYTES: usize = 256 << 10;
 pub const SECRET_BYTES_MIN: usize = 16;
 
 /// Connections that have not said who they are, in all. Each holds below 100 KB: 25 MB.
-pub const NEWCOMERS_MAX: usize = 256;
+pub const HANDSHAKES_MAX: usize = 256;
 
 /// Of these, from one address; addresses of members are not counted. Nodes behind one address are few.
-pub const NEWCOMERS_PER_ADDRESS_MAX: usize = 64;
+pub const HANDSHAKES_PER_ADDRESS_MAX: usize = 64;
 
 /// From so many on, newcomers must prove their address first (QUIC Retry): an attacker who lies about it gets nowhere.
-pub const NEWCOMERS_UNPROVEN_MAX: usize = 32;
+pub const HANDSHAKES_UNPROVEN_MAX: usize = 32;
 
 /// Time from a newcomer's first packet until it has said who it is: a round trip for each of TLS, certificate and hello,
 /// three times over on a path that loses half.
-pub const NEWCOMER_DEADLINE: Duration = Duration::from_secs(5);
+pub const HANDSHAKE_DEADLINE: Duration = Duration::from_secs(5);
 
 /// Requests of one peer that are answered at the same time. More wait at the peer.
 pub const CALLS_PER_PEER_MAX: u32 = 256;
@@ -86,16 +86,16 @@ pub const CALLS_BYTES_MAX: usize = 64 << 20;
 pub const ANSWERS_BYTES_MAX: usize = 64 << 20;
 
 /// Questions of other nodes that wait to be answered by those above. More are told that this node is busy.
-pub const INQUIRIES_WAITING_MAX: usize = 64;
+pub const QUERIES_WAITING_MAX: usize = 64;
 
 /// Bytes of an answer to one: 6,000 sessions at 700 bytes. Those above say the rest when they are asked again.
-pub const INQUIRY_ANSWER_BYTES_MAX: usize = 4 << 20;
+pub const QUERY_RESPONSE_BYTES_MAX: usize = 4 << 20;
 
 /// Bytes of the answers of all nodes to one question. Who says more than fits counts as missing.
-pub const INQUIRY_BYTES_MAX: usize = 32 << 20;
+pub const QUERY_BYTES_MAX: usize = 32 << 20;
 
 /// Questions to all nodes that are asked at the same time: 256 MB of answers at most. More wait.
-pub const INQUIRIES_ASKED_MAX: usize = 8;
+pub const QUERIES_IN_FLIGHT_MAX: usize = 8;
 
 /// Time that a peer has to send a request once it has begun.
 pub const REQUEST_DEADLINE: Duration = Duration::from_secs(10);
@@ -108,19 +108,19 @@ pub const INCOMING_MAX: usize = 2048;
 /// See [`INCOMING_MAX`].
 pub const INCOMING_FOR_SIGNALS: usize = 512;
 
-/// Addresses whose last complaint in the log is remembered, so that each is logged once a second.
-pub const COMPLAINTS_MAX: usize = 256;
+/// Addresses whose last warning in the log is remembered, so that each is logged once a second.
+pub const REFUSALS_LOGGED_MAX: usize = 256;
 
-/// Wishes to join that are heard each second, from one address and from all together: each costs a signature.
+/// Join requests that are heard each second, from one address and from all together: each costs a signature.
 pub const JOINS_PER_SECOND: f64 = 4.0;
 
-/// Wishes to join at once, from all addresses: half of the largest cluster.
+/// Join requests at once, from all addresses: half of the largest cluster.
 pub const JOINS_BURST: f64 = 32.0;
 
-/// Wishes to join at once, from one address.
+/// Join requests at once, from one address.
 pub const JOINS_PER_ADDRESS_BURST: f64 = 8.0;
 
-/// Wishes to join that wait for a decision.
+/// Join requests that wait for a decision.
 pub const JOINS_WAITING_MAX: usize = 16;
 
 /// Faults in force at a time.
@@ -151,7 +151,7 @@ pub const RELAY_WINDOW: u32 = 32 << 20;
 /// Bytes of a message about a subscription: a path name, tracks with all their parameter sets.
 pub const RELAY_MESSAGE_BYTES_MAX: usize = 1 << 20;
 
-/// Time that a peer has for its first words.
+/// Time that a peer has for its first messages.
 pub const RELAY_DEADLINE: Duration = Duration::from_secs(5);
 
 /// Questions that one shard asks other nodes at a time; the answers are held until they are whole.
@@ -163,8 +163,8 @@ pub const RELAY_DEPTH_MAX: usize = 4;
 /// Connections from other nodes to one shard.
 pub const RELAY_CONNECTIONS_MAX: usize = 256;
 
-/// Bits a second from one parent over one connection, from which on new paths come over another one: about half of what one
-/// core carries at either end. Below that, several connections would only fight for the way.
+/// Bits a second from one parent over one connection, from which on new paths come over another one: about half of what
+/// one core carries at either end. Below that, several connections would only fight for the link.
 pub const RELAY_SHARD_BITS: u64 = 400_000_000;
 
 /// Nodes that take one path from the same node; it sends others to these. 16 times 20 Mbit/s are what one core can send; and
@@ -174,6 +174,6 @@ pub const RELAY_CHILDREN_MAX: usize = 16;
 /// Nodes that were sent to others with a path and are remembered by a shard for it: those that ask again are served.
 pub const RELAY_HANDED_ON_MAX: usize = 4096;
 
-/// Bytes of the largest packet that is tried between nodes, where the way carries more than Ethernet's 1,500: ten of them are
-/// sent at once, and a send has 64 KB.
+/// Bytes of the largest packet that is tried between nodes, where the link carries more than Ethernet's 1,500: ten of
+/// them are sent at once, and a send has 64 KB.
 pub const RELAY_PACKET_BYTES_MAX: u16 = 6400;

@@ -9,8 +9,8 @@ use weft_proto::media::{Codec, TrackId, Tracks, Unit};
 use weft_proto::time::Now;
 
 use crate::path::{
-    Accepted, PathShared, PublishError, PublishRequest, PublisherEvent, PublisherSlot, RegistryHandle, RelayRequest,
-    SessionInfo,
+    AcceptedPublisher, PathShared, PublishError, PublishRequest, PublisherEvent, PublisherSlot, RegistryHandle,
+    RelayRequest, SessionInfo,
 };
 use crate::stream::{RelayedUnit, Replaced, Stream};
 
@@ -29,7 +29,7 @@ impl Publication {
     /// Asks the registry to accept a publisher.
     pub(crate) async fn open(registry: Arc<RegistryHandle>, request: PublishRequest) -> Result<Self, PublishError> {
         let tracks = request.tracks.clone();
-        let handle = |registry, (shared, Accepted { slot, events })| Self {
+        let handle = |registry, (shared, AcceptedPublisher { slot, events })| Self {
             registry,
             shared,
             slot,
@@ -71,35 +71,35 @@ impl Publication {
             return Ok(());
         }
         let (now, wall) = self.registry.clocks();
-        self.slot.pulse.beat(now);
+        self.slot.stall_detector.note_activity(now);
         // Whoever makes it the active publisher, or no longer, waits until the batch has its place.
-        let outlet = self.slot.outlet.lock();
-        outlet.stream.see_clocks(now, wall);
-        outlet.stream.push(outlet.generation, &mut self.staged, at.min(now))
+        let target = self.slot.target.lock();
+        target.stream.see_clocks(now, wall);
+        target.stream.push(target.generation, &mut self.staged, at.min(now))
     }
 
     /// Units were lost on the way in; readers see a hole in positions.
     pub fn lose(&mut self, units: u32) {
-        let outlet = self.slot.outlet.lock();
-        outlet.stream.lose(outlet.generation, units);
+        let target = self.slot.target.lock();
+        target.stream.lose(target.generation, units);
     }
 
     /// A track's parameters changed in the stream. What is staged is flushed under the old ones.
     pub fn set_codec(&mut self, track: TrackId, codec: Codec) -> Result<(), Replaced> {
         self.flush()?;
         self.tracks = self.tracks.with_codec(track, codec);
-        let outlet = self.slot.outlet.lock();
-        outlet.stream.set_tracks(outlet.generation, self.tracks.clone())
+        let target = self.slot.target.lock();
+        target.stream.set_tracks(target.generation, self.tracks.clone())
     }
 
     /// Whether a reader waits for a random access point. Requests are coalesced until this takes them.
     pub fn take_keyframe_wanted(&self) -> bool {
-        self.slot.outlet.lock().stream.take_keyframe_wanted()
+        self.slot.target.lock().stream.take_keyframe_wanted()
     }
 
     /// Whether there is such a request.
     pub fn is_keyframe_wanted(&self) -> bool {
-        self.slot.outlet.lock().stream.is_keyframe_wanted()
+        self.slot.target.lock().stream.is_keyframe_wanted()
     }
 
     /// Whether anybody reads, be it the node itself.
@@ -129,7 +129,7 @@ impl Drop for Publication {
 
 /// What a relay pushes into: another node's publisher, as it is heard here. Ends when dropped.
 #[derive(Debug)]
-pub(crate) struct Relaying {
+pub(crate) struct RelayPublication {
     registry: Arc<RegistryHandle>,
     shared: Arc<PathShared>,
     slot: Arc<PublisherSlot>,
@@ -139,7 +139,7 @@ pub(crate) struct Relaying {
     events: mpsc::Receiver<PublisherEvent>,
 }
 
-impl Relaying {
+impl RelayPublication {
     /// Asks the registry to accept a relay as the publisher of a path.
     pub(crate) async fn open(
         registry: Arc<RegistryHandle>,
@@ -148,8 +148,8 @@ impl Relaying {
         tracks: Tracks,
     ) -> Result<Self, PublishError> {
         let request = RelayRequest { shared: shared.clone(), info, tracks };
-        let handle = |registry, Accepted { slot, events }| {
-            let generation = slot.outlet.lock().generation;
+        let handle = |registry, AcceptedPublisher { slot, events }| {
+            let generation = slot.target.lock().generation;
             Self { registry, shared, slot, generation, last: None, events }
         };
         registry.open(request, handle).await.ok_or(PublishError::Unavailable)?
@@ -158,7 +158,7 @@ impl Relaying {
     /// Appends units, in order.
     pub(crate) fn push(&mut self, units: &mut Vec<RelayedUnit>) -> Result<(), Replaced> {
         let now = self.registry.now();
-        self.slot.pulse.beat(now);
+        self.slot.stall_detector.note_activity(now);
         self.shared.stream.relay(&mut self.generation, &mut self.last, units, now)
     }
 
@@ -168,7 +168,7 @@ impl Relaying {
     }
 }
 
-impl Drop for Relaying {
+impl Drop for RelayPublication {
     fn drop(&mut self) {
         self.shared.publisher.lock().take_if(|slot| slot.id == self.slot.id);
         self.registry.notice(self.shared.stream.path().clone(), true, self.slot.id);

@@ -1,7 +1,7 @@
 //! A reader's handle. Ends when dropped.
 //!
-//! A [`Subscription`] takes units from the log. An [`Attendance`] takes none: it stands for a viewer who is served by a
-//! reader that several share (a viewer of ready-made segments, a member of a multicast group).
+//! A [`Subscription`] takes units from the log. A [`ReaderHandle`] takes none: it stands for a viewer who is served by
+//! a reader that several share (a viewer of ready-made segments, a member of a multicast group).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -12,17 +12,17 @@ use weft_proto::media::{Kind, Track, TrackId, Tracks};
 use crate::path::{
     EndReason, PathShared, ReaderRole, ReaderSlot, RegistryHandle, SessionInfo, SubscribeError, SubscribeRequest,
 };
-use crate::stream::{Cursor, Delivery, Join, ReadState, Start, StartLimits, Stream, StreamKey, Times, WakeGate};
+use crate::stream::{Cursor, Delivery, Join, ReadState, Start, StartLimits, Stream, StreamKey, Times, WorkerWaker};
 
 /// A place among the readers of a path. Ends when dropped.
 #[derive(Debug)]
-pub struct Attendance {
+pub struct ReaderHandle {
     registry: Arc<RegistryHandle>,
     shared: Arc<PathShared>,
     slot: Arc<ReaderSlot>,
 }
 
-impl Attendance {
+impl ReaderHandle {
     /// Asks the registry to accept a reader.
     pub(crate) async fn open(
         registry: Arc<RegistryHandle>,
@@ -45,8 +45,8 @@ impl Attendance {
         self.slot.ended.get().copied()
     }
 
-    /// Whether the node is being drained and this reader was not asked to connect elsewhere yet; says so once. The gate
-    /// rings when it is.
+    /// Whether the node is being drained and this reader was not asked to connect elsewhere yet; says so once. The
+    /// worker is woken when it is.
     pub fn take_drain(&self) -> bool {
         self.slot.drain.load(Ordering::Relaxed) && self.slot.drain.swap(false, Ordering::AcqRel)
     }
@@ -57,7 +57,7 @@ impl Attendance {
     }
 }
 
-impl Drop for Attendance {
+impl Drop for ReaderHandle {
     fn drop(&mut self) {
         self.shared.readers.lock().remove(&self.slot.id);
         self.registry.notice(self.shared.stream.path().clone(), false, self.slot.id);
@@ -67,8 +67,8 @@ impl Drop for Attendance {
 /// What a reader reads from.
 #[derive(Debug)]
 pub struct Subscription {
-    attendance: Attendance,
-    gate: Arc<WakeGate>,
+    handle: ReaderHandle,
+    waker: Arc<WorkerWaker>,
     cursor: Cursor,
     joined: Tracks,
     /// Those of them that the reader has set up.
@@ -78,9 +78,9 @@ pub struct Subscription {
 }
 
 impl Subscription {
-    pub(crate) fn new(attendance: Attendance, gate: &Arc<WakeGate>, cursor: Cursor, joined: Tracks) -> Self {
-        attendance.stream().bells().add(gate);
-        Self { attendance, gate: gate.clone(), cursor, joined, relied: Vec::new(), generation: 0 }
+    pub(crate) fn new(handle: ReaderHandle, waker: &Arc<WorkerWaker>, cursor: Cursor, joined: Tracks) -> Self {
+        handle.stream().wakers().add(waker);
+        Self { handle, waker: waker.clone(), cursor, joined, relied: Vec::new(), generation: 0 }
     }
 
     /// The stream's name for the worker's pump.
@@ -90,7 +90,7 @@ impl Subscription {
 
     /// The stream that is read.
     pub fn stream(&self) -> &Arc<Stream> {
-        self.attendance.stream()
+        self.handle.stream()
     }
 
     /// The tracks as they were when the subscription began.
@@ -114,14 +114,14 @@ impl Subscription {
         };
         self.generation = entry.generation;
         if self.relied.iter().any(|track| is_replaced(&self.joined, &entry.tracks, *track))
-            && !self.attendance.shared.policy().life.has_cuts
+            && !self.handle.shared.policy().life.has_cuts
         {
             // It may have ended for another reason: the first counts.
-            let _ = self.attendance.slot.ended.set(EndReason::TracksChanged);
+            let _ = self.handle.slot.ended.set(EndReason::TracksChanged);
         }
     }
 
-    /// Takes the next batch. Never waits: the worker's gate rings when there is more.
+    /// Takes the next batch. Never waits: the worker is woken when there is more.
     pub fn read(&mut self, out: &mut Vec<Delivery>) -> ReadState {
         self.read_within(None, out)
     }
@@ -131,7 +131,7 @@ impl Subscription {
     /// none comes pictures are left out after three seconds, and the publisher is asked for one. Not before: narrow ways of few must not
     /// cost all others the quality that keyframes take.
     pub fn read_within(&mut self, room: Option<usize>, out: &mut Vec<Delivery>) -> ReadState {
-        let Attendance { registry, shared, slot } = &self.attendance;
+        let ReaderHandle { registry, shared, slot } = &self.handle;
         let state = shared.stream.read(&mut self.cursor, registry.now(), room, out);
         slot.skipped.fetch_add(self.cursor.take_skipped(), Ordering::Relaxed);
         self.compare(out);
@@ -141,16 +141,17 @@ impl Subscription {
     /// Takes of the next batch only what depends on nothing before it: sound goes on while a reader has no room for pictures, which
     /// wait for [`Self::read`] and are skipped there when they have waited for too long.
     pub fn read_independent(&mut self, out: &mut Vec<Delivery>) -> ReadState {
-        let state = self.attendance.shared.stream.read_independent(&mut self.cursor, out);
+        let state = self.handle.shared.stream.read_independent(&mut self.cursor, out);
         self.compare(out);
         state
     }
 
-    /// The reader cannot decode what it was given: goes on at the newest random access point, if that is still to come or,
-    /// where `again` is set, was given before. It is not done for a group of more than `bytes_max` bytes or beyond `startMax`, nor
-    /// again before pictures have waited for a tenth of a second, into which their times are squeezed. Says whether it was done.
+    /// The reader cannot decode what it was given: goes on at the newest random access point, if that is still to come
+    /// or, where `again` is set, was given before. It is not done for a group of more than `bytes_max` bytes or beyond
+    /// `startMax`, nor again before pictures have waited for a tenth of a second, into which their times are
+    /// compressed. Says whether it was done.
     pub fn repair(&mut self, again: bool, bytes_max: usize) -> bool {
-        let Attendance { registry, shared, slot } = &self.attendance;
+        let ReaderHandle { registry, shared, slot } = &self.handle;
         let is_done = shared.stream.repair(&mut self.cursor, registry.now(), again, bytes_max);
         slot.skipped.fetch_add(self.cursor.take_skipped(), Ordering::Relaxed);
         is_done
@@ -158,34 +159,35 @@ impl Subscription {
 
     /// The beginning of what is kept, without moving this reader's place.
     pub fn peek(&self, out: &mut Vec<Delivery>) {
-        let Attendance { registry, shared, .. } = &self.attendance;
+        let ReaderHandle { registry, shared, .. } = &self.handle;
         let everything = Join { from: Start::Everything, times: Times::True, pace: None };
         shared.stream.read(&mut Cursor::new(everything, StartLimits::default()), registry.now(), None, out);
     }
 
-    /// This reader cannot decode what it gets: the publisher should make a random access point, if it can. Wishes are coalesced.
+    /// This reader cannot decode what it gets: the publisher should make a random access point, if it can. Requests are
+    /// coalesced.
     pub fn want_keyframe(&self) {
         self.stream().want_keyframe();
     }
 
     /// Units skipped since the last call, because this reader was too slow.
     pub fn take_skipped(&self) -> u64 {
-        self.attendance.slot.skipped.swap(0, Ordering::Relaxed)
+        self.handle.slot.skipped.swap(0, Ordering::Relaxed)
     }
 
     /// Why it is over, if it is.
     pub fn ended(&self) -> Option<EndReason> {
-        self.attendance.ended()
+        self.handle.ended()
     }
 
-    /// The same as [`Attendance::take_drain`].
+    /// The same as [`ReaderHandle::take_drain`].
     pub fn take_drain(&self) -> bool {
-        self.attendance.take_drain()
+        self.handle.take_drain()
     }
 
     /// Counts bytes sent to this reader, as its protocol counts them.
     pub fn count_sent(&self, bytes: usize) {
-        self.attendance.count_sent(bytes);
+        self.handle.count_sent(bytes);
     }
 
     /// Which of the tracks the reader joined with continues each of `current`.
@@ -196,7 +198,7 @@ impl Subscription {
 
 impl Drop for Subscription {
     fn drop(&mut self) {
-        self.stream().bells().remove(&self.gate);
+        self.stream().wakers().remove(&self.waker);
     }
 }
 

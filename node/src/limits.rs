@@ -1,4 +1,4 @@
-//! Bounds of what clients may ask of a node's doors, in one place, with their sum.
+//! Bounds of what clients may ask of a node's servers, in one place, with their sum.
 //!
 //! Not yet authenticated: [`HALF_OPEN_NODE_MAX`] connections of at most 16 KB buffered head each are 64 MB. Established:
 //! each connection buffers one incomplete message or frame (64 KB at most) and one batch of units, which it shares. A publisher has
@@ -72,7 +72,7 @@ pub const HLS_SESSIONS_MAX: usize = 100_000;
 
 /// Viewers of HLS from one address that have fetched no media yet: the people behind one NAT who come at once, and not one machine that
 /// takes all places.
-pub const HLS_NEWCOMERS_MAX: u32 = 1000;
+pub const HLS_NEW_VIEWERS_MAX: u32 = 1000;
 
 /// Characters that are kept of a client's own name.
 pub const USER_AGENT_CHARS_MAX: usize = 128;
@@ -122,5 +122,5 @@ pub const HTTP2_STREAMS_MAX: u32 = 64;
 /// WebRTC sessions of this node.
 pub const WEBRTC_SESSIONS_MAX: usize = 20_000;
 
-/// WebRTC sessions from one address that have found no way yet. Each holds some kilobytes for ten seconds.
+/// WebRTC sessions from one address that have found no candidate pair yet. Each holds some kilobytes for ten seconds.
 pub const WEBRTC_PENDING_MAX: usize = 256;

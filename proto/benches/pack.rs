@@ -7,7 +7,7 @@ use bytes::Bytes;
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use weft_proto::media::{Codec, H264Config, Payload, TrackId, Unit};
 use weft_proto::rtp::pack::{PacketSink, pack};
-use weft_proto::rtp::{Format, Header, Ordered, Packet, Unpacker};
+use weft_proto::rtp::{Header, OrderedPacket, Packet, PayloadFormat, Unpacker};
 use weft_proto::time::ClockRate;
 
 const FRAME_BYTES: usize = 8300;
@@ -81,7 +81,7 @@ fn benches(criterion: &mut Criterion) {
     });
     let packets = packets(&codec, &unit);
     group.bench_function("parse and unpack", |bencher| {
-        let mut unpacker = Unpacker::new(&codec, ClockRate::VIDEO, &Format::default());
+        let mut unpacker = Unpacker::new(&codec, ClockRate::VIDEO, &PayloadFormat::default());
         let mut timestamp = 0u32;
         bencher.iter(|| {
             let mut units = 0;
@@ -89,7 +89,7 @@ fn benches(criterion: &mut Criterion) {
             for datagram in &packets {
                 let mut packet = Packet::parse(black_box(datagram.clone())).expect("our own packet");
                 packet.timestamp = timestamp;
-                let ordered = Ordered { packet, lost_before: 0 };
+                let ordered = OrderedPacket { packet, lost_before: 0 };
                 let pushed = unpacker.push(&ordered, i64::from(timestamp), &mut |_| units += 1);
                 pushed.expect("our own packets");
             }

@@ -4,14 +4,14 @@ use core::num::NonZeroU8;
 
 /// A publisher that waits for its turn: `standby=1`, or with a rank `standby=1&rank=2`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct StandbyWish {
+pub struct StandbyRequest {
     /// The lower the sooner its turn comes, from 1 on.
     pub rank: Option<NonZeroU8>,
 }
 
 /// A value that makes no sense.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadWish {
+pub enum StandbyQueryError {
     /// Of `standby`.
     #[error("`standby` must be 1 or 0")]
     Standby,
@@ -20,16 +20,18 @@ pub enum BadWish {
     Rank,
 }
 
-impl StandbyWish {
+impl StandbyRequest {
     /// What a query says; `None` where it says nothing of standing by.
-    pub fn of(query: &str) -> Result<Option<Self>, BadWish> {
+    pub fn of(query: &str) -> Result<Option<Self>, StandbyQueryError> {
         match parameter(query, "standby") {
             None | Some("0" | "no" | "false") => Ok(None),
             Some("1" | "yes" | "true") => {
-                let rank = parameter(query, "rank").map(|rank| rank.parse().map_err(|_| BadWish::Rank)).transpose()?;
+                let rank = parameter(query, "rank")
+                    .map(|rank| rank.parse().map_err(|_| StandbyQueryError::Rank))
+                    .transpose()?;
                 Ok(Some(Self { rank }))
             }
-            Some(_) => Err(BadWish::Standby),
+            Some(_) => Err(StandbyQueryError::Standby),
         }
     }
 }
@@ -45,15 +47,15 @@ mod tests {
 
     #[test]
     fn publishers_say_that_they_stand_by() {
-        let of = StandbyWish::of;
+        let of = StandbyRequest::of;
         assert_eq!(of(""), Ok(None));
         assert_eq!(of("user=a&pass=b"), Ok(None));
         assert_eq!(of("standby=0&rank=7"), Ok(None));
-        assert_eq!(of("standby=1"), Ok(Some(StandbyWish { rank: None })));
-        assert_eq!(of("user=a&standby=1&rank=2"), Ok(Some(StandbyWish { rank: NonZeroU8::new(2) })));
-        assert_eq!(of("standby=1&rank=0"), Err(BadWish::Rank));
-        assert_eq!(of("standby=1&rank=256"), Err(BadWish::Rank));
-        assert_eq!(of("standby=maybe"), Err(BadWish::Standby));
+        assert_eq!(of("standby=1"), Ok(Some(StandbyRequest { rank: None })));
+        assert_eq!(of("user=a&standby=1&rank=2"), Ok(Some(StandbyRequest { rank: NonZeroU8::new(2) })));
+        assert_eq!(of("standby=1&rank=0"), Err(StandbyQueryError::Rank));
+        assert_eq!(of("standby=1&rank=256"), Err(StandbyQueryError::Rank));
+        assert_eq!(of("standby=maybe"), Err(StandbyQueryError::Standby));
         assert_eq!(of("xstandby=1"), Ok(None));
     }
 }

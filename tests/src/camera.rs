@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use weft_proto::rtsp::auth::{Algorithm, Credentials, digest_challenge};
-use weft_proto::rtsp::machine::{Action, Capabilities, Outcome, ServerMachine};
-use weft_proto::rtsp::{Incoming, Method, Reader, Response, Status};
+use weft_proto::rtsp::machine::{Action, Outcome, ServerCapabilities, ServerMachine};
+use weft_proto::rtsp::{MessageReader, Method, Response, RtspMessage, StatusCode};
 
 use crate::mock::{AccessGuard, AccessLog, MockServer};
 
@@ -86,7 +86,7 @@ struct CameraSession {
     stream: TcpStream,
     login: Arc<Login>,
     access_log: Arc<AccessLog>,
-    reader: Reader,
+    reader: MessageReader,
     machine: ServerMachine,
     /// While it reads.
     access: Option<AccessGuard>,
@@ -98,7 +98,7 @@ struct CameraSession {
 
 impl CameraSession {
     fn new(stream: TcpStream, login: Arc<Login>, access_log: Arc<AccessLog>) -> Self {
-        let capabilities = Capabilities {
+        let capabilities = ServerCapabilities {
             udp: None,
             tcp: true,
             multicast: false,
@@ -109,7 +109,7 @@ impl CameraSession {
             stream,
             login,
             access_log,
-            reader: Reader::new(),
+            reader: MessageReader::new(),
             machine: ServerMachine::new(SESSION.into(), capabilities),
             access: None,
             sent: 0,
@@ -138,8 +138,8 @@ impl CameraSession {
                 Err(error) => return Err(error),
             }
             while let Some(incoming) = self.reader.next().map_err(io::Error::other)? {
-                self.is_answered |= matches!(incoming, Incoming::Response(_));
-                if let Incoming::Request(request) = incoming
+                self.is_answered |= matches!(incoming, RtspMessage::Response(_));
+                if let RtspMessage::Request(request) = incoming
                     && !self.answer(&request)?
                 {
                     return Ok(());
@@ -172,13 +172,13 @@ impl CameraSession {
             Action::Describe { pending, authorization, .. } => {
                 let elsewhere = request.uri.split_once(MOVED).map(|(host, path)| format!("{host}{path}"));
                 let moved = elsewhere.map(|url| Outcome::Refused {
-                    status: Status::MOVED_TEMPORARILY,
+                    status: StatusCode::MOVED_TEMPORARILY,
                     headers: vec![("Location", url)],
                 });
                 (pending, moved.unwrap_or_else(|| self.describe(authorization.as_ref(), request.uri.ends_with(ODD))))
             }
             Action::Setup { pending, .. } if request.uri.ends_with(REFUSED) => {
-                (pending, Outcome::refused(Status::NOT_FOUND))
+                (pending, Outcome::refused(StatusCode::NOT_FOUND))
             }
             Action::Setup { pending, transport, .. } => (pending, Outcome::SetUp { transport }),
             Action::Play { pending, again, .. } => {
@@ -189,7 +189,7 @@ impl CameraSession {
             }
             Action::Pause { pending } => (pending, Outcome::Accepted),
             Action::Announce { pending, .. } | Action::Record { pending, .. } => {
-                (pending, Outcome::refused(Status::NOT_IMPLEMENTED))
+                (pending, Outcome::refused(StatusCode::NOT_IMPLEMENTED))
             }
         };
         let mut response = self.machine.answer(pending, outcome);
@@ -213,7 +213,7 @@ impl CameraSession {
             return Outcome::Described { sdp: SDP.to_owned() + if is_odd { &refused } else { "" } };
         }
         let challenge = digest_challenge(REALM, NONCE, Algorithm::Md5);
-        Outcome::Refused { status: Status::UNAUTHORIZED, headers: vec![("WWW-Authenticate", challenge)] }
+        Outcome::Refused { status: StatusCode::UNAUTHORIZED, headers: vec![("WWW-Authenticate", challenge)] }
     }
 
     fn begin(&mut self) {

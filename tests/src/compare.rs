@@ -190,7 +190,7 @@ fn is_keyframe(video: Video, data: &Bytes) -> bool {
         Video::Av1 => split_obus(data).flatten().any(|unit| obu_type(unit.header[0]) == obu::SEQUENCE_HEADER),
         // RFC 7741 section 4.3: the inverse key frame flag.
         Video::Vp8 => data[0] & 1 == 0,
-        Video::Vp9 => weft_proto::bitstream::vp9::FrameHeader::parse(data).is_ok_and(|head| head.keyframe.is_some()),
+        Video::Vp9 => weft_proto::bitstream::vp9::Vp9FrameHeader::parse(data).is_ok_and(|head| head.keyframe.is_some()),
     }
 }
 

@@ -9,7 +9,7 @@ use bytes::{Bytes, BytesMut};
 use socket2::{Domain, Socket, Type};
 use weft_proto::media::{Codec, Kind, Tracks};
 use weft_proto::rtmp::message::kind;
-use weft_proto::rtmp::{ChunkReader, ClientEvent, ClientMachine, Outgoing, Receiver};
+use weft_proto::rtmp::{ChunkReader, ClientEvent, ClientMachine, OutboundMessage, Receiver};
 use weft_proto::time::Now;
 
 use crate::rtsp::Arrival;
@@ -65,8 +65,8 @@ pub fn connect(server: SocketAddr, own: Ipv4Addr, receive_bytes: Option<usize>) 
 }
 
 /// A message in chunks of the first size, each with the right header.
-pub fn chunked(message: &Outgoing, timestamp: u32) -> Vec<u8> {
-    let Outgoing { kind, stream_id, payload } = message;
+pub fn chunked(message: &OutboundMessage, timestamp: u32) -> Vec<u8> {
+    let OutboundMessage { kind, stream_id, payload } = message;
     let id = if matches!(*kind, kind::AUDIO | kind::VIDEO) { kind - 4 } else { 3 };
     let mut bytes = vec![id];
     bytes.extend(&timestamp.min(0xff_ffff).to_be_bytes()[1..]);
@@ -97,7 +97,7 @@ impl Connection {
     }
 
     /// Sends a message.
-    pub fn send(&self, message: &Outgoing, timestamp: u32) -> io::Result<()> {
+    pub fn send(&self, message: &OutboundMessage, timestamp: u32) -> io::Result<()> {
         (&self.socket).write_all(&chunked(message, timestamp))
     }
 
@@ -242,6 +242,6 @@ fn is_set(codec: &Codec, header: u8) -> bool {
 }
 
 /// A message of media.
-pub fn media(kind: u8, stream_id: u32, payload: impl Into<Bytes>) -> Outgoing {
-    Outgoing { kind, stream_id, payload: payload.into() }
+pub fn media(kind: u8, stream_id: u32, payload: impl Into<Bytes>) -> OutboundMessage {
+    OutboundMessage { kind, stream_id, payload: payload.into() }
 }

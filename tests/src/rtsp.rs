@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 use bytes::{Bytes, BytesMut};
 use socket2::{Domain, Socket, Type};
 use weft_proto::media::Kind;
-use weft_proto::rtp::{Format, Received, TrackReceiver};
+use weft_proto::rtp::{PayloadFormat, ReceivedUnit, TrackReceiver};
 use weft_proto::rtsp::machine::{ClientEvent, ClientMachine};
-use weft_proto::rtsp::{Channels, Incoming, LowerTransport, Method, Reader, Request, Response, Transport};
+use weft_proto::rtsp::{Channels, LowerTransport, MessageReader, Method, Request, Response, RtspMessage, Transport};
 use weft_proto::sdp;
 use weft_proto::time::{ClockRate, Now};
 
@@ -22,7 +22,7 @@ pub use self::udp::UdpPlayer;
 #[derive(Debug)]
 pub struct Connection {
     socket: Socket,
-    reader: Reader,
+    reader: MessageReader,
     machine: ClientMachine,
     frames: VecDeque<(u8, Bytes, Instant)>,
 }
@@ -60,7 +60,7 @@ pub struct Arrival {
 
 impl Arrival {
     /// Of a unit on a track of this kind and clock rate.
-    fn of(unit: &Received, kind: Kind, rate: ClockRate, at: Instant) -> Self {
+    fn of(unit: &ReceivedUnit, kind: Kind, rate: ClockRate, at: Instant) -> Self {
         let bytes = unit.payload.frames().last().map(|frame| frame.slices().concat().into());
         let (micros, random_access) = (rate.to_micros(unit.ticks), unit.random_access);
         Self { kind, micros, random_access, bytes: bytes.unwrap_or_default(), at }
@@ -80,7 +80,12 @@ impl Connection {
         socket.connect_timeout(&server.into(), Duration::from_secs(5))?;
         socket.set_tcp_nodelay(true)?;
         socket.set_write_timeout(Some(Duration::from_secs(10)))?;
-        Ok(Self { socket, reader: Reader::new(), machine: ClientMachine::new(uri, "0123"), frames: VecDeque::new() })
+        Ok(Self {
+            socket,
+            reader: MessageReader::new(),
+            machine: ClientMachine::new(uri, "0123"),
+            frames: VecDeque::new(),
+        })
     }
 
     /// Sends what `build` makes and waits for its response.
@@ -90,15 +95,15 @@ impl Connection {
         let limit = Instant::now() + RESPONSE_LIMIT;
         loop {
             match self.next(limit)? {
-                Some(Incoming::Response(response)) => match self.machine.response(response) {
+                Some(RtspMessage::Response(response)) => match self.machine.response(response) {
                     ClientEvent::Done(_, response) => return Ok(response),
                     ClientEvent::Retry(request) => self.send(&request)?,
                     ClientEvent::Stray => {}
                 },
-                Some(Incoming::Interleaved { channel, data }) => {
+                Some(RtspMessage::Interleaved { channel, data }) => {
                     self.frames.push_back((channel, data, Instant::now()));
                 }
-                Some(Incoming::Request(_)) => {}
+                Some(RtspMessage::Request(_)) => {}
                 None => return Err(io::Error::new(io::ErrorKind::TimedOut, "no response")),
             }
         }
@@ -116,7 +121,7 @@ impl Connection {
                 return Ok(Some(frame));
             }
             match self.next(limit)? {
-                Some(Incoming::Interleaved { channel, data }) => {
+                Some(RtspMessage::Interleaved { channel, data }) => {
                     self.frames.push_back((channel, data, Instant::now()));
                 }
                 Some(_) => {}
@@ -129,7 +134,7 @@ impl Connection {
     pub fn asked(&mut self, limit: Instant) -> io::Result<Option<Request>> {
         loop {
             match self.next(limit)? {
-                Some(Incoming::Request(request)) => return Ok(Some(request)),
+                Some(RtspMessage::Request(request)) => return Ok(Some(request)),
                 Some(_) => {}
                 None => return Ok(None),
             }
@@ -147,7 +152,7 @@ impl Connection {
         (&self.socket).write_all(&bytes)
     }
 
-    fn next(&mut self, limit: Instant) -> io::Result<Option<Incoming>> {
+    fn next(&mut self, limit: Instant) -> io::Result<Option<RtspMessage>> {
         loop {
             let taken = self.reader.next().map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
             if taken.is_some() {
@@ -191,7 +196,7 @@ impl Player {
             let answer = connection.ask(|machine| machine.setup(&control, &offer)).expect("a response to SETUP");
             assert!(answer.status.is_success(), "SETUP {control}: {:?}", answer.status);
             let lengths = media.au_headers;
-            let format = Format {
+            let format = PayloadFormat {
                 size_length: lengths.size,
                 index_length: lengths.index,
                 index_delta_length: lengths.index_delta,
@@ -219,7 +224,7 @@ impl Player {
             }
             let (kind, rate) = (track.kind, track.receiver.rate());
             let ready = &mut self.ready;
-            let mut take = |unit: Received| ready.push_back(Arrival::of(&unit, kind, rate, at));
+            let mut take = |unit: ReceivedUnit| ready.push_back(Arrival::of(&unit, kind, rate, at));
             track.receiver.rtp(data, now, &mut take);
         }
     }

@@ -186,11 +186,11 @@ fn modules_of_the_node_use_only_lower_floors() {
 #[test]
 fn modules_of_the_cluster_use_only_lower_floors() {
     let floors = [
-        "clock limits sabotage sys",
+        "clock failpoints limits sys",
         "identity ownership stream",
         "liveness mesh path placement",
         "publication raft subscription",
-        "inquiry relay storage",
+        "query relay storage",
         "membership",
         "fabric",
         "simulation",
@@ -289,4 +289,36 @@ fn every_crate_follows_the_workspace_lints() {
             std::fs::read_to_string(&manifest).unwrap_or_else(|error| panic!("{}: {error}", Path::new(part).display()));
         assert!(text.contains("[lints]\nworkspace = true"), "{part} has lints of its own");
     }
+}
+
+#[test]
+fn a_type_name_is_unique_in_its_crate_unless_it_names_a_role() {
+    // What sibling modules, such as the protocols, each have one of.
+    let roles = |name| match name {
+        "proto" => "Action ClientEvent ClientMachine Outcome PendingRequest ReceivedUnit ServerMachine Sps State Vui",
+        "cluster" => "Command Event Inner Job Shared State",
+        "node" => {
+            "Activity Client Details HttpError HttpResponse LocalServer Player Publisher RequestHead Route Session Settings State"
+        }
+        "chaos" => "State",
+        _ => "Connection Player Shared State",
+    };
+    for name in CRATES {
+        let files = production(&format!("{name}/src"));
+        let all: Vec<&str> =
+            files.iter().flat_map(|file| &file.code).filter_map(|(_, line)| defined_type(line)).collect();
+        assert_nowhere(&files, |_, line| {
+            let defined = defined_type(line).filter(|defined| !roles(name).split(' ').any(|role| role == *defined))?;
+            (all.iter().filter(|other| **other == defined).count() > 1).then(|| format!("there is another `{defined}`"))
+        });
+    }
+}
+
+/// The type or trait that a line defines at the top level of its file.
+fn defined_type(line: &str) -> Option<&str> {
+    let item = match line.strip_prefix("pub(") {
+        Some(rest) => rest.split_once(") ")?.1,
+        None => line.strip_prefix("pub ").unwrap_or(line),
+    };
+    ["struct ", "enum ", "trait ", "type "].iter().find_map(|keyword| item.strip_prefix(keyword)).map(first_word)
 }

@@ -1,35 +1,35 @@
 //! `weft-chaos load`: publish, read, measure.
 
-mod join;
+mod endpoint;
 mod outcome;
-mod place;
 mod print;
+mod ramp;
 mod report;
 
-pub use crate::sys::sampler::{Sample, Sampler};
-pub use outcome::{Spread, Total};
-pub use place::{Hop, Place};
-pub use report::{Latency, Report, Standstill};
+pub use crate::sys::sampler::{ProcessSample, ProcessSampler};
+pub use endpoint::{EndpointReport, HopLatency};
+pub use outcome::{Percentiles, ReaderTotals};
+pub use report::{Latency, Report, StallReport};
 
 use std::process::ExitCode;
 use std::thread;
 use std::time::Duration;
 
-use crate::bare;
+use crate::baseline;
 use crate::cli::LoadArgs;
 use crate::probe::ProbeError;
 use crate::probe::clock::{now_ns, process_cpu};
 use crate::probe::publisher::{self, Publishers};
-use crate::probe::reader::{Counts, Harvest, ReaderThread};
-use join::Joining;
+use crate::probe::reader::{Measurements, ReaderCounts, ReaderThread};
+use ramp::ReaderRamp;
 
 /// After the window, time for what is under way to arrive.
 const GRACE: Duration = Duration::from_secs(1);
 /// Before readers come, a group and this: a server's log is full of the stream then, and its memory at rest.
 const SETTLE: Duration = Duration::from_millis(1_500);
-const BARE_DURATION: Duration = Duration::from_secs(4);
+const BASELINE_DURATION: Duration = Duration::from_secs(4);
 /// Each has its own figures in each thread, of 200 KB.
-const PLACES_MAX: usize = 64;
+const ENDPOINTS_MAX: usize = 64;
 
 /// Why there is no report.
 #[derive(Debug, thiserror::Error)]
@@ -59,28 +59,28 @@ pub fn main(args: &LoadArgs) -> ExitCode {
 
 /// One look at everything that counts.
 #[derive(Clone, Copy, Debug)]
-struct Mark {
+struct Snapshot {
     at_ns: u64,
-    counts: Counts,
+    counts: ReaderCounts,
     sent: u64,
-    server: Option<Sample>,
+    server: Option<ProcessSample>,
     own_cpu: Duration,
     reader_cpu: Duration,
 }
 
 /// The running parts.
-struct Running {
+struct LoadRun {
     publishers: Option<Publishers>,
     readers: Vec<ReaderThread>,
-    sampler: Option<Sampler>,
+    sampler: Option<ProcessSampler>,
     quiet: bool,
 }
 
-impl Running {
-    fn mark(&self) -> Mark {
-        Mark {
+impl LoadRun {
+    fn snapshot(&self) -> Snapshot {
+        Snapshot {
             at_ns: now_ns(),
-            counts: self.readers.iter().map(ReaderThread::counts).fold(Counts::default(), |sum, one| sum + one),
+            counts: self.readers.iter().map(ReaderThread::counts).fold(ReaderCounts::default(), |sum, one| sum + one),
             sent: self.publishers.as_ref().map_or(0, Publishers::sent_total),
             server: self.sampler.as_ref().and_then(|sampler| sampler.look().ok()),
             own_cpu: process_cpu(),
@@ -91,7 +91,7 @@ impl Running {
     /// Waits until `done` or the time is over, with a line of progress each second. Looks at the publishers too.
     fn wait(&self, phase: &str, time: Duration, mut done: impl FnMut() -> Option<String>) {
         let end_ns = now_ns() + time.as_nanos() as u64;
-        let mut before = self.mark();
+        let mut before = self.snapshot();
         loop {
             let left_ns = end_ns.saturating_sub(now_ns());
             let step_ns = left_ns.min((before.at_ns + 1_000_000_000).saturating_sub(now_ns())).min(50_000_000);
@@ -99,11 +99,11 @@ impl Running {
             let now = now_ns();
             let note = done();
             if now >= before.at_ns + 1_000_000_000 {
-                let mark = self.mark();
+                let snapshot = self.snapshot();
                 if !self.quiet {
-                    print::progress(phase, &before, &mark, note.as_deref().unwrap_or_default());
+                    print::progress(phase, &before, &snapshot, note.as_deref().unwrap_or_default());
                 }
-                before = mark;
+                before = snapshot;
             }
             if now >= end_ns || note.is_none() {
                 return;
@@ -114,21 +114,21 @@ impl Running {
 
 /// Runs the load and measures.
 pub fn run(args: &LoadArgs) -> Result<Report, LoadError> {
-    if args.places().len() > PLACES_MAX {
-        return Err(LoadError::Usage(format!("more than {PLACES_MAX} URLs to read from")));
+    if args.endpoints().len() > ENDPOINTS_MAX {
+        return Err(LoadError::Usage(format!("more than {ENDPOINTS_MAX} URLs to read from")));
     }
     if args.publishers > 10_000 || args.gop.is_zero() || args.duration.is_zero() {
         return Err(LoadError::Usage("--publishers must be at most 10000; --gop and --duration must not be 0".into()));
     }
     let wrong_pid = |error| LoadError::Usage(format!("cannot inspect the server process: {error}"));
-    let sampler = (!args.pid.is_empty()).then(|| Sampler::new(&args.pid)).transpose().map_err(wrong_pid)?;
-    let mut running = Running { publishers: None, readers: Vec::new(), sampler, quiet: args.quiet };
+    let sampler = (!args.pid.is_empty()).then(|| ProcessSampler::new(&args.pid)).transpose().map_err(wrong_pid)?;
+    let mut running = LoadRun { publishers: None, readers: Vec::new(), sampler, quiet: args.quiet };
     for _ in 0..args.read_threads {
-        running.readers.push(ReaderThread::start(args.late, args.places().len())?);
+        running.readers.push(ReaderThread::start(args.late, args.endpoints().len())?);
     }
-    let idle = running.mark();
+    let idle = running.snapshot();
     if args.publishers > 0 {
-        running.publishers = Some(Publishers::start(&publisher::Config {
+        running.publishers = Some(Publishers::start(&publisher::PublisherConfig {
             urls: (0..args.publishers).map(|index| args.publish_url(index)).collect(),
             transport: args.transport,
             bitrate: args.bitrate,
@@ -139,12 +139,12 @@ pub fn run(args: &LoadArgs) -> Result<Report, LoadError> {
         let settle = if args.publishers > 1 { args.gop * 2 } else { args.gop } + SETTLE;
         running.wait("settle", settle, || Some(String::new()));
     }
-    let alone = running.mark();
+    let alone = running.snapshot();
 
-    let joining = Joining::start(args, &running.readers);
+    let ramp = ReaderRamp::start(args, &running.readers);
     let long = Duration::from_secs_f64(f64::from(args.readers) / args.join_rate) + Duration::from_secs(60);
-    running.wait("join", long, || joining.progress());
-    let join_failures = joining.finish();
+    running.wait("join", long, || ramp.progress());
+    let join_failures = ramp.finish();
     if args.readers > 0 && join_failures.len() == args.readers as usize {
         let first = join_failures.into_iter().next();
         return Err(first.map_or(LoadError::Usage("no reader".into()), |(_, error)| LoadError::Probe(error)));
@@ -152,9 +152,9 @@ pub fn run(args: &LoadArgs) -> Result<Report, LoadError> {
     running.wait("warm up", args.warmup, || Some(String::new()));
 
     running.readers.iter().for_each(|reader| reader.measure(true));
-    let begin = running.mark();
+    let begin = running.snapshot();
     running.wait("measure", args.duration, || Some(String::new()));
-    let end = running.mark();
+    let end = running.snapshot();
     running.readers.iter().for_each(|reader| reader.measure(false));
 
     let sent: Vec<u32> = match &running.publishers {
@@ -162,28 +162,32 @@ pub fn run(args: &LoadArgs) -> Result<Report, LoadError> {
         None => Vec::new(),
     };
     running.wait("drain", GRACE, || Some(String::new()));
-    let harvests: Vec<Harvest> = running.readers.drain(..).filter_map(ReaderThread::stop).collect();
+    let measurements: Vec<Measurements> = running.readers.drain(..).filter_map(ReaderThread::stop).collect();
     let publish_failures = running.publishers.take().map(|publishers| publishers.failures()).unwrap_or_default();
-    let total = Total::of(&harvests, &sent);
-    let places: Vec<Total> = (0..args.places().len()).map(|place| Total::of_place(&harvests, &sent, place)).collect();
-    drop(harvests);
+    let total = ReaderTotals::of(&measurements, &sent);
+    let endpoints: Vec<ReaderTotals> =
+        (0..args.endpoints().len()).map(|endpoint| ReaderTotals::of_endpoint(&measurements, &sent, endpoint)).collect();
+    drop(measurements);
 
     let bare = match args.bare && args.readers > 0 {
-        true => vec![bare::measure(&bare_config(args, None))?, bare::measure(&bare_config(args, Some(args.fps)))?],
+        true => vec![
+            baseline::measure(&baseline_config(args, None))?,
+            baseline::measure(&baseline_config(args, Some(args.fps)))?,
+        ],
         false => Vec::new(),
     };
-    let marks = report::Marks { idle, alone, begin, end };
-    let outcome = report::Outcome { total, places, refused: join_failures, publishers: publish_failures };
-    Ok(Report::new(args, &marks, &outcome, bare))
+    let snapshots = report::Snapshots { idle, alone, begin, end };
+    let outcome = report::Outcome { total, endpoints, refused: join_failures, publishers: publish_failures };
+    Ok(Report::new(args, &snapshots, &outcome, bare))
 }
 
-fn bare_config(args: &LoadArgs, fps: Option<u32>) -> bare::Config {
-    bare::Config {
+fn baseline_config(args: &LoadArgs, fps: Option<u32>) -> baseline::BaselineConfig {
+    baseline::BaselineConfig {
         transport: args.read_transport(),
         sockets: args.readers,
         frame_bytes: (args.bitrate / 8 / u64::from(args.fps)) as usize,
         fps,
-        duration: BARE_DURATION,
+        duration: BASELINE_DURATION,
         read_threads: args.read_threads,
     }
 }

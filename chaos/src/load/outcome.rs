@@ -2,11 +2,11 @@
 
 use serde::Serialize;
 
-use crate::probe::reader::{Gauge, Harvest, Meter, Stall};
+use crate::probe::reader::{EndpointMeter, Measurements, ReaderStats, Stall};
 
 /// Middle and edges of a set of values, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub struct Spread {
+pub struct Percentiles {
     /// Half of the values are at most this.
     pub p50: f64,
     /// 99 % of the values are at most this.
@@ -15,7 +15,7 @@ pub struct Spread {
     pub max: f64,
 }
 
-impl Spread {
+impl Percentiles {
     /// Of nanoseconds; none of no values.
     pub fn of(mut values: Vec<u64>) -> Option<Self> {
         values.sort_unstable();
@@ -26,9 +26,9 @@ impl Spread {
     }
 }
 
-/// The sum of all gauges.
+/// The sum of all readers' statistics.
 #[derive(Debug, Default)]
-pub struct Total {
+pub struct ReaderTotals {
     /// Readers.
     pub readers: u64,
     /// Bytes out of their sockets in the measured window.
@@ -66,52 +66,54 @@ pub struct Total {
     /// Connections that ended early.
     pub ended: u64,
     /// From request to being let in.
-    pub joined: Option<Spread>,
+    pub joined: Option<Percentiles>,
     /// Readers let in each second, from the first request to the last one's being let in.
     pub joins_per_second: Option<f64>,
     /// From request to first decodable frame.
-    pub first_frame: Option<Spread>,
+    pub first_frame: Option<Percentiles>,
     /// Behind live two seconds after that.
-    pub behind: Option<Spread>,
+    pub behind: Option<Percentiles>,
     /// Longest gap of each reader.
-    pub gap: Option<Spread>,
+    pub gap: Option<Percentiles>,
     /// Of live units in the measured window.
-    pub latency: Option<Spread>,
+    pub latency: Option<Percentiles>,
     /// Live units in that.
     pub latency_units: u64,
-    /// Where readers got nothing, with their path and place.
+    /// Where readers got nothing, with their path and endpoint.
     pub stalls: Vec<((u16, u16), Stall)>,
 }
 
-impl Total {
+impl ReaderTotals {
     /// Adds up. `sent[path]` is how many units each publisher had sent some time before the readers were stopped; whoever lacks
     /// one of these has lost it.
-    pub fn of(harvests: &[Harvest], sent: &[u32]) -> Self {
-        Self::over(harvests, sent, |_| true)
+    pub fn of(measurements: &[Measurements], sent: &[u32]) -> Self {
+        Self::over(measurements, sent, |_| true)
     }
 
-    /// Adds up what came from one place.
-    pub fn of_place(harvests: &[Harvest], sent: &[u32], place: usize) -> Self {
-        Self::over(harvests, sent, |at| at == place)
+    /// Adds up what came from one endpoint.
+    pub fn of_endpoint(measurements: &[Measurements], sent: &[u32], endpoint: usize) -> Self {
+        Self::over(measurements, sent, |at| at == endpoint)
     }
 
-    fn over(harvests: &[Harvest], sent: &[u32], counts: impl Fn(usize) -> bool) -> Self {
+    fn over(measurements: &[Measurements], sent: &[u32], counts: impl Fn(usize) -> bool) -> Self {
         let mut total = Self::default();
-        let gauges = harvests.iter().flat_map(|harvest| &harvest.gauges);
-        let gauges: Vec<&Gauge> = gauges.filter(|gauge| counts(usize::from(gauge.place))).collect();
-        for gauge in &gauges {
-            total.add(gauge, sent.get(usize::from(gauge.path)).copied());
+        let reader_stats = measurements.iter().flat_map(|measured| &measured.reader_stats);
+        let reader_stats: Vec<&ReaderStats> =
+            reader_stats.filter(|stats| counts(usize::from(stats.endpoint))).collect();
+        for stats in &reader_stats {
+            total.add(stats, sent.get(usize::from(stats.path)).copied());
         }
-        let spread =
-            |value: fn(&Gauge) -> Option<u64>| Spread::of(gauges.iter().filter_map(|one| value(one)).collect());
-        total.joined = spread(|gauge| Some(gauge.joined_ns.saturating_sub(gauge.asked_ns)));
-        total.joins_per_second = joins_per_second(&gauges);
-        total.first_frame = spread(|gauge| Some(gauge.first_frame_ns?.saturating_sub(gauge.asked_ns)));
-        total.behind = spread(|gauge| gauge.behind_ns);
-        total.gap = spread(|gauge| (gauge.gap_ns > 0).then_some(gauge.gap_ns));
-        let mut sum = Meter::new(0);
-        let meters = harvests.iter().flat_map(|harvest| harvest.meters.iter().enumerate());
-        for (_, meter) in meters.filter(|(place, _)| counts(*place)) {
+        let percentiles = |value: fn(&ReaderStats) -> Option<u64>| {
+            Percentiles::of(reader_stats.iter().filter_map(|one| value(one)).collect())
+        };
+        total.joined = percentiles(|stats| Some(stats.joined_ns.saturating_sub(stats.asked_ns)));
+        total.joins_per_second = joins_per_second(&reader_stats);
+        total.first_frame = percentiles(|stats| Some(stats.first_frame_ns?.saturating_sub(stats.asked_ns)));
+        total.behind = percentiles(|stats| stats.behind_ns);
+        total.gap = percentiles(|stats| (stats.gap_ns > 0).then_some(stats.gap_ns));
+        let mut sum = EndpointMeter::new(0);
+        let meters = measurements.iter().flat_map(|measured| measured.meters.iter().enumerate());
+        for (_, meter) in meters.filter(|(endpoint, _)| counts(*endpoint)) {
             // All have the same bounds, so adding cannot fail.
             let _ = sum.latency.add(&meter.latency);
             sum.units += meter.units;
@@ -121,7 +123,7 @@ impl Total {
         total.window_bytes = sum.bytes;
         total.latency_units = sum.latency.len();
         let ms = |share| sum.latency.value_at_quantile(share) as f64 / 1e3;
-        total.latency = (!sum.latency.is_empty()).then(|| Spread { p50: ms(0.5), p99: ms(0.99), max: ms(1.0) });
+        total.latency = (!sum.latency.is_empty()).then(|| Percentiles { p50: ms(0.5), p99: ms(0.99), max: ms(1.0) });
         total
     }
 
@@ -130,35 +132,35 @@ impl Total {
         self.units_lost as f64 * 100.0 / (self.units + self.units_lost).max(1) as f64
     }
 
-    fn add(&mut self, gauge: &Gauge, sent: Option<u32>) {
-        let tail = match (sent, gauge.units.highest()) {
+    fn add(&mut self, stats: &ReaderStats, sent: Option<u32>) {
+        let tail = match (sent, stats.units.highest()) {
             (Some(sent), Some(highest)) => u64::from(sent.saturating_sub(highest + 1)),
             _ => 0,
         };
         self.readers += 1;
         self.tail += tail;
-        self.incomplete += gauge.incomplete;
-        self.units_lost += gauge.units_lost() + tail;
-        self.duplicates += gauge.units.duplicates;
-        self.reordered += gauge.units.reordered;
-        self.late += gauge.late;
-        self.corrupt += gauge.corrupt;
-        self.parts += gauge.parts;
-        self.audio_frames += gauge.audio_frames;
-        self.audio_lost += gauge.audio_lost();
-        self.packets_lost += gauge.video.missing + gauge.audio.missing;
-        self.packets_repaired += gauge.repaired;
-        self.packets_reordered += gauge.video.reordered + gauge.audio.reordered;
-        self.blind += u64::from(gauge.first_frame_ns.is_none());
-        self.ended += u64::from(gauge.ended);
-        self.stalls.extend(gauge.stalls.iter().map(|stall| ((gauge.path, gauge.place), *stall)));
+        self.incomplete += stats.incomplete;
+        self.units_lost += stats.units_lost() + tail;
+        self.duplicates += stats.units.duplicates;
+        self.reordered += stats.units.reordered;
+        self.late += stats.late;
+        self.corrupt += stats.corrupt;
+        self.parts += stats.parts;
+        self.audio_frames += stats.audio_frames;
+        self.audio_lost += stats.audio_lost();
+        self.packets_lost += stats.video.missing + stats.audio.missing;
+        self.packets_repaired += stats.repaired;
+        self.packets_reordered += stats.video.reordered + stats.audio.reordered;
+        self.blind += u64::from(stats.first_frame_ns.is_none());
+        self.ended += u64::from(stats.ended);
+        self.stalls.extend(stats.stalls.iter().map(|stall| ((stats.path, stats.endpoint), *stall)));
     }
 }
 
-fn joins_per_second(gauges: &[&Gauge]) -> Option<f64> {
-    let from = gauges.iter().map(|gauge| gauge.asked_ns).min()?;
-    let to = gauges.iter().map(|gauge| gauge.joined_ns).max()?;
-    (to > from).then(|| gauges.len() as f64 * 1e9 / (to - from) as f64)
+fn joins_per_second(reader_stats: &[&ReaderStats]) -> Option<f64> {
+    let from = reader_stats.iter().map(|stats| stats.asked_ns).min()?;
+    let to = reader_stats.iter().map(|stats| stats.joined_ns).max()?;
+    (to > from).then(|| reader_stats.len() as f64 * 1e9 / (to - from) as f64)
 }
 
 #[cfg(test)]
@@ -167,38 +169,38 @@ mod tests {
 
     #[test]
     fn joins_are_counted_from_the_first_request_to_the_last_ones_end() {
-        let gauges: Vec<Gauge> =
-            (0..4).map(|n| Gauge::new(0, n * 100_000_000, n * 100_000_000 + 500_000, false)).collect();
-        let harvests = [Harvest { gauges, meters: vec![Meter::new(1)] }];
-        let total = Total::of(&harvests, &[]);
-        assert_eq!(total.joined, Some(Spread { p50: 0.5, p99: 0.5, max: 0.5 }));
+        let reader_stats: Vec<ReaderStats> =
+            (0..4).map(|n| ReaderStats::new(0, n * 100_000_000, n * 100_000_000 + 500_000, false)).collect();
+        let measurements = [Measurements { reader_stats, meters: vec![EndpointMeter::new(1)] }];
+        let total = ReaderTotals::of(&measurements, &[]);
+        assert_eq!(total.joined, Some(Percentiles { p50: 0.5, p99: 0.5, max: 0.5 }));
         assert!((total.joins_per_second.unwrap() - 13.31).abs() < 0.01);
-        assert_eq!(Total::of(&[], &[]).joins_per_second, None);
+        assert_eq!(ReaderTotals::of(&[], &[]).joins_per_second, None);
     }
 
     #[test]
     fn spread_names_middle_and_edges() {
-        let spread = Spread::of((1..=200).rev().map(|ms| ms * 1_000_000).collect()).unwrap();
-        assert_eq!(spread, Spread { p50: 100.0, p99: 198.0, max: 200.0 });
-        assert_eq!(Spread::of(vec![7_000_000]).unwrap().p50, 7.0);
-        assert_eq!(Spread::of(Vec::new()), None);
+        let percentiles = Percentiles::of((1..=200).rev().map(|ms| ms * 1_000_000).collect()).unwrap();
+        assert_eq!(percentiles, Percentiles { p50: 100.0, p99: 198.0, max: 200.0 });
+        assert_eq!(Percentiles::of(vec![7_000_000]).unwrap().p50, 7.0);
+        assert_eq!(Percentiles::of(Vec::new()), None);
     }
 
     #[test]
     fn a_reader_that_fell_silent_has_lost_the_rest() {
-        let mut gauge = Gauge::new(1, 0, 0, false);
+        let mut stats = ReaderStats::new(1, 0, 0, false);
         for seq in 0..10 {
-            gauge.units.note(seq);
+            stats.units.note(seq);
         }
-        let mut meter = Meter::new(1);
+        let mut meter = EndpointMeter::new(1);
         meter.units = 10;
-        let elsewhere = Gauge::new(1, 0, 0, false).at(1);
-        let mut there = Meter::new(1);
+        let elsewhere = ReaderStats::new(1, 0, 0, false).at(1);
+        let mut there = EndpointMeter::new(1);
         (there.units, there.bytes) = (3, 30);
-        let harvests = [Harvest { gauges: vec![gauge, elsewhere], meters: vec![meter, there] }];
-        let total = Total::of_place(&harvests, &[99, 15], 0);
+        let measurements = [Measurements { reader_stats: vec![stats, elsewhere], meters: vec![meter, there] }];
+        let total = ReaderTotals::of_endpoint(&measurements, &[99, 15], 0);
         assert_eq!((total.tail, total.units_lost, total.blind), (5, 5, 1));
-        let whole = Total::of(&harvests, &[99, 15]);
+        let whole = ReaderTotals::of(&measurements, &[99, 15]);
         assert_eq!((whole.units, whole.readers, whole.window_bytes), (13, 2, 30));
         assert!((total.loss_percent() - 33.333).abs() < 0.01);
     }

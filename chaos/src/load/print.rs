@@ -4,10 +4,10 @@
 
 use comfy_table::{CellAlignment, Table, presets};
 
-use super::Mark;
-use super::outcome::Spread;
-use super::place::{Hop, Place};
-use super::report::{Limit, Report};
+use super::Snapshot;
+use super::endpoint::{EndpointReport, HopLatency};
+use super::outcome::Percentiles;
+use super::report::{BaselineComparison, Report};
 
 /// Prints to standard output.
 pub(super) fn print(report: &Report, json: bool) {
@@ -30,7 +30,7 @@ pub(super) fn complain(text: &str) {
 }
 
 /// One line about the last second on standard error.
-pub(super) fn progress(phase: &str, before: &Mark, now: &Mark, note: &str) {
+pub(super) fn progress(phase: &str, before: &Snapshot, now: &Snapshot, note: &str) {
     let seconds = (now.at_ns - before.at_ns) as f64 / 1e9;
     let gbit = (now.counts.bytes - before.counts.bytes) as f64 * 8.0 / 1e9 / seconds;
     let units = (now.counts.units - before.counts.units) as f64 / seconds;
@@ -107,17 +107,17 @@ fn table(report: &Report) -> Table {
             loss.readers_refused, loss.readers_ended, loss.readers_without_picture
         ),
     );
-    if let (Some(Spread { p50, p99, max }), Some(rate)) = (times_ms.joined, report.joins_per_second) {
+    if let (Some(Percentiles { p50, p99, max }), Some(rate)) = (times_ms.joined, report.joins_per_second) {
         row("join time", format!("p50 {p50:.2} ms"), format!("p99 {p99:.2} ms, max {max:.2} ms; {rate:.1} a second"));
     }
-    for (what, spread) in [
+    for (what, percentiles) in [
         ("first frame", times_ms.first_frame),
         ("behind live", times_ms.behind_live),
         ("latency", times_ms.latency),
         ("longest gap", times_ms.longest_gap),
     ] {
-        match spread {
-            Some(Spread { p50, p99, max }) => {
+        match percentiles {
+            Some(Percentiles { p50, p99, max }) => {
                 row(what, format!("p50 {p50:.2} ms"), format!("p99 {p99:.2} ms, max {max:.2} ms"));
             }
             None => row(what, "-".into(), String::new()),
@@ -134,9 +134,9 @@ fn table(report: &Report) -> Table {
     }
     let figure = |value: Option<f64>| value.map_or_else(|| "-".to_owned(), |value| format!("{value:.3}"));
     let kb = |value: Option<f64>| value.map_or_else(|| "-".to_owned(), |bytes| format!("{:.1} KB", bytes / 1e3));
-    if report.places.len() > 1 {
-        for place in &report.places {
-            row(&place.url, read_at(place), times_at(place));
+    if report.endpoints.len() > 1 {
+        for endpoint in &report.endpoints {
+            row(&endpoint.url, read_at(endpoint), times_at(endpoint));
         }
     }
     if let Some(server) = &report.server {
@@ -164,7 +164,7 @@ fn table(report: &Report) -> Table {
             ),
         );
     }
-    for Limit { bare, server_share } in &report.bare {
+    for BaselineComparison { bare, server_share } in &report.bare {
         let share = server_share.map_or(String::new(), |share| format!("; the server reaches {share:.3} of it"));
         let pace = bare.fps.map_or("without a pause".to_owned(), |fps| format!("at {fps} frames/s"));
         row(
@@ -188,23 +188,23 @@ fn table(report: &Report) -> Table {
     table
 }
 
-fn read_at(place: &Place) -> String {
-    let Place { joined, readers, gbit_per_second, .. } = place;
+fn read_at(endpoint: &EndpointReport) -> String {
+    let EndpointReport { joined, readers, gbit_per_second, .. } = endpoint;
     format!("{joined} of {readers}, {gbit_per_second:.4} Gbit/s")
 }
 
-fn times_at(place: &Place) -> String {
-    let spread = |spread: Option<Spread>| match spread {
-        Some(Spread { p50, p99, max }) => format!("p50 {p50:.2} ms, p99 {p99:.2} ms, max {max:.2} ms"),
+fn times_at(endpoint: &EndpointReport) -> String {
+    let percentiles = |percentiles: Option<Percentiles>| match percentiles {
+        Some(Percentiles { p50, p99, max }) => format!("p50 {p50:.2} ms, p99 {p99:.2} ms, max {max:.2} ms"),
         None => "not measured".to_owned(),
     };
-    let first = place.times_ms.first_frame.map_or_else(|| "-".to_owned(), |first| format!("{:.1} ms", first.p99));
-    let mut line = format!("latency {}; first frame p99 {first}", spread(place.times_ms.latency));
-    line += &format!("; lost {} of {}", place.units_lost, place.units + place.units_lost);
-    if place.ended > 0 {
-        line += &format!("; {} disconnected", place.ended);
+    let first = endpoint.times_ms.first_frame.map_or_else(|| "-".to_owned(), |first| format!("{:.1} ms", first.p99));
+    let mut line = format!("latency {}; first frame p99 {first}", percentiles(endpoint.times_ms.latency));
+    line += &format!("; lost {} of {}", endpoint.units_lost, endpoint.units + endpoint.units_lost);
+    if endpoint.ended > 0 {
+        line += &format!("; {} disconnected", endpoint.ended);
     }
-    if let Some(Hop { after, p50_ms, p99_ms }) = &place.hop {
+    if let Some(HopLatency { after, p50_ms, p99_ms }) = &endpoint.hop {
         line += &format!("; hop after {after}: p50 {p50_ms:+.2} ms, p99 {p99_ms:+.2} ms");
     }
     line

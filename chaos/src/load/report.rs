@@ -2,58 +2,59 @@
 
 use serde::Serialize;
 
-use super::outcome::{Spread, Total};
-use super::place::Place;
-use super::{Mark, Sample};
-use crate::bare::Bare;
+use super::endpoint::EndpointReport;
+use super::outcome::{Percentiles, ReaderTotals};
+use super::{ProcessSample, Snapshot};
+use crate::baseline::Baseline;
 use crate::cli::LoadArgs;
 use crate::probe::ProbeError;
 use crate::probe::reader::Stall;
 
 /// The moments between which things are measured.
-pub(super) struct Marks {
+pub(super) struct Snapshots {
     /// Before the publishers.
-    pub(super) idle: Mark,
+    pub(super) idle: Snapshot,
     /// Publishers, but no readers.
-    pub(super) alone: Mark,
+    pub(super) alone: Snapshot,
     /// The window begins.
-    pub(super) begin: Mark,
+    pub(super) begin: Snapshot,
     /// The window ends.
-    pub(super) end: Mark,
+    pub(super) end: Snapshot,
 }
 
 /// Everything measured.
 #[derive(Debug, Serialize)]
 pub struct Report {
     /// What was asked for.
-    pub asked: Asked,
+    pub asked: LoadParams,
     /// Length of the measured window.
     pub window_seconds: f64,
     /// Out of the readers' sockets in the window, packet headers included.
-    pub delivered: Delivered,
+    pub delivered: Throughput,
     /// Over each reader's whole life.
     pub loss: Loss,
     /// How long things took.
     pub times_ms: Latency,
     /// Where pictures or sound of a reader stood still in the window, the first beginning first.
-    pub stalls: Vec<Standstill>,
+    pub stalls: Vec<StallReport>,
     /// Readers let in each second: at most what was asked for.
     pub joins_per_second: Option<f64>,
-    /// From each place that was read from.
-    pub places: Vec<Place>,
+    /// From each endpoint that was read from.
+    #[serde(rename = "places")]
+    pub endpoints: Vec<EndpointReport>,
     /// The server's process, if we know it.
-    pub server: Option<Server>,
+    pub server: Option<ServerUsage>,
     /// What all this cost on our side.
-    pub generator: Generator,
+    pub generator: GeneratorUsage,
     /// The machine's own limit: writing without a pause, and at the pace of this load.
-    pub bare: Vec<Limit>,
+    pub bare: Vec<BaselineComparison>,
     /// What is not as it should be; empty is good.
     pub failures: Vec<String>,
 }
 
 /// The load.
 #[derive(Debug, Serialize)]
-pub struct Asked {
+pub struct LoadParams {
     pub publish: String,
     pub publishers: u32,
     pub transport: &'static str,
@@ -67,7 +68,7 @@ pub struct Asked {
 
 /// What came through.
 #[derive(Debug, Serialize)]
-pub struct Delivered {
+pub struct Throughput {
     pub gbit: f64,
     pub gbit_per_second: f64,
     pub units_per_second: f64,
@@ -103,24 +104,25 @@ pub struct Loss {
 #[derive(Debug, Serialize)]
 pub struct Latency {
     /// From the first request to being let in; over WebRTC, to keys and the first packet.
-    pub joined: Option<Spread>,
+    pub joined: Option<Percentiles>,
     /// From the first request to the first decodable frame.
-    pub first_frame: Option<Spread>,
+    pub first_frame: Option<Percentiles>,
     /// How old the picture is two seconds after that.
-    pub behind_live: Option<Spread>,
+    pub behind_live: Option<Percentiles>,
     /// From a unit's first byte in to its last byte out, of live units in the window.
-    pub latency: Option<Spread>,
+    pub latency: Option<Percentiles>,
     /// The longest time without a frame of each reader in the window.
-    pub longest_gap: Option<Spread>,
+    pub longest_gap: Option<Percentiles>,
 }
 
 /// A time in which a reader got nothing of a kind.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Standstill {
+pub struct StallReport {
     /// Which publisher's stream.
     pub path: u16,
-    /// From which of the places.
-    pub place: u16,
+    /// From which of the endpoints.
+    #[serde(rename = "place")]
+    pub endpoint: u16,
     /// `pictures` or `sound`.
     pub of: &'static str,
     /// When it began, after the window's beginning.
@@ -131,7 +133,7 @@ pub struct Standstill {
 
 /// What the server used.
 #[derive(Debug, Serialize)]
-pub struct Server {
+pub struct ServerUsage {
     pub cpu_seconds: f64,
     pub cpu_percent: f64,
     pub gbit_per_cpu_second: Option<f64>,
@@ -147,17 +149,17 @@ pub struct Server {
 
 /// What one thread can do that only writes.
 #[derive(Debug, Serialize)]
-pub struct Limit {
+pub struct BaselineComparison {
     /// Measured in the same run.
     #[serde(flatten)]
-    pub bare: Bare,
+    pub bare: Baseline,
     /// The server's Gbit per CPU-second as a share of it.
     pub server_share: Option<f64>,
 }
 
 /// What we used.
 #[derive(Debug, Serialize)]
-pub struct Generator {
+pub struct GeneratorUsage {
     pub cpu_seconds: f64,
     pub cpu_percent: f64,
     pub reader_cpu_seconds: f64,
@@ -168,17 +170,17 @@ pub struct Generator {
 /// What readers and publishers saw.
 pub(super) struct Outcome {
     /// All readers together.
-    pub(super) total: Total,
-    /// Those of each place.
-    pub(super) places: Vec<Total>,
-    /// Who did not get in, at which place.
+    pub(super) total: ReaderTotals,
+    /// Those of each endpoint.
+    pub(super) endpoints: Vec<ReaderTotals>,
+    /// Who did not get in, at which endpoint.
     pub(super) refused: Vec<(u16, ProbeError)>,
     /// What went wrong with publishers.
     pub(super) publishers: Vec<String>,
 }
 
 impl Latency {
-    pub(super) const fn of(total: &Total) -> Self {
+    pub(super) const fn of(total: &ReaderTotals) -> Self {
         Self {
             joined: total.joined,
             first_frame: total.first_frame,
@@ -189,11 +191,11 @@ impl Latency {
     }
 }
 
-impl Standstill {
+impl StallReport {
     fn all(stalls: &[((u16, u16), Stall)], begin_ns: u64) -> Vec<Self> {
-        let one = |&((path, place), Stall { is_sound, from_ns, to_ns }): &((u16, u16), Stall)| Self {
+        let one = |&((path, endpoint), Stall { is_sound, from_ns, to_ns }): &((u16, u16), Stall)| Self {
             path,
-            place,
+            endpoint,
             of: if is_sound { "sound" } else { "pictures" },
             begin_seconds: (from_ns as f64 - begin_ns as f64) / 1e9,
             seconds: (to_ns - from_ns) as f64 / 1e9,
@@ -205,47 +207,50 @@ impl Standstill {
 }
 
 impl Report {
-    pub(super) fn new(args: &LoadArgs, marks: &Marks, outcome: &Outcome, bare: Vec<Bare>) -> Self {
-        let Outcome { total, places, refused, publishers } = outcome;
-        let seconds = (marks.end.at_ns - marks.begin.at_ns) as f64 / 1e9;
-        let gbit = (marks.end.counts.bytes - marks.begin.counts.bytes) as f64 * 8.0 / 1e9;
+    pub(super) fn new(args: &LoadArgs, snapshots: &Snapshots, outcome: &Outcome, bare: Vec<Baseline>) -> Self {
+        let Outcome { total, endpoints, refused, publishers } = outcome;
+        let seconds = (snapshots.end.at_ns - snapshots.begin.at_ns) as f64 / 1e9;
+        let gbit = (snapshots.end.counts.bytes - snapshots.begin.counts.bytes) as f64 * 8.0 / 1e9;
         let per_second = |from: u64, to: u64| (to - from) as f64 / seconds;
-        let server = Server::of(args, marks, gbit, seconds);
-        let cpu_seconds = (marks.end.own_cpu - marks.begin.own_cpu).as_secs_f64();
+        let server = ServerUsage::of(args, snapshots, gbit, seconds);
+        let cpu_seconds = (snapshots.end.own_cpu - snapshots.begin.own_cpu).as_secs_f64();
         let server_rate = server.as_ref().and_then(|server| server.gbit_per_cpu_second);
-        let limit = |bare: Bare| Limit { bare, server_share: server_rate.map(|rate| rate / bare.gbit_per_cpu_second) };
+        let limit = |bare: Baseline| BaselineComparison {
+            bare,
+            server_share: server_rate.map(|rate| rate / bare.gbit_per_cpu_second),
+        };
         let server_cpu = server.as_ref().map(|server| server.cpu_seconds).filter(|&cpu| cpu > 0.0);
         let mut report = Self {
-            asked: Asked::of(args),
+            asked: LoadParams::of(args),
             window_seconds: seconds,
-            delivered: Delivered {
+            delivered: Throughput {
                 gbit,
                 gbit_per_second: gbit / seconds,
-                units_per_second: per_second(marks.begin.counts.units, marks.end.counts.units),
-                published_units_per_second: per_second(marks.begin.sent, marks.end.sent),
+                units_per_second: per_second(snapshots.begin.counts.units, snapshots.end.counts.units),
+                published_units_per_second: per_second(snapshots.begin.sent, snapshots.end.sent),
             },
             loss: Loss::of(total, refused.len() as u64),
             times_ms: Latency::of(total),
-            stalls: Standstill::all(&total.stalls, marks.begin.at_ns),
+            stalls: StallReport::all(&total.stalls, snapshots.begin.at_ns),
             joins_per_second: total.joins_per_second,
-            places: Place::all(args, places, refused, seconds),
+            endpoints: EndpointReport::all(args, endpoints, refused, seconds),
             server,
-            generator: Generator {
+            generator: GeneratorUsage {
                 cpu_seconds,
                 cpu_percent: cpu_seconds / seconds * 100.0,
-                reader_cpu_seconds: marks.end.reader_cpu.saturating_sub(marks.begin.reader_cpu).as_secs_f64(),
+                reader_cpu_seconds: snapshots.end.reader_cpu.saturating_sub(snapshots.begin.reader_cpu).as_secs_f64(),
                 cpu_seconds_per_gbit: (gbit > 0.0).then(|| cpu_seconds / gbit),
                 share_of_server: server_cpu.map(|server| cpu_seconds / server),
             },
             bare: bare.into_iter().map(limit).collect(),
             failures: failures(args, total, refused, publishers),
         };
-        report.failures.extend(slow_hops(args, &report.places));
+        report.failures.extend(slow_hops(args, &report.endpoints));
         report
     }
 }
 
-impl Asked {
+impl LoadParams {
     fn of(args: &LoadArgs) -> Self {
         Self {
             publish: args.publish.to_string(),
@@ -262,7 +267,7 @@ impl Asked {
 }
 
 impl Loss {
-    fn of(total: &Total, readers_refused: u64) -> Self {
+    fn of(total: &ReaderTotals, readers_refused: u64) -> Self {
         Self {
             units: total.units,
             units_lost: total.units_lost,
@@ -286,13 +291,13 @@ impl Loss {
     }
 }
 
-impl Server {
-    fn of(args: &LoadArgs, marks: &Marks, gbit: f64, seconds: f64) -> Option<Self> {
-        let [idle, alone, begin, end]: [Sample; 4] =
-            [marks.idle.server?, marks.alone.server?, marks.begin.server?, marks.end.server?];
+impl ServerUsage {
+    fn of(args: &LoadArgs, snapshots: &Snapshots, gbit: f64, seconds: f64) -> Option<Self> {
+        let [idle, alone, begin, end]: [ProcessSample; 4] =
+            [snapshots.idle.server?, snapshots.alone.server?, snapshots.begin.server?, snapshots.end.server?];
         let cpu_seconds = (end.cpu - begin.cpu).as_secs_f64();
         let each = |count: u32, value: f64| (count > 0).then(|| value / f64::from(count));
-        let grown = |from: Sample, to: Sample| to.rss as f64 - from.rss as f64;
+        let grown = |from: ProcessSample, to: ProcessSample| to.rss as f64 - from.rss as f64;
         let both = gbit > 0.0 && cpu_seconds > 0.0;
         Some(Self {
             cpu_seconds,
@@ -310,16 +315,21 @@ impl Server {
     }
 }
 
-/// Places where units come later than they may.
-fn slow_hops(args: &LoadArgs, places: &[Place]) -> Vec<String> {
+/// Endpoints where units come later than they may.
+fn slow_hops(args: &LoadArgs, endpoints: &[EndpointReport]) -> Vec<String> {
     let Some(limit) = args.max_hop.map(|limit| limit.as_secs_f64() * 1e3) else { return Vec::new() };
-    let hops = places.iter().filter_map(|place| Some((&place.url, place.hop.as_ref()?)));
+    let hops = endpoints.iter().filter_map(|endpoint| Some((&endpoint.url, endpoint.hop.as_ref()?)));
     let slow = hops.filter(|(_, hop)| hop.p99_ms > limit);
     slow.map(|(url, hop)| format!("hop to {url}: p99 {:.2} ms, {limit:.2} ms allowed", hop.p99_ms)).collect()
 }
 
 /// What was expected and is not so.
-fn failures(args: &LoadArgs, total: &Total, refused: &[(u16, ProbeError)], publishers: &[String]) -> Vec<String> {
+fn failures(
+    args: &LoadArgs,
+    total: &ReaderTotals,
+    refused: &[(u16, ProbeError)],
+    publishers: &[String],
+) -> Vec<String> {
     let mut failures = publishers.to_vec();
     let ms = |time: std::time::Duration| time.as_secs_f64() * 1e3;
     if let Some((_, first)) = refused.first() {
@@ -338,9 +348,9 @@ fn failures(args: &LoadArgs, total: &Total, refused: &[(u16, ProbeError)], publi
         }
     }
     let limits = [
-        ("latency p99", args.max_latency, total.latency.map(|spread| spread.p99)),
-        ("first frame after", args.max_first_frame, total.first_frame.map(|spread| spread.max)),
-        ("behind live", args.max_behind, total.behind.map(|spread| spread.max)),
+        ("latency p99", args.max_latency, total.latency.map(|percentiles| percentiles.p99)),
+        ("first frame after", args.max_first_frame, total.first_frame.map(|percentiles| percentiles.max)),
+        ("behind live", args.max_behind, total.behind.map(|percentiles| percentiles.max)),
     ];
     for (what, limit, got) in limits {
         let Some(limit) = limit else { continue };

@@ -14,7 +14,7 @@ const FRAME_NUM_BITS: u32 = 8;
 
 /// Makes the units of one publisher, one after the other.
 #[derive(Debug)]
-pub struct Synth {
+pub struct H264Generator {
     path: u16,
     next: u32,
     /// Of the next unit in its group, and how many groups have begun.
@@ -46,7 +46,7 @@ impl<'a> Unit<'a> {
     }
 }
 
-impl Synth {
+impl H264Generator {
     /// A stream of `bitrate` bits per second (video bytes, no packet headers) for publisher number `path`, with a random
     /// access point each `group_len` frames.
     pub fn new(path: u16, bitrate: u64, fps: u32, group_len: u32) -> Self {
@@ -234,8 +234,8 @@ mod tests {
 
     #[test]
     fn group_holds_the_wanted_bitrate_and_keys_are_larger() {
-        let mut synth = Synth::new(0, 2_000_000, 30, 60);
-        let sizes: Vec<usize> = (0..60).map(|_| synth.unit(1).nals().iter().map(|nal| nal.len()).sum()).collect();
+        let mut generator = H264Generator::new(0, 2_000_000, 30, 60);
+        let sizes: Vec<usize> = (0..60).map(|_| generator.unit(1).nals().iter().map(|nal| nal.len()).sum()).collect();
         let total: usize = sizes.iter().sum();
         assert!((495_000..=500_000).contains(&total), "{total}");
         assert!(sizes[0] > 5 * sizes[1] && sizes[0] < 7 * sizes[1]);
@@ -243,9 +243,9 @@ mod tests {
 
     #[test]
     fn keys_come_each_group_with_parameter_sets() {
-        let mut synth = Synth::new(3, 500_000, 30, 30);
+        let mut generator = H264Generator::new(3, 500_000, 30, 30);
         for seq in 0..90 {
-            let unit = synth.unit(seq);
+            let unit = generator.unit(seq);
             assert_eq!((unit.stamp.key, unit.stamp.seq), (seq % 30 == 0, seq as u32));
             assert_eq!(unit.nals().len(), if unit.stamp.key { 4 } else { 2 });
         }
@@ -253,13 +253,13 @@ mod tests {
 
     #[test]
     fn a_key_that_was_asked_for_begins_a_group() {
-        let mut synth = Synth::new(0, 500_000, 30, 10);
+        let mut generator = H264Generator::new(0, 500_000, 30, 10);
         let mut keys = Vec::new();
         for seq in 0..30 {
             if seq == 14 {
-                synth.begin_group();
+                generator.begin_group();
             }
-            let unit = synth.unit(1);
+            let unit = generator.unit(1);
             keys.extend(unit.stamp.key.then(|| (seq, unit.nals()[3].to_vec())));
         }
         assert_eq!(keys.iter().map(|(seq, _)| *seq).collect::<Vec<_>>(), [0, 10, 14, 24]);

@@ -1,13 +1,14 @@
 //! Synthetic publishers and measuring readers.
 //!
 //! A publisher makes units that say who they are and when they were sent ([`stamp`]); a reader looks for that and
-//! measures without decoding. Between them stands any media server. What a protocol does is behind [`door`]: a
-//! [`door::Sink`] takes units, a [`door::Seat`] is a connection from which a reader thread takes packets.
+//! measures without decoding. Between them stands any media server. What a protocol does is behind [`protocol`]: a
+//! [`protocol::Sink`] takes units, a [`protocol::ReaderSession`] is a connection from which a reader thread takes
+//! packets.
 
 pub mod aac;
-pub mod door;
 pub mod h264;
 pub mod hls;
+pub mod protocol;
 pub mod publisher;
 pub mod reader;
 pub mod rtmp;

@@ -8,8 +8,8 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use super::clock::{now_ns, sleep_until};
-use super::door::{self, Offer, Sink, Sound, Transport, Url};
-use super::h264::Synth;
+use super::h264::H264Generator;
+use super::protocol::{self, SilentAudio, Sink, StreamParams, Transport, Url};
 use super::{ProbeError, aac};
 
 /// Streams of one thread. A write that blocks holds up only these.
@@ -18,7 +18,7 @@ const SECOND_NS: u64 = 1_000_000_000;
 
 /// What is published.
 #[derive(Clone, Debug)]
-pub struct Config {
+pub struct PublisherConfig {
     /// Where; one stream each.
     pub urls: Vec<Url>,
     /// How packets travel.
@@ -36,12 +36,12 @@ pub struct Config {
 /// Running publishers; dropping them ends them.
 #[derive(Debug)]
 pub struct Publishers {
-    shared: Arc<Shared>,
+    shared: Arc<PublisherState>,
     threads: Vec<JoinHandle<()>>,
 }
 
 #[derive(Debug)]
-struct Shared {
+struct PublisherState {
     stop: AtomicBool,
     sent: Vec<AtomicU32>,
     failures: Mutex<Vec<String>>,
@@ -50,8 +50,8 @@ struct Shared {
 impl Publishers {
     /// Connects all streams, and starts to send on each thread's when all of these are there: nobody is silent for long. The
     /// streams' groups are spread over one another as those of independent cameras are.
-    pub fn start(config: &Config) -> Result<Self, ProbeError> {
-        let shared = Arc::new(Shared {
+    pub fn start(config: &PublisherConfig) -> Result<Self, ProbeError> {
+        let shared = Arc::new(PublisherState {
             stop: AtomicBool::new(false),
             sent: config.urls.iter().map(|_| AtomicU32::new(0)).collect(),
             failures: Mutex::default(),
@@ -102,18 +102,27 @@ impl Drop for Publishers {
 }
 
 /// Connects one thread's streams, one after the other.
-fn connect(config: &Config, first: usize, stop: &AtomicBool) -> Result<Vec<Stream>, ProbeError> {
+fn connect(config: &PublisherConfig, first: usize, stop: &AtomicBool) -> Result<Vec<PublishedStream>, ProbeError> {
     let frames = (config.group.as_secs_f64() * f64::from(config.fps)).round().max(1.0) as u32;
     let mut streams = Vec::new();
     for (index, url) in config.urls.iter().enumerate().skip(first).take(STREAMS_PER_THREAD) {
         if stop.load(Ordering::Relaxed) {
             break;
         }
-        let synth = Synth::new(index as u16, config.bitrate, config.fps, frames);
-        let (sps, pps) = synth.parameter_sets();
-        let sink = door::publish(url, config.transport, Offer { sps, pps, audio: config.audio })?;
+        let generator = H264Generator::new(index as u16, config.bitrate, config.fps, frames);
+        let (sps, pps) = generator.parameter_sets();
+        let sink = protocol::publish(url, config.transport, StreamParams { sps, pps, audio: config.audio })?;
         let sound = sink.sound();
-        streams.push(Stream { index, url: url.to_string(), sink, synth, sound, video: 0, audio: 0, start_ns: 0 });
+        streams.push(PublishedStream {
+            index,
+            url: url.to_string(),
+            sink,
+            generator,
+            sound,
+            video: 0,
+            audio: 0,
+            start_ns: 0,
+        });
     }
     let (start_ns, count) = (now_ns(), config.urls.len() as u64);
     for stream in &mut streams {
@@ -122,31 +131,31 @@ fn connect(config: &Config, first: usize, stop: &AtomicBool) -> Result<Vec<Strea
     Ok(streams)
 }
 
-struct Stream {
+struct PublishedStream {
     index: usize,
     url: String,
     sink: Box<dyn Sink>,
-    synth: Synth,
-    sound: Sound,
+    generator: H264Generator,
+    sound: SilentAudio,
     video: u64,
     audio: u64,
     start_ns: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Due {
+enum PublisherTask {
     Video,
     Audio,
-    Tend,
+    Maintain,
 }
 
-fn run(mut streams: Vec<Stream>, config: &Config, shared: &Shared) {
+fn run(mut streams: Vec<PublishedStream>, config: &PublisherConfig, shared: &PublisherState) {
     let mut due = BinaryHeap::new();
     for (slot, stream) in streams.iter().enumerate() {
-        due.push(Reverse((stream.start_ns, slot, Due::Video)));
-        due.push(Reverse((stream.start_ns + 1_000_000, slot, Due::Tend)));
+        due.push(Reverse((stream.start_ns, slot, PublisherTask::Video)));
+        due.push(Reverse((stream.start_ns + 1_000_000, slot, PublisherTask::Maintain)));
         if config.audio {
-            due.push(Reverse((stream.start_ns, slot, Due::Audio)));
+            due.push(Reverse((stream.start_ns, slot, PublisherTask::Audio)));
         }
     }
     while let Some(Reverse((at_ns, slot, what))) = due.pop() {
@@ -164,35 +173,35 @@ fn run(mut streams: Vec<Stream>, config: &Config, shared: &Shared) {
                 due.retain(|Reverse((_, other, _))| *other != slot);
             }
         }
-        if what == Due::Video {
+        if what == PublisherTask::Video {
             shared.sent[stream.index].store(stream.video as u32, Ordering::Relaxed);
         }
     }
 }
 
-impl Stream {
+impl PublishedStream {
     /// Does what is due and says when it is due again.
-    fn step(&mut self, what: Due, fps: u32) -> std::io::Result<u64> {
+    fn step(&mut self, what: PublisherTask, fps: u32) -> std::io::Result<u64> {
         match what {
-            Due::Video => {
+            PublisherTask::Video => {
                 let pts = self.video * 90_000 / u64::from(fps);
                 if self.sink.wants_key() {
-                    self.synth.begin_group();
+                    self.generator.begin_group();
                 }
-                let unit = self.synth.unit(now_ns());
+                let unit = self.generator.unit(now_ns());
                 self.sink.video(&unit, pts)?;
                 self.video += 1;
                 Ok(self.start_ns + self.video * SECOND_NS / u64::from(fps))
             }
-            Due::Audio => {
+            PublisherTask::Audio => {
                 let samples = u64::from(self.sound.samples);
                 self.sink.audio(self.sound.frame, self.audio * samples)?;
                 self.audio += 1;
                 Ok(self.start_ns + self.audio * samples * SECOND_NS / u64::from(aac::RATE))
             }
-            Due::Tend => {
+            PublisherTask::Maintain => {
                 let now = now_ns();
-                self.sink.tend(now)?;
+                self.sink.maintain(now)?;
                 Ok(now + SECOND_NS)
             }
         }

@@ -159,7 +159,7 @@ impl Packer {
 
 /// What a reader wants of a header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Header {
+pub struct RtpHeader {
     /// Last packet of a unit.
     pub marker: bool,
     /// Sequence number.
@@ -172,7 +172,7 @@ pub struct Header {
     pub payload: usize,
 }
 
-impl Header {
+impl RtpHeader {
     /// Reads the header of a packet whose end may be cut off. The payload may begin beyond what is there.
     pub fn parse(packet: &[u8]) -> Option<Self> {
         let fixed: &[u8; HEADER_LEN] = packet.first_chunk()?;
@@ -196,7 +196,7 @@ impl Header {
 
 /// A piece of a NAL unit inside a payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Piece<'a> {
+pub enum NalFragment<'a> {
     /// The NAL unit from its header on; it may be cut off by the end of what is at hand.
     Start {
         /// The NAL header.
@@ -216,7 +216,7 @@ pub enum Piece<'a> {
 }
 
 /// Calls `each` for the pieces of NAL units in an H.264 payload.
-pub fn pieces<'a>(payload: &'a [u8], mut each: impl FnMut(Piece<'a>)) {
+pub fn pieces<'a>(payload: &'a [u8], mut each: impl FnMut(NalFragment<'a>)) {
     let Some((&first, body)) = payload.split_first() else { return };
     match first & 0x1f {
         NAL_STAP_A => {
@@ -225,7 +225,7 @@ pub fn pieces<'a>(payload: &'a [u8], mut each: impl FnMut(Piece<'a>)) {
                 let size = usize::from(u16::from_be_bytes(*size));
                 let (nal, after) = tail.split_at(size.min(tail.len()));
                 if let Some((&header, body)) = nal.split_first() {
-                    each(Piece::Start { header, body, whole: true });
+                    each(NalFragment::Start { header, body, whole: true });
                 }
                 rest = after;
             }
@@ -234,33 +234,33 @@ pub fn pieces<'a>(payload: &'a [u8], mut each: impl FnMut(Piece<'a>)) {
             let Some((&fu, body)) = body.split_first() else { return };
             let end = fu & 0x40 != 0;
             each(match fu & 0x80 {
-                0 => Piece::More { body, end },
-                _ => Piece::Start { header: first & 0x60 | fu & 0x1f, body, whole: end },
+                0 => NalFragment::More { body, end },
+                _ => NalFragment::Start { header: first & 0x60 | fu & 0x1f, body, whole: end },
             });
         }
-        _ => each(Piece::Start { header: first, body, whole: true }),
+        _ => each(NalFragment::Start { header: first, body, whole: true }),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::probe::h264::Synth;
+    use crate::probe::h264::H264Generator;
 
     #[test]
     fn what_is_packed_is_unpacked() {
-        let mut synth = Synth::new(0, 2_000_000, 30, 60);
+        let mut generator = H264Generator::new(0, 2_000_000, 30, 60);
         let (mut packer, mut out) = (Packer::new(96, 1, 65_530), PacketBuf::new(None));
-        let unit = synth.unit(5);
+        let unit = generator.unit(5);
         packer.video(unit.nals(), 9_000, &mut out);
         let (mut nals, mut markers) = (Vec::<Vec<u8>>::new(), Vec::new());
         for packet in out.packets() {
             assert!(packet.len() <= PACKET_MAX);
-            let header = Header::parse(packet).unwrap();
+            let header = RtpHeader::parse(packet).unwrap();
             markers.push(header.marker);
             pieces(&packet[header.payload..], |piece| match piece {
-                Piece::Start { header, body, .. } => nals.push([&[header], body].concat()),
-                Piece::More { body, .. } => nals.last_mut().unwrap().extend_from_slice(body),
+                NalFragment::Start { header, body, .. } => nals.push([&[header], body].concat()),
+                NalFragment::More { body, .. } => nals.last_mut().unwrap().extend_from_slice(body),
             });
         }
         assert_eq!(nals, unit.nals());
@@ -281,8 +281,8 @@ mod tests {
         let mut packet = vec![0x92, 0x80, 0, 1, 0, 0, 0, 2, 0, 0, 0, 3];
         packet.extend([0; 8]);
         packet.extend([0xbe, 0xde, 0, 1, 0, 0, 0, 0, 0x65]);
-        assert_eq!(Header::parse(&packet).unwrap().payload, 28);
-        assert_eq!(Header::parse(&packet[..20]), None);
-        assert_eq!(Header::parse(&[0; 12]), None);
+        assert_eq!(RtpHeader::parse(&packet).unwrap().payload, 28);
+        assert_eq!(RtpHeader::parse(&packet[..20]), None);
+        assert_eq!(RtpHeader::parse(&[0; 12]), None);
     }
 }

@@ -1,4 +1,4 @@
-//! The clocks of the storm. CLOCK_MONOTONIC is one clock for all processes of a machine, so a stamp written by one
+//! The clocks of the probes. CLOCK_MONOTONIC is one clock for all processes of a machine, so a stamp written by one
 //! process means the same in another; durations of work are CPU time, never wall time.
 
 use std::os::unix::thread::JoinHandleExt;

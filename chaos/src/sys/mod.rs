@@ -5,5 +5,5 @@ pub(crate) mod sampler;
 mod socket;
 
 pub(crate) use socket::{
-    Batch, Epoll, EventFd, event_fd, quiet, raise_descriptor_limit, recv, send, set_udp_segment_size, wake,
+    Epoll, EventFd, RecvBatch, event_fd, quiet, raise_descriptor_limit, recv, send, set_udp_segment_size, wake,
 };

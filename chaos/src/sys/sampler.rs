@@ -6,7 +6,7 @@ use std::time::Duration;
 
 /// Processes to be looked at from time to time.
 #[derive(Clone, Debug)]
-pub struct Sampler {
+pub struct ProcessSampler {
     pids: Vec<u32>,
     tick: Duration,
     page: u64,
@@ -14,14 +14,14 @@ pub struct Sampler {
 
 /// One look: at all of them together.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Sample {
+pub struct ProcessSample {
     /// User and system time since the process began.
     pub cpu: Duration,
     /// Resident memory in bytes.
     pub rss: u64,
 }
 
-impl Sampler {
+impl ProcessSampler {
     /// Looks at `pids` for the first time, so that a wrong one is told early.
     pub fn new(pids: &[u32]) -> io::Result<Self> {
         // SAFETY: sysconf takes no pointers.
@@ -32,8 +32,8 @@ impl Sampler {
     }
 
     /// Looks.
-    pub fn look(&self) -> io::Result<Sample> {
-        let mut sum = Sample::default();
+    pub fn look(&self) -> io::Result<ProcessSample> {
+        let mut sum = ProcessSample::default();
         for pid in &self.pids {
             let text = fs::read_to_string(format!("/proc/{pid}/stat"))?;
             let (ticks, pages) = parse(&text).ok_or(io::ErrorKind::InvalidData)?;
@@ -66,10 +66,10 @@ mod tests {
     #[test]
     fn we_can_look_at_ourselves() {
         let own = std::process::id();
-        let sample = Sampler::new(&[own]).unwrap().look().unwrap();
+        let sample = ProcessSampler::new(&[own]).unwrap().look().unwrap();
         assert!(sample.rss > 100_000);
-        let twice = Sampler::new(&[own, own]).unwrap().look().unwrap();
+        let twice = ProcessSampler::new(&[own, own]).unwrap().look().unwrap();
         assert!(twice.rss > sample.rss * 3 / 2 && twice.cpu >= sample.cpu * 2);
-        assert!(Sampler::new(&[own, u32::MAX]).is_err());
+        assert!(ProcessSampler::new(&[own, u32::MAX]).is_err());
     }
 }

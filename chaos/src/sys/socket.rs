@@ -80,14 +80,14 @@ pub(crate) fn send(fd: &impl AsRawFd, bytes: &[u8]) -> io::Result<usize> {
 }
 
 /// Many datagrams in one call, of each only the first bytes: the kernel need not copy what nobody looks at.
-pub(crate) struct Batch {
+pub(crate) struct RecvBatch {
     buffer: Vec<u8>,
     stride: usize,
     iovecs: Vec<libc::iovec>,
     headers: Vec<libc::mmsghdr>,
 }
 
-impl Batch {
+impl RecvBatch {
     /// Room for `count` datagrams of which `stride` bytes are kept.
     pub(crate) fn new(count: usize, stride: usize) -> Self {
         let mut buffer = vec![0u8; count * stride];
@@ -176,7 +176,7 @@ mod tests {
         sender.send(&[8; 3]).unwrap();
         epoll.wait(&mut tokens, 1_000).unwrap();
         assert_eq!(tokens, [7]);
-        let mut batch = Batch::new(4, 16);
+        let mut batch = RecvBatch::new(4, 16);
         assert_eq!(batch.recv(&receiver).unwrap(), 2);
         assert_eq!(batch.datagram(0), (&[9u8; 16][..], 1_000));
         assert_eq!(batch.datagram(1), (&[8u8; 3][..], 3));

@@ -7,7 +7,7 @@ use weft_proto::id::Epoch;
 
 use super::tests::{JOIN, fabric_of, info, push, seqs, until};
 use super::*;
-use crate::ownership::{ClaimError, Claiming, OwnedBy, Standing};
+use crate::ownership::{ClaimError, ClaimFuture, OwnedBy, PathOwnership};
 use crate::stream::testing::tracks;
 
 /// Longer than some looks.
@@ -15,7 +15,7 @@ const WHILE: Duration = Duration::from_millis(200);
 
 /// A cluster in which another node's publisher waits for the path, and answers take a while.
 #[derive(Default)]
-struct Slow {
+struct SlowOwnershipClient {
     owned: parking_lot::Mutex<OwnedBy>,
     /// A claim is agreed on, and whoever asked does not know it yet.
     answering: AtomicBool,
@@ -25,8 +25,8 @@ struct Slow {
     epoch: AtomicU64,
 }
 
-impl Claimant for Arc<Slow> {
-    fn claim(&self, _: &PathName, _: bool) -> Claiming {
+impl OwnershipClient for Arc<SlowOwnershipClient> {
+    fn claim(&self, _: &PathName, _: bool) -> ClaimFuture {
         let this = self.clone();
         *this.owned.lock() = OwnedBy::This;
         this.answering.store(true, Ordering::Relaxed);
@@ -40,7 +40,7 @@ impl Claimant for Arc<Slow> {
         })
     }
 
-    fn held(&self, _: &PathName) -> Claiming {
+    fn held(&self, _: &PathName) -> ClaimFuture {
         let held = (*self.owned.lock() == OwnedBy::This).then_some(Epoch(self.epoch.load(Ordering::Relaxed)));
         Box::pin(std::future::ready(held.ok_or(ClaimError::NotServing)))
     }
@@ -49,13 +49,13 @@ impl Claimant for Arc<Slow> {
         *self.owned.lock() = OwnedBy::Nobody;
     }
 
-    fn standing(&self, _: &PathName) -> Standing {
+    fn standing(&self, _: &PathName) -> PathOwnership {
         let owner = *self.owned.lock();
-        Standing {
+        PathOwnership {
             owner,
             epoch: Epoch(self.epoch.load(Ordering::Relaxed)),
             best_elsewhere: Some(100),
-            ..Standing::default()
+            ..PathOwnership::default()
         }
     }
 
@@ -80,30 +80,30 @@ fn cam() -> PathName {
 
 #[actix::test]
 async fn a_path_is_handed_to_nobody_while_its_publisher_is_let_in() {
-    let claimant = Arc::new(Slow::default());
-    let fabric = fabric_of(claimant.clone());
+    let ownership = Arc::new(SlowOwnershipClient::default());
+    let fabric = fabric_of(ownership.clone());
     // Nobody knows the path, and then it has a reader.
     let first = fabric.publish(cam(), info("p"), tracks()).await.unwrap();
-    let gate = WakeGate::new();
-    let reader = fabric.subscribe(cam(), info("r"), JOIN, &gate).await.unwrap();
+    let waker = WorkerWaker::new();
+    let reader = fabric.subscribe(cam(), info("r"), JOIN, &waker).await.unwrap();
     drop(first);
     let mut second = fabric.publish(cam(), info("q"), tracks()).await.unwrap();
     push(&mut second, 0..1);
-    assert_eq!(claimant.handed_over_meanwhile.load(Ordering::Relaxed), 0);
+    assert_eq!(ownership.handed_over_meanwhile.load(Ordering::Relaxed), 0);
     drop(reader);
 }
 
 #[actix::test]
 async fn a_path_that_was_lost_while_its_publisher_was_let_in_is_claimed_again() {
-    let claimant = Arc::new(Slow::default());
-    claimant.robs.store(true, Ordering::Relaxed);
-    let fabric = fabric_of(claimant.clone());
+    let ownership = Arc::new(SlowOwnershipClient::default());
+    ownership.robs.store(true, Ordering::Relaxed);
+    let fabric = fabric_of(ownership.clone());
     let mut publication = fabric.publish(cam(), info("p"), tracks()).await.unwrap();
-    assert_eq!(*claimant.owned.lock(), OwnedBy::Nobody);
+    assert_eq!(*ownership.owned.lock(), OwnedBy::Nobody);
     until(|| fabric.inner.directory.find(&cam()).is_some_and(|shared| shared.stream.epoch() == Epoch(1))).await;
-    assert_eq!(*claimant.owned.lock(), OwnedBy::This);
-    let gate = WakeGate::new();
-    let mut reader = fabric.subscribe(cam(), info("r"), JOIN, &gate).await.unwrap();
+    assert_eq!(*ownership.owned.lock(), OwnedBy::This);
+    let waker = WorkerWaker::new();
+    let mut reader = fabric.subscribe(cam(), info("r"), JOIN, &waker).await.unwrap();
     push(&mut publication, 0..1);
     assert_eq!(seqs(&mut reader).len(), 1);
 }

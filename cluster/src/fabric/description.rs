@@ -14,7 +14,7 @@ use crate::path::{PathShared, PublisherSlot, ReaderRole, SessionInfo};
 /// A session in a description.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionDescription {
-    /// The door's name for its kind.
+    /// The protocol server's name for its kind.
     pub kind: &'static str,
     /// Its public id.
     pub id: String,
@@ -87,7 +87,7 @@ impl Fabric {
     /// Who owns a path, since when, under which epoch: in a sentence.
     pub fn why(&self, path: &PathName) -> String {
         let Some(description) = self.describe(path) else {
-            return match self.inner.directory.claimant.owner(path) {
+            return match self.inner.directory.ownership.owner(path) {
                 Some((node, Epoch(epoch))) => format!("{path}: node {node} owns it under epoch {epoch}"),
                 None => format!("{path}: nobody publishes or reads it, so no node owns it"),
             };
@@ -107,7 +107,7 @@ impl Fabric {
     }
 
     fn owner_name(&self, path: &PathName) -> String {
-        self.inner.directory.claimant.owner(path).map_or_else(|| self.inner.node.clone(), |(node, _)| node)
+        self.inner.directory.ownership.owner(path).map_or_else(|| self.inner.node.clone(), |(node, _)| node)
     }
 
     fn description(&self, shared: &PathShared) -> PathDescription {
@@ -131,7 +131,7 @@ impl Fabric {
             node: self.owner_name(stream.path()),
             epoch: stream.epoch(),
             online_since: publisher.as_ref().map(|slot| slot.since),
-            available_since: stream.birth().wall(),
+            available_since: stream.origin().wall(),
             publisher: publisher.as_ref().map(|slot| describe(&slot.info)).or_else(|| self.source_of(stream.path())),
             standbys,
             takeovers: counters.takeovers.load(Ordering::Relaxed),

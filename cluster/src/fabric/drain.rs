@@ -36,7 +36,7 @@ impl Fabric {
 
     /// The public host of another node to which clients may be sent.
     pub fn elsewhere(&self) -> Option<String> {
-        self.inner.directory.claimant.elsewhere()
+        self.inner.directory.ownership.elsewhere()
     }
 
     /// Who is here.
@@ -62,7 +62,7 @@ impl Fabric {
                 // The first reason counts.
                 let _ = slot.ended.set(EndReason::Drained);
             }
-            shared.stream.bells().ring();
+            shared.stream.wakers().wake();
         }
     }
 }

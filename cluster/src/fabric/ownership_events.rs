@@ -5,17 +5,17 @@ use std::sync::Arc;
 
 use tracing::warn;
 use weft_proto::id::{Epoch, PathName};
-use weft_proto::wire::relay::Reached;
+use weft_proto::wire::relay::PathProgress;
 
 use super::Inner;
-use crate::membership::Host;
+use crate::membership::OwnershipEvents;
 use crate::ownership::NodeId;
-use crate::path::{Assigned, EndReason, Passed, Promoted, Unassigned};
+use crate::path::{EndReason, Promoted, SourceAssigned, SourceUnassigned, TakenOver};
 
-impl Host for Inner {
+impl OwnershipEvents for Inner {
     fn lost(&self, path: &PathName, _: Epoch, owner: Option<NodeId>) {
         if self.directory.assignments.take(path) {
-            self.registry.notify(Unassigned { path: path.clone() });
+            self.registry.notify(SourceUnassigned { path: path.clone() });
         }
         let Some(shared) = self.directory.find(path) else { return };
         let Some(slot) = shared.publisher.lock().clone() else { return };
@@ -34,7 +34,7 @@ impl Host for Inner {
     }
 
     fn passed(&self, path: &PathName) {
-        self.registry.notify(Passed { path: path.clone() });
+        self.registry.notify(TakenOver { path: path.clone() });
     }
 
     fn assigned(&self, path: &PathName, epoch: Epoch) -> bool {
@@ -47,7 +47,7 @@ impl Host for Inner {
             return false;
         };
         self.directory.assignments.give(path, &source);
-        self.registry.notify(Assigned { path: path.clone(), epoch });
+        self.registry.notify(SourceAssigned { path: path.clone(), epoch });
         true
     }
 
@@ -65,7 +65,7 @@ impl Host for Inner {
         }
     }
 
-    fn reached(&self, path: &PathName) -> Option<Reached> {
+    fn reached(&self, path: &PathName) -> Option<PathProgress> {
         self.directory.find(path)?.stream.reached()
     }
 }

@@ -8,7 +8,7 @@ use weft_proto::id::PathName;
 
 use super::Fabric;
 use crate::ownership::NodeId;
-use crate::relay::{Answers, Relays};
+use crate::relay::{Relays, RequestHandler};
 
 impl Fabric {
     /// Paths of other nodes are brought here from now on.
@@ -36,7 +36,7 @@ impl Fabric {
     }
 
     /// What other nodes ask is answered there.
-    pub fn set_answers(&self, answers: Arc<dyn Answers>) {
+    pub fn set_answers(&self, answers: Arc<dyn RequestHandler>) {
         if let Some(relays) = self.relays() {
             relays.set_answers(answers);
         }
@@ -47,8 +47,8 @@ impl Fabric {
         self.relays().map_or_else(Vec::new, |relays| relays.others(path))
     }
 
-    /// Asks another node what its [`Answers`] may know: `None` when it does not, says more than `bytes_max`, or has not
-    /// answered `within` that time.
+    /// Asks another node what its [`RequestHandler`] may know: `None` when it does not, says more than `bytes_max`, or
+    /// has not answered `within` that time.
     pub async fn ask(&self, node: NodeId, question: Vec<u8>, within: Duration, bytes_max: usize) -> Option<Bytes> {
         self.relays()?.ask(node, question, within, bytes_max).await
     }

@@ -28,7 +28,7 @@ use crate::limits::SECRET_BYTES_MIN;
 pub struct AuthoritySeed([u8; 32]);
 
 impl AuthoritySeed {
-    /// A new one, by chance.
+    /// A new one, at random.
     pub fn draw() -> Self {
         Self(rand::random())
     }
@@ -130,7 +130,7 @@ impl Authority {
         let key =
             KeyPair::from_pkcs8_der_and_sign_algo(key, &rcgen::PKCS_ED25519).map_err(|_| IdentityError::BadKey)?;
         let params = authority_params();
-        // Ed25519 signs without chance (RFC 8032 section 5.1.6): equal keys make equal certificates.
+        // Ed25519 signs without randomness (RFC 8032 section 5.1.6): equal keys make equal certificates.
         let certificate = params.self_signed(&key).map_err(signing)?;
         let certificate = CaCertificate(certificate.der().clone());
         Ok(Self { issuer: Issuer::new(params, key), certificate })

@@ -4,14 +4,14 @@
 //! voters hold, and `node.key` are secrets.
 
 mod ca;
-mod current;
 mod leaf;
+mod tls_identity;
 mod token;
 mod trust;
 
 pub use ca::{Authority, AuthoritySeed, CaCertificate};
-pub use current::Current;
 pub use leaf::{Leaf, LeafKey, node_of, server_name};
+pub use tls_identity::TlsIdentity;
 pub use token::{draw_token, is_pinned};
 
 /// Why there is no key or certificate.
@@ -37,3 +37,7 @@ pub enum IdentityError {
     #[error("cannot sign: {0}")]
     Signing(String),
 }
+
+/// The released name of [`TlsIdentity`].
+#[deprecated(note = "renamed to `TlsIdentity`")]
+pub type Current = TlsIdentity;

@@ -12,7 +12,7 @@ use super::{CaCertificate, IdentityError};
 
 /// Judges certificates.
 #[derive(Debug)]
-pub(crate) struct Trust {
+pub(crate) struct TrustStore {
     pub(super) authority: CaCertificate,
     /// Those of who dials this node.
     pub(crate) clients: Arc<dyn ClientCertVerifier>,
@@ -20,7 +20,7 @@ pub(crate) struct Trust {
     pub(crate) servers: Arc<WebPkiServerVerifier>,
 }
 
-impl Trust {
+impl TrustStore {
     pub(super) fn new(authority: CaCertificate, others: &[CaCertificate]) -> Result<Self, IdentityError> {
         let mut roots = RootCertStore::empty();
         for one in std::iter::once(&authority).chain(others) {

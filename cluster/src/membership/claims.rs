@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use weft_proto::id::{Epoch, PathName};
 
-use super::holdings::View;
-use super::member::{Member, PROPOSE, Task};
+use super::member::{Member, MemberTask, PROPOSE};
+use super::owned_paths::ReconcileView;
 use crate::mesh::Transport;
-use crate::ownership::{Answer, ClaimError, ClaimId, Entry, Kind, MemberState, Refusal};
+use crate::ownership::{ClaimError, ClaimId, Entry, EntryRefusal, EntryResponse, MemberState, PublisherKind};
 use crate::raft::ProposeError;
 
 impl<T: Transport> Member<T> {
     /// Claims a path for a publisher that this node has. Without a commit when the node holds the path already.
-    pub async fn claim(&self, path: &PathName, kind: Kind, take_over: bool) -> Result<Epoch, ClaimError> {
+    pub async fn claim(&self, path: &PathName, kind: PublisherKind, take_over: bool) -> Result<Epoch, ClaimError> {
         let held = {
             let state = self.shared.consensus.state().read();
-            self.shared.inner.lock().holdings.epoch(path, &state)
+            self.shared.inner.lock().owned_paths.epoch(path, &state)
         };
         match held {
             Some(epoch) => Ok(epoch),
@@ -26,10 +26,15 @@ impl<T: Transport> Member<T> {
     /// Under which epoch a path was granted to this node; nothing where somebody else has it by now.
     pub fn held(&self, path: &PathName) -> Option<Epoch> {
         let state = self.shared.consensus.state().read();
-        self.shared.inner.lock().holdings.granted_epoch(path, &state)
+        self.shared.inner.lock().owned_paths.granted_epoch(path, &state)
     }
 
-    pub(super) async fn claim_once(&self, path: &PathName, kind: Kind, take_over: bool) -> Result<Epoch, ClaimError> {
+    pub(super) async fn claim_once(
+        &self,
+        path: &PathName,
+        kind: PublisherKind,
+        take_over: bool,
+    ) -> Result<Epoch, ClaimError> {
         let deadline = tokio::time::Instant::now() + self.shared.timings.claim_timeout;
         loop {
             while self.is_coming_up() && tokio::time::Instant::now() < deadline {
@@ -38,7 +43,7 @@ impl<T: Transport> Member<T> {
             let id = {
                 let mut inner = self.shared.inner.lock();
                 let incarnation = inner.incarnation;
-                inner.holdings.begin(path, kind, self.shared.id, incarnation)
+                inner.owned_paths.begin(path, kind, self.shared.id, incarnation)
             };
             let now_micros = self.wall_micros();
             let entry = Entry::Claim { id, path: path.clone(), kind, now_micros, take_over };
@@ -49,17 +54,17 @@ impl<T: Transport> Member<T> {
                 Err(error) => (0, *error == ProposeError::Stopped),
             };
             let error = match answer {
-                Ok((_, Answer::Owned(epoch))) => {
-                    let still = self.shared.inner.lock().holdings.granted(path, id, epoch);
+                Ok((_, EntryResponse::Owned(epoch))) => {
+                    let still = self.shared.inner.lock().owned_paths.granted(path, id, epoch);
                     // A later claim for the same path has taken the place of this one.
                     return if still { Ok(epoch) } else { Err(ClaimError::Owned(self.shared.id)) };
                 }
-                Ok((_, Answer::Refused(Refusal::Owned(node)))) => ClaimError::Owned(node),
-                Ok((_, Answer::Refused(Refusal::TooMany))) => ClaimError::TooMany,
+                Ok((_, EntryResponse::Refused(EntryRefusal::Owned(node)))) => ClaimError::Owned(node),
+                Ok((_, EntryResponse::Refused(EntryRefusal::TooMany))) => ClaimError::TooMany,
                 Ok(_) | Err(ProposeError::Stopped | ProposeError::NoDisk) => ClaimError::NotServing,
                 Err(ProposeError::NoQuorum) => ClaimError::NoQuorum,
             };
-            self.shared.inner.lock().holdings.abandon(path, id);
+            self.shared.inner.lock().owned_paths.abandon(path, id);
             // A node that was thought dead is about to come up again; the claim waits for it. Whether it is, it knows when it
             // has read as far as the answer.
             let _ = tokio::time::timeout_at(deadline, self.shared.consensus.state().wait_for(index)).await;
@@ -98,23 +103,23 @@ impl<T: Transport> Member<T> {
         let id = {
             let mut inner = self.shared.inner.lock();
             let incarnation = inner.incarnation;
-            inner.holdings.wait(path, self.shared.id, incarnation)
+            inner.owned_paths.wait(path, self.shared.id, incarnation)
         };
         let entry = Entry::AddStandby { id, path: path.clone(), rank };
         let left = deadline.saturating_duration_since(tokio::time::Instant::now());
         let error = match self.shared.consensus.propose(entry, left).await {
-            Ok((_, Answer::Done)) => return Ok(()),
-            Ok((_, Answer::Refused(Refusal::TooMany))) => ClaimError::TooMany,
+            Ok((_, EntryResponse::Done)) => return Ok(()),
+            Ok((_, EntryResponse::Refused(EntryRefusal::TooMany))) => ClaimError::TooMany,
             Ok(_) | Err(ProposeError::Stopped | ProposeError::NoDisk) => ClaimError::NotServing,
             Err(ProposeError::NoQuorum) => ClaimError::NoQuorum,
         };
-        self.shared.inner.lock().holdings.stop_waiting(path);
+        self.shared.inner.lock().owned_paths.stop_waiting(path);
         Err(error)
     }
 
     /// The standby of this node has left.
     pub async fn stand_down(&self, path: &PathName) {
-        let waited = self.shared.inner.lock().holdings.stop_waiting(path);
+        let waited = self.shared.inner.lock().owned_paths.stop_waiting(path);
         let known = || {
             let state = self.shared.consensus.state().read();
             let standbys = state.paths().get(path).map_or(&[][..], |ownership| &ownership.standbys);
@@ -129,14 +134,14 @@ impl<T: Transport> Member<T> {
 
     /// The same in the background, unless something else is being proposed about the path.
     pub(crate) fn spawn_stand_down(&self, path: PathName) {
-        self.once(Task::Path(path.clone()), |member| async move { member.stand_down(&path).await });
+        self.once(MemberTask::Path(path.clone()), |member| async move { member.stand_down(&path).await });
     }
 
     /// Gives a path of this node to the next node that waits for it and is well; whether there is one.
     pub fn hand_over(&self, path: &PathName) -> bool {
         let Some((epoch, id)) = self.next_standby(path) else { return false };
         let promote = Entry::Promote { path: path.clone(), epoch, id };
-        self.once(Task::Path(path.clone()), |member| async move {
+        self.once(MemberTask::Path(path.clone()), |member| async move {
             // What fails is seen again.
             let _ = member.shared.consensus.propose(promote, PROPOSE).await;
         });
@@ -149,7 +154,7 @@ impl<T: Transport> Member<T> {
         let ownership = state.paths().get(path).filter(|known| known.owner_node() == Some(self.shared.id))?;
         let inner = self.shared.inner.lock();
         let is_well = |claim: &ClaimId| {
-            state.members().is_serving(claim.node) && inner.beats.lives(claim.node, claim.incarnation, now)
+            state.members().is_serving(claim.node) && inner.heartbeats.lives(claim.node, claim.incarnation, now)
         };
         let next = ownership.standbys.iter().map(|standby| standby.claim).find(is_well)?;
         Some((ownership.epoch, next))
@@ -157,20 +162,20 @@ impl<T: Transport> Member<T> {
 
     /// Whether this node serves a path, or has claimed it.
     pub fn is_serving(&self, path: &PathName) -> bool {
-        self.shared.inner.lock().holdings.serves(path)
+        self.shared.inner.lock().owned_paths.serves(path)
     }
 
     /// Whether this node serves what the cluster says that it owns, and nothing else.
     pub fn is_settled(&self) -> bool {
         let state = self.shared.consensus.state().read();
         let inner = self.shared.inner.lock();
-        let view = View { node: self.shared.id, incarnation: inner.incarnation, state: &state };
-        inner.holdings.look_at_all(view).is_empty()
+        let view = ReconcileView { node: self.shared.id, incarnation: inner.incarnation, state: &state };
+        inner.owned_paths.look_at_all(view).is_empty()
     }
 
     /// Lets a path go: it is released a little later, all together with others.
     pub fn let_go(&self, path: &PathName) {
-        self.shared.inner.lock().holdings.let_go(path);
+        self.shared.inner.lock().owned_paths.let_go(path);
         self.shared.wake.notify.notify_one();
     }
 }

@@ -6,11 +6,11 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::follow::Follow;
-use super::holdings::Host;
+use super::adaptive_timings::AdaptiveTimings;
+use super::owned_paths::OwnershipEvents;
 use crate::clock::Clock;
-use crate::liveness::Timings;
-use crate::ownership::{MemberFacts, NodeId};
+use crate::liveness::LivenessTimings;
+use crate::ownership::{MemberInfo, NodeId};
 use crate::raft::{Disk, Observer, RaftTimings};
 
 /// How fast things happen in a cluster. All nodes should have the same.
@@ -19,23 +19,23 @@ pub struct MemberTimings {
     /// Of elections.
     pub raft: RaftTimings,
     /// Of observing.
-    pub liveness: Timings,
+    pub liveness: LivenessTimings,
     /// How long a claim is tried.
     pub claim_timeout: Duration,
     /// How long a voter may be down before another one takes its place.
     pub voter_replace_after: Duration,
     /// Which of them follow the measured round trips.
-    pub follow: Follow,
+    pub follow: AdaptiveTimings,
 }
 
 impl Default for MemberTimings {
     fn default() -> Self {
         Self {
             raft: RaftTimings::default(),
-            liveness: Timings::default(),
+            liveness: LivenessTimings::default(),
             claim_timeout: Duration::from_secs(3),
             voter_replace_after: Duration::from_secs(600),
-            follow: Follow::default(),
+            follow: AdaptiveTimings::default(),
         }
     }
 }
@@ -51,7 +51,7 @@ pub struct MemberConfig<T> {
     /// Who it is.
     pub id: NodeId,
     /// What it says of itself.
-    pub facts: MemberFacts,
+    pub facts: MemberInfo,
     /// Of this process.
     pub incarnation: u64,
     /// Draws the next one.
@@ -60,12 +60,12 @@ pub struct MemberConfig<T> {
     pub timings: MemberTimings,
     /// Where its log is.
     pub disk: Arc<dyn Disk>,
-    /// The way to the others.
+    /// The transport to the others.
     pub transport: T,
     /// The node's clock.
     pub clock: Clock,
     /// Who serves what the node owns.
-    pub host: Arc<dyn Host>,
+    pub events: Arc<dyn OwnershipEvents>,
     /// Who else sees what is agreed.
     pub observer: Option<Arc<dyn Observer>>,
 }
@@ -73,7 +73,7 @@ pub struct MemberConfig<T> {
 impl MemberConfig<()> {
     /// With this way to the others.
     pub fn over<T>(self, transport: T) -> MemberConfig<T> {
-        let Self { id, facts, incarnation, incarnations, timings, disk, clock, host, observer, .. } = self;
-        MemberConfig { id, facts, incarnation, incarnations, timings, disk, transport, clock, host, observer }
+        let Self { id, facts, incarnation, incarnations, timings, disk, clock, events, observer, .. } = self;
+        MemberConfig { id, facts, incarnation, incarnations, timings, disk, transport, clock, events, observer }
     }
 }

@@ -7,32 +7,32 @@ use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::WallClock;
 
 use crate::clock::Clock;
-use crate::ownership::{Answer, Entry, Kind, NodeId, State};
+use crate::ownership::{Entry, EntryResponse, NodeId, PublisherKind, State};
 use crate::raft::Observer;
 
 /// Remembers the last change of each path that is known. It begins anew with each process.
 #[derive(Debug)]
-pub struct History {
+pub struct OwnershipHistory {
     clock: Clock,
-    paths: RwLock<BTreeMap<PathName, Story>>,
+    paths: RwLock<BTreeMap<PathName, PathHistory>>,
 }
 
 /// What is remembered of a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Story {
+pub struct PathHistory {
     /// Since when its present owner has it.
     pub since: WallClock,
     /// The epoch of that.
     pub epoch: Epoch,
     /// Who owned it before, and what ended that, if this node saw it.
-    pub before: Option<(NodeId, Reason)>,
+    pub before: Option<(NodeId, OwnerChangeReason)>,
     /// The present owner, if there is one.
     pub owner: Option<NodeId>,
 }
 
 /// Why a path changed its owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reason {
+pub enum OwnerChangeReason {
     /// Its publisher left.
     Released,
     /// Another node's publisher took it over.
@@ -49,7 +49,7 @@ pub enum Reason {
     Removed,
 }
 
-impl Reason {
+impl OwnerChangeReason {
     /// In words, as the end of "node a lost it because".
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -66,7 +66,7 @@ impl Reason {
     const fn of(entry: &Entry) -> Option<Self> {
         Some(match entry {
             Entry::Release { .. } => Self::Released,
-            Entry::Claim { kind: Kind::Pulled, .. } => Self::Moved,
+            Entry::Claim { kind: PublisherKind::Pulled, .. } => Self::Moved,
             Entry::Claim { .. } => Self::TakenOver,
             Entry::NodeDown { .. } => Self::Died,
             Entry::NodeUp { .. } => Self::Restarted,
@@ -77,18 +77,18 @@ impl Reason {
     }
 }
 
-impl History {
+impl OwnershipHistory {
     /// Nothing has happened yet.
     pub fn new(clock: Clock) -> Self {
         Self { clock, paths: RwLock::default() }
     }
 
     /// What is remembered of a path.
-    pub fn of(&self, path: &PathName) -> Option<Story> {
+    pub fn of(&self, path: &PathName) -> Option<PathHistory> {
         self.paths.read().get(path).cloned()
     }
 
-    fn look(&self, path: &PathName, state: &State, reason: Reason) {
+    fn look(&self, path: &PathName, state: &State, reason: OwnerChangeReason) {
         let Some(ownership) = state.paths().get(path) else { return };
         let owner = ownership.owner_node();
         let mut paths = self.paths.write();
@@ -97,14 +97,14 @@ impl History {
             return;
         }
         let before = known.and_then(|known| known.owner.map(|owner| (owner, reason)).or(known.before));
-        paths.insert(path.clone(), Story { since: self.clock.wall(), epoch: ownership.epoch, before, owner });
+        paths.insert(path.clone(), PathHistory { since: self.clock.wall(), epoch: ownership.epoch, before, owner });
     }
 }
 
-impl Observer for History {
-    fn applied(&self, _: u64, entry: &Entry, answer: Answer, state: &State) {
-        let Some(reason) = Reason::of(entry).filter(|_| !matches!(answer, Answer::Refused(_))) else {
-            if let (Entry::Forget { path, .. }, Answer::Done) = (entry, answer) {
+impl Observer for OwnershipHistory {
+    fn applied(&self, _: u64, entry: &Entry, answer: EntryResponse, state: &State) {
+        let Some(reason) = OwnerChangeReason::of(entry).filter(|_| !matches!(answer, EntryResponse::Refused(_))) else {
+            if let (Entry::Forget { path, .. }, EntryResponse::Done) = (entry, answer) {
                 self.paths.write().remove(path);
             }
             return;
@@ -120,11 +120,11 @@ impl Observer for History {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ownership::{ClaimId, MemberFacts};
+    use crate::ownership::{ClaimId, MemberInfo};
 
     #[test]
     fn the_last_change_and_what_ended_the_time_before_are_remembered() {
-        let (history, mut state) = (History::new(Clock::start()), State::default());
+        let (history, mut state) = (OwnershipHistory::new(Clock::start()), State::default());
         let path = PathName::new("cam").unwrap();
         let mut index = 0;
         let mut apply = |entry: Entry| {
@@ -134,20 +134,23 @@ mod tests {
         };
         let (a, b) = (NodeId(1), NodeId(2));
         for node in [a, b] {
-            apply(Entry::Join { node, facts: MemberFacts::default(), token: None });
-            apply(Entry::NodeUp { node, incarnation: 1, facts: MemberFacts::default() });
+            apply(Entry::Join { node, facts: MemberInfo::default(), token: None });
+            apply(Entry::NodeUp { node, incarnation: 1, facts: MemberInfo::default() });
         }
         let claim = |node| {
             let id = ClaimId { node, incarnation: 1, number: 1 };
-            Entry::Claim { id, path: path.clone(), kind: Kind::Pushed, now_micros: 0, take_over: false }
+            Entry::Claim { id, path: path.clone(), kind: PublisherKind::Pushed, now_micros: 0, take_over: false }
         };
         apply(claim(a));
-        assert_eq!(history.of(&path).map(|story| (story.owner, story.before)), Some((Some(a), None)));
+        assert_eq!(
+            history.of(&path).map(|path_history| (path_history.owner, path_history.before)),
+            Some((Some(a), None))
+        );
         apply(Entry::NodeDown { node: a, incarnation: 1, plan: Vec::new() });
-        let story = history.of(&path).unwrap();
-        assert_eq!((story.owner, story.before), (None, Some((a, Reason::Died))));
+        let path_history = history.of(&path).unwrap();
+        assert_eq!((path_history.owner, path_history.before), (None, Some((a, OwnerChangeReason::Died))));
         apply(claim(b));
-        let story = history.of(&path).unwrap();
-        assert_eq!((story.owner, story.before), (Some(b), Some((a, Reason::Died))));
+        let path_history = history.of(&path).unwrap();
+        assert_eq!((path_history.owner, path_history.before), (Some(b), Some((a, OwnerChangeReason::Died))));
     }
 }

@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use weft_proto::id::PathName;
 
-use super::steward::candidates;
+use super::leader_tasks::candidates;
 use super::thread::Cluster;
-use crate::ownership::{Answer, Entry, Kind, NodeId};
+use crate::ownership::{Entry, EntryResponse, NodeId, PublisherKind};
 use crate::placement::{Source, place};
 use crate::raft::ProposeError;
 
 impl Cluster {
     /// Agrees that this node takes no new publishers, or does again: others give it nothing, and take nothing through it.
-    pub async fn set_drained(&self, drained: bool, within: Duration) -> Result<(u64, Answer), ProposeError> {
+    pub async fn set_drained(&self, drained: bool, within: Duration) -> Result<(u64, EntryResponse), ProposeError> {
         let asked = self.ask(move |member| async move {
             let entry = Entry::Drain { node: member.id(), incarnation: member.incarnation(), drained };
             member.consensus().propose(entry, within).await
@@ -52,7 +52,7 @@ impl Cluster {
         let pulled = state
             .paths()
             .owned_by(self.id)
-            .filter(|(_, ownership)| ownership.owner.is_some_and(|owner| owner.kind == Kind::Pulled));
+            .filter(|(_, ownership)| ownership.owner.is_some_and(|owner| owner.kind == PublisherKind::Pulled));
         let placed = pulled.filter_map(|(path, _)| {
             let source = Source { path: path.clone(), zone: String::new() };
             Some((path.clone(), place(&source, &others)?))

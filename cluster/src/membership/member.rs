@@ -12,21 +12,21 @@ use tokio::time::MissedTickBehavior;
 use tracing::{debug, info, warn};
 use weft_proto::id::PathName;
 use weft_proto::time::{Now, WallClock};
-use weft_proto::wire::control::{Request, Response, Signal};
+use weft_proto::wire::control::{ControlRequest, ControlResponse, Signal};
 
-use super::beats::Beats;
+use super::apply_notifier::ApplyNotifier;
 use super::config::{Incarnations, MemberConfig, MemberTimings};
-use super::distance::Distance;
-use super::holdings::{Holdings, Host};
+use super::heartbeats::Heartbeats;
+use super::leader_tasks::{LeaderAction, LeaderTasks};
+use super::owned_paths::{OwnedPaths, OwnershipEvents};
 use super::peer_verdicts::PeerVerdicts;
-use super::steward::{Duty, Steward};
-use super::voters::Change;
-use super::wake::Wake;
+use super::rtt_scaler::RttScaler;
+use super::voters::MembershipChange;
 use crate::clock::Clock;
-use crate::liveness::Sight;
+use crate::liveness::PeerHealth;
 use crate::mesh::{Incoming, PeerAddress, Transport};
-use crate::ownership::{Entry, MemberFacts, NodeId};
-use crate::raft::{Consensus, ConsensusConfig, Image, Standing, StartError};
+use crate::ownership::{Entry, MemberInfo, NodeId};
+use crate::raft::{Consensus, ConsensusConfig, DiskImage, RaftStatus, StartError};
 
 /// A node's part in its cluster. Clones are the same part. To be used on the thread, and in the `LocalSet`, where it was
 /// started.
@@ -42,49 +42,49 @@ impl<T> Clone for Member<T> {
 
 pub(super) struct Shared<T> {
     pub(super) id: NodeId,
-    pub(super) facts: MemberFacts,
+    pub(super) facts: MemberInfo,
     pub(super) incarnations: Arc<dyn Incarnations>,
     pub(super) timings: MemberTimings,
     pub(super) consensus: Consensus<T>,
     pub(super) transport: T,
     pub(super) clock: Clock,
-    pub(super) host: Arc<dyn Host>,
+    pub(super) events: Arc<dyn OwnershipEvents>,
     pub(super) inner: Mutex<Inner>,
-    pub(super) wake: Arc<Wake>,
+    pub(super) wake: Arc<ApplyNotifier>,
 }
 
 pub(super) struct Inner {
     pub(super) incarnation: u64,
-    pub(super) beats: Beats,
-    steward: Steward,
-    pub(super) holdings: Holdings,
+    pub(super) heartbeats: Heartbeats,
+    leader_tasks: LeaderTasks,
+    pub(super) owned_paths: OwnedPaths,
     /// Tasks that run, so that none is started twice.
-    pub(super) running: BTreeSet<Task>,
+    pub(super) running: BTreeSet<MemberTask>,
     pub(super) peers: BTreeMap<NodeId, PeerAddress>,
     /// Where nodes were before it was agreed that they are members.
     pub(super) remembered: BTreeMap<NodeId, PeerAddress>,
     pub(super) peer_verdicts: PeerVerdicts,
     pub(super) removed_since: Option<Now>,
-    pub(super) distance: Distance,
+    pub(super) distance: RttScaler,
     /// Whom this node followed when it last looked.
     leader: Option<NodeId>,
     /// How often it had been late by then.
     interruptions: u64,
     /// Why this node takes no part any more.
-    pub(super) ended: Option<Ended>,
+    pub(super) ended: Option<MemberExit>,
 }
 
 impl Inner {
     /// Says what a person would look for who wonders why something took long.
-    fn note(&mut self, standing: &Standing) {
-        if self.leader != standing.leader {
-            self.leader = standing.leader;
-            match standing.leader {
-                Some(leader) => info!(%leader, term = standing.term, "Raft leader elected"),
-                None => info!(term = standing.term, "waiting for a Raft leader"),
+    fn note(&mut self, raft_status: &RaftStatus) {
+        if self.leader != raft_status.leader {
+            self.leader = raft_status.leader;
+            match raft_status.leader {
+                Some(leader) => info!(%leader, term = raft_status.term, "Raft leader elected"),
+                None => info!(term = raft_status.term, "waiting for a Raft leader"),
             }
         }
-        let interruptions = self.beats.interruptions();
+        let interruptions = self.heartbeats.interruptions();
         if self.interruptions != interruptions {
             self.interruptions = interruptions;
             debug!(interruptions, "this node stalled: failure detection window reset");
@@ -94,7 +94,7 @@ impl Inner {
 
 /// Why a node takes no part any more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Ended {
+pub enum MemberExit {
     /// A newer process with this node's id has come up.
     #[error("another process with this node's id has started")]
     Superseded,
@@ -110,7 +110,7 @@ pub enum Ended {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Task {
+pub(super) enum MemberTask {
     Up,
     /// Letting another node lead.
     Resign,
@@ -126,8 +126,8 @@ pub(super) enum Task {
 
 impl<T: Transport> Member<T> {
     /// Starts with what is on the disk; `image` is what [`Disk::load`] gave. [`Self::run`] must follow.
-    pub async fn start(config: MemberConfig<T>, image: &Image) -> Result<Self, StartError> {
-        let wake = Arc::new(Wake::new(config.id, config.observer));
+    pub async fn start(config: MemberConfig<T>, image: &DiskImage) -> Result<Self, StartError> {
+        let wake = Arc::new(ApplyNotifier::new(config.id, config.observer));
         let consensus = Consensus::start(
             ConsensusConfig {
                 id: config.id,
@@ -141,15 +141,15 @@ impl<T: Transport> Member<T> {
         .await?;
         let inner = Inner {
             incarnation: config.incarnation,
-            beats: Beats::new(config.id, config.timings.liveness, config.clock.now()),
-            steward: Steward::new(config.timings.voter_replace_after),
-            holdings: Holdings::default(),
+            heartbeats: Heartbeats::new(config.id, config.timings.liveness, config.clock.now()),
+            leader_tasks: LeaderTasks::new(config.timings.voter_replace_after),
+            owned_paths: OwnedPaths::default(),
             running: BTreeSet::new(),
             peers: BTreeMap::new(),
             remembered: BTreeMap::new(),
             peer_verdicts: PeerVerdicts::default(),
             removed_since: None,
-            distance: Distance::new(config.timings.raft.heartbeat),
+            distance: RttScaler::new(config.timings.raft.heartbeat),
             leader: None,
             interruptions: 0,
             ended: None,
@@ -162,7 +162,7 @@ impl<T: Transport> Member<T> {
             consensus,
             transport: config.transport,
             clock: config.clock,
-            host: config.host,
+            events: config.events,
             inner: Mutex::new(inner),
             wake,
         };
@@ -219,7 +219,7 @@ impl<T: Transport> Member<T> {
     }
 
     /// Lives until it is told to end, or must.
-    pub async fn run(&self, mut incoming: mpsc::Receiver<Incoming>) -> Ended {
+    pub async fn run(&self, mut incoming: mpsc::Receiver<Incoming>) -> MemberExit {
         let mut tick = tokio::time::interval(self.shared.timings.liveness.tick);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -235,7 +235,7 @@ impl<T: Transport> Member<T> {
         }
     }
 
-    /// The way to the others.
+    /// The transport to the others.
     pub(super) fn transport(&self) -> &T {
         &self.shared.transport
     }
@@ -253,13 +253,13 @@ impl<T: Transport> Member<T> {
     /// Whether a process of a member is heard at the moment.
     pub fn hears(&self, node: NodeId) -> bool {
         let incarnation = self.shared.consensus.state().read().members().get(node).map(|member| member.incarnation);
-        incarnation.is_some_and(|incarnation| self.shared.inner.lock().beats.lives(node, incarnation, self.now()))
+        incarnation.is_some_and(|incarnation| self.shared.inner.lock().heartbeats.lives(node, incarnation, self.now()))
     }
 
     /// Whether a node is to vote that is no member yet: one of the formation.
     pub fn awaits(&self, node: NodeId) -> bool {
         let is_gone = self.shared.consensus.state().read().members().was_removed(node);
-        !is_gone && self.shared.consensus.standing().voters.contains(&node)
+        !is_gone && self.shared.consensus.raft_status().voters.contains(&node)
     }
 
     /// Where the members are, and those that are to be.
@@ -283,7 +283,7 @@ impl<T: Transport> Member<T> {
 
     /// Starts a task unless it runs. What it fails at is seen again with the next tick, not at once: where the disk is full
     /// it would fail for ever without a pause.
-    pub(super) fn once<F>(&self, task: Task, make: impl FnOnce(Self) -> F)
+    pub(super) fn once<F>(&self, task: MemberTask, make: impl FnOnce(Self) -> F)
     where
         F: Future<Output = ()> + 'static,
     {
@@ -299,39 +299,45 @@ impl<T: Transport> Member<T> {
 
     fn tick(&self) {
         let (now, wall_micros) = (self.now(), self.wall_micros());
-        let standing = self.shared.consensus.standing();
+        let raft_status = self.shared.consensus.raft_status();
         let state = self.shared.consensus.state().read();
         let mut inner = self.shared.inner.lock();
         let incarnation = inner.incarnation;
-        let beats = inner.beats.tick(state.members(), incarnation, now, wall_micros);
-        let Inner { steward, beats: seen, .. } = &mut *inner;
-        let mut duties = steward.duties(&state, &standing, seen, now, wall_micros);
-        duties.extend(steward.place_sources(&state, &standing, &self.shared.host.sources(), now, wall_micros));
+        let heartbeats = inner.heartbeats.tick(state.members(), incarnation, now, wall_micros);
+        let Inner { leader_tasks, heartbeats: seen, .. } = &mut *inner;
+        let mut actions = leader_tasks.actions(&state, &raft_status, seen, now, wall_micros);
+        actions.extend(leader_tasks.place_sources(
+            &state,
+            &raft_status,
+            &self.shared.events.sources(),
+            now,
+            wall_micros,
+        ));
         // Who is not heard by the others is no part of them, whomever it hears.
-        let is_heard = seen.verdict(self.shared.id, incarnation, &standing.voters, now) == Sight::Lives;
-        let is_part = is_heard && self.reaches_quorum(&standing, &state, &inner, now);
-        let unseen = inner.beats.unseen(state.members(), now);
-        inner.note(&standing);
-        self.follow(&mut inner, &standing, now);
+        let is_heard = seen.verdict(self.shared.id, incarnation, &raft_status.voters, now) == PeerHealth::Lives;
+        let is_part = is_heard && self.reaches_quorum(&raft_status, &state, &inner, now);
+        let unseen = inner.heartbeats.unseen(state.members(), now);
+        inner.note(&raft_status);
+        self.follow(&mut inner, &raft_status, now);
         drop(inner);
         drop(state);
-        self.shared.host.quorum(is_part);
-        self.shared.host.unseen(unseen);
-        for (node, beat) in beats {
+        self.shared.events.quorum(is_part);
+        self.shared.events.unseen(unseen);
+        for (node, beat) in heartbeats {
             self.shared.transport.signal(node, Signal::Heartbeat(beat));
         }
-        for duty in duties {
-            self.perform(duty);
+        for action in actions {
+            self.perform(action);
         }
-        if standing.leads && standing.stalled.is_some() {
+        if raft_status.leads && raft_status.stalled.is_some() {
             // It could go on with what the others write, but answers nobody who asks it to.
-            self.once(Task::Resign, |member| async move {
+            self.once(MemberTask::Resign, |member| async move {
                 // Where it leads still, the next tick sees it.
                 let _ = member.resign().await;
             });
         }
-        if self.shared.consensus.is_heavy() && standing.stalled.is_none() {
-            self.once(Task::Compact, |member| async move { member.shared.consensus.compact().await });
+        if self.shared.consensus.is_heavy() && raft_status.stalled.is_none() {
+            self.once(MemberTask::Compact, |member| async move { member.shared.consensus.compact().await });
         }
         self.review(true);
     }
@@ -339,27 +345,27 @@ impl<T: Transport> Member<T> {
     /// Sources are wanted that nobody pulls yet; with the next tick it would be seen as well.
     pub(super) fn place_sources(&self) {
         let (now, wall_micros) = (self.now(), self.wall_micros());
-        let (standing, sources) = (self.shared.consensus.standing(), self.shared.host.sources());
-        let duties = {
+        let (raft_status, sources) = (self.shared.consensus.raft_status(), self.shared.events.sources());
+        let actions = {
             let state = self.shared.consensus.state().read();
-            self.shared.inner.lock().steward.place_sources(&state, &standing, &sources, now, wall_micros)
+            self.shared.inner.lock().leader_tasks.place_sources(&state, &raft_status, &sources, now, wall_micros)
         };
-        duties.into_iter().for_each(|duty| self.perform(duty));
+        actions.into_iter().for_each(|action| self.perform(action));
     }
 
-    fn perform(&self, duty: Duty) {
-        let task = match &duty {
-            Duty::Change(_) => Task::Change,
-            Duty::Propose(Entry::NodeDown { node, .. } | Entry::Remove { node }) => Task::Down(*node),
-            Duty::Propose(Entry::Promote { path, .. } | Entry::Forget { path, .. } | Entry::Claim { path, .. }) => {
-                Task::Path(path.clone())
-            }
-            Duty::Propose(_) => Task::Level,
+    fn perform(&self, action: LeaderAction) {
+        let task = match &action {
+            LeaderAction::Change(_) => MemberTask::Change,
+            LeaderAction::Propose(Entry::NodeDown { node, .. } | Entry::Remove { node }) => MemberTask::Down(*node),
+            LeaderAction::Propose(
+                Entry::Promote { path, .. } | Entry::Forget { path, .. } | Entry::Claim { path, .. },
+            ) => MemberTask::Path(path.clone()),
+            LeaderAction::Propose(_) => MemberTask::Level,
         };
         self.once(task, |member| async move {
             let consensus = &member.shared.consensus;
-            match duty {
-                Duty::Propose(entry) => {
+            match action {
+                LeaderAction::Propose(entry) => {
                     if matches!(entry, Entry::NodeDown { .. }) {
                         warn!("{entry}: a majority of the voters lost contact with it");
                     }
@@ -369,9 +375,9 @@ impl<T: Transport> Member<T> {
                     // What fails is seen again with the next tick.
                     let _ = consensus.propose(entry, PROPOSE).await;
                 }
-                Duty::Change(Change::Listen(node)) => drop(consensus.add_learner(node).await),
-                Duty::Change(Change::Leave(node)) => drop(consensus.remove_learner(node).await),
-                Duty::Change(Change::Vote(voters)) => {
+                LeaderAction::Change(MembershipChange::Listen(node)) => drop(consensus.add_learner(node).await),
+                LeaderAction::Change(MembershipChange::Leave(node)) => drop(consensus.remove_learner(node).await),
+                LeaderAction::Change(MembershipChange::Vote(voters)) => {
                     info!(voters = ?voters.iter().map(ToString::to_string).collect::<Vec<_>>(), "changing Raft voters");
                     consensus.change_voters(voters).await;
                 }
@@ -382,17 +388,17 @@ impl<T: Transport> Member<T> {
     fn cut(&self, node: NodeId, incarnation: u64) {
         let (now, state) = (self.now(), self.shared.consensus.state().read());
         let mut inner = self.shared.inner.lock();
-        inner.beats.cut(node, incarnation);
-        let unseen = inner.beats.unseen(state.members(), now);
+        inner.heartbeats.cut(node, incarnation);
+        let unseen = inner.heartbeats.unseen(state.members(), now);
         drop((inner, state));
-        self.shared.host.unseen(unseen);
+        self.shared.events.unseen(unseen);
     }
 
     fn take(&self, event: Incoming) {
         match event {
             Incoming::Signal { from, signal: Signal::Heartbeat(beat) } => {
                 let (now, wall_micros) = (self.now(), self.wall_micros());
-                self.shared.inner.lock().beats.heard(from, &beat, now, wall_micros);
+                self.shared.inner.lock().heartbeats.heard(from, &beat, now, wall_micros);
             }
             Incoming::Signal { from, signal: Signal::Goodbye(goodbye) } => {
                 self.cut(from, goodbye.incarnation);
@@ -401,12 +407,12 @@ impl<T: Transport> Member<T> {
                 debug!(%node, incarnation, "lifeline connection lost");
                 self.cut(node, incarnation);
             }
-            Incoming::Call { request: Request::Reached(path), reply, .. } => {
+            Incoming::Call { request: ControlRequest::Reached(path), reply, .. } => {
                 // Who asked may have gone.
-                let _ = reply.send(Response::Reached(self.shared.host.reached(&path)));
+                let _ = reply.send(ControlResponse::Reached(self.shared.events.reached(&path)));
             }
-            Incoming::Call { request: Request::IsMember(node), reply, .. } => {
-                let _ = reply.send(Response::IsMember(self.is_known_member(node)));
+            Incoming::Call { request: ControlRequest::IsMember(node), reply, .. } => {
+                let _ = reply.send(ControlResponse::IsMember(self.is_known_member(node)));
             }
             Incoming::Call { from, request, reply } => {
                 if let Some(refusal) = self.refuses(from, &request) {

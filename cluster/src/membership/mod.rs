@@ -1,45 +1,51 @@
 //! A node's life in its cluster: who belongs, who lives, who votes, who owns what.
 //!
-//! [`Member`] is the shell: it hears and is heard, ticks, and does what the pure parts say. `Beats` is what is known of the
-//! others by their heartbeats, `Steward` what the leader has to do, `voters` who should vote, `Holdings` what this node
-//! serves and what must happen when the cluster sees that differently.
+//! [`Member`] is the shell: it hears and is heard, ticks, and does what the pure parts say. `Heartbeats` is what is
+//! known of the others by their heartbeats, `LeaderTasks` what the leader has to do, `voters` who should vote,
+//! `OwnedPaths` what this node serves and what must happen when the cluster sees that differently.
 
-mod beats;
+mod adaptive_timings;
+mod apply_notifier;
+mod bootstrap;
 mod claims;
 mod config;
-mod distance;
-mod follow;
+mod heartbeats;
 mod history;
-mod holdings;
+mod leader_tasks;
+mod leader_transfer;
 mod leaving;
-mod link;
 mod member;
+mod owned_paths;
+mod path_progress;
 mod peer_check;
 mod peer_verdicts;
 mod placer;
-mod reached;
-mod resign;
-mod review;
-mod seat;
+mod reconcile;
+mod rtt_scaler;
 mod status;
-mod steward;
 mod successors;
 mod thread;
+mod transport;
 mod up;
 mod voters;
-mod wake;
 
-pub use beats::{Beats, LinkClock};
+pub use adaptive_timings::AdaptiveTimings;
+pub use bootstrap::{
+    BootstrapError, BootstrapMode, BootstrapOptions, BootstrapProgress, RekeyError, StoredIncarnations, authorize,
+};
 pub use config::{Incarnations, MemberConfig, MemberTimings};
-pub use distance::Distance;
-pub use follow::Follow;
-pub use history::{History, Reason, Story};
-pub use holdings::Host;
-pub use link::Link;
-pub use member::{Ended, Member};
-pub use seat::{Progress, RekeyError, SeatConfig, SeatError, StoredIncarnations, Way, authorize};
+pub use heartbeats::{Heartbeats, LinkClock};
+pub use history::{OwnerChangeReason, OwnershipHistory, PathHistory};
+pub use leader_tasks::{LeaderAction, LeaderTasks};
+pub use member::{Member, MemberExit};
+pub use owned_paths::OwnershipEvents;
+pub use rtt_scaler::RttScaler;
 pub use status::{MemberStatus, NodeStatus};
-pub use steward::{Duty, Steward};
-pub use thread::{Cluster, ClusterConfig, Joining};
-pub use voters::{Change, Electorate, VOTERS_MAX};
+pub use thread::{Cluster, ClusterConfig, JoinMode};
+pub use transport::NodeTransport;
+pub use voters::{MembershipChange, VOTERS_MAX, VoterPlanner};
 pub use weft_proto::wire::levels;
+
+// The released name. `#[deprecated]` has no effect on a re-export.
+#[doc(hidden)]
+pub use self::OwnershipEvents as Host;

@@ -7,12 +7,12 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use tracing::{info, warn};
-use weft_proto::wire::control::{Proposed, Request, Response};
+use weft_proto::wire::control::{ControlRequest, ControlResponse, ProposeResponse};
 
-use super::member::{Member, Task};
+use super::member::{Member, MemberTask};
 use super::peer_verdicts::PeerVerdict;
 use crate::mesh::Transport;
-use crate::ownership::{Answer, Entry, NodeId, Refusal};
+use crate::ownership::{Entry, EntryRefusal, EntryResponse, NodeId};
 
 /// How long a member may take to reply: some round trips between continents.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -26,7 +26,7 @@ impl<T: Transport> Member<T> {
         if self.knows(node) {
             return true;
         }
-        let raft = self.consensus().standing();
+        let raft = self.consensus().raft_status();
         // A node that has just joined has no log yet, only the list that came with its certificate.
         let is_listed = self.shared.inner.lock().remembered.contains_key(&node);
         raft.voters.contains(&node) || raft.learners.contains(&node) || is_listed && !self.is_known_removed(node)
@@ -37,20 +37,20 @@ impl<T: Transport> Member<T> {
     }
 
     /// What is not even asked of the agreement.
-    pub(super) fn refuses(&self, from: NodeId, request: &Request) -> Option<Response> {
+    pub(super) fn refuses(&self, from: NodeId, request: &ControlRequest) -> Option<ControlResponse> {
         if !self.admits(from) {
-            return Some(Response::Unable(()));
+            return Some(ControlResponse::Unable(()));
         }
-        let Request::Propose(entry) = request else { return None };
+        let ControlRequest::Propose(entry) = request else { return None };
         let now = self.now();
         if let Entry::NodeUp { node, incarnation, .. } = entry {
-            let beats = &self.shared.inner.lock().beats;
+            let heartbeats = &self.shared.inner.lock().heartbeats;
             if *node != from {
-                return Some(Response::Unable(()));
+                return Some(ControlResponse::Unable(()));
             }
-            if beats.older_lives(*node, *incarnation, now) {
-                let answer = Answer::Refused(Refusal::OlderLives);
-                return Some(Response::Proposed(Proposed::Done { index: 0, answer }));
+            if heartbeats.older_lives(*node, *incarnation, now) {
+                let answer = EntryResponse::Refused(EntryRefusal::OlderLives);
+                return Some(ControlResponse::Proposed(ProposeResponse::Done { index: 0, answer }));
             }
         }
         let state = self.shared.consensus.state().read();
@@ -58,8 +58,8 @@ impl<T: Transport> Member<T> {
         // A voter of the formation says itself that it is a member.
         let joins = matches!(entry, Entry::Join { node, token: None, .. } if *node == from)
             && !state.members().was_removed(from)
-            && self.shared.consensus.standing().voters.contains(&from);
-        (stranger && !joins).then_some(Response::Unable(()))
+            && self.shared.consensus.raft_status().voters.contains(&from);
+        (stranger && !joins).then_some(ControlResponse::Unable(()))
     }
 
     /// Whether Raft answers a peer now. No request waits for the other members: Raft repeats what is refused.
@@ -70,7 +70,7 @@ impl<T: Transport> Member<T> {
         if self.is_known_removed(peer) {
             return false;
         }
-        self.once(Task::CheckPeer(peer), |member| async move {
+        self.once(MemberTask::CheckPeer(peer), |member| async move {
             member.check_peer(peer).await;
             tokio::time::sleep(ROUND_PAUSE).await;
         });
@@ -96,18 +96,19 @@ impl<T: Transport> Member<T> {
 
     async fn ask_members_about(&self, peer: NodeId) -> PeerVerdict {
         let members: BTreeSet<NodeId> = self.shared.inner.lock().peers.keys().copied().collect();
-        let ask =
-            |node| async move { (node, self.transport().call(node, Request::IsMember(peer), REPLY_TIMEOUT).await) };
+        let ask = |node| async move {
+            (node, self.transport().call(node, ControlRequest::IsMember(peer), REPLY_TIMEOUT).await)
+        };
         let mut calls: FuturesUnordered<_> = members.iter().copied().filter(|node| *node != peer).map(ask).collect();
-        let mut replies = BTreeMap::from([(self.id(), Response::IsMember(false))]);
+        let mut replies = BTreeMap::from([(self.id(), ControlResponse::IsMember(false))]);
         while let Some((node, reply)) = calls.next().await {
-            let is_confirmed = reply == Ok(Response::IsMember(true));
+            let is_confirmed = reply == Ok(ControlResponse::IsMember(true));
             replies.extend(reply.map(|reply| (node, reply)));
             if is_confirmed {
                 break;
             }
         }
-        let voters = self.consensus().standing().voters;
+        let voters = self.consensus().raft_status().voters;
         // Without a log this node does not know which of them vote.
         PeerVerdict::of(&replies, if voters.is_empty() { &members } else { &voters }, self.now())
     }

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use weft_proto::time::Now;
-use weft_proto::wire::control::Response;
+use weft_proto::wire::control::ControlResponse;
 
 use crate::ownership::NodeId;
 
@@ -38,12 +38,13 @@ pub(super) enum PeerVerdict {
 
 impl PeerVerdict {
     /// What the replies to one round of `IsMember` amount to. This node's own "no" is one of them.
-    pub(super) fn of(replies: &BTreeMap<NodeId, Response>, voters: &BTreeSet<NodeId>, now: Now) -> Self {
-        let anybody_says = |response: Response| replies.values().any(|reply| *reply == response);
-        let denials = voters.iter().filter(|voter| replies.get(voter) == Some(&Response::IsMember(false))).count();
-        if anybody_says(Response::IsMember(true)) {
+    pub(super) fn of(replies: &BTreeMap<NodeId, ControlResponse>, voters: &BTreeSet<NodeId>, now: Now) -> Self {
+        let anybody_says = |response: ControlResponse| replies.values().any(|reply| *reply == response);
+        let denials =
+            voters.iter().filter(|voter| replies.get(voter) == Some(&ControlResponse::IsMember(false))).count();
+        if anybody_says(ControlResponse::IsMember(true)) {
             Self::Confirmed
-        } else if anybody_says(Response::Unsupported(())) {
+        } else if anybody_says(ControlResponse::Unsupported(())) {
             Self::Unverifiable
         } else if denials > voters.len() / 2 {
             Self::Rejected
@@ -92,15 +93,15 @@ mod tests {
     use super::*;
 
     const PEER: NodeId = NodeId(9);
-    const YES: Response = Response::IsMember(true);
-    const NO: Response = Response::IsMember(false);
+    const YES: ControlResponse = ControlResponse::IsMember(true);
+    const NO: ControlResponse = ControlResponse::IsMember(false);
 
     fn at(seconds: u64) -> Now {
         Now::from_micros(seconds * 1_000_000)
     }
 
     /// Nodes 1 to 3 vote.
-    fn verdict<const N: usize>(replies: [(u64, Response); N]) -> PeerVerdict {
+    fn verdict<const N: usize>(replies: [(u64, ControlResponse); N]) -> PeerVerdict {
         PeerVerdict::of(
             &replies.map(|(node, reply)| (NodeId(node), reply)).into(),
             &[1, 2, 3].map(NodeId).into(),
@@ -112,12 +113,12 @@ mod tests {
     fn one_member_confirms_and_a_majority_of_voters_rejects() {
         assert_eq!(verdict([(1, NO), (2, NO), (4, YES)]), Confirmed);
         assert_eq!(verdict([(1, NO), (2, NO)]), Rejected);
-        assert_eq!(verdict([(1, NO), (2, Response::Busy(())), (4, NO)]), Undecided(at(0)));
+        assert_eq!(verdict([(1, NO), (2, ControlResponse::Busy(())), (4, NO)]), Undecided(at(0)));
     }
 
     #[test]
     fn beside_an_older_release_the_certificate_counts() {
-        assert_eq!(verdict([(1, NO), (2, NO), (3, Response::Unsupported(()))]), Unverifiable);
+        assert_eq!(verdict([(1, NO), (2, NO), (3, ControlResponse::Unsupported(()))]), Unverifiable);
     }
 
     #[test]

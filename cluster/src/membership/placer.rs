@@ -7,22 +7,22 @@ use std::time::Duration;
 use weft_proto::id::PathName;
 use weft_proto::time::Now;
 
-use super::steward::{SOURCE_COST, candidates};
+use super::leader_tasks::{SOURCE_COST, candidates};
 use crate::ownership::{MemberState, NodeId, State};
-use crate::placement::{Candidate, Source, place, spread};
-use crate::raft::Standing;
+use crate::placement::{PlacementCandidate, Source, place, spread};
+use crate::raft::RaftStatus;
 
 /// What the leader remembers of the sources that it has placed.
 #[derive(Clone, Debug)]
-pub(super) struct Placer {
+pub(super) struct SourcePlacer {
     /// Since when this node leads, and what was last in its log then.
-    leads_since: Option<(Now, Option<u64>)>,
-    placed: BTreeMap<PathName, Placed>,
+    leader_since: Option<(Now, Option<u64>)>,
+    placed: BTreeMap<PathName, LastPlacement>,
 }
 
 /// The last node that a source was given to.
 #[derive(Clone, Copy, Debug)]
-struct Placed {
+struct LastPlacement {
     node: NodeId,
     incarnation: u64,
     at: Now,
@@ -37,29 +37,29 @@ const TRIED_FOR: Duration = Duration::from_secs(1);
 /// Such a node is not given the source again for so long.
 const SPARED_FOR: Duration = Duration::from_secs(10);
 
-impl Placer {
+impl SourcePlacer {
     /// Nothing is placed yet.
     pub(super) const fn new() -> Self {
-        Self { leads_since: None, placed: BTreeMap::new() }
+        Self { leader_since: None, placed: BTreeMap::new() }
     }
 
     /// Which of the wanted sources that nobody pulls go to which process of which node.
     pub(super) fn place(
         &mut self,
         state: &State,
-        standing: &Standing,
+        raft_status: &RaftStatus,
         wanted: &[PathName],
         now: Now,
     ) -> Vec<(PathName, NodeId, u64)> {
-        if !standing.leads {
-            (self.leads_since, self.placed) = (None, BTreeMap::new());
+        if !raft_status.leads {
+            (self.leader_since, self.placed) = (None, BTreeMap::new());
             return Vec::new();
         }
-        let (leads_since, last) = *self.leads_since.get_or_insert((now, standing.last));
+        let (leader_since, last) = *self.leader_since.get_or_insert((now, raft_status.last));
         // A new leader may have to read first what others have agreed on.
-        if standing.applied < last
+        if raft_status.applied < last
             || state.base() == 0
-            || now.since(leads_since) < SETTLE && !is_complete(state, standing)
+            || now.since(leader_since) < SETTLE && !is_complete(state, raft_status)
         {
             return Vec::new();
         }
@@ -76,7 +76,7 @@ impl Placer {
         let taken = found.into_iter().filter_map(|(node, source)| {
             let node = node?;
             let incarnation = state.members().get(node)?.incarnation;
-            self.placed.insert(source.path.clone(), Placed { node, incarnation, at: now });
+            self.placed.insert(source.path.clone(), LastPlacement { node, incarnation, at: now });
             Some((source.path, node, incarnation))
         });
         taken.collect()
@@ -93,22 +93,29 @@ impl Placer {
     }
 
     /// Another node for a source that was not kept; `None` while the first may still be at it.
-    fn place_again(&self, path: &PathName, state: &State, all: &[Candidate], now: Now) -> Option<Option<NodeId>> {
+    fn place_again(
+        &self,
+        path: &PathName,
+        state: &State,
+        all: &[PlacementCandidate],
+        now: Now,
+    ) -> Option<Option<NodeId>> {
         let placed = self.placed.get(path)?;
-        let serves = state.members().get(placed.node).is_some_and(crate::ownership::Member::is_serving);
+        let serves = state.members().get(placed.node).is_some_and(crate::ownership::MemberRecord::is_serving);
         if serves && now.since(placed.at) < TRIED_FOR {
             return None;
         }
-        let others: Vec<Candidate> = all.iter().filter(|candidate| candidate.node != placed.node).cloned().collect();
+        let others: Vec<PlacementCandidate> =
+            all.iter().filter(|candidate| candidate.node != placed.node).cloned().collect();
         Some(place(&source(path), &others))
     }
 }
 
 /// Whether all nodes that are to be there have come.
-fn is_complete(state: &State, standing: &Standing) -> bool {
+fn is_complete(state: &State, raft_status: &RaftStatus) -> bool {
     let members = state.members();
     let have_started = members.iter().all(|(_, member)| member.state != MemberState::Joined);
-    have_started && standing.voters.iter().all(|voter| members.get(*voter).is_some() || members.was_removed(*voter))
+    have_started && raft_status.voters.iter().all(|voter| members.get(*voter).is_some() || members.was_removed(*voter))
 }
 
 fn source(path: &PathName) -> Source {

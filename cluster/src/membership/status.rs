@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use weft_proto::time::Now;
 
-use super::beats::LinkClock;
+use super::heartbeats::LinkClock;
 use super::member::{Inner, Member};
 use super::voters::voters_wanted;
-use crate::liveness::Sight;
+use crate::liveness::PeerHealth;
 use crate::mesh::Transport;
-use crate::ownership::{MemberFacts, MemberState, NodeId, State};
-use crate::raft::Standing;
+use crate::ownership::{MemberInfo, MemberState, NodeId, State};
+use crate::raft::RaftStatus;
 
 /// What this node knows of its cluster, for people and their programs.
 #[derive(Clone, Debug)]
@@ -25,7 +25,7 @@ pub struct MemberStatus {
     /// How often this node was late itself.
     pub interruptions: u64,
     /// Where it stands in Raft.
-    pub standing: Standing,
+    pub raft_status: RaftStatus,
 }
 
 /// What this node knows of a member.
@@ -34,7 +34,7 @@ pub struct NodeStatus {
     /// Which.
     pub id: NodeId,
     /// What it says of itself.
-    pub facts: MemberFacts,
+    pub facts: MemberInfo,
     /// Of its process.
     pub incarnation: u64,
     /// As agreed.
@@ -45,7 +45,7 @@ pub struct NodeStatus {
     pub voter: bool,
     /// Paths that it owns.
     pub owned: usize,
-    /// The way to it, and its clock.
+    /// The link to it, and its clock.
     pub link: Option<LinkClock>,
 }
 
@@ -56,12 +56,12 @@ impl MemberStatus {
         let place = |node: &NodeStatus| (node.facts.name.clone(), node.facts.address.clone());
         let places: BTreeSet<_> = self.nodes.iter().map(place).collect();
         let members: BTreeSet<NodeId> = self.nodes.iter().map(|node| node.id).collect();
-        let votes = self.standing.voters.len();
+        let votes = self.raft_status.voters.len();
         !members.contains(&me)
             // A removed node's vote counts until another one has it.
-            || !self.standing.voters.is_subset(&members)
+            || !self.raft_status.voters.is_subset(&members)
             || places.len() < self.nodes.len()
-            || self.standing.changing_to.is_some()
+            || self.raft_status.changing_to.is_some()
             || votes < voters_wanted(self.nodes.len())
     }
 }
@@ -70,36 +70,36 @@ impl<T: Transport> Member<T> {
     /// What this node knows of its cluster.
     pub fn status(&self) -> MemberStatus {
         let now = self.now();
-        let standing = self.shared.consensus.standing();
+        let raft_status = self.shared.consensus.raft_status();
         let state = self.shared.consensus.state().read();
         let inner = self.shared.inner.lock();
-        let node = |(id, member): (NodeId, &crate::ownership::Member)| NodeStatus {
+        let node = |(id, member): (NodeId, &crate::ownership::MemberRecord)| NodeStatus {
             id,
             facts: member.facts.clone(),
             incarnation: member.incarnation,
             state: member.state,
-            suspect: inner.beats.verdict(id, member.incarnation, &standing.voters, now) != Sight::Lives,
-            voter: standing.voters.contains(&id),
+            suspect: inner.heartbeats.verdict(id, member.incarnation, &raft_status.voters, now) != PeerHealth::Lives,
+            voter: raft_status.voters.contains(&id),
             owned: state.paths().owned_count(id),
-            link: inner.beats.link(id),
+            link: inner.heartbeats.link(id),
         };
         MemberStatus {
-            quorum: self.reaches_quorum(&standing, &state, &inner, now),
+            quorum: self.reaches_quorum(&raft_status, &state, &inner, now),
             nodes: state.members().iter().map(node).collect(),
             level: state.level(),
-            interruptions: inner.beats.interruptions(),
-            standing,
+            interruptions: inner.heartbeats.interruptions(),
+            raft_status,
         }
     }
 
     /// Whether a majority of the voters was heard a moment ago, and somebody leads.
-    pub(super) fn reaches_quorum(&self, standing: &Standing, state: &State, inner: &Inner, now: Now) -> bool {
+    pub(super) fn reaches_quorum(&self, raft_status: &RaftStatus, state: &State, inner: &Inner, now: Now) -> bool {
         let heard = |id: &&NodeId| {
             let member = state.members().get(**id);
-            **id == self.shared.id || member.is_some_and(|member| inner.beats.lives(**id, member.incarnation, now))
+            **id == self.shared.id || member.is_some_and(|member| inner.heartbeats.lives(**id, member.incarnation, now))
         };
-        let reach = standing.voters.iter().filter(heard).count();
-        let takes_part = standing.stopped.is_none() && standing.stalled.is_none();
-        standing.leader.is_some() && takes_part && reach > standing.voters.len() / 2
+        let reach = raft_status.voters.iter().filter(heard).count();
+        let takes_part = raft_status.stopped.is_none() && raft_status.stalled.is_none();
+        raft_status.leader.is_some() && takes_part && reach > raft_status.voters.len() / 2
     }
 }

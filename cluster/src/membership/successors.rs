@@ -1,13 +1,13 @@
 //! Nodes that have taken the place of dead ones: a container without a volume comes back under its name and address, but
 //! with a new data folder, and so as a new node.
 
-use crate::ownership::{Entry, Member, MemberState, NodeId, State};
+use crate::ownership::{Entry, MemberRecord, MemberState, NodeId, State};
 
 /// The dead members whose name and address a living one has. They can never come back: nothing of theirs is left, or they
 /// would be there. Kept, they would hold votes, and a place among the members, for ever.
 pub(super) fn replaced(state: &State) -> impl Iterator<Item = Entry> {
     let members = state.members();
-    let is_successor = |(_, member): (NodeId, &Member), dead: &Member| {
+    let is_successor = |(_, member): (NodeId, &MemberRecord), dead: &MemberRecord| {
         matches!(member.state, MemberState::Up | MemberState::Draining)
             && member.facts.name == dead.facts.name
             && member.facts.address == dead.facts.address
@@ -19,14 +19,14 @@ pub(super) fn replaced(state: &State) -> impl Iterator<Item = Entry> {
 
 #[cfg(test)]
 mod tests {
-    use weft_proto::wire::entry::MemberFacts;
+    use weft_proto::wire::entry::MemberInfo;
 
     use super::*;
 
     fn cluster(nodes: &[(u64, &str, &str)]) -> State {
         let mut state = State::default();
         let entry = |node: NodeId, name: &str, address: &str| {
-            let facts = MemberFacts { name: name.into(), address: address.into(), level: 1, ..MemberFacts::default() };
+            let facts = MemberInfo { name: name.into(), address: address.into(), level: 1, ..MemberInfo::default() };
             [Entry::Join { node, facts: facts.clone(), token: None }, Entry::NodeUp { node, incarnation: 1, facts }]
         };
         let entries = nodes.iter().flat_map(|(id, name, address)| entry(NodeId(*id), name, address));

@@ -17,23 +17,26 @@ use weft_proto::time::WallClock;
 use weft_proto::wire::hello::ClusterId;
 use weft_proto::wire::token::Token;
 
-use super::config::MemberConfig;
-use super::link::Link;
-use super::member::{Ended, Member};
-use super::seat::{Door, Order, Orders, Papers, RekeyError, Seat, SeatConfig, SeatError};
-use super::status::MemberStatus;
-use super::voters::Electorate;
-use crate::identity::{Current, draw_token};
-use crate::inquiry::Inquirer;
-use crate::mesh::{Incoming, Inquiry, Whereabouts};
-use crate::ownership::{
-    Answer, ClaimError, Claimant, Claiming, Entry, Kind, MemberState, NodeId, Reaching, Registering, Standing,
+use super::bootstrap::{
+    Bootstrap, BootstrapError, BootstrapOptions, IdentityFiles, JoinServer, RekeyCommand, RekeyError, RekeySender,
 };
+use super::config::MemberConfig;
+use super::member::{Member, MemberExit};
+use super::status::MemberStatus;
+use super::transport::NodeTransport;
+use super::voters::VoterPlanner;
+use crate::identity::{TlsIdentity, draw_token};
+use crate::mesh::{AddressBook, Incoming, IncomingQuery};
+use crate::ownership::{
+    ClaimError, ClaimFuture, Entry, EntryResponse, MemberState, NodeId, OwnershipClient, PathOwnership, ProgressFuture,
+    PublisherKind, StandbyFuture,
+};
+use crate::query::QueryClient;
 use crate::raft::{ProposeError, SharedState, StartError};
 
 /// How a node comes into a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Joining {
+pub enum JoinMode {
     /// It founds one, with epochs above this, unless it has been in one.
     Found(u64),
     /// Others let it in, or have done so before.
@@ -42,25 +45,25 @@ pub enum Joining {
 
 /// How the thread begins.
 pub struct ClusterConfig {
-    /// How the node comes to its seat.
-    pub seat: SeatConfig,
-    /// The node's part; the way to the others comes with the seat.
+    /// How the node bootstraps.
+    pub bootstrap: BootstrapOptions,
+    /// The node's part; the transport comes from the bootstrap.
     pub member: MemberConfig<()>,
 }
 
-type Job = Box<dyn FnOnce(Member<Link>) + Send>;
+type Job = Box<dyn FnOnce(Member<NodeTransport>) + Send>;
 
-/// The rest of the node's way to its part in the cluster. Cheap to clone.
+/// The handle by which the rest of the node reaches its part in the cluster. Cheap to clone.
 #[derive(Clone)]
 pub struct Cluster {
     pub(super) id: NodeId,
     jobs: mpsc::UnboundedSender<Job>,
     pub(super) state: SharedState,
-    inquirer: Inquirer<Link>,
+    query_client: QueryClient<NodeTransport>,
     /// Who the node is to the others, and whom they trust; none for a node that is alone.
-    identity: Option<Current>,
+    identity: Option<TlsIdentity>,
     /// Where the steps go that this node makes to other keys.
-    orders: Option<Orders>,
+    rekey_sender: Option<RekeySender>,
 }
 
 /// How long a node that is alone may take to come up, which is a few writes to its disk.
@@ -74,7 +77,7 @@ const TOKEN_ADDRESSES: usize = 8;
 
 impl Cluster {
     /// Starts the thread. `ended` is told why the node takes no part any more, if that happens.
-    pub async fn start(config: ClusterConfig, ended: oneshot::Sender<Ended>) -> Result<Self, SeatError> {
+    pub async fn start(config: ClusterConfig, ended: oneshot::Sender<MemberExit>) -> Result<Self, BootstrapError> {
         let (started, start) = oneshot::channel();
         thread::Builder::new().name("cluster".into()).spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -92,13 +95,13 @@ impl Cluster {
     }
 
     /// Its certificate; none for a node that is alone.
-    pub const fn identity(&self) -> Option<&Current> {
+    pub const fn identity(&self) -> Option<&TlsIdentity> {
         self.identity.as_ref()
     }
 
     /// Where the other nodes are; none for a node that is alone.
-    pub fn whereabouts(&self) -> Option<Whereabouts> {
-        self.inquirer.transport().whereabouts()
+    pub fn address_book(&self) -> Option<AddressBook> {
+        self.query_client.transport().address_book()
     }
 
     /// What is agreed, as this node knows it.
@@ -107,17 +110,17 @@ impl Cluster {
     }
 
     /// Asks the other nodes what only they know.
-    pub const fn inquirer(&self) -> &Inquirer<Link> {
-        &self.inquirer
+    pub const fn query_client(&self) -> &QueryClient<NodeTransport> {
+        &self.query_client
     }
 
     /// The questions of other nodes, to be answered by the rest of this one.
-    pub fn inquiries(&self) -> mpsc::Receiver<Inquiry> {
-        self.inquirer.transport().inquiries()
+    pub fn queries(&self) -> mpsc::Receiver<IncomingQuery> {
+        self.query_client.transport().queries()
     }
 
     /// Does something on the thread; `None` when it is gone.
-    pub async fn ask<R, F>(&self, question: impl FnOnce(Member<Link>) -> F + Send + 'static) -> Option<R>
+    pub async fn ask<R, F>(&self, question: impl FnOnce(Member<NodeTransport>) -> F + Send + 'static) -> Option<R>
     where
         F: Future<Output = R> + 'static,
         R: Send + 'static,
@@ -135,7 +138,7 @@ impl Cluster {
     }
 
     /// Brings an entry into the log; see [`Consensus::propose`](crate::raft::Consensus::propose).
-    pub async fn propose(&self, entry: Entry, within: Duration) -> Result<(u64, Answer), ProposeError> {
+    pub async fn propose(&self, entry: Entry, within: Duration) -> Result<(u64, EntryResponse), ProposeError> {
         let asked = self.ask(move |member| async move { member.consensus().propose(entry, within).await });
         asked.await.unwrap_or(Err(ProposeError::Stopped))
     }
@@ -174,8 +177,8 @@ impl Cluster {
 
     /// Gives the cluster other keys, while it runs: who has the old ones is shut out. The number of its members.
     pub async fn rekey(&self) -> Result<usize, RekeyError> {
-        let orders = self.orders.clone().ok_or(RekeyError::Alone)?;
-        let asked = self.ask(move |member| async move { member.rekey(orders).await });
+        let rekey_sender = self.rekey_sender.clone().ok_or(RekeyError::Alone)?;
+        let asked = self.ask(move |member| async move { member.rekey(rekey_sender).await });
         asked.await.unwrap_or(Err(RekeyError::Alone))
     }
 
@@ -212,25 +215,25 @@ impl Cluster {
 
 async fn run(
     config: ClusterConfig,
-    started: oneshot::Sender<Result<Cluster, SeatError>>,
-    ended: oneshot::Sender<Ended>,
+    started: oneshot::Sender<Result<Cluster, BootstrapError>>,
+    ended: oneshot::Sender<MemberExit>,
 ) {
-    let (member, incoming, door) = match begin(config).await {
+    let (member, incoming, join_server) = match begin(config).await {
         Ok(begun) => begun,
         Err(error) => return drop(started.send(Err(error))),
     };
-    let identity = door.as_ref().map(|((_, papers, _), _)| papers.current.clone());
-    let orders = door.as_ref().map(|((door, ..), _)| door.orders.clone());
-    if let Some(((door, papers, taken), cluster)) = door {
-        spawn_local(door.keep(member.clone(), cluster));
-        if let Link::Mesh(mesh) = member.transport() {
-            spawn_local(papers.look_after(mesh.clone(), member.clone(), taken));
+    let identity = join_server.as_ref().map(|((_, identity_files, _), _)| identity_files.current.clone());
+    let rekey_sender = join_server.as_ref().map(|((join_server, ..), _)| join_server.rekey_sender.clone());
+    if let Some(((join_server, identity_files, taken), cluster)) = join_server {
+        spawn_local(join_server.keep(member.clone(), cluster));
+        if let NodeTransport::Mesh(mesh) = member.transport() {
+            spawn_local(identity_files.look_after(mesh.clone(), member.clone(), taken));
         }
     }
     let (jobs, mut queue) = mpsc::unbounded_channel::<Job>();
     let (id, state) = (member.id(), member.consensus().state().clone());
-    let inquirer = Inquirer::new(id, state.clone(), member.transport().clone());
-    let cluster = Cluster { id, jobs, state, inquirer, identity, orders };
+    let query_client = QueryClient::new(id, state.clone(), member.transport().clone());
+    let cluster = Cluster { id, jobs, state, query_client, identity, rekey_sender };
     if started.send(Ok(cluster)).is_err() {
         return;
     }
@@ -255,53 +258,58 @@ async fn run(
 }
 
 /// What runs beside the member.
-type Beside = (Door, Papers, mpsc::Receiver<Order>);
+type BackgroundParts = (JoinServer, IdentityFiles, mpsc::Receiver<RekeyCommand>);
 
-type Begun = (Member<Link>, mpsc::Receiver<Incoming>, Option<(Beside, ClusterId)>);
+type StartedMember = (Member<NodeTransport>, mpsc::Receiver<Incoming>, Option<(BackgroundParts, ClusterId)>);
 
-async fn begin(config: ClusterConfig) -> Result<Begun, SeatError> {
-    let ClusterConfig { seat, member: part } = config;
-    let storage = seat.storage.clone();
+async fn begin(config: ClusterConfig) -> Result<StartedMember, BootstrapError> {
+    let ClusterConfig { bootstrap, member: part } = config;
+    let storage = bootstrap.storage.clone();
     let image = part.disk.load()?;
     let is_new = image.vote.is_none() && image.log.is_empty() && image.snapshot.is_none();
-    let Seat { link, joining, incoming, door, members } = seat.take(&part.facts, part.clock, is_new).await?;
-    if matches!(link, Link::Alone) {
+    let Bootstrap { link, joining, incoming, join_server, members } =
+        bootstrap.take(&part.facts, part.clock, is_new).await?;
+    if matches!(link, NodeTransport::Alone) {
         part.disk.stand_alone();
     }
     let member = Member::start(part.over(link.clone()), &image).await?;
     member.remember(&members);
     match joining {
-        Joining::Found(base) if is_new => {
-            let voters = Electorate::first(member.id(), members.iter().map(|(node, _)| *node));
+        JoinMode::Found(base) if is_new => {
+            let voters = VoterPlanner::first(member.id(), members.iter().map(|(node, _)| *node));
             let founding = tokio::time::timeout(ALONE_WITHIN, member.found(base, &voters)).await;
             founding.map_err(|_| StartError::Raft("cannot bootstrap the cluster".into()))??;
         }
         // A node that is its only voter need not wait to see whether another one leads.
-        _ if matches!(link, Link::Alone) => member.consensus().campaign().await,
+        _ if matches!(link, NodeTransport::Alone) => member.consensus().campaign().await,
         _ => {}
     }
     let cluster = storage.and_then(|storage| storage.recall().ok()).and_then(|state| state.cluster);
-    Ok((member, incoming, door.zip(cluster)))
+    Ok((member, incoming, join_server.zip(cluster)))
 }
 
-impl Claimant for Cluster {
-    fn claim(&self, path: &PathName, take_over: bool) -> Claiming {
+impl OwnershipClient for Cluster {
+    fn claim(&self, path: &PathName, take_over: bool) -> ClaimFuture {
         let (this, path) = (self.clone(), path.clone());
         Box::pin(async move {
-            let asked = this.ask(move |member| async move { member.claim(&path, Kind::Pushed, take_over).await }).await;
+            let asked = this
+                .ask(move |member| async move { member.claim(&path, PublisherKind::Pushed, take_over).await })
+                .await;
             asked.unwrap_or(Err(ClaimError::NotServing))
         })
     }
 
-    fn claim_source(&self, path: &PathName, take_over: bool) -> Claiming {
+    fn claim_source(&self, path: &PathName, take_over: bool) -> ClaimFuture {
         let (this, path) = (self.clone(), path.clone());
         Box::pin(async move {
-            let asked = this.ask(move |member| async move { member.claim(&path, Kind::Pulled, take_over).await }).await;
+            let asked = this
+                .ask(move |member| async move { member.claim(&path, PublisherKind::Pulled, take_over).await })
+                .await;
             asked.unwrap_or(Err(ClaimError::NotServing))
         })
     }
 
-    fn held(&self, path: &PathName) -> Claiming {
+    fn held(&self, path: &PathName) -> ClaimFuture {
         let (this, path) = (self.clone(), path.clone());
         Box::pin(async move {
             let held = this.ask(move |member| async move { member.held(&path) }).await.flatten();
@@ -309,7 +317,7 @@ impl Claimant for Cluster {
         })
     }
 
-    fn reached(&self, path: &PathName) -> Reaching {
+    fn reached(&self, path: &PathName) -> ProgressFuture {
         let (this, path) = (self.clone(), path.clone());
         Box::pin(async move { this.ask(move |member| async move { member.reached(&path).await }).await.flatten() })
     }
@@ -320,8 +328,8 @@ impl Claimant for Cluster {
         let _ = self.jobs.send(Box::new(move |member| member.let_go(&path)));
     }
 
-    fn standing(&self, path: &PathName) -> Standing {
-        Standing::of(&self.state.read(), self.id, path)
+    fn standing(&self, path: &PathName) -> PathOwnership {
+        PathOwnership::of(&self.state.read(), self.id, path)
     }
 
     fn birth_time(&self, path: &PathName) -> Option<WallClock> {
@@ -336,7 +344,7 @@ impl Claimant for Cluster {
         self.state.read().paths().with_standbys_concerning(self.id).cloned().collect()
     }
 
-    fn stand_by(&self, path: &PathName, rank: u8) -> Registering {
+    fn stand_by(&self, path: &PathName, rank: u8) -> StandbyFuture {
         let (this, path) = (self.clone(), path.clone());
         Box::pin(async move {
             let asked = this.ask(move |member| async move { member.stand_by(&path, rank).await }).await;

@@ -6,12 +6,12 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 use weft_proto::wire::control::{Goodbye, Signal};
 
-use super::member::{Ended, Member, Task};
+use super::member::{Member, MemberExit, MemberTask};
 use crate::mesh::Transport;
-use crate::ownership::{Answer, Entry, MemberState, NodeId, Refusal};
+use crate::ownership::{Entry, EntryRefusal, EntryResponse, MemberState, NodeId};
 
 /// What the members' list says of this process.
-enum Record {
+enum OwnRecord {
     /// Nothing: it has not joined yet.
     Unknown,
     /// It was there, and is not any more.
@@ -40,40 +40,42 @@ const LEAVE_WITHIN: Duration = Duration::from_secs(5);
 const ATTEMPT: Duration = Duration::from_secs(1);
 
 impl<T: Transport> Member<T> {
-    fn record(&self) -> Record {
+    fn record(&self) -> OwnRecord {
         let incarnation = self.incarnation();
         let state = self.shared.consensus.state().read();
         match state.members().get(self.shared.id) {
-            None if state.members().was_removed(self.shared.id) => Record::Removed,
-            None => Record::Unknown,
-            Some(member) if member.incarnation > incarnation => Record::Newer,
-            Some(member) if member.incarnation < incarnation => Record::Older,
-            Some(member) if member.state == MemberState::Down => Record::Down,
-            Some(_) => Record::Up,
+            None if state.members().was_removed(self.shared.id) => OwnRecord::Removed,
+            None => OwnRecord::Unknown,
+            Some(member) if member.incarnation > incarnation => OwnRecord::Newer,
+            Some(member) if member.incarnation < incarnation => OwnRecord::Older,
+            Some(member) if member.state == MemberState::Down => OwnRecord::Down,
+            Some(_) => OwnRecord::Up,
         }
     }
 
     /// Whether it is agreed that this process is up.
     pub fn is_up(&self) -> bool {
-        matches!(self.record(), Record::Up)
+        matches!(self.record(), OwnRecord::Up)
     }
 
     /// Looks whether the node has to say that it is up, or has to end.
     pub(super) fn check_up(&self) {
         match self.record() {
-            Record::Up => {}
-            Record::Unknown => self.check_joined(),
-            Record::Older | Record::Down => self.once(Task::Up, |member| async move { member.come_up().await }),
-            Record::Newer => self.end(Ended::Superseded),
-            Record::Removed => self.give_up_vote(),
+            OwnRecord::Up => {}
+            OwnRecord::Unknown => self.check_joined(),
+            OwnRecord::Older | OwnRecord::Down => {
+                self.once(MemberTask::Up, |member| async move { member.come_up().await });
+            }
+            OwnRecord::Newer => self.end(MemberExit::Superseded),
+            OwnRecord::Removed => self.give_up_vote(),
         }
     }
 
     /// A voter of the formation becomes a member by its own word, once the cluster has its base: no epoch is given before.
     fn check_joined(&self) {
-        let votes = self.shared.consensus.standing().voters.contains(&self.shared.id);
+        let votes = self.shared.consensus.raft_status().voters.contains(&self.shared.id);
         if votes && self.shared.consensus.state().read().base() > 0 {
-            self.once(Task::Up, |member| async move {
+            self.once(MemberTask::Up, |member| async move {
                 // What fails is seen again with the next tick.
                 let _ = member.shared.consensus.propose(member.own_join(), ATTEMPT).await;
             });
@@ -84,18 +86,18 @@ impl<T: Transport> Member<T> {
     fn give_up_vote(&self) {
         let now = self.shared.clock.now();
         let since = *self.shared.inner.lock().removed_since.get_or_insert(now);
-        let votes = self.shared.consensus.standing().voters.contains(&self.shared.id);
+        let votes = self.shared.consensus.raft_status().voters.contains(&self.shared.id);
         if !votes || now.since(since) >= LEAVE_WITHIN {
-            self.end(Ended::Removed);
+            self.end(MemberExit::Removed);
         }
     }
 
     /// Others know of the removal, and the log does not come here any more.
     pub(crate) fn was_removed(&self) {
-        self.end(Ended::Removed);
+        self.end(MemberExit::Removed);
     }
 
-    fn end(&self, ended: Ended) {
+    fn end(&self, ended: MemberExit) {
         warn!("{ended}");
         self.shared.inner.lock().ended = Some(ended);
     }
@@ -105,22 +107,22 @@ impl<T: Transport> Member<T> {
         if self.shared.consensus.catch_up(ATTEMPT).await.is_err() {
             return;
         }
-        if matches!(self.record(), Record::Down) && !self.begin_anew().await {
+        if matches!(self.record(), OwnRecord::Down) && !self.begin_anew().await {
             return;
         }
         let begun = self.shared.clock.now();
         let patience = self.shared.timings.liveness.suspect_after * DUPLICATE_AFTER;
-        while matches!(self.record(), Record::Older) {
+        while matches!(self.record(), OwnRecord::Older) {
             let incarnation = self.incarnation();
             let up = Entry::NodeUp { node: self.shared.id, incarnation, facts: self.shared.facts.clone() };
             match self.shared.consensus.propose(up, ATTEMPT).await {
-                Ok((_, Answer::Refused(Refusal::OlderLives))) => {
+                Ok((_, EntryResponse::Refused(EntryRefusal::OlderLives))) => {
                     if self.shared.clock.now().since(begun) >= patience {
-                        return self.end(Ended::Duplicate);
+                        return self.end(MemberExit::Duplicate);
                     }
                     sleep(AGAIN).await;
                 }
-                Ok((_, Answer::Refused(Refusal::TooOld))) => return self.end(Ended::TooOld),
+                Ok((_, EntryResponse::Refused(EntryRefusal::TooOld))) => return self.end(MemberExit::TooOld),
                 Ok((_, answer)) => return info!(incarnation, %answer, "the node is up"),
                 // Without a quorum nobody says anything about it; it is tried again with the next tick.
                 Err(_) => return,
@@ -135,7 +137,7 @@ impl<T: Transport> Member<T> {
                 warn!(incarnation, "the cluster declared this node down; rejoining");
                 let mut inner = self.shared.inner.lock();
                 let before = std::mem::replace(&mut inner.incarnation, incarnation);
-                inner.holdings.note_all();
+                inner.owned_paths.note_all();
                 let peers: Vec<NodeId> = inner.peers.keys().copied().collect();
                 drop(inner);
                 self.shared.transport.set_incarnation(incarnation);

@@ -18,7 +18,7 @@ const BEHIND_MAX: u64 = 64;
 
 /// A change of who votes and who listens. One is made at a time.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Change {
+pub enum MembershipChange {
     /// Let a member listen.
     Listen(NodeId),
     /// These vote from now on.
@@ -29,7 +29,7 @@ pub enum Change {
 
 /// What the leader knows.
 #[derive(Clone, Debug)]
-pub struct Electorate<'a> {
+pub struct VoterPlanner<'a> {
     /// Who belongs to the cluster.
     pub members: &'a Members,
     /// Who votes.
@@ -48,18 +48,18 @@ pub struct Electorate<'a> {
     pub replace_after: Duration,
 }
 
-impl Electorate<'_> {
+impl VoterPlanner<'_> {
     /// What is to be changed next; `None` when all is as it should be, or has to wait.
-    pub fn next_change(&self, now: Now) -> Option<Change> {
+    pub fn next_change(&self, now: Now) -> Option<MembershipChange> {
         if let Some(voters) = self.changing_to {
-            return Some(Change::Vote(voters.clone()));
+            return Some(MembershipChange::Vote(voters.clone()));
         }
         let all = || self.voters.iter().chain(self.learners).copied();
         if let Some(node) = self.members.iter().map(|(node, _)| node).find(|node| all().all(|known| known != *node)) {
-            return Some(Change::Listen(node));
+            return Some(MembershipChange::Listen(node));
         }
         if let Some(gone) = self.learners.iter().find(|node| self.members.get(**node).is_none()) {
-            return Some(Change::Leave(*gone));
+            return Some(MembershipChange::Leave(*gone));
         }
         let mut voters = self.voters.clone();
         // Voters of the formation that have not come yet stay: they are expected.
@@ -70,7 +70,7 @@ impl Electorate<'_> {
         let odd = added.len() - (voters.len() + added.len() + 1) % 2 * usize::from(!added.is_empty());
         voters.extend(added.into_iter().take(odd));
         if voters != *self.voters && !voters.is_empty() {
-            return Some(Change::Vote(voters));
+            return Some(MembershipChange::Vote(voters));
         }
         self.replacement(now)
     }
@@ -109,7 +109,7 @@ impl Electorate<'_> {
         up && self.replicated.get(&node).is_some_and(|at| at.saturating_add(BEHIND_MAX) >= self.last)
     }
 
-    fn replacement(&self, now: Now) -> Option<Change> {
+    fn replacement(&self, now: Now) -> Option<MembershipChange> {
         let long_gone = |node: &&NodeId| {
             let down = self.down_since.get(*node);
             down.is_some_and(|since| now.since(*since) >= self.replace_after)
@@ -118,7 +118,7 @@ impl Electorate<'_> {
         let mut voters = self.voters.clone();
         voters.remove(dead);
         voters.insert(*self.choose(&voters, 1).first()?);
-        Some(Change::Vote(voters))
+        Some(MembershipChange::Vote(voters))
     }
 }
 
@@ -135,13 +135,13 @@ const fn odd(number: usize) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ownership::{Entry, MemberFacts, State};
+    use crate::ownership::{Entry, MemberInfo, State};
 
     /// Members 1 to `count`, all up; one in ten zones.
     fn members(count: u64) -> State {
         let mut state = State::default();
         for node in 1..=count {
-            let facts = MemberFacts { zone: format!("zone {}", node % 2), ..MemberFacts::default() };
+            let facts = MemberInfo { zone: format!("zone {}", node % 2), ..MemberInfo::default() };
             let node = NodeId(node);
             state.apply(node.0 * 2, &Entry::Join { node, facts: facts.clone(), token: None });
             state.apply(node.0 * 2 + 1, &Entry::NodeUp { node, incarnation: 1, facts });
@@ -153,7 +153,7 @@ mod tests {
         ids.into_iter().map(NodeId).collect()
     }
 
-    struct Leader {
+    struct TestLeader {
         state: State,
         voters: BTreeSet<NodeId>,
         changing_to: Option<BTreeSet<NodeId>>,
@@ -162,7 +162,7 @@ mod tests {
         down_since: BTreeMap<NodeId, Now>,
     }
 
-    impl Leader {
+    impl TestLeader {
         fn of(count: u64, voters: impl IntoIterator<Item = u64>) -> Self {
             let voters = nodes(voters);
             let learners = &nodes(1..=count) - &voters;
@@ -170,8 +170,8 @@ mod tests {
             Self { state: members(count), voters, changing_to: None, learners, replicated, down_since: BTreeMap::new() }
         }
 
-        fn next(&self, now: u64) -> Option<Change> {
-            let electorate = Electorate {
+        fn next(&self, now: u64) -> Option<MembershipChange> {
+            let planner = VoterPlanner {
                 members: self.state.members(),
                 voters: &self.voters,
                 changing_to: self.changing_to.as_ref(),
@@ -181,23 +181,23 @@ mod tests {
                 down_since: &self.down_since,
                 replace_after: Duration::from_secs(600),
             };
-            electorate.next_change(Now::from_micros(now * 1_000_000))
+            planner.next_change(Now::from_micros(now * 1_000_000))
         }
     }
 
     #[test]
     fn a_cluster_grows_to_three_and_to_five_and_no_further() {
-        assert_eq!(Leader::of(1, [1]).next(0), None);
-        assert_eq!(Leader::of(2, [1]).next(0), None, "two voters are no better than one");
-        assert_eq!(Leader::of(3, [1]).next(0), Some(Change::Vote(nodes([1, 2, 3]))));
-        assert_eq!(Leader::of(4, [1, 2, 3]).next(0), None);
-        assert_eq!(Leader::of(5, [1, 2, 3]).next(0), Some(Change::Vote(nodes(1..=5))));
-        assert_eq!(Leader::of(9, 1..=5).next(0), None);
+        assert_eq!(TestLeader::of(1, [1]).next(0), None);
+        assert_eq!(TestLeader::of(2, [1]).next(0), None, "two voters are no better than one");
+        assert_eq!(TestLeader::of(3, [1]).next(0), Some(MembershipChange::Vote(nodes([1, 2, 3]))));
+        assert_eq!(TestLeader::of(4, [1, 2, 3]).next(0), None);
+        assert_eq!(TestLeader::of(5, [1, 2, 3]).next(0), Some(MembershipChange::Vote(nodes(1..=5))));
+        assert_eq!(TestLeader::of(9, 1..=5).next(0), None);
     }
 
     #[test]
     fn the_first_voters_are_the_founder_and_as_many_others_as_make_an_odd_number() {
-        let first = |count: u64| Electorate::first(NodeId(2), (1..=count).map(NodeId));
+        let first = |count: u64| VoterPlanner::first(NodeId(2), (1..=count).map(NodeId));
         assert_eq!(first(0), nodes([2]));
         assert_eq!(first(2), nodes([2]));
         assert_eq!(first(3), nodes([1, 2, 3]));
@@ -207,23 +207,23 @@ mod tests {
 
     #[test]
     fn a_voter_of_the_formation_stays_until_it_is_missed_for_long() {
-        let mut leader = Leader::of(2, [1, 2, 9]);
+        let mut leader = TestLeader::of(2, [1, 2, 9]);
         leader.learners = nodes([]);
         assert_eq!(leader.next(0), None, "it is expected");
         leader.down_since.insert(NodeId(9), Now::from_micros(0));
         assert_eq!(leader.next(600), None, "nobody can take its place");
-        let mut leader = Leader { voters: nodes([1, 2, 9]), ..Leader::of(3, [1, 2]) };
+        let mut leader = TestLeader { voters: nodes([1, 2, 9]), ..TestLeader::of(3, [1, 2]) };
         leader.learners = nodes([3]);
         leader.down_since.insert(NodeId(9), Now::from_micros(0));
         assert_eq!(leader.next(599), None);
-        assert_eq!(leader.next(600), Some(Change::Vote(nodes([1, 2, 3]))));
+        assert_eq!(leader.next(600), Some(MembershipChange::Vote(nodes([1, 2, 3]))));
     }
 
     #[test]
     fn a_member_listens_first_and_votes_when_it_has_caught_up() {
-        let mut leader = Leader::of(3, [1]);
+        let mut leader = TestLeader::of(3, [1]);
         leader.learners.remove(&NodeId(3));
-        assert_eq!(leader.next(0), Some(Change::Listen(NodeId(3))));
+        assert_eq!(leader.next(0), Some(MembershipChange::Listen(NodeId(3))));
         leader.learners.insert(NodeId(3));
         leader.replicated.insert(NodeId(3), 10);
         assert_eq!(leader.next(0), None);
@@ -231,38 +231,38 @@ mod tests {
 
     #[test]
     fn a_dead_voter_is_replaced_when_it_has_been_dead_for_long_and_somebody_can() {
-        let mut leader = Leader::of(4, [1, 2, 3]);
+        let mut leader = TestLeader::of(4, [1, 2, 3]);
         leader.down_since.insert(NodeId(2), Now::from_micros(0));
         assert_eq!(leader.next(599), None);
-        assert_eq!(leader.next(600), Some(Change::Vote(nodes([1, 3, 4]))));
-        let mut alone = Leader::of(3, [1, 2, 3]);
+        assert_eq!(leader.next(600), Some(MembershipChange::Vote(nodes([1, 3, 4]))));
+        let mut alone = TestLeader::of(3, [1, 2, 3]);
         alone.down_since.insert(NodeId(2), Now::from_micros(0));
         assert_eq!(alone.next(6000), None, "their number does not fall");
     }
 
     #[test]
     fn who_is_removed_votes_no_more_and_leaves() {
-        let mut leader = Leader::of(4, [1, 2, 3]);
+        let mut leader = TestLeader::of(4, [1, 2, 3]);
         leader.state.apply(100, &Entry::Remove { node: NodeId(2) });
-        assert_eq!(leader.next(0), Some(Change::Vote(nodes([1, 3, 4]))));
+        assert_eq!(leader.next(0), Some(MembershipChange::Vote(nodes([1, 3, 4]))));
         leader.voters = nodes([1, 3, 4]);
         leader.learners = nodes([2]);
-        assert_eq!(leader.next(0), Some(Change::Leave(NodeId(2))));
+        assert_eq!(leader.next(0), Some(MembershipChange::Leave(NodeId(2))));
     }
 
     #[test]
     fn a_change_that_a_dead_leader_began_is_ended() {
-        let mut leader = Leader::of(4, 1..=4);
+        let mut leader = TestLeader::of(4, 1..=4);
         leader.changing_to = Some(nodes([1, 2, 4]));
-        assert_eq!(leader.next(0), Some(Change::Vote(nodes([1, 2, 4]))));
+        assert_eq!(leader.next(0), Some(MembershipChange::Vote(nodes([1, 2, 4]))));
     }
 
     #[test]
     fn voters_are_spread_over_the_zones() {
-        let mut leader = Leader::of(5, [1]);
+        let mut leader = TestLeader::of(5, [1]);
         // 1, 3, 5 stand in one zone, 2 and 4 in the other.
         leader.state.apply(100, &Entry::Remove { node: NodeId(5) });
         leader.learners.remove(&NodeId(5));
-        assert_eq!(leader.next(0), Some(Change::Vote(nodes([1, 2, 3]))));
+        assert_eq!(leader.next(0), Some(MembershipChange::Vote(nodes([1, 2, 3]))));
     }
 }

@@ -10,16 +10,16 @@ use quinn::{Connection, ConnectionError, RecvStream, SendStream, VarInt};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 use tokio::time::timeout;
-use weft_proto::wire::control::{Goodbye, Request, Response, Signal};
+use weft_proto::wire::control::{ControlRequest, ControlResponse, Goodbye, Signal};
 use weft_proto::wire::entry::NodeId;
-use weft_proto::wire::{Frame, FrameHead};
+use weft_proto::wire::{WireFrame, WireFrameHead};
 
 use super::hello::{read_body, read_head};
-use super::refusal::Refusal;
+use super::refusal::ConnectionRefusal;
 use super::sockets::canonical;
 use super::{CallError, Incoming, Shared};
 use crate::limits::{
-    ANSWER_DEADLINE, CALL_BYTES_MAX, INCOMING_FOR_SIGNALS, INQUIRY_ANSWER_BYTES_MAX, REQUEST_DEADLINE,
+    ANSWER_DEADLINE, CALL_BYTES_MAX, INCOMING_FOR_SIGNALS, QUERY_RESPONSE_BYTES_MAX, REQUEST_DEADLINE,
     SMALL_CALL_BYTES_MAX,
 };
 
@@ -41,7 +41,7 @@ fn longest(kind: u16) -> usize {
 
 fn longest_answer(kind: u16) -> usize {
     // The bytes stand behind their number.
-    if LONG_ANSWERS.contains(&kind) { INQUIRY_ANSWER_BYTES_MAX + 16 } else { longest(kind) }
+    if LONG_ANSWERS.contains(&kind) { QUERY_RESPONSE_BYTES_MAX + 16 } else { longest(kind) }
 }
 
 /// Waits until there is room for what is to be read. All peers together can make this node hold so much and no more; small
@@ -55,18 +55,18 @@ async fn room(memory: &Semaphore, length: usize) -> Option<SemaphorePermit<'_>> 
 pub(super) async fn call(
     shared: &Shared,
     connection: Option<Connection>,
-    request: Request,
+    request: ControlRequest,
     within: Duration,
-) -> Result<Response, CallError> {
+) -> Result<ControlResponse, CallError> {
     let connection = connection.ok_or(CallError::Unreachable)?;
     timeout(within, ask(shared, &connection, &request)).await.unwrap_or(Err(CallError::TimedOut))
 }
 
-/// A question whose answer is waited for. When nobody does any more, what of it has not left yet is taken back: else the next
-/// attempt would share the way with it.
-struct Asked(SendStream);
+/// A question whose answer is waited for. When nobody does any more, what of it has not left yet is taken back: else
+/// the next attempt would share the link with it.
+struct PendingCall(SendStream);
 
-impl Drop for Asked {
+impl Drop for PendingCall {
     fn drop(&mut self) {
         // Fails, as it should, when all of it has arrived.
         let _ = self.0.reset(VarInt::from_u32(WITHDRAWN));
@@ -75,9 +75,9 @@ impl Drop for Asked {
 
 const WITHDRAWN: u32 = 0;
 
-async fn ask(shared: &Shared, connection: &Connection, request: &Request) -> Result<Response, CallError> {
+async fn ask(shared: &Shared, connection: &Connection, request: &ControlRequest) -> Result<ControlResponse, CallError> {
     let (question, mut answer) = connection.open_bi().await.map_err(|_| CallError::Unreachable)?;
-    let mut question = Asked(question);
+    let mut question = PendingCall(question);
     if LARGE_KINDS.contains(&request.kind()) {
         // What is small and urgent goes before.
         let _ = question.0.set_priority(-1);
@@ -91,7 +91,7 @@ async fn ask(shared: &Shared, connection: &Connection, request: &Request) -> Res
     };
     let _room = room(&shared.answer_memory, head.length).await.ok_or(CallError::TimedOut)?;
     let frame = read_body(&mut answer, head).await.ok_or(CallError::TimedOut)?;
-    Response::decode(&frame).ok().flatten().ok_or(CallError::BadAnswer)
+    ControlResponse::decode(&frame).ok().flatten().ok_or(CallError::BadAnswer)
 }
 
 /// Why a stream ended without an answer: the peer has refused the question, or the connection is gone.
@@ -101,7 +101,7 @@ async fn no_answer(answer: &mut RecvStream) -> CallError {
 }
 
 fn unreadable() -> VarInt {
-    VarInt::from_u32(Refusal::BadRequest as u32)
+    VarInt::from_u32(ConnectionRefusal::BadRequest as u32)
 }
 
 /// Takes calls and signals of a peer until the connection ends. Says why it did.
@@ -138,11 +138,11 @@ async fn answer_one(
         },
         Ok(Some(None)) => {
             shared.counts.calls_unknown.fetch_add(1, Ordering::Relaxed);
-            Response::Unsupported(())
+            ControlResponse::Unsupported(())
         }
         Ok(None) | Err(_) => {
             if connection.close_reason().is_none() && !is_withdrawn(&mut question).await {
-                shared.complaints.note(Refusal::BadRequest, canonical(connection.remote_address()), "call");
+                shared.refusal_log.note(ConnectionRefusal::BadRequest, canonical(connection.remote_address()), "call");
             }
             // Both fail only when the peer has ended the stream itself.
             let _ = question.stop(unreadable());
@@ -165,35 +165,39 @@ async fn is_withdrawn(question: &mut RecvStream) -> bool {
 }
 
 /// A request: `None` if it is none, `Some(None)` if it is of a kind that is not known here.
-async fn read_request(shared: &Shared, from: &mut RecvStream) -> Option<Option<Request>> {
-    let head: FrameHead = read_head(from, longest).await?;
+async fn read_request(shared: &Shared, from: &mut RecvStream) -> Option<Option<ControlRequest>> {
+    let head: WireFrameHead = read_head(from, longest).await?;
     let _room = room(&shared.request_memory, head.length).await?;
     let frame = read_body(from, head).await?;
-    Request::decode(&frame).ok()
+    ControlRequest::decode(&frame).ok()
 }
 
 impl Shared {
-    async fn take_call(&self, from: NodeId, request: Request) -> Response {
+    async fn take_call(&self, from: NodeId, request: ControlRequest) -> ControlResponse {
         let request = match request {
-            Request::Inquire(question) => return self.take_inquiry(from, question).await,
+            ControlRequest::Query(question) => return self.take_query(from, question).await,
             other => other,
         };
         let (reply, response) = oneshot::channel();
         let is_full = self.incoming.capacity() <= INCOMING_FOR_SIGNALS;
         if is_full || self.incoming.try_send(Incoming::Call { from, request, reply }).is_err() {
             self.counts.calls_busy.fetch_add(1, Ordering::Relaxed);
-            return Response::Busy(());
+            return ControlResponse::Busy(());
         }
         match timeout(ANSWER_DEADLINE, response).await {
             Ok(Ok(response)) => response,
-            Ok(Err(_)) | Err(_) => Response::Unable(()),
+            Ok(Err(_)) | Err(_) => ControlResponse::Unable(()),
         }
     }
 
     fn take_signal(&self, from: NodeId, datagram: Bytes, connection: &Connection) {
-        let signal = Frame::read(datagram, SIGNAL_BYTES_MAX).map(|frame| Signal::decode(&frame));
+        let signal = WireFrame::read(datagram, SIGNAL_BYTES_MAX).map(|frame| Signal::decode(&frame));
         let Ok(Ok(signal)) = signal else {
-            return self.complaints.note(Refusal::BadRequest, canonical(connection.remote_address()), "signal");
+            return self.refusal_log.note(
+                ConnectionRefusal::BadRequest,
+                canonical(connection.remote_address()),
+                "signal",
+            );
         };
         let Some(signal) = signal else {
             self.counts.signals_unknown.fetch_add(1, Ordering::Relaxed);

@@ -15,22 +15,22 @@ use quinn::{
 use rand::{Rng, RngExt as _};
 use tokio::time::{sleep, timeout};
 use weft_proto::wire::entry::NodeId;
-use weft_proto::wire::hello::{ClusterId, Greeting, Hello, Purpose};
+use weft_proto::wire::hello::{ClusterId, ConnectionPurpose, Hello, HelloMessage};
 
+use super::address_book::ADDRESSES_MAX;
 use super::faults::{self, Faults};
+use super::handshake_limiter::{AddressTrust, HandshakePermit};
 use super::hello::read_hello;
-use super::newcomers::{Place, Standing};
-use super::refusal::{End, Refusal};
+use super::refusal::{CloseReason, ConnectionRefusal};
 use super::sockets::canonical;
-use super::table::{Link, Next};
-use super::tls::{self, CONTROL_PROTOCOLS, Clients, JOIN_PROTOCOL, Servers};
-use super::whereabouts::ADDRESSES_MAX;
-use super::{Notice, Shared, calls, join};
-use crate::identity::{Current, server_name};
-use crate::limits::{CALLS_PER_PEER_MAX, NEWCOMER_DEADLINE, NEWCOMERS_UNPROVEN_MAX};
+use super::table::{DialAction, PeerLink};
+use super::tls::{self, CONTROL_PROTOCOLS, ClientAuth, JOIN_PROTOCOL, ServerAuth};
+use super::{MeshAlert, Shared, calls, join};
+use crate::identity::{TlsIdentity, server_name};
+use crate::limits::{CALLS_PER_PEER_MAX, HANDSHAKE_DEADLINE, HANDSHAKES_UNPROVEN_MAX};
 
 /// How other nodes are dialed.
-pub(super) fn client(identity: &Current, servers: Servers) -> io::Result<ClientConfig> {
+pub(super) fn client(identity: &TlsIdentity, servers: ServerAuth) -> io::Result<ClientConfig> {
     let config = tls::client(identity, servers, CONTROL_PROTOCOLS).and_then(tls::quic_client);
     let mut config = ClientConfig::new(config.map_err(io::Error::other)?);
     config.transport_config(transport());
@@ -38,9 +38,9 @@ pub(super) fn client(identity: &Current, servers: Servers) -> io::Result<ClientC
 }
 
 /// The endpoint, which listens and dials on one socket.
-pub(super) fn endpoint(identity: &Current, socket: UdpSocket, faults: Option<Faults>) -> io::Result<Endpoint> {
+pub(super) fn endpoint(identity: &TlsIdentity, socket: UdpSocket, faults: Option<Faults>) -> io::Result<Endpoint> {
     let protocols = [CONTROL_PROTOCOLS, &[JOIN_PROTOCOL]].concat();
-    let server = tls::server(identity, Clients::Any, &protocols).and_then(tls::quic_server);
+    let server = tls::server(identity, ClientAuth::Any, &protocols).and_then(tls::quic_server);
     let mut server = ServerConfig::with_crypto(server.map_err(io::Error::other)?);
     server.transport_config(transport());
     server.incoming_buffer_size(FIRST_WINDOW_BYTES.into()).incoming_buffer_size_total(UNANSWERED_BYTES_MAX);
@@ -73,38 +73,38 @@ pub(super) async fn listen(shared: Arc<Shared>) {
     while let Some(incoming) = shared.endpoint.accept().await {
         let from = canonical(incoming.remote_address());
         let is_proven = incoming.remote_address_validated();
-        if !is_proven && shared.newcomers.len() >= NEWCOMERS_UNPROVEN_MAX && incoming.may_retry() {
+        if !is_proven && shared.handshakes.len() >= HANDSHAKES_UNPROVEN_MAX && incoming.may_retry() {
             // Fails only for what cannot be asked again, which was just ruled out.
             let _ = incoming.retry();
             continue;
         }
-        let standing = if is_proven { shared.whereabouts.standing(from) } else { Standing::Stranger };
-        let Some(place) = shared.newcomers.enter(from.ip(), standing) else {
-            shared.complaints.note(Refusal::TooMany, from, "control");
+        let trust = if is_proven { shared.address_book.trust(from) } else { AddressTrust::Stranger };
+        let Some(permit) = shared.handshakes.enter(from.ip(), trust) else {
+            shared.refusal_log.note(ConnectionRefusal::TooMany, from, "control");
             incoming.refuse();
             continue;
         };
-        shared.runtime.spawn(welcome(shared.clone(), incoming, from, place));
+        shared.runtime.spawn(handle_incoming(shared.clone(), incoming, from, permit));
     }
 }
 
-async fn welcome(shared: Arc<Shared>, incoming: quinn::Incoming, from: SocketAddr, place: Place) {
+async fn handle_incoming(shared: Arc<Shared>, incoming: quinn::Incoming, from: SocketAddr, permit: HandshakePermit) {
     let connection = match incoming.accept() {
-        Ok(connecting) => timeout(NEWCOMER_DEADLINE, connecting).await,
+        Ok(connecting) => timeout(HANDSHAKE_DEADLINE, connecting).await,
         Err(error) => Ok(Err(error)),
     };
     let connection = match connection {
         Ok(Ok(connection)) => connection,
-        Ok(Err(error)) => return shared.complaints.note(Refusal::of_handshake(&error), from, "control"),
-        Err(_) => return shared.complaints.note(Refusal::Deadline, from, "control"),
+        Ok(Err(error)) => return shared.refusal_log.note(ConnectionRefusal::of_handshake(&error), from, "control"),
+        Err(_) => return shared.refusal_log.note(ConnectionRefusal::Deadline, from, "control"),
     };
     let met = if protocol_of(&connection).as_deref() == Some(JOIN_PROTOCOL.as_bytes()) {
         join::hear(&shared, &connection, from).await.map(|()| None)
     } else {
-        let met = timeout(NEWCOMER_DEADLINE, meet(&shared, &connection, from)).await;
-        met.unwrap_or(Err(Refusal::Deadline))
+        let met = timeout(HANDSHAKE_DEADLINE, meet(&shared, &connection, from)).await;
+        met.unwrap_or(Err(ConnectionRefusal::Deadline))
     };
-    drop(place);
+    drop(permit);
     match met {
         Ok(Some((node, link))) => run(shared, node, link).await,
         Ok(None) => {}
@@ -112,9 +112,9 @@ async fn welcome(shared: Arc<Shared>, incoming: quinn::Incoming, from: SocketAdd
         Err(_) if matches!(connection.close_reason(), Some(ConnectionError::ApplicationClosed(_))) => {}
         Err(refusal) => {
             // A cluster that has just formed calls those that are about to join it: that is nobody's fault.
-            let is_ordinary = refusal == Refusal::Cluster && shared.me.read().cluster == ClusterId::NONE;
+            let is_ordinary = refusal == ConnectionRefusal::Cluster && shared.me.read().cluster == ClusterId::NONE;
             if !is_ordinary {
-                shared.complaints.note(refusal, from, "control");
+                shared.refusal_log.note(refusal, from, "control");
             }
             refusal.close(&connection);
         }
@@ -131,26 +131,26 @@ async fn meet(
     shared: &Arc<Shared>,
     connection: &Connection,
     from: SocketAddr,
-) -> Result<Option<(NodeId, Link<Connection>)>, Refusal> {
-    let certified = tls::peer_of(connection).ok_or(Refusal::NoCertificate)?;
-    let (mut answer, mut first) = connection.accept_bi().await.map_err(|_| Refusal::BadHello)?;
+) -> Result<Option<(NodeId, PeerLink<Connection>)>, ConnectionRefusal> {
+    let certified = tls::peer_of(connection).ok_or(ConnectionRefusal::NoCertificate)?;
+    let (mut answer, mut first) = connection.accept_bi().await.map_err(|_| ConnectionRefusal::BadHello)?;
     let hello = read_hello(&mut first).await?;
-    if hello.purpose == Purpose::Acquaintance {
-        say(&mut answer, &shared.hello(Purpose::Acquaintance)).await?;
+    if hello.purpose == ConnectionPurpose::Acquaintance {
+        say(&mut answer, &shared.hello(ConnectionPurpose::Acquaintance)).await?;
         connection.closed().await;
         return Ok(None);
     }
-    if hello.purpose != Purpose::Control {
-        return Err(Refusal::BadHello);
+    if hello.purpose != ConnectionPurpose::Control {
+        return Err(ConnectionRefusal::BadHello);
     }
     let heard = shared.table.lock().heard(certified, &hello);
-    if heard == Err(Refusal::OwnId) && hello.process != shared.me.read().process {
-        shared.notice(Notice::Twin { address: from, incarnation: hello.incarnation });
+    if heard == Err(ConnectionRefusal::OwnId) && hello.process != shared.me.read().process {
+        shared.notice(MeshAlert::Twin { address: from, incarnation: hello.incarnation });
     }
     let attempt = heard?;
     let confirmed = async {
-        say(&mut answer, &shared.hello(Purpose::Control)).await?;
-        first.read_to_end(0).await.map_err(|_| Refusal::BadHello)
+        say(&mut answer, &shared.hello(ConnectionPurpose::Control)).await?;
+        first.read_to_end(0).await.map_err(|_| ConnectionRefusal::BadHello)
     };
     let installed = match confirmed.await {
         Ok(_) => shared.table.lock().confirmed(certified, attempt, &hello, connection.clone()),
@@ -160,21 +160,21 @@ async fn meet(
     let Some((link, before)) = installed else {
         shared.table.lock().unconfirmed(certified, attempt);
         shared.changed.send_replace(());
-        End::Done.close(connection);
+        CloseReason::Done.close(connection);
         return Ok(None);
     };
     if let Some(before) = before {
-        End::Replaced.close(&before.connection);
+        CloseReason::Replaced.close(&before.connection);
     }
     Ok(Some((certified, link)))
 }
 
-async fn say(to: &mut SendStream, hello: &Hello) -> Result<(), Refusal> {
-    to.write_all(&Greeting::Hello(hello.clone()).encode()).await.map_err(|_| Refusal::Handshake)
+async fn say(to: &mut SendStream, hello: &Hello) -> Result<(), ConnectionRefusal> {
+    to.write_all(&HelloMessage::Hello(hello.clone()).encode()).await.map_err(|_| ConnectionRefusal::Handshake)
 }
 
 /// Uses a connection until it ends.
-async fn run(shared: Arc<Shared>, node: NodeId, link: Link<Connection>) {
+async fn run(shared: Arc<Shared>, node: NodeId, link: PeerLink<Connection>) {
     let connection = &link.connection;
     shared.counts.links.fetch_add(1, Ordering::Relaxed);
     connection.set_max_concurrent_bi_streams(VarInt::from_u32(CALLS_PER_PEER_MAX));
@@ -188,7 +188,7 @@ async fn run(shared: Arc<Shared>, node: NodeId, link: Link<Connection>) {
     shared.since.lock().remove(&link.serial);
     let was_in_use = shared.table.lock().lost(node, link.serial);
     shared.changed.send_replace(());
-    if End::Leaving.is(&error) {
+    if CloseReason::Leaving.is(&error) {
         calls::goodbye(&shared, node, link.incarnation).await;
     }
     if was_in_use {
@@ -204,9 +204,9 @@ pub(super) async fn keep(shared: Arc<Shared>, node: NodeId) {
         changes.borrow_and_update();
         let next = shared.table.lock().next(node);
         let (attempt, address) = match next {
-            Next::Dial { attempt, address } => (attempt, address),
-            Next::Stop => return,
-            Next::Wait => {
+            DialAction::Dial { attempt, address } => (attempt, address),
+            DialAction::Stop => return,
+            DialAction::Wait => {
                 if changes.changed().await.is_err() {
                     return;
                 }
@@ -221,14 +221,14 @@ pub(super) async fn keep(shared: Arc<Shared>, node: NodeId) {
             // The peer's own attempt was quicker, or this node refuses the peer.
             Ok(None) => {}
             Err(refusal) => {
-                if backoff.is_second() && refusal != Refusal::Simultaneous {
+                if backoff.is_second() && refusal != ConnectionRefusal::Simultaneous {
                     tracing::info!(%node, %address, %refusal, "peer not reachable, retrying");
                 }
-                if matches!(refusal, Refusal::OlderIncarnation | Refusal::SecondProcess) {
-                    shared.notice(Notice::Superseded { by: node, refusal });
+                if matches!(refusal, ConnectionRefusal::OlderIncarnation | ConnectionRefusal::SecondProcess) {
+                    shared.notice(MeshAlert::Superseded { by: node, refusal });
                 }
-                if refusal == Refusal::Removed {
-                    shared.notice(Notice::Removed { by: node });
+                if refusal == ConnectionRefusal::Removed {
+                    shared.notice(MeshAlert::Removed { by: node });
                 }
             }
         }
@@ -245,16 +245,16 @@ async fn dial(
     attempt: u64,
     address: &str,
     patience: Duration,
-) -> Result<Option<Link<Connection>>, Refusal> {
+) -> Result<Option<PeerLink<Connection>>, ConnectionRefusal> {
     let name = server_name(node);
     let found = shared.locate(node, address, patience).await;
     let connection = reach(shared, &shared.clients.member, &found, &name, patience).await?;
     if !shared.table.lock().may_greet(node, attempt) {
-        End::Done.close(&connection);
+        CloseReason::Done.close(&connection);
         return Ok(None);
     }
-    let greeted = timeout(HELLO_DEADLINE, greet(&connection, &shared.hello(Purpose::Control))).await;
-    let (hello, mut first, _answers) = greeted.unwrap_or(Err(Refusal::Deadline)).inspect_err(|refusal| {
+    let greeted = timeout(HELLO_DEADLINE, greet(&connection, &shared.hello(ConnectionPurpose::Control))).await;
+    let (hello, mut first, _answers) = greeted.unwrap_or(Err(ConnectionRefusal::Deadline)).inspect_err(|refusal| {
         refusal.close(&connection);
     })?;
     let link = shared.table.lock().greeted(node, attempt, &hello, connection.clone());
@@ -266,25 +266,25 @@ async fn dial(
         }
         Err(Some(refusal)) => {
             refusal.close(&connection);
-            shared.complaints.note(refusal, canonical(connection.remote_address()), "control, dialed");
+            shared.refusal_log.note(refusal, canonical(connection.remote_address()), "control, dialed");
             Ok(None)
         }
         Err(None) => {
-            End::Done.close(&connection);
+            CloseReason::Done.close(&connection);
             Ok(None)
         }
     }
 }
 
-/// A connection to the first of some addresses that answers: with its first words within `patience`.
+/// A connection to the first of some addresses that answers: with its first messages within `patience`.
 async fn reach(
     shared: &Shared,
     config: &ClientConfig,
     addresses: &[SocketAddr],
     name: &str,
     patience: Duration,
-) -> Result<Connection, Refusal> {
-    let mut last = Refusal::Deadline;
+) -> Result<Connection, ConnectionRefusal> {
+    let mut last = ConnectionRefusal::Deadline;
     for address in addresses {
         let Ok(mut connecting) = shared.endpoint.connect_with(config.clone(), *address, name) else { continue };
         let handshake = async {
@@ -297,7 +297,7 @@ async fn reach(
         };
         match timeout(HELLO_DEADLINE, handshake).await {
             Ok(Some(Ok(connection))) => return Ok(connection),
-            Ok(Some(Err(error))) => last = Refusal::of_handshake(&error),
+            Ok(Some(Err(error))) => last = ConnectionRefusal::of_handshake(&error),
             Ok(None) | Err(_) => {}
         }
     }
@@ -305,29 +305,29 @@ async fn reach(
 }
 
 /// Says hello, and reads the answer.
-async fn greet(connection: &Connection, mine: &Hello) -> Result<(Hello, SendStream, RecvStream), Refusal> {
+async fn greet(connection: &Connection, mine: &Hello) -> Result<(Hello, SendStream, RecvStream), ConnectionRefusal> {
     // What the other side said when it closed is why there is no answer.
     let why = |refusal| match connection.close_reason() {
-        Some(error) => Refusal::said_by(&error).unwrap_or_else(|| Refusal::of_handshake(&error)),
+        Some(error) => ConnectionRefusal::said_by(&error).unwrap_or_else(|| ConnectionRefusal::of_handshake(&error)),
         None => refusal,
     };
-    let (mut first, mut answers) = connection.open_bi().await.map_err(|_| why(Refusal::Handshake))?;
+    let (mut first, mut answers) = connection.open_bi().await.map_err(|_| why(ConnectionRefusal::Handshake))?;
     say(&mut first, mine).await.map_err(why)?;
     let hello = read_hello(&mut answers).await.map_err(why)?;
     Ok((hello, first, answers))
 }
 
 /// Finds out who is at an address, and to which of its addresses that was.
-pub(super) async fn acquaint(shared: &Arc<Shared>, address: &str) -> Result<(Hello, SocketAddr), Refusal> {
+pub(super) async fn acquaint(shared: &Arc<Shared>, address: &str) -> Result<(Hello, SocketAddr), ConnectionRefusal> {
     let found = resolve(address, HELLO_DEADLINE).await;
     // Some name must be asked for; the verifier takes the one that the certificate has.
     let connection = reach(shared, &shared.clients.anyone, &found, "node", HELLO_DEADLINE).await?;
-    let greeted = timeout(HELLO_DEADLINE, greet(&connection, &shared.hello(Purpose::Acquaintance))).await;
+    let greeted = timeout(HELLO_DEADLINE, greet(&connection, &shared.hello(ConnectionPurpose::Acquaintance))).await;
     let is_named = |hello: &Hello| tls::peer_of(&connection) == Some(hello.node);
-    let hello = greeted.unwrap_or(Err(Refusal::Deadline)).map(|(hello, ..)| hello);
-    End::Done.close(&connection);
+    let hello = greeted.unwrap_or(Err(ConnectionRefusal::Deadline)).map(|(hello, ..)| hello);
+    CloseReason::Done.close(&connection);
     let at = canonical(connection.remote_address());
-    hello.and_then(|hello| if is_named(&hello) { Ok((hello, at)) } else { Err(Refusal::Certificate) })
+    hello.and_then(|hello| if is_named(&hello) { Ok((hello, at)) } else { Err(ConnectionRefusal::Certificate) })
 }
 
 /// What a name says now; nothing, where nobody answers for it within `patience`.
@@ -346,7 +346,7 @@ impl Shared {
         if !found.is_empty() {
             self.found(node, found.into_iter().map(canonical).collect());
         }
-        self.whereabouts.of(node)
+        self.address_book.of(node)
     }
 }
 
@@ -359,9 +359,9 @@ impl Backoff {
         self.0 = 0;
     }
 
-    /// How long the next attempt waits for the peer's first word. Its own first packet is lost where the way is cut, and is
-    /// sent again after ever longer times: a new attempt is the quicker one when the way is whole again. Now and then one
-    /// waits for longer, for a peer that is very far away.
+    /// How long the next attempt waits for the peer's first message. Its own first packet is lost where the link is
+    /// cut, and is sent again after ever longer times: a new attempt is the quicker one when the link is whole again.
+    /// Now and then one waits for longer, for a peer that is very far away.
     pub(crate) fn patience(&self) -> Duration {
         if self.0 % PATIENT_EVERY == PATIENT_EVERY - 1 { HELLO_DEADLINE } else { SILENCE }
     }
@@ -376,10 +376,10 @@ impl Backoff {
     }
 
     /// The next time, spread by this chance.
-    pub(crate) fn draw(&mut self, chance: &mut impl Rng) -> Duration {
+    pub(crate) fn draw(&mut self, random: &mut impl Rng) -> Duration {
         let longest = RETRY_FIRST.saturating_mul(1 << self.0.min(8)).min(RETRY_LAST);
         self.0 = self.0.saturating_add(1);
-        longest.mul_f64(chance.random_range(0.5..1.0))
+        longest.mul_f64(random.random_range(0.5..1.0))
     }
 }
 
@@ -400,7 +400,7 @@ const PATIENT_EVERY: u32 = 4;
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 /// Of all streams of a peer.
 const WINDOW_BYTES: u32 = 8 << 20;
-/// Of a newcomer: more than a hello or a wish to join needs.
+/// Of a newcomer: more than a hello or a join request needs.
 const FIRST_WINDOW_BYTES: u32 = 16 << 10;
 /// Of packets that come before their connection is accepted.
 const UNANSWERED_BYTES_MAX: u64 = 4 << 20;

@@ -17,32 +17,32 @@ use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 use weft_proto::wire::entry::NodeId;
-use weft_proto::wire::hello::{Greeting, Hello, Purpose};
+use weft_proto::wire::hello::{ConnectionPurpose, Hello, HelloMessage};
 
 use super::control::Backoff;
-use super::faults::Way;
+use super::faults::FaultDirection;
+use super::handshake_limiter::{AddressTrust, HandshakePermit};
 use super::hello::read_hello;
-use super::newcomers::{Place, Standing};
-use super::refusal::Refusal;
+use super::refusal::ConnectionRefusal;
 use super::sockets::{canonical, keep_watch};
-use super::tls::{self, Clients, LIFELINE_PROTOCOL, Servers};
+use super::tls::{self, ClientAuth, LIFELINE_PROTOCOL, ServerAuth};
 use super::{Incoming, Shared};
-use crate::identity::{Current, node_of, server_name};
-use crate::limits::NEWCOMER_DEADLINE;
+use crate::identity::{TlsIdentity, node_of, server_name};
+use crate::limits::HANDSHAKE_DEADLINE;
 
-pub(super) fn connector(identity: &Current) -> io::Result<TlsConnector> {
-    let config = tls::client(identity, Servers::Dialed, &[LIFELINE_PROTOCOL]).map_err(io::Error::other)?;
+pub(super) fn connector(identity: &TlsIdentity) -> io::Result<TlsConnector> {
+    let config = tls::client(identity, ServerAuth::Dialed, &[LIFELINE_PROTOCOL]).map_err(io::Error::other)?;
     Ok(Arc::new(config).into())
 }
 
-pub(super) fn acceptor(identity: &Current) -> io::Result<TlsAcceptor> {
-    let config = tls::server(identity, Clients::Certified, &[LIFELINE_PROTOCOL]).map_err(io::Error::other)?;
+pub(super) fn acceptor(identity: &TlsIdentity) -> io::Result<TlsAcceptor> {
+    let config = tls::server(identity, ClientAuth::Certified, &[LIFELINE_PROTOCOL]).map_err(io::Error::other)?;
     Ok(Arc::new(config).into())
 }
 
 /// Takes in those who come, for ever.
 pub(super) async fn listen(shared: Arc<Shared>, listener: TcpListener, acceptor: TlsAcceptor) {
-    let newcomers = super::Newcomers::default();
+    let handshakes = super::HandshakeLimiter::default();
     loop {
         let (stream, from) = match listener.accept().await {
             Ok((stream, from)) => (stream, canonical(from)),
@@ -54,52 +54,64 @@ pub(super) async fn listen(shared: Arc<Shared>, listener: TcpListener, acceptor:
             }
         };
         // Who dials has some other port, so that a member cannot be told from its neighbours.
-        let standing = match shared.whereabouts.standing(from) {
-            Standing::Member | Standing::Neighbour => Standing::Neighbour,
-            Standing::Stranger => Standing::Stranger,
+        let trust = match shared.address_book.trust(from) {
+            AddressTrust::Member | AddressTrust::Neighbour => AddressTrust::Neighbour,
+            AddressTrust::Stranger => AddressTrust::Stranger,
         };
-        match newcomers.enter(from.ip(), standing) {
-            Some(place) => drop(shared.runtime.spawn(welcome(shared.clone(), acceptor.clone(), stream, from, place))),
-            None => shared.complaints.note(Refusal::TooMany, from, "lifeline"),
+        match handshakes.enter(from.ip(), trust) {
+            Some(permit) => {
+                drop(shared.runtime.spawn(handle_incoming(shared.clone(), acceptor.clone(), stream, from, permit)));
+            }
+            None => shared.refusal_log.note(ConnectionRefusal::TooMany, from, "lifeline"),
         }
     }
 }
 
-async fn welcome(shared: Arc<Shared>, acceptor: TlsAcceptor, stream: TcpStream, from: SocketAddr, place: Place) {
-    let met = timeout(NEWCOMER_DEADLINE, meet(&shared, &acceptor, stream)).await;
-    drop(place);
-    match met.unwrap_or(Err(Refusal::Deadline)) {
+async fn handle_incoming(
+    shared: Arc<Shared>,
+    acceptor: TlsAcceptor,
+    stream: TcpStream,
+    from: SocketAddr,
+    permit: HandshakePermit,
+) {
+    let met = timeout(HANDSHAKE_DEADLINE, meet(&shared, &acceptor, stream)).await;
+    drop(permit);
+    match met.unwrap_or(Err(ConnectionRefusal::Deadline)) {
         Ok((hello, stream)) => hold(&shared, hello, stream).await,
-        Err(refusal) => shared.complaints.note(refusal, from, "lifeline"),
+        Err(refusal) => shared.refusal_log.note(refusal, from, "lifeline"),
     }
 }
 
 type ServerStream = tokio_rustls::server::TlsStream<TcpStream>;
 
-async fn meet(shared: &Shared, acceptor: &TlsAcceptor, stream: TcpStream) -> Result<(Hello, ServerStream), Refusal> {
-    keep_watch(&stream).map_err(|_| Refusal::Handshake)?;
+async fn meet(
+    shared: &Shared,
+    acceptor: &TlsAcceptor,
+    stream: TcpStream,
+) -> Result<(Hello, ServerStream), ConnectionRefusal> {
+    keep_watch(&stream).map_err(|_| ConnectionRefusal::Handshake)?;
     let mut stream = acceptor.accept(stream).await.map_err(|error| of_tls(&error))?;
-    let certified = certified(stream.get_ref().1.peer_certificates()).ok_or(Refusal::NoCertificate)?;
+    let certified = certified(stream.get_ref().1.peer_certificates()).ok_or(ConnectionRefusal::NoCertificate)?;
     let hello = read_hello(&mut stream).await?;
-    if hello.purpose != Purpose::Lifeline {
-        return Err(Refusal::BadHello);
+    if hello.purpose != ConnectionPurpose::Lifeline {
+        return Err(ConnectionRefusal::BadHello);
     }
-    shared.passable(certified, Way::In).await;
-    shared.passable(certified, Way::Out).await;
+    shared.passable(certified, FaultDirection::In).await;
+    shared.passable(certified, FaultDirection::Out).await;
     // The dialer confirms its connection before it dials this, but that may come later.
     let mut changes = shared.changed.subscribe();
     let waiting = async {
         loop {
             changes.borrow_and_update();
             let allowed = shared.table.lock().may_hold(certified, &hello);
-            if allowed != Err(Refusal::NoConnection) || changes.changed().await.is_err() {
+            if allowed != Err(ConnectionRefusal::NoConnection) || changes.changed().await.is_err() {
                 return allowed;
             }
         }
     };
-    timeout(CONNECTION_DEADLINE, waiting).await.unwrap_or(Err(Refusal::NoConnection))?;
-    let mine = Greeting::Hello(shared.hello(Purpose::Lifeline)).encode();
-    stream.write_all(&mine).await.map_err(|_| Refusal::Handshake)?;
+    timeout(CONNECTION_DEADLINE, waiting).await.unwrap_or(Err(ConnectionRefusal::NoConnection))?;
+    let mine = HelloMessage::Hello(shared.hello(ConnectionPurpose::Lifeline)).encode();
+    stream.write_all(&mine).await.map_err(|_| ConnectionRefusal::Handshake)?;
     Ok((hello, stream))
 }
 
@@ -121,9 +133,9 @@ pub(super) async fn keep(shared: Arc<Shared>, node: NodeId) {
             Err(()) => return,
         };
         let remote = link.connection.remote_address();
-        shared.passable(node, Way::Out).await;
-        shared.passable(node, Way::In).await;
-        match timeout(NEWCOMER_DEADLINE, dial(&shared, node, remote)).await {
+        shared.passable(node, FaultDirection::Out).await;
+        shared.passable(node, FaultDirection::In).await;
+        match timeout(HANDSHAKE_DEADLINE, dial(&shared, node, remote)).await {
             Ok(Ok((hello, stream))) => {
                 backoff.reset();
                 hold(&shared, hello, stream).await;
@@ -137,34 +149,34 @@ pub(super) async fn keep(shared: Arc<Shared>, node: NodeId) {
 
 type ClientStream = tokio_rustls::client::TlsStream<TcpStream>;
 
-async fn dial(shared: &Shared, node: NodeId, remote: SocketAddr) -> Result<(Hello, ClientStream), Refusal> {
-    let stream = TcpStream::connect(remote).await.map_err(|_| Refusal::Deadline)?;
-    keep_watch(&stream).map_err(|_| Refusal::Handshake)?;
-    let name = ServerName::try_from(server_name(node)).map_err(|_| Refusal::Handshake)?;
+async fn dial(shared: &Shared, node: NodeId, remote: SocketAddr) -> Result<(Hello, ClientStream), ConnectionRefusal> {
+    let stream = TcpStream::connect(remote).await.map_err(|_| ConnectionRefusal::Deadline)?;
+    keep_watch(&stream).map_err(|_| ConnectionRefusal::Handshake)?;
+    let name = ServerName::try_from(server_name(node)).map_err(|_| ConnectionRefusal::Handshake)?;
     let mut stream = shared.clients.lifeline.connect(name, stream).await.map_err(|error| of_tls(&error))?;
-    let mine = Greeting::Hello(shared.hello(Purpose::Lifeline)).encode();
-    stream.write_all(&mine).await.map_err(|_| Refusal::Handshake)?;
+    let mine = HelloMessage::Hello(shared.hello(ConnectionPurpose::Lifeline)).encode();
+    stream.write_all(&mine).await.map_err(|_| ConnectionRefusal::Handshake)?;
     // A server that refuses closes without a word: it has logged why.
     let hello = read_hello(&mut stream).await?;
-    let is_right = hello.node == node && hello.purpose == Purpose::Lifeline;
-    if is_right { Ok((hello, stream)) } else { Err(Refusal::BadHello) }
+    let is_right = hello.node == node && hello.purpose == ConnectionPurpose::Lifeline;
+    if is_right { Ok((hello, stream)) } else { Err(ConnectionRefusal::BadHello) }
 }
 
 /// Holds a lifeline until it ends, and tells if it was cut.
 async fn hold(shared: &Shared, hello: Hello, stream: impl AsyncRead + AsyncWrite + Unpin) {
     let Hello { node, incarnation, .. } = hello;
     let held = shared.table.lock().hold(node, &hello);
-    let Some((serial, farewell, before)) = held else { return };
+    let Some((serial, close_signal, before)) = held else { return };
     shared.changed.send_replace(());
     if let Some(before) = before {
         before.notify_one();
     }
-    let end = watch(stream, &farewell).await;
+    let end = watch(stream, &close_signal).await;
     shared.table.lock().let_go(node, serial);
     shared.changed.send_replace(());
-    if end == Ended::Cut {
+    if end == LifelineEnd::Cut {
         // The kernel has seen it; across a partition it would not have.
-        shared.passable(node, Way::In).await;
+        shared.passable(node, FaultDirection::In).await;
         tracing::info!(%node, incarnation, "lifeline connection to a peer lost");
         // Fails when the cluster thread is shutting down.
         let _ = shared.incoming.send(Incoming::Cut { node, incarnation }).await;
@@ -172,7 +184,7 @@ async fn hold(shared: &Shared, hello: Hello, stream: impl AsyncRead + AsyncWrite
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Ended {
+enum LifelineEnd {
     /// By one of the two, with a goodbye.
     Orderly,
     /// The peer's kernel has closed it.
@@ -181,22 +193,24 @@ enum Ended {
     Lost,
 }
 
-async fn watch(mut stream: impl AsyncRead + AsyncWrite + Unpin, farewell: &Notify) -> Ended {
+async fn watch(mut stream: impl AsyncRead + AsyncWrite + Unpin, close_signal: &Notify) -> LifelineEnd {
     let mut byte = [0];
     let read = tokio::select! {
         read = stream.read(&mut byte) => read,
-        () = farewell.notified() => {
+        () = close_signal.notified() => {
             // Whoever does not take the goodbye is gone already.
-            let _ = timeout(FAREWELL_DEADLINE, stream.shutdown()).await;
-            return Ended::Orderly;
+            let _ = timeout(CLOSE_DEADLINE, stream.shutdown()).await;
+            return LifelineEnd::Orderly;
         }
     };
     match read {
-        Ok(0) => Ended::Orderly,
-        Ok(_) => Ended::Lost,
+        Ok(0) => LifelineEnd::Orderly,
+        Ok(_) => LifelineEnd::Lost,
         Err(error) => match error.kind() {
-            io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => Ended::Cut,
-            _ => Ended::Lost,
+            io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => {
+                LifelineEnd::Cut
+            }
+            _ => LifelineEnd::Lost,
         },
     }
 }
@@ -205,15 +219,15 @@ fn certified(chain: Option<&[CertificateDer<'_>]>) -> Option<NodeId> {
     node_of(chain?.first()?)
 }
 
-fn of_tls(error: &io::Error) -> Refusal {
+fn of_tls(error: &io::Error) -> ConnectionRefusal {
     let inner = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
     match inner {
-        Some(rustls::Error::NoCertificatesPresented) => Refusal::NoCertificate,
-        Some(rustls::Error::InvalidCertificate(_)) => Refusal::Certificate,
-        _ => Refusal::Handshake,
+        Some(rustls::Error::NoCertificatesPresented) => ConnectionRefusal::NoCertificate,
+        Some(rustls::Error::InvalidCertificate(_)) => ConnectionRefusal::Certificate,
+        _ => ConnectionRefusal::Handshake,
     }
 }
 
 const CONNECTION_DEADLINE: Duration = Duration::from_secs(2);
-const FAREWELL_DEADLINE: Duration = Duration::from_millis(200);
+const CLOSE_DEADLINE: Duration = Duration::from_millis(200);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);

@@ -6,15 +6,16 @@
 //! of it runs on the cluster thread's runtime, and ends when that is dropped, without a word, as a killed process does;
 //! [`Mesh::leave`] is the orderly way.
 
+mod address_book;
 mod calls;
 mod control;
+mod discovery;
 pub mod faults;
+mod handshake_limiter;
 mod hello;
-mod inquiries;
 mod join;
-mod leads;
 mod lifeline;
-mod newcomers;
+mod queries;
 mod refusal;
 mod sockets;
 mod status;
@@ -25,7 +26,6 @@ mod table_test;
 mod tests;
 pub mod tls;
 mod transport;
-mod whereabouts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -39,34 +39,34 @@ use parking_lot::{Mutex, RwLock};
 use quinn::Connection;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, watch};
-use weft_proto::wire::control::{Request, Response, Signal};
+use weft_proto::wire::control::{ControlRequest, ControlResponse, Signal};
 use weft_proto::wire::entry::NodeId;
-use weft_proto::wire::hello::{ClusterId, Hello, Purpose};
+use weft_proto::wire::hello::{ClusterId, ConnectionPurpose, Hello};
 
-use self::faults::{Faults, Way};
-use self::join::Gate;
-use self::newcomers::Newcomers;
-use self::refusal::{Complaints, End};
-use self::status::Counts;
-use self::table::Left;
-pub(crate) use self::table::Table;
-use crate::identity::Current;
+use self::faults::{FaultDirection, Faults};
+use self::handshake_limiter::HandshakeLimiter;
+use self::join::JoinRateLimiter;
+use self::refusal::{CloseReason, RefusalLog};
+use self::status::MeshCounters;
+use self::table::Displaced;
+pub(crate) use self::table::PeerTable;
+use crate::identity::TlsIdentity;
 use crate::limits::{ANSWERS_BYTES_MAX, CALLS_BYTES_MAX, INCOMING_MAX, JOINS_WAITING_MAX};
 
 pub(crate) use self::control::resolve;
 #[cfg(test)]
 pub(crate) use self::control::{Backoff, HELLO_DEADLINE, IDLE_MILLIS};
 pub(crate) use self::hello::{read_body, read_head};
-pub use self::inquiries::Inquiry;
+pub use self::queries::IncomingQuery;
 pub(crate) use self::sockets::bind_udp;
 #[cfg(test)]
-pub(crate) use self::table::Next;
+pub(crate) use self::table::DialAction;
 
-pub use self::join::{JoinAsked, JoinError, JoinedCluster, join, renew};
-pub use self::refusal::Refusal;
+pub use self::address_book::AddressBook;
+pub use self::join::{IncomingJoin, JoinError, JoinedCluster, join, renew};
+pub use self::refusal::ConnectionRefusal;
 pub use self::status::{LinkStatus, MeshCounts, PeerStatus};
-pub use self::transport::{CallError, Incoming, Nobody, PeerAddress, Transport};
-pub use self::whereabouts::Whereabouts;
+pub use self::transport::{CallError, Incoming, NullTransport, PeerAddress, Transport};
 
 /// What a node's mesh is made of.
 #[derive(Clone, Debug)]
@@ -74,7 +74,7 @@ pub struct MeshConfig {
     /// Where it listens: UDP and TCP. With port 0 the system chooses.
     pub bind: SocketAddr,
     /// Who the node is.
-    pub identity: Current,
+    pub identity: TlsIdentity,
     /// Of which cluster.
     pub cluster: ClusterId,
     /// Counts the node's starts.
@@ -93,15 +93,15 @@ pub struct MeshOutput {
     /// What other nodes ask and tell.
     pub incoming: mpsc::Receiver<Incoming>,
     /// What a person or the parts above must know. Said again as long as it is so.
-    pub notices: mpsc::Receiver<Notice>,
+    pub notices: mpsc::Receiver<MeshAlert>,
     /// Nodes that want to join.
-    pub joins: mpsc::Receiver<JoinAsked>,
+    pub joins: mpsc::Receiver<IncomingJoin>,
 }
 
 /// Something that is wrong and that the mesh cannot mend.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Notice {
+pub enum MeshAlert {
     /// Another process has this node's id and certificate, and has just connected to this one.
     Twin {
         /// Where it is.
@@ -109,13 +109,13 @@ pub enum Notice {
         /// Which incarnation it says it is.
         incarnation: u64,
     },
-    /// A peer does not talk to this process, because it knows a later one of this node ([`Refusal::OlderIncarnation`]) or is
-    /// connected to another one ([`Refusal::SecondProcess`]).
+    /// A peer does not talk to this process, because it knows a later one of this node
+    /// ([`ConnectionRefusal::OlderIncarnation`]) or is connected to another one ([`ConnectionRefusal::SecondProcess`]).
     Superseded {
         /// The peer.
         by: NodeId,
         /// What it said.
-        refusal: Refusal,
+        refusal: ConnectionRefusal,
     },
     /// A peer, which has proven to be one, knows that this node was removed from the cluster.
     Removed {
@@ -134,24 +134,24 @@ struct Shared {
     address: SocketAddr,
     runtime: Handle,
     endpoint: quinn::Endpoint,
-    clients: Clients,
-    table: Mutex<Table<Connection>>,
+    clients: ClientConfigs,
+    table: Mutex<PeerTable<Connection>>,
     /// Says that something in the table has changed.
     changed: watch::Sender<()>,
     /// When links were taken into use, by their numbers.
     since: Mutex<BTreeMap<u64, Instant>>,
     /// Where members were found: they are dialed there, and are no strangers.
-    whereabouts: Whereabouts,
+    address_book: AddressBook,
     faults: Option<Faults>,
     incoming: mpsc::Sender<Incoming>,
-    notices: mpsc::Sender<Notice>,
-    joins: mpsc::Sender<JoinAsked>,
-    gate: Gate,
-    newcomers: Newcomers,
-    complaints: Complaints,
-    counts: Counts,
-    /// Where inquiries go, once somebody answers them.
-    inquiries: Mutex<Option<mpsc::Sender<Inquiry>>>,
+    notices: mpsc::Sender<MeshAlert>,
+    joins: mpsc::Sender<IncomingJoin>,
+    join_limiter: JoinRateLimiter,
+    handshakes: HandshakeLimiter,
+    refusal_log: RefusalLog,
+    counts: MeshCounters,
+    /// Where queries go, once somebody answers them.
+    queries: Mutex<Option<mpsc::Sender<IncomingQuery>>>,
     /// KiB of large requests that may still be read.
     request_memory: Semaphore,
     /// The same for large answers, so that neither waits for the other: a node that reads answers has to answer, too.
@@ -159,7 +159,7 @@ struct Shared {
 }
 
 /// How others are dialed.
-struct Clients {
+struct ClientConfigs {
     member: quinn::ClientConfig,
     anyone: quinn::ClientConfig,
     lifeline: tokio_rustls::TlsConnector,
@@ -170,7 +170,7 @@ impl Mesh {
     pub fn start(config: MeshConfig) -> io::Result<(Self, MeshOutput)> {
         let sockets = sockets::bind(config.bind)?;
         let me = Hello {
-            purpose: Purpose::Control,
+            purpose: ConnectionPurpose::Control,
             cluster: config.cluster,
             node: config.identity.node(),
             incarnation: config.incarnation,
@@ -179,9 +179,9 @@ impl Mesh {
             level_max: config.levels.1,
             version: config.version,
         };
-        let clients = Clients {
-            member: control::client(&config.identity, tls::Servers::Dialed)?,
-            anyone: control::client(&config.identity, tls::Servers::Any)?,
+        let clients = ClientConfigs {
+            member: control::client(&config.identity, tls::ServerAuth::Dialed)?,
+            anyone: control::client(&config.identity, tls::ServerAuth::Any)?,
             lifeline: lifeline::connector(&config.identity)?,
         };
         let acceptor = lifeline::acceptor(&config.identity)?;
@@ -194,19 +194,19 @@ impl Mesh {
             endpoint: control::endpoint(&config.identity, sockets.udp, config.faults.clone())?,
             faults: config.faults,
             clients,
-            table: Mutex::new(Table::new(me.clone())),
+            table: Mutex::new(PeerTable::new(me.clone())),
             me: RwLock::new(me),
             changed: watch::Sender::new(()),
             since: Mutex::default(),
-            whereabouts: Whereabouts::default(),
+            address_book: AddressBook::default(),
             incoming,
             notices,
             joins,
-            gate: Gate::new(Instant::now()),
-            newcomers: Newcomers::default(),
-            complaints: Complaints::default(),
-            counts: Counts::default(),
-            inquiries: Mutex::default(),
+            join_limiter: JoinRateLimiter::new(Instant::now()),
+            handshakes: HandshakeLimiter::default(),
+            refusal_log: RefusalLog::default(),
+            counts: MeshCounters::default(),
+            queries: Mutex::default(),
             request_memory: Semaphore::new(CALLS_BYTES_MAX / calls::MEMORY_UNIT),
             answer_memory: Semaphore::new(ANSWERS_BYTES_MAX / calls::MEMORY_UNIT),
         });
@@ -223,26 +223,26 @@ impl Mesh {
 
     /// Finds out who is at an address, without being connected to it: for nodes that are to form a cluster and know only
     /// where the others are. It must have a certificate of this node's authority.
-    pub async fn acquaint(&self, address: &str) -> Result<Hello, Refusal> {
+    pub async fn acquaint(&self, address: &str) -> Result<Hello, ConnectionRefusal> {
         control::acquaint(&self.0, address).await.map(|(hello, _)| hello)
     }
 
     /// Members that do not answer are looked for at these addresses too, for as long as the mesh lives.
-    pub fn follow_leads(&self, leads: Vec<String>) {
-        if !leads.is_empty() {
-            self.0.runtime.spawn(leads::follow(self.0.clone(), leads));
+    pub fn discover_from(&self, seeds: Vec<String>) {
+        if !seeds.is_empty() {
+            self.0.runtime.spawn(discovery::follow(self.0.clone(), seeds));
         }
     }
 
     /// Ends the connections of those that are not known to be members. Who is one comes back at once.
     pub fn dismiss_guests(&self) {
         let left = self.0.table.lock().dismiss_guests();
-        self.0.end(left, End::Done);
+        self.0.end(left, CloseReason::Done);
     }
 
     /// Where other nodes are.
-    pub fn whereabouts(&self) -> &Whereabouts {
-        &self.0.whereabouts
+    pub fn address_book(&self) -> &AddressBook {
+        &self.0.address_book
     }
 
     /// The node is in this cluster from now on. Connections of before are of none, and there are none.
@@ -259,10 +259,10 @@ impl Mesh {
     pub async fn leave(&self) {
         let left = self.0.table.lock().clear();
         self.0.changed.send_replace(());
-        self.0.end(left, End::Leaving);
+        self.0.end(left, CloseReason::Leaving);
         // The last packets need a moment, and lost ones are not waited for.
         let _ = tokio::time::timeout(LEAVE_DEADLINE, self.0.endpoint.wait_idle()).await;
-        self.0.endpoint.close(quinn::VarInt::from_u32(End::Leaving as u32), b"");
+        self.0.endpoint.close(quinn::VarInt::from_u32(CloseReason::Leaving as u32), b"");
     }
 }
 
@@ -276,9 +276,9 @@ impl Transport for Mesh {
     fn call(
         &self,
         to: NodeId,
-        request: Request,
+        request: ControlRequest,
         within: Duration,
-    ) -> impl Future<Output = Result<Response, CallError>> + Send {
+    ) -> impl Future<Output = Result<ControlResponse, CallError>> + Send {
         let link = self.0.table.lock().link(to).map(|link| link.connection.clone());
         calls::call(&self.0, link, request, within)
     }
@@ -303,8 +303,8 @@ impl Transport for Mesh {
     fn set_peers(&self, peers: BTreeMap<NodeId, PeerAddress>) {
         let members: BTreeSet<NodeId> = peers.keys().copied().collect();
         let (added, left) = self.0.table.lock().set_peers(peers);
-        self.0.whereabouts.keep(&members);
-        self.0.end(left, End::Done);
+        self.0.address_book.keep(&members);
+        self.0.end(left, CloseReason::Done);
         for node in added {
             self.0.runtime.spawn(control::keep(self.0.clone(), node));
             self.0.runtime.spawn(lifeline::keep(self.0.clone(), node));
@@ -328,10 +328,10 @@ impl Transport for Mesh {
 
 impl Shared {
     /// Ends what is left of peers, in an orderly way.
-    fn end(&self, left: Vec<Left<Connection>>, end: End) {
+    fn end(&self, left: Vec<Displaced<Connection>>, end: CloseReason) {
         for one in left {
-            if let Some(farewell) = one.farewell {
-                farewell.notify_one();
+            if let Some(close_signal) = one.close_signal {
+                close_signal.notify_one();
             }
             if let Some(link) = one.link {
                 end.close(&link.connection);
@@ -340,7 +340,7 @@ impl Shared {
     }
 
     /// What is said of this node on a connection.
-    fn hello(&self, purpose: Purpose) -> Hello {
+    fn hello(&self, purpose: ConnectionPurpose) -> Hello {
         Hello { purpose, ..self.me.read().clone() }
     }
 
@@ -349,7 +349,7 @@ impl Shared {
         if let Some(faults) = &self.faults {
             faults.found(node, addresses.iter().copied());
         }
-        self.whereabouts.named(node, addresses);
+        self.address_book.named(node, addresses);
     }
 
     /// Notes where a peer came from, or was reached. Its name may say more.
@@ -357,17 +357,17 @@ impl Shared {
         if let Some(faults) = &self.faults {
             faults.found(node, [address]);
         }
-        self.whereabouts.met(node, address);
+        self.address_book.met(node, address);
     }
 
     /// Waits while a partition is injected that keeps a node's packets from going this way.
-    async fn passable(&self, node: NodeId, way: Way) {
+    async fn passable(&self, node: NodeId, direction: FaultDirection) {
         if let Some(faults) = &self.faults {
-            faults.passable(node, way).await;
+            faults.passable(node, direction).await;
         }
     }
 
-    fn notice(&self, notice: Notice) {
+    fn notice(&self, notice: MeshAlert) {
         // Nobody listens, or they have enough to do with those that they have: it will be said again.
         let _ = self.notices.try_send(notice);
     }

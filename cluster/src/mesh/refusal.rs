@@ -8,17 +8,17 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use quinn::{ApplicationClose, Connection, ConnectionError, VarInt};
 
-use crate::limits::COMPLAINTS_MAX;
+use crate::limits::REFUSALS_LOGGED_MAX;
 
 /// Why a connection was refused or closed. The numbers are the close codes on the wire and never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 #[non_exhaustive]
 #[repr(u8)]
-pub enum Refusal {
+pub enum ConnectionRefusal {
     /// It took too long to say who it is.
     #[error("did not respond in time")]
     Deadline = 1,
-    /// Its first words were none.
+    /// Its first message was no hello.
     #[error("does not speak Weft's cluster protocol")]
     BadHello = 2,
     /// A control connection without a certificate.
@@ -71,7 +71,7 @@ pub enum Refusal {
 /// Ends of connections that are no refusals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub(super) enum End {
+pub(super) enum CloseReason {
     /// The node is shut down in an orderly way.
     Leaving = 32,
     /// A newer connection of the pair has taken its place.
@@ -80,7 +80,7 @@ pub(super) enum End {
     Done = 34,
 }
 
-impl Refusal {
+impl ConnectionRefusal {
     /// All of them.
     pub const ALL: [Self; 16] = [
         Self::Deadline,
@@ -126,7 +126,7 @@ impl Refusal {
     }
 }
 
-impl End {
+impl CloseReason {
     pub(super) fn close(self, connection: &Connection) {
         connection.close(VarInt::from_u32(self as u32), b"");
     }
@@ -138,30 +138,32 @@ impl End {
 
 /// Counts refusals, and logs them so that nobody can fill the log.
 #[derive(Debug, Default)]
-pub(super) struct Complaints {
-    counts: [AtomicU64; Refusal::ALL.len()],
-    logged: Mutex<BTreeMap<(IpAddr, Refusal), Instant>>,
+pub(super) struct RefusalLog {
+    counts: [AtomicU64; ConnectionRefusal::ALL.len()],
+    logged: Mutex<BTreeMap<(IpAddr, ConnectionRefusal), Instant>>,
 }
 
-impl Complaints {
-    pub(super) fn note(&self, refusal: Refusal, from: SocketAddr, about: &str) {
+impl RefusalLog {
+    pub(super) fn note(&self, refusal: ConnectionRefusal, from: SocketAddr, about: &str) {
         if let Some(count) = self.counts.get(usize::from(refusal as u8 - 1)) {
             count.fetch_add(1, Ordering::Relaxed);
         }
         // Happens whenever two nodes start together, and is nobody's fault.
-        if refusal != Refusal::Simultaneous && self.may_log((from.ip().to_canonical(), refusal), Instant::now()) {
+        if refusal != ConnectionRefusal::Simultaneous
+            && self.may_log((from.ip().to_canonical(), refusal), Instant::now())
+        {
             tracing::warn!(%from, about, "cluster connection refused: the peer {refusal}");
         }
     }
 
-    pub(super) fn counts(&self) -> BTreeMap<Refusal, u64> {
-        Refusal::ALL.into_iter().zip(self.counts.iter().map(|count| count.load(Ordering::Relaxed))).collect()
+    pub(super) fn counts(&self) -> BTreeMap<ConnectionRefusal, u64> {
+        ConnectionRefusal::ALL.into_iter().zip(self.counts.iter().map(|count| count.load(Ordering::Relaxed))).collect()
     }
 
-    fn may_log(&self, from: (IpAddr, Refusal), now: Instant) -> bool {
+    fn may_log(&self, from: (IpAddr, ConnectionRefusal), now: Instant) -> bool {
         let mut logged = self.logged.lock();
         logged.retain(|_, at| now.duration_since(*at) < LOG_EVERY);
-        let is_new = !logged.contains_key(&from) && logged.len() < COMPLAINTS_MAX;
+        let is_new = !logged.contains_key(&from) && logged.len() < REFUSALS_LOGGED_MAX;
         if is_new {
             logged.insert(from, now);
         }
@@ -177,25 +179,25 @@ mod tests {
 
     #[test]
     fn each_address_is_logged_once_a_minute_and_not_too_many_are() {
-        let complaints = Complaints::default();
+        let refusal_log = RefusalLog::default();
         let start = Instant::now();
-        let address = |n: u32| (IpAddr::from(n.to_be_bytes()), Refusal::Certificate);
-        assert!(complaints.may_log(address(1), start));
-        assert!(!complaints.may_log(address(1), start + Duration::from_secs(59)));
-        assert!(complaints.may_log(address(1), start + Duration::from_secs(61)));
-        let logged = (0..10_000).filter(|n| complaints.may_log(address(1000 + n), start + LOG_EVERY)).count();
-        assert_eq!(logged, COMPLAINTS_MAX - 1);
+        let address = |n: u32| (IpAddr::from(n.to_be_bytes()), ConnectionRefusal::Certificate);
+        assert!(refusal_log.may_log(address(1), start));
+        assert!(!refusal_log.may_log(address(1), start + Duration::from_secs(59)));
+        assert!(refusal_log.may_log(address(1), start + Duration::from_secs(61)));
+        let logged = (0..10_000).filter(|n| refusal_log.may_log(address(1000 + n), start + LOG_EVERY)).count();
+        assert_eq!(logged, REFUSALS_LOGGED_MAX - 1);
     }
 
     #[test]
     fn every_refusal_is_counted_in_its_own_place() {
-        let complaints = Complaints::default();
-        for (times, refusal) in Refusal::ALL.into_iter().enumerate() {
+        let refusal_log = RefusalLog::default();
+        for (times, refusal) in ConnectionRefusal::ALL.into_iter().enumerate() {
             for _ in 0..times {
-                complaints.note(refusal, SocketAddr::from(([127, 0, 0, 1], 1)), "a test");
+                refusal_log.note(refusal, SocketAddr::from(([127, 0, 0, 1], 1)), "a test");
             }
         }
-        let expected: Vec<u64> = (0..Refusal::ALL.len() as u64).collect();
-        assert_eq!(complaints.counts().into_values().collect::<Vec<_>>(), expected);
+        let expected: Vec<u64> = (0..ConnectionRefusal::ALL.len() as u64).collect();
+        assert_eq!(refusal_log.counts().into_values().collect::<Vec<_>>(), expected);
     }
 }

@@ -9,9 +9,9 @@ use quinn::Connection;
 use weft_proto::wire::entry::NodeId;
 
 use super::Mesh;
-use super::refusal::Refusal;
+use super::refusal::ConnectionRefusal;
 use super::sockets::canonical;
-use super::table::Link;
+use super::table::PeerLink;
 
 /// A peer and the connection to it.
 #[derive(Clone, Debug)]
@@ -67,7 +67,7 @@ pub struct MeshCounts {
 
 /// The same while it is counted.
 #[derive(Debug, Default)]
-pub(super) struct Counts {
+pub(super) struct MeshCounters {
     pub(super) links: AtomicU64,
     pub(super) signals_dropped: AtomicU64,
     pub(super) signals_unknown: AtomicU64,
@@ -79,7 +79,7 @@ impl Mesh {
     /// All peers, as they are now.
     pub fn peers(&self) -> Vec<PeerStatus> {
         let (table, since) = (self.0.table.lock(), self.0.since.lock());
-        let status = |link: &Link<Connection>| {
+        let status = |link: &PeerLink<Connection>| {
             let stats = link.connection.stats();
             LinkStatus {
                 incarnation: link.incarnation,
@@ -102,13 +102,13 @@ impl Mesh {
     }
 
     /// How often somebody was refused, by reason, since the start.
-    pub fn refusals(&self) -> BTreeMap<Refusal, u64> {
-        self.0.complaints.counts()
+    pub fn refusals(&self) -> BTreeMap<ConnectionRefusal, u64> {
+        self.0.refusal_log.counts()
     }
 
     /// What happened that nobody was told of, since the start.
     pub fn counts(&self) -> MeshCounts {
-        let Counts { links, signals_dropped, signals_unknown, calls_busy, calls_unknown } = &self.0.counts;
+        let MeshCounters { links, signals_dropped, signals_unknown, calls_busy, calls_unknown } = &self.0.counts;
         let read = |count: &AtomicU64| count.load(Ordering::Relaxed);
         MeshCounts {
             links: read(links),

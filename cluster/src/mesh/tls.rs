@@ -18,7 +18,7 @@ use rustls::{
 };
 use weft_proto::wire::entry::NodeId;
 
-use crate::identity::{Current, is_pinned, node_of, server_name};
+use crate::identity::{TlsIdentity, is_pinned, node_of, server_name};
 
 /// The ALPN names (RFC 7301) of the versions of the control connection that this node speaks, the best first. TLS takes the
 /// first that both know.
@@ -30,7 +30,7 @@ pub const LIFELINE_PROTOCOL: &str = "weft-lifeline/1";
 
 /// Whether a server lets clients in that show no certificate. One that is shown must be good in any case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Clients {
+pub enum ClientAuth {
     /// No.
     Certified,
     /// Yes: what they may do depends on the protocol.
@@ -39,7 +39,7 @@ pub enum Clients {
 
 /// How a client knows the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Servers {
+pub enum ServerAuth {
     /// It is the node that was dialed.
     Dialed,
     /// It is any node of the cluster.
@@ -47,8 +47,8 @@ pub enum Servers {
 }
 
 /// A server's configuration for TLS over TCP.
-pub fn server(identity: &Current, clients: Clients, protocols: &[&str]) -> Result<ServerConfig, Error> {
-    let verifier = MemberClients { identity: identity.clone(), clients };
+pub fn server(identity: &TlsIdentity, clients: ClientAuth, protocols: &[&str]) -> Result<ServerConfig, Error> {
+    let verifier = MemberClientVerifier { identity: identity.clone(), clients };
     let config = ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&rustls::version::TLS13])?;
     let mut config = config.with_client_cert_verifier(Arc::new(verifier)).with_cert_resolver(identity.as_server());
     config.alpn_protocols = names(protocols);
@@ -58,8 +58,8 @@ pub fn server(identity: &Current, clients: Clients, protocols: &[&str]) -> Resul
 }
 
 /// A client's configuration for TLS over TCP.
-pub fn client(identity: &Current, servers: Servers, protocols: &[&str]) -> Result<ClientConfig, Error> {
-    let verifier = Arc::new(MemberServers { identity: identity.clone(), servers });
+pub fn client(identity: &TlsIdentity, servers: ServerAuth, protocols: &[&str]) -> Result<ClientConfig, Error> {
+    let verifier = Arc::new(MemberServerVerifier { identity: identity.clone(), servers });
     let config = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&rustls::version::TLS13])?;
     let config = config.dangerous().with_custom_certificate_verifier(verifier);
     let config = config.with_client_cert_resolver(identity.as_client());
@@ -69,7 +69,7 @@ pub fn client(identity: &Current, servers: Servers, protocols: &[&str]) -> Resul
 /// The configuration of a client that has no certificate yet, and knows the cluster by the hash of its authority's.
 pub fn newcomer(authority: [u8; 32]) -> Result<ClientConfig, Error> {
     let config = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&rustls::version::TLS13])?;
-    let config = config.dangerous().with_custom_certificate_verifier(Arc::new(Pinned(authority)));
+    let config = config.dangerous().with_custom_certificate_verifier(Arc::new(PinnedCaVerifier(authority)));
     Ok(finished(config.with_no_client_auth(), &[JOIN_PROTOCOL]))
 }
 
@@ -140,14 +140,14 @@ macro_rules! signatures {
 
 /// Takes the clients that have certificates of whom the node trusts at the moment of the handshake.
 #[derive(Debug)]
-struct MemberClients {
-    identity: Current,
-    clients: Clients,
+struct MemberClientVerifier {
+    identity: TlsIdentity,
+    clients: ClientAuth,
 }
 
-impl ClientCertVerifier for MemberClients {
+impl ClientCertVerifier for MemberClientVerifier {
     fn client_auth_mandatory(&self) -> bool {
-        self.clients == Clients::Certified
+        self.clients == ClientAuth::Certified
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
@@ -169,12 +169,12 @@ impl ClientCertVerifier for MemberClients {
 
 /// The same for those who are dialed.
 #[derive(Debug)]
-struct MemberServers {
-    identity: Current,
-    servers: Servers,
+struct MemberServerVerifier {
+    identity: TlsIdentity,
+    servers: ServerAuth,
 }
 
-impl ServerCertVerifier for MemberServers {
+impl ServerCertVerifier for MemberServerVerifier {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,
@@ -185,8 +185,10 @@ impl ServerCertVerifier for MemberServers {
     ) -> Result<ServerCertVerified, Error> {
         let judges = self.identity.judges();
         match self.servers {
-            Servers::Dialed => judges.servers.verify_server_cert(certificate, others, dialed, ocsp, now),
-            Servers::Any => judges.servers.verify_server_cert(certificate, others, &own_name(certificate)?, ocsp, now),
+            ServerAuth::Dialed => judges.servers.verify_server_cert(certificate, others, dialed, ocsp, now),
+            ServerAuth::Any => {
+                judges.servers.verify_server_cert(certificate, others, &own_name(certificate)?, ocsp, now)
+            }
         }
     }
 
@@ -195,9 +197,9 @@ impl ServerCertVerifier for MemberServers {
 
 /// Takes any node whose chain ends at the authority with this hash, which the node sends along.
 #[derive(Debug)]
-struct Pinned([u8; 32]);
+struct PinnedCaVerifier([u8; 32]);
 
-impl ServerCertVerifier for Pinned {
+impl ServerCertVerifier for PinnedCaVerifier {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,

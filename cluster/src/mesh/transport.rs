@@ -6,7 +6,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
-use weft_proto::wire::control::{Request, Response, Signal};
+use weft_proto::wire::control::{ControlRequest, ControlResponse, Signal};
 use weft_proto::wire::entry::NodeId;
 
 /// Sends to the other nodes.
@@ -15,9 +15,9 @@ pub trait Transport: Clone + Send + Sync + 'static {
     fn call(
         &self,
         to: NodeId,
-        request: Request,
+        request: ControlRequest,
         within: Duration,
-    ) -> impl Future<Output = Result<Response, CallError>> + Send;
+    ) -> impl Future<Output = Result<ControlResponse, CallError>> + Send;
 
     /// Sends a signal: it may be lost, and this never waits.
     fn signal(&self, to: NodeId, signal: Signal);
@@ -69,9 +69,9 @@ pub enum Incoming {
         /// Whose.
         from: NodeId,
         /// What is asked.
-        request: Request,
+        request: ControlRequest,
         /// Where the answer goes.
-        reply: oneshot::Sender<Response>,
+        reply: oneshot::Sender<ControlResponse>,
     },
     /// A signal.
     Signal {
@@ -91,10 +91,10 @@ pub enum Incoming {
 
 /// The transport of a node that is alone.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Nobody;
+pub struct NullTransport;
 
-impl Transport for Nobody {
-    async fn call(&self, _: NodeId, _: Request, _: Duration) -> Result<Response, CallError> {
+impl Transport for NullTransport {
+    async fn call(&self, _: NodeId, _: ControlRequest, _: Duration) -> Result<ControlResponse, CallError> {
         Err(CallError::Unreachable)
     }
 

@@ -3,36 +3,36 @@
 use std::collections::BTreeMap;
 
 use bincode::{Decode, Encode};
-use weft_proto::wire::entry::{Answer, ClaimId, NodeId, Refusal};
+use weft_proto::wire::entry::{ClaimId, EntryRefusal, EntryResponse, NodeId};
 
 use crate::limits::CLAIMS_REMEMBERED;
 
 /// What became of claims: the answers of each node's present process.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(super) struct Claims {
-    by_node: BTreeMap<NodeId, Decided>,
+    by_node: BTreeMap<NodeId, DecidedClaims>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-struct Decided {
+struct DecidedClaims {
     incarnation: u64,
-    answers: BTreeMap<u64, Answer>,
+    answers: BTreeMap<u64, EntryResponse>,
     /// Numbers up to this one have been forgotten.
     forgotten: Option<u64>,
 }
 
 impl Claims {
-    /// What was answered, or [`Refusal::Expired`] where that is no longer known; `None` for a claim that is new.
-    pub(super) fn decided(&self, id: ClaimId) -> Option<Answer> {
+    /// What was answered, or [`EntryRefusal::Expired`] where that is no longer known; `None` for a claim that is new.
+    pub(super) fn decided(&self, id: ClaimId) -> Option<EntryResponse> {
         let decided = self.by_node.get(&id.node).filter(|decided| decided.incarnation == id.incarnation)?;
         let known = decided.answers.get(&id.number).copied();
         let forgotten = decided.forgotten.is_some_and(|forgotten| id.number <= forgotten);
-        known.or(forgotten.then_some(Answer::Refused(Refusal::Expired)))
+        known.or(forgotten.then_some(EntryResponse::Refused(EntryRefusal::Expired)))
     }
 
     /// Keeps an answer. Refusals are kept as well: a claim that was refused is not granted later under the same id.
-    pub(super) fn decide(&mut self, id: ClaimId, answer: Answer) {
-        let fresh = || Decided { incarnation: id.incarnation, answers: BTreeMap::new(), forgotten: None };
+    pub(super) fn decide(&mut self, id: ClaimId, answer: EntryResponse) {
+        let fresh = || DecidedClaims { incarnation: id.incarnation, answers: BTreeMap::new(), forgotten: None };
         let decided = self.by_node.entry(id.node).or_insert_with(fresh);
         if decided.incarnation != id.incarnation {
             *decided = fresh();

@@ -15,7 +15,7 @@ impl Fence {
     pub fn admit(&mut self, path: &PathName, epoch: Epoch) -> bool {
         let highest = self.highest.entry(path.clone()).or_insert(epoch);
         *highest = (*highest).max(epoch);
-        epoch == *highest || crate::sabotage::NO_FENCING.is_on()
+        epoch == *highest || crate::failpoints::NO_FENCING.is_on()
     }
 
     /// A path is not carried any more.

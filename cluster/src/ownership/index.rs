@@ -6,26 +6,26 @@ use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::id::PathName;
 use weft_proto::wire::entry::NodeId;
 
-use super::Ownership;
+use super::PathRecord;
 
 /// Paths by what they are to whom.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Index {
+pub(super) struct PathIndex {
     owned: BTreeMap<NodeId, BTreeSet<PathName>>,
     awaited: BTreeMap<NodeId, BTreeSet<PathName>>,
     idle: BTreeSet<PathName>,
 }
 
-impl Index {
+impl PathIndex {
     /// Of all paths.
-    pub(super) fn of<'a>(paths: impl IntoIterator<Item = (&'a PathName, &'a Ownership)>) -> Self {
+    pub(super) fn of<'a>(paths: impl IntoIterator<Item = (&'a PathName, &'a PathRecord)>) -> Self {
         let mut index = Self::default();
         paths.into_iter().for_each(|(path, ownership)| index.add(path, ownership));
         index
     }
 
     /// A path is so from now on.
-    pub(super) fn add(&mut self, path: &PathName, ownership: &Ownership) {
+    pub(super) fn add(&mut self, path: &PathName, ownership: &PathRecord) {
         match ownership.owner_node() {
             Some(node) => drop(self.owned.entry(node).or_default().insert(path.clone())),
             None => drop(self.idle.insert(path.clone())),
@@ -36,7 +36,7 @@ impl Index {
     }
 
     /// A path is not so any more.
-    pub(super) fn remove(&mut self, path: &PathName, ownership: &Ownership) {
+    pub(super) fn remove(&mut self, path: &PathName, ownership: &PathRecord) {
         match ownership.owner_node() {
             Some(node) => take(&mut self.owned, node, path),
             None => drop(self.idle.remove(path)),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bincode::{Decode, Encode};
-use weft_proto::wire::entry::{Answer, MemberFacts, NodeId, Refusal};
+use weft_proto::wire::entry::{EntryRefusal, EntryResponse, MemberInfo, NodeId};
 
 use crate::limits::MEMBERS_MAX;
 
@@ -22,9 +22,9 @@ pub enum MemberState {
 
 /// A node of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Member {
+pub struct MemberRecord {
     /// What it says of itself.
-    pub facts: MemberFacts,
+    pub facts: MemberInfo,
     /// Counts its starts; 0 before the first.
     pub incarnation: u64,
     /// How it is.
@@ -34,12 +34,12 @@ pub struct Member {
 /// All nodes of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Members {
-    members: BTreeMap<NodeId, Member>,
+    members: BTreeMap<NodeId, MemberRecord>,
     /// Ids of nodes that were removed: they never come back.
     removed: BTreeSet<NodeId>,
 }
 
-impl Member {
+impl MemberRecord {
     /// Whether it may own paths that it does not own yet.
     pub fn is_serving(&self) -> bool {
         self.state == MemberState::Up && !self.facts.witness
@@ -49,16 +49,16 @@ impl Member {
 impl Members {
     /// Whether a node may own paths that it does not own yet.
     pub fn is_serving(&self, node: NodeId) -> bool {
-        self.get(node).is_some_and(Member::is_serving)
+        self.get(node).is_some_and(MemberRecord::is_serving)
     }
 
     /// A member.
-    pub fn get(&self, node: NodeId) -> Option<&Member> {
+    pub fn get(&self, node: NodeId) -> Option<&MemberRecord> {
         self.members.get(&node)
     }
 
     /// All, by id.
-    pub fn iter(&self) -> impl ExactSizeIterator<Item = (NodeId, &Member)> + Clone {
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = (NodeId, &MemberRecord)> + Clone {
         self.members.iter().map(|(id, member)| (*id, member))
     }
 
@@ -77,77 +77,77 @@ impl Members {
         self.members.values().map(|member| member.facts.level).min()
     }
 
-    pub(super) fn join(&mut self, node: NodeId, facts: &MemberFacts) -> Answer {
+    pub(super) fn join(&mut self, node: NodeId, facts: &MemberInfo) -> EntryResponse {
         if self.members.contains_key(&node) || self.removed.contains(&node) {
-            return Answer::Refused(Refusal::IdUsed);
+            return EntryResponse::Refused(EntryRefusal::IdUsed);
         }
         if self.members.len() >= MEMBERS_MAX {
-            return Answer::Refused(Refusal::TooMany);
+            return EntryResponse::Refused(EntryRefusal::TooMany);
         }
-        let member = Member { facts: facts.clone(), incarnation: 0, state: MemberState::Joined };
+        let member = MemberRecord { facts: facts.clone(), incarnation: 0, state: MemberState::Joined };
         self.members.insert(node, member);
-        Answer::Done
+        EntryResponse::Done
     }
 
-    pub(super) fn remove(&mut self, node: NodeId) -> Answer {
+    pub(super) fn remove(&mut self, node: NodeId) -> EntryResponse {
         if self.members.remove(&node).is_none() {
-            return Answer::Refused(Refusal::NotAMember);
+            return EntryResponse::Refused(EntryRefusal::NotAMember);
         }
         self.removed.insert(node);
-        Answer::Done
+        EntryResponse::Done
     }
 
     // Joined | Up | Draining | Down => Up
-    pub(super) fn up(&mut self, node: NodeId, incarnation: u64, facts: &MemberFacts) -> Answer {
-        let Some(member) = self.members.get_mut(&node) else { return Answer::Refused(Refusal::NotAMember) };
+    pub(super) fn up(&mut self, node: NodeId, incarnation: u64, facts: &MemberInfo) -> EntryResponse {
+        let Some(member) = self.members.get_mut(&node) else { return EntryResponse::Refused(EntryRefusal::NotAMember) };
         if incarnation <= member.incarnation {
-            return Answer::Refused(Refusal::OtherIncarnation);
+            return EntryResponse::Refused(EntryRefusal::OtherIncarnation);
         }
-        *member = Member { facts: facts.clone(), incarnation, state: MemberState::Up };
-        Answer::Done
+        *member = MemberRecord { facts: facts.clone(), incarnation, state: MemberState::Up };
+        EntryResponse::Done
     }
 
     // Up | Draining => Down
-    pub(super) fn down(&mut self, node: NodeId, incarnation: u64) -> Answer {
-        let broken = crate::sabotage::NO_INCARNATION_CHECK.is_on().then(|| self.get(node)).flatten();
+    pub(super) fn down(&mut self, node: NodeId, incarnation: u64) -> EntryResponse {
+        let broken = crate::failpoints::NO_INCARNATION_CHECK.is_on().then(|| self.get(node)).flatten();
         let incarnation = broken.map_or(incarnation, |member| member.incarnation);
         match self.started(node, incarnation) {
             Ok(member) => {
                 member.state = MemberState::Down;
-                Answer::Done
+                EntryResponse::Done
             }
-            Err(refusal) => Answer::Refused(refusal),
+            Err(refusal) => EntryResponse::Refused(refusal),
         }
     }
 
     // Up <=> Draining
-    pub(super) fn drain(&mut self, node: NodeId, incarnation: u64, drained: bool) -> Answer {
+    pub(super) fn drain(&mut self, node: NodeId, incarnation: u64, drained: bool) -> EntryResponse {
         match self.started(node, incarnation) {
             Ok(member) => {
                 member.state = if drained { MemberState::Draining } else { MemberState::Up };
-                Answer::Done
+                EntryResponse::Done
             }
-            Err(refusal) => Answer::Refused(refusal),
+            Err(refusal) => EntryResponse::Refused(refusal),
         }
     }
 
     /// Whether this process of the node may own what it does not own yet.
-    pub(super) fn check_serving(&self, node: NodeId, incarnation: u64) -> Result<(), Refusal> {
-        let member = self.members.get(&node).ok_or(Refusal::NotAMember)?;
+    pub(super) fn check_serving(&self, node: NodeId, incarnation: u64) -> Result<(), EntryRefusal> {
+        let member = self.members.get(&node).ok_or(EntryRefusal::NotAMember)?;
         if member.incarnation != incarnation {
-            return Err(Refusal::OtherIncarnation);
+            return Err(EntryRefusal::OtherIncarnation);
         }
-        if member.is_serving() { Ok(()) } else { Err(Refusal::NotServing) }
+        if member.is_serving() { Ok(()) } else { Err(EntryRefusal::NotServing) }
     }
 
-    fn started(&mut self, node: NodeId, incarnation: u64) -> Result<&mut Member, Refusal> {
-        let member = self.members.get_mut(&node).ok_or(Refusal::NotAMember)?;
+    fn started(&mut self, node: NodeId, incarnation: u64) -> Result<&mut MemberRecord, EntryRefusal> {
+        let member = self.members.get_mut(&node).ok_or(EntryRefusal::NotAMember)?;
         if member.incarnation != incarnation {
-            return Err(Refusal::OtherIncarnation);
+            return Err(EntryRefusal::OtherIncarnation);
         }
         match member.state {
             MemberState::Up | MemberState::Draining => Ok(member),
-            MemberState::Joined | MemberState::Down => Err(Refusal::NotServing),
+            MemberState::Joined | MemberState::Down => Err(EntryRefusal::NotServing),
         }
     }
 }

@@ -8,9 +8,9 @@ use bincode::error::{DecodeError, EncodeError};
 use bincode::{Decode, Encode};
 use weft_proto::id::{Epoch, PathName};
 
-use weft_proto::wire::entry::{ClaimId, Kind, NodeId, Refusal};
+use weft_proto::wire::entry::{ClaimId, EntryRefusal, NodeId, PublisherKind};
 
-use super::index::Index;
+use super::index::PathIndex;
 use crate::limits::{PATHS_MAX, STANDBYS_MAX};
 
 /// A node that owns a path.
@@ -19,7 +19,7 @@ pub struct Owner {
     /// The claim that was granted, with the node and its incarnation.
     pub claim: ClaimId,
     /// What feeds the path there.
-    pub kind: Kind,
+    pub kind: PublisherKind,
 }
 
 /// A publisher that waits for its turn.
@@ -33,7 +33,7 @@ pub struct Standby {
 
 /// What is agreed about one path.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Ownership {
+pub struct PathRecord {
     /// The epoch of the last change of owner.
     pub epoch: Epoch,
     /// Who owns it; `None` while nobody does and its birth is remembered.
@@ -47,8 +47,8 @@ pub struct Ownership {
 /// All paths that are known.
 #[derive(Clone, Debug, Default)]
 pub struct Paths {
-    paths: BTreeMap<PathName, Ownership>,
-    index: Index,
+    paths: BTreeMap<PathName, PathRecord>,
+    index: PathIndex,
     /// What the last entry has changed.
     changed: Vec<PathName>,
 }
@@ -71,14 +71,14 @@ impl Encode for Paths {
 impl<Context> Decode<Context> for Paths {
     fn decode<D: Decoder<Context = Context>>(decoder: &mut D) -> Result<Self, DecodeError> {
         let paths = BTreeMap::decode(decoder)?;
-        let index = Index::of(&paths);
+        let index = PathIndex::of(&paths);
         Ok(Self { paths, index, changed: Vec::new() })
     }
 }
 
 bincode::impl_borrow_decode!(Paths);
 
-impl Ownership {
+impl PathRecord {
     /// The node that owns it.
     pub fn owner_node(&self) -> Option<NodeId> {
         self.owner.map(|owner| owner.claim.node)
@@ -87,17 +87,17 @@ impl Ownership {
 
 impl Paths {
     /// A path.
-    pub fn get(&self, path: &PathName) -> Option<&Ownership> {
+    pub fn get(&self, path: &PathName) -> Option<&PathRecord> {
         self.paths.get(path)
     }
 
     /// All, by name.
-    pub fn iter(&self) -> impl ExactSizeIterator<Item = (&PathName, &Ownership)> {
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = (&PathName, &PathRecord)> {
         self.paths.iter()
     }
 
     /// Those of a node, by name.
-    pub fn owned_by(&self, node: NodeId) -> impl Iterator<Item = (&PathName, &Ownership)> {
+    pub fn owned_by(&self, node: NodeId) -> impl Iterator<Item = (&PathName, &PathRecord)> {
         self.index.owned_by(node).filter_map(|path| self.paths.get_key_value(path))
     }
 
@@ -118,7 +118,7 @@ impl Paths {
     }
 
     /// Those that nobody owns, by name.
-    pub fn idle(&self) -> impl Iterator<Item = (&PathName, &Ownership)> {
+    pub fn idle(&self) -> impl Iterator<Item = (&PathName, &PathRecord)> {
         self.index.idle().filter_map(|path| self.paths.get_key_value(path))
     }
 
@@ -133,7 +133,7 @@ impl Paths {
     }
 
     /// Changes a path that is known; the index with it.
-    fn edit<R>(&mut self, path: &PathName, change: impl FnOnce(&mut Ownership) -> R) -> Option<R> {
+    fn edit<R>(&mut self, path: &PathName, change: impl FnOnce(&mut PathRecord) -> R) -> Option<R> {
         let Self { paths, index, changed } = self;
         let ownership = paths.get_mut(path)?;
         index.remove(path, ownership);
@@ -144,12 +144,18 @@ impl Paths {
     }
 
     /// Gives a path to a claimant. Whoever owned it does no longer.
-    pub(super) fn own(&mut self, path: &PathName, owner: Owner, epoch: Epoch, now_micros: i64) -> Result<(), Refusal> {
+    pub(super) fn own(
+        &mut self,
+        path: &PathName,
+        owner: Owner,
+        epoch: Epoch,
+        now_micros: i64,
+    ) -> Result<(), EntryRefusal> {
         if !self.paths.contains_key(path) {
             if self.paths.len() >= PATHS_MAX {
-                return Err(Refusal::TooMany);
+                return Err(EntryRefusal::TooMany);
             }
-            let fresh = Ownership { epoch, owner: None, born_micros: now_micros, standbys: Vec::new() };
+            let fresh = PathRecord { epoch, owner: None, born_micros: now_micros, standbys: Vec::new() };
             self.index.add(path, &fresh);
             self.paths.insert(path.clone(), fresh);
         }
@@ -163,21 +169,21 @@ impl Paths {
     }
 
     /// The path, if it has this epoch.
-    pub(super) fn at(&self, path: &PathName, epoch: Epoch) -> Result<&Ownership, Refusal> {
-        self.paths.get(path).filter(|ownership| ownership.epoch == epoch).ok_or(Refusal::OtherEpoch)
+    pub(super) fn at(&self, path: &PathName, epoch: Epoch) -> Result<&PathRecord, EntryRefusal> {
+        self.paths.get(path).filter(|ownership| ownership.epoch == epoch).ok_or(EntryRefusal::OtherEpoch)
     }
 
     /// Nobody owns the path any more.
-    pub(super) fn release(&mut self, path: &PathName, epoch: Epoch) -> Result<(), Refusal> {
+    pub(super) fn release(&mut self, path: &PathName, epoch: Epoch) -> Result<(), EntryRefusal> {
         self.at(path, epoch)?;
         self.edit(path, |ownership| ownership.owner = None);
         Ok(())
     }
 
     /// Forgets a path that nobody owns.
-    pub(super) fn forget(&mut self, path: &PathName, epoch: Epoch) -> Result<(), Refusal> {
+    pub(super) fn forget(&mut self, path: &PathName, epoch: Epoch) -> Result<(), EntryRefusal> {
         if self.at(path, epoch)?.owner.is_some() {
-            return Err(Refusal::OtherEpoch);
+            return Err(EntryRefusal::OtherEpoch);
         }
         if let Some(ownership) = self.paths.remove(path) {
             self.index.remove(path, &ownership);
@@ -198,15 +204,15 @@ impl Paths {
     }
 
     /// Lets somebody wait; a second claim of the same node replaces its first.
-    pub(super) fn add_standby(&mut self, path: &PathName, standby: Standby) -> Result<(), Refusal> {
-        let ownership = self.paths.get(path).ok_or(Refusal::OtherEpoch)?;
-        let Some(owner) = ownership.owner_node() else { return Err(Refusal::OtherEpoch) };
+    pub(super) fn add_standby(&mut self, path: &PathName, standby: Standby) -> Result<(), EntryRefusal> {
+        let ownership = self.paths.get(path).ok_or(EntryRefusal::OtherEpoch)?;
+        let Some(owner) = ownership.owner_node() else { return Err(EntryRefusal::OtherEpoch) };
         if owner == standby.claim.node {
-            return Err(Refusal::Owned(owner));
+            return Err(EntryRefusal::Owned(owner));
         }
         let others = ownership.standbys.iter().filter(|known| known.claim.node != standby.claim.node);
         if others.count() >= STANDBYS_MAX {
-            return Err(Refusal::TooMany);
+            return Err(EntryRefusal::TooMany);
         }
         self.edit(path, |ownership| {
             ownership.standbys.retain(|known| known.claim.node != standby.claim.node);
@@ -216,10 +222,10 @@ impl Paths {
         Ok(())
     }
 
-    pub(super) fn remove_standby(&mut self, path: &PathName, id: ClaimId) -> Result<(), Refusal> {
-        let ownership = self.paths.get(path).ok_or(Refusal::OtherEpoch)?;
+    pub(super) fn remove_standby(&mut self, path: &PathName, id: ClaimId) -> Result<(), EntryRefusal> {
+        let ownership = self.paths.get(path).ok_or(EntryRefusal::OtherEpoch)?;
         if ownership.standbys.iter().all(|standby| standby.claim != id) {
-            return Err(Refusal::OtherEpoch);
+            return Err(EntryRefusal::OtherEpoch);
         }
         self.edit(path, |ownership| ownership.standbys.retain(|standby| standby.claim != id));
         Ok(())
@@ -228,6 +234,6 @@ impl Paths {
     /// Whether what is found by the index is what is found by going through all.
     #[cfg(test)]
     pub(super) fn is_indexed(&self) -> bool {
-        self.index == Index::of(&self.paths)
+        self.index == PathIndex::of(&self.paths)
     }
 }

@@ -4,7 +4,10 @@ use std::collections::VecDeque;
 
 use bincode::{Decode, Encode};
 use weft_proto::id::{Epoch, PathName};
-use weft_proto::wire::entry::{Answer, ClaimId, Entry, Invitation, Kind, MemberFacts, Move, NodeId, Refusal, SealKey};
+use weft_proto::wire::entry::{
+    ClaimId, Entry, EntryRefusal, EntryResponse, MemberInfo, NodeId, PathMove, PresentedToken, PublisherKind,
+    TokenSigningKey,
+};
 
 use super::claims::Claims;
 use super::members::{MemberState, Members};
@@ -23,7 +26,7 @@ pub struct State {
     tokens: Tokens,
     /// Configurations with their revisions, the newest last.
     revisions: VecDeque<(u64, String)>,
-    seal: Option<SealKey>,
+    signing_key: Option<TokenSigningKey>,
 }
 
 impl State {
@@ -58,8 +61,8 @@ impl State {
     }
 
     /// Signs what any node gives to clients and any other checks; `None` before it is agreed.
-    pub const fn seal(&self) -> Option<SealKey> {
-        self.seal
+    pub const fn signing_key(&self) -> Option<TokenSigningKey> {
+        self.signing_key
     }
 
     /// The epoch that an entry at this index of the log gives.
@@ -69,12 +72,12 @@ impl State {
 
     /// The same, without secrets: tokens that could let somebody in, the key that signs.
     pub fn without_secrets(&self) -> Self {
-        Self { tokens: Tokens::default(), seal: None, ..self.clone() }
+        Self { tokens: Tokens::default(), signing_key: None, ..self.clone() }
     }
 
     /// The same, as if this node had been left alone: all others are removed, and nobody owns anything. Epochs are above
     /// `base` and above all that were given.
-    pub fn alone(&self, node: NodeId, facts: &MemberFacts, base: u64) -> Self {
+    pub fn alone(&self, node: NodeId, facts: &MemberInfo, base: u64) -> Self {
         let highest = self.paths.iter().map(|(_, ownership)| ownership.epoch.0).max().unwrap_or(0);
         let mut state = self.without_secrets();
         state.base = state.base.max(base).max(highest + 1);
@@ -83,7 +86,7 @@ impl State {
             let answer = state.members.remove(gone);
             state.lose(gone, answer);
         }
-        state.lose(node, Answer::Done);
+        state.lose(node, EntryResponse::Done);
         if state.members.get(node).is_none() {
             // A restored node is new: its id was drawn for this.
             state.members.join(node, facts);
@@ -92,12 +95,12 @@ impl State {
     }
 
     /// Applies the entry at `index`, which is higher than all before. Never fails: what cannot be done changes nothing.
-    pub fn apply(&mut self, index: u64, entry: &Entry) -> Answer {
+    pub fn apply(&mut self, index: u64, entry: &Entry) -> EntryResponse {
         self.paths.begin();
         match entry {
             Entry::RaiseBase { base } => {
                 self.base = self.base.max(*base);
-                Answer::Done
+                EntryResponse::Done
             }
             Entry::RaiseLevel { level } => self.raise_level(*level),
             Entry::Join { node, facts, token } => self.join(*node, facts, *token),
@@ -105,7 +108,7 @@ impl State {
                 let answer = self.members.remove(*node);
                 self.lose(*node, answer)
             }
-            Entry::NodeUp { facts, .. } if facts.level < self.level => Answer::Refused(Refusal::TooOld),
+            Entry::NodeUp { facts, .. } if facts.level < self.level => EntryResponse::Refused(EntryRefusal::TooOld),
             Entry::NodeUp { node, incarnation, facts } => {
                 let answer = self.members.up(*node, *incarnation, facts);
                 self.lose(*node, answer)
@@ -123,13 +126,13 @@ impl State {
             Entry::AddToken { hash, expires_micros } => self.tokens.add(*hash, *expires_micros),
             Entry::Configure { expected, document } => self.configure(index, *expected, document),
             Entry::Seal { key } => {
-                self.seal.get_or_insert(*key);
-                Answer::Done
+                self.signing_key.get_or_insert(*key);
+                EntryResponse::Done
             }
             #[cfg(debug_assertions)]
             Entry::NextLevel(entry) => {
                 tracing::info!(term = entry.term, "an entry of the next level was agreed on");
-                Answer::Done
+                EntryResponse::Done
             }
         }
     }
@@ -145,19 +148,19 @@ impl State {
     }
 
     /// What this claim comes to, now and whenever it is proposed again.
-    fn once(&mut self, id: ClaimId, decide: impl FnOnce(&mut Self) -> Result<Epoch, Refusal>) -> Answer {
+    fn once(&mut self, id: ClaimId, decide: impl FnOnce(&mut Self) -> Result<Epoch, EntryRefusal>) -> EntryResponse {
         // A process that is gone asks for nothing, and must not be remembered in place of the present one.
         match self.members.get(id.node) {
-            None => return Answer::Refused(Refusal::NotAMember),
+            None => return EntryResponse::Refused(EntryRefusal::NotAMember),
             Some(member) if member.incarnation != id.incarnation => {
-                return Answer::Refused(Refusal::OtherIncarnation);
+                return EntryResponse::Refused(EntryRefusal::OtherIncarnation);
             }
             Some(_) => {}
         }
         if let Some(answer) = self.claims.decided(id) {
             return answer;
         }
-        let answer = decide(self).map_or_else(Answer::Refused, Answer::Owned);
+        let answer = decide(self).map_or_else(EntryResponse::Refused, EntryResponse::Owned);
         self.claims.decide(id, answer);
         answer
     }
@@ -167,46 +170,46 @@ impl State {
         index: u64,
         id: ClaimId,
         path: &PathName,
-        kind: Kind,
+        kind: PublisherKind,
         now_micros: i64,
         take_over: bool,
-    ) -> Result<Epoch, Refusal> {
+    ) -> Result<Epoch, EntryRefusal> {
         self.members.check_serving(id.node, id.incarnation)?;
         if let Some(owner) = self.paths.get(path).and_then(|ownership| ownership.owner_node())
             && owner != id.node
             && !take_over
         {
-            return Err(Refusal::Owned(owner));
+            return Err(EntryRefusal::Owned(owner));
         }
         let epoch = self.epoch(index);
         self.paths.own(path, Owner { claim: id, kind }, epoch, now_micros)?;
         Ok(epoch)
     }
 
-    fn promote(&mut self, index: u64, path: &PathName, epoch: Epoch, id: ClaimId) -> Result<Epoch, Refusal> {
+    fn promote(&mut self, index: u64, path: &PathName, epoch: Epoch, id: ClaimId) -> Result<Epoch, EntryRefusal> {
         self.members.check_serving(id.node, id.incarnation)?;
         let ownership = self.paths.at(path, epoch)?;
         let waits = ownership.standbys.iter().any(|standby| standby.claim == id);
         if !waits {
-            return Err(Refusal::OtherEpoch);
+            return Err(EntryRefusal::OtherEpoch);
         }
         let born_micros = ownership.born_micros;
         let next = self.epoch(index);
-        self.paths.own(path, Owner { claim: id, kind: Kind::Pushed }, next, born_micros)?;
+        self.paths.own(path, Owner { claim: id, kind: PublisherKind::Pushed }, next, born_micros)?;
         Ok(next)
     }
 
-    fn add_standby(&mut self, id: ClaimId, path: &PathName, rank: u8) -> Answer {
+    fn add_standby(&mut self, id: ClaimId, path: &PathName, rank: u8) -> EntryResponse {
         let serving = self.members.check_serving(id.node, id.incarnation);
         done(serving.and_then(|()| self.paths.add_standby(path, Standby { claim: id, rank })))
     }
 
-    fn node_down(&mut self, index: u64, node: NodeId, incarnation: u64, plan: &[Move]) -> Answer {
+    fn node_down(&mut self, index: u64, node: NodeId, incarnation: u64, plan: &[PathMove]) -> EntryResponse {
         let answer = self.members.down(node, incarnation);
-        if answer != Answer::Done {
+        if answer != EntryResponse::Done {
             return answer;
         }
-        let owned: Vec<(PathName, Epoch, Kind)> = (self.paths.owned_by(node))
+        let owned: Vec<(PathName, Epoch, PublisherKind)> = (self.paths.owned_by(node))
             .filter_map(|(path, ownership)| Some((path.clone(), ownership.epoch, ownership.owner?.kind)))
             .collect();
         self.lose(node, answer);
@@ -220,8 +223,8 @@ impl State {
     }
 
     /// A path of a dead node goes to another one; when that cannot have it, it waits for a claim like any other.
-    fn hand_over(&mut self, index: u64, planned: &Move, kind: Kind) {
-        let Move { path, epoch, to, claim } = planned;
+    fn hand_over(&mut self, index: u64, planned: &PathMove, kind: PublisherKind) {
+        let PathMove { path, epoch, to, claim } = planned;
         if claim.node == *to {
             self.once(*claim, |state| {
                 state.members.check_serving(claim.node, claim.incarnation)?;
@@ -234,50 +237,50 @@ impl State {
     }
 
     /// Takes everything from a node whose process is no longer there, if the entry that says so was done.
-    fn lose(&mut self, node: NodeId, answer: Answer) -> Answer {
-        if answer == Answer::Done {
+    fn lose(&mut self, node: NodeId, answer: EntryResponse) -> EntryResponse {
+        if answer == EntryResponse::Done {
             self.paths.take_from(node);
             self.claims.forget(node);
         }
         answer
     }
 
-    fn join(&mut self, node: NodeId, facts: &MemberFacts, token: Option<Invitation>) -> Answer {
+    fn join(&mut self, node: NodeId, facts: &MemberInfo, token: Option<PresentedToken>) -> EntryResponse {
         if let Some(invitation) = token {
             // The same node asks again: it was let in, and has not heard of it.
             let waits = self.members.get(node).is_some_and(|member| member.state == MemberState::Joined);
             if waits && self.tokens.was_spent(&invitation, node) {
-                return Answer::Done;
+                return EntryResponse::Done;
             }
             if let Err(refusal) = self.tokens.check(&invitation) {
-                return Answer::Refused(refusal);
+                return EntryResponse::Refused(refusal);
             }
         }
         if facts.level < self.level {
-            return Answer::Refused(Refusal::BadLevel);
+            return EntryResponse::Refused(EntryRefusal::BadLevel);
         }
         let answer = self.members.join(node, facts);
-        if let (Answer::Done, Some(invitation)) = (answer, token) {
+        if let (EntryResponse::Done, Some(invitation)) = (answer, token) {
             self.tokens.spend(&invitation, node);
         }
         answer
     }
 
-    fn raise_level(&mut self, level: u32) -> Answer {
+    fn raise_level(&mut self, level: u32) -> EntryResponse {
         if level <= self.level || self.members.common_level().is_none_or(|common| level > common) {
-            return Answer::Refused(Refusal::BadLevel);
+            return EntryResponse::Refused(EntryRefusal::BadLevel);
         }
         self.level = level;
-        Answer::Done
+        EntryResponse::Done
     }
 
-    fn configure(&mut self, index: u64, expected: u64, document: &str) -> Answer {
+    fn configure(&mut self, index: u64, expected: u64, document: &str) -> EntryResponse {
         let revision = self.configuration().map_or(0, |(revision, _)| revision);
         if revision != expected {
-            return Answer::Refused(Refusal::OtherRevision(revision));
+            return EntryResponse::Refused(EntryRefusal::OtherRevision(revision));
         }
         if document.len() > DOCUMENT_BYTES_MAX {
-            return Answer::Refused(Refusal::TooMany);
+            return EntryResponse::Refused(EntryRefusal::TooMany);
         }
         // After a restore the log begins anew, and its indexes are below the revisions that were kept.
         let next = index.max(revision + 1);
@@ -286,10 +289,10 @@ impl State {
         while self.revisions.len() > REVISIONS_KEPT || bytes(&self.revisions) > REVISIONS_BYTES_MAX {
             self.revisions.pop_front();
         }
-        Answer::Revision(next)
+        EntryResponse::Revision(next)
     }
 }
 
-fn done(result: Result<(), Refusal>) -> Answer {
-    result.map_or_else(Answer::Refused, |()| Answer::Done)
+fn done(result: Result<(), EntryRefusal>) -> EntryResponse {
+    result.map_or_else(EntryResponse::Refused, |()| EntryResponse::Done)
 }

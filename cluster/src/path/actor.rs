@@ -10,15 +10,15 @@ use tokio::sync::{mpsc, oneshot};
 use tracing::debug;
 use weft_proto::media::Tracks;
 
-use super::core::{Command, Core, Event, ReaderRole, Refusal, SessionId};
+use super::core::{Command, Core, Event, ReaderRefusal, ReaderRole, SessionId};
 use super::directory::Directory;
-use super::pulling::{Unwanted, Wanted};
-use super::pulse::Pulse;
+use super::failover::HandOver;
+use super::pulling::{SourceDemand, SourceDemandGone};
 use super::refusal::{PublishError, SubscribeError};
 use super::registry::{PathClosed, Registry, Unpublished};
-use super::shared::{EndReason, Outlet, PathShared, PublisherEvent, PublisherSlot, ReaderSlot, SessionInfo};
-use super::standbys::Standby;
-use super::standing::HandOver;
+use super::shared::{EndReason, PathShared, PublishTarget, PublisherEvent, PublisherSlot, ReaderSlot, SessionInfo};
+use super::stall_detector::StallDetector;
+use super::standbys::LocalStandby;
 use crate::clock::Clock;
 use crate::limits::{PATH_EVENTS_MAX, PATH_MAILBOX};
 
@@ -32,32 +32,32 @@ pub(crate) struct PathActor {
     pub(super) clock: Clock,
     directory: Arc<Directory>,
     timer: Option<SpawnHandle>,
-    publishing: HashMap<SessionId, Publishing>,
-    joining: HashMap<SessionId, Joining>,
+    publishing: HashMap<SessionId, PendingPublisher>,
+    joining: HashMap<SessionId, PendingReader>,
 }
 
-struct Publishing {
+struct PendingPublisher {
     info: SessionInfo,
     tracks: Tracks,
     role: PublisherRole,
-    reply: oneshot::Sender<Result<Accepted, PublishError>>,
+    reply: oneshot::Sender<Result<AcceptedPublisher, PublishError>>,
 }
 
-struct Joining {
+struct PendingReader {
     slot: Arc<ReaderSlot>,
     reply: oneshot::Sender<Result<Arc<ReaderSlot>, SubscribeError>>,
 }
 
 /// What an accepted publisher gets.
 #[derive(Debug)]
-pub(crate) struct Accepted {
+pub(crate) struct AcceptedPublisher {
     pub(crate) slot: Arc<PublisherSlot>,
     pub(crate) events: mpsc::Receiver<PublisherEvent>,
 }
 
 /// A publisher for this path.
 #[derive(Message)]
-#[rtype(result = "Result<Accepted, PublishError>")]
+#[rtype(result = "Result<AcceptedPublisher, PublishError>")]
 pub(crate) struct Publish {
     pub(crate) id: SessionId,
     pub(crate) info: SessionInfo,
@@ -88,7 +88,7 @@ pub(crate) struct Subscribe {
 /// A publisher or reader has ended.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) enum Gone {
+pub(crate) enum SessionGone {
     Publisher(SessionId),
     Reader(SessionId),
 }
@@ -101,7 +101,7 @@ pub(crate) struct OwnerChanged;
 /// The path's source is pulled here from now on.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) struct Pulled;
+pub(crate) struct PullStarted;
 
 /// The path's policy has changed; the new one is in [`PathShared`].
 #[derive(Message)]
@@ -165,7 +165,7 @@ impl PathActor {
                     self.tell_publisher(PublisherEvent::DemandGone);
                     self.end_relay();
                     let path = self.shared.stream.path().clone();
-                    self.registry.do_send(Unwanted { path });
+                    self.registry.do_send(SourceDemandGone { path });
                 }
                 Command::EndRelay => self.end_relay(),
                 Command::Arm(at) => {
@@ -189,7 +189,7 @@ impl PathActor {
         debug!(%path, "publisher wanted");
         match self.directory.relays.get().filter(|_| self.is_elsewhere()) {
             Some(relays) => relays.want(self.shared.clone()),
-            None if self.shared.policy().source.is_some() => self.registry.do_send(Wanted { path: path.clone() }),
+            None if self.shared.policy().source.is_some() => self.registry.do_send(SourceDemand { path: path.clone() }),
             None => {}
         }
     }
@@ -201,14 +201,14 @@ impl PathActor {
     }
 
     fn accept(&mut self, id: SessionId) {
-        let Some(Publishing { info, tracks, role, reply }) = self.publishing.remove(&id) else { return };
+        let Some(PendingPublisher { info, tracks, role, reply }) = self.publishing.remove(&id) else { return };
         let (sender, events) = mpsc::channel(PATH_EVENTS_MAX);
         let stream = &self.shared.stream;
         let waits = self.core.publisher() != Some(id);
-        let outlet = match role {
-            _ if waits => self.outlet_of_standby(tracks),
-            PublisherRole::Relayed => Outlet { generation: stream.begin_relay(tracks), stream: stream.clone() },
-            _ => Outlet { generation: stream.begin(tracks), stream: stream.clone() },
+        let target = match role {
+            _ if waits => self.target_of_standby(tracks),
+            PublisherRole::Relayed => PublishTarget { generation: stream.begin_relay(tracks), stream: stream.clone() },
+            _ => PublishTarget { generation: stream.begin(tracks), stream: stream.clone() },
         };
         let slot = Arc::new(PublisherSlot {
             id,
@@ -216,18 +216,18 @@ impl PathActor {
             since: self.clock.wall(),
             events: sender,
             ended: Default::default(),
-            pulse: Pulse::begin(self.clock.now()),
+            stall_detector: StallDetector::begin(self.clock.now()),
             relayed: role == PublisherRole::Relayed,
             rank: role.rank(),
-            outlet: Mutex::new(outlet),
+            target: Mutex::new(target),
         });
         if waits {
             self.shared.standbys.lock().push(slot.clone());
         } else {
             *self.shared.publisher.lock() = Some(slot.clone());
         }
-        // If the session is gone meanwhile, dropping the reply tells the registry, which sends `Gone`.
-        let _ = reply.send(Ok(Accepted { slot, events }));
+        // If the session is gone meanwhile, dropping the reply tells the registry, which sends `SessionGone`.
+        let _ = reply.send(Ok(AcceptedPublisher { slot, events }));
     }
 
     fn replace(&self, id: SessionId) {
@@ -238,16 +238,16 @@ impl PathActor {
     }
 
     fn attach(&mut self, id: SessionId) {
-        let Some(Joining { slot, reply }) = self.joining.remove(&id) else { return };
+        let Some(PendingReader { slot, reply }) = self.joining.remove(&id) else { return };
         self.shared.readers.lock().insert(id, slot.clone());
         let _ = reply.send(Ok(slot));
     }
 
-    fn refuse_reader(&mut self, id: SessionId, refusal: Refusal) {
+    fn refuse_reader(&mut self, id: SessionId, refusal: ReaderRefusal) {
         let Some(joining) = self.joining.remove(&id) else { return };
         let error = match refusal {
-            Refusal::NoStream => SubscribeError::NoStream,
-            Refusal::TooManyReaders => SubscribeError::TooManyReaders,
+            ReaderRefusal::NoStream => SubscribeError::NoStream,
+            ReaderRefusal::TooManyReaders => SubscribeError::TooManyReaders,
         };
         let _ = joining.reply.send(Err(error));
     }
@@ -283,8 +283,8 @@ impl PublisherRole {
 }
 
 /// What the core knows of a publisher.
-fn standby(slot: &PublisherSlot) -> Standby {
-    Standby { id: slot.id, identity: slot.info.identity.clone(), rank: slot.rank }
+fn standby(slot: &PublisherSlot) -> LocalStandby {
+    LocalStandby { id: slot.id, identity: slot.info.identity.clone(), rank: slot.rank }
 }
 
 impl Actor for PathActor {
@@ -298,14 +298,14 @@ impl Actor for PathActor {
 }
 
 impl Handler<Publish> for PathActor {
-    type Result = ResponseFuture<Result<Accepted, PublishError>>;
+    type Result = ResponseFuture<Result<AcceptedPublisher, PublishError>>;
 
     fn handle(&mut self, message: Publish, ctx: &mut Self::Context) -> Self::Result {
         self.arrived();
         let Publish { id, info, tracks, role } = message;
         let identity = info.identity.clone();
         let (reply, answer) = oneshot::channel();
-        self.publishing.insert(id, Publishing { info, tracks, role, reply });
+        self.publishing.insert(id, PendingPublisher { info, tracks, role, reply });
         let silent_for = self.shared.silent_for(self.clock.now());
         let event = match role {
             PublisherRole::Active => Event::Publish { id, identity, silent_for },
@@ -326,7 +326,7 @@ impl Handler<Subscribe> for PathActor {
         let (reply, answer) = oneshot::channel();
         let (ended, skipped, drain) = Default::default();
         let slot = Arc::new(ReaderSlot { id, info, role, ended, skipped, drain });
-        self.joining.insert(id, Joining { slot, reply });
+        self.joining.insert(id, PendingReader { slot, reply });
         let elsewhere = self.is_elsewhere();
         self.feed(Event::Subscribe { id, role, elsewhere }, ctx);
         Box::pin(async { answer.await.unwrap_or(Err(SubscribeError::Unavailable)) })
@@ -344,10 +344,10 @@ impl Handler<OwnerChanged> for PathActor {
     }
 }
 
-impl Handler<Pulled> for PathActor {
+impl Handler<PullStarted> for PathActor {
     type Result = ();
 
-    fn handle(&mut self, _: Pulled, ctx: &mut Self::Context) {
+    fn handle(&mut self, _: PullStarted, ctx: &mut Self::Context) {
         self.arrived();
         self.feed(Event::Pulled, ctx);
     }
@@ -363,13 +363,13 @@ impl Handler<SettingsChanged> for PathActor {
     }
 }
 
-impl Handler<Gone> for PathActor {
+impl Handler<SessionGone> for PathActor {
     type Result = ();
 
-    fn handle(&mut self, message: Gone, ctx: &mut Self::Context) {
+    fn handle(&mut self, message: SessionGone, ctx: &mut Self::Context) {
         self.arrived();
         match message {
-            Gone::Publisher(id) => {
+            SessionGone::Publisher(id) => {
                 self.tell_ready(ctx);
                 self.feed(Event::PublisherGone { id }, ctx);
                 if self.core.publisher().is_none() && self.is_elsewhere() {
@@ -378,7 +378,7 @@ impl Handler<Gone> for PathActor {
                     self.registry.do_send(Unpublished { path: self.shared.stream.path().clone() });
                 }
             }
-            Gone::Reader(id) => {
+            SessionGone::Reader(id) => {
                 self.joining.remove(&id);
                 self.feed(Event::ReaderGone { id }, ctx);
             }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use weft_proto::time::Now;
 
-use super::standbys::{Standby, Standbys};
+use super::standbys::{LocalStandby, Standbys};
 use crate::limits::READERS_PER_PATH_MAX;
 
 /// Names a publisher or reader on this node. Never reused within a process.
@@ -174,7 +174,7 @@ pub enum Command {
     /// The reader waits until a publisher comes or [`Command::RefuseReader`] follows.
     Wait(SessionId),
     /// The reader is refused.
-    RefuseReader(SessionId, Refusal),
+    RefuseReader(SessionId, ReaderRefusal),
     /// End all readers: no publisher came back.
     EndReaders,
     /// Ask for a publisher.
@@ -191,7 +191,7 @@ pub enum Command {
 
 /// Why a reader is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Refusal {
+pub enum ReaderRefusal {
     /// Nobody publishes.
     NoStream,
     /// `maxReaders` are there.
@@ -213,7 +213,7 @@ impl PathSettings {
 #[derive(Clone, Debug)]
 pub struct Core {
     pub(super) settings: PathSettings,
-    pub(super) publisher: Option<Standby>,
+    pub(super) publisher: Option<LocalStandby>,
     pub(super) standbys: Standbys,
     /// The publisher is another node's.
     pub(super) relayed: bool,
@@ -223,7 +223,7 @@ pub struct Core {
     internal: Vec<SessionId>,
     /// Viewers and relays that wait for a publisher.
     waiting: Vec<(SessionId, ReaderRole)>,
-    timer: Option<(Now, Purpose)>,
+    timer: Option<(Now, TimerKind)>,
     demanded: bool,
 }
 
@@ -239,7 +239,7 @@ const RELAY_GRACE: Duration = Duration::from_secs(10);
 const UNWATCHED_HOLD: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Purpose {
+enum TimerKind {
     /// Readers are kept until then.
     Hold,
     /// Waiting readers are refused then.
@@ -268,7 +268,7 @@ impl Core {
     /// A path as the registry knows it, after its actor was lost.
     pub(super) fn rebuild(
         settings: PathSettings,
-        publisher: Option<Standby>,
+        publisher: Option<LocalStandby>,
         standbys: Standbys,
         relayed: bool,
         readers: impl IntoIterator<Item = (SessionId, ReaderRole)>,
@@ -298,7 +298,7 @@ impl Core {
                 self.linger(now, &mut commands);
             }
             Event::StandBy { id, identity, rank, owned } => {
-                self.stand_by(Standby { id, identity, rank }, owned, &mut commands);
+                self.stand_by(LocalStandby { id, identity, rank }, owned, &mut commands);
             }
             Event::Ready(ready) => self.standbys.set_ready(ready),
             Event::Turn => self.turn(&mut commands),
@@ -343,7 +343,7 @@ impl Core {
             }
         }
         self.end_relay(commands);
-        self.seat(Standby { id, identity, rank: 0 }, Command::Accept(id), commands);
+        self.activate(LocalStandby { id, identity, rank: 0 }, Command::Accept(id), commands);
     }
 
     /// What another node sends is not the path's any more.
@@ -372,7 +372,7 @@ impl Core {
             self.demanded = false;
         } else if let Some(next) = self.standbys.take_next() {
             let take_over = Command::TakeOver(next.id);
-            return self.seat(next, take_over, commands);
+            return self.activate(next, take_over, commands);
         }
         self.without_publisher(now, commands);
     }
@@ -388,7 +388,7 @@ impl Core {
     /// What is pulled on demand and read by nobody is let go a little later.
     fn linger(&mut self, now: Now, commands: &mut Vec<Command>) {
         if let Some(on_demand) = self.settings.on_demand.filter(|_| self.demanded && self.is_unwatched()) {
-            self.arm(now.after(on_demand.close_after), Purpose::Idle, commands);
+            self.arm(now.after(on_demand.close_after), TimerKind::Idle, commands);
         }
     }
 
@@ -402,14 +402,14 @@ impl Core {
         self.relayed = true;
         self.demanded = true;
         let identity = Identity { user: String::new(), address: None };
-        self.seat(Standby { id, identity, rank: 0 }, Command::Accept(id), commands);
+        self.activate(LocalStandby { id, identity, rank: 0 }, Command::Accept(id), commands);
         if self.is_unwatched() {
-            self.arm(now.after(RELAY_GRACE), Purpose::Idle, commands);
+            self.arm(now.after(RELAY_GRACE), TimerKind::Idle, commands);
         }
     }
 
     /// Somebody publishes from now on.
-    pub(super) fn seat(&mut self, publisher: Standby, command: Command, commands: &mut Vec<Command>) {
+    pub(super) fn activate(&mut self, publisher: LocalStandby, command: Command, commands: &mut Vec<Command>) {
         self.publisher = Some(publisher);
         self.timer = None;
         commands.push(command);
@@ -460,7 +460,7 @@ impl Core {
         if self.is_unread() {
             self.close(commands);
         } else {
-            self.arm(now.after(self.settings.reader_hold), Purpose::Hold, commands);
+            self.arm(now.after(self.settings.reader_hold), TimerKind::Hold, commands);
             match self.settings.on_demand {
                 Some(_) if self.is_unwatched() => self.hold_unwatched(now, commands),
                 Some(_) => self.demand(commands),
@@ -473,13 +473,13 @@ impl Core {
     fn hold_unwatched(&mut self, now: Now, commands: &mut Vec<Command>) {
         let until = now.after(UNWATCHED_HOLD);
         if self.held_until().is_none_or(|held_until| until < held_until) {
-            self.arm(until, Purpose::Hold, commands);
+            self.arm(until, TimerKind::Hold, commands);
         }
     }
 
     /// Until when readers are kept without a publisher.
     fn held_until(&self) -> Option<Now> {
-        self.timer.filter(|(_, purpose)| *purpose == Purpose::Hold).map(|(at, _)| at)
+        self.timer.filter(|(_, purpose)| *purpose == TimerKind::Hold).map(|(at, _)| at)
     }
 
     fn subscribe(&mut self, id: SessionId, role: ReaderRole, elsewhere: bool, now: Now, commands: &mut Vec<Command>) {
@@ -490,9 +490,9 @@ impl Core {
             _ => None,
         };
         if self.room(role) == 0 {
-            commands.push(Command::RefuseReader(id, Refusal::TooManyReaders));
+            commands.push(Command::RefuseReader(id, ReaderRefusal::TooManyReaders));
         } else if self.publisher.is_some() || self.held_until().is_some() {
-            if wants && matches!(self.timer, Some((_, Purpose::Idle))) {
+            if wants && matches!(self.timer, Some((_, TimerKind::Idle))) {
                 self.timer = None;
             }
             self.attach(id, role);
@@ -502,18 +502,18 @@ impl Core {
                 // It is waited for as long as by who comes to a path that nobody reads.
                 let until = now.after(start_timeout);
                 if self.held_until().is_some_and(|held_until| held_until < until) {
-                    self.arm(until, Purpose::Hold, commands);
+                    self.arm(until, TimerKind::Hold, commands);
                 }
             }
         } else if let Some(start_timeout) = start_timeout {
             self.waiting.push((id, role));
             commands.push(Command::Wait(id));
             self.demand(commands);
-            if !matches!(self.timer, Some((_, Purpose::Start))) {
-                self.arm(now.after(start_timeout), Purpose::Start, commands);
+            if !matches!(self.timer, Some((_, TimerKind::Start))) {
+                self.arm(now.after(start_timeout), TimerKind::Start, commands);
             }
         } else {
-            commands.push(Command::RefuseReader(id, Refusal::NoStream));
+            commands.push(Command::RefuseReader(id, ReaderRefusal::NoStream));
             if self.is_unread() && self.standbys.is_empty() {
                 commands.push(Command::Close);
             }
@@ -533,7 +533,7 @@ impl Core {
         };
         match (self.publisher.is_some(), close_after) {
             (true, Some(close_after)) if self.demanded && watched && self.is_unwatched() => {
-                self.arm(now.after(close_after), Purpose::Idle, commands);
+                self.arm(now.after(close_after), TimerKind::Idle, commands);
             }
             (false, _) if self.is_unread() => self.close(commands),
             _ => {}
@@ -548,19 +548,19 @@ impl Core {
         }
         self.timer = None;
         match purpose {
-            Purpose::Hold => {
+            TimerKind::Hold => {
                 self.viewers.clear();
                 self.relays.clear();
                 self.internal.clear();
                 commands.push(Command::EndReaders);
                 self.close(commands);
             }
-            Purpose::Start => {
-                let refused = self.waiting.drain(..).map(|(id, _)| Command::RefuseReader(id, Refusal::NoStream));
+            TimerKind::Start => {
+                let refused = self.waiting.drain(..).map(|(id, _)| Command::RefuseReader(id, ReaderRefusal::NoStream));
                 commands.extend(refused);
                 self.close(commands);
             }
-            Purpose::Idle => {
+            TimerKind::Idle => {
                 self.demanded = false;
                 commands.push(Command::DemandGone);
             }
@@ -577,7 +577,7 @@ impl Core {
         }
     }
 
-    fn arm(&mut self, at: Now, purpose: Purpose, commands: &mut Vec<Command>) {
+    fn arm(&mut self, at: Now, purpose: TimerKind, commands: &mut Vec<Command>) {
         self.timer = Some((at, purpose));
         commands.push(Command::Arm(at));
     }

@@ -33,7 +33,7 @@ fn active() -> Core {
 #[test]
 fn a_reader_of_a_path_that_nobody_publishes_is_refused_and_the_path_forgotten() {
     let mut core = Core::new(PathSettings::default());
-    let refused = Command::RefuseReader(R, Refusal::NoStream);
+    let refused = Command::RefuseReader(R, ReaderRefusal::NoStream);
     assert_eq!(core.handle(view(R), at(0)), [refused, Command::Close]);
 }
 
@@ -94,7 +94,7 @@ fn max_readers_counts_and_frees() {
     let mut core = Core::new(PathSettings { max_readers: 1, ..PathSettings::default() });
     core.handle(publish(A), at(0));
     assert_eq!(core.handle(view(R), at(0)), [Command::Attach(R)]);
-    let full = [Command::RefuseReader(B, Refusal::TooManyReaders)];
+    let full = [Command::RefuseReader(B, ReaderRefusal::TooManyReaders)];
     assert_eq!(core.handle(view(B), at(0)), full);
     core.handle(Event::ReaderGone { id: R }, at(0));
     assert_eq!(core.handle(view(B), at(0)), [Command::Attach(B)]);
@@ -107,7 +107,7 @@ fn changed_settings_hold_for_those_who_come() {
     core.handle(view(R), at(0));
     let one = PathSettings { max_readers: 1, override_publisher: false, ..PathSettings::default() };
     assert_eq!(core.handle(Event::Settings(one), at(1)), []);
-    assert_eq!(core.handle(view(B), at(1)), [Command::RefuseReader(B, Refusal::TooManyReaders)]);
+    assert_eq!(core.handle(view(B), at(1)), [Command::RefuseReader(B, ReaderRefusal::TooManyReaders)]);
     let stranger = publish_as(B, "other", Duration::ZERO);
     assert_eq!(core.handle(stranger, at(1)), [Command::RefusePublisher(B)]);
 }
@@ -129,7 +129,7 @@ fn demand_that_nobody_meets_is_refused() {
     let on_demand = OnDemand { start_timeout: Duration::from_secs(10), close_after: Duration::from_secs(5) };
     let mut core = Core::new(PathSettings { on_demand: Some(on_demand), ..PathSettings::default() });
     core.handle(view(R), at(0));
-    let refused = [Command::RefuseReader(R, Refusal::NoStream), Command::DemandGone, Command::Close];
+    let refused = [Command::RefuseReader(R, ReaderRefusal::NoStream), Command::DemandGone, Command::Close];
     assert_eq!(core.handle(Event::Timer, at(10)), refused);
 }
 
@@ -137,7 +137,7 @@ fn demand_that_nobody_meets_is_refused() {
 fn internal_readers_count_for_nobody_and_are_held_with_the_others() {
     let internal = |id| Event::Subscribe { id, role: ReaderRole::Internal, elsewhere: false };
     let mut core = Core::new(PathSettings { max_readers: 1, ..PathSettings::default() });
-    let refused = Command::RefuseReader(R, Refusal::NoStream);
+    let refused = Command::RefuseReader(R, ReaderRefusal::NoStream);
     assert_eq!(core.handle(internal(R), at(0)), [refused, Command::Close]);
     core.handle(publish(A), at(0));
     assert_eq!(core.handle(internal(R), at(0)), [Command::Attach(R)]);
@@ -230,7 +230,7 @@ fn held_readers_of_a_source_on_demand_want_it_again_when_the_other_node_is_gone(
 
 #[test]
 fn a_rebuilt_core_goes_on_where_the_lost_one_stood() {
-    let active = Standby { id: A, identity: Identity { user: "u".into(), address: None }, rank: 0 };
+    let active = LocalStandby { id: A, identity: Identity { user: "u".into(), address: None }, rank: 0 };
     let (mut core, commands) =
         Core::rebuild(settings(), Some(active), Standbys::new(), false, [(R, ReaderRole::Viewer)], at(5));
     assert_eq!(commands, []);

@@ -10,7 +10,7 @@ use super::assignments::Assignments;
 use super::core::PathSettings;
 use super::shared::PathShared;
 use crate::clock::Clock;
-use crate::ownership::{Claimant, OwnedBy};
+use crate::ownership::{OwnedBy, OwnershipClient};
 use crate::stream::{Budget, StartLimits, StreamSettings};
 
 /// What the configuration says of one path.
@@ -62,7 +62,7 @@ pub(crate) trait RelayControl: Send + Sync {
 /// The live paths by name, written by the registry alone.
 pub(crate) struct Directory {
     /// Owns paths for this node.
-    pub(crate) claimant: Arc<dyn Claimant>,
+    pub(crate) ownership: Arc<dyn OwnershipClient>,
     /// What brings paths of other nodes here, where there are others.
     pub(crate) relays: OnceLock<Box<dyn RelayControl>>,
     pub(crate) clock: Clock,
@@ -85,7 +85,7 @@ impl Directory {
 
     /// Whether another node owns the path.
     pub(crate) fn is_elsewhere(&self, path: &PathName) -> bool {
-        self.is_clustered() && self.claimant.standing(path).owner == OwnedBy::Other
+        self.is_clustered() && self.ownership.standing(path).owner == OwnedBy::Other
     }
 
     /// All live paths, by name.

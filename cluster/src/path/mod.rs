@@ -2,36 +2,36 @@
 
 mod actor;
 mod assignments;
+mod claim_tracker;
 mod core;
 mod directory;
+mod failover;
 mod pulling;
-mod pulse;
 mod refusal;
 mod registry;
 mod registry_handle;
 mod shared;
+mod stall_detector;
 mod standby_switch;
 mod standbys;
-mod standing;
 mod takeover;
-mod tenure;
 
-pub use self::core::{Command, Core, Event, Identity, OnDemand, PathSettings, ReaderRole, Refusal, SessionId};
+pub use self::core::{Command, Core, Event, Identity, OnDemand, PathSettings, ReaderRefusal, ReaderRole, SessionId};
 pub use assignments::Assignment;
 pub use directory::{PathPolicy, Policy, PulledSource};
 pub use refusal::{PublishError, SubscribeError};
 pub use registry::STANDBY_RANK;
 pub use shared::{EndReason, PublisherEvent, SessionInfo};
 
-pub(crate) use actor::Accepted;
+pub(crate) use actor::AcceptedPublisher;
 pub(crate) use assignments::Assignments;
+#[cfg(test)]
+pub(crate) use claim_tracker::ClaimTracker;
 pub(crate) use directory::{Directory, RelayControl};
-pub(crate) use pulling::{Assigned, TakeSource, Unassigned};
+pub(crate) use failover::{Promoted, TakenOver};
+pub(crate) use pulling::{SourceAssigned, SourceUnassigned, TakeSource};
 pub(crate) use registry::{PublishRequest, Reconfigured, RelayRequest, SubscribeRequest};
 pub(crate) use registry_handle::RegistryHandle;
 pub(crate) use shared::{PathShared, PublisherSlot, ReaderSlot};
-pub(crate) use standing::{Passed, Promoted};
 #[cfg(test)]
 pub(crate) use takeover::{TakeoverAction, TakeoverState};
-#[cfg(test)]
-pub(crate) use tenure::Tenure;

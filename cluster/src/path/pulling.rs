@@ -8,14 +8,14 @@ use actix::prelude::*;
 use tracing::{debug, warn};
 use weft_proto::id::{Epoch, PathName};
 
-use super::actor::Pulled;
+use super::actor::PullStarted;
 use super::registry::Registry;
-use crate::ownership::{ClaimError, Claiming};
+use crate::ownership::{ClaimError, ClaimFuture};
 
 /// The cluster has made this node the owner of a path whose source it is to pull.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) struct Assigned {
+pub(crate) struct SourceAssigned {
     pub(crate) path: PathName,
     pub(crate) epoch: Epoch,
 }
@@ -23,7 +23,7 @@ pub(crate) struct Assigned {
 /// The path is not this node's any more, and its source is pulled no more.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) struct Unassigned {
+pub(crate) struct SourceUnassigned {
     pub(crate) path: PathName,
 }
 
@@ -37,14 +37,14 @@ pub(crate) struct TakeSource {
 /// A reader wants a source that is pulled on demand.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) struct Wanted {
+pub(crate) struct SourceDemand {
     pub(crate) path: PathName,
 }
 
 /// Nobody wants it any more.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) struct Unwanted {
+pub(crate) struct SourceDemandGone {
     pub(crate) path: PathName,
 }
 
@@ -52,7 +52,7 @@ pub(crate) struct Unwanted {
 const CLAIM_WITHIN: Duration = Duration::from_millis(500);
 
 /// A claim that is not waited for as long as others.
-pub(super) fn soon(claim: Claiming) -> Claiming {
+pub(super) fn soon(claim: ClaimFuture) -> ClaimFuture {
     Box::pin(async { tokio::time::timeout(CLAIM_WITHIN, claim).await.unwrap_or(Err(ClaimError::NoQuorum)) })
 }
 
@@ -63,7 +63,7 @@ impl Registry {
         shared.pulled.store(true, Ordering::Release);
         let addr = self.actor(&shared, &ctx.address());
         shared.pending.fetch_add(1, Ordering::AcqRel);
-        addr.do_send(Pulled);
+        addr.do_send(PullStarted);
     }
 
     /// The path lives no longer than it has a publisher or readers.
@@ -80,7 +80,7 @@ impl Registry {
     fn give_up(&mut self, path: &PathName) {
         if self.directory.assignments.take(path) {
             self.release(path);
-            self.directory.claimant.let_go(path);
+            self.directory.ownership.let_go(path);
         }
     }
 
@@ -92,7 +92,7 @@ impl Registry {
                 warn!(%path, "cannot take over the source: {error}");
                 self.directory.assignments.take(path);
                 // It may be granted all the same, a moment later.
-                self.directory.claimant.let_go(path);
+                self.directory.ownership.let_go(path);
             }
         }
     }
@@ -108,7 +108,7 @@ impl Registry {
                     if let Some(shared) = self.directory.find(&path) {
                         let addr = self.actor(&shared, &ctx.address());
                         shared.pending.fetch_add(1, Ordering::AcqRel);
-                        addr.do_send(Pulled);
+                        addr.do_send(PullStarted);
                     }
                 }
             }
@@ -116,10 +116,10 @@ impl Registry {
     }
 }
 
-impl Handler<Assigned> for Registry {
+impl Handler<SourceAssigned> for Registry {
     type Result = ();
 
-    fn handle(&mut self, Assigned { path, epoch }: Assigned, ctx: &mut Self::Context) {
+    fn handle(&mut self, SourceAssigned { path, epoch }: SourceAssigned, ctx: &mut Self::Context) {
         // It may have been lost again meanwhile.
         if self.directory.assignments.of(&path).is_some() {
             self.keep(&path, epoch, ctx);
@@ -127,10 +127,10 @@ impl Handler<Assigned> for Registry {
     }
 }
 
-impl Handler<Unassigned> for Registry {
+impl Handler<SourceUnassigned> for Registry {
     type Result = ();
 
-    fn handle(&mut self, Unassigned { path }: Unassigned, _: &mut Self::Context) {
+    fn handle(&mut self, SourceUnassigned { path }: SourceUnassigned, _: &mut Self::Context) {
         if self.directory.assignments.of(&path).is_none() {
             self.release(&path);
         }
@@ -157,18 +157,18 @@ impl Handler<TakeSource> for Registry {
     }
 }
 
-impl Handler<Wanted> for Registry {
+impl Handler<SourceDemand> for Registry {
     type Result = ResponseActFuture<Self, ()>;
 
-    fn handle(&mut self, Wanted { path }: Wanted, _: &mut Self::Context) -> Self::Result {
-        let claim = self.directory.claimant.claim_source(&path, false).into_actor(self);
+    fn handle(&mut self, SourceDemand { path }: SourceDemand, _: &mut Self::Context) -> Self::Result {
+        let claim = self.directory.ownership.claim_source(&path, false).into_actor(self);
         Box::pin(claim.map(move |claimed, this, ctx| match claimed {
             Ok(epoch) => match this.directory.policy.path(&path).and_then(|policy| policy.source) {
                 Some(source) => {
                     this.directory.assignments.give(&path, &source);
                     this.keep(&path, epoch, ctx);
                 }
-                None => this.directory.claimant.let_go(&path),
+                None => this.directory.ownership.let_go(&path),
             },
             // Another node was asked for it at the same time and pulls it.
             Err(ClaimError::Owned(_)) => {
@@ -182,10 +182,10 @@ impl Handler<Wanted> for Registry {
     }
 }
 
-impl Handler<Unwanted> for Registry {
+impl Handler<SourceDemandGone> for Registry {
     type Result = ();
 
-    fn handle(&mut self, Unwanted { path }: Unwanted, _: &mut Self::Context) {
+    fn handle(&mut self, SourceDemandGone { path }: SourceDemandGone, _: &mut Self::Context) {
         let policy = self.directory.policy.path(&path);
         if policy.is_some_and(|policy| policy.source.is_some() && policy.life.on_demand.is_some()) {
             self.give_up(&path);

@@ -16,17 +16,19 @@ use tracing::error;
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::media::{Codec, Kind, Tracks};
 
-use super::actor::{Accepted, Gone, OwnerChanged, PathActor, Publish, PublisherRole, SettingsChanged, Subscribe};
+use super::actor::{
+    AcceptedPublisher, OwnerChanged, PathActor, Publish, PublisherRole, SessionGone, SettingsChanged, Subscribe,
+};
+use super::claim_tracker::ClaimTracker;
 use super::core::{ReaderRole, SessionId};
 use super::directory::Directory;
+use super::failover::StandbyPaths;
 use super::pulling::soon;
 use super::refusal::{PublishError, SubscribeError};
 use super::shared::{EndReason, PathShared, ReaderSlot, SessionInfo};
-use super::standing::Guarded;
-use super::tenure::Tenure;
 use crate::limits::PATHS_MAX;
 use crate::ownership::ClaimError;
-use crate::stream::{Before, Birth, Stream, StreamKey};
+use crate::stream::{PriorProgress, Stream, StreamKey, TimeOrigin};
 
 /// How often lost actors are looked for.
 const ROUND: Duration = Duration::from_secs(1);
@@ -43,18 +45,18 @@ pub(crate) struct Registry {
     pub(super) actors: HashMap<PathName, Addr<PathActor>>,
     next_session: AtomicU64,
     /// Says when paths are claimed and let go.
-    pub(super) tenure: Tenure,
+    pub(super) claim_tracker: ClaimTracker,
     /// Up to where what is agreed was looked at.
     followed: Option<u64>,
     /// The paths for which publishers wait.
-    pub(super) guarded: Guarded,
+    pub(super) standby_paths: StandbyPaths,
     /// Paths of other nodes whose sources this one is about to take over.
     pub(super) taking: HashSet<PathName>,
 }
 
 /// A publisher for a path.
 #[derive(Message)]
-#[rtype(result = "Result<(Arc<PathShared>, Accepted), PublishError>")]
+#[rtype(result = "Result<(Arc<PathShared>, AcceptedPublisher), PublishError>")]
 pub(crate) struct PublishRequest {
     pub(crate) path: PathName,
     pub(crate) info: SessionInfo,
@@ -76,7 +78,7 @@ pub(crate) struct SubscribeRequest {
 
 /// Another node's publisher can be heard here.
 #[derive(Message)]
-#[rtype(result = "Result<Accepted, PublishError>")]
+#[rtype(result = "Result<AcceptedPublisher, PublishError>")]
 pub(crate) struct RelayRequest {
     pub(crate) shared: Arc<PathShared>,
     pub(crate) info: SessionInfo,
@@ -86,7 +88,7 @@ pub(crate) struct RelayRequest {
 /// A session ended.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) struct Notice {
+pub(crate) struct SessionEnded {
     pub(crate) path: PathName,
     pub(crate) publisher: bool,
     pub(crate) id: SessionId,
@@ -118,9 +120,9 @@ impl Registry {
             directory,
             actors: HashMap::new(),
             next_session: AtomicU64::new(1),
-            tenure: Tenure::default(),
+            claim_tracker: ClaimTracker::default(),
             followed: None,
-            guarded: Guarded::default(),
+            standby_paths: StandbyPaths::default(),
             taking: HashSet::new(),
         }
     }
@@ -142,9 +144,9 @@ impl Registry {
             return None;
         }
         let clock = self.directory.clock;
-        let birth = self.birth(path).unwrap_or_else(|| Birth::new(clock.now(), clock.wall()));
+        let origin = self.origin(path).unwrap_or_else(|| TimeOrigin::new(clock.now(), clock.wall()));
         let stream =
-            Stream::new(path.clone(), epoch.unwrap_or_default(), birth, &policy.stream, &self.directory.budget);
+            Stream::new(path.clone(), epoch.unwrap_or_default(), origin, &policy.stream, &self.directory.budget);
         let shared = Arc::new(PathShared::new(stream, policy));
         paths.insert(path.clone(), shared.clone());
         Some(shared)
@@ -158,8 +160,8 @@ impl Registry {
         info: SessionInfo,
         tracks: Tracks,
         standby: Option<u8>,
-    ) -> ResponseActFuture<Self, Result<(Arc<PathShared>, Accepted), PublishError>> {
-        self.tenure.answered(path);
+    ) -> ResponseActFuture<Self, Result<(Arc<PathShared>, AcceptedPublisher), PublishError>> {
+        self.claim_tracker.answered(path);
         let epoch = match (claimed, standby) {
             (Ok(epoch), _) => Some(epoch),
             // Another node has the path: this publisher waits for it.
@@ -167,14 +169,14 @@ impl Registry {
             (Err(error), _) => return Box::pin(fut::err(error.into())),
         };
         let Some(shared) = self.find_or_make(path, epoch) else {
-            self.directory.claimant.let_go(path);
+            self.directory.ownership.let_go(path);
             return Box::pin(fut::err(PublishError::NotConfigured));
         };
         // Until it is let in nobody hears that the path is another node's by now: it is looked at once more afterwards.
-        self.guarded.add(path);
+        self.standby_paths.add(path);
         let role =
             standby.map_or(PublisherRole::Active, |rank| PublisherRole::Standby { rank, owned: epoch.is_some() });
-        let reaching = if epoch.is_some() { self.reach(&shared) } else { Box::pin(ready(Before::Nothing)) };
+        let reaching = if epoch.is_some() { self.reach(&shared) } else { Box::pin(ready(PriorProgress::Nothing)) };
         let id = self.session();
         let make = move || Publish { id, info: info.clone(), tracks: tracks.clone(), role };
         // While others are asked the path must stay.
@@ -192,21 +194,21 @@ impl Registry {
 
     /// Whether somebody is about to publish or read: a claim is not answered yet, or the actor has something to do.
     pub(super) fn is_awaiting(&self, shared: &PathShared) -> bool {
-        self.tenure.is_claiming(shared.stream.path()) || shared.pending.load(Ordering::Acquire) > 0
+        self.claim_tracker.is_claiming(shared.stream.path()) || shared.pending.load(Ordering::Acquire) > 0
     }
 
     /// How far others have come with a path that this node owns now.
-    pub(super) fn reach(&self, shared: &PathShared) -> Pin<Box<dyn Future<Output = Before>>> {
+    pub(super) fn reach(&self, shared: &PathShared) -> Pin<Box<dyn Future<Output = PriorProgress>>> {
         let path = shared.stream.path();
-        let birth = self.birth(path);
-        birth.into_iter().for_each(|birth| shared.stream.set_birth(birth));
+        let origin = self.origin(path);
+        origin.into_iter().for_each(|origin| shared.stream.set_origin(origin));
         // Whoever had the path before may have come further than is known here; of one that is new nobody knows anything.
-        let is_new = birth.is_none_or(|birth| birth.age(self.directory.clock.now()) < NEW_FOR);
+        let is_new = origin.is_none_or(|origin| origin.age(self.directory.clock.now()) < NEW_FOR);
         if is_new {
-            return Box::pin(ready(Before::Nothing));
+            return Box::pin(ready(PriorProgress::Nothing));
         }
-        let reaching = self.directory.claimant.reached(path);
-        Box::pin(async move { reaching.await.map_or(Before::Unknown, Before::Reached) })
+        let reaching = self.directory.ownership.reached(path);
+        Box::pin(async move { reaching.await.map_or(PriorProgress::Unknown, PriorProgress::Reached) })
     }
 
     /// Tells the path's actor something.
@@ -222,10 +224,10 @@ impl Registry {
     }
 
     /// When the path was born, as the cluster remembers it.
-    fn birth(&self, path: &PathName) -> Option<Birth> {
-        let wall = self.directory.claimant.birth_time(path).filter(|_| self.directory.is_clustered())?;
+    fn origin(&self, path: &PathName) -> Option<TimeOrigin> {
+        let wall = self.directory.ownership.birth_time(path).filter(|_| self.directory.is_clustered())?;
         let clock = self.directory.clock;
-        Some(Birth::remembered(wall, clock.now(), clock.wall()))
+        Some(TimeOrigin::remembered(wall, clock.now(), clock.wall()))
     }
 
     /// The path's actor, alive.
@@ -290,7 +292,7 @@ type Forward<M> = ResponseActFuture<Registry, Option<<M as Message>::Result>>;
 impl Registry {
     /// Looks whether paths that have readers and no publisher are another node's by now.
     fn follow(&mut self, ctx: &mut Context<Self>) {
-        let applied = self.directory.claimant.applied_index();
+        let applied = self.directory.ownership.applied_index();
         if !self.directory.is_clustered() || std::mem::replace(&mut self.followed, applied) == applied {
             return;
         }
@@ -330,7 +332,7 @@ impl Actor for Registry {
 }
 
 impl Handler<PublishRequest> for Registry {
-    type Result = ResponseActFuture<Self, Result<(Arc<PathShared>, Accepted), PublishError>>;
+    type Result = ResponseActFuture<Self, Result<(Arc<PathShared>, AcceptedPublisher), PublishError>>;
 
     fn handle(&mut self, request: PublishRequest, _: &mut Self::Context) -> Self::Result {
         let Some(policy) = self.directory.policy.path(&request.path) else {
@@ -342,13 +344,13 @@ impl Handler<PublishRequest> for Registry {
             return Box::pin(fut::err(PublishError::NoRandomAccess(track)));
         }
         // Owned before it is published, on whichever node.
-        let take_over = self.tenure.ask(&path, &policy.life) && standby.is_none();
+        let take_over = self.claim_tracker.ask(&path, &policy.life) && standby.is_none();
         let is_taken = pulled && self.taking.remove(&path);
-        let claimant = &self.directory.claimant;
+        let ownership = &self.directory.ownership;
         let claim = match pulled {
-            true if is_taken => soon(claimant.claim_source(&path, true)),
-            true => claimant.held(&path),
-            false => claimant.claim(&path, take_over),
+            true if is_taken => soon(ownership.claim_source(&path, true)),
+            true => ownership.held(&path),
+            false => ownership.claim(&path, take_over),
         };
         Box::pin(claim.into_actor(self).then(move |claimed, this, ctx| {
             if is_taken {
@@ -378,7 +380,7 @@ impl Handler<SubscribeRequest> for Registry {
 }
 
 impl Handler<RelayRequest> for Registry {
-    type Result = ResponseActFuture<Self, Result<Accepted, PublishError>>;
+    type Result = ResponseActFuture<Self, Result<AcceptedPublisher, PublishError>>;
 
     fn handle(&mut self, request: RelayRequest, ctx: &mut Self::Context) -> Self::Result {
         let RelayRequest { shared, info, tracks } = request;
@@ -393,12 +395,12 @@ impl Handler<RelayRequest> for Registry {
     }
 }
 
-impl Handler<Notice> for Registry {
+impl Handler<SessionEnded> for Registry {
     type Result = ();
 
-    fn handle(&mut self, notice: Notice, ctx: &mut Self::Context) {
+    fn handle(&mut self, notice: SessionEnded, ctx: &mut Self::Context) {
         let Some(shared) = self.directory.find(&notice.path) else { return };
-        let gone = if notice.publisher { Gone::Publisher(notice.id) } else { Gone::Reader(notice.id) };
+        let gone = if notice.publisher { SessionGone::Publisher(notice.id) } else { SessionGone::Reader(notice.id) };
         self.tell(&shared, gone, ctx);
     }
 }
@@ -430,11 +432,11 @@ impl Handler<Unpublished> for Registry {
         let is_pulled = shared.pulled.load(Ordering::Acquire);
         let has_publisher = shared.publisher.lock().is_some();
         if !has_publisher && !is_pulled && !self.is_awaiting(&shared) {
-            self.directory.claimant.hand_over(&gone.path);
+            self.directory.ownership.hand_over(&gone.path);
         }
         let has_publisher = has_publisher || is_pulled;
-        if self.tenure.lets_go_unpublished(&gone.path, has_publisher, &shared.policy().life) {
-            self.directory.claimant.let_go(&gone.path);
+        if self.claim_tracker.lets_go_unpublished(&gone.path, has_publisher, &shared.policy().life) {
+            self.directory.ownership.let_go(&gone.path);
         }
     }
 }
@@ -448,8 +450,8 @@ impl Handler<PathClosed> for Registry {
             paths.get(&closed.path).is_some_and(|shared| shared.stream.key() == closed.key && shared.is_unused());
         if forget {
             paths.remove(&closed.path);
-            if self.tenure.lets_go_closed(&closed.path) {
-                self.directory.claimant.let_go(&closed.path);
+            if self.claim_tracker.lets_go_closed(&closed.path) {
+                self.directory.ownership.let_go(&closed.path);
             }
             self.actors.remove(&closed.path);
         }

@@ -8,7 +8,7 @@ use weft_proto::time::{Now, WallClock};
 
 use super::core::SessionId;
 use super::directory::Directory;
-use super::registry::{Notice, Registry};
+use super::registry::{Registry, SessionEnded};
 use crate::ownership::NodeId;
 
 /// A running registry. Usable on any thread.
@@ -54,7 +54,7 @@ impl RegistryHandle {
 
     /// Tells the registry that a session ended.
     pub(crate) fn notice(&self, path: PathName, publisher: bool, id: SessionId) {
-        self.notify(Notice { path, publisher, id });
+        self.notify(SessionEnded { path, publisher, id });
     }
 
     /// The nodes that take a path from here, each as often as it does.

@@ -11,14 +11,14 @@ use weft_proto::time::{Now, WallClock};
 
 use super::core::{Identity, ReaderRole, SessionId};
 use super::directory::PathPolicy;
-use super::pulse::Pulse;
+use super::stall_detector::StallDetector;
 use crate::ownership::NodeId;
 use crate::stream::Stream;
 
-/// How a door describes one of its sessions. The fabric only passes it on.
+/// How a protocol server describes one of its sessions. The fabric only passes it on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionInfo {
-    /// The door's name for the kind of session, e.g. `rtspSession`.
+    /// The protocol server's name for the kind of session, e.g. `rtspSession`.
     pub kind: &'static str,
     /// The session's public id.
     pub id: String,
@@ -81,18 +81,18 @@ pub(crate) struct PublisherSlot {
     pub(crate) since: WallClock,
     pub(crate) events: mpsc::Sender<PublisherEvent>,
     pub(crate) ended: OnceLock<EndReason>,
-    pub(crate) pulse: Pulse,
+    pub(crate) stall_detector: StallDetector,
     /// It is another node's, heard here.
     pub(crate) relayed: bool,
     /// The lower the sooner its turn comes.
     pub(crate) rank: u8,
     /// Where its units go: into the path's stream, or as long as it waits into one of its own.
-    pub(crate) outlet: Mutex<Outlet>,
+    pub(crate) target: Mutex<PublishTarget>,
 }
 
 /// Where a publisher's units go.
 #[derive(Debug)]
-pub(crate) struct Outlet {
+pub(crate) struct PublishTarget {
     pub(crate) stream: Arc<Stream>,
     /// What pushes must carry.
     pub(crate) generation: u32,
@@ -198,7 +198,7 @@ impl PathShared {
 
     /// How long the publisher has pushed nothing; zero without one.
     pub(crate) fn silent_for(&self, now: Now) -> std::time::Duration {
-        self.publisher.lock().as_ref().map_or(std::time::Duration::ZERO, |slot| slot.pulse.silent_for(now))
+        self.publisher.lock().as_ref().map_or(std::time::Duration::ZERO, |slot| slot.stall_detector.silent_for(now))
     }
 
     /// Whether nobody uses the path.
@@ -219,7 +219,7 @@ impl PathShared {
             slot.drain.store(draining, Ordering::Release);
         }
         if draining {
-            self.stream.bells().ring();
+            self.stream.wakers().wake();
         }
     }
 
@@ -228,7 +228,7 @@ impl PathShared {
         for slot in self.readers.lock().values() {
             let _ = slot.ended.set(reason);
         }
-        self.stream.bells().ring();
+        self.stream.wakers().wake();
     }
 
     /// The nodes to which the path is relayed from here. A relay's session id is its node's id.

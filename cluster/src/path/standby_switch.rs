@@ -10,7 +10,7 @@ use weft_proto::time::Now;
 
 use super::actor::PathActor;
 use super::core::{Event, SessionId};
-use super::shared::{Outlet, PathShared, PublisherSlot};
+use super::shared::{PathShared, PublishTarget, PublisherSlot};
 use crate::stream::Stream;
 
 /// A better publisher must have been well for so long to get its path back: one that comes and goes would take it to and fro.
@@ -19,12 +19,12 @@ pub(super) const RETURN_AFTER: Duration = Duration::from_secs(5);
 /// It is time to look at who publishes and who waits.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(super) struct Look;
+pub(super) struct FailoverTick;
 
 /// This node owns the path, for a publisher of it that waits.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(super) struct Turn;
+pub(super) struct ActivateStandby;
 
 /// Another node has the path now; the publisher here waits.
 #[derive(Message)]
@@ -34,12 +34,12 @@ pub(super) struct Demoted;
 impl PublisherSlot {
     /// Whether it waits for its turn.
     pub(crate) fn waits(&self, shared: &PathShared) -> bool {
-        self.outlet.lock().stream.key() != shared.stream.key()
+        self.target.lock().stream.key() != shared.stream.key()
     }
 
     /// Whether it could take over now: it sends, and decoding can begin with what it has sent.
     pub(crate) fn is_ready(&self, now: Now) -> bool {
-        self.ended.get().is_none() && !self.pulse.has_stalled(now) && self.outlet.lock().stream.has_group()
+        self.ended.get().is_none() && !self.stall_detector.has_stalled(now) && self.target.lock().stream.has_group()
     }
 }
 
@@ -59,10 +59,10 @@ impl PathShared {
 
 impl PathActor {
     /// Where the units of one that waits go.
-    pub(super) fn outlet_of_standby(&self, tracks: Tracks) -> Outlet {
+    pub(super) fn target_of_standby(&self, tracks: Tracks) -> PublishTarget {
         let (path, policy) = (self.shared.stream.path(), self.shared.policy());
         let stream = Stream::of_standby(path.clone(), tracks, &policy.stream, self.shared.stream.budget());
-        Outlet { generation: stream.generation(), stream }
+        PublishTarget { generation: stream.generation(), stream }
     }
 
     /// Tells the core who can take over now.
@@ -77,13 +77,13 @@ impl PathActor {
     pub(super) fn take_over(&self, id: SessionId) {
         let Some(slot) = take(&self.shared, id) else { return };
         let (stream, now) = (&self.shared.stream, self.clock.now());
-        let mut outlet = slot.outlet.lock();
-        let group = outlet.stream.group();
+        let mut target = slot.target.lock();
+        let group = target.stream.group();
         let units = group.len();
-        let Some(tracks) = outlet.stream.tracks() else { return };
+        let Some(tracks) = target.stream.tracks() else { return };
         let generation = stream.splice(tracks, group, now);
-        *outlet = Outlet { stream: stream.clone(), generation };
-        drop(outlet);
+        *target = PublishTarget { stream: stream.clone(), generation };
+        drop(target);
         let (path, epoch) = (stream.path(), stream.epoch().0);
         info!(%path, epoch, kind = slot.info.kind, session = slot.info.id, units, "a standby has taken over");
         *self.shared.publisher.lock() = Some(slot);
@@ -94,7 +94,7 @@ impl PathActor {
         let Some(slot) = self.shared.publisher.lock().take_if(|slot| slot.id == id) else { return };
         let stream = &self.shared.stream;
         if let Some(tracks) = stream.tracks() {
-            *slot.outlet.lock() = self.outlet_of_standby(tracks);
+            *slot.target.lock() = self.target_of_standby(tracks);
         }
         info!(path = %stream.path(), kind = slot.info.kind, session = slot.info.id, "publisher is now a standby");
         self.shared.standbys.lock().push(slot);
@@ -107,32 +107,32 @@ fn take(shared: &PathShared, id: SessionId) -> Option<Arc<PublisherSlot>> {
     Some(standbys.remove(at))
 }
 
-impl Handler<Look> for PathActor {
+impl Handler<FailoverTick> for PathActor {
     type Result = ();
 
-    fn handle(&mut self, _: Look, ctx: &mut Self::Context) {
+    fn handle(&mut self, _: FailoverTick, ctx: &mut Self::Context) {
         self.arrived();
         self.tell_ready(ctx);
         let now = self.clock.now();
         let Some(active) = self.shared.active() else { return };
-        if active.pulse.has_stalled(now) {
+        if active.stall_detector.has_stalled(now) {
             self.feed(Event::Stalled { id: active.id }, ctx);
             if self.core.publisher() != Some(active.id) {
-                let (path, silent_for) = (self.shared.stream.path(), active.pulse.silent_for(now));
+                let (path, silent_for) = (self.shared.stream.path(), active.stall_detector.silent_for(now));
                 warn!(%path, session = active.info.id, ?silent_for, "publisher stalled: no media received");
             }
         } else if let Some(better) =
-            self.shared.ready(now).first().filter(|slot| slot.pulse.well_for(now) >= RETURN_AFTER)
+            self.shared.ready(now).first().filter(|slot| slot.stall_detector.well_for(now) >= RETURN_AFTER)
         {
             self.feed(Event::Recovered { id: better.id }, ctx);
         }
     }
 }
 
-impl Handler<Turn> for PathActor {
+impl Handler<ActivateStandby> for PathActor {
     type Result = ();
 
-    fn handle(&mut self, _: Turn, ctx: &mut Self::Context) {
+    fn handle(&mut self, _: ActivateStandby, ctx: &mut Self::Context) {
         self.arrived();
         self.tell_ready(ctx);
         self.feed(Event::Turn, ctx);

@@ -6,7 +6,7 @@ use super::core::{Command, Core, Identity, SessionId};
 
 /// A publisher, and how soon its turn comes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Standby {
+pub(super) struct LocalStandby {
     pub(super) id: SessionId,
     pub(super) identity: Identity,
     /// The lower the sooner; among equals the one that came first. 0 is for those that came to be active.
@@ -17,7 +17,7 @@ pub(super) struct Standby {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Standbys {
     /// By rank.
-    waiting: Vec<Standby>,
+    waiting: Vec<LocalStandby>,
     /// Those that can take over now.
     ready: Vec<SessionId>,
 }
@@ -33,7 +33,7 @@ impl Standbys {
     }
 
     /// One more waits, behind all of its rank.
-    pub(super) fn add(&mut self, standby: Standby) {
+    pub(super) fn add(&mut self, standby: LocalStandby) {
         let at = self.waiting.partition_point(|known| known.rank <= standby.rank);
         self.waiting.insert(at, standby);
     }
@@ -51,14 +51,14 @@ impl Standbys {
     }
 
     /// The next one that can take over. It waits no longer.
-    pub(super) fn take_next(&mut self) -> Option<Standby> {
+    pub(super) fn take_next(&mut self) -> Option<LocalStandby> {
         let at = self.waiting.iter().position(|standby| self.ready.contains(&standby.id))?;
         Some(self.waiting.remove(at))
     }
 
     /// This one, if it can take over and has a better rank than that. It waits no longer.
-    pub(super) fn take_ready(&mut self, id: SessionId, than: u8) -> Option<Standby> {
-        let is_it = |standby: &Standby| standby.id == id && standby.rank < than && self.ready.contains(&id);
+    pub(super) fn take_ready(&mut self, id: SessionId, than: u8) -> Option<LocalStandby> {
+        let is_it = |standby: &LocalStandby| standby.id == id && standby.rank < than && self.ready.contains(&id);
         let at = self.waiting.iter().position(is_it)?;
         Some(self.waiting.remove(at))
     }
@@ -67,12 +67,12 @@ impl Standbys {
 /// What becomes of a path whose publishers wait for each other.
 impl Core {
     // Empty | Held (owned) => Active; else => waits
-    pub(super) fn stand_by(&mut self, standby: Standby, owned: bool, commands: &mut Vec<Command>) {
+    pub(super) fn stand_by(&mut self, standby: LocalStandby, owned: bool, commands: &mut Vec<Command>) {
         if owned && (self.publisher.is_none() || self.relayed) {
             commands.extend(self.publisher().map(Command::Replace));
             self.end_relay(commands);
             let accept = Command::Accept(standby.id);
-            return self.seat(standby, accept, commands);
+            return self.activate(standby, accept, commands);
         }
         commands.push(Command::StandBy(standby.id));
         self.standbys.add(standby);
@@ -87,7 +87,7 @@ impl Core {
         commands.extend(self.publisher().map(Command::Replace));
         self.end_relay(commands);
         let take_over = Command::TakeOver(next.id);
-        self.seat(next, take_over, commands);
+        self.activate(next, take_over, commands);
     }
 
     // Active => Active (splice) | unchanged
@@ -99,13 +99,13 @@ impl Core {
     }
 
     /// The active publisher waits, and another one that waited is active.
-    fn change_places(&mut self, next: Standby, commands: &mut Vec<Command>) {
+    fn change_places(&mut self, next: LocalStandby, commands: &mut Vec<Command>) {
         if let Some(old) = self.publisher.take() {
             commands.push(Command::Demote(old.id));
             self.standbys.add(old);
         }
         let take_over = Command::TakeOver(next.id);
-        self.seat(next, take_over, commands);
+        self.activate(next, take_over, commands);
     }
 
     // Active => Active (splice), back to a better one
@@ -133,8 +133,8 @@ impl Core {
     }
 }
 
-impl FromIterator<Standby> for Standbys {
-    fn from_iter<I: IntoIterator<Item = Standby>>(all: I) -> Self {
+impl FromIterator<LocalStandby> for Standbys {
+    fn from_iter<I: IntoIterator<Item = LocalStandby>>(all: I) -> Self {
         let mut standbys = Self::new();
         all.into_iter().for_each(|standby| standbys.add(standby));
         standbys

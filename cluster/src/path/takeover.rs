@@ -5,14 +5,14 @@
 
 use weft_proto::id::Epoch;
 
-use crate::ownership::{OwnedBy, Standing};
-use crate::sabotage::NO_DEMOTION;
+use crate::failpoints::NO_DEMOTION;
+use crate::ownership::{OwnedBy, PathOwnership};
 
 /// One path as one node sees it. The lower a rank, the better.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct TakeoverState {
     /// What the cluster has agreed.
-    pub(crate) agreed: Standing,
+    pub(crate) agreed: PathOwnership,
     /// The rank of this node's active publisher, if it has one.
     pub(crate) active_rank: Option<u8>,
     /// The best rank of this node's standbys that could take over now.
@@ -53,7 +53,7 @@ pub(crate) enum TakeoverAction {
 impl TakeoverState {
     /// What to do now.
     pub(crate) fn action(&self) -> TakeoverAction {
-        let Standing { owner, epoch, registered, is_next, best_elsewhere } = self.agreed;
+        let PathOwnership { owner, epoch, registered, is_next, best_elsewhere } = self.agreed;
         let is_first = is_next || best_elsewhere.is_none();
         match (owner, self.active_rank, self.ready_rank) {
             (OwnedBy::This, Some(active), _) => match best_elsewhere {
@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     fn state(owner: OwnedBy, active_rank: Option<u8>, ready_rank: Option<u8>) -> TakeoverState {
-        let agreed = Standing { owner, epoch: Epoch(7), ..Standing::default() };
+        let agreed = PathOwnership { owner, epoch: Epoch(7), ..PathOwnership::default() };
         TakeoverState { agreed, active_rank, ready_rank, has_standbys: ready_rank.is_some(), ..Default::default() }
     }
 

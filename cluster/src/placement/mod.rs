@@ -6,4 +6,4 @@
 mod plan;
 
 pub(crate) use plan::mix;
-pub use plan::{Candidate, Source, place, spread};
+pub use plan::{PlacementCandidate, Source, place, spread};

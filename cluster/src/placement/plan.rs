@@ -13,7 +13,7 @@ use crate::ownership::NodeId;
 
 /// A node that may take sources.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Candidate {
+pub struct PlacementCandidate {
     /// Which.
     pub node: NodeId,
     /// Its zone; empty for none.
@@ -38,13 +38,13 @@ const OTHER_ZONE: f64 = 1.0 / 16.0;
 const WEIGHT_MIN: f64 = 0.001;
 
 /// Who is to pull a source; `None` where nobody can.
-pub fn place(source: &Source, candidates: &[Candidate]) -> Option<NodeId> {
+pub fn place(source: &Source, candidates: &[PlacementCandidate]) -> Option<NodeId> {
     place_with(source, candidates, &BTreeMap::new(), 0.0)
 }
 
 /// Who is to pull each of these sources, in their order. Each one that is placed adds `cost` to its node's load, so that
 /// the sources of a dead node spread over all others although none has reported its load meanwhile.
-pub fn spread(sources: &[Source], candidates: &[Candidate], cost: f64) -> Vec<Option<NodeId>> {
+pub fn spread(sources: &[Source], candidates: &[PlacementCandidate], cost: f64) -> Vec<Option<NodeId>> {
     let mut placed = BTreeMap::new();
     let mut place_one = |source| {
         let node = place_with(source, candidates, &placed, cost)?;
@@ -54,8 +54,13 @@ pub fn spread(sources: &[Source], candidates: &[Candidate], cost: f64) -> Vec<Op
     sources.iter().map(&mut place_one).collect()
 }
 
-fn place_with(source: &Source, candidates: &[Candidate], placed: &BTreeMap<NodeId, u32>, cost: f64) -> Option<NodeId> {
-    let score = |candidate: &Candidate| {
+fn place_with(
+    source: &Source,
+    candidates: &[PlacementCandidate],
+    placed: &BTreeMap<NodeId, u32>,
+    cost: f64,
+) -> Option<NodeId> {
+    let score = |candidate: &PlacementCandidate| {
         let more = placed.get(&candidate.node).map_or(0.0, |count| f64::from(*count) * cost);
         let free = (1.0 - candidate.load.clamp(0.0, 1.0) - more).max(WEIGHT_MIN);
         let near = source.zone.is_empty() || source.zone == candidate.zone;
@@ -86,8 +91,8 @@ pub(crate) fn mix(path: &str, NodeId(node): NodeId) -> u64 {
 mod tests {
     use super::*;
 
-    fn nodes(loads: &[f64]) -> Vec<Candidate> {
-        let node = |(id, load): (u64, &f64)| Candidate { node: NodeId(id), zone: String::new(), load: *load };
+    fn nodes(loads: &[f64]) -> Vec<PlacementCandidate> {
+        let node = |(id, load): (u64, &f64)| PlacementCandidate { node: NodeId(id), zone: String::new(), load: *load };
         (1..).zip(loads).map(node).collect()
     }
 
@@ -96,7 +101,7 @@ mod tests {
         (0..count).map(|n| Source { path: name(n), zone: String::new() }).collect()
     }
 
-    fn shares(sources: &[Source], candidates: &[Candidate]) -> BTreeMap<NodeId, usize> {
+    fn shares(sources: &[Source], candidates: &[PlacementCandidate]) -> BTreeMap<NodeId, usize> {
         let mut shares = BTreeMap::new();
         sources
             .iter()
@@ -117,7 +122,8 @@ mod tests {
     fn a_node_that_goes_moves_only_its_own() {
         let sources = sources(1000);
         let before = nodes(&[0.2, 0.2, 0.2]);
-        let after: Vec<Candidate> = before.iter().filter(|candidate| candidate.node != NodeId(2)).cloned().collect();
+        let after: Vec<PlacementCandidate> =
+            before.iter().filter(|candidate| candidate.node != NodeId(2)).cloned().collect();
         for source in &sources {
             let (old, new) = (place(source, &before), place(source, &after));
             assert!(old == Some(NodeId(2)) || old == new);
@@ -133,7 +139,7 @@ mod tests {
 
     #[test]
     fn a_source_stays_in_its_zone_while_a_node_there_has_room() {
-        let zone = |name: &str, node, load| Candidate { node: NodeId(node), zone: name.into(), load };
+        let zone = |name: &str, node, load| PlacementCandidate { node: NodeId(node), zone: name.into(), load };
         let here = Source { zone: "a".into(), ..sources(1).remove(0) };
         let all: Vec<Source> = sources(400).into_iter().map(|source| Source { zone: "a".into(), ..source }).collect();
         let at_home = shares(&all, &[zone("a", 1, 0.3), zone("b", 2, 0.3)])[&NodeId(1)];

@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 #[derive(Clone, Copy, Debug)]
-struct Pace {
+struct ClockScale {
     /// So much of the world's time is one of Raft's.
     slowness: u32,
     /// When it last changed, by both clocks.
@@ -21,13 +21,13 @@ struct Pace {
 
 thread_local! {
     /// None while both are the same.
-    static PACE: Cell<Option<Pace>> = const { Cell::new(None) };
+    static PACE: Cell<Option<ClockScale>> = const { Cell::new(None) };
 }
 
 /// From now on Raft's clock takes so long for what takes the world's one; 1 is its usual pace.
 pub(crate) fn slow_down(slowness: u32) {
     let (world, raft) = (Instant::now(), RaftInstant::at_present().0);
-    PACE.set(Some(Pace { slowness: slowness.max(1), world, raft }));
+    PACE.set(Some(ClockScale { slowness: slowness.max(1), world, raft }));
 }
 
 /// How long a time of Raft's takes in the world.

@@ -11,16 +11,16 @@ use openraft::rt::WatchReceiver;
 use openraft::{ChangeMembers, Config, Raft, ReadPolicy, SnapshotPolicy};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
-use weft_proto::wire::control::{Proposed, ReadIndex, Request, Response};
-use weft_proto::wire::entry::{Answer, Entry, NodeId};
+use weft_proto::wire::control::{ControlRequest, ControlResponse, ProposeResponse, ReadIndex};
+use weft_proto::wire::entry::{Entry, EntryResponse, NodeId};
 use weft_proto::wire::{levels, raft as wire};
 
 use super::clock;
-use super::disk::{Disk, Image};
-use super::log::Log;
-use super::machine::{Machine, Observer, SharedState, is_snapshot};
-use super::network::Network;
-use super::types::{self, Snapshot, SnapshotMeta, Types};
+use super::disk::{Disk, DiskImage};
+use super::log::LogStore;
+use super::network::NetworkFactory;
+use super::state_machine::{Observer, SharedState, StateMachine, is_snapshot};
+use super::types::{self, Snapshot, SnapshotMeta, TypeConfig};
 use crate::limits::{LOG_BYTES_MAX, SNAPSHOT_BYTES_MAX};
 use crate::mesh::Transport;
 
@@ -51,7 +51,7 @@ pub struct ConsensusConfig<T> {
     pub id: NodeId,
     /// Where its log is.
     pub disk: Arc<dyn Disk>,
-    /// The way to the others.
+    /// The transport to the others.
     pub transport: T,
     /// Who sees what is agreed.
     pub observer: Arc<dyn Observer>,
@@ -92,9 +92,9 @@ pub enum ProposeError {
     NoDisk,
 }
 
-/// Where a node stands.
+/// A node's Raft state: leader, term, membership and log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Standing {
+pub struct RaftStatus {
     /// Who leads, so far as this node knows.
     pub leader: Option<NodeId>,
     /// This node leads, or believes so: only a proposal or a read that succeeds proves it.
@@ -125,8 +125,8 @@ pub struct Standing {
 #[derive(Clone)]
 pub struct Consensus<T> {
     id: NodeId,
-    raft: Raft<Types, Machine>,
-    log: Log,
+    raft: Raft<TypeConfig, StateMachine>,
+    log: LogStore,
     disk: Arc<dyn Disk>,
     transport: T,
     state: SharedState,
@@ -171,17 +171,17 @@ const ATTEMPT: Duration = Duration::from_millis(1000);
 
 impl<T: Transport> Consensus<T> {
     /// Starts with what is on the disk; `image` is what [`Disk::load`] gave.
-    pub async fn start(config: ConsensusConfig<T>, image: &Image) -> Result<Self, StartError> {
+    pub async fn start(config: ConsensusConfig<T>, image: &DiskImage) -> Result<Self, StartError> {
         let ConsensusConfig { id, disk, transport, observer, timings } = config;
-        let log = Log::open(disk.clone(), image)?;
-        let machine = Machine::open(disk.clone(), observer, image.snapshot.as_ref())?;
+        let log = LogStore::open(disk.clone(), image)?;
+        let machine = StateMachine::open(disk.clone(), observer, image.snapshot.as_ref())?;
         let state = machine.shared().clone();
         let level = state.read().level();
         if level > levels().1 {
             return Err(StartError::TooOld(level));
         }
         let settings = settings(&timings).map_err(|error| StartError::Raft(error.to_string()))?;
-        let network = Network::new(id, transport.clone());
+        let network = NetworkFactory::new(id, transport.clone());
         let raft = Raft::new(id, Arc::new(settings), network, log.clone(), machine).await;
         let raft = raft.map_err(|error| StartError::Raft(error.to_string()))?;
         Ok(Self { id, raft, log, disk, transport, state, incoming_snapshot: Arc::default() })
@@ -211,11 +211,11 @@ impl<T: Transport> Consensus<T> {
     }
 
     /// Where this node stands.
-    pub fn standing(&self) -> Standing {
+    pub fn raft_status(&self) -> RaftStatus {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         let membership = metrics.membership_config.membership();
-        Standing {
+        RaftStatus {
             leader: metrics.current_leader,
             leads: metrics.current_leader == Some(self.id),
             term: metrics.current_term,
@@ -239,10 +239,10 @@ impl<T: Transport> Consensus<T> {
     /// Why nothing is written here that others, or this node, must rely on. What is asked of Raft then would wait inside it: it is
     /// refused instead.
     fn stalled(&self) -> Option<String> {
-        self.disk.trouble().filter(|trouble| trouble.waits).map(|trouble| trouble.cause)
+        self.disk.failure().filter(|failure| failure.waits).map(|failure| failure.cause)
     }
 
-    /// Who leads, so far as this node knows: of [`Self::standing`] what each proposal needs.
+    /// Who leads, so far as this node knows: of [`Self::raft_status`] what each proposal needs.
     fn leader(&self) -> Result<Option<NodeId>, ProposeError> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -252,9 +252,9 @@ impl<T: Transport> Consensus<T> {
 
     /// Brings an entry into the log, from whichever node, and says what came of it and at which index. It is tried until it
     /// succeeds or the time is over; so it may come into the log more than once, and what is proposed must bear that.
-    pub async fn propose(&self, entry: Entry, within: Duration) -> Result<(u64, Answer), ProposeError> {
+    pub async fn propose(&self, entry: Entry, within: Duration) -> Result<(u64, EntryResponse), ProposeError> {
         // A node that is alone gives paths without a disk; but who is told that a configuration is kept relies on it.
-        let is_kept = || !matches!(entry, Entry::Configure { .. }) || self.disk.trouble().is_none();
+        let is_kept = || !matches!(entry, Entry::Configure { .. }) || self.disk.failure().is_none();
         if !is_kept() {
             return Err(ProposeError::NoDisk);
         }
@@ -262,14 +262,14 @@ impl<T: Transport> Consensus<T> {
         if is_kept() { Ok(answer) } else { Err(ProposeError::NoDisk) }
     }
 
-    async fn propose_until(&self, entry: &Entry, within: Duration) -> Result<(u64, Answer), ProposeError> {
+    async fn propose_until(&self, entry: &Entry, within: Duration) -> Result<(u64, EntryResponse), ProposeError> {
         let deadline = Instant::now() + within;
         let attempts = async {
             let mut hint = None;
             loop {
                 match self.propose_once(hint.take(), entry).await? {
-                    Proposed::Done { index, answer } => return Ok((index, answer)),
-                    Proposed::NotLeader(leader) => hint = leader,
+                    ProposeResponse::Done { index, answer } => return Ok((index, answer)),
+                    ProposeResponse::NotLeader(leader) => hint = leader,
                 }
                 if hint.is_none() {
                     sleep(RETRY).await;
@@ -280,20 +280,20 @@ impl<T: Transport> Consensus<T> {
     }
 
     /// At the node that is said to lead, or else at the one that this node follows.
-    async fn propose_once(&self, hint: Option<NodeId>, entry: &Entry) -> Result<Proposed, ProposeError> {
+    async fn propose_once(&self, hint: Option<NodeId>, entry: &Entry) -> Result<ProposeResponse, ProposeError> {
         // Others may agree when it has stopped, but this node would not hear what becomes of it.
         let known = self.leader()?;
         let Some(leader) = hint.or(known).filter(|leader| *leader != self.id) else {
             return self.propose_here(entry).await;
         };
-        match self.ask(leader, Request::Propose(entry.clone())).await {
-            Some(Response::Proposed(proposed)) => Ok(proposed),
-            _ => Ok(Proposed::NotLeader(None)),
+        match self.ask(leader, ControlRequest::Propose(entry.clone())).await {
+            Some(ControlResponse::Proposed(proposed)) => Ok(proposed),
+            _ => Ok(ProposeResponse::NotLeader(None)),
         }
     }
 
     /// Asks a leader. One that is dead does not answer, which costs no more than it takes to elect another one.
-    async fn ask(&self, leader: NodeId, request: Request) -> Option<Response> {
+    async fn ask(&self, leader: NodeId, request: ControlRequest) -> Option<ControlResponse> {
         tokio::select! {
             biased;
             answer = self.transport.call(leader, request, ATTEMPT) => answer.ok(),
@@ -317,14 +317,14 @@ impl<T: Transport> Consensus<T> {
         }
     }
 
-    async fn propose_here(&self, entry: &Entry) -> Result<Proposed, ProposeError> {
+    async fn propose_here(&self, entry: &Entry) -> Result<ProposeResponse, ProposeError> {
         match tokio::time::timeout(ATTEMPT, self.raft.client_write(entry.clone())).await {
-            Ok(Ok(written)) => Ok(Proposed::Done { index: written.log_id.index, answer: written.data }),
+            Ok(Ok(written)) => Ok(ProposeResponse::Done { index: written.log_id.index, answer: written.data }),
             Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward)))) => {
-                Ok(Proposed::NotLeader(forward.leader_id.filter(|leader| *leader != self.id)))
+                Ok(ProposeResponse::NotLeader(forward.leader_id.filter(|leader| *leader != self.id)))
             }
             // Nobody can say now whether it will be agreed: it is proposed again.
-            Ok(Err(RaftError::APIError(_))) | Err(_) => Ok(Proposed::NotLeader(None)),
+            Ok(Err(RaftError::APIError(_))) | Err(_) => Ok(ProposeResponse::NotLeader(None)),
             Ok(Err(RaftError::Fatal(_))) => Err(ProposeError::Stopped),
         }
     }
@@ -351,8 +351,8 @@ impl<T: Transport> Consensus<T> {
     async fn read_index(&self) -> Result<ReadIndex, ProposeError> {
         let leader = self.leader()?;
         let Some(leader) = leader.filter(|leader| *leader != self.id) else { return self.read_index_here().await };
-        match self.ask(leader, Request::ReadIndex(())).await {
-            Some(Response::ReadIndex(index)) => Ok(index),
+        match self.ask(leader, ControlRequest::ReadIndex(())).await {
+            Some(ControlResponse::ReadIndex(index)) => Ok(index),
             _ => Ok(ReadIndex::Unsure),
         }
     }
@@ -398,7 +398,7 @@ impl<T: Transport> Consensus<T> {
     /// Takes a snapshot now and lets go of the entries that are in it.
     pub async fn compact(&self) {
         if self.raft.trigger().snapshot().await.is_ok()
-            && let Some(applied) = self.standing().applied
+            && let Some(applied) = self.raft_status().applied
         {
             self.snapshot_of(applied).await;
             // Where it is not there yet, what is before it stays until the next one.
@@ -426,37 +426,39 @@ impl<T: Transport> Consensus<T> {
     }
 
     /// Answers another node.
-    pub async fn answer(&self, from: NodeId, request: Request) -> Response {
+    pub async fn answer(&self, from: NodeId, request: ControlRequest) -> ControlResponse {
         // What is proposed, and read, is given up after a while; these would wait.
-        let waits = !matches!(request, Request::Propose(_) | Request::ReadIndex(()));
+        let waits = !matches!(request, ControlRequest::Propose(_) | ControlRequest::ReadIndex(()));
         if waits && self.stalled().is_some() {
-            return Response::Unable(());
+            return ControlResponse::Unable(());
         }
         match request {
-            Request::Append(append) => self.append(append).await,
-            Request::Vote(ballot) => voted(self.raft.vote(ballot_from_wire(ballot)).await),
-            Request::PreVote(ballot) => voted(self.raft.pre_vote(ballot_from_wire(ballot)).await),
-            Request::Snapshot(part) => self.snapshot_part(from, part).await,
-            Request::Transfer(transfer) => self.transferred(&transfer).await,
-            Request::Propose(entry) => {
+            ControlRequest::Append(append) => self.append(append).await,
+            ControlRequest::Vote(ballot) => voted(self.raft.vote(ballot_from_wire(ballot)).await),
+            ControlRequest::PreVote(ballot) => voted(self.raft.pre_vote(ballot_from_wire(ballot)).await),
+            ControlRequest::Snapshot(part) => self.snapshot_part(from, part).await,
+            ControlRequest::Transfer(transfer) => self.transferred(&transfer).await,
+            ControlRequest::Propose(entry) => {
                 let proposed = self.propose_here(&entry).await;
-                proposed.map_or(Response::Unable(()), Response::Proposed)
+                proposed.map_or(ControlResponse::Unable(()), ControlResponse::Proposed)
             }
             // These are not Raft's: they are answered before they come here.
-            Request::AuthorityKey(())
-            | Request::Certificate(_)
-            | Request::Rekey(_)
-            | Request::IsMember(_)
-            | Request::Reached(_)
-            | Request::Inquire(_) => Response::Unsupported(()),
-            Request::ReadIndex(()) => self.read_index_here().await.map_or(Response::Unable(()), Response::ReadIndex),
+            ControlRequest::AuthorityKey(())
+            | ControlRequest::Certificate(_)
+            | ControlRequest::Rekey(_)
+            | ControlRequest::IsMember(_)
+            | ControlRequest::Reached(_)
+            | ControlRequest::Query(_) => ControlResponse::Unsupported(()),
+            ControlRequest::ReadIndex(()) => {
+                self.read_index_here().await.map_or(ControlResponse::Unable(()), ControlResponse::ReadIndex)
+            }
         }
     }
 
-    async fn append(&self, append: wire::Append) -> Response {
+    async fn append(&self, append: wire::AppendRequest) -> ControlResponse {
         use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
         let Some(entries) = append.entries.into_iter().map(types::entry).collect::<Option<Vec<_>>>() else {
-            return Response::Unsupported(());
+            return ControlResponse::Unsupported(());
         };
         let request = AppendEntriesRequest {
             vote: types::vote(append.vote),
@@ -465,35 +467,35 @@ impl<T: Transport> Consensus<T> {
             leader_commit: append.committed.map(types::log_id),
         };
         match self.raft.append_entries(request).await {
-            Ok(AppendEntriesResponse::Success) => Response::Appended(wire::Appended::All),
+            Ok(AppendEntriesResponse::Success) => ControlResponse::Appended(wire::AppendResponse::All),
             Ok(AppendEntriesResponse::PartialSuccess(id)) => {
-                Response::Appended(wire::Appended::Upto(id.map(types::log_id_to_wire)))
+                ControlResponse::Appended(wire::AppendResponse::Upto(id.map(types::log_id_to_wire)))
             }
-            Ok(AppendEntriesResponse::Conflict) => Response::Appended(wire::Appended::Conflict),
+            Ok(AppendEntriesResponse::Conflict) => ControlResponse::Appended(wire::AppendResponse::Conflict),
             Ok(AppendEntriesResponse::HigherVote(vote)) => {
-                Response::Appended(wire::Appended::HigherVote(types::vote_to_wire(&vote)))
+                ControlResponse::Appended(wire::AppendResponse::HigherVote(types::vote_to_wire(&vote)))
             }
-            Err(_) => Response::Unable(()),
+            Err(_) => ControlResponse::Unable(()),
         }
     }
 
     /// Parts come one after the other; the first one begins anew, and one that does not follow is not taken.
-    async fn snapshot_part(&self, from: NodeId, part: wire::SnapshotPart) -> Response {
-        let Some(bytes) = self.collect(from, &part) else { return Response::Unable(()) };
-        let Some(bytes) = bytes else { return Response::SnapshotTaken(part.vote) };
+    async fn snapshot_part(&self, from: NodeId, part: wire::SnapshotPart) -> ControlResponse {
+        let Some(bytes) = self.collect(from, &part) else { return ControlResponse::Unable(()) };
+        let Some(bytes) = bytes else { return ControlResponse::SnapshotTaken(part.vote) };
         let (said_at, members) = part.membership;
         let Some(last_membership) = types::stored_membership(said_at, members) else {
-            return Response::Unsupported(());
+            return ControlResponse::Unsupported(());
         };
         let meta = SnapshotMeta { last_log_id: part.last.map(types::log_id), last_membership };
         // What cannot be installed would end this node's part in Raft.
         if !is_snapshot(&bytes, &meta) {
-            return Response::Unable(());
+            return ControlResponse::Unable(());
         }
         let snapshot = Snapshot { meta, snapshot: bytes };
         match self.raft.install_full_snapshot(types::vote(part.vote), snapshot).await {
-            Ok(answer) => Response::SnapshotTaken(types::vote_to_wire(&answer.vote)),
-            Err(_) => Response::Unable(()),
+            Ok(answer) => ControlResponse::SnapshotTaken(types::vote_to_wire(&answer.vote)),
+            Err(_) => ControlResponse::Unable(()),
         }
     }
 
@@ -514,12 +516,12 @@ impl<T: Transport> Consensus<T> {
         Some(incoming.take_if(|_| complete).map(|whole| whole.bytes))
     }
 
-    async fn transferred(&self, transfer: &wire::Transfer) -> Response {
+    async fn transferred(&self, transfer: &wire::TransferRequest) -> ControlResponse {
         let last = transfer.last.map(types::log_id);
         let request = openraft::raft::TransferLeaderRequest::new(types::vote(transfer.from), transfer.to, last);
         match self.raft.handle_transfer_leader(request).await {
-            Ok(taken) => Response::Transferred(taken.is_ok()),
-            Err(_) => Response::Unable(()),
+            Ok(taken) => ControlResponse::Transferred(taken.is_ok()),
+            Err(_) => ControlResponse::Unable(()),
         }
     }
 }
@@ -546,7 +548,7 @@ fn settings(timings: &RaftTimings) -> Result<Config, openraft::ConfigError> {
     .validate()
 }
 
-fn ballot_from_wire(ballot: wire::VoteRequest) -> openraft::raft::VoteRequest<Types> {
+fn ballot_from_wire(ballot: wire::VoteRequest) -> openraft::raft::VoteRequest<TypeConfig> {
     openraft::raft::VoteRequest {
         vote: types::vote(ballot.vote),
         last_log_id: ballot.last.map(types::log_id),
@@ -554,9 +556,9 @@ fn ballot_from_wire(ballot: wire::VoteRequest) -> openraft::raft::VoteRequest<Ty
     }
 }
 
-fn voted(answer: Result<openraft::raft::VoteResponse<Types>, RaftError<Types>>) -> Response {
-    answer.map_or(Response::Unable(()), |answer| {
-        Response::Voted(wire::VoteResponse {
+fn voted(answer: Result<openraft::raft::VoteResponse<TypeConfig>, RaftError<TypeConfig>>) -> ControlResponse {
+    answer.map_or(ControlResponse::Unable(()), |answer| {
+        ControlResponse::Voted(wire::VoteResponse {
             vote: types::vote_to_wire(&answer.vote),
             granted: answer.vote_granted,
             last: answer.last_log_id.map(types::log_id_to_wire),

@@ -21,11 +21,11 @@ pub enum Write {
 }
 
 /// Called when a write is durable, or has failed; on any thread.
-pub type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
+pub type WriteCallback = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 /// What was written, as a process finds it at its start.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Image {
+pub struct DiskImage {
     /// Whom the node follows.
     pub vote: Option<Vec<u8>>,
     /// What is committed, as far as known.
@@ -41,14 +41,14 @@ pub struct Image {
 /// A disk, or what stands for one.
 pub trait Disk: Send + Sync + 'static {
     /// What is there. Called once, before any write.
-    fn load(&self) -> io::Result<Image>;
+    fn load(&self) -> io::Result<DiskImage>;
 
     /// Writes behind all writes before it. What cannot be written waits until it can, and all that follows with it: what is
     /// behind a hole must not count. After one has failed all that follow fail as well.
-    fn write(&self, write: Write, done: Done);
+    fn write(&self, write: Write, done: WriteCallback);
 
     /// Why nothing can be written now, if so.
-    fn trouble(&self) -> Option<Trouble> {
+    fn failure(&self) -> Option<DiskFailure> {
         None
     }
 
@@ -59,14 +59,14 @@ pub trait Disk: Send + Sync + 'static {
 
 /// A disk that cannot be written now.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Trouble {
+pub struct DiskFailure {
     /// In the system's words.
     pub cause: String,
     /// Whoever has written waits.
     pub waits: bool,
 }
 
-impl Image {
+impl DiskImage {
     /// Makes it what it is after this write.
     pub fn apply(&mut self, write: Write) {
         match write {
@@ -90,11 +90,11 @@ impl Image {
 pub struct MemoryDisk;
 
 impl Disk for MemoryDisk {
-    fn load(&self) -> io::Result<Image> {
-        Ok(Image::default())
+    fn load(&self) -> io::Result<DiskImage> {
+        Ok(DiskImage::default())
     }
 
-    fn write(&self, _: Write, done: Done) {
+    fn write(&self, _: Write, done: WriteCallback) {
         done(Ok(()));
     }
 }

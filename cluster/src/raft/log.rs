@@ -13,12 +13,12 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use weft_proto::wire::{from_bytes, raft as wire, to_bytes};
 
-use super::disk::{Disk, Image, Write};
-use super::types::{self, LogEntry, LogId, Types, Vote};
+use super::disk::{Disk, DiskImage, Write};
+use super::types::{self, LogEntry, LogId, TypeConfig, Vote};
 
 /// The log of a node. Clones are the same log.
 #[derive(Clone)]
-pub(crate) struct Log {
+pub(crate) struct LogStore {
     disk: Arc<dyn Disk>,
     inner: Arc<Mutex<Inner>>,
 }
@@ -48,9 +48,9 @@ impl Inner {
     }
 }
 
-impl Log {
+impl LogStore {
     /// From what the disk holds.
-    pub(crate) fn open(disk: Arc<dyn Disk>, image: &Image) -> io::Result<Self> {
+    pub(crate) fn open(disk: Arc<dyn Disk>, image: &DiskImage) -> io::Result<Self> {
         let id = |bytes: &Vec<u8>| from_bytes(bytes).map(types::log_id).ok_or_else(damaged);
         let entry = |(index, bytes): (&u64, &Vec<u8>)| {
             let entry = from_bytes(bytes).and_then(types::entry).filter(|entry| entry.log_id.index == *index);
@@ -90,7 +90,7 @@ fn id_bytes(id: LogId) -> Vec<u8> {
     to_bytes(&types::log_id_to_wire(id))
 }
 
-impl RaftLogReader<Types> for Log {
+impl RaftLogReader<TypeConfig> for LogStore {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
@@ -127,10 +127,10 @@ fn weight(entry: &LogEntry) -> usize {
     }
 }
 
-impl RaftLogStorage<Types> for Log {
+impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = Self;
 
-    async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
+    async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
         let inner = self.inner.lock();
         let last = inner.entries.last_key_value().map(|(_, entry)| entry.log_id());
         Ok(LogState { last_purged_log_id: inner.purged, last_log_id: last.or(inner.purged) })
@@ -158,7 +158,7 @@ impl RaftLogStorage<Types> for Log {
         Ok(self.inner.lock().committed)
     }
 
-    async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> io::Result<()>
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> io::Result<()>
     where
         I: IntoIterator<Item = LogEntry> + OptionalSend,
         I::IntoIter: OptionalSend,

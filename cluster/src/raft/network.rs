@@ -12,25 +12,25 @@ use openraft::raft::{
     VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
-use weft_proto::wire::control::{Request, Response};
+use weft_proto::wire::control::{ControlRequest, ControlResponse};
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::raft as wire;
 
 use super::clock::stretch;
-use super::types::{self, Snapshot, Types, Vote};
+use super::types::{self, Snapshot, TypeConfig, Vote};
 use crate::limits::SNAPSHOT_PART_BYTES;
 use crate::mesh::{CallError, Transport};
 
-/// Makes a [`Peer`] of each node that Raft speaks to.
+/// Makes a [`RaftClient`] of each node that Raft speaks to.
 #[derive(Clone)]
-pub(crate) struct Network<T> {
+pub(crate) struct NetworkFactory<T> {
     id: NodeId,
     transport: T,
 }
 
-/// The way to one node.
+/// The transport to one node.
 #[derive(Clone)]
-pub(crate) struct Peer<T> {
+pub(crate) struct RaftClient<T> {
     id: NodeId,
     peer: NodeId,
     transport: T,
@@ -45,9 +45,9 @@ const PATIENCE: Duration = Duration::from_millis(500);
 /// Where nodes are so far apart that this is longer, it is so many times what the library gives.
 const TIMES: u32 = 4;
 
-/// How long a node may take over one part of a snapshot before all of it is sent anew: not so long that a part which was lost with
-/// its way keeps a follower waiting when the way is back. Twice as long after each attempt that was too late, up to 32 s: 64 kbit/s
-/// carry a part in that.
+/// How long a node may take over one part of a snapshot before all of it is sent anew: not so long that a part which
+/// was lost with its link keeps a follower waiting when the link is back. Twice as long after each attempt that was too
+/// late, up to 32 s: 64 kbit/s carry a part in that.
 const PART: Duration = Duration::from_secs(2);
 const LATE_MAX: u32 = 4;
 
@@ -58,27 +58,27 @@ const SLOWEST_DISK: u64 = 4 << 20;
 /// next to nothing, and a node that is back is served at once.
 const BACKOFF: Duration = Duration::from_millis(50);
 
-impl<T> Network<T> {
+impl<T> NetworkFactory<T> {
     pub(crate) const fn new(id: NodeId, transport: T) -> Self {
         Self { id, transport }
     }
 }
 
-impl<T: Transport> RaftNetworkFactory<Types> for Network<T> {
-    type Network = Peer<T>;
+impl<T: Transport> RaftNetworkFactory<TypeConfig> for NetworkFactory<T> {
+    type Network = RaftClient<T>;
 
-    async fn new_client(&mut self, peer: NodeId, _: &EmptyNode) -> Peer<T> {
-        Peer { id: self.id, peer, transport: self.transport.clone(), late: 0 }
+    async fn new_client(&mut self, peer: NodeId, _: &EmptyNode) -> RaftClient<T> {
+        RaftClient { id: self.id, peer, transport: self.transport.clone(), late: 0 }
     }
 }
 
-type Rpc<V> = Result<V, RPCError<Types>>;
+type Rpc<V> = Result<V, RPCError<TypeConfig>>;
 
-impl<T: Transport> Peer<T> {
-    async fn call(&self, action: RPCTypes, request: Request, within: Duration) -> Rpc<Response> {
+impl<T: Transport> RaftClient<T> {
+    async fn call(&self, action: RPCTypes, request: ControlRequest, within: Duration) -> Rpc<ControlResponse> {
         let answer = self.transport.call(self.peer, request, within).await;
         match answer {
-            Ok(Response::Busy(()) | Response::Unable(()) | Response::Unsupported(())) => {
+            Ok(ControlResponse::Busy(()) | ControlResponse::Unable(()) | ControlResponse::Unsupported(())) => {
                 Err(unreachable("the peer cannot handle the request"))
             }
             Ok(answer) => Ok(answer),
@@ -90,9 +90,9 @@ impl<T: Transport> Peer<T> {
         }
     }
 
-    async fn ask(&self, request: Request, option: &RPCOption) -> Rpc<VoteResponse<Types>> {
+    async fn ask(&self, request: ControlRequest, option: &RPCOption) -> Rpc<VoteResponse<TypeConfig>> {
         match self.call(RPCTypes::Vote, request, patience(option)).await? {
-            Response::Voted(voted) => Ok(VoteResponse {
+            ControlResponse::Voted(voted) => Ok(VoteResponse {
                 vote: types::vote(voted.vote),
                 vote_granted: voted.granted,
                 last_log_id: voted.last.map(types::log_id),
@@ -101,14 +101,14 @@ impl<T: Transport> Peer<T> {
         }
     }
 
-    async fn send_snapshot(&self, vote: Vote, snapshot: Snapshot) -> Rpc<SnapshotResponse<Types>> {
+    async fn send_snapshot(&self, vote: Vote, snapshot: Snapshot) -> Rpc<SnapshotResponse<TypeConfig>> {
         let stored = &snapshot.meta.last_membership;
         let membership = (stored.log_id().map(types::log_id_to_wire), types::membership_to_wire(stored.membership()));
         let total = snapshot.snapshot.len() as u64;
         let mut offset = 0;
         let mut answer = None;
         for part in snapshot.snapshot.chunks(SNAPSHOT_PART_BYTES) {
-            let request = Request::Snapshot(wire::SnapshotPart {
+            let request = ControlRequest::Snapshot(wire::SnapshotPart {
                 vote: types::vote_to_wire(&vote),
                 last: snapshot.meta.last_log_id.map(types::log_id_to_wire),
                 membership: membership.clone(),
@@ -120,7 +120,7 @@ impl<T: Transport> Peer<T> {
             let within = if offset == total { PART + Duration::from_secs(total / SLOWEST_DISK) } else { PART };
             let within = within * (1 << self.late.min(LATE_MAX));
             match self.call(RPCTypes::InstallSnapshot, request, stretch(within)).await? {
-                Response::SnapshotTaken(theirs) => answer = Some(types::vote(theirs)),
+                ControlResponse::SnapshotTaken(theirs) => answer = Some(types::vote(theirs)),
                 _ => return Err(confused()),
             }
             if answer.is_some_and(|theirs| theirs > vote) {
@@ -137,17 +137,17 @@ fn patience(option: &RPCOption) -> Duration {
     stretch(option.hard_ttl() * TIMES).max(PATIENCE)
 }
 
-fn unreachable(error: impl ToString) -> RPCError<Types> {
+fn unreachable(error: impl ToString) -> RPCError<TypeConfig> {
     RPCError::Unreachable(Unreachable::new(&AnyError::error(error)))
 }
 
 /// A peer that answers something else is no better than one that is not there.
-fn confused() -> RPCError<Types> {
+fn confused() -> RPCError<TypeConfig> {
     RPCError::Network(NetworkError::new(&AnyError::error("the response does not match the request")))
 }
 
-pub(crate) fn append_to_wire(rpc: AppendEntriesRequest<Types>) -> wire::Append {
-    wire::Append {
+pub(crate) fn append_to_wire(rpc: AppendEntriesRequest<TypeConfig>) -> wire::AppendRequest {
+    wire::AppendRequest {
         vote: types::vote_to_wire(&rpc.vote),
         previous: rpc.prev_log_id.map(types::log_id_to_wire),
         entries: rpc.entries.into_iter().map(types::entry_to_wire).collect(),
@@ -155,7 +155,7 @@ pub(crate) fn append_to_wire(rpc: AppendEntriesRequest<Types>) -> wire::Append {
     }
 }
 
-fn vote_request(rpc: &VoteRequest<Types>) -> wire::VoteRequest {
+fn vote_request(rpc: &VoteRequest<TypeConfig>) -> wire::VoteRequest {
     wire::VoteRequest {
         vote: types::vote_to_wire(&rpc.vote),
         last: rpc.last_log_id.map(types::log_id_to_wire),
@@ -163,33 +163,34 @@ fn vote_request(rpc: &VoteRequest<Types>) -> wire::VoteRequest {
     }
 }
 
-impl<T: Transport> RaftNetworkV2<Types> for Peer<T> {
+impl<T: Transport> RaftNetworkV2<TypeConfig> for RaftClient<T> {
     type SnapshotData = Vec<u8>;
 
     async fn append_entries(
         &mut self,
-        rpc: AppendEntriesRequest<Types>,
+        rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Rpc<AppendEntriesResponse<Types>> {
-        match self.call(RPCTypes::AppendEntries, Request::Append(append_to_wire(rpc)), patience(&option)).await? {
-            Response::Appended(wire::Appended::All) => Ok(AppendEntriesResponse::Success),
-            Response::Appended(wire::Appended::Upto(id)) => {
+    ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
+        match self.call(RPCTypes::AppendEntries, ControlRequest::Append(append_to_wire(rpc)), patience(&option)).await?
+        {
+            ControlResponse::Appended(wire::AppendResponse::All) => Ok(AppendEntriesResponse::Success),
+            ControlResponse::Appended(wire::AppendResponse::Upto(id)) => {
                 Ok(AppendEntriesResponse::PartialSuccess(id.map(types::log_id)))
             }
-            Response::Appended(wire::Appended::Conflict) => Ok(AppendEntriesResponse::Conflict),
-            Response::Appended(wire::Appended::HigherVote(vote)) => {
+            ControlResponse::Appended(wire::AppendResponse::Conflict) => Ok(AppendEntriesResponse::Conflict),
+            ControlResponse::Appended(wire::AppendResponse::HigherVote(vote)) => {
                 Ok(AppendEntriesResponse::HigherVote(types::vote(vote)))
             }
             _ => Err(confused()),
         }
     }
 
-    async fn vote(&mut self, rpc: VoteRequest<Types>, option: RPCOption) -> Rpc<VoteResponse<Types>> {
-        self.ask(Request::Vote(vote_request(&rpc)), &option).await
+    async fn vote(&mut self, rpc: VoteRequest<TypeConfig>, option: RPCOption) -> Rpc<VoteResponse<TypeConfig>> {
+        self.ask(ControlRequest::Vote(vote_request(&rpc)), &option).await
     }
 
-    async fn pre_vote(&mut self, rpc: VoteRequest<Types>, option: RPCOption) -> Rpc<VoteResponse<Types>> {
-        self.ask(Request::PreVote(vote_request(&rpc)), &option).await
+    async fn pre_vote(&mut self, rpc: VoteRequest<TypeConfig>, option: RPCOption) -> Rpc<VoteResponse<TypeConfig>> {
+        self.ask(ControlRequest::PreVote(vote_request(&rpc)), &option).await
     }
 
     async fn full_snapshot(
@@ -198,7 +199,7 @@ impl<T: Transport> RaftNetworkV2<Types> for Peer<T> {
         snapshot: Snapshot,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _: RPCOption,
-    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         tokio::select! {
             biased;
             closed = cancel => Err(StreamingError::Closed(closed)),
@@ -215,17 +216,17 @@ impl<T: Transport> RaftNetworkV2<Types> for Peer<T> {
 
     async fn transfer_leader(
         &mut self,
-        request: TransferLeaderRequest<Types>,
+        request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Rpc<TransferLeaderResponse<Types>> {
-        let transfer = wire::Transfer {
+    ) -> Rpc<TransferLeaderResponse<TypeConfig>> {
+        let transfer = wire::TransferRequest {
             from: types::vote_to_wire(request.from_leader()),
             to: *request.to_node_id(),
             last: request.last_log_id().copied().map(types::log_id_to_wire),
         };
-        match self.call(RPCTypes::TransferLeader, Request::Transfer(transfer), patience(&option)).await? {
+        match self.call(RPCTypes::TransferLeader, ControlRequest::Transfer(transfer), patience(&option)).await? {
             // Whether it took over shows in the next vote; a refusal here is only for the log.
-            Response::Transferred(_) => Ok(Ok(())),
+            ControlResponse::Transferred(_) => Ok(Ok(())),
             _ => Err(confused()),
         }
     }
@@ -249,17 +250,26 @@ mod tests {
 
     /// Answers each part but the first of the first attempts, and notes how long it was given.
     #[derive(Clone, Default)]
-    struct Patient {
+    struct SlowTransport {
         given: Arc<Mutex<Vec<Duration>>>,
         late: usize,
     }
 
-    impl Transport for Patient {
-        async fn call(&self, _: NodeId, request: Request, within: Duration) -> Result<Response, CallError> {
-            let Request::Snapshot(part) = request else { panic!("{request:?}") };
+    impl Transport for SlowTransport {
+        async fn call(
+            &self,
+            _: NodeId,
+            request: ControlRequest,
+            within: Duration,
+        ) -> Result<ControlResponse, CallError> {
+            let ControlRequest::Snapshot(part) = request else { panic!("{request:?}") };
             let mut given = self.given.lock();
             given.push(within);
-            if given.len() <= self.late { Err(CallError::TimedOut) } else { Ok(Response::SnapshotTaken(part.vote)) }
+            if given.len() <= self.late {
+                Err(CallError::TimedOut)
+            } else {
+                Ok(ControlResponse::SnapshotTaken(part.vote))
+            }
         }
 
         fn signal(&self, _: NodeId, _: Signal) {}
@@ -269,8 +279,8 @@ mod tests {
 
     /// What the parts of a snapshot of so many bytes are given, if the first attempts are late.
     async fn given(bytes: usize, late: usize) -> Vec<Duration> {
-        let transport = Patient { late, ..Patient::default() };
-        let mut peer = Network::new(NodeId(1), transport.clone()).new_client(NodeId(2), &EmptyNode::new()).await;
+        let transport = SlowTransport { late, ..SlowTransport::default() };
+        let mut peer = NetworkFactory::new(NodeId(1), transport.clone()).new_client(NodeId(2), &EmptyNode::new()).await;
         let meta = SnapshotMeta { last_log_id: None, last_membership: openraft::StoredMembership::default() };
         for _ in 0..=late {
             let snapshot = Snapshot { meta: meta.clone(), snapshot: vec![0; bytes] };
@@ -291,7 +301,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_slow_way_is_given_longer_with_each_attempt() {
+    async fn a_slow_link_is_given_longer_with_each_attempt() {
         assert_eq!(given(1000, 6).await, [1, 2, 4, 8, 16, 16, 16].map(|times| PART * times));
     }
 }

@@ -8,9 +8,9 @@ use std::io;
 use weft_proto::wire::raft as wire;
 use weft_proto::wire::{from_bytes, to_bytes};
 
-use super::disk::{Disk, Image, Write};
-use super::machine::{Kept, SNAPSHOT_VERSION, read_snapshot};
-use crate::ownership::{MemberFacts, NodeId, State};
+use super::disk::{Disk, DiskImage, Write};
+use super::state_machine::{SNAPSHOT_VERSION, SnapshotData, read_snapshot};
+use crate::ownership::{MemberInfo, NodeId, State};
 
 /// What a backup holds. The first bytes say what it is.
 const MAGIC: &[u8] = b"weft backup 1\n";
@@ -29,7 +29,7 @@ pub fn read_backup(bytes: &[u8]) -> io::Result<State> {
 }
 
 /// All that a node has in its log, whether a majority agreed to it or not, and the last term and index of it.
-pub fn everything(image: &Image) -> io::Result<(State, u64, u64)> {
+pub fn everything(image: &DiskImage) -> io::Result<(State, u64, u64)> {
     let damaged = || io::Error::new(io::ErrorKind::InvalidData, "the Raft log on disk is damaged");
     let (mut state, mut term, mut last) = (State::default(), 0, 0);
     if let Some(snapshot) = &image.snapshot {
@@ -41,7 +41,7 @@ pub fn everything(image: &Image) -> io::Result<(State, u64, u64)> {
     }
     for (index, bytes) in image.log.range(last + 1..) {
         let entry: wire::LogEntry = from_bytes(bytes).ok_or_else(damaged)?;
-        if let wire::Payload::Entry(entry) = &entry.payload {
+        if let wire::LogPayload::Entry(entry) = &entry.payload {
             state.apply(*index, entry);
         }
         (term, last) = (term.max(entry.id.term), *index);
@@ -57,14 +57,14 @@ pub fn everything(image: &Image) -> io::Result<(State, u64, u64)> {
 pub fn begin_alone(
     disk: &dyn Disk,
     state: &State,
-    (node, facts): (NodeId, &MemberFacts),
+    (node, facts): (NodeId, &MemberInfo),
     (term, last): (u64, u64),
     base: u64,
 ) -> io::Result<()> {
     let state = state.alone(node, facts, base);
     let id = wire::LogId { term: term + 1, leader: node, index: last + 1 };
     let membership = wire::Membership { voters: vec![vec![node]], members: vec![node] };
-    let kept = Kept { last: Some(id), membership: (Some(id), membership), state: to_bytes(&state) };
+    let kept = SnapshotData { last: Some(id), membership: (Some(id), membership), state: to_bytes(&state) };
     let mut snapshot = vec![SNAPSHOT_VERSION];
     snapshot.append(&mut to_bytes(&kept));
     let vote = wire::Vote { term: term + 1, node, committed: false };

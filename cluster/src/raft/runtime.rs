@@ -1,8 +1,8 @@
-//! The runtime on which Raft runs: tokio, all on one thread, with chance that a seed decides.
+//! The runtime on which Raft runs: tokio, all on one thread, with randomness that a seed decides.
 //!
-//! In a node this is the cluster thread's `LocalSet`. In a simulation each node has a `LocalSet` of its own, so that a crash
-//! ends all its tasks at once, and time is tokio's paused clock. The only chance in Raft is that of its timeouts; with a
-//! seed for it, the same seed makes the same run.
+//! In a node this is the cluster thread's `LocalSet`. In a simulation each node has a `LocalSet` of its own, so that a
+//! crash ends all its tasks at once, and time is tokio's paused clock. The only randomness in Raft is that of its
+//! timeouts; with a seed for it, the same seed makes the same run.
 
 use std::cell::RefCell;
 use std::future::Future;
@@ -22,11 +22,11 @@ use super::watch::OrderedWatch;
 
 /// Draws the timeouts of Rafts that run on this thread from this seed, from now on.
 pub fn seed(seed: u64) {
-    CHANCE.set(SmallRng::seed_from_u64(seed));
+    RNG.set(SmallRng::seed_from_u64(seed));
 }
 
 thread_local! {
-    static CHANCE: RefCell<SmallRng> = RefCell::new(SmallRng::from_rng(&mut rand::rng()));
+    static RNG: RefCell<SmallRng> = RefCell::new(SmallRng::from_rng(&mut rand::rng()));
 }
 
 /// The runtime as the library wants it.
@@ -78,7 +78,7 @@ impl AsyncRuntime for ControlRuntime {
     }
 
     fn thread_rng() -> Self::ThreadLocalRng {
-        CHANCE.with_borrow_mut(SmallRng::from_rng)
+        RNG.with_borrow_mut(SmallRng::from_rng)
     }
 
     /// For the library's own tests of our storage.

@@ -7,28 +7,28 @@ use openraft::testing::log::{StoreBuilder, Suite};
 use tempfile::TempDir;
 
 use super::disk::Disk;
-use super::log::Log;
-use super::machine::{Machine, Observer};
-use super::types::Types;
+use super::log::LogStore;
+use super::state_machine::{Observer, StateMachine};
+use super::types::TypeConfig;
 use crate::Storage;
-use crate::ownership::{Answer, Entry, State};
+use crate::ownership::{Entry, EntryResponse, State};
 
-struct Blind;
+struct NoopObserver;
 
-impl Observer for Blind {
-    fn applied(&self, _: u64, _: &Entry, _: Answer, _: &State) {}
+impl Observer for NoopObserver {
+    fn applied(&self, _: u64, _: &Entry, _: EntryResponse, _: &State) {}
     fn installed(&self, _: &State) {}
 }
 
-struct OnDisk;
+struct DiskStoreBuilder;
 
-impl StoreBuilder<Types, Log, Machine, TempDir> for OnDisk {
-    async fn build(&self) -> Result<(TempDir, Log, Machine), StorageError<Types>> {
+impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for DiskStoreBuilder {
+    async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError<TypeConfig>> {
         let folder = tempfile::tempdir().unwrap();
         let disk = Arc::new(Storage::start(folder.path()).unwrap());
         let image = disk.load().unwrap();
-        let log = Log::open(disk.clone(), &image).unwrap();
-        let machine = Machine::open(disk, Arc::new(Blind), image.snapshot.as_ref()).unwrap();
+        let log = LogStore::open(disk.clone(), &image).unwrap();
+        let machine = StateMachine::open(disk, Arc::new(NoopObserver), image.snapshot.as_ref()).unwrap();
         Ok((folder, log, machine))
     }
 }
@@ -36,7 +36,7 @@ impl StoreBuilder<Types, Log, Machine, TempDir> for OnDisk {
 #[test]
 fn the_log_and_the_machine_keep_the_librarys_rules() {
     use openraft::rt::AsyncRuntime;
-    super::runtime::ControlRuntime::run(Suite::test_all(OnDisk)).unwrap();
+    super::runtime::ControlRuntime::run(Suite::test_all(DiskStoreBuilder)).unwrap();
 }
 
 #[test]
@@ -47,24 +47,24 @@ fn a_survivor_goes_on_alone_with_what_was_agreed_and_higher_epochs() {
 
     use super::disk::Write;
     use super::{backup, begin_alone, everything, read_backup};
-    use crate::ownership::{ClaimId, Kind, MemberFacts, NodeId};
+    use crate::ownership::{ClaimId, MemberInfo, NodeId, PublisherKind};
 
     let folder = tempfile::tempdir().unwrap();
     let disk = Storage::start(folder.path()).unwrap();
     let (a, b, path) = (NodeId(1), NodeId(2), PathName::new("cam").unwrap());
-    let facts = MemberFacts { name: "a".into(), ..MemberFacts::default() };
+    let facts = MemberInfo { name: "a".into(), ..MemberInfo::default() };
     let id = ClaimId { node: b, incarnation: 1, number: 1 };
     let entries = [
         Entry::RaiseBase { base: 1000 },
         Entry::Join { node: a, facts: facts.clone(), token: None },
-        Entry::Join { node: b, facts: MemberFacts::default(), token: None },
-        Entry::NodeUp { node: b, incarnation: 1, facts: MemberFacts::default() },
-        Entry::Claim { id, path: path.clone(), kind: Kind::Pushed, now_micros: 5, take_over: false },
+        Entry::Join { node: b, facts: MemberInfo::default(), token: None },
+        Entry::NodeUp { node: b, incarnation: 1, facts: MemberInfo::default() },
+        Entry::Claim { id, path: path.clone(), kind: PublisherKind::Pushed, now_micros: 5, take_over: false },
         Entry::Configure { expected: 0, document: "paths: {}".into() },
     ];
     let log = entries.into_iter().zip(1..).map(|(entry, index)| {
         let id = wire::LogId { term: 3, leader: b, index };
-        (index, to_bytes(&wire::LogEntry { id, payload: wire::Payload::Entry(entry) }))
+        (index, to_bytes(&wire::LogEntry { id, payload: wire::LogPayload::Entry(entry) }))
     });
     let (done, written) = std::sync::mpsc::channel();
     disk.write(Write::Append(log.collect()), Box::new(move |result| done.send(result).unwrap()));
@@ -84,6 +84,6 @@ fn a_survivor_goes_on_alone_with_what_was_agreed_and_higher_epochs() {
     assert_eq!(alone.paths().get(&path).unwrap().owner, None);
     assert_eq!(alone.configuration(), Some((6, "paths: {}")));
     assert!(alone.epoch(last + 1) > Epoch(1005), "{:?}", alone.epoch(last + 1));
-    let machine = Machine::open(Arc::new(disk), Arc::new(Blind), image.snapshot.as_ref()).unwrap();
+    let machine = StateMachine::open(Arc::new(disk), Arc::new(NoopObserver), image.snapshot.as_ref()).unwrap();
     assert!(*machine.shared().read() == alone);
 }

@@ -1,32 +1,32 @@
-//! The library's types as we use them, and the way between them and the wire.
+//! The library's types as we use them, and the conversions between them and the wire.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::impls::EmptyNode;
 use openraft::impls::leader_id_adv::LeaderId;
 use openraft::vote::RaftLeaderId;
-use weft_proto::wire::entry::{Answer, Entry, NodeId};
+use weft_proto::wire::entry::{Entry, EntryResponse, NodeId};
 use weft_proto::wire::raft as wire;
 
 use super::runtime::ControlRuntime;
 
 openraft::declare_raft_types!(
     /// What this Raft is made of.
-    pub(crate) Types:
+    pub(crate) TypeConfig:
         D = Entry,
-        R = Answer,
+        R = EntryResponse,
         NodeId = NodeId,
         Node = EmptyNode,
         AsyncRuntime = ControlRuntime,
 );
 
-pub(crate) type LogId = openraft::type_config::alias::LogIdOf<Types>;
-pub(crate) type Vote = openraft::type_config::alias::VoteOf<Types>;
-pub(crate) type LogEntry = openraft::type_config::alias::EntryOf<Types>;
-pub(crate) type StoredMembership = openraft::type_config::alias::StoredMembershipOf<Types>;
+pub(crate) type LogId = openraft::type_config::alias::LogIdOf<TypeConfig>;
+pub(crate) type Vote = openraft::type_config::alias::VoteOf<TypeConfig>;
+pub(crate) type LogEntry = openraft::type_config::alias::EntryOf<TypeConfig>;
+pub(crate) type StoredMembership = openraft::type_config::alias::StoredMembershipOf<TypeConfig>;
 pub(crate) type Membership = openraft::Membership<NodeId, EmptyNode>;
-pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Types>;
-pub(crate) type Snapshot = openraft::type_config::alias::SnapshotOf<Types, Vec<u8>>;
+pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;
+pub(crate) type Snapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, Vec<u8>>;
 pub(crate) type Payload = openraft::EntryPayload<Entry, NodeId, EmptyNode>;
 
 pub(crate) fn log_id(id: wire::LogId) -> LogId {
@@ -66,18 +66,18 @@ pub(crate) fn membership_to_wire(membership: &Membership) -> wire::Membership {
 
 pub(crate) fn entry(entry: wire::LogEntry) -> Option<LogEntry> {
     let payload = match entry.payload {
-        wire::Payload::Blank => Payload::Blank,
-        wire::Payload::Entry(entry) => Payload::Normal(entry),
-        wire::Payload::Membership(members) => Payload::Membership(membership(members)?),
+        wire::LogPayload::Blank => Payload::Blank,
+        wire::LogPayload::Entry(entry) => Payload::Normal(entry),
+        wire::LogPayload::Membership(members) => Payload::Membership(membership(members)?),
     };
     Some(LogEntry { log_id: log_id(entry.id), payload })
 }
 
 pub(crate) fn entry_to_wire(entry: LogEntry) -> wire::LogEntry {
     let payload = match entry.payload {
-        Payload::Blank => wire::Payload::Blank,
-        Payload::Normal(entry) => wire::Payload::Entry(entry),
-        Payload::Membership(members) => wire::Payload::Membership(membership_to_wire(&members)),
+        Payload::Blank => wire::LogPayload::Blank,
+        Payload::Normal(entry) => wire::LogPayload::Entry(entry),
+        Payload::Membership(members) => wire::LogPayload::Membership(membership_to_wire(&members)),
     };
     wire::LogEntry { id: log_id_to_wire(entry.log_id), payload }
 }

@@ -1,5 +1,5 @@
-//! A value that others watch. Like tokio's, but whoever waits is woken in the order in which it began to: tokio's picks by
-//! chance, so that the same seed would not make the same run.
+//! A value that others watch. Like tokio's, but whoever waits is woken in the order in which it began to: tokio's picks
+//! at random, so that the same seed would not make the same run.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};

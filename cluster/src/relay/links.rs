@@ -1,4 +1,5 @@
-//! What a shard's connections carry and how the way is, measured once a second: for people, and for [`super::spread`].
+//! What a shard's connections carry and how the link is, measured once a second: for people, and for
+//! [`super::shard_assignment`].
 
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -7,7 +8,7 @@ use std::time::Duration;
 use quinn::{Connection, ConnectionStats};
 use weft_proto::wire::entry::NodeId;
 
-use super::carrier::Carrier;
+use super::sender::RelaySender;
 use super::shard::Shard;
 
 /// A connection over which paths go, as it was in the last second.
@@ -19,7 +20,7 @@ pub struct RelayLink {
     /// The number of the worker whose it is.
     pub worker: usize,
     /// Which way paths go.
-    pub way: LinkWay,
+    pub way: LinkDirection,
     /// There and back, as QUIC estimates it.
     pub round_trip: Duration,
     /// Bits of UDP payload that were sent in a second.
@@ -32,7 +33,7 @@ pub struct RelayLink {
     pub lost: u64,
     /// Bytes that may be on their way at a time.
     pub window: u64,
-    /// Bytes of the largest packet that the way is known to carry that far; known where much is sent, as by a parent.
+    /// Bytes of the largest packet that the link is known to carry that far; known where much is sent, as by a parent.
     pub packet_bytes: u16,
     /// Tracks whose next unit waits for a place in the connection.
     pub waiting: usize,
@@ -42,7 +43,7 @@ pub struct RelayLink {
 
 /// Which way paths go over a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LinkWay {
+pub enum LinkDirection {
     /// From the other node to this one.
     From,
     /// To the other node.
@@ -53,13 +54,13 @@ pub enum LinkWay {
 #[derive(Default)]
 pub(super) struct Children {
     next: u64,
-    all: HashMap<u64, (NodeId, Connection, Rc<Carrier>)>,
+    all: HashMap<u64, (NodeId, Connection, Rc<RelaySender>)>,
 }
 
 impl Children {
-    pub(super) fn add(&mut self, node: NodeId, connection: Connection, carrier: Rc<Carrier>) -> u64 {
+    pub(super) fn add(&mut self, node: NodeId, connection: Connection, sender: Rc<RelaySender>) -> u64 {
         self.next += 1;
-        self.all.insert(self.next, (node, connection, carrier));
+        self.all.insert(self.next, (node, connection, sender));
         self.next
     }
 
@@ -69,14 +70,14 @@ impl Children {
 }
 
 /// The counters of a second ago, by the connection's address in memory, which QUIC gives to no other one meanwhile.
-type Before = HashMap<usize, ConnectionStats>;
+type PreviousCounters = HashMap<usize, ConnectionStats>;
 
 /// Measures once a second, for as long as the shard is there.
 pub(super) async fn measure(shard: Rc<Shard>) {
-    let mut before = Before::new();
+    let mut before = PreviousCounters::new();
     loop {
         tokio::time::sleep(EVERY).await;
-        let mut now = Before::new();
+        let mut now = PreviousCounters::new();
         let mut links = Vec::new();
         for (node, peer) in shard.peers.borrow().iter() {
             if let Some(connection) = peer.connection() {
@@ -84,8 +85,8 @@ pub(super) async fn measure(shard: Rc<Shard>) {
                 links.push(link);
             }
         }
-        for (node, connection, carrier) in shard.children.borrow().all.values() {
-            let link = look(&shard, (*node, connection, Some(carrier)), &before, &mut now);
+        for (node, connection, sender) in shard.children.borrow().all.values() {
+            let link = look(&shard, (*node, connection, Some(sender)), &before, &mut now);
             links.push(link);
         }
         before = now;
@@ -95,20 +96,20 @@ pub(super) async fn measure(shard: Rc<Shard>) {
 
 fn look(
     shard: &Shard,
-    (node, connection, carrier): (NodeId, &Connection, Option<&Rc<Carrier>>),
-    before: &Before,
-    now: &mut Before,
+    (node, connection, sender): (NodeId, &Connection, Option<&Rc<RelaySender>>),
+    before: &PreviousCounters,
+    now: &mut PreviousCounters,
 ) -> RelayLink {
     let stats = connection.stats();
     let id = connection.stable_id();
     let old = before.get(&id).copied().unwrap_or_default();
     now.insert(id, stats);
     let bits = |now: u64, old: u64| now.saturating_sub(old) * 8 / EVERY.as_secs();
-    let (waiting, longest_wait) = carrier.map(|carrier| carrier.waiting()).unwrap_or_default();
+    let (waiting, longest_wait) = sender.map(|sender| sender.waiting()).unwrap_or_default();
     RelayLink {
         node,
         worker: shard.number,
-        way: if carrier.is_some() { LinkWay::To } else { LinkWay::From },
+        way: if sender.is_some() { LinkDirection::To } else { LinkDirection::From },
         round_trip: stats.path.rtt,
         sent_bits: bits(stats.udp_tx.bytes, old.udp_tx.bytes),
         received_bits: bits(stats.udp_rx.bytes, old.udp_rx.bytes),
@@ -121,5 +122,5 @@ fn look(
     }
 }
 
-/// Short enough to see a way become narrow, long enough for many packets.
+/// Short enough to see a link become narrow, long enough for many packets.
 const EVERY: Duration = Duration::from_secs(1);

@@ -4,27 +4,27 @@
 //! with the same positions, times and marks, and whoever reads it does not notice that it is one.
 //!
 //! All of it runs on the workers: each has a [`shard`] with sockets of its own, and a path belongs to one shard of the node
-//! that takes it: which one, [`spread`] says.
+//! that takes it: which one, [`shard_assignment`] says.
 
-mod carrier;
 mod congestion;
-mod inbox;
-mod lane;
+mod dns_cache;
+mod framing;
 mod links;
-mod merge;
-mod names;
 mod parent;
 mod peer;
-mod question;
+mod receiver;
+mod reorder;
+mod request;
+mod scheduler;
+mod sender;
 mod shard;
-mod spread;
+mod shard_assignment;
 #[cfg(test)]
 mod tests;
+mod track_sender;
 mod tree;
-mod trouble;
-mod turns;
+mod unreachable_nodes;
 mod upstream;
-mod words;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
@@ -39,23 +39,23 @@ use tokio::sync::oneshot;
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::wire::entry::NodeId;
 
-use self::names::Names;
-use self::question::Question;
+use self::dns_cache::DnsCache;
+use self::request::PendingRequest;
 use self::shard::{Job, Shard};
-use self::spread::Spread;
-use self::trouble::Troubles;
-use self::upstream::Moving;
+use self::shard_assignment::ShardAssignment;
+use self::unreachable_nodes::UnreachableNodes;
+use self::upstream::ShardMigration;
 use crate::clock::Clock;
-use crate::identity::Current;
-use crate::mesh::Whereabouts;
+use crate::identity::TlsIdentity;
+use crate::mesh::AddressBook;
 use crate::mesh::faults::Faults;
-use crate::ownership::{Member, MemberState};
+use crate::ownership::{MemberRecord, MemberState};
 use crate::path::{Identity, PathShared, ReaderRole, RegistryHandle, RelayControl, SessionInfo};
 use crate::raft::SharedState;
-use crate::subscription::Attendance;
+use crate::subscription::ReaderHandle;
 
-pub use self::links::{LinkWay, RelayLink};
-pub use self::question::Answers;
+pub use self::links::{LinkDirection, RelayLink};
+pub use self::request::RequestHandler;
 pub use self::shard::RelaySocket;
 
 /// What relays are made of.
@@ -64,7 +64,7 @@ pub struct RelayConfig {
     /// Who the node is.
     pub me: NodeId,
     /// Its certificate.
-    pub identity: Current,
+    pub identity: TlsIdentity,
     /// What is agreed.
     pub state: SharedState,
     /// The node's clock.
@@ -74,7 +74,7 @@ pub struct RelayConfig {
     /// The faults that are injected into the sockets; none where that is not enabled.
     pub faults: Option<Faults>,
     /// Where other nodes are, besides what is agreed.
-    pub whereabouts: Whereabouts,
+    pub address_book: AddressBook,
 }
 
 /// The relays of a node. Cheap to clone.
@@ -83,19 +83,19 @@ pub struct Relays(Arc<Shared>);
 
 struct Shared {
     me: NodeId,
-    identity: Current,
+    identity: TlsIdentity,
     state: SharedState,
     clock: Clock,
     latency_max: Duration,
     faults: Option<Faults>,
     registry: OnceLock<Weak<RegistryHandle>>,
     /// Who knows what other nodes ask.
-    answers: OnceLock<Arc<dyn Answers>>,
+    answers: OnceLock<Arc<dyn RequestHandler>>,
     shards: Mutex<Shards>,
     /// Where nodes were found.
-    names: Names,
+    names: DnsCache,
     /// From whom nothing can be taken.
-    troubles: Troubles,
+    unreachable_nodes: UnreachableNodes,
     /// What is known of all shards' connections.
     links: Mutex<Vec<RelayLink>>,
     /// Through whom paths come here, the owner first.
@@ -108,7 +108,7 @@ struct Shared {
 #[derive(Default)]
 struct Shards {
     jobs: Vec<UnboundedSender<Job>>,
-    spread: Spread,
+    assignment: ShardAssignment,
 }
 
 impl Shards {
@@ -120,7 +120,7 @@ impl Shards {
     }
 }
 
-/// The way that a path comes.
+/// The route by which a path comes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Route {
     parent: NodeId,
@@ -130,7 +130,7 @@ struct Route {
 impl Relays {
     /// Relays without sockets: [`Self::open`] gives them some.
     pub fn new(config: RelayConfig) -> Self {
-        let RelayConfig { me, identity, state, clock, latency_max, faults, whereabouts } = config;
+        let RelayConfig { me, identity, state, clock, latency_max, faults, address_book } = config;
         Self(Arc::new(Shared {
             me,
             identity,
@@ -141,8 +141,8 @@ impl Relays {
             registry: OnceLock::new(),
             answers: OnceLock::new(),
             shards: Mutex::default(),
-            names: Names::new(whereabouts),
-            troubles: Troubles::default(),
+            names: DnsCache::new(address_book),
+            unreachable_nodes: UnreachableNodes::default(),
             links: Mutex::default(),
             above: Mutex::default(),
             unseen: Mutex::default(),
@@ -168,7 +168,7 @@ impl Relays {
     }
 
     /// Other nodes' questions go there.
-    pub(crate) fn set_answers(&self, answers: Arc<dyn Answers>) {
+    pub(crate) fn set_answers(&self, answers: Arc<dyn RequestHandler>) {
         // Set once, at the start.
         let _ = self.0.answers.set(answers);
     }
@@ -184,8 +184,8 @@ impl Relays {
         let (answer, answered) = oneshot::channel();
         {
             let shards = self.0.shards.lock();
-            let question = Question { node, question, bytes_max, answer };
-            shards.tell(shards.spread.choose_from(node), Job::Ask(question));
+            let question = PendingRequest { node, question, bytes_max, answer };
+            shards.tell(shards.assignment.choose_from(node), Job::Ask(question));
         }
         tokio::time::timeout(within, answered).await.ok()?.ok()?
     }
@@ -194,7 +194,7 @@ impl Relays {
     pub(crate) fn others(&self, path: &PathName) -> Vec<NodeId> {
         let parent = self.route(path).map(|route| route.parent);
         let state = self.0.state.read();
-        let serves = |(node, member): (NodeId, &Member)| {
+        let serves = |(node, member): (NodeId, &MemberRecord)| {
             let is_there = matches!(member.state, MemberState::Up | MemberState::Draining) && !member.facts.witness;
             (is_there && node != self.0.me && Some(node) != parent).then_some(node)
         };
@@ -206,16 +206,16 @@ impl Relays {
         let (jobs, queue) = mpsc::unbounded_channel();
         let mut shards = self.0.shards.lock();
         shards.jobs.push(jobs);
-        (shards.spread.open(), queue)
+        (shards.assignment.open(), queue)
     }
 
     /// How a shard's connections were in the last second.
     fn measured(&self, shard: usize, links: Vec<RelayLink>) {
         let mut bits = HashMap::new();
-        for link in links.iter().filter(|link| link.way == LinkWay::From) {
+        for link in links.iter().filter(|link| link.way == LinkDirection::From) {
             *bits.entry(link.node).or_default() += link.received_bits;
         }
-        self.0.shards.lock().spread.measured(shard, &bits);
+        self.0.shards.lock().assignment.measured(shard, &bits);
         let mut all = self.0.links.lock();
         all.retain(|link| link.worker != shard);
         all.extend(links);
@@ -224,13 +224,13 @@ impl Relays {
     /// All connections over which paths go from node to node, as they were in the last second.
     pub fn links(&self) -> Vec<RelayLink> {
         let mut links = self.0.links.lock().clone();
-        links.sort_by_key(|link| (link.node, link.way == LinkWay::To, link.worker));
+        links.sort_by_key(|link| (link.node, link.way == LinkDirection::To, link.worker));
         links
     }
 
     /// The nodes from which no path can be taken for some time, and where their relays are looked for.
     pub fn unreachable(&self) -> BTreeMap<NodeId, String> {
-        self.0.troubles.told()
+        self.0.unreachable_nodes.told()
     }
 
     /// This node does not see these well: nothing is taken through them, before it is agreed that they are gone. A wrong guess
@@ -243,7 +243,7 @@ impl Relays {
     }
 
     /// What routes follow from: it changes when they may.
-    fn standing(&self) -> (Option<u64>, u64) {
+    fn routing_version(&self) -> (Option<u64>, u64) {
         (self.0.state.applied(), self.0.unseen.lock().1)
     }
 
@@ -264,28 +264,28 @@ impl Relays {
         }
     }
 
-    /// A shard has come to an end with a wish for the path.
+    /// A shard has come to an end with a request for the path.
     fn done(&self, path: &PathName) {
-        self.0.shards.lock().spread.done(path);
+        self.0.shards.lock().assignment.done(path);
     }
 
     #[cfg(test)]
     fn shard_of(&self, path: &PathName) -> Option<usize> {
-        self.0.shards.lock().spread.shard_of(path)
+        self.0.shards.lock().assignment.shard_of(path)
     }
 
     /// Whether a path that comes from this parent now belongs to another shard.
     fn must_move(&self, path: &PathName, parent: NodeId) -> bool {
-        self.0.shards.lock().spread.must_move(path, parent)
+        self.0.shards.lock().assignment.must_move(path, parent)
     }
 
     /// Gives a path to the shard that those of its parent belong to.
-    fn hand_over(&self, moving: Moving) {
+    fn hand_over(&self, moving: ShardMigration) {
         let mut shards = self.0.shards.lock();
         let name = moving.path.stream.path().clone();
-        match shards.spread.move_to(&name, moving.parent) {
+        match shards.assignment.move_to(&name, moving.parent) {
             Some(shard) => shards.tell(Some(shard), Job::Continue(moving)),
-            None => shards.spread.done(&name),
+            None => shards.assignment.done(&name),
         }
     }
 
@@ -302,7 +302,7 @@ impl Relays {
             MemberState::Draining => [self.0.me, owner].contains(node),
             state => state == MemberState::Up,
         });
-        let candidates = candidates.map(|(node, member)| tree::Candidate { node, zone: &member.facts.zone });
+        let candidates = candidates.map(|(node, member)| tree::RelayCandidate { node, zone: &member.facts.zone });
         let parent = tree::parent(path, self.0.me, owner, candidates);
         Some(Route { parent, epoch: ownership.epoch })
     }
@@ -325,10 +325,10 @@ impl Relays {
     }
 
     /// A child's place among the readers of a path here.
-    async fn attend(&self, path: &PathName, child: NodeId) -> Option<Attendance> {
+    async fn attend(&self, path: &PathName, child: NodeId) -> Option<ReaderHandle> {
         let identity = Identity { user: String::new(), address: None };
         let info = SessionInfo { kind: upstream::RELAY_KIND, id: child.to_string(), identity };
-        Attendance::open(self.registry()?, path.clone(), info, ReaderRole::Relay).await.ok()
+        ReaderHandle::open(self.registry()?, path.clone(), info, ReaderRole::Relay).await.ok()
     }
 }
 
@@ -338,13 +338,13 @@ impl RelayControl for Relays {
         // Without another owner its shard finds out that there is nothing to bring.
         let parent = self.route(name).map_or(self.0.me, |route| route.parent);
         let mut shards = self.0.shards.lock();
-        let shard = shards.spread.want(name, parent);
+        let shard = shards.assignment.want(name, parent);
         shards.tell(shard, Job::Want(path));
     }
 
     fn forget(&self, path: &PathName) {
         let mut shards = self.0.shards.lock();
-        let shard = shards.spread.forget(path);
+        let shard = shards.assignment.forget(path);
         shards.tell(shard, Job::Forget(path.clone()));
     }
 }
@@ -354,3 +354,11 @@ impl std::fmt::Debug for Relays {
         f.debug_struct("Relays").field("me", &self.0.me).finish_non_exhaustive()
     }
 }
+
+// The released name. `#[deprecated]` has no effect on a re-export.
+#[doc(hidden)]
+pub use self::RequestHandler as Answers;
+
+/// The released name of [`LinkDirection`].
+#[deprecated(note = "renamed to `LinkDirection`")]
+pub type LinkWay = LinkDirection;

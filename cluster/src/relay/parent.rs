@@ -10,28 +10,28 @@ use tokio::task::spawn_local;
 use tracing::{debug, info};
 use weft_proto::id::PathName;
 use weft_proto::wire::entry::NodeId;
-use weft_proto::wire::relay::{Accepted, RelayRefusal, Subscribe, ToChild, ToParent, encode_tracks};
+use weft_proto::wire::relay::{RelayRefusal, Subscribe, SubscribeOk, ToChild, ToParent, encode_tracks};
 
-use super::carrier::Carrier;
+use super::sender::RelaySender;
 use super::shard::Shard;
-use super::{question, tree, words};
+use super::{framing, request, tree};
 use crate::limits::{RELAY_DEADLINE, RELAY_HANDED_ON_MAX};
-use crate::subscription::Attendance;
+use crate::subscription::ReaderHandle;
 
-/// Words for a child that wait: each is about a group that was given up.
-const WORDS_WAITING: usize = 256;
+/// Control messages for a child that wait: each is about a group that was given up.
+const CONTROL_QUEUE_MAX: usize = 256;
 
 /// Serves a child until its connection ends.
 pub(super) async fn serve(shard: &Rc<Shard>, connection: Connection, child: NodeId) {
     info!(%child, "relay subscriber connected");
     let relays = &shard.relays.0;
-    let carrier = Carrier::new(connection.clone(), relays.clock, relays.latency_max);
-    let number = shard.children.borrow_mut().add(child, connection.clone(), carrier.clone());
+    let sender = RelaySender::new(connection.clone(), relays.clock, relays.latency_max);
+    let number = shard.children.borrow_mut().add(child, connection.clone(), sender.clone());
     let subscriptions = async {
         while let Ok((send, recv)) = connection.accept_bi().await {
-            let (shard, carrier) = (shard.clone(), carrier.clone());
+            let (shard, sender) = (shard.clone(), sender.clone());
             spawn_local(async move {
-                if subscription(&shard, &carrier, child, send, recv).await.is_none() {
+                if subscription(&shard, &sender, child, send, recv).await.is_none() {
                     debug!(%child, "relay subscription closed during setup");
                 }
             });
@@ -39,7 +39,7 @@ pub(super) async fn serve(shard: &Rc<Shard>, connection: Connection, child: Node
     };
     tokio::select! {
         () = subscriptions => {}
-        () = carrier.run() => {}
+        () = sender.run() => {}
     }
     shard.children.borrow_mut().remove(number);
     let reason = connection.close_reason().map(|reason| reason.to_string()).unwrap_or_default();
@@ -48,81 +48,85 @@ pub(super) async fn serve(shard: &Rc<Shard>, connection: Connection, child: Node
 
 async fn subscription(
     shard: &Rc<Shard>,
-    carrier: &Rc<Carrier>,
+    sender: &Rc<RelaySender>,
     child: NodeId,
     mut send: SendStream,
     mut recv: RecvStream,
 ) -> Option<()> {
     let id = send.id().index();
-    send.set_priority(WORDS).ok()?;
-    let first = tokio::time::timeout(RELAY_DEADLINE, words::read(&mut recv, RELAY_DEADLINE)).await.ok()?.ok()?;
-    let wish = match ToParent::decode(&first) {
-        Ok(Some(ToParent::Subscribe(wish))) => wish,
+    send.set_priority(CONTROL_PRIORITY).ok()?;
+    let first = tokio::time::timeout(RELAY_DEADLINE, framing::read(&mut recv, RELAY_DEADLINE)).await.ok()?.ok()?;
+    let request = match ToParent::decode(&first) {
+        Ok(Some(ToParent::Subscribe(request))) => request,
         Ok(Some(ToParent::Ask(what))) => {
             // Nothing to say, or nobody there any more: the stream ends without an answer.
-            let _ = question::reply(shard, what, &mut send).await;
+            let _ = request::reply(shard, what, &mut send).await;
             return Some(());
         }
         _ => return None,
     };
-    let (attendance, accepted) = match accept(shard, child, &wish).await {
+    let (handle, accepted) = match accept(shard, child, &request).await {
         Ok(accepted) => accepted,
         Err(refusal) => {
-            debug!(%child, path = %wish.path, %refusal, "relay subscription refused");
-            words::write(&mut send, ToChild::Refused(refusal).encode()).await.ok()?;
+            debug!(%child, path = %request.path, %refusal, "relay subscription refused");
+            framing::write(&mut send, ToChild::Refused(refusal).encode()).await.ok()?;
             let _ = send.finish();
             return Some(());
         }
     };
-    words::write(&mut send, ToChild::Accepted(accepted).encode()).await.ok()?;
+    framing::write(&mut send, ToChild::Accepted(accepted).encode()).await.ok()?;
     #[cfg(debug_assertions)]
     if let Some(message) = weft_proto::wire::next_level::unknown_message() {
-        words::write(&mut send, message).await.ok()?;
+        framing::write(&mut send, message).await.ok()?;
     }
-    let stream = attendance.stream().clone();
+    let stream = handle.stream().clone();
     if let Some(live) = stream.live(shard.relays.0.clock.now()) {
-        words::write(&mut send, ToChild::Live(live).encode()).await.ok()?;
+        framing::write(&mut send, ToChild::Live(live).encode()).await.ok()?;
     }
-    let (to_child, mut waiting) = mpsc::channel(WORDS_WAITING);
-    let from = stream.find(wish.from);
-    debug!(%child, path = %wish.path, after = ?wish.from, "relay subscription started");
-    carrier.add(id, attendance, from, to_child);
-    shard.listen_to(&stream, carrier, id);
+    let (to_child, mut waiting) = mpsc::channel(CONTROL_QUEUE_MAX);
+    let from = stream.find(request.from);
+    debug!(%child, path = %request.path, after = ?request.from, "relay subscription started");
+    sender.add(id, handle, from, to_child);
+    shard.listen_to(&stream, sender, id);
     loop {
         tokio::select! {
-            word = words::read(&mut recv, RELAY_DEADLINE) => match word.map(|frame| ToParent::decode(&frame)) {
+            message = framing::read(&mut recv, RELAY_DEADLINE) => match message.map(|frame| ToParent::decode(&frame)) {
                 Ok(Ok(Some(ToParent::KeyframeWanted(())))) => stream.want_keyframe(),
                 // A newer child may say more.
                 Ok(Ok(_)) => {}
                 Ok(Err(_)) | Err(_) => break,
             },
-            Some(word) = waiting.recv() => {
-                let is_last = matches!(word, ToChild::Ended(()));
-                if words::write(&mut send, word.encode()).await.is_err() || is_last {
+            Some(message) = waiting.recv() => {
+                let is_last = matches!(message, ToChild::Ended(()));
+                if framing::write(&mut send, message.encode()).await.is_err() || is_last {
                     break;
                 }
             }
         }
     }
-    shard.stop_listening(&stream, carrier, id);
-    carrier.remove(id);
+    shard.stop_listening(&stream, sender, id);
+    sender.remove(id);
     let _ = send.finish();
     Some(())
 }
 
 /// Whether the child may have the path from here. It may have to be brought here first.
-async fn accept(shard: &Shard, child: NodeId, wish: &Subscribe) -> Result<(Attendance, Accepted), RelayRefusal> {
+async fn accept(
+    shard: &Shard,
+    child: NodeId,
+    request: &Subscribe,
+) -> Result<(ReaderHandle, SubscribeOk), RelayRefusal> {
     let relays = &shard.relays;
-    let Subscribe { path, epoch, hops, .. } = wish;
+    let Subscribe { path, epoch, hops, .. } = request;
     if hops.first() != Some(&child) || hops.contains(&relays.0.me) {
         return Err(RelayRefusal::Loop);
     }
-    let attendance = relays.attend(path, child).await.ok_or(RelayRefusal::NoStream)?;
+    let handle = relays.attend(path, child).await.ok_or(RelayRefusal::NoStream)?;
     let above = above(shard, path);
     if !tree::may_pass(&above, hops) {
         return Err(RelayRefusal::Loop);
     }
-    let stream = attendance.stream();
+    let stream = handle.stream();
     let tracks = stream.tracks().ok_or(RelayRefusal::NoStream)?;
     if stream.epoch() < *epoch {
         return Err(RelayRefusal::NoStream);
@@ -134,15 +138,15 @@ async fn accept(shard: &Shard, child: NodeId, wish: &Subscribe) -> Result<(Atten
         return Err(RelayRefusal::Busy(others));
     }
     let (epoch, newest) = (stream.epoch(), stream.newest());
-    let accepted = Accepted { epoch, tracks: encode_tracks(&tracks), above, newest };
-    Ok((attendance, accepted))
+    let accepted = SubscribeOk { epoch, tracks: encode_tracks(&tracks), above, newest };
+    Ok((handle, accepted))
 }
 
 /// Children that were sent to others lately. One that comes back has found none, and is served.
 #[derive(Default)]
-pub(super) struct HandedOn(HashMap<(PathName, NodeId), Instant>);
+pub(super) struct RedirectedChildren(HashMap<(PathName, NodeId), Instant>);
 
-impl HandedOn {
+impl RedirectedChildren {
     /// Remembers that a child is sent to others; false when it has just been, or too many have.
     fn note(&mut self, path: &PathName, child: NodeId) -> bool {
         self.0.retain(|_, at| at.elapsed() < TRIES_OTHERS);
@@ -165,5 +169,5 @@ fn above(shard: &Shard, path: &PathName) -> Vec<NodeId> {
     above
 }
 
-/// Words go before all media.
-const WORDS: i32 = 3;
+/// Control messages go before all media.
+const CONTROL_PRIORITY: i32 = 3;

@@ -12,16 +12,16 @@ use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, info, warn};
 use weft_proto::wire::entry::NodeId;
-use weft_proto::wire::relay::{GroupReader, RelayedError};
+use weft_proto::wire::relay::{GroupError, GroupReader};
 
-use super::inbox::Inbox;
-use super::merge::LaneKey;
+use super::receiver::RelayReceiver;
+use super::reorder::GroupStreamKey;
 use super::shard::Shard;
 use crate::identity::server_name;
 use crate::limits::RELAY_DEADLINE;
 
 /// A connection that is being made, is there, or has ended.
-pub(super) struct Peer {
+pub(super) struct ParentConnection {
     node: NodeId,
     /// Of which of its processes, as far as that was known.
     incarnation: u64,
@@ -30,7 +30,7 @@ pub(super) struct Peer {
     /// There is another one in its place.
     retired: Cell<bool>,
     changed: Notify,
-    inboxes: RefCell<HashMap<u64, Rc<Inbox>>>,
+    receivers: RefCell<HashMap<u64, Rc<RelayReceiver>>>,
 }
 
 /// A node that is there answers within this, unless it is very far away.
@@ -39,7 +39,7 @@ const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
 /// Bytes that are read from a stream at once.
 const CHUNK_BYTES: usize = 64 << 10;
 
-impl Peer {
+impl ParentConnection {
     pub(super) fn new(node: NodeId, incarnation: u64) -> Rc<Self> {
         Rc::new(Self {
             node,
@@ -48,7 +48,7 @@ impl Peer {
             closed: Cell::new(false),
             retired: Cell::new(false),
             changed: Notify::new(),
-            inboxes: RefCell::default(),
+            receivers: RefCell::default(),
         })
     }
 
@@ -68,7 +68,7 @@ impl Peer {
 
     fn end_if_over(&self) {
         if self.retired.get()
-            && self.inboxes.borrow().is_empty()
+            && self.receivers.borrow().is_empty()
             && let Some(connection) = self.connection.get()
         {
             connection.close(VarInt::from_u32(RETIRED), b"retired");
@@ -98,13 +98,13 @@ impl Peer {
     }
 
     /// Media of a subscription goes there.
-    pub(super) fn deliver(&self, subscription: u64, inbox: Rc<Inbox>) {
-        self.inboxes.borrow_mut().insert(subscription, inbox);
+    pub(super) fn deliver(&self, subscription: u64, receiver: Rc<RelayReceiver>) {
+        self.receivers.borrow_mut().insert(subscription, receiver);
     }
 
     /// The end of [`Self::deliver`].
     pub(super) fn forget(&self, subscription: u64) {
-        self.inboxes.borrow_mut().remove(&subscription);
+        self.receivers.borrow_mut().remove(&subscription);
         self.end_if_over();
     }
 
@@ -113,10 +113,10 @@ impl Peer {
         let dialed = timeout(RELAY_DEADLINE, self.dial(shard)).await;
         let relays = &shard.relays.0;
         match (&dialed, shard.relays.address(self.node)) {
-            (Ok(Some(_)), _) => relays.troubles.over(self.node),
+            (Ok(Some(_)), _) => relays.unreachable_nodes.over(self.node),
             (_, address) => {
                 relays.names.forget(self.node);
-                relays.troubles.failed(self.node, &address.unwrap_or_default(), relays.clock.now());
+                relays.unreachable_nodes.failed(self.node, &address.unwrap_or_default(), relays.clock.now());
             }
         }
         match dialed {
@@ -136,8 +136,8 @@ impl Peer {
         }
         self.closed.set(true);
         self.changed.notify_waiters();
-        let inboxes = core::mem::take(&mut *self.inboxes.borrow_mut());
-        inboxes.values().for_each(|inbox| inbox.cut());
+        let receivers = core::mem::take(&mut *self.receivers.borrow_mut());
+        receivers.values().for_each(|receiver| receiver.cut());
     }
 
     /// Dials all addresses, each a little later than the one before: the first may be one at which nobody answers any more.
@@ -170,23 +170,23 @@ impl Peer {
             let _ = recv.stop(VarInt::from_u32(NOT_WANTED));
             return;
         };
-        let inbox = self.inboxes.borrow().get(&head.subscription).cloned();
-        let Some(inbox) = inbox else {
+        let receiver = self.receivers.borrow().get(&head.subscription).cloned();
+        let Some(receiver) = receiver else {
             // It came after the end of its subscription.
             let _ = recv.stop(VarInt::from_u32(NOT_WANTED));
             return;
         };
-        if !inbox.begin(&head).await {
+        if !receiver.begin(&head).await {
             let _ = recv.stop(VarInt::from_u32(NOT_WANTED));
             return;
         }
-        inbox.expect(&mut reader);
-        let key = LaneKey::from(&head);
+        receiver.expect(&mut reader);
+        let key = GroupStreamKey::from(&head);
         loop {
-            match take(&mut reader, &inbox, key) {
+            match take(&mut reader, &receiver, key) {
                 Ok(()) => {}
                 Err(error) => {
-                    warn!(node = %self.node, path = %inbox.path(), %error, "relay upstream sent malformed media: closing the connection");
+                    warn!(node = %self.node, path = %receiver.path(), %error, "relay upstream sent malformed media: closing the connection");
                     if let Some(connection) = self.connection() {
                         connection.close(VarInt::from_u32(GARBAGE), b"garbage");
                     }
@@ -195,8 +195,8 @@ impl Peer {
             }
             match recv.read_chunk(CHUNK_BYTES, true).await {
                 Ok(Some(chunk)) => reader.push(chunk.bytes),
-                Ok(None) if reader.is_between_units() => return inbox.finished(key),
-                Ok(None) | Err(_) => return inbox.dropped(key),
+                Ok(None) if reader.is_between_units() => return receiver.finished(key),
+                Ok(None) | Err(_) => return receiver.dropped(key),
             }
         }
     }
@@ -205,7 +205,7 @@ impl Peer {
 async fn first(
     recv: &mut RecvStream,
     reader: &mut GroupReader,
-) -> Result<Option<weft_proto::wire::relay::GroupHead>, RelayedError> {
+) -> Result<Option<weft_proto::wire::relay::GroupHead>, GroupError> {
     loop {
         if let Some(head) = reader.head()? {
             return Ok(Some(head));
@@ -217,14 +217,14 @@ async fn first(
     }
 }
 
-fn take(reader: &mut GroupReader, inbox: &Inbox, key: LaneKey) -> Result<(), RelayedError> {
+fn take(reader: &mut GroupReader, receiver: &RelayReceiver, key: GroupStreamKey) -> Result<(), GroupError> {
     let mut any = false;
     while let Some(relayed) = reader.next()? {
-        inbox.arrived(key, relayed);
+        receiver.arrived(key, relayed);
         any = true;
     }
     if any {
-        inbox.flush();
+        receiver.flush();
     }
     Ok(())
 }

@@ -18,24 +18,24 @@ use tracing::{debug, info, warn};
 use weft_proto::id::PathName;
 use weft_proto::wire::entry::NodeId;
 
-use super::carrier::Carrier;
-use super::congestion::LiveConfig;
+use super::congestion::LiveControllerFactory;
 use super::links::Children;
-use super::parent::HandedOn;
-use super::peer::Peer;
-use super::question::Question;
-use super::upstream::{Ending, Moving, Upstream};
+use super::parent::RedirectedChildren;
+use super::peer::ParentConnection;
+use super::request::PendingRequest;
+use super::sender::RelaySender;
+use super::upstream::{ShardMigration, Upstream, UpstreamEnd};
 use super::{Relays, links, parent};
-use crate::identity::Current;
+use crate::identity::TlsIdentity;
 use crate::limits::{
     RELAY_CONNECTIONS_MAX, RELAY_DEADLINE, RELAY_PACKET_BYTES_MAX, RELAY_QUESTIONS_MAX, RELAY_STREAM_WINDOW,
     RELAY_STREAMS_MAX, RELAY_SUBSCRIPTIONS_MAX, RELAY_WINDOW,
 };
 use crate::mesh::bind_udp;
 use crate::mesh::faults::{self, Faults};
-use crate::mesh::tls::{self, Clients, Servers};
+use crate::mesh::tls::{self, ClientAuth, ServerAuth};
 use crate::path::PathShared;
-use crate::stream::{StreamKey, WakeGate};
+use crate::stream::{StreamKey, WorkerWaker};
 
 /// The ALPN names (RFC 7301) of the versions of relay connections that this node speaks, the best first.
 const RELAY_PROTOCOLS: &[&str] = &["weft-relay/1"];
@@ -65,7 +65,7 @@ pub(super) fn bind(mut address: SocketAddr, shards: usize) -> io::Result<Vec<Rel
 /// A worker's part.
 pub(super) struct Shard {
     pub(super) relays: Relays,
-    pub(super) gate: Arc<WakeGate>,
+    pub(super) waker: Arc<WorkerWaker>,
     /// Others connect here.
     server: Endpoint,
     /// This one dials from here: answers must come to this shard, and to no other one of the same port. Made when it is
@@ -74,9 +74,9 @@ pub(super) struct Shard {
     /// Where that binds to.
     any: SocketAddr,
     config: ClientConfig,
-    pub(super) peers: RefCell<HashMap<NodeId, Rc<Peer>>>,
+    pub(super) peers: RefCell<HashMap<NodeId, Rc<ParentConnection>>>,
     pub(super) children: RefCell<Children>,
-    pub(super) handed_on: RefCell<HandedOn>,
+    pub(super) handed_on: RefCell<RedirectedChildren>,
     listeners: RefCell<HashMap<StreamKey, Listeners>>,
     upstreams: RefCell<BTreeMap<PathName, Rc<Upstream>>>,
     /// Its number among the node's shards.
@@ -87,7 +87,7 @@ pub(super) struct Shard {
 }
 
 /// Subscriptions that a stream is read for.
-type Listeners = Vec<(Weak<Carrier>, u64)>;
+type Listeners = Vec<(Weak<RelaySender>, u64)>;
 
 /// Something for a shard to do.
 pub(super) enum Job {
@@ -96,9 +96,9 @@ pub(super) enum Job {
     /// Nobody does any more.
     Forget(PathName),
     /// Another node is asked something.
-    Ask(Question),
+    Ask(PendingRequest),
     /// Another shard carried it so far.
-    Continue(Moving),
+    Continue(ShardMigration),
     /// The node ends. Answered once the other ends have been told.
     Close(oneshot::Sender<()>),
 }
@@ -112,11 +112,11 @@ impl Shard {
         let (identity, faults) = (&relays.0.identity, relays.0.faults.clone());
         let server = server_config(identity)?;
         let config = client_config(identity)?;
-        // Children send little: words and acknowledgements.
+        // Children send little: control messages and acknowledgements.
         let server = endpoint(socket, Some(server), faults, None)?;
         let (number, mut queue) = relays.open_shard();
         let shard = Rc::new(Self {
-            gate: WakeGate::new(),
+            waker: WorkerWaker::new(),
             server,
             client: OnceCell::new(),
             any,
@@ -191,8 +191,8 @@ impl Shard {
             }
             drop(upstreams);
             match ending {
-                Ending::Over => this.relays.done(&name),
-                Ending::Moves(moving) => this.relays.hand_over(moving),
+                UpstreamEnd::Over => this.relays.done(&name),
+                UpstreamEnd::Moves(moving) => this.relays.hand_over(moving),
             }
         });
     }
@@ -204,33 +204,33 @@ impl Shard {
         }
     }
 
-    /// Passes on what streams ring.
+    /// Passes on the wake-ups of streams.
     async fn pump(self: Rc<Self>) {
         let mut keys = Vec::new();
         loop {
-            self.gate.rung(&mut keys).await;
+            self.waker.rung(&mut keys).await;
             let listeners = self.listeners.borrow();
-            for (carrier, id) in keys.drain(..).filter_map(|key| listeners.get(&key)).flatten() {
-                if let Some(carrier) = carrier.upgrade() {
-                    carrier.ring(*id);
+            for (sender, id) in keys.drain(..).filter_map(|key| listeners.get(&key)).flatten() {
+                if let Some(sender) = sender.upgrade() {
+                    sender.wake(*id);
                 }
             }
         }
     }
 
-    /// Rings a carrier for its subscription when the stream has more.
-    pub(super) fn listen_to(&self, stream: &crate::stream::Stream, carrier: &Rc<Carrier>, id: u64) {
-        stream.bells().add(&self.gate);
+    /// Wakes a sender for its subscription when the stream has more.
+    pub(super) fn listen_to(&self, stream: &crate::stream::Stream, sender: &Rc<RelaySender>, id: u64) {
+        stream.wakers().add(&self.waker);
         let mut listeners = self.listeners.borrow_mut();
-        listeners.entry(stream.key()).or_default().push((Rc::downgrade(carrier), id));
+        listeners.entry(stream.key()).or_default().push((Rc::downgrade(sender), id));
     }
 
     /// The end of [`Self::listen_to`].
-    pub(super) fn stop_listening(&self, stream: &crate::stream::Stream, carrier: &Rc<Carrier>, id: u64) {
-        stream.bells().remove(&self.gate);
+    pub(super) fn stop_listening(&self, stream: &crate::stream::Stream, sender: &Rc<RelaySender>, id: u64) {
+        stream.wakers().remove(&self.waker);
         let mut listeners = self.listeners.borrow_mut();
         if let Some(list) = listeners.get_mut(&stream.key()) {
-            list.retain(|(other, number)| *number != id || other.as_ptr() != Rc::as_ptr(carrier));
+            list.retain(|(other, number)| *number != id || other.as_ptr() != Rc::as_ptr(sender));
             if list.is_empty() {
                 listeners.remove(&stream.key());
             }
@@ -242,9 +242,9 @@ impl Shard {
         let mut seen = None;
         loop {
             tokio::time::sleep(FOLLOW).await;
-            let standing = Some(self.relays.standing());
-            if standing != seen {
-                seen = standing;
+            let routing_version = Some(self.relays.routing_version());
+            if routing_version != seen {
+                seen = routing_version;
                 self.upstreams.borrow().values().for_each(|upstream| upstream.look(&self.relays));
             }
         }
@@ -263,13 +263,13 @@ impl Shard {
             self.connections.set(self.connections.get() + 1);
             let this = self.clone();
             spawn_local(async move {
-                this.welcome(incoming).await;
+                this.handle_incoming(incoming).await;
                 this.connections.set(this.connections.get() - 1);
             });
         }
     }
 
-    async fn welcome(self: &Rc<Self>, incoming: quinn::Incoming) {
+    async fn handle_incoming(self: &Rc<Self>, incoming: quinn::Incoming) {
         let from = incoming.remote_address();
         let Ok(connecting) = incoming.accept() else { return };
         let Ok(Ok(connection)) = tokio::time::timeout(RELAY_DEADLINE, connecting).await else {
@@ -287,7 +287,7 @@ impl Shard {
     }
 
     /// The connection to a node, made when it is needed first.
-    pub(super) async fn peer(self: &Rc<Self>, node: NodeId) -> Option<Rc<Peer>> {
+    pub(super) async fn peer(self: &Rc<Self>, node: NodeId) -> Option<Rc<ParentConnection>> {
         let known = self.peers.borrow().get(&node).filter(|peer| !peer.is_closed()).cloned();
         let incarnation = self.relays.incarnation(node);
         if let Some(peer) = known {
@@ -297,7 +297,7 @@ impl Shard {
             // What it was connected to may be gone: a dead process is missed by nobody but a timer.
             peer.retire();
         }
-        let peer = Peer::new(node, incarnation);
+        let peer = ParentConnection::new(node, incarnation);
         self.peers.borrow_mut().insert(node, peer.clone());
         let (this, dialed) = (self.clone(), peer.clone());
         spawn_local(async move { dialed.run(&this).await });
@@ -344,8 +344,8 @@ fn endpoint(
     Endpoint::new_with_abstract_socket(config, server, socket, Arc::new(TokioRuntime))
 }
 
-pub(super) fn server_config(identity: &Current) -> io::Result<ServerConfig> {
-    let crypto = tls::server(identity, Clients::Certified, RELAY_PROTOCOLS).and_then(tls::quic_server);
+pub(super) fn server_config(identity: &TlsIdentity) -> io::Result<ServerConfig> {
+    let crypto = tls::server(identity, ClientAuth::Certified, RELAY_PROTOCOLS).and_then(tls::quic_server);
     let mut config = ServerConfig::with_crypto(crypto.map_err(io::Error::other)?);
     config.transport_config(transport());
     // Nodes do not move while they are connected.
@@ -353,8 +353,8 @@ pub(super) fn server_config(identity: &Current) -> io::Result<ServerConfig> {
     Ok(config)
 }
 
-pub(super) fn client_config(identity: &Current) -> io::Result<ClientConfig> {
-    let crypto = tls::client(identity, Servers::Dialed, RELAY_PROTOCOLS).and_then(tls::quic_client);
+pub(super) fn client_config(identity: &TlsIdentity) -> io::Result<ClientConfig> {
+    let crypto = tls::client(identity, ServerAuth::Dialed, RELAY_PROTOCOLS).and_then(tls::quic_client);
     let mut config = ClientConfig::new(crypto.map_err(io::Error::other)?);
     config.transport_config(transport());
     Ok(config)
@@ -363,7 +363,7 @@ pub(super) fn client_config(identity: &Current) -> io::Result<ClientConfig> {
 fn transport() -> Arc<TransportConfig> {
     let mut transport = TransportConfig::default();
     transport
-        .congestion_controller_factory(Arc::new(LiveConfig))
+        .congestion_controller_factory(Arc::new(LiveControllerFactory))
         .keep_alive_interval(Some(KEEP_ALIVE))
         .max_idle_timeout(Some(IdleTimeout::from(VarInt::from_u32(IDLE_MILLIS))))
         .initial_rtt(INITIAL_RTT)

@@ -15,24 +15,25 @@ use tokio::task::spawn_local;
 use tokio::time::timeout;
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::media::TrackId;
-use weft_proto::wire::entry::{ClaimId, Entry, Kind, MemberFacts, NodeId};
+use weft_proto::wire::entry::{ClaimId, Entry, MemberInfo, NodeId, PublisherKind};
 use weft_proto::wire::relay::{
-    Accepted, From, GroupHead, Placed, RelayRefusal, Subscribe, ToChild, ToParent, UnitWriter, encode_tracks,
+    GroupHead, RelayRefusal, Subscribe, SubscribeFrom, SubscribeOk, ToChild, ToParent, UnitMeta, UnitWriter,
+    encode_tracks,
 };
 
 use self::fixed_ownership::FixedOwnership;
 use super::shard::{client_config, server_config};
-use super::{Answers, RelayConfig, RelaySocket, Relays, words};
+use super::{RelayConfig, RelaySocket, Relays, RequestHandler, framing};
 use crate::clock::Clock;
 use crate::fabric::{Fabric, FabricConfig};
-use crate::identity::{Authority, AuthoritySeed, Current, server_name};
-use crate::mesh::Whereabouts;
+use crate::identity::{Authority, AuthoritySeed, TlsIdentity, server_name};
+use crate::mesh::AddressBook;
 use crate::ownership::State;
 use crate::path::{Identity, PathPolicy, PathSettings, Policy, SessionInfo};
 use crate::publication::Publication;
 use crate::raft::SharedState;
 use crate::stream::testing::{tracks, unit};
-use crate::stream::{Delivery, Join, LogLimits, Start, StartLimits, StreamSettings, Times, WakeGate};
+use crate::stream::{Delivery, Join, LogLimits, Start, StartLimits, StreamSettings, Times, WorkerWaker};
 use crate::subscription::Subscription;
 
 const A: NodeId = NodeId(1);
@@ -41,9 +42,9 @@ const B: NodeId = NodeId(2);
 const EPOCH: Epoch = Epoch(1001);
 const LONGEST: Duration = Duration::from_secs(20);
 
-struct Everything;
+struct AllowAllPolicy;
 
-impl Policy for Everything {
+impl Policy for AllowAllPolicy {
     fn path(&self, _: &PathName) -> Option<PathPolicy> {
         Some(PathPolicy {
             conf_name: "all_others".into(),
@@ -55,7 +56,7 @@ impl Policy for Everything {
     }
 }
 
-struct Node {
+struct RelayNode {
     fabric: Fabric,
 }
 
@@ -67,9 +68,9 @@ fn info() -> SessionInfo {
     SessionInfo { kind: "test", id: "x".into(), identity: Identity { user: String::new(), address: None } }
 }
 
-fn identity(authority: &Authority, node: NodeId, clock: Clock) -> Current {
+fn identity(authority: &Authority, node: NodeId, clock: Clock) -> TlsIdentity {
     let leaf = authority.issue(node, clock.wall()).unwrap();
-    Current::new(&leaf, authority.certificate().clone()).unwrap()
+    TlsIdentity::new(&leaf, authority.certificate().clone()).unwrap()
 }
 
 /// Members, whose relays listen at these addresses; the first owns the path.
@@ -77,13 +78,13 @@ fn agreed(relays: &[(NodeId, SocketAddr)], clock: Clock) -> SharedState {
     let mut state = State::default();
     for (node, address) in relays.iter().copied() {
         let control = format!("127.0.0.1:{}", address.port() - 1);
-        let facts = MemberFacts { address: control, level: 1, ..MemberFacts::default() };
+        let facts = MemberInfo { address: control, level: 1, ..MemberInfo::default() };
         state.apply(1, &Entry::Join { node, facts: facts.clone(), token: None });
         state.apply(2, &Entry::NodeUp { node, incarnation: 1, facts });
     }
     let id = ClaimId { node: A, incarnation: 1, number: 1 };
     let now_micros = clock.wall().unix_micros();
-    state.apply(EPOCH.0, &Entry::Claim { id, path: cam(), kind: Kind::Pushed, now_micros, take_over: false });
+    state.apply(EPOCH.0, &Entry::Claim { id, path: cam(), kind: PublisherKind::Pushed, now_micros, take_over: false });
     assert_eq!(state.paths().get(&cam()).unwrap().epoch, EPOCH);
     SharedState::new(state, Some(EPOCH.0))
 }
@@ -92,7 +93,7 @@ fn socket() -> RelaySocket {
     Relays::bind(SocketAddr::from(([127, 0, 0, 1], 0)), 1).unwrap().remove(0)
 }
 
-fn node(me: NodeId, socket: RelaySocket, authority: &Authority, state: &SharedState, clock: Clock) -> Node {
+fn node(me: NodeId, socket: RelaySocket, authority: &Authority, state: &SharedState, clock: Clock) -> RelayNode {
     node_with(me, vec![socket], authority, state, clock).0
 }
 
@@ -103,12 +104,12 @@ fn node_with(
     authority: &Authority,
     state: &SharedState,
     clock: Clock,
-) -> (Node, Relays) {
+) -> (RelayNode, Relays) {
     let fabric = Fabric::start(FabricConfig {
         node: me.to_string(),
         claimant: Arc::new(FixedOwnership { node: me, state: state.clone() }),
         budget_bytes: 64 << 20,
-        policy: Arc::new(Everything),
+        policy: Arc::new(AllowAllPolicy),
         clock,
     });
     let relays = Relays::new(RelayConfig {
@@ -118,11 +119,11 @@ fn node_with(
         clock,
         latency_max: Duration::from_millis(500),
         faults: None,
-        whereabouts: Whereabouts::default(),
+        address_book: AddressBook::default(),
     });
     fabric.set_relays(&relays);
     sockets.into_iter().for_each(|socket| relays.open(socket).unwrap());
-    (Node { fabric }, relays)
+    (RelayNode { fabric }, relays)
 }
 
 fn authority() -> Authority {
@@ -130,7 +131,7 @@ fn authority() -> Authority {
 }
 
 /// Both nodes, and a client's configuration that has the second one's certificate.
-fn two() -> (Node, Node, SocketAddr, Current) {
+fn two() -> (RelayNode, RelayNode, SocketAddr, TlsIdentity) {
     let (clock, authority) = (Clock::start(), authority());
     let sockets = [socket(), socket()];
     let addresses = sockets.each_ref().map(RelaySocket::address);
@@ -149,9 +150,9 @@ fn push(publication: &mut Publication, frames: std::ops::Range<i64>) {
     publication.flush().unwrap();
 }
 
-async fn subscribe(node: &Node) -> Subscription {
+async fn subscribe(node: &RelayNode) -> Subscription {
     let join = Join { from: Start::Everything, times: Times::True, pace: None };
-    timeout(LONGEST, node.fabric.subscribe(cam(), info(), join, &WakeGate::new())).await.unwrap().unwrap()
+    timeout(LONGEST, node.fabric.subscribe(cam(), info(), join, &WorkerWaker::new())).await.unwrap().unwrap()
 }
 
 /// Reads until so many units are there.
@@ -204,7 +205,7 @@ async fn all_readers_of_a_node_share_one_relay() {
     assert_eq!(a.fabric.relays_of(&cam()), 1);
 }
 
-async fn dial(address: SocketAddr, identity: &Current) -> Connection {
+async fn dial(address: SocketAddr, identity: &TlsIdentity) -> Connection {
     let endpoint = Endpoint::client(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
     let config = client_config(identity).unwrap();
     endpoint.connect_with(config, address, &server_name(A)).unwrap().await.unwrap()
@@ -216,11 +217,12 @@ async fn a_child_that_says_nonsense_harms_nobody() {
     let mut publication = a.fabric.publish(cam(), info(), tracks()).await.unwrap();
     push(&mut publication, 0..30);
     let bad = dial(address, &identity).await;
-    // Nonsense, a frame that is too long, half a frame, another first word, a path that nobody has, itself as its parent.
-    let word = |wish: Subscribe| ToParent::Subscribe(wish).encode();
-    let wish = |path: &str, hops| {
+    // Nonsense, a frame that is too long, half a frame, another first message, a path that nobody has, itself as its
+    // parent.
+    let message = |request: Subscribe| ToParent::Subscribe(request).encode();
+    let request = |path: &str, hops| {
         let path = PathName::new(path).unwrap();
-        word(Subscribe { path, from: From::NewestGroup, epoch: Epoch(0), hops })
+        message(Subscribe { path, from: SubscribeFrom::NewestGroup, epoch: Epoch(0), hops })
     };
     let firsts: [Vec<u8>; 5] = [
         vec![0xff; 5000],
@@ -236,13 +238,13 @@ async fn a_child_that_says_nonsense_harms_nobody() {
         assert!(matches!(recv.read_to_end(100).await.as_deref(), Ok([]) | Err(_)), "no answer to {first:?}");
     }
     for (first, refusal) in [
-        (wish("nobody", vec![B]), RelayRefusal::NoStream),
-        (wish("cam", vec![B, A]), RelayRefusal::Loop),
-        (wish("cam", vec![A]), RelayRefusal::Loop),
+        (request("nobody", vec![B]), RelayRefusal::NoStream),
+        (request("cam", vec![B, A]), RelayRefusal::Loop),
+        (request("cam", vec![A]), RelayRefusal::Loop),
     ] {
         let (mut send, mut recv) = bad.open_bi().await.unwrap();
         send.write_all(&first).await.unwrap();
-        let answer = words::read(&mut recv, LONGEST).await.unwrap();
+        let answer = framing::read(&mut recv, LONGEST).await.unwrap();
         assert_eq!(ToChild::decode(&answer), Ok(Some(ToChild::Refused(refusal))));
     }
     let mut good = subscribe(&b).await;
@@ -250,9 +252,9 @@ async fn a_child_that_says_nonsense_harms_nobody() {
 }
 
 /// Knows one question, and has a long answer to another.
-struct Known;
+struct MockHandler;
 
-impl Answers for Known {
+impl RequestHandler for MockHandler {
     fn answer(&self, question: Bytes) -> LocalBoxFuture<'static, Option<Vec<Bytes>>> {
         let answer = match &question[..] {
             b"who?" => Some(vec![Bytes::from_static(b"it "), Bytes::from_static(b"is I")]),
@@ -266,7 +268,7 @@ impl Answers for Known {
 #[actix::test]
 async fn nodes_ask_each_other_what_those_above_know() {
     let (a, b, ..) = two();
-    a.fabric.set_answers(Arc::new(Known));
+    a.fabric.set_answers(Arc::new(MockHandler));
     let ask = |question: &[u8], most| b.fabric.ask(A, question.to_vec(), LONGEST, most);
     assert_eq!(ask(b"who?", 100).await.as_deref(), Some(&b"it is I"[..]));
     assert_eq!(ask(b"why?", 100).await, None);
@@ -289,12 +291,12 @@ async fn strangers_get_no_connection() {
 
 fn accepted(parent: NodeId) -> ToChild {
     let tracks = encode_tracks(&tracks());
-    ToChild::Accepted(Accepted { epoch: EPOCH, tracks, above: vec![parent], newest: None })
+    ToChild::Accepted(SubscribeOk { epoch: EPOCH, tracks, above: vec![parent], newest: None })
 }
 
 /// A parent that answers each subscription as it is told to, by their number, and after that does what it is told to.
 fn parent_that<F: Future<Output = ()> + 'static>(
-    identity: &Current,
+    identity: &TlsIdentity,
     socket: std::net::UdpSocket,
     answer: impl Fn(usize) -> ToChild + 'static,
     act: impl Fn(Connection, u64) -> F + 'static,
@@ -307,11 +309,11 @@ fn parent_that<F: Future<Output = ()> + 'static>(
         while let Some(incoming) = endpoint.accept().await {
             let Ok(connection) = incoming.await else { continue };
             while let Ok((mut send, mut recv)) = connection.accept_bi().await {
-                let _ = words::read(&mut recv, LONGEST).await;
-                let word = answer(number);
+                let _ = framing::read(&mut recv, LONGEST).await;
+                let message = answer(number);
                 number += 1;
-                words::write(&mut send, word.encode()).await.unwrap();
-                if matches!(word, ToChild::Accepted(_)) {
+                framing::write(&mut send, message.encode()).await.unwrap();
+                if matches!(message, ToChild::Accepted(_)) {
                     act(connection.clone(), send.id().index()).await;
                 }
             }
@@ -319,7 +321,7 @@ fn parent_that<F: Future<Output = ()> + 'static>(
     });
 }
 
-fn child_of_a_bad_parent<F: Future<Output = ()> + 'static>(act: impl Fn(Connection, u64) -> F + 'static) -> Node {
+fn child_of_a_bad_parent<F: Future<Output = ()> + 'static>(act: impl Fn(Connection, u64) -> F + 'static) -> RelayNode {
     let (clock, authority) = (Clock::start(), authority());
     let parents = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
     let own = socket();
@@ -357,7 +359,7 @@ async fn units_of_an_older_epoch_never_follow_newer_ones() {
             let mut send = connection.open_uni().await.unwrap();
             send.write_chunk(head(subscription, epoch, group).encode()).await.unwrap();
             let frame = unit(0, group as i64 * 3600, true, 10);
-            let placed = Placed { seq: group, group_start: true, ..Placed::default() };
+            let placed = UnitMeta { seq: group, group_start: true, ..UnitMeta::default() };
             let bytes = UnitWriter::new(group).write(placed, &frame, &tracks(), []);
             send.write_chunk(bytes).await.unwrap();
             send.write_all(&[0; 10]).await.unwrap();

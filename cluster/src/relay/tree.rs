@@ -11,7 +11,7 @@ use crate::placement::mix;
 
 /// A node that could pass a path on.
 #[derive(Clone, Debug)]
-pub(super) struct Candidate<'a> {
+pub(super) struct RelayCandidate<'a> {
     pub(super) node: NodeId,
     pub(super) zone: &'a str,
 }
@@ -21,7 +21,7 @@ pub(super) fn parent<'a>(
     path: &PathName,
     me: NodeId,
     owner: NodeId,
-    candidates: impl Iterator<Item = Candidate<'a>> + Clone,
+    candidates: impl Iterator<Item = RelayCandidate<'a>> + Clone,
 ) -> NodeId {
     let zone_of = |node| candidates.clone().find(|candidate| candidate.node == node).map(|candidate| candidate.zone);
     let (Some(mine), Some(owners)) = (zone_of(me), zone_of(owner)) else { return owner };
@@ -64,7 +64,7 @@ mod tests {
     const ZONES: [(u64, &str); 6] = [(1, "a"), (2, "a"), (3, "b"), (4, "b"), (5, "b"), (6, "c")];
 
     fn parent_of(path: &str, me: u64, owner: u64) -> u64 {
-        let candidates = ZONES.iter().map(|(node, zone)| Candidate { node: NodeId(*node), zone });
+        let candidates = ZONES.iter().map(|(node, zone)| RelayCandidate { node: NodeId(*node), zone });
         parent(&PathName::new(path).unwrap(), NodeId(me), NodeId(owner), candidates).0
     }
 

@@ -19,17 +19,17 @@ use weft_proto::media::Tracks;
 use weft_proto::time::Now;
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::relay::{
-    Accepted, From, Live, RelayRefusal, Relayed, Subscribe, ToChild, ToParent, decode_tracks,
+    LiveEdge, ReceivedUnit, RelayRefusal, Subscribe, SubscribeFrom, SubscribeOk, ToChild, ToParent, decode_tracks,
 };
 
-use super::inbox::{Inbox, Opening, Session};
-use super::merge::{LaneKey, Merge};
+use super::receiver::{PendingSession, RelayReceiver, UpstreamSession};
+use super::reorder::{GroupStreamKey, ReorderBuffer};
 use super::shard::Shard;
-use super::{Relays, Route, words};
+use super::{Relays, Route, framing};
 use crate::clock::Clock;
 use crate::limits::RELAY_DEADLINE;
 use crate::path::{Identity, PathShared, PublisherEvent, SessionInfo};
-use crate::publication::Relaying;
+use crate::publication::RelayPublication;
 use crate::stream::RelayedUnit;
 
 /// How long readers wait at most for the rest of what a parent had when it was asked, if it has not said where its live edge is.
@@ -60,10 +60,10 @@ pub(super) struct Upstream {
 }
 
 struct State {
-    merge: Option<Merge>,
+    reorder: Option<ReorderBuffer>,
     /// Units that have their place and wait for readers to be let in.
     units: Vec<RelayedUnit>,
-    feed: Option<Relaying>,
+    feed: Option<RelayPublication>,
     /// The parent's last unit when it was asked; until it is here, readers wait.
     newest: Option<Position>,
     tracks: Option<Tracks>,
@@ -71,18 +71,18 @@ struct State {
 }
 
 /// How carrying a path on a shard ends.
-pub(super) enum Ending {
+pub(super) enum UpstreamEnd {
     /// It is not to be carried any more.
     Over,
     /// Its new parent's paths are carried by another shard.
-    Moves(Moving),
+    Moves(ShardMigration),
 }
 
 /// A path on its way from one shard to another. Its subscription is over: the next one goes on after the last unit.
-pub(super) struct Moving {
+pub(super) struct ShardMigration {
     pub(super) path: Arc<PathShared>,
     pub(super) parent: NodeId,
-    feed: Option<Relaying>,
+    feed: Option<RelayPublication>,
     tracks: Option<Tracks>,
 }
 
@@ -92,12 +92,12 @@ impl Upstream {
     }
 
     /// Goes on with a path that another shard has carried.
-    pub(super) fn continued(Moving { path, feed, tracks, .. }: Moving) -> Rc<Self> {
+    pub(super) fn continued(ShardMigration { path, feed, tracks, .. }: ShardMigration) -> Rc<Self> {
         Self::with(path, feed, tracks)
     }
 
-    fn with(path: Arc<PathShared>, feed: Option<Relaying>, tracks: Option<Tracks>) -> Rc<Self> {
-        let state = State { merge: None, units: Vec::new(), feed, newest: None, tracks, timer: false };
+    fn with(path: Arc<PathShared>, feed: Option<RelayPublication>, tracks: Option<Tracks>) -> Rc<Self> {
+        let state = State { reorder: None, units: Vec::new(), feed, newest: None, tracks, timer: false };
         Rc::new(Self {
             path,
             state: RefCell::new(state),
@@ -132,13 +132,13 @@ impl Upstream {
     }
 
     /// Carries the path for as long as it is read here and another node has it.
-    pub(super) async fn run(self: &Rc<Self>, shard: &Rc<Shard>) -> Ending {
+    pub(super) async fn run(self: &Rc<Self>, shard: &Rc<Shard>) -> UpstreamEnd {
         let relays = &shard.relays;
         self.route.set(relays.route(self.name()));
-        let mut session: Option<Session> = None;
+        let mut session: Option<UpstreamSession> = None;
         let mut pause = RETRY_FIRST;
         while !self.ended.get() {
-            if session.as_ref().is_some_and(|session| session.inbox.is_over()) {
+            if session.as_ref().is_some_and(|session| session.receiver.is_over()) {
                 self.leave(session.take());
             }
             let route = self.route.get();
@@ -156,7 +156,7 @@ impl Upstream {
                 }
                 Some(Route { parent, .. }) if relays.must_move(self.name(), parent) => {
                     self.leave(session);
-                    return Ending::Moves(self.move_to(relays, parent));
+                    return UpstreamEnd::Moves(self.move_to(relays, parent));
                 }
                 Some(route) if session.as_ref().is_none_or(|session| session.route != route) => {
                     // A parent that is gone does not answer: another one may be named meanwhile.
@@ -192,7 +192,7 @@ impl Upstream {
         self.leave(session);
         relays.0.above.lock().remove(self.name());
         self.state.borrow_mut().feed = None;
-        Ending::Over
+        UpstreamEnd::Over
     }
 
     /// Waits until the path is to come another way than this, or not at all.
@@ -203,12 +203,12 @@ impl Upstream {
     }
 
     /// Takes along what another shard needs to go on.
-    fn move_to(&self, relays: &Relays, parent: NodeId) -> Moving {
+    fn move_to(&self, relays: &Relays, parent: NodeId) -> ShardMigration {
         relays.0.above.lock().remove(self.name());
         let mut state = self.state.borrow_mut();
         // Readers have what was passed on; the rest is asked for again.
-        state.merge = None;
-        Moving { path: self.path.clone(), parent, feed: state.feed.take(), tracks: state.tracks.take() }
+        state.reorder = None;
+        ShardMigration { path: self.path.clone(), parent, feed: state.feed.take(), tracks: state.tracks.take() }
     }
 
     /// Asks the parent for the path, or those that it names instead; and it again, when none of them has the path.
@@ -216,9 +216,9 @@ impl Upstream {
         self: &Rc<Self>,
         shard: &Rc<Shard>,
         route: Route,
-    ) -> Result<(Session, Accepted), Option<RelayRefusal>> {
-        let ask = |node, patience| async move {
-            timeout(patience, self.subscribe(shard, route, node)).await.unwrap_or(Err(None))
+    ) -> Result<(UpstreamSession, SubscribeOk), Option<RelayRefusal>> {
+        let ask = |node, wait_max| async move {
+            timeout(wait_max, self.subscribe(shard, route, node)).await.unwrap_or(Err(None))
         };
         let others = match ask(route.parent, RELAY_DEADLINE).await {
             Err(Some(RelayRefusal::Busy(others))) => others,
@@ -241,59 +241,59 @@ impl Upstream {
         shard: &Rc<Shard>,
         route: Route,
         node: NodeId,
-    ) -> Result<(Session, Accepted), Option<RelayRefusal>> {
+    ) -> Result<(UpstreamSession, SubscribeOk), Option<RelayRefusal>> {
         let peer = shard.peer(node).await.ok_or(None)?;
         let connection = peer.connection().ok_or(None)?.clone();
         let (send, mut recv) = connection.open_bi().await.map_err(|_| None)?;
         let id = send.id().index();
-        let inbox = Inbox::new(self.clone(), shard.relays.0.clock);
+        let receiver = RelayReceiver::new(self.clone(), shard.relays.0.clock);
         // Before it is asked for: media may be quicker than the answer.
-        peer.deliver(id, inbox.clone());
-        let session = Session { route, peer: peer.clone(), id, send, inbox };
-        let mut session = Opening(Some(session));
-        let from = self.path.stream.newest().map_or(From::NewestGroup, From::After);
+        peer.deliver(id, receiver.clone());
+        let session = UpstreamSession { route, peer: peer.clone(), id, send, receiver };
+        let mut session = PendingSession(Some(session));
+        let from = self.path.stream.newest().map_or(SubscribeFrom::NewestGroup, SubscribeFrom::After);
         let (path, epoch, hops) = (self.name().clone(), route.epoch, vec![shard.relays.0.me]);
-        let wish = ToParent::Subscribe(Subscribe { path, from, epoch, hops });
+        let request = ToParent::Subscribe(Subscribe { path, from, epoch, hops });
         let send = &mut session.0.as_mut().ok_or(None)?.send;
-        words::write(send, wish.encode()).await.map_err(|_| None)?;
+        framing::write(send, request.encode()).await.map_err(|_| None)?;
         #[cfg(debug_assertions)]
         if let Some(message) = weft_proto::wire::next_level::unknown_message() {
-            words::write(send, message).await.map_err(|_| None)?;
+            framing::write(send, message).await.map_err(|_| None)?;
         }
-        let answer = words::read(&mut recv, RELAY_DEADLINE).await.map_err(|_| None)?;
+        let answer = framing::read(&mut recv, RELAY_DEADLINE).await.map_err(|_| None)?;
         let accepted = match ToChild::decode(&answer) {
             Ok(Some(ToChild::Accepted(accepted))) => accepted,
             Ok(Some(ToChild::Refused(refusal))) => return Err(Some(refusal)),
             _ => return Err(None),
         };
         let session = session.0.take().ok_or(None)?;
-        let inbox = session.inbox.clone();
-        spawn_local(async move { inbox.hear(recv, connection).await });
+        let receiver = session.receiver.clone();
+        spawn_local(async move { receiver.hear(recv, connection).await });
         Ok((session, accepted))
     }
 
     /// Listens to a session from now on.
-    fn switch(self: &Rc<Self>, relays: &Relays, session: &Session, accepted: Accepted) {
-        let Accepted { epoch, tracks, above, newest } = accepted;
+    fn switch(self: &Rc<Self>, relays: &Relays, session: &UpstreamSession, accepted: SubscribeOk) {
+        let SubscribeOk { epoch, tracks, above, newest } = accepted;
         info!(path = %self.name(), parent = %session.peer.node(), epoch = epoch.0, "relaying path from another node");
         self.parent.set(Some(session.peer.node()));
         relays.0.above.lock().insert(self.name().clone(), above);
         let mut state = self.state.borrow_mut();
-        let patience = relays.0.latency_max;
+        let wait_max = relays.0.latency_max;
         let last = self.path.stream.newest();
         // What the parent before has sent and not been passed on is asked for again.
-        state.merge = Some(Merge::new(last, patience));
+        state.reorder = Some(ReorderBuffer::new(last, wait_max));
         state.units.clear();
         state.newest = newest;
         state.tracks = decode_tracks(&tracks).or(state.tracks.take());
         drop(state);
-        session.inbox.open();
+        session.receiver.open();
         self.changed.notify_one();
     }
 
-    fn leave(&self, session: Option<Session>) {
+    fn leave(&self, session: Option<UpstreamSession>) {
         if let Some(mut session) = session {
-            session.inbox.close();
+            session.receiver.close();
             session.peer.forget(session.id);
             // Fails when the connection has ended.
             let _ = session.send.finish();
@@ -301,7 +301,7 @@ impl Upstream {
     }
 
     /// Waits until something is to be done; false when the path is not to be carried any more.
-    async fn attend(self: &Rc<Self>, shard: &Rc<Shard>, session: Option<&mut Session>) -> bool {
+    async fn attend(self: &Rc<Self>, shard: &Rc<Shard>, session: Option<&mut UpstreamSession>) -> bool {
         if self.state.borrow().feed.is_none() && !self.let_in(shard).await {
             return false;
         }
@@ -322,9 +322,9 @@ impl Upstream {
         }
         if let Some(session) = session
             && self.path.stream.take_keyframe_wanted()
-            && words::write(&mut session.send, ToParent::KeyframeWanted(()).encode()).await.is_err()
+            && framing::write(&mut session.send, ToParent::KeyframeWanted(()).encode()).await.is_err()
         {
-            session.inbox.cut();
+            session.receiver.cut();
         }
         true
     }
@@ -343,7 +343,7 @@ impl Upstream {
         let identity = Identity { user: String::new(), address: None };
         let id = self.parent.get().map_or_else(String::new, |parent| parent.to_string());
         let info = SessionInfo { kind: RELAY_KIND, id, identity };
-        match Relaying::open(registry, self.path.clone(), info, tracks).await {
+        match RelayPublication::open(registry, self.path.clone(), info, tracks).await {
             Ok(feed) => {
                 self.state.borrow_mut().feed = Some(feed);
                 self.pass_on();
@@ -357,7 +357,7 @@ impl Upstream {
         }
     }
 
-    /// Readers begin there by themselves, whatever of the way is still missing. The first unit makes the epoch known.
+    /// Readers begin there by themselves, whatever before it is still missing. The first unit makes the epoch known.
     fn knows_the_edge(&self, now: Now) -> bool {
         self.path.stream.live(now).is_some() && !self.state.borrow().units.is_empty()
     }
@@ -369,18 +369,18 @@ impl Upstream {
     }
 
     /// A unit has come, as the parent places it.
-    pub(super) fn arrived(&self, key: LaneKey, relayed: Relayed, now: Now) {
+    pub(super) fn arrived(&self, key: GroupStreamKey, relayed: ReceivedUnit, now: Now) {
         let mut state = self.state.borrow_mut();
         if state.tracks.as_ref().is_none_or(|known| !known.is_same_list(&relayed.tracks)) {
             state.tracks = Some(relayed.tracks.clone());
         }
-        if let Some(merge) = &mut state.merge {
-            merge.arrived(key, relayed, now);
+        if let Some(reorder) = &mut state.reorder {
+            reorder.arrived(key, relayed, now);
         }
     }
 
     /// The parent's live edge, as it was so long ago.
-    pub(super) fn is_live(&self, live: Live, ago: Duration, now: Now) {
+    pub(super) fn is_live(&self, live: LiveEdge, ago: Duration, now: Now) {
         self.path.stream.expect(live, ago, now);
         self.wake();
     }
@@ -389,8 +389,8 @@ impl Upstream {
         self.state.borrow().tracks.clone()
     }
 
-    pub(super) fn with_merge<R>(&self, with: impl FnOnce(&mut Merge) -> R) -> Option<R> {
-        self.state.borrow_mut().merge.as_mut().map(with)
+    pub(super) fn with_reorder<R>(&self, with: impl FnOnce(&mut ReorderBuffer) -> R) -> Option<R> {
+        self.state.borrow_mut().reorder.as_mut().map(with)
     }
 
     /// There is something to be looked at.
@@ -402,14 +402,14 @@ impl Upstream {
     pub(super) fn flush(self: &Rc<Self>, clock: Clock) {
         let now = clock.now();
         let mut state = self.state.borrow_mut();
-        let State { merge, units, .. } = &mut *state;
-        let Some(merge) = merge else { return };
+        let State { reorder, units, .. } = &mut *state;
+        let Some(reorder) = reorder else { return };
         let before = units.len();
-        merge.take(now, units);
+        reorder.take(now, units);
         if let Some(unit) = units[before..].iter().find(|unit| unit.missed) {
             debug!(path = %self.name(), position = ?unit.position, after = ?unit.relayed.after, told = unit.relayed.missed, "relay lost units");
         }
-        let wake_at = merge.wake_at();
+        let wake_at = reorder.wake_at();
         let is_new = !units.is_empty();
         let is_fed = state.feed.is_some();
         if let Some(at) = wake_at.filter(|_| !core::mem::replace(&mut state.timer, true)) {

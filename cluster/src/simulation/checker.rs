@@ -8,20 +8,20 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use weft_proto::id::{Epoch, PathName};
 
-use crate::ownership::{Answer, ClaimId, Entry, Invitation, NodeId, State, TokenHash};
+use crate::ownership::{ClaimId, Entry, EntryResponse, NodeId, PresentedToken, State, TokenHash};
 use crate::raft::Observer;
 
 /// What happened in a run that must happen in some, or the runs prove nothing.
 pub(super) type Coverage = BTreeMap<&'static str, u64>;
 
 #[expect(clippy::print_stderr, reason = "somebody asked for the events of one seed")]
-fn aloud(line: &str) {
+fn verbose(line: &str) {
     eprintln!("{line}");
 }
 
 /// What a client was told.
-enum Told {
-    Answer(Box<Entry>, Answer),
+enum ClientResponse {
+    Answer(Box<Entry>, EntryResponse),
     Owner(NodeId, PathName),
 }
 
@@ -30,7 +30,7 @@ enum Told {
 pub(super) struct Checker {
     inner: Arc<Mutex<Inner>>,
     start: Instant,
-    aloud: bool,
+    verbose: bool,
 }
 
 #[derive(Default)]
@@ -41,14 +41,14 @@ struct Inner {
     events: u64,
     base: u64,
     /// What was applied at each index, by the first node that did.
-    log: BTreeMap<u64, (Entry, Answer)>,
+    log: BTreeMap<u64, (Entry, EntryResponse)>,
     owners: BTreeMap<PathName, (Epoch, Option<ClaimId>)>,
     granted: BTreeMap<ClaimId, Epoch>,
     incarnations: BTreeMap<NodeId, u64>,
     /// Whom each token let in, and with which request.
     let_in: BTreeMap<TokenHash, (NodeId, [u8; 32])>,
     /// What clients were told.
-    acknowledged: Vec<(u64, Told)>,
+    acknowledged: Vec<(u64, ClientResponse)>,
     /// The highest index that was acknowledged to anybody.
     floor: u64,
     /// The highest epoch that each reader has taken, by its process.
@@ -56,15 +56,15 @@ struct Inner {
 }
 
 impl Checker {
-    pub(super) fn new(aloud: bool) -> Self {
-        Self { inner: Arc::default(), start: Instant::now(), aloud }
+    pub(super) fn new(verbose: bool) -> Self {
+        Self { inner: Arc::default(), start: Instant::now(), verbose }
     }
 
     /// Something happened.
     pub(super) fn event(&self, what: impl Display) {
         let line = format!("{:>9} {what}", self.start.elapsed().as_micros());
-        if self.aloud {
-            aloud(&line);
+        if self.verbose {
+            verbose(&line);
         }
         let mut inner = self.inner.lock();
         inner.events += 1;
@@ -101,19 +101,19 @@ impl Checker {
     }
 
     /// A client got an answer to what it asked when `floor` was the highest index.
-    pub(super) fn answered(&self, floor: u64, index: u64, entry: Entry, answer: Answer) {
+    pub(super) fn answered(&self, floor: u64, index: u64, entry: Entry, answer: EntryResponse) {
         let what = entry.to_string();
-        self.told(floor, index, &what, Told::Answer(Box::new(entry), answer));
+        self.told(floor, index, &what, ClientResponse::Answer(Box::new(entry), answer));
     }
 
     /// A client was told that its node owns a path.
     pub(super) fn owns(&self, floor: u64, node: NodeId, path: &PathName, epoch: Epoch) {
         // A claim took effect where it was granted, which may be an earlier attempt of the same.
         let index = epoch.0 - self.inner.lock().base;
-        self.told(floor, index, &format!("the claim on {path}"), Told::Owner(node, path.clone()));
+        self.told(floor, index, &format!("the claim on {path}"), ClientResponse::Owner(node, path.clone()));
     }
 
-    fn told(&self, floor: u64, index: u64, what: &str, told: Told) {
+    fn told(&self, floor: u64, index: u64, what: &str, told: ClientResponse) {
         let mut inner = self.inner.lock();
         inner.floor = inner.floor.max(index);
         inner.acknowledged.push((index, told));
@@ -144,17 +144,17 @@ impl Checker {
     pub(super) fn nothing_is_lost(&self) {
         let lost: Vec<String> = {
             let inner = self.inner.lock();
-            let is_there = |(index, told): &&(u64, Told)| match (inner.log.get(index), told) {
-                (Some((agreed, given)), Told::Answer(entry, answer)) => *agreed == **entry && given == answer,
-                (Some((Entry::Claim { id, path, .. }, Answer::Owned(_))), Told::Owner(node, told)) => {
+            let is_there = |(index, told): &&(u64, ClientResponse)| match (inner.log.get(index), told) {
+                (Some((agreed, given)), ClientResponse::Answer(entry, answer)) => *agreed == **entry && given == answer,
+                (Some((Entry::Claim { id, path, .. }, EntryResponse::Owned(_))), ClientResponse::Owner(node, told)) => {
                     id.node == *node && path == told
                 }
                 _ => false,
             };
             let lost = inner.acknowledged.iter().filter(|told| !is_there(told));
             lost.map(|(index, told)| match told {
-                Told::Answer(entry, _) => format!("{entry} at {index}"),
-                Told::Owner(node, path) => format!("{path} of {node} at {index}"),
+                ClientResponse::Answer(entry, _) => format!("{entry} at {index}"),
+                ClientResponse::Owner(node, path) => format!("{path} of {node} at {index}"),
             })
             .collect()
         };
@@ -163,7 +163,7 @@ impl Checker {
         }
     }
 
-    fn applied(&self, node: NodeId, index: u64, entry: &Entry, answer: Answer, state: &State) {
+    fn applied(&self, node: NodeId, index: u64, entry: &Entry, answer: EntryResponse, state: &State) {
         let known = self.inner.lock().log.get(&index).cloned();
         match known {
             Some((agreed, given)) if agreed == *entry && given == answer => {}
@@ -175,7 +175,7 @@ impl Checker {
     }
 
     /// The first node applies an entry: here the rules are looked at.
-    fn first(&self, node: NodeId, index: u64, entry: &Entry, answer: Answer, state: &State) {
+    fn first(&self, node: NodeId, index: u64, entry: &Entry, answer: EntryResponse, state: &State) {
         self.event(format_args!("{index} {entry}: {answer}"));
         let mut broken = Vec::new();
         let mut inner = self.inner.lock();
@@ -183,20 +183,20 @@ impl Checker {
             broken.push(format!("{index} is applied first after later ones, by {node}"));
         }
         inner.log.insert(index, (entry.clone(), answer));
-        if let (Entry::NodeDown { node, incarnation, .. }, Answer::Done) = (entry, answer)
+        if let (Entry::NodeDown { node, incarnation, .. }, EntryResponse::Done) = (entry, answer)
             && inner.incarnations.get(node) != Some(incarnation)
         {
             broken.push(format!("{node}.{incarnation} went down although another process is up"));
         }
-        if let Entry::Join { node, token: Some(Invitation { hash, request, .. }), .. } = entry {
+        if let Entry::Join { node, token: Some(PresentedToken { hash, request, .. }), .. } = entry {
             let known = inner.let_in.get(hash).copied();
             let is_up = inner.incarnations.contains_key(node);
             match (known, answer) {
-                (None, Answer::Done) => drop(inner.let_in.insert(*hash, (*node, *request))),
-                (Some(known), Answer::Done) if known != (*node, *request) => {
+                (None, EntryResponse::Done) => drop(inner.let_in.insert(*hash, (*node, *request))),
+                (Some(known), EntryResponse::Done) if known != (*node, *request) => {
                     broken.push(format!("a token let in {known:?}, and then {node}"));
                 }
-                (Some(_), Answer::Done) => *inner.coverage.entry("lost answers told again").or_default() += 1,
+                (Some(_), EntryResponse::Done) => *inner.coverage.entry("lost answers told again").or_default() += 1,
                 (Some(known), _) if known == (*node, *request) && !is_up => {
                     broken.push(format!("{node} was let in, and then refused: {answer}"));
                 }
@@ -204,7 +204,7 @@ impl Checker {
             }
         }
         match entry {
-            Entry::NodeUp { node, incarnation, .. } if answer == Answer::Done => {
+            Entry::NodeUp { node, incarnation, .. } if answer == EntryResponse::Done => {
                 inner.incarnations.insert(*node, *incarnation);
             }
             Entry::RaiseBase { base } => inner.base = inner.base.max(*base),
@@ -232,21 +232,21 @@ impl Checker {
         self.note(entry, answer);
     }
 
-    fn note(&self, entry: &Entry, answer: Answer) {
+    fn note(&self, entry: &Entry, answer: EntryResponse) {
         let name = match (entry, answer) {
-            (Entry::Claim { .. }, Answer::Owned(_)) => "claims granted",
+            (Entry::Claim { .. }, EntryResponse::Owned(_)) => "claims granted",
             (Entry::Claim { .. }, _) => "claims refused",
-            (Entry::NodeDown { .. }, Answer::Done) => "deaths",
+            (Entry::NodeDown { .. }, EntryResponse::Done) => "deaths",
             (Entry::NodeDown { .. }, _) => "deaths refused",
-            (Entry::NodeUp { incarnation: 2.., .. }, Answer::Done) => "comebacks",
-            (Entry::Release { .. }, Answer::Done) => "releases",
-            (Entry::Promote { .. }, Answer::Owned(_)) => "promotions",
-            (Entry::Remove { .. }, Answer::Done) => "removals",
-            (Entry::Configure { .. }, Answer::Revision(_)) => "configurations",
+            (Entry::NodeUp { incarnation: 2.., .. }, EntryResponse::Done) => "comebacks",
+            (Entry::Release { .. }, EntryResponse::Done) => "releases",
+            (Entry::Promote { .. }, EntryResponse::Owned(_)) => "promotions",
+            (Entry::Remove { .. }, EntryResponse::Done) => "removals",
+            (Entry::Configure { .. }, EntryResponse::Revision(_)) => "configurations",
             _ => return,
         };
         self.count(name);
-        if let (Entry::NodeDown { plan, .. }, Answer::Done) = (entry, answer)
+        if let (Entry::NodeDown { plan, .. }, EntryResponse::Done) = (entry, answer)
             && !plan.is_empty()
         {
             self.count("deaths with a plan");
@@ -255,17 +255,17 @@ impl Checker {
 
     /// What one node sees, as its observer.
     pub(super) fn observer(&self, node: NodeId) -> Arc<dyn Observer> {
-        Arc::new(Eye { node, checker: self.clone() })
+        Arc::new(CheckerObserver { node, checker: self.clone() })
     }
 }
 
-struct Eye {
+struct CheckerObserver {
     node: NodeId,
     checker: Checker,
 }
 
-impl Observer for Eye {
-    fn applied(&self, index: u64, entry: &Entry, answer: Answer, state: &State) {
+impl Observer for CheckerObserver {
+    fn applied(&self, index: u64, entry: &Entry, answer: EntryResponse, state: &State) {
         self.checker.applied(self.node, index, entry, answer, state);
     }
 

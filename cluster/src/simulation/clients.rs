@@ -14,11 +14,11 @@ use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::Now;
 
 use super::checker::{Checker, paths};
-use super::doors::{Doors, Todo};
 use super::failover::FailoverDriver;
 use super::net::{Net, SimTransport};
+use super::registry::{Effects, SimRegistry};
 use crate::membership::Member;
-use crate::ownership::{Answer, ClaimError, Entry, Fence, Kind, NodeId};
+use crate::ownership::{ClaimError, Entry, EntryResponse, Fence, NodeId, PublisherKind};
 use crate::path::SessionId;
 
 /// Readers of all nodes, by the process in which they are.
@@ -26,61 +26,61 @@ pub(super) type Readers = Rc<RefCell<BTreeMap<NodeId, (u64, Fence)>>>;
 
 /// The clients of one process.
 #[derive(Clone)]
-pub(super) struct Clients {
+pub(super) struct SimClients {
     pub(super) member: Member<SimTransport>,
-    pub(super) doors: Arc<Doors>,
+    pub(super) registry: Arc<SimRegistry>,
     pub(super) net: Net,
     pub(super) checker: Checker,
     pub(super) readers: Readers,
 }
 
-impl Clients {
+impl SimClients {
     /// Starts them all.
     pub(super) fn start(&self, seed: u64) {
         for n in 0..3 {
-            let (clients, chance) = (self.clone(), SmallRng::seed_from_u64(seed ^ n << 32));
-            spawn_local(async move { clients.publisher(n, chance).await });
+            let (clients, rng) = (self.clone(), SmallRng::seed_from_u64(seed ^ n << 32));
+            spawn_local(async move { clients.publisher(n, rng).await });
         }
-        let (clients, chance) = (self.clone(), SmallRng::seed_from_u64(seed.rotate_left(17)));
-        spawn_local(async move { clients.viewer(chance).await });
-        let (clients, chance) = (self.clone(), SmallRng::seed_from_u64(!seed));
-        spawn_local(async move { clients.onlooker(chance).await });
+        let (clients, rng) = (self.clone(), SmallRng::seed_from_u64(seed.rotate_left(17)));
+        spawn_local(async move { clients.viewer(rng).await });
+        let (clients, rng) = (self.clone(), SmallRng::seed_from_u64(!seed));
+        spawn_local(async move { clients.onlooker(rng).await });
         let clients = self.clone();
         spawn_local(async move { clients.puller().await });
         FailoverDriver {
             member: self.member.clone(),
-            node: self.doors.failover.clone(),
+            node: self.registry.failover.clone(),
             checker: self.checker.clone(),
         }
         .start(seed);
     }
 
-    async fn publisher(&self, who: u64, mut chance: SmallRng) {
+    async fn publisher(&self, who: u64, mut rng: SmallRng) {
         let paths = paths();
         loop {
-            sleep(Duration::from_millis(chance.random_range(1..400))).await;
-            let path = &paths[chance.random_range(0..paths.len())];
-            if chance.random_range(0..5) == 0 && !self.member.is_serving(path) {
-                self.wait(path, &mut chance).await;
+            sleep(Duration::from_millis(rng.random_range(1..400))).await;
+            let path = &paths[rng.random_range(0..paths.len())];
+            if rng.random_range(0..5) == 0 && !self.member.is_serving(path) {
+                self.wait(path, &mut rng).await;
                 continue;
             }
-            let kind = if chance.random_range(0..4) == 0 { Kind::Pulled } else { Kind::Pushed };
+            let kind = if rng.random_range(0..4) == 0 { PublisherKind::Pulled } else { PublisherKind::Pushed };
             let floor = self.checker.floor();
-            let take_over = self.doors.ask(path);
+            let take_over = self.registry.ask(path);
             match self.member.claim(path, kind, take_over).await {
                 Ok(epoch) => {
-                    let (accepted, is_new, todo) = self.doors.claimed(path, epoch, who, self.now(), &self.checker);
+                    let (accepted, is_new, todo) = self.registry.claimed(path, epoch, who, self.now(), &self.checker);
                     if is_new {
                         self.checker.owns(floor, self.member.id(), path, epoch);
                     }
                     self.carry_out(path, &todo);
-                    let until = Instant::now() + Duration::from_millis(chance.random_range(10..1500));
+                    let until = Instant::now() + Duration::from_millis(rng.random_range(10..1500));
                     if let Some(id) = accepted {
                         self.publish(path, id, until).await;
                     }
                 }
                 Err(error) => {
-                    self.doors.refused(path);
+                    self.registry.refused(path);
                     if error == ClaimError::NoQuorum {
                         self.checker.count("claims without quorum");
                     }
@@ -94,7 +94,7 @@ impl Clients {
     }
 
     /// What the path's actor and the registry would do.
-    fn carry_out(&self, path: &PathName, todo: &Todo) {
+    fn carry_out(&self, path: &PathName, todo: &Effects) {
         if todo.let_go {
             self.member.let_go(path);
         }
@@ -102,32 +102,32 @@ impl Clients {
             let (this, path) = (self.clone(), path.clone());
             spawn_local(async move {
                 sleep(at.since(this.now())).await;
-                let todo = this.doors.timer(&path, this.now(), &this.checker);
+                let todo = this.registry.timer(&path, this.now(), &this.checker);
                 this.carry_out(&path, &todo);
             });
         }
     }
 
     /// Reads on its own node: while somebody does, the path stays owned there.
-    async fn viewer(&self, mut chance: SmallRng) {
+    async fn viewer(&self, mut rng: SmallRng) {
         let paths = paths();
         loop {
-            sleep(Duration::from_millis(chance.random_range(1..300))).await;
-            let path = &paths[chance.random_range(0..paths.len())];
-            let (attached, todo) = self.doors.subscribe(path, self.now(), &self.checker);
+            sleep(Duration::from_millis(rng.random_range(1..300))).await;
+            let path = &paths[rng.random_range(0..paths.len())];
+            let (attached, todo) = self.registry.subscribe(path, self.now(), &self.checker);
             self.carry_out(path, &todo);
             if let Some(id) = attached {
-                sleep(Duration::from_millis(chance.random_range(10..2000))).await;
-                let todo = self.doors.gone(path, id, false, self.now(), &self.checker);
+                sleep(Duration::from_millis(rng.random_range(10..2000))).await;
+                let todo = self.registry.gone(path, id, false, self.now(), &self.checker);
                 self.carry_out(path, &todo);
             }
         }
     }
 
-    async fn wait(&self, path: &PathName, chance: &mut SmallRng) {
-        if self.member.stand_by(path, chance.random_range(0..3)).await.is_ok() {
+    async fn wait(&self, path: &PathName, rng: &mut SmallRng) {
+        if self.member.stand_by(path, rng.random_range(0..3)).await.is_ok() {
             self.checker.count("standbys");
-            sleep(Duration::from_millis(chance.random_range(10..2000))).await;
+            sleep(Duration::from_millis(rng.random_range(10..2000))).await;
             if !self.member.is_serving(path) {
                 self.member.stand_down(path).await;
             }
@@ -138,7 +138,7 @@ impl Clients {
     async fn publish(&self, path: &PathName, id: SessionId, until: Instant) {
         let mut last = None;
         while Instant::now() < until {
-            let Some(epoch) = self.doors.publishes(path, id) else {
+            let Some(epoch) = self.registry.publishes(path, id) else {
                 self.checker.count("publishers replaced");
                 break;
             };
@@ -148,7 +148,7 @@ impl Clients {
             self.send(path, epoch);
             sleep(Duration::from_millis(40)).await;
         }
-        let todo = self.doors.gone(path, id, true, self.now(), &self.checker);
+        let todo = self.registry.gone(path, id, true, self.now(), &self.checker);
         self.carry_out(path, &todo);
     }
 
@@ -180,9 +180,9 @@ impl Clients {
     async fn puller(&self) {
         loop {
             sleep(Duration::from_millis(10)).await;
-            for (path, epoch) in self.doors.take_assigned() {
+            for (path, epoch) in self.registry.take_assigned() {
                 self.checker.count("paths assigned");
-                let (accepted, todo) = self.doors.pull(&path, epoch, self.now(), &self.checker);
+                let (accepted, todo) = self.registry.pull(&path, epoch, self.now(), &self.checker);
                 self.carry_out(&path, &todo);
                 let Some(id) = accepted else { continue };
                 let this = self.clone();
@@ -195,28 +195,28 @@ impl Clients {
     }
 
     /// Reads, and writes the configuration.
-    async fn onlooker(&self, mut chance: SmallRng) {
+    async fn onlooker(&self, mut rng: SmallRng) {
         loop {
-            sleep(Duration::from_millis(chance.random_range(50..800))).await;
+            sleep(Duration::from_millis(rng.random_range(50..800))).await;
             let floor = self.checker.floor();
             if self.member.consensus().catch_up(Duration::from_secs(1)).await.is_err() {
                 continue;
             }
             let applied = self.member.consensus().state().applied();
             self.checker.has_read(floor, applied.unwrap_or(0));
-            if chance.random_range(0..3) == 0 {
-                self.configure(&mut chance).await;
+            if rng.random_range(0..3) == 0 {
+                self.configure(&mut rng).await;
             }
         }
     }
 
-    async fn configure(&self, chance: &mut SmallRng) {
+    async fn configure(&self, rng: &mut SmallRng) {
         let state = self.member.consensus().state();
         let expected = state.read().configuration().map_or(0, |(revision, _)| revision);
-        let document = format!("paths: {}", chance.random_range(0..u32::MAX));
+        let document = format!("paths: {}", rng.random_range(0..u32::MAX));
         let entry = Entry::Configure { expected, document };
         let floor = self.checker.floor();
-        if let Ok((index, answer @ Answer::Revision(_))) =
+        if let Ok((index, answer @ EntryResponse::Revision(_))) =
             self.member.consensus().propose(entry.clone(), Duration::from_secs(2)).await
         {
             self.checker.answered(floor, index, entry, answer);

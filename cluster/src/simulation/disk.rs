@@ -11,7 +11,7 @@ use rand::{RngExt, SeedableRng};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
-use crate::raft::{Disk, Done, Image, Trouble, Write};
+use crate::raft::{Disk, DiskFailure, DiskImage, Write, WriteCallback};
 
 /// A node's disk. It outlives the node's processes. Clones are the same disk.
 #[derive(Clone)]
@@ -21,10 +21,10 @@ pub(super) struct SimDisk {
 }
 
 struct Inner {
-    chance: SmallRng,
-    durable: Image,
+    rng: SmallRng,
+    durable: DiskImage,
     incarnation: u64,
-    pending: VecDeque<(Write, Option<Done>)>,
+    pending: VecDeque<(Write, Option<WriteCallback>)>,
     /// An fsync takes up to so long.
     latency: Duration,
     full: bool,
@@ -35,8 +35,8 @@ struct Inner {
 impl SimDisk {
     pub(super) fn new(seed: u64, lies: bool) -> Self {
         let inner = Inner {
-            chance: SmallRng::seed_from_u64(seed),
-            durable: Image::default(),
+            rng: SmallRng::seed_from_u64(seed),
+            durable: DiskImage::default(),
             incarnation: 0,
             pending: VecDeque::new(),
             latency: Duration::from_millis(2),
@@ -68,7 +68,7 @@ impl SimDisk {
     pub(super) fn crash(&self, lose: bool) -> bool {
         let mut inner = self.inner.lock();
         let count = inner.pending.len();
-        let kept = if lose { inner.chance.random_range(0..=count) } else { count };
+        let kept = if lose { inner.rng.random_range(0..=count) } else { count };
         let survivors: Vec<Write> = inner.pending.drain(..).take(kept).map(|(write, _)| write).collect();
         survivors.into_iter().for_each(|write| inner.durable.apply(write));
         kept < count
@@ -77,7 +77,7 @@ impl SimDisk {
     /// Everything on it is gone.
     pub(super) fn wipe(&self) {
         let mut inner = self.inner.lock();
-        inner.durable = Image::default();
+        inner.durable = DiskImage::default();
         inner.pending.clear();
         inner.incarnation = 0;
     }
@@ -88,7 +88,7 @@ impl SimDisk {
             let latency = {
                 let mut inner = self.inner.lock();
                 let most = inner.latency.as_micros() as u64;
-                let some = inner.chance.random_range(100..=most.max(101));
+                let some = inner.rng.random_range(100..=most.max(101));
                 (!inner.pending.is_empty() && !inner.full).then_some((inner.pending.len(), Duration::from_micros(some)))
             };
             let Some((count, latency)) = latency else {
@@ -102,9 +102,9 @@ impl SimDisk {
         }
     }
 
-    fn sync(&self, count: usize) -> Vec<Done> {
+    fn sync(&self, count: usize) -> Vec<WriteCallback> {
         let mut inner = self.inner.lock();
-        let batch: Vec<(Write, Option<Done>)> = inner.pending.drain(..count).collect();
+        let batch: Vec<(Write, Option<WriteCallback>)> = inner.pending.drain(..count).collect();
         batch
             .into_iter()
             .filter_map(|(write, done)| {
@@ -116,11 +116,11 @@ impl SimDisk {
 }
 
 impl Disk for SimDisk {
-    fn load(&self) -> io::Result<Image> {
+    fn load(&self) -> io::Result<DiskImage> {
         Ok(self.inner.lock().durable.clone())
     }
 
-    fn write(&self, write: Write, done: Done) {
+    fn write(&self, write: Write, done: WriteCallback) {
         let mut inner = self.inner.lock();
         if inner.lies {
             inner.pending.push_back((write, None));
@@ -132,8 +132,8 @@ impl Disk for SimDisk {
         self.written.notify_one();
     }
 
-    fn trouble(&self) -> Option<Trouble> {
+    fn failure(&self) -> Option<DiskFailure> {
         let cause = || io::Error::from(io::ErrorKind::StorageFull).to_string();
-        self.inner.lock().full.then(|| Trouble { cause: cause(), waits: true })
+        self.inner.lock().full.then(|| DiskFailure { cause: cause(), waits: true })
     }
 }

@@ -18,7 +18,7 @@ use super::checker::Checker;
 use super::net::SimTransport;
 use super::world::World;
 use crate::membership::Member;
-use crate::ownership::{ClaimError, Kind, OwnedBy, Standing};
+use crate::ownership::{ClaimError, OwnedBy, PathOwnership, PublisherKind};
 use crate::path::{TakeoverAction, TakeoverState};
 
 /// As often as the registry checks.
@@ -62,7 +62,7 @@ impl FailoverNode {
 
     fn state(&self, member: &Member<SimTransport>) -> TakeoverState {
         TakeoverState {
-            agreed: Standing::of(&member.consensus().state().read(), member.id(), &failover_path()),
+            agreed: PathOwnership::of(&member.consensus().state().read(), member.id(), &failover_path()),
             active_rank: self.publisher.filter(|one| one.is_active).map(|one| one.rank),
             ready_rank: self.publisher.filter(|one| !one.is_active && !one.is_stalled).map(|one| one.rank),
             has_standbys: self.has_standby(),
@@ -92,25 +92,25 @@ impl FailoverDriver {
         });
     }
 
-    async fn come_and_go(self, mut chance: SmallRng) {
+    async fn come_and_go(self, mut rng: SmallRng) {
         while !self.node.lock().is_frozen {
             if self.node.lock().publisher.is_none() {
-                self.connect(chance.random_range(1..4)).await;
-            } else if chance.random_bool(0.6) {
+                self.connect(rng.random_range(1..4)).await;
+            } else if rng.random_bool(0.6) {
                 self.node.lock().publisher = None;
                 self.member.let_go(&failover_path());
             } else {
                 self.change_publisher(|publisher| publisher.is_stalled = true);
-                sleep(Duration::from_millis(chance.random_range(50..600))).await;
+                sleep(Duration::from_millis(rng.random_range(50..600))).await;
                 self.change_publisher(|publisher| publisher.is_stalled = false);
             }
-            sleep(Duration::from_millis(chance.random_range(10..1500))).await;
+            sleep(Duration::from_millis(rng.random_range(10..1500))).await;
         }
     }
 
     async fn connect(&self, rank: u8) {
         self.node.lock().is_claiming = true;
-        let claimed = self.member.claim(&failover_path(), Kind::Pushed, false).await;
+        let claimed = self.member.claim(&failover_path(), PublisherKind::Pushed, false).await;
         let mut node = self.node.lock();
         node.is_claiming = false;
         if matches!(claimed, Ok(_) | Err(ClaimError::Owned(_))) {
@@ -184,7 +184,8 @@ impl FailoverDriver {
 
     async fn claim(&self) {
         let path = failover_path();
-        let is_owned = self.member.held(&path).is_some() || self.member.claim(&path, Kind::Pushed, false).await.is_ok();
+        let is_owned =
+            self.member.held(&path).is_some() || self.member.claim(&path, PublisherKind::Pushed, false).await.is_ok();
         let node = self.node.lock();
         if is_owned && node.publisher.is_none() && !node.is_claiming {
             self.member.let_go(&path);

@@ -5,14 +5,14 @@ use std::time::Duration;
 use rand::RngExt;
 use tokio::time::{Instant, sleep};
 
-use super::net::Weather;
+use super::net::NetConditions;
 use super::world::World;
-use crate::ownership::{Answer, Entry, NodeId, Refusal};
-use crate::raft::Standing;
+use crate::ownership::{Entry, EntryRefusal, EntryResponse, NodeId};
+use crate::raft::RaftStatus;
 
 /// Something that happens to a cluster.
 #[derive(Clone, Copy, Debug)]
-enum Fault {
+enum SimFault {
     Kill,
     KillAndRestart,
     KillLeader,
@@ -23,7 +23,7 @@ enum Fault {
     Split,
     OneWay,
     Bridge,
-    Weather,
+    Conditions,
     Heal,
     SlowDisk,
     FullDisk,
@@ -36,28 +36,28 @@ enum Fault {
     JoinWhileAway,
 }
 
-const FAULTS: [Fault; 21] = [
-    Fault::Kill,
-    Fault::KillAndRestart,
-    Fault::KillLeader,
-    Fault::KillAll,
-    Fault::Stop,
-    Fault::StopLeader,
-    Fault::Isolate,
-    Fault::Split,
-    Fault::OneWay,
-    Fault::Bridge,
-    Fault::Weather,
-    Fault::Heal,
-    Fault::SlowDisk,
-    Fault::FullDisk,
-    Fault::ClockJump,
-    Fault::FalseAlarm,
-    Fault::Replace,
-    Fault::Snapshot,
-    Fault::HandOver,
-    Fault::LateVerdict,
-    Fault::JoinWhileAway,
+const FAULTS: [SimFault; 21] = [
+    SimFault::Kill,
+    SimFault::KillAndRestart,
+    SimFault::KillLeader,
+    SimFault::KillAll,
+    SimFault::Stop,
+    SimFault::StopLeader,
+    SimFault::Isolate,
+    SimFault::Split,
+    SimFault::OneWay,
+    SimFault::Bridge,
+    SimFault::Conditions,
+    SimFault::Heal,
+    SimFault::SlowDisk,
+    SimFault::FullDisk,
+    SimFault::ClockJump,
+    SimFault::FalseAlarm,
+    SimFault::Replace,
+    SimFault::Snapshot,
+    SimFault::HandOver,
+    SimFault::LateVerdict,
+    SimFault::JoinWhileAway,
 ];
 
 /// More machines are not added: each makes a run longer.
@@ -68,11 +68,11 @@ const HAND_OVERS: usize = 10;
 
 /// Lets faults happen for some seconds.
 pub(super) async fn storm(world: &mut World) {
-    let end = Instant::now() + Duration::from_millis(world.chance.random_range(3_000..8_000));
+    let end = Instant::now() + Duration::from_millis(world.rng.random_range(3_000..8_000));
     while Instant::now() < end {
-        let calm = Duration::from_millis(world.chance.random_range(20..700));
+        let calm = Duration::from_millis(world.rng.random_range(20..700));
         sleep(calm).await;
-        let fault = FAULTS[world.chance.random_range(0..FAULTS.len())];
+        let fault = FAULTS[world.rng.random_range(0..FAULTS.len())];
         strike(world, fault).await;
         revive(world);
     }
@@ -81,7 +81,7 @@ pub(super) async fn storm(world: &mut World) {
 /// What is down or stopped comes back some time.
 fn revive(world: &mut World) {
     for n in 0..world.machines.len() {
-        if world.chance.random_range(0..3) != 0 {
+        if world.rng.random_range(0..3) != 0 {
             continue;
         }
         if world.machines[n].process.is_none() {
@@ -95,69 +95,69 @@ fn revive(world: &mut World) {
     }
 }
 
-async fn strike(world: &mut World, fault: Fault) {
+async fn strike(world: &mut World, fault: SimFault) {
     let count = world.machines.len();
-    let n = world.chance.random_range(0..count);
-    let lose = world.chance.random_range(0..2) == 0;
+    let n = world.rng.random_range(0..count);
+    let lose = world.rng.random_range(0..2) == 0;
     world.checker.event(format_args!("{fault:?} ({n})"));
     match fault {
-        Fault::Kill => world.kill(n, lose),
-        Fault::KillAndRestart => restart(world, n, lose).await,
-        Fault::KillLeader => {
+        SimFault::Kill => world.kill(n, lose),
+        SimFault::KillAndRestart => restart(world, n, lose).await,
+        SimFault::KillLeader => {
             if let Some(leader) = leader(world) {
                 world.kill(leader, lose);
                 world.checker.count("leaders killed");
             }
         }
-        Fault::KillAll => {
+        SimFault::KillAll => {
             (0..count).for_each(|n| world.kill(n, lose));
             world.checker.count("all killed at once");
             (0..count).for_each(|n| world.start(n));
         }
-        Fault::Stop => stop(world, n),
-        Fault::StopLeader => leader(world).into_iter().for_each(|leader| stop(world, leader)),
-        Fault::Isolate | Fault::Split | Fault::OneWay | Fault::Bridge => part(world, fault, n),
-        Fault::Weather => weather(world),
-        Fault::Heal => world.net.heal(),
-        Fault::SlowDisk => {
-            let latency = Duration::from_millis(world.chance.random_range(5..300));
+        SimFault::Stop => stop(world, n),
+        SimFault::StopLeader => leader(world).into_iter().for_each(|leader| stop(world, leader)),
+        SimFault::Isolate | SimFault::Split | SimFault::OneWay | SimFault::Bridge => part(world, fault, n),
+        SimFault::Conditions => conditions(world),
+        SimFault::Heal => world.net.heal(),
+        SimFault::SlowDisk => {
+            let latency = Duration::from_millis(world.rng.random_range(5..300));
             world.machines[n].disk.set_latency(latency);
             world.checker.count("slow disks");
         }
-        Fault::FullDisk => {
+        SimFault::FullDisk => {
             world.machines[n].disk.set_full(true);
             world.checker.count("full disks");
-            let millis = world.chance.random_range(100..2_000);
+            let millis = world.rng.random_range(100..2_000);
             sleep(Duration::from_millis(millis)).await;
             // Somebody makes room. The process goes on, unless somebody thinks that it must be started again.
             world.machines[n].disk.set_full(false);
-            if world.chance.random_bool(0.3) {
+            if world.rng.random_bool(0.3) {
                 world.kill(n, lose);
                 world.start(n);
             }
         }
-        Fault::ClockJump => {
-            let seconds = world.chance.random_range(-3_600..3_600);
+        SimFault::ClockJump => {
+            let seconds = world.rng.random_range(-3_600..3_600);
             world.jump(n, seconds * 1_000_000);
             world.checker.count("clock jumps");
         }
-        Fault::FalseAlarm => {
-            world.net.set_weather(Weather { deaf_to_signals: true, ..Weather::default() });
+        SimFault::FalseAlarm => {
+            world.net.set_conditions(NetConditions { deaf_to_signals: true, ..NetConditions::default() });
             world.checker.count("false alarms");
-            sleep(Duration::from_millis(world.chance.random_range(100..1_200))).await;
-            world.net.set_weather(Weather::default());
+            sleep(Duration::from_millis(world.rng.random_range(100..1_200))).await;
+            world.net.set_conditions(NetConditions::default());
         }
-        Fault::Replace => replace(world, n).await,
-        Fault::Snapshot => snapshot(world, n).await,
-        Fault::HandOver => hand_over(world, n).await,
-        Fault::LateVerdict => late_verdict(world, n, lose).await,
-        Fault::JoinWhileAway => join_while_away(world, n, lose).await,
+        SimFault::Replace => replace(world, n).await,
+        SimFault::Snapshot => snapshot(world, n).await,
+        SimFault::HandOver => hand_over(world, n).await,
+        SimFault::LateVerdict => late_verdict(world, n, lose).await,
+        SimFault::JoinWhileAway => join_while_away(world, n, lose).await,
     }
 }
 
 async fn restart(world: &mut World, n: usize, lose: bool) {
     world.kill(n, lose);
-    sleep(Duration::from_millis(world.chance.random_range(0..100))).await;
+    sleep(Duration::from_millis(world.rng.random_range(0..100))).await;
     world.start(n);
     world.checker.count("restarts within 100 ms");
 }
@@ -172,24 +172,24 @@ fn stop(world: &mut World, n: usize) {
 }
 
 fn leader(world: &World) -> Option<usize> {
-    let leader = leader_standing(world)?.leader?;
+    let leader = leader_status(world)?.leader?;
     world.machines.iter().position(|machine| machine.id == leader)
 }
 
-fn leader_standing(world: &World) -> Option<Standing> {
-    world.members().map(|member| member.consensus().standing()).find(|standing| standing.leads)
+fn leader_status(world: &World) -> Option<RaftStatus> {
+    world.members().map(|member| member.consensus().raft_status()).find(|raft_status| raft_status.leads)
 }
 
 /// Partitions of all kinds. `n` is the one that it is about.
-fn part(world: &mut World, kind: Fault, n: usize) {
+fn part(world: &mut World, kind: SimFault, n: usize) {
     let ids: Vec<NodeId> = world.machines.iter().map(|machine| machine.id).collect();
-    let cut: Vec<usize> = (0..ids.len()).filter(|_| world.chance.random_range(0..2) == 0).collect();
+    let cut: Vec<usize> = (0..ids.len()).filter(|_| world.rng.random_range(0..2) == 0).collect();
     for a in 0..ids.len() {
         for b in (0..ids.len()).filter(|b| *b != a) {
             let walled = match kind {
-                Fault::Isolate => a == n || b == n,
-                Fault::Split => cut.contains(&a) != cut.contains(&b),
-                Fault::OneWay => a == n,
+                SimFault::Isolate => a == n || b == n,
+                SimFault::Split => cut.contains(&a) != cut.contains(&b),
+                SimFault::OneWay => a == n,
                 // Everybody sees the one in the middle, and only those of their own half.
                 _ => a != n && b != n && cut.contains(&a) != cut.contains(&b),
             };
@@ -199,23 +199,23 @@ fn part(world: &mut World, kind: Fault, n: usize) {
         }
     }
     world.checker.count(match kind {
-        Fault::Isolate => "isolations",
-        Fault::Split => "splits",
-        Fault::OneWay => "one-way partitions",
+        SimFault::Isolate => "isolations",
+        SimFault::Split => "splits",
+        SimFault::OneWay => "one-way partitions",
         _ => "bridges",
     });
 }
 
-fn weather(world: &mut World) {
+fn conditions(world: &mut World) {
     let ms = |ms| Duration::from_millis(ms);
-    let weather = Weather {
-        delay: ms(world.chance.random_range(0..15)),
-        jitter: ms(world.chance.random_range(0..40)),
-        loss: world.chance.random_range(0..40),
-        duplicates: world.chance.random_range(0..30),
+    let conditions = NetConditions {
+        delay: ms(world.rng.random_range(0..15)),
+        jitter: ms(world.rng.random_range(0..40)),
+        loss: world.rng.random_range(0..40),
+        duplicates: world.rng.random_range(0..30),
         deaf_to_signals: false,
     };
-    world.net.set_weather(weather);
+    world.net.set_conditions(conditions);
     world.checker.count("bad weather");
 }
 
@@ -234,8 +234,8 @@ async fn replace(world: &mut World, n: usize) {
         return;
     }
     let is_out = |world: &World| {
-        let mut leaders = world.members().map(|member| (member.id(), member.consensus().standing()));
-        leaders.any(|(id, standing)| standing.leads && id != old && !standing.voters.contains(&old))
+        let mut leaders = world.members().map(|member| (member.id(), member.consensus().raft_status()));
+        leaders.any(|(id, raft_status)| raft_status.leads && id != old && !raft_status.voters.contains(&old))
     };
     world.wait_until("a removed voter votes no more", is_out).await;
     world.kill(n, true);
@@ -256,7 +256,7 @@ async fn join_while_away(world: &mut World, n: usize, lose: bool) {
     }
     let away = world.machines[n].id;
     // Nobody takes the place of one that does not vote.
-    if !leader_standing(world).is_some_and(|standing| standing.voters.contains(&away)) {
+    if !leader_status(world).is_some_and(|raft_status| raft_status.voters.contains(&away)) {
         return;
     }
     world.kill(n, lose);
@@ -265,7 +265,7 @@ async fn join_while_away(world: &mut World, n: usize, lose: bool) {
     world.let_in(new).await;
     world.start(newcomer);
     // Where it does not vote at once, it takes the place of the one that is away.
-    let votes = |world: &World| leader_standing(world).is_some_and(|standing| standing.voters.contains(&new));
+    let votes = |world: &World| leader_status(world).is_some_and(|raft_status| raft_status.voters.contains(&new));
     world.wait_until("a newcomer votes", votes).await;
     // One that is asked to lead need not succeed.
     for _ in 0..HAND_OVERS {
@@ -301,11 +301,11 @@ async fn late_verdict(world: &mut World, n: usize, lose: bool) {
     let Some((_, incarnation)) = known(world) else { return };
     world.kill(n, lose);
     world.start(n);
-    sleep(Duration::from_millis(world.chance.random_range(0..800))).await;
+    sleep(Duration::from_millis(world.rng.random_range(0..800))).await;
     if let Some((other, _)) = known(world) {
         let down = Entry::NodeDown { node, incarnation, plan: Vec::new() };
         let said = other.consensus().propose(down, Duration::from_secs(1)).await;
-        if matches!(said, Ok((_, Answer::Refused(Refusal::OtherIncarnation)))) {
+        if matches!(said, Ok((_, EntryResponse::Refused(EntryRefusal::OtherIncarnation)))) {
             world.checker.count("late verdicts");
         }
     }
@@ -313,7 +313,7 @@ async fn late_verdict(world: &mut World, n: usize, lose: bool) {
 
 async fn hand_over(world: &World, n: usize) {
     let to = world.machines[n].id;
-    let leader = world.members().find(|member| member.consensus().standing().leads);
+    let leader = world.members().find(|member| member.consensus().raft_status().leads);
     if let Some(leader) = leader.filter(|leader| leader.id() != to) {
         leader.consensus().transfer(to).await;
         world.checker.count("leadership handed over");

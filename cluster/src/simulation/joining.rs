@@ -7,8 +7,8 @@ use tokio::time::{Instant, sleep};
 
 use super::net::SimTransport;
 use super::world::{EPOCH_MICROS, WELL_WITHIN, World, facts};
-use crate::membership::{Electorate, Member};
-use crate::ownership::{Answer, Entry, Invitation, NodeId, Refusal, TokenHash};
+use crate::membership::{Member, VoterPlanner};
+use crate::ownership::{Entry, EntryRefusal, EntryResponse, NodeId, PresentedToken, TokenHash};
 
 /// Somebody who has found a token that was used.
 const THIEF: NodeId = NodeId(u64::MAX);
@@ -19,15 +19,15 @@ impl World {
         let ids: Vec<NodeId> = self.machines.iter().map(|machine| machine.id).collect();
         let all: Vec<_> = ids.iter().map(|id| (*id, facts(*id).address)).collect();
         self.machines.iter_mut().for_each(|machine| machine.remembered.clone_from(&all));
-        self.machines[0].founds = Some(Electorate::first(ids[0], ids.iter().copied()));
+        self.machines[0].founds = Some(VoterPlanner::first(ids[0], ids.iter().copied()));
         (0..self.machines.len()).for_each(|n| self.start(n));
-        match self.chance.random_range(0..4) {
+        match self.rng.random_range(0..4) {
             0 => {
-                sleep(Duration::from_millis(self.chance.random_range(0..400))).await;
-                let lose = self.chance.random_range(0..2) == 0;
+                sleep(Duration::from_millis(self.rng.random_range(0..400))).await;
+                let lose = self.rng.random_range(0..2) == 0;
                 self.kill(0, lose);
                 self.checker.count("founders killed while they found");
-                sleep(Duration::from_millis(self.chance.random_range(0..1_000))).await;
+                sleep(Duration::from_millis(self.rng.random_range(0..1_000))).await;
                 self.start(0);
             }
             1 => self.lose_founder().await,
@@ -56,7 +56,7 @@ impl World {
 
     /// A node is made a member by whoever can.
     pub(super) async fn let_in(&mut self, node: NodeId) {
-        let invited = self.chance.random_range(0..2) == 0;
+        let invited = self.rng.random_range(0..2) == 0;
         let token = if invited { self.invite(node).await } else { None };
         let join = Entry::Join { node, facts: facts(node), token };
         let deadline = Instant::now() + Duration::from_secs(10);
@@ -84,21 +84,21 @@ impl World {
     }
 
     /// A token that was used once already, by a request whose answer was lost. Others who come with it are not let in.
-    async fn invite(&mut self, node: NodeId) -> Option<Invitation> {
-        let hash = TokenHash(self.chance.random());
+    async fn invite(&mut self, node: NodeId) -> Option<PresentedToken> {
+        let hash = TokenHash(self.rng.random());
         let member = self.members().find(|member| member.is_up())?;
         let add = Entry::AddToken { hash, expires_micros: i64::MAX };
         member.consensus().propose(add, Duration::from_secs(1)).await.ok()?;
-        let invitation = Invitation { hash, request: self.chance.random(), now_micros: EPOCH_MICROS };
+        let invitation = PresentedToken { hash, request: self.rng.random(), now_micros: EPOCH_MICROS };
         let join = |node, invitation| Entry::Join { node, facts: facts(node), token: Some(invitation) };
-        let patience = Duration::from_millis(self.chance.random_range(0..20));
+        let patience = Duration::from_millis(self.rng.random_range(0..20));
         // Nobody reads the first answer.
         let _ = member.consensus().propose(join(node, invitation), patience).await;
         let again = member.consensus().propose(join(node, invitation), Duration::from_secs(1)).await;
-        if matches!(again, Ok((_, Answer::Done))) {
-            let thief = Invitation { request: [0; 32], ..invitation };
+        if matches!(again, Ok((_, EntryResponse::Done))) {
+            let thief = PresentedToken { request: [0; 32], ..invitation };
             let stolen = member.consensus().propose(join(THIEF, thief), Duration::from_secs(1)).await;
-            if matches!(stolen, Ok((_, Answer::Refused(Refusal::BadToken)))) {
+            if matches!(stolen, Ok((_, EntryResponse::Refused(EntryRefusal::BadToken)))) {
                 self.checker.count("tokens used twice");
             }
         }

@@ -1,7 +1,8 @@
-//! Who is connected to whom: each process dials, answers, admits and refuses as the mesh does, by the mesh's own `Table`.
+//! Who is connected to whom: each process dials, answers, admits and refuses as the mesh does, by the mesh's own
+//! `PeerTable`.
 //!
-//! A connection is a number that both ends have. What QUIC would notice in time is noticed by a `pulse`; what only the
-//! kernel knows, that a process is gone, is a cut lifeline.
+//! A connection is a number that both ends have. What QUIC would notice in time is noticed by a `keep_alive`; what only
+//! the kernel knows, that a process is gone, is a cut lifeline.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,28 +13,30 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep, timeout};
 use weft_proto::wire::entry::NodeId;
-use weft_proto::wire::hello::{ClusterId, Hello, Purpose};
+use weft_proto::wire::hello::{ClusterId, ConnectionPurpose, Hello};
 
 use super::checker::Checker;
 use super::net::Net;
-use crate::limits::NEWCOMER_DEADLINE;
-use crate::mesh::{Backoff, HELLO_DEADLINE, IDLE_MILLIS, Incoming, Next, PeerAddress, Refusal, Table};
+use crate::limits::HANDSHAKE_DEADLINE;
+use crate::mesh::{
+    Backoff, ConnectionRefusal, DialAction, HELLO_DEADLINE, IDLE_MILLIS, Incoming, PeerAddress, PeerTable,
+};
 
 /// What waits for a process that is stopped; more is lost, as the kernel loses it.
 const QUEUE: usize = 4096;
 
 /// How often connections are looked at. A process that is stopped does not look, and its peers see that.
-const PULSE: Duration = Duration::from_millis(500);
+const KEEP_ALIVE: Duration = Duration::from_millis(500);
 
 /// QUIC sends a lost first packet again after this, and after ever twice as long.
 const FIRST_RETRY: Duration = Duration::from_millis(150);
 
-/// Where a process is reached. Clones are the same door.
+/// Where a process is reached. Clones are the same endpoint.
 #[derive(Clone)]
-pub(super) struct Door {
+pub(super) struct SimEndpoint {
     pub(super) process: u64,
     events: mpsc::Sender<Incoming>,
-    knocks: mpsc::UnboundedSender<Knock>,
+    backlog: mpsc::UnboundedSender<ConnectAttempt>,
     peers: Arc<Mutex<Peers>>,
     /// Something in the table has changed.
     changed: Arc<Notify>,
@@ -43,33 +46,33 @@ pub(super) struct Door {
 
 struct Peers {
     me: Hello,
-    table: Table<u64>,
+    table: PeerTable<u64>,
     /// When the process last looked at its connections.
-    pulse: Instant,
+    keep_alive: Instant,
 }
 
 /// What comes to a process.
-pub(super) struct Mail {
+pub(super) struct EndpointReceivers {
     pub(super) incoming: mpsc::Receiver<Incoming>,
     /// A peer has said that this node was removed.
     pub(super) removed: Arc<Notify>,
-    knocks: mpsc::UnboundedReceiver<Knock>,
+    backlog: mpsc::UnboundedReceiver<ConnectAttempt>,
 }
 
 /// Somebody has connected and says hello.
-struct Knock {
+struct ConnectAttempt {
     hello: Hello,
     connection: u64,
-    answer: oneshot::Sender<Result<Hello, Refusal>>,
+    answer: oneshot::Sender<Result<Hello, ConnectionRefusal>>,
     confirmation: oneshot::Receiver<()>,
 }
 
-impl Door {
-    pub(super) fn open(node: NodeId, process: u64, incarnation: u64) -> (Self, Mail) {
+impl SimEndpoint {
+    pub(super) fn open(node: NodeId, process: u64, incarnation: u64) -> (Self, EndpointReceivers) {
         let (events, incoming) = mpsc::channel(QUEUE);
-        let (knocks, knocking) = mpsc::unbounded_channel();
+        let (backlog, backlog_rx) = mpsc::unbounded_channel();
         let me = Hello {
-            purpose: Purpose::Control,
+            purpose: ConnectionPurpose::Control,
             cluster: ClusterId([1; 16]),
             node,
             incarnation,
@@ -78,11 +81,11 @@ impl Door {
             level_max: 1,
             version: String::new(),
         };
-        let peers = Peers { table: Table::new(me.clone()), me, pulse: Instant::now() };
+        let peers = Peers { table: PeerTable::new(me.clone()), me, keep_alive: Instant::now() };
         let (changed, removed) = (Arc::default(), Arc::<Notify>::default());
         let peers = Arc::new(Mutex::new(peers));
-        let door = Self { process, events, knocks, peers, changed, removed: removed.clone() };
-        (door, Mail { incoming, removed, knocks: knocking })
+        let endpoint = Self { process, events, backlog, peers, changed, removed: removed.clone() };
+        (endpoint, EndpointReceivers { incoming, removed, backlog: backlog_rx })
     }
 
     /// Hands something to the process; false when its queue is full.
@@ -113,29 +116,33 @@ impl Door {
 
 /// What a process does about its connections. All of it runs in the process, and ends with it.
 #[derive(Clone)]
-pub(super) struct Links {
+pub(super) struct SimMesh {
     pub(super) node: NodeId,
     pub(super) net: Net,
-    pub(super) door: Door,
+    pub(super) endpoint: SimEndpoint,
 }
 
-impl Links {
+impl SimMesh {
     /// Answers those who come, and notices what has ended.
-    pub(super) fn start(&self, mut mail: Mail, checker: Checker) -> (mpsc::Receiver<Incoming>, Arc<Notify>) {
+    pub(super) fn start(
+        &self,
+        mut receivers: EndpointReceivers,
+        checker: Checker,
+    ) -> (mpsc::Receiver<Incoming>, Arc<Notify>) {
         let this = self.clone();
         spawn_local(async move {
-            while let Some(knock) = mail.knocks.recv().await {
+            while let Some(connecting) = receivers.backlog.recv().await {
                 let (this, checker) = (this.clone(), checker.clone());
-                spawn_local(async move { this.answer(knock, &checker).await });
+                spawn_local(async move { this.answer(connecting, &checker).await });
             }
         });
         let this = self.clone();
-        spawn_local(async move { this.pulse().await });
-        (mail.incoming, mail.removed)
+        spawn_local(async move { this.keep_alive().await });
+        (receivers.incoming, receivers.removed)
     }
 
     pub(super) fn set_peers(&self, peers: BTreeMap<NodeId, PeerAddress>) {
-        let (added, left) = self.door.peers.lock().table.set_peers(peers);
+        let (added, left) = self.endpoint.peers.lock().table.set_peers(peers);
         for link in left.into_iter().filter_map(|left| left.link) {
             self.hang_up(link.process, link.connection);
         }
@@ -143,15 +150,15 @@ impl Links {
             let this = self.clone();
             spawn_local(async move { this.keep(node).await });
         }
-        self.door.changed.notify_waiters();
+        self.endpoint.changed.notify_waiters();
     }
 
     pub(super) fn set_removed(&self, removed: BTreeSet<NodeId>) {
-        self.door.peers.lock().table.set_removed(removed);
+        self.endpoint.peers.lock().table.set_removed(removed);
     }
 
     pub(super) fn set_incarnation(&self, incarnation: u64) {
-        let mut peers = self.door.peers.lock();
+        let mut peers = self.endpoint.peers.lock();
         peers.me.incarnation = incarnation;
         peers.table.change(|me| me.incarnation = incarnation);
     }
@@ -160,7 +167,7 @@ impl Links {
     fn hang_up(&self, process: u64, connection: u64) {
         let this = self.clone();
         spawn_local(async move {
-            if let Some((node, theirs)) = this.net.door_of(process)
+            if let Some((node, theirs)) = this.net.endpoint_of(process)
                 && this.net.carry(this.node, node, true).await
             {
                 theirs.lost(this.node, connection);
@@ -172,35 +179,35 @@ impl Links {
     async fn keep(&self, peer: NodeId) {
         let mut backoff = Backoff::default();
         loop {
-            let changed = self.door.changed.notified();
-            let next = self.door.peers.lock().table.next(peer);
+            let changed = self.endpoint.changed.notified();
+            let next = self.endpoint.peers.lock().table.next(peer);
             let attempt = match next {
-                Next::Dial { attempt, .. } => attempt,
-                Next::Wait => {
+                DialAction::Dial { attempt, .. } => attempt,
+                DialAction::Wait => {
                     changed.await;
                     continue;
                 }
-                Next::Stop => return,
+                DialAction::Stop => return,
             };
             match self.dial(peer, attempt, backoff.patience()).await {
                 Ok(true) => backoff.reset(),
                 // The peer's own attempt was quicker, or this node refuses the peer.
                 Ok(false) => {}
-                Err(Refusal::Removed) => self.door.removed.notify_one(),
+                Err(ConnectionRefusal::Removed) => self.endpoint.removed.notify_one(),
                 Err(_) => {}
             }
-            self.door.peers.lock().table.gave_up(peer, attempt);
+            self.endpoint.peers.lock().table.gave_up(peer, attempt);
             let pause = self.net.pause(&mut backoff);
             sleep(pause).await;
         }
     }
 
     /// The dialer's part. Whether there is a connection now; otherwise why the peer refuses.
-    async fn dial(&self, peer: NodeId, attempt: u64, patience: Duration) -> Result<bool, Refusal> {
+    async fn dial(&self, peer: NodeId, attempt: u64, patience: Duration) -> Result<bool, ConnectionRefusal> {
         let reached = timeout(patience, self.reach(peer)).await;
-        let theirs = reached.map_err(|_| Refusal::Deadline)?;
+        let theirs = reached.map_err(|_| ConnectionRefusal::Deadline)?;
         let hello = {
-            let mut peers = self.door.peers.lock();
+            let mut peers = self.endpoint.peers.lock();
             if !peers.table.may_greet(peer, attempt) {
                 return Ok(false);
             }
@@ -212,23 +219,23 @@ impl Links {
         let greeting = async {
             self.pass(self.node, peer).await;
             // Where the process is gone meanwhile, nobody answers.
-            let _ = theirs.knocks.send(Knock { hello, connection, answer, confirmation });
+            let _ = theirs.backlog.send(ConnectAttempt { hello, connection, answer, confirmation });
             let Ok(answer) = answered.await else { return std::future::pending().await };
             self.pass(peer, self.node).await;
             answer
         };
-        let hello = timeout(HELLO_DEADLINE, greeting).await.unwrap_or(Err(Refusal::Deadline))?;
-        let greeted = self.door.peers.lock().table.greeted(peer, attempt, &hello, connection);
+        let hello = timeout(HELLO_DEADLINE, greeting).await.unwrap_or(Err(ConnectionRefusal::Deadline))?;
+        let greeted = self.endpoint.peers.lock().table.greeted(peer, attempt, &hello, connection);
         if greeted.is_err() {
             return Ok(false);
         }
-        let is_in_use = self.door.connection(peer) == Some(connection);
+        let is_in_use = self.endpoint.connection(peer) == Some(connection);
         if is_in_use {
-            self.door.changed.notify_waiters();
+            self.endpoint.changed.notify_waiters();
             let this = self.clone();
             spawn_local(async move {
                 this.pass(this.node, peer).await;
-                // Fails when nobody waits for it any more: the pulse will find out.
+                // Fails when nobody waits for it any more: the keep-alive will find out.
                 let _ = confirm.send(());
             });
         }
@@ -236,14 +243,14 @@ impl Links {
     }
 
     /// What TLS does: a way there and one back.
-    async fn reach(&self, peer: NodeId) -> Door {
+    async fn reach(&self, peer: NodeId) -> SimEndpoint {
         let mut pause = FIRST_RETRY;
         loop {
             if self.net.carry(self.node, peer, true).await
-                && let Some(door) = self.net.door(peer)
+                && let Some(endpoint) = self.net.endpoint(peer)
                 && self.net.carry(peer, self.node, true).await
             {
-                return door;
+                return endpoint;
             }
             sleep(pause).await;
             pause *= 2;
@@ -260,18 +267,18 @@ impl Links {
     }
 
     /// The answerer's part.
-    async fn answer(&self, knock: Knock, checker: &Checker) {
-        let Knock { hello, connection, answer, confirmation } = knock;
+    async fn answer(&self, connecting: ConnectAttempt, checker: &Checker) {
+        let ConnectAttempt { hello, connection, answer, confirmation } = connecting;
         let from = hello.node;
         let (heard, me) = {
-            let mut peers = self.door.peers.lock();
+            let mut peers = self.endpoint.peers.lock();
             (peers.table.heard(from, &hello), peers.me.clone())
         };
         // Nobody waits for it any more: then nobody confirms either.
         let _ = answer.send(heard.map(|_| me));
         let Ok(attempt) = heard else { return };
-        let confirmed = matches!(timeout(NEWCOMER_DEADLINE, confirmation).await, Ok(Ok(())));
-        let mut peers = self.door.peers.lock();
+        let confirmed = matches!(timeout(HANDSHAKE_DEADLINE, confirmation).await, Ok(Ok(())));
+        let mut peers = self.endpoint.peers.lock();
         let installed = confirmed.then(|| peers.table.confirmed(from, attempt, &hello, connection)).flatten();
         match installed {
             Some((_, before)) => {
@@ -289,35 +296,37 @@ impl Links {
                 self.hang_up(hello.process, connection);
             }
         }
-        self.door.changed.notify_waiters();
+        self.endpoint.changed.notify_waiters();
     }
 
     /// A connection on which nothing has come for a while is given up.
-    async fn pulse(&self) {
+    async fn keep_alive(&self) {
         let idle = Duration::from_millis(u64::from(IDLE_MILLIS));
         let mut heard: BTreeMap<u64, Instant> = BTreeMap::new();
         loop {
             let now = Instant::now();
-            self.door.peers.lock().pulse = now;
+            self.endpoint.peers.lock().keep_alive = now;
             let links: Vec<(NodeId, u64)> =
-                self.door.peers.lock().table.links().map(|(node, link)| (node, link.connection)).collect();
+                self.endpoint.peers.lock().table.links().map(|(node, link)| (node, link.connection)).collect();
             heard.retain(|known, _| links.iter().any(|(_, connection)| connection == known));
             for (node, connection) in links {
                 let last = heard.entry(connection).or_insert(now);
-                let has_it = |door: &Door| door.connection(self.node) == Some(connection) && door.is_awake(now);
-                if self.net.passes(self.node, node) && self.net.door(node).as_ref().is_some_and(has_it) {
+                let has_it = |endpoint: &SimEndpoint| {
+                    endpoint.connection(self.node) == Some(connection) && endpoint.is_awake(now)
+                };
+                if self.net.passes(self.node, node) && self.net.endpoint(node).as_ref().is_some_and(has_it) {
                     *last = now;
                 } else if now - *last >= idle {
-                    self.door.lost(node, connection);
+                    self.endpoint.lost(node, connection);
                 }
             }
-            sleep(PULSE).await;
+            sleep(KEEP_ALIVE).await;
         }
     }
 }
 
-impl Door {
+impl SimEndpoint {
     fn is_awake(&self, now: Instant) -> bool {
-        now - self.peers.lock().pulse <= PULSE * 2
+        now - self.peers.lock().keep_alive <= KEEP_ALIVE * 2
     }
 }

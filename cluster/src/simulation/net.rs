@@ -10,15 +10,15 @@ use rand::{RngExt, SeedableRng};
 use tokio::sync::oneshot;
 use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
-use weft_proto::wire::control::{Request, Response, Signal};
+use weft_proto::wire::control::{ControlRequest, ControlResponse, Signal};
 use weft_proto::wire::entry::NodeId;
 
-use super::links::{Door, Links, Mail};
+use super::links::{EndpointReceivers, SimEndpoint, SimMesh};
 use crate::mesh::{Backoff, CallError, Incoming, PeerAddress, Transport};
 
 /// What happens to what is sent.
 #[derive(Clone, Debug)]
-pub(super) struct Weather {
+pub(super) struct NetConditions {
     /// The least that a packet takes.
     pub(super) delay: Duration,
     /// How much more it may take.
@@ -31,7 +31,7 @@ pub(super) struct Weather {
     pub(super) deaf_to_signals: bool,
 }
 
-impl Default for Weather {
+impl Default for NetConditions {
     fn default() -> Self {
         let (delay, jitter) = (Duration::from_micros(200), Duration::from_micros(500));
         Self { delay, jitter, loss: 0, duplicates: 0, deaf_to_signals: false }
@@ -45,57 +45,57 @@ pub(super) struct Net {
 }
 
 struct Inner {
-    chance: SmallRng,
-    weather: Weather,
+    rng: SmallRng,
+    conditions: NetConditions,
     /// From, to: nothing passes.
-    walls: BTreeSet<(NodeId, NodeId)>,
-    doors: BTreeMap<NodeId, Door>,
+    partitions: BTreeSet<(NodeId, NodeId)>,
+    endpoints: BTreeMap<NodeId, SimEndpoint>,
     /// Numbers connections.
     connections: u64,
 }
 
 impl Net {
     pub(super) fn new(seed: u64) -> Self {
-        let chance = SmallRng::seed_from_u64(seed);
+        let rng = SmallRng::seed_from_u64(seed);
         let inner = Inner {
-            chance,
-            weather: Weather::default(),
-            walls: BTreeSet::new(),
-            doors: BTreeMap::new(),
+            rng,
+            conditions: NetConditions::default(),
+            partitions: BTreeSet::new(),
+            endpoints: BTreeMap::new(),
             connections: 0,
         };
         Self { inner: Arc::new(Mutex::new(inner)) }
     }
 
-    pub(super) fn set_weather(&self, weather: Weather) {
-        self.inner.lock().weather = weather;
+    pub(super) fn set_conditions(&self, conditions: NetConditions) {
+        self.inner.lock().conditions = conditions;
     }
 
     /// Nothing passes in this direction from now on.
     pub(super) fn wall(&self, from: NodeId, to: NodeId) {
-        self.inner.lock().walls.insert((from, to));
+        self.inner.lock().partitions.insert((from, to));
     }
 
     pub(super) fn heal(&self) {
         let mut inner = self.inner.lock();
-        inner.walls.clear();
-        inner.weather = Weather::default();
+        inner.partitions.clear();
+        inner.conditions = NetConditions::default();
     }
 
     /// A process listens.
-    pub(super) fn open(&self, node: NodeId, process: u64, incarnation: u64) -> Mail {
-        let (door, mail) = Door::open(node, process, incarnation);
-        self.inner.lock().doors.insert(node, door);
-        mail
+    pub(super) fn open(&self, node: NodeId, process: u64, incarnation: u64) -> EndpointReceivers {
+        let (endpoint, receivers) = SimEndpoint::open(node, process, incarnation);
+        self.inner.lock().endpoints.insert(node, endpoint);
+        receivers
     }
 
     /// A process is gone: whoever has a lifeline to it, and can reach its machine, sees it break.
     pub(super) fn close(&self, node: NodeId) {
         let mut inner = self.inner.lock();
-        let Some(door) = inner.doors.remove(&node) else { return };
-        for (other, theirs) in &inner.doors {
-            if let Some(incarnation) = theirs.connected_to(node, door.process)
-                && !inner.walls.contains(&(node, *other))
+        let Some(endpoint) = inner.endpoints.remove(&node) else { return };
+        for (other, theirs) in &inner.endpoints {
+            if let Some(incarnation) = theirs.connected_to(node, endpoint.process)
+                && !inner.partitions.contains(&(node, *other))
             {
                 theirs.deliver(Incoming::Cut { node, incarnation });
             }
@@ -111,55 +111,55 @@ impl Net {
 
     /// How long to wait before the next attempt to connect.
     pub(super) fn pause(&self, backoff: &mut Backoff) -> Duration {
-        backoff.draw(&mut self.inner.lock().chance)
+        backoff.draw(&mut self.inner.lock().rng)
     }
 
     /// Whether packets pass both ways.
     pub(super) fn passes(&self, one: NodeId, other: NodeId) -> bool {
-        let walls = &self.inner.lock().walls;
-        !walls.contains(&(one, other)) && !walls.contains(&(other, one))
+        let partitions = &self.inner.lock().partitions;
+        !partitions.contains(&(one, other)) && !partitions.contains(&(other, one))
     }
 
     /// How long a packet takes; `None` when it is lost.
-    fn way(&self, from: NodeId, to: NodeId, reliable: bool) -> Option<Duration> {
+    fn transit_time(&self, from: NodeId, to: NodeId, reliable: bool) -> Option<Duration> {
         let mut inner = self.inner.lock();
-        if inner.walls.contains(&(from, to)) {
+        if inner.partitions.contains(&(from, to)) {
             return None;
         }
-        let weather = inner.weather.clone();
-        let jitter = inner.chance.random_range(0..=weather.jitter.as_micros() as u64);
-        let mut delay = weather.delay + Duration::from_micros(jitter);
-        while inner.chance.random_range(0..100) < weather.loss {
+        let conditions = inner.conditions.clone();
+        let jitter = inner.rng.random_range(0..=conditions.jitter.as_micros() as u64);
+        let mut delay = conditions.delay + Duration::from_micros(jitter);
+        while inner.rng.random_range(0..100) < conditions.loss {
             if !reliable {
                 return None;
             }
             delay += (delay * 2).max(Duration::from_millis(10));
         }
-        (reliable || !weather.deaf_to_signals).then_some(delay)
+        (reliable || !conditions.deaf_to_signals).then_some(delay)
     }
 
     /// Where a process is reached, and whose it is.
-    pub(super) fn door_of(&self, process: u64) -> Option<(NodeId, Door)> {
+    pub(super) fn endpoint_of(&self, process: u64) -> Option<(NodeId, SimEndpoint)> {
         let inner = self.inner.lock();
-        let found = inner.doors.iter().find(|(_, door)| door.process == process);
-        found.map(|(node, door)| (*node, door.clone()))
+        let found = inner.endpoints.iter().find(|(_, endpoint)| endpoint.process == process);
+        found.map(|(node, endpoint)| (*node, endpoint.clone()))
     }
 
-    pub(super) fn door(&self, node: NodeId) -> Option<Door> {
-        self.inner.lock().doors.get(&node).cloned()
+    pub(super) fn endpoint(&self, node: NodeId) -> Option<SimEndpoint> {
+        self.inner.lock().endpoints.get(&node).cloned()
     }
 
     fn twice(&self) -> bool {
         let mut inner = self.inner.lock();
-        let duplicates = inner.weather.duplicates;
-        inner.chance.random_range(0..100) < duplicates
+        let duplicates = inner.conditions.duplicates;
+        inner.rng.random_range(0..100) < duplicates
     }
 
     /// Takes something along one way. Whether it is walled off is looked at when it arrives, too.
     pub(super) async fn carry(&self, from: NodeId, to: NodeId, reliable: bool) -> bool {
-        let Some(delay) = self.way(from, to, reliable) else { return false };
+        let Some(delay) = self.transit_time(from, to, reliable) else { return false };
         sleep(delay).await;
-        !self.inner.lock().walls.contains(&(from, to))
+        !self.inner.lock().partitions.contains(&(from, to))
     }
 }
 
@@ -172,30 +172,30 @@ pub(super) struct SimTransport {
 
 impl SimTransport {
     /// What this process does about its connections; none of one that is gone.
-    pub(super) fn links(&self) -> Option<Links> {
-        Some(Links { node: self.node, net: self.net.clone(), door: self.net.door(self.node)? })
+    pub(super) fn links(&self) -> Option<SimMesh> {
+        Some(SimMesh { node: self.node, net: self.net.clone(), endpoint: self.net.endpoint(self.node)? })
     }
 
     /// The number of the connection that this node uses to another one.
     fn connection(&self, to: NodeId) -> Option<u64> {
-        self.net.door(self.node)?.connection(to)
+        self.net.endpoint(self.node)?.connection(to)
     }
 
     /// Where what is sent on a connection arrives, if that process still has it.
-    fn end(&self, to: NodeId, connection: u64) -> Option<Door> {
-        self.net.door(to).filter(|door| door.connection(self.node) == Some(connection))
+    fn end(&self, to: NodeId, connection: u64) -> Option<SimEndpoint> {
+        self.net.endpoint(to).filter(|endpoint| endpoint.connection(self.node) == Some(connection))
     }
 
-    async fn exchange(&self, to: NodeId, request: Request) -> Result<Response, CallError> {
-        let stuck = std::future::pending::<Result<Response, CallError>>;
+    async fn exchange(&self, to: NodeId, request: ControlRequest) -> Result<ControlResponse, CallError> {
+        let stuck = std::future::pending::<Result<ControlResponse, CallError>>;
         let Some(connection) = self.connection(to) else { return Err(CallError::Unreachable) };
         if !self.net.carry(self.node, to, true).await {
             return stuck().await;
         }
         // A connection ends with the process that it was made to, and nobody says so.
-        let Some(door) = self.end(to, connection) else { return stuck().await };
+        let Some(endpoint) = self.end(to, connection) else { return stuck().await };
         let (reply, answer) = oneshot::channel();
-        if !door.deliver(Incoming::Call { from: self.node, request, reply }) {
+        if !endpoint.deliver(Incoming::Call { from: self.node, request, reply }) {
             return Err(CallError::Unreachable);
         }
         let Ok(answer) = answer.await else { return stuck().await };
@@ -204,7 +204,7 @@ impl SimTransport {
 }
 
 impl Transport for SimTransport {
-    async fn call(&self, to: NodeId, request: Request, within: Duration) -> Result<Response, CallError> {
+    async fn call(&self, to: NodeId, request: ControlRequest, within: Duration) -> Result<ControlResponse, CallError> {
         timeout(within, self.exchange(to, request)).await.unwrap_or(Err(CallError::TimedOut))
     }
 
@@ -215,9 +215,9 @@ impl Transport for SimTransport {
             let (this, signal) = (self.clone(), signal.clone());
             spawn_local(async move {
                 if this.net.carry(this.node, to, false).await
-                    && let Some(door) = this.end(to, connection)
+                    && let Some(endpoint) = this.end(to, connection)
                 {
-                    door.deliver(Incoming::Signal { from: this.node, signal });
+                    endpoint.deliver(Incoming::Signal { from: this.node, signal });
                 }
             });
         }

@@ -11,18 +11,18 @@ use tokio::task::{JoinHandle, LocalSet, spawn_local};
 /// A running process. Dropping it kills it.
 pub(super) struct Process {
     task: JoinHandle<()>,
-    gate: Rc<RefCell<Gate>>,
+    pause: Rc<RefCell<PauseState>>,
 }
 
 #[derive(Default)]
-struct Gate {
+struct PauseState {
     stopped: bool,
     waker: Option<Waker>,
 }
 
-struct Gated {
+struct Pausable {
     local: LocalSet,
-    gate: Rc<RefCell<Gate>>,
+    pause: Rc<RefCell<PauseState>>,
 }
 
 impl Process {
@@ -30,21 +30,21 @@ impl Process {
     pub(super) fn start(main: impl Future<Output = ()> + 'static) -> Self {
         let local = LocalSet::new();
         local.spawn_local(main);
-        let gate = Rc::new(RefCell::new(Gate::default()));
-        let task = spawn_local(Gated { local, gate: gate.clone() });
-        Self { task, gate }
+        let pause = Rc::new(RefCell::new(PauseState::default()));
+        let task = spawn_local(Pausable { local, pause: pause.clone() });
+        Self { task, pause }
     }
 
     /// SIGSTOP.
     pub(super) fn stop(&self) {
-        self.gate.borrow_mut().stopped = true;
+        self.pause.borrow_mut().stopped = true;
     }
 
     /// SIGCONT.
     pub(super) fn resume(&self) {
-        let mut gate = self.gate.borrow_mut();
-        gate.stopped = false;
-        if let Some(waker) = gate.waker.take() {
+        let mut pause = self.pause.borrow_mut();
+        pause.stopped = false;
+        if let Some(waker) = pause.waker.take() {
             waker.wake();
         }
     }
@@ -56,14 +56,14 @@ impl Drop for Process {
     }
 }
 
-impl Future for Gated {
+impl Future for Pausable {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         let stopped = {
-            let mut gate = self.gate.borrow_mut();
-            gate.waker = Some(context.waker().clone());
-            gate.stopped
+            let mut pause = self.pause.borrow_mut();
+            pause.waker = Some(context.waker().clone());
+            pause.stopped
         };
         if stopped { Poll::Pending } else { Pin::new(&mut self.local).poll(context) }
     }

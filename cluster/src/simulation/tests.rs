@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use super::checker::Coverage;
 use super::world::{Options, Report, run};
-use crate::sabotage::{NO_DEMOTION, NO_FENCING, NO_GUESTS, NO_INCARNATION_CHECK};
+use crate::failpoints::{NO_DEMOTION, NO_FENCING, NO_GUESTS, NO_INCARNATION_CHECK};
 
 /// Seeds of the test command.
 const SEEDS: u64 = 1000;
@@ -106,7 +106,7 @@ fn the_rules_hold_under_every_fault() {
     if let Some(seed) = number("WEFT_SEED") {
         let filter = tracing_subscriber::EnvFilter::from_default_env();
         tracing_subscriber::fmt().with_env_filter(filter).without_time().init();
-        let report = run(seed, Options { aloud: true, ..Options::default() });
+        let report = run(seed, Options { verbose: true, ..Options::default() });
         panic!("seed {seed}: {:#?}", report.violations);
     }
     let (from, count) = (number("WEFT_FIRST_SEED").unwrap_or(0), number("WEFT_SEEDS").unwrap_or(SEEDS));

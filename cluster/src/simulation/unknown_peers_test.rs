@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-use weft_proto::wire::control::{Request, Response};
-use weft_proto::wire::raft::{Append, SnapshotPart, Transfer, Vote, VoteRequest};
+use weft_proto::wire::control::{ControlRequest, ControlResponse};
+use weft_proto::wire::raft::{AppendRequest, SnapshotPart, TransferRequest, Vote, VoteRequest};
 
 use super::net::SimTransport;
 use super::world::{Options, World, run_scenario};
@@ -14,7 +14,7 @@ use crate::ownership::{Entry, NodeId};
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Runs a scenario in a cluster of three, with a few seeds.
-fn in_a_cluster_of_three(scenario: impl AsyncFn(&mut World)) {
+fn in_a_cluster_of_three(scenario: impl Copy + AsyncFn(&mut World)) {
     for seed in 0..3 {
         let report = run_scenario(seed, Options::default(), async |world| {
             world.machines.truncate(3);
@@ -25,18 +25,18 @@ fn in_a_cluster_of_three(scenario: impl AsyncFn(&mut World)) {
     }
 }
 
-fn every_raft_request(from: NodeId, to: NodeId) -> [Request; 7] {
+fn every_raft_request(from: NodeId, to: NodeId) -> [ControlRequest; 7] {
     let vote = Vote { term: 1000, node: from, committed: true };
     let ballot = VoteRequest { vote: Vote { committed: false, ..vote }, last: None, leadership_transfer: true };
     let membership = Default::default();
     [
-        Request::PreVote(ballot),
-        Request::Vote(ballot),
-        Request::Append(Append { vote, previous: None, entries: Vec::new(), committed: None }),
-        Request::Snapshot(SnapshotPart { vote, last: None, membership, offset: 0, total: 2, bytes: vec![0] }),
-        Request::Transfer(Transfer { from: vote, to, last: None }),
-        Request::ReadIndex(()),
-        Request::Propose(Entry::Remove { node: to }),
+        ControlRequest::PreVote(ballot),
+        ControlRequest::Vote(ballot),
+        ControlRequest::Append(AppendRequest { vote, previous: None, entries: Vec::new(), committed: None }),
+        ControlRequest::Snapshot(SnapshotPart { vote, last: None, membership, offset: 0, total: 2, bytes: vec![0] }),
+        ControlRequest::Transfer(TransferRequest { from: vote, to, last: None }),
+        ControlRequest::ReadIndex(()),
+        ControlRequest::Propose(Entry::Remove { node: to }),
     ]
 }
 
@@ -71,11 +71,11 @@ fn raft_answers_nothing_to_a_non_member() {
             for to in [world.machines[0].id, world.machines[1].id] {
                 for request in every_raft_request(transport.node, to) {
                     let response = transport.call(to, request.clone(), SECOND).await;
-                    assert_eq!(response, Ok(Response::Unable(())), "{request:?}");
+                    assert_eq!(response, Ok(ControlResponse::Unable(())), "{request:?}");
                 }
             }
         }
-        assert!(world.members().all(|member| member.consensus().standing().term < 1000));
+        assert!(world.members().all(|member| member.consensus().raft_status().term < 1000));
     });
 }
 
@@ -84,9 +84,10 @@ fn a_node_follows_an_unknown_leader_as_soon_as_a_member_confirms_it() {
     in_a_cluster_of_three(async |world| {
         world.kill(0, false);
         let new = add_member(world).await;
-        let votes = |world: &World| world.members().all(|member| member.consensus().standing().voters.contains(&new));
+        let votes =
+            |world: &World| world.members().all(|member| member.consensus().raft_status().voters.contains(&new));
         world.wait_until("the new member votes", votes).await;
-        let leader = || world.members().find(|member| member.consensus().standing().leads).expect("a leader");
+        let leader = || world.members().find(|member| member.consensus().raft_status().leads).expect("a leader");
         for _ in 0..3 {
             if leader().id() != new {
                 leader().consensus().transfer(new).await;
@@ -110,7 +111,7 @@ fn a_node_catches_up_although_every_member_that_it_knew_is_gone() {
             sleep(4 * SECOND).await;
             let node = world.machines[machine].id;
             member.consensus().propose(Entry::Remove { node }, 3 * SECOND).await.expect("a quorum");
-            world.wait_until("it votes no more", |_| !member.consensus().standing().voters.contains(&node)).await;
+            world.wait_until("it votes no more", |_| !member.consensus().raft_status().voters.contains(&node)).await;
             world.kill(machine, false);
         }
         time_to_catch_up(world, new).await;

@@ -15,24 +15,24 @@ use tokio::time::{Instant, sleep};
 use weft_proto::id::PathName;
 
 use super::checker::{Checker, Coverage, paths, sources};
-use super::clients::{Clients, Readers};
+use super::clients::{Readers, SimClients};
 use super::disk::SimDisk;
-use super::doors::Doors;
 use super::failover::FailoverNode;
 use super::faults;
 use super::net::{Net, SimTransport};
 use super::process::Process;
+use super::registry::SimRegistry;
 use crate::clock::Clock;
-use crate::membership::{Ended, Incarnations, Member, MemberConfig, MemberTimings};
+use crate::membership::{Incarnations, Member, MemberConfig, MemberExit, MemberTimings};
 use crate::mesh::PeerAddress;
-use crate::ownership::{ClaimError, Kind, MemberFacts, MemberState, NodeId};
+use crate::ownership::{ClaimError, MemberInfo, MemberState, NodeId, PublisherKind};
 use crate::raft::Disk;
 
 /// What is different from an ordinary run.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Options {
     /// Prints every event.
-    pub(super) aloud: bool,
+    pub(super) verbose: bool,
     /// Disks acknowledge before they write.
     pub(super) lying_disks: bool,
 }
@@ -46,7 +46,7 @@ pub(super) struct Report {
 }
 
 /// A machine: its disk and its clock stay when its process goes.
-pub(super) struct Machine {
+pub(super) struct SimMachine {
     pub(super) id: NodeId,
     pub(super) disk: SimDisk,
     pub(super) wall_start: &'static AtomicI64,
@@ -62,10 +62,10 @@ pub(super) struct Machine {
 }
 
 pub(super) struct World {
-    pub(super) chance: SmallRng,
+    pub(super) rng: SmallRng,
     pub(super) checker: Checker,
     pub(super) net: Net,
-    pub(super) machines: Vec<Machine>,
+    pub(super) machines: Vec<SimMachine>,
     pub(super) next_id: u64,
     readers: Readers,
     processes: u64,
@@ -93,9 +93,9 @@ pub(super) fn run_scenario(seed: u64, options: Options, scenario: impl AsyncFnOn
     })
 }
 
-struct OnDisk(SimDisk);
+struct SimIncarnations(SimDisk);
 
-impl Incarnations for OnDisk {
+impl Incarnations for SimIncarnations {
     fn next(&self) -> std::pin::Pin<Box<dyn Future<Output = std::io::Result<u64>> + Send + '_>> {
         Box::pin(async { Ok(self.0.next_incarnation()) })
     }
@@ -103,11 +103,11 @@ impl Incarnations for OnDisk {
 
 impl World {
     fn new(seed: u64, options: Options) -> Self {
-        let mut chance = SmallRng::seed_from_u64(seed);
-        let net = Net::new(chance.random());
+        let mut rng = SmallRng::seed_from_u64(seed);
+        let net = Net::new(rng.random());
         let mut world = Self {
-            chance,
-            checker: Checker::new(options.aloud),
+            rng,
+            checker: Checker::new(options.verbose),
             net,
             machines: Vec::new(),
             next_id: 1,
@@ -115,7 +115,7 @@ impl World {
             processes: 0,
             options,
         };
-        let count = [3, 3, 3, 4, 5][world.chance.random_range(0..5)];
+        let count = [3, 3, 3, 4, 5][world.rng.random_range(0..5)];
         for _ in 0..count {
             world.add_machine();
         }
@@ -126,9 +126,9 @@ impl World {
     pub(super) fn add_machine(&mut self) -> usize {
         let id = NodeId(self.next_id);
         self.next_id += 1;
-        let machine = Machine {
+        let machine = SimMachine {
             id,
-            disk: SimDisk::new(self.chance.random(), self.options.lying_disks),
+            disk: SimDisk::new(self.rng.random(), self.options.lying_disks),
             // Leaked: clocks are copied everywhere, and a few bytes a run do not hurt.
             wall_start: Box::leak(Box::new(AtomicI64::new(EPOCH_MICROS))),
             process: None,
@@ -158,25 +158,25 @@ impl World {
     pub(super) fn start(&mut self, n: usize) {
         self.processes += 1;
         let process = self.processes;
-        let seed = self.chance.random();
+        let seed = self.rng.random();
         let machine = &mut self.machines[n];
         let id = machine.id;
         let incarnation = machine.disk.next_incarnation();
         self.checker.event(format_args!("{id}.{incarnation} starts"));
-        let mail = self.net.open(id, process, incarnation);
+        let receivers = self.net.open(id, process, incarnation);
         self.readers.borrow_mut().insert(id, (process, Default::default()));
-        let doors = Arc::new(Doors::of(id));
-        machine.failover = doors.failover.clone();
+        let registry = Arc::new(SimRegistry::of(id));
+        machine.failover = registry.failover.clone();
         let config = MemberConfig {
             id,
             facts: facts(id),
             incarnation,
-            incarnations: Arc::new(OnDisk(machine.disk.clone())),
+            incarnations: Arc::new(SimIncarnations(machine.disk.clone())),
             timings: MemberTimings { voter_replace_after: Duration::from_secs(3), ..MemberTimings::default() },
             disk: Arc::new(machine.disk.clone()),
             transport: SimTransport { node: id, net: self.net.clone() },
             clock: Clock::simulated(machine.wall_start),
-            host: doors.clone(),
+            events: registry.clone(),
             observer: Some(self.checker.observer(id)),
         };
         let (disk, place, founds) = (machine.disk.clone(), machine.member.clone(), machine.founds.clone());
@@ -187,7 +187,7 @@ impl World {
             spawn_local(disk.clone().run());
             let transport = config.transport.clone();
             let Some(links) = transport.links() else { return };
-            let (incoming, removed) = links.start(mail, checker.clone());
+            let (incoming, removed) = links.start(receivers, checker.clone());
             let greeted = remembered.iter().filter(|(node, _)| *node != id);
             let peer =
                 |(node, address): &(_, String)| (*node, PeerAddress { address: address.clone(), incarnation: 0 });
@@ -214,10 +214,10 @@ impl World {
                 });
             }
             *place.borrow_mut() = Some(member.clone());
-            Clients { member: member.clone(), doors, net, checker: checker.clone(), readers }.start(seed);
+            SimClients { member: member.clone(), registry, net, checker: checker.clone(), readers }.start(seed);
             let ended = member.run(incoming).await;
             checker.event(format_args!("{id} ends: {ended}"));
-            if ended == Ended::Removed {
+            if ended == MemberExit::Removed {
                 checker.count("processes that were removed");
             } else {
                 checker.violation(format_args!("{id} ended although it was the only process of its node: {ended}"));
@@ -266,8 +266,11 @@ impl World {
             if let Some(process) = &machine.process {
                 process.resume();
             }
-            let stopped =
-                machine.member.borrow().as_ref().is_some_and(|member| member.consensus().standing().stopped.is_some());
+            let stopped = machine
+                .member
+                .borrow()
+                .as_ref()
+                .is_some_and(|member| member.consensus().raft_status().stopped.is_some());
             if stopped {
                 self.kill(n, true);
             }
@@ -290,7 +293,7 @@ impl World {
                 continue;
             }
             let floor = self.checker.floor();
-            match member.claim(&path, Kind::Pushed, true).await {
+            match member.claim(&path, PublisherKind::Pushed, true).await {
                 Ok(epoch) => self.checker.owns(floor, member.id(), &path, epoch),
                 // One of this node's own clients was there a moment later.
                 Err(ClaimError::Owned(node)) if node == member.id() => {}
@@ -311,7 +314,7 @@ impl World {
     pub(super) fn is_well(&self) -> bool {
         let members: Vec<_> = self.members().collect();
         let Some(first) = members.first() else { return false };
-        let standing = first.consensus().standing();
+        let raft_status = first.consensus().raft_status();
         let all_up = members.iter().all(|member| {
             let state = member.consensus().state().read();
             state.members().iter().len() == self.machines.len()
@@ -319,24 +322,24 @@ impl World {
         });
         let wanted = self.machines.len() - (self.machines.len() + 1) % 2;
         let agree = members.iter().all(|member| {
-            let theirs = member.consensus().standing();
-            let is_settled = theirs.changing_to.is_none() && theirs.voters == standing.voters;
-            theirs.leader.is_some() && theirs.leader == standing.leader && is_settled
+            let theirs = member.consensus().raft_status();
+            let is_settled = theirs.changing_to.is_none() && theirs.voters == raft_status.voters;
+            theirs.leader.is_some() && theirs.leader == raft_status.leader && is_settled
         });
         let incarnations = members.iter().all(|member| {
             let state = first.consensus().state().read();
             state.members().get(member.id()).is_some_and(|known| known.incarnation == member.incarnation())
         });
-        members.len() == self.machines.len() && all_up && agree && incarnations && standing.voters.len() == wanted
+        members.len() == self.machines.len() && all_up && agree && incarnations && raft_status.voters.len() == wanted
     }
 
     pub(super) async fn wait_until(&self, what: &str, is_so: impl Fn(&Self) -> bool) {
         let deadline = Instant::now() + WELL_WITHIN;
         while !is_so(self) {
             if Instant::now() > deadline {
-                let standings: BTreeMap<_, _> = self
+                let statuses: BTreeMap<_, _> = self
                     .members()
-                    .map(|member| (member.id(), (member.consensus().standing(), member.incarnation())))
+                    .map(|member| (member.id(), (member.consensus().raft_status(), member.incarnation())))
                     .collect();
                 let members = self.members().next().map(|member| {
                     let state = member.consensus().state().read();
@@ -346,7 +349,7 @@ impl World {
                         .map(|(id, member)| (id, member.incarnation, member.state))
                         .collect::<Vec<_>>()
                 });
-                self.checker.violation(format_args!("not in {WELL_WITHIN:?}: {what}: {standings:?} {members:?}"));
+                self.checker.violation(format_args!("not in {WELL_WITHIN:?}: {what}: {statuses:?} {members:?}"));
                 return;
             }
             sleep(Duration::from_millis(20)).await;
@@ -362,6 +365,6 @@ impl World {
 /// The bound for being well again after everything is healed.
 pub(super) const WELL_WITHIN: Duration = Duration::from_secs(15);
 
-pub(super) fn facts(node: NodeId) -> MemberFacts {
-    MemberFacts { name: format!("n{}", node.0), level: 1, ..MemberFacts::default() }
+pub(super) fn facts(node: NodeId) -> MemberInfo {
+    MemberInfo { name: format!("n{}", node.0), level: 1, ..MemberInfo::default() }
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use redb::backends::FileBackend;
 use redb::{Database, DatabaseError, Durability, ReadableDatabase, ReadableTable, TableDefinition};
 
-use crate::raft::{Image, Write};
+use crate::raft::{DiskImage, Write};
 use crate::sys;
 
 const ENTRIES: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("entries");
@@ -34,12 +34,12 @@ impl LogFile {
         Ok(Self { database })
     }
 
-    pub(super) fn load(&self) -> io::Result<Image> {
+    pub(super) fn load(&self) -> io::Result<DiskImage> {
         self.read().map_err(io::Error::other)
     }
 
-    fn read(&self) -> Result<Image, redb::Error> {
-        let mut image = Image::default();
+    fn read(&self) -> Result<DiskImage, redb::Error> {
+        let mut image = DiskImage::default();
         let transaction = self.database.begin_read()?;
         match transaction.open_table(REST) {
             Ok(rest) => {
@@ -66,11 +66,11 @@ impl LogFile {
     }
 
     /// Makes all of a log durable in a file that has nothing yet.
-    pub(super) fn fill(&self, image: &Image) -> io::Result<()> {
+    pub(super) fn fill(&self, image: &DiskImage) -> io::Result<()> {
         self.put(image).map_err(io::Error::other)
     }
 
-    fn put(&self, image: &Image) -> Result<(), redb::Error> {
+    fn put(&self, image: &DiskImage) -> Result<(), redb::Error> {
         let mut transaction = self.database.begin_write()?;
         transaction.set_durability(Durability::Immediate)?;
         {
@@ -79,7 +79,7 @@ impl LogFile {
                 entries.insert(index, bytes.as_slice())?;
             }
             let mut rest = transaction.open_table(REST)?;
-            let Image { vote, committed, purged, snapshot, .. } = image;
+            let DiskImage { vote, committed, purged, snapshot, .. } = image;
             for (key, value) in [(VOTE, vote), (COMMITTED, committed), (PURGED, purged), (SNAPSHOT, snapshot)] {
                 if let Some(value) = value {
                     rest.insert(key, value.as_slice())?;

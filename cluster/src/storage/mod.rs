@@ -1,6 +1,6 @@
 //! The storage thread: everything that must be on disk before it counts goes through here, in order, fsynced.
 
-mod keeper;
+mod durable_log;
 mod log_file;
 
 use std::fs;
@@ -15,8 +15,8 @@ use tokio::sync::oneshot;
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::hello::ClusterId;
 
-use self::keeper::{Condition, Keeper};
-use crate::raft::{Disk, Done, Image, Trouble, Write};
+use self::durable_log::{DiskHealth, DurableLog};
+use crate::raft::{Disk, DiskFailure, DiskImage, Write, WriteCallback};
 use crate::sys;
 
 /// What a node knows of itself across starts.
@@ -39,16 +39,16 @@ pub struct NodeState {
 pub struct Storage {
     jobs: mpsc::Sender<Job>,
     folder: Arc<Path>,
-    condition: Arc<Condition>,
+    health: Arc<DiskHealth>,
 }
 
 enum Job {
     /// Replace a file of the data folder.
     Replace { file: PathBuf, bytes: Vec<u8>, done: oneshot::Sender<io::Result<()>> },
     /// Read the log.
-    Load(mpsc::SyncSender<io::Result<Image>>),
+    Load(mpsc::SyncSender<io::Result<DiskImage>>),
     /// Write to the log.
-    Write(Write, Done),
+    Write(Write, WriteCallback),
 }
 
 const STATE_FILE: &str = "node";
@@ -59,13 +59,13 @@ impl Storage {
     /// uses the folder.
     pub fn start(folder: &Path) -> io::Result<Self> {
         sys::create_private_folder(folder)?;
-        let condition = Arc::<Condition>::default();
-        let log = Keeper::open(&folder.join(LOG_FILE), condition.clone())?;
+        let health = Arc::<DiskHealth>::default();
+        let log = DurableLog::open(&folder.join(LOG_FILE), health.clone())?;
         let (jobs, queue) = mpsc::channel::<Job>();
         let folder: Arc<Path> = folder.into();
         let place = folder.clone();
         thread::Builder::new().name("storage".into()).spawn(move || run(&place, log, &queue))?;
-        Ok(Self { jobs, folder, condition })
+        Ok(Self { jobs, folder, health })
     }
 
     /// The data folder.
@@ -139,7 +139,7 @@ const EPOCHS_PER_START: u64 = 4_000_000_000_000;
 const COMMIT_WRITES_MAX: usize = 1024;
 
 /// The next job; in between the log is mended, where that is due.
-fn wait(log: &mut Keeper, queue: &mpsc::Receiver<Job>) -> Option<Job> {
+fn wait(log: &mut DurableLog, queue: &mpsc::Receiver<Job>) -> Option<Job> {
     while let Some(rest) = log.rest() {
         match queue.recv_timeout(rest) {
             Ok(job) => return Some(job),
@@ -150,7 +150,7 @@ fn wait(log: &mut Keeper, queue: &mpsc::Receiver<Job>) -> Option<Job> {
     queue.recv().ok()
 }
 
-fn run(folder: &Path, mut log: Keeper, queue: &mpsc::Receiver<Job>) {
+fn run(folder: &Path, mut log: DurableLog, queue: &mpsc::Receiver<Job>) {
     let mut next = None;
     while let Some(job) = next.take().or_else(|| wait(&mut log, queue)) {
         match job {
@@ -183,24 +183,24 @@ fn run(folder: &Path, mut log: Keeper, queue: &mpsc::Receiver<Job>) {
 }
 
 impl Disk for Storage {
-    fn load(&self) -> io::Result<Image> {
+    fn load(&self) -> io::Result<DiskImage> {
         let (reply, image) = mpsc::sync_channel(1);
         self.jobs.send(Job::Load(reply)).map_err(gone)?;
         image.recv().map_err(gone)?
     }
 
-    fn write(&self, write: Write, done: Done) {
+    fn write(&self, write: Write, done: WriteCallback) {
         if let Err(mpsc::SendError(Job::Write(_, done))) = self.jobs.send(Job::Write(write, done)) {
             done(Err(gone(())));
         }
     }
 
-    fn trouble(&self) -> Option<Trouble> {
-        self.condition.trouble()
+    fn failure(&self) -> Option<DiskFailure> {
+        self.health.failure()
     }
 
     fn stand_alone(&self) {
-        self.condition.stand_alone();
+        self.health.stand_alone();
     }
 }
 

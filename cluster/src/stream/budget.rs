@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
-/// Who holds media: a stream's log, or what a door has made of it to hand out.
+/// Who holds media: a stream's log, or what a protocol server has made of it to hand out.
 pub trait Holder: Debug + Send + Sync {
     /// Bytes held.
     fn held(&self) -> usize;

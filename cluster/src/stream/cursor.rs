@@ -12,7 +12,7 @@ use weft_proto::time::{ClockRate, Now};
 use self::replay::Replay;
 use super::entry::Entry;
 use super::log::{EntryPoint, Log};
-use super::start::{BURST, Join, Squeeze, Start, StartLimits, Times};
+use super::start::{BURST, Join, Start, StartLimits, TimeCompression, Times};
 use crate::limits::BATCH_UNITS_MAX;
 
 /// One unit on its way to one reader.
@@ -20,8 +20,8 @@ use crate::limits::BATCH_UNITS_MAX;
 pub struct Delivery {
     /// The unit in its place.
     pub entry: Arc<Entry>,
-    /// Times are not the true ones but squeezed.
-    pub squeeze: Option<Squeeze>,
+    /// Times are not the true ones but compressed.
+    pub squeeze: Option<TimeCompression>,
     /// What is added to true times, microseconds.
     pub shift_micros: i64,
 }
@@ -79,15 +79,15 @@ pub struct Cursor {
     burst_end: u64,
     /// Since when the reader goes on from where it was brought to last: what was kept before has not waited for it before that.
     joined_at: Now,
-    squeeze: Option<Squeeze>,
+    squeeze: Option<TimeCompression>,
     /// The newest group is shown again.
     replay: Option<Replay>,
     /// Sound before this is left out, microseconds of path time.
-    sound_from: i64,
+    audio_from: i64,
     /// Up to where sound was given, as the reader has its times.
-    sound_given: i64,
-    /// Sound was given ahead of what is squeezed: it goes on with its true times.
-    sound_is_true: bool,
+    audio_given: i64,
+    /// Sound was given ahead of what is compressed: it goes on with its true times.
+    audio_is_true: bool,
     /// Bit per track: units are left out until a random access point.
     waiting: u32,
     generation: u32,
@@ -110,9 +110,9 @@ impl Cursor {
             joined_at: Now::from_micros(0),
             squeeze: None,
             replay: None,
-            sound_from: i64::MIN,
-            sound_given: i64::MIN,
-            sound_is_true: false,
+            audio_from: i64::MIN,
+            audio_given: i64::MIN,
+            audio_is_true: false,
             waiting: 0,
             generation: 0,
             skipped: 0,
@@ -126,8 +126,8 @@ impl Cursor {
         core::mem::replace(&mut self.skipped, 0)
     }
 
-    /// Takes up to a batch of what comes next. `room`: where it is known, bytes of what depends on earlier units that the way to the
-    /// reader has room for; what crosses that is given whole.
+    /// Takes up to a batch of what comes next. `room`: where it is known, bytes of what depends on earlier units that
+    /// the link to the reader has room for; what crosses that is given whole.
     pub fn read(&mut self, log: &Log, now: Now, room: Option<usize>, out: &mut Vec<Delivery>) -> ReadState {
         let mut state = ReadState::default();
         let mut left = room;
@@ -194,13 +194,13 @@ impl Cursor {
     }
 
     fn delivery(&mut self, entry: &Arc<Entry>) -> Delivery {
-        let squeeze = self.squeeze_of(entry).filter(|squeeze| squeeze.covers(entry.dts_micros));
+        let squeeze = self.compression_of(entry).filter(|squeeze| squeeze.covers(entry.dts_micros));
         Delivery { entry: entry.clone(), squeeze, shift_micros: self.replayed(entry) }
     }
 
-    /// What squeezes the times of an entry.
-    fn squeeze_of(&self, entry: &Entry) -> Option<Squeeze> {
-        self.squeeze.filter(|_| is_dependent(entry) || !self.sound_is_true)
+    /// What compresses the times of an entry.
+    fn compression_of(&self, entry: &Entry) -> Option<TimeCompression> {
+        self.squeeze.filter(|_| is_dependent(entry) || !self.audio_is_true)
     }
 
     /// The group to begin with is on its way from another node.
@@ -267,25 +267,25 @@ impl Cursor {
 
     /// What is kept from here on is a burst: it is paced, and its times end at the live edge.
     fn begin_burst(&mut self, log: &Log, now: Now) {
-        self.sound_is_true = self.ahead > self.next;
+        self.audio_is_true = self.ahead > self.next;
         self.burst_end = log.head();
         self.tokens = PACE_BURST_BYTES;
         self.paced_at = now;
         match (self.join.times, log.get(self.next)) {
-            (Times::Squeezed, Some(first)) => self.squeeze_burst(log, first.dts_micros, now),
+            (Times::Squeezed, Some(first)) => self.compress_burst(log, first.dts_micros, now),
             (Times::Replayed(how), _) => self.begin_replay(log, how, now),
             _ => {}
         }
     }
 
-    fn squeeze_burst(&mut self, log: &Log, from_micros: i64, now: Now) {
+    fn compress_burst(&mut self, log: &Log, from_micros: i64, now: Now) {
         let Some(live) = log.live_micros(now) else { return };
         let bytes: usize = log.from(self.next).map(|entry| entry.unit.payload.len()).sum();
         let paced = self
             .join
             .pace
             .map_or(Duration::ZERO, |pace| Duration::from_micros(bytes as u64 * 1_000_000 / u64::from(pace.max(1))));
-        self.squeeze = Squeeze::new(from_micros, live, paced.max(BURST));
+        self.squeeze = TimeCompression::new(from_micros, live, paced.max(BURST));
     }
 
     /// Whether this reader gets the entry. Leaves out what cannot be decoded yet and what a late reader can do without.
@@ -316,8 +316,8 @@ impl Cursor {
 
     /// Whether sound is older than what this reader gets of it.
     fn is_before_burst(&self, entry: &Entry) -> bool {
-        entry.dts_micros < self.sound_from
-            || self.squeeze_of(entry).is_some_and(|squeeze| entry.dts_micros < squeeze.audio_from())
+        entry.dts_micros < self.audio_from
+            || self.compression_of(entry).is_some_and(|squeeze| entry.dts_micros < squeeze.audio_from())
     }
 
     /// Spends the pace's tokens on a unit of the burst, or says when there will be enough.

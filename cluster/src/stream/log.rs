@@ -56,12 +56,12 @@ pub struct Log {
     complete_group: Option<u64>,
     /// Largest decoding time of any entry so far.
     live_micros: i64,
-    expected: Option<Expected>,
+    expected: Option<ExpectedLiveEdge>,
 }
 
 /// Where the live edge is, although what lies before it has not all come here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Expected {
+pub struct ExpectedLiveEdge {
     /// Decoding time of the live edge, microseconds of path time.
     pub live_micros: i64,
     /// When it was there; it moves on with the time.
@@ -145,12 +145,12 @@ impl Log {
     }
 
     /// The live edge is ahead of what is here.
-    pub const fn expect(&mut self, expected: Expected) {
+    pub const fn expect(&mut self, expected: ExpectedLiveEdge) {
         self.expected = Some(expected);
     }
 
     /// What is still to come of what there was elsewhere.
-    pub fn expected(&self, now: Now) -> Option<Expected> {
+    pub fn expected(&self, now: Now) -> Option<ExpectedLiveEdge> {
         self.expected.filter(|expected| {
             now.since(expected.at) < EXPECTED_FOR && self.last_position().is_none_or(|last| last < expected.newest)
         })

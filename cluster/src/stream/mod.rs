@@ -1,9 +1,7 @@
 //! A stream: the live media of one path on this node. Log, cursors, start and skip rules, budget, wake-ups.
 
-mod birth;
 mod budget;
 mod cursor;
-mod dates;
 mod entry;
 mod log;
 mod relayed;
@@ -11,8 +9,10 @@ mod splice;
 mod start;
 #[cfg(test)]
 pub(crate) mod testing;
-mod tie;
+mod time_origin;
+mod timestamps;
 mod wake;
+mod wall_clock;
 mod writer;
 
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
@@ -24,31 +24,31 @@ use weft_proto::id::{Epoch, PathName};
 use weft_proto::media::marks::Cadence;
 use weft_proto::media::{Tracks, Unit};
 use weft_proto::time::{Now, WallClock};
-use weft_proto::wire::relay::Reached;
+use weft_proto::wire::relay::PathProgress;
 
-use dates::SET_MICROS;
+use wall_clock::SET_MICROS;
 
-pub use birth::Birth;
 pub use budget::{Budget, Holder};
 pub use cursor::{Cursor, Delivery, ReadState};
 pub use entry::Entry;
 pub use log::{EntryPoint, Log, LogLimits};
-pub use start::{Beginning, Join, Replayed, Squeeze, Start, StartLimits, Times};
-pub use wake::{StreamKey, WakeGate};
+pub use start::{Join, ReplayOptions, Start, StartLimits, StartMode, TimeCompression, Times};
+pub use time_origin::TimeOrigin;
+pub use wake::{StreamKey, WorkerWaker};
 pub use writer::Writer;
 
 pub(crate) use relayed::RelayedUnit;
-pub(crate) use wake::Bells;
+pub(crate) use wake::StreamWakers;
 
 /// What there was of a path before this node owned it.
 #[derive(Clone, Debug)]
-pub(crate) enum Before {
+pub(crate) enum PriorProgress {
     /// Nothing: the path is new.
     Nothing,
     /// Nobody remembers, but it is not new.
     Unknown,
     /// So far others know it.
-    Reached(Reached),
+    Reached(PathProgress),
 }
 
 /// What flowed through a stream since it was born.
@@ -70,7 +70,7 @@ pub struct Stream {
     key: StreamKey,
     path: PathName,
     epoch: AtomicU64,
-    birth: Mutex<Birth>,
+    origin: Mutex<TimeOrigin>,
     /// The wall clock less the monotonic one, microseconds, as whoever publishes last saw them.
     skew_micros: AtomicI64,
     /// The wall clock at zero of path time, microseconds since 1970, as it was last stamped.
@@ -78,7 +78,7 @@ pub struct Stream {
     log: Mutex<Log>,
     writer: Mutex<Writer>,
     tracks: RwLock<Option<Tracks>>,
-    bells: Bells,
+    wakers: StreamWakers,
     keyframe_wanted: AtomicBool,
     counters: Counters,
     budget: Arc<Budget>,
@@ -102,7 +102,7 @@ impl Stream {
     pub(crate) fn new(
         path: PathName,
         epoch: Epoch,
-        birth: Birth,
+        origin: TimeOrigin,
         settings: &StreamSettings,
         budget: &Arc<Budget>,
     ) -> Arc<Self> {
@@ -112,13 +112,13 @@ impl Stream {
             key,
             path,
             epoch: AtomicU64::new(epoch.0),
-            birth: Mutex::new(birth),
-            skew_micros: AtomicI64::new(birth.skew_micros()),
-            zero_micros: AtomicI64::new(birth.wall().unix_micros()),
+            origin: Mutex::new(origin),
+            skew_micros: AtomicI64::new(origin.skew_micros()),
+            zero_micros: AtomicI64::new(origin.wall().unix_micros()),
             log: Mutex::new(Log::new(settings.log)),
-            writer: Mutex::new(Writer::new(epoch, birth, settings.cadence)),
+            writer: Mutex::new(Writer::new(epoch, origin, settings.cadence)),
             tracks: RwLock::new(None),
-            bells: Bells::new(key),
+            wakers: StreamWakers::new(key),
             keyframe_wanted: AtomicBool::new(false),
             counters: Counters::default(),
             budget: budget.clone(),
@@ -152,17 +152,17 @@ impl Stream {
 
     /// When the path was born: zero of path time; the clock's start where the path is older. How old it is says [`Self::age`].
     pub fn born(&self) -> Now {
-        self.birth.lock().at()
+        self.origin.lock().at()
     }
 
     /// How old the path is: where its live edge is in path time.
     pub fn age(&self, now: Now) -> Duration {
-        self.birth.lock().age(now)
+        self.origin.lock().age(now)
     }
 
     /// When the path was born: for people, and for segments that were stamped by nodes that date by nothing else.
-    pub fn birth(&self) -> Birth {
-        *self.birth.lock()
+    pub fn origin(&self) -> TimeOrigin {
+        *self.origin.lock()
     }
 
     /// The wall clock at zero of path time, as it is measured now. What was stamped with a segment is that segment's.
@@ -172,10 +172,10 @@ impl Stream {
 
     /// Both clocks, as whoever publishes reads them: dates follow the wall clock.
     pub(crate) fn see_clocks(&self, now: Now, wall: WallClock) {
-        let skew = Birth::new(now, wall).skew_micros();
+        let skew = TimeOrigin::new(now, wall).skew_micros();
         let moved = skew.saturating_sub(self.skew_micros.swap(skew, Ordering::Relaxed));
         if moved.saturating_abs() > SET_MICROS {
-            self.birth.lock().correct(moved);
+            self.origin.lock().correct(moved);
         }
     }
 
@@ -187,24 +187,24 @@ impl Stream {
     }
 
     /// The cluster remembers the path's birth. Of no effect once it has had a unit here.
-    pub(crate) fn set_birth(&self, birth: Birth) {
-        if self.writer.lock().set_birth(birth) {
-            *self.birth.lock() = birth;
-            self.zero_micros.store(birth.wall().unix_micros(), Ordering::Relaxed);
+    pub(crate) fn set_origin(&self, origin: TimeOrigin) {
+        if self.writer.lock().set_origin(origin) {
+            *self.origin.lock() = origin;
+            self.zero_micros.store(origin.wall().unix_micros(), Ordering::Relaxed);
         }
     }
 
     /// How far the path has come here; `None` before its first unit.
-    pub(crate) fn reached(&self) -> Option<Reached> {
+    pub(crate) fn reached(&self) -> Option<PathProgress> {
         self.writer.lock().reached()
     }
 
     /// What this node publishes goes on after what there was before.
-    pub(crate) fn go_on_after(&self, before: &Before, now: Now) {
+    pub(crate) fn go_on_after(&self, before: &PriorProgress, now: Now) {
         match before {
-            Before::Nothing => self.writer.lock().begin_new(now),
-            Before::Unknown => self.writer.lock().begin_anew(now),
-            Before::Reached(reached) => self.writer.lock().reached_elsewhere(reached),
+            PriorProgress::Nothing => self.writer.lock().begin_new(now),
+            PriorProgress::Unknown => self.writer.lock().begin_anew(now),
+            PriorProgress::Reached(reached) => self.writer.lock().reached_elsewhere(reached),
         }
     }
 
@@ -243,7 +243,7 @@ impl Stream {
     pub(crate) fn begin(&self, tracks: Tracks) -> u32 {
         let generation = self.writer.lock().begin(tracks.clone());
         *self.tracks.write() = Some(tracks);
-        self.bells.ring();
+        self.wakers.wake();
         generation
     }
 
@@ -281,7 +281,7 @@ impl Stream {
         };
         self.counters.inbound_units_in_error.fetch_add(u64::from(writer.take_strays()), Ordering::Relaxed);
         drop(writer);
-        self.bells.ring();
+        self.wakers.wake();
         if overdrawn {
             self.budget.enforce();
         }
@@ -337,8 +337,8 @@ impl Stream {
         self.keyframe_wanted.load(Ordering::Relaxed)
     }
 
-    pub(crate) const fn bells(&self) -> &Bells {
-        &self.bells
+    pub(crate) const fn wakers(&self) -> &StreamWakers {
+        &self.wakers
     }
 }
 
@@ -361,6 +361,14 @@ impl Drop for Stream {
     }
 }
 
+/// The released name of [`TimeCompression`].
+#[deprecated(note = "renamed to `TimeCompression`")]
+pub type Squeeze = TimeCompression;
+
+/// The released name of [`WorkerWaker`].
+#[deprecated(note = "renamed to `WorkerWaker`")]
+pub type WakeGate = WorkerWaker;
+
 #[cfg(test)]
 mod tests {
     use super::testing::{at, tracks, unit};
@@ -368,7 +376,13 @@ mod tests {
 
     fn stream(name: &str, budget: &Arc<Budget>) -> Arc<Stream> {
         let settings = StreamSettings { log: LogLimits::default(), cadence: Cadence::default() };
-        Stream::new(PathName::new(name).unwrap(), Epoch(1), Birth::new(at(0), WallClock::default()), &settings, budget)
+        Stream::new(
+            PathName::new(name).unwrap(),
+            Epoch(1),
+            TimeOrigin::new(at(0), WallClock::default()),
+            &settings,
+            budget,
+        )
     }
 
     #[test]
@@ -399,10 +413,10 @@ mod tests {
     }
 
     #[test]
-    fn what_doors_hold_stands_in_the_same_budget() {
+    fn what_servers_hold_counts_in_the_same_budget() {
         #[derive(Debug)]
-        struct Door(AtomicU64);
-        impl Holder for Door {
+        struct MockHolder(AtomicU64);
+        impl Holder for MockHolder {
             fn held(&self) -> usize {
                 self.0.load(Ordering::Relaxed) as usize
             }
@@ -411,14 +425,14 @@ mod tests {
             }
         }
         let budget = Budget::new(1 << 20);
-        let door = Arc::new(Door(AtomicU64::new(1_000_000)));
-        let holder: Weak<Door> = Arc::downgrade(&door);
+        let mock = Arc::new(MockHolder(AtomicU64::new(1_000_000)));
+        let holder: Weak<MockHolder> = Arc::downgrade(&mock);
         budget.register(holder);
-        budget.note(0, door.held());
+        budget.note(0, mock.held());
         let stream = stream("a", &budget);
         let generation = stream.begin(tracks());
         stream.push(generation, &mut vec![unit(0, 0, true, 100_000)], at(0)).unwrap();
-        assert!(door.held() < 1_000_000, "the larger one pays for the smaller");
+        assert!(mock.held() < 1_000_000, "the larger one pays for the smaller");
         assert!(stream.log_bytes() > 100_000);
     }
 }

@@ -7,9 +7,9 @@ use std::time::Duration;
 use weft_proto::id::{Epoch, Position};
 use weft_proto::media::Tracks;
 use weft_proto::time::Now;
-use weft_proto::wire::relay::{Live, Relayed};
+use weft_proto::wire::relay::{LiveEdge, ReceivedUnit};
 
-use super::log::Expected;
+use super::log::ExpectedLiveEdge;
 use super::{Entry, Replaced, Stream};
 
 /// A unit as it stands in the log of another node.
@@ -20,7 +20,7 @@ pub(crate) struct RelayedUnit {
     pub(crate) group: u64,
     /// What comes before it has not all come here.
     pub(crate) missed: bool,
-    pub(crate) relayed: Relayed,
+    pub(crate) relayed: ReceivedUnit,
 }
 
 impl Stream {
@@ -28,7 +28,7 @@ impl Stream {
     pub(crate) fn begin_relay(&self, tracks: Tracks) -> u32 {
         let generation = self.writer.lock().begin_relay();
         *self.tracks.write() = Some(tracks);
-        self.bells.ring();
+        self.wakers.wake();
         generation
     }
 
@@ -79,7 +79,7 @@ impl Stream {
             *self.tracks.write() = Some(tracks);
         }
         drop(writer);
-        self.bells.ring();
+        self.wakers.wake();
         if overdrawn {
             self.budget.enforce();
         }
@@ -87,28 +87,28 @@ impl Stream {
     }
 
     /// A parent has said how far the path has come there, `before` ago: readers begin at that edge.
-    pub(crate) fn expect(&self, live: Live, before: Duration, now: Now) {
+    pub(crate) fn expect(&self, live: LiveEdge, before: Duration, now: Now) {
         let at = Now::from_micros(now.micros().saturating_sub(u64::try_from(before.as_micros()).unwrap_or(u64::MAX)));
-        self.log.lock().expect(Expected { live_micros: live.micros, at, newest: live.newest });
-        self.bells.ring();
+        self.log.lock().expect(ExpectedLiveEdge { live_micros: live.micros, at, newest: live.newest });
+        self.wakers.wake();
     }
 
     /// How far the path has come, here or as a parent has said it; `None` while nothing is known.
-    pub(crate) fn live(&self, now: Now) -> Option<Live> {
+    pub(crate) fn live(&self, now: Now) -> Option<LiveEdge> {
         let log = self.log.lock();
         let newest = log.expected(now).map(|expected| expected.newest).or(log.last_position())?;
-        Some(Live { micros: log.live_micros(now)?, newest })
+        Some(LiveEdge { micros: log.live_micros(now)?, newest })
     }
 
     /// Where a relay that sends this stream begins: index of the log, and what was published before it.
-    pub(crate) fn find(&self, from: weft_proto::wire::relay::From) -> u64 {
-        use weft_proto::wire::relay::From;
+    pub(crate) fn find(&self, from: weft_proto::wire::relay::SubscribeFrom) -> u64 {
+        use weft_proto::wire::relay::SubscribeFrom;
         let log = self.log.lock();
         let newest = || log.entry_point().map_or_else(|| log.head(), |point| point.index);
         match from {
-            From::NewestGroup => newest(),
-            From::Everything => log.first(),
-            From::After(position) => log.after(position).unwrap_or_else(newest),
+            SubscribeFrom::NewestGroup => newest(),
+            SubscribeFrom::Everything => log.first(),
+            SubscribeFrom::After(position) => log.after(position).unwrap_or_else(newest),
         }
     }
 
@@ -144,7 +144,7 @@ impl Stream {
 
 fn entry(unit: RelayedUnit, generation: u32, now: Now) -> Entry {
     let RelayedUnit { position, publication, group, missed, relayed } = unit;
-    let Relayed { unit, marks, group_start, tracks, .. } = relayed;
+    let ReceivedUnit { unit, marks, group_start, tracks, .. } = relayed;
     let dts_micros = tracks.get(unit.track).map_or(0, |track| track.clock_rate.to_micros(unit.dts));
     Entry {
         position,
@@ -168,7 +168,7 @@ mod tests {
     use weft_proto::time::WallClock;
 
     use super::super::testing::{at, tracks, unit};
-    use super::super::{Birth, Budget, LogLimits, StreamSettings};
+    use super::super::{Budget, LogLimits, StreamSettings, TimeOrigin};
     use super::*;
 
     /// Frames of an ownership, with a group each second.
@@ -177,7 +177,8 @@ mod tests {
             let (key, position) = (n.is_multiple_of(25), Position { epoch: Epoch(epoch), seq: n });
             let unit = unit(0, n as i64 * 3600, key, 10);
             let (marks, after) = (None, Vec::new());
-            let relayed = Relayed { seq: n, unit, marks, group_start: key, missed: false, tracks: tracks(), after };
+            let relayed =
+                ReceivedUnit { seq: n, unit, marks, group_start: key, missed: false, tracks: tracks(), after };
             RelayedUnit { position, publication: 1, group: n / 25 * 25, missed: false, relayed }
         };
         frames.map(frame).collect()
@@ -187,7 +188,7 @@ mod tests {
     #[test]
     fn what_is_not_after_all_that_readers_had_is_left_out_however_old_it_is() {
         let settings = StreamSettings { log: LogLimits::default(), cadence: Cadence::default() };
-        let born = Birth::new(at(0), WallClock::default());
+        let born = TimeOrigin::new(at(0), WallClock::default());
         let stream = Stream::new(PathName::new("cam").unwrap(), Epoch(1), born, &settings, &Budget::new(64 << 20));
         let (mut generation, mut last) = (stream.begin_relay(tracks()), None);
         let mut relay = |mut units: Vec<RelayedUnit>, now| {

@@ -8,7 +8,7 @@ use weft_proto::id::{Epoch, PathName};
 use weft_proto::media::{Tracks, Unit};
 use weft_proto::time::{Now, WallClock};
 
-use super::{Birth, Budget, LogLimits, Stream, StreamSettings};
+use super::{Budget, LogLimits, Stream, StreamSettings, TimeOrigin};
 
 impl Stream {
     /// A log of its own for a publisher that waits: no more than its newest group, with the publisher's own times.
@@ -20,7 +20,7 @@ impl Stream {
     ) -> Arc<Self> {
         let log = LogLimits { keep: Duration::ZERO, ..settings.log };
         let settings = StreamSettings { log, ..settings.clone() };
-        let never = Birth::new(Now::from_micros(0), WallClock::default());
+        let never = TimeOrigin::new(Now::from_micros(0), WallClock::default());
         let stream = Self::new(path, Epoch::default(), never, &settings, budget);
         stream.writer.lock().begin_waiting(tracks.clone());
         *stream.tracks.write() = Some(tracks);
@@ -68,7 +68,7 @@ impl Stream {
         };
         *self.tracks.write() = Some(tracks);
         drop(writer);
-        self.bells.ring();
+        self.wakers.wake();
         if overdrawn {
             self.budget.enforce();
         }
@@ -128,7 +128,7 @@ mod tests {
     #[test]
     fn the_group_follows_the_last_unit_and_what_comes_later_keeps_its_distance() {
         let budget = Budget::new(64 << 20);
-        let stream = Stream::new(path(), Epoch(1), Birth::new(at(0), WallClock::default()), &settings(), &budget);
+        let stream = Stream::new(path(), Epoch(1), TimeOrigin::new(at(0), WallClock::default()), &settings(), &budget);
         let old = stream.begin(tracks());
         for n in 0..60 {
             stream.push(old, &mut vec![unit(0, n as i64 * 3600, n % 25 == 0, 100)], at(n)).unwrap();
@@ -149,7 +149,7 @@ mod tests {
     #[test]
     fn after_a_long_silence_the_group_has_the_times_at_which_it_came() {
         let budget = Budget::new(64 << 20);
-        let stream = Stream::new(path(), Epoch(1), Birth::new(at(0), WallClock::default()), &settings(), &budget);
+        let stream = Stream::new(path(), Epoch(1), TimeOrigin::new(at(0), WallClock::default()), &settings(), &budget);
         let old = stream.begin(tracks());
         stream.push(old, &mut vec![unit(0, 0, true, 100)], at(0)).unwrap();
         let waits = standby(&budget, 60, 25);

@@ -1,10 +1,10 @@
 //! The start rule: how a joining player gets the newest group at once and still comes to stand at the live edge.
 //!
 //! True times would leave a player one group behind for ever: it would show the group's first frame now and keep the
-//! distance. There are two ways around that. What is sent in the burst can have its times squeezed into the time that the burst takes,
-//! ending at the live edge, where true times go on: that suits browsers, which show what they get. Everything that looks at times
-//! measures thousands of frames a second then; it is shown the group again at its own speed, until the next one begins
-//! (`cursor/replay.rs`).
+//! distance. There are two ways around that. What is sent in the burst can have its times compressed into the time that
+//! the burst takes, ending at the live edge, where true times go on: that suits browsers, which show what they get.
+//! Everything that looks at times measures thousands of frames a second then; it is shown the group again at its own
+//! speed, until the next one begins (`cursor/replay.rs`).
 
 use std::time::Duration;
 
@@ -39,15 +39,15 @@ pub enum Start {
 pub enum Times {
     /// As published: relays, recorders, forwarders, HLS.
     True,
-    /// Squeezed to the live edge: players that show what they get.
+    /// Compressed to the live edge: players that show what they get.
     Squeezed,
     /// Later than they were, up to the next group: players that look at times, and whatever records.
-    Replayed(Replayed),
+    Replayed(ReplayOptions),
 }
 
 /// How a group is shown again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Replayed {
+pub struct ReplayOptions {
     /// So much of it is given at once. Libraries that look at some frames before they show any have these immediately; others cannot
     /// bear what comes ahead of its time.
     pub ahead: Duration,
@@ -58,19 +58,19 @@ pub struct Replayed {
 
 /// With what readers begin, where somebody has chosen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Beginning {
+pub enum StartMode {
     /// As suits the reader.
     #[default]
     Automatic,
     /// With the newest group, whole and with its true times.
     Whole,
-    /// With the newest group, squeezed to the live edge.
+    /// With the newest group, compressed to the live edge.
     Quick,
     /// With the next group.
     Live,
 }
 
-impl Beginning {
+impl StartMode {
     /// By its name, as URLs and configurations have it; `None` where that is none.
     pub fn named(name: &str) -> Option<Self> {
         let names =
@@ -82,12 +82,14 @@ impl Beginning {
 impl Join {
     /// The same for who has chosen.
     #[must_use]
-    pub const fn beginning(mut self, with: Beginning) -> Self {
+    pub const fn beginning(mut self, with: StartMode) -> Self {
         match with {
-            Beginning::Automatic => {}
-            Beginning::Whole => self.times = Times::Replayed(Replayed { ahead: Duration::ZERO, whole: Duration::MAX }),
-            Beginning::Quick => self.times = Times::Squeezed,
-            Beginning::Live => self.from = Start::Live,
+            StartMode::Automatic => {}
+            StartMode::Whole => {
+                self.times = Times::Replayed(ReplayOptions { ahead: Duration::ZERO, whole: Duration::MAX });
+            }
+            StartMode::Quick => self.times = Times::Squeezed,
+            StartMode::Live => self.from = Start::Live,
         }
         self
     }
@@ -101,12 +103,12 @@ pub struct StartLimits {
     /// `startMax` in time.
     pub age_max: Duration,
     /// With what readers begin that have not chosen themselves.
-    pub beginning: Beginning,
+    pub beginning: StartMode,
 }
 
 impl Default for StartLimits {
     fn default() -> Self {
-        Self { bytes_max: 8 << 20, age_max: Duration::from_secs(10), beginning: Beginning::Automatic }
+        Self { bytes_max: 8 << 20, age_max: Duration::from_secs(10), beginning: StartMode::Automatic }
     }
 }
 
@@ -114,16 +116,16 @@ impl Default for StartLimits {
 /// times for every player, and far below the 300 ms that a player may be behind.
 pub(crate) const BURST: Duration = Duration::from_millis(100);
 
-/// A mapping of path time that squeezes what lies before the live edge. Keeps order, ends at the live edge.
+/// A mapping of path time that compresses what lies before the live edge. Keeps order, ends at the live edge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Squeeze {
+pub struct TimeCompression {
     live_micros: i64,
     span_micros: i64,
     into_micros: i64,
 }
 
-impl Squeeze {
-    /// Squeezes the time from `begin_micros` to `live_micros` into `into`; `None` when it fits already.
+impl TimeCompression {
+    /// Compresses the time from `begin_micros` to `live_micros` into `into`; `None` when it fits already.
     pub fn new(begin_micros: i64, live_micros: i64, into: Duration) -> Option<Self> {
         let span_micros = live_micros - begin_micros;
         let into_micros = i64::try_from(into.as_micros()).unwrap_or(i64::MAX);
@@ -145,12 +147,12 @@ impl Squeeze {
         if micros >= self.live_micros { time } else { rate.from_micros(self.micros(micros)) }
     }
 
-    /// Whether units at this decoding time are still squeezed.
+    /// Whether units at this decoding time are still compressed.
     pub const fn covers(&self, micros: i64) -> bool {
         micros < self.live_micros
     }
 
-    /// The earliest true time of audio that belongs to the squeezed span: what is older is left out.
+    /// The earliest true time of audio that belongs to the compressed span: what is older is left out.
     pub const fn audio_from(&self) -> i64 {
         self.live_micros - self.into_micros
     }
@@ -162,22 +164,22 @@ mod tests {
 
     #[test]
     fn ten_seconds_fall_into_a_tenth_and_end_at_the_live_edge() {
-        let squeeze = Squeeze::new(0, 10_000_000, BURST).unwrap();
-        assert_eq!(squeeze.micros(0), 9_900_000);
-        assert_eq!(squeeze.micros(5_000_000), 9_950_000);
-        assert_eq!(squeeze.micros(10_000_000), 10_000_000);
-        assert_eq!(squeeze.micros(10_040_000), 10_040_000);
+        let compression = TimeCompression::new(0, 10_000_000, BURST).unwrap();
+        assert_eq!(compression.micros(0), 9_900_000);
+        assert_eq!(compression.micros(5_000_000), 9_950_000);
+        assert_eq!(compression.micros(10_000_000), 10_000_000);
+        assert_eq!(compression.micros(10_040_000), 10_040_000);
     }
 
     #[test]
     fn order_is_kept_for_presentation_times_too() {
-        let squeeze = Squeeze::new(0, 1_000_000, BURST).unwrap();
-        let mapped: Vec<i64> = (0..30).map(|n| squeeze.ticks(n * 3600, ClockRate::VIDEO)).collect();
+        let compression = TimeCompression::new(0, 1_000_000, BURST).unwrap();
+        let mapped: Vec<i64> = (0..30).map(|n| compression.ticks(n * 3600, ClockRate::VIDEO)).collect();
         assert!(mapped.windows(2).all(|pair| pair[0] < pair[1]), "{mapped:?}");
     }
 
     #[test]
     fn what_already_fits_is_left_alone() {
-        assert_eq!(Squeeze::new(900_000, 1_000_000, BURST), None);
+        assert_eq!(TimeCompression::new(900_000, 1_000_000, BURST), None);
     }
 }

@@ -10,36 +10,36 @@ use tokio::sync::Notify;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StreamKey(pub u64);
 
-/// A worker's bell: streams ring it, the worker's pump answers.
+/// Wakes a worker: streams signal it, the worker's pump waits on it.
 #[derive(Debug, Default)]
-pub struct WakeGate {
-    dirty: Mutex<Vec<Arc<Line>>>,
+pub struct WorkerWaker {
+    dirty: Mutex<Vec<Arc<WakerRegistration>>>,
     notify: Notify,
 }
 
-/// The wire between one stream and one worker.
+/// One worker's registration with one stream.
 #[derive(Debug)]
-struct Line {
+struct WakerRegistration {
     key: StreamKey,
-    gate: Arc<WakeGate>,
+    waker: Arc<WorkerWaker>,
     rung: AtomicBool,
 }
 
-impl WakeGate {
-    /// A gate that nobody rings yet.
+impl WorkerWaker {
+    /// A waker that no stream knows yet.
     pub fn new() -> Arc<Self> {
         Arc::default()
     }
 
-    /// Waits until a stream rings, then fills `keys` with all that have rung since the last call.
+    /// Waits until a stream signals, then fills `keys` with all that have signalled since the last call.
     pub async fn rung(&self, keys: &mut Vec<StreamKey>) {
         loop {
             self.notify.notified().await;
             let mut dirty = self.dirty.lock();
-            keys.extend(dirty.drain(..).map(|line| {
-                // From here on a new unit rings again; what is there already will be read by this round.
-                line.rung.store(false, Ordering::Release);
-                line.key
+            keys.extend(dirty.drain(..).map(|registration| {
+                // From here on a new unit wakes again; what is there already will be read by this round.
+                registration.rung.store(false, Ordering::Release);
+                registration.key
             }));
             if !keys.is_empty() {
                 return;
@@ -50,41 +50,43 @@ impl WakeGate {
 
 /// The workers that read one stream.
 #[derive(Debug)]
-pub(crate) struct Bells {
+pub(crate) struct StreamWakers {
     key: StreamKey,
-    lines: RwLock<Vec<(Arc<Line>, usize)>>,
+    registrations: RwLock<Vec<(Arc<WakerRegistration>, usize)>>,
 }
 
-impl Bells {
+impl StreamWakers {
     pub(crate) const fn new(key: StreamKey) -> Self {
-        Self { key, lines: RwLock::new(Vec::new()) }
+        Self { key, registrations: RwLock::new(Vec::new()) }
     }
 
-    /// Counts one more reader on the gate's worker.
-    pub(crate) fn add(&self, gate: &Arc<WakeGate>) {
-        let mut lines = self.lines.write();
-        if let Some((_, readers)) = lines.iter_mut().find(|(line, _)| Arc::ptr_eq(&line.gate, gate)) {
+    /// Counts one more reader on the waker's worker.
+    pub(crate) fn add(&self, waker: &Arc<WorkerWaker>) {
+        let mut registrations = self.registrations.write();
+        if let Some((_, readers)) =
+            registrations.iter_mut().find(|(registration, _)| Arc::ptr_eq(&registration.waker, waker))
+        {
             *readers += 1;
             return;
         }
-        let line = Line { key: self.key, gate: gate.clone(), rung: AtomicBool::new(false) };
-        lines.push((Arc::new(line), 1));
+        let registration = WakerRegistration { key: self.key, waker: waker.clone(), rung: AtomicBool::new(false) };
+        registrations.push((Arc::new(registration), 1));
     }
 
     /// Counts one reader less.
-    pub(crate) fn remove(&self, gate: &Arc<WakeGate>) {
-        self.lines.write().retain_mut(|(line, readers)| {
-            *readers -= usize::from(Arc::ptr_eq(&line.gate, gate));
+    pub(crate) fn remove(&self, waker: &Arc<WorkerWaker>) {
+        self.registrations.write().retain_mut(|(registration, readers)| {
+            *readers -= usize::from(Arc::ptr_eq(&registration.waker, waker));
             *readers > 0
         });
     }
 
-    /// Rings every worker that has readers and was not yet rung.
-    pub(crate) fn ring(&self) {
-        for (line, _) in self.lines.read().iter() {
-            if !line.rung.swap(true, Ordering::AcqRel) {
-                line.gate.dirty.lock().push(line.clone());
-                line.gate.notify.notify_one();
+    /// Wakes every worker that has readers and was not yet woken.
+    pub(crate) fn wake(&self) {
+        for (registration, _) in self.registrations.read().iter() {
+            if !registration.rung.swap(true, Ordering::AcqRel) {
+                registration.waker.dirty.lock().push(registration.clone());
+                registration.waker.notify.notify_one();
             }
         }
     }
@@ -95,29 +97,29 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_gate_is_rung_once_however_many_readers_and_units() {
-        let gate = WakeGate::new();
-        let bells = Bells::new(StreamKey(7));
-        (0..100).for_each(|_| bells.add(&gate));
-        (0..5).for_each(|_| bells.ring());
+    async fn a_worker_is_woken_once_however_many_readers_and_units() {
+        let waker = WorkerWaker::new();
+        let wakers = StreamWakers::new(StreamKey(7));
+        (0..100).for_each(|_| wakers.add(&waker));
+        (0..5).for_each(|_| wakers.wake());
         let mut keys = Vec::new();
-        gate.rung(&mut keys).await;
+        waker.rung(&mut keys).await;
         assert_eq!(keys, [StreamKey(7)]);
-        bells.ring();
+        wakers.wake();
         keys.clear();
-        gate.rung(&mut keys).await;
+        waker.rung(&mut keys).await;
         assert_eq!(keys, [StreamKey(7)]);
     }
 
     #[tokio::test]
-    async fn a_worker_without_readers_is_not_rung() {
-        let (gate, other) = (WakeGate::new(), WakeGate::new());
-        let bells = Bells::new(StreamKey(1));
-        bells.add(&gate);
-        bells.add(&other);
-        bells.remove(&gate);
-        bells.ring();
-        assert!(gate.dirty.lock().is_empty());
+    async fn a_worker_without_readers_is_not_woken() {
+        let (waker, other) = (WorkerWaker::new(), WorkerWaker::new());
+        let wakers = StreamWakers::new(StreamKey(1));
+        wakers.add(&waker);
+        wakers.add(&other);
+        wakers.remove(&waker);
+        wakers.wake();
+        assert!(waker.dirty.lock().is_empty());
         assert_eq!(other.dirty.lock().len(), 1);
     }
 }

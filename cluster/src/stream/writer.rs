@@ -7,14 +7,14 @@ use weft_proto::id::{Epoch, Position};
 use weft_proto::media::marks::{Cadence, Lead, Numbers, Stamper, Zero};
 use weft_proto::media::{Marks, TrackId, Tracks, Unit};
 use weft_proto::time::Now;
-use weft_proto::wire::relay::Reached;
+use weft_proto::wire::relay::PathProgress;
 
-use super::birth::{Birth, EARLIEST};
-use super::dates::Dates;
 use super::entry::Entry;
 use super::log::Log;
 use super::relayed::RelayedUnit;
-use super::tie::Tie;
+use super::time_origin::{EARLIEST, TimeOrigin};
+use super::timestamps::TimestampMapper;
+use super::wall_clock::WallClockEstimator;
 
 /// A new publisher's first unit comes this long after the last of the one before, so that players see a gap, not an overlap.
 const SPLICE_GAP_MICROS: i64 = 200_000;
@@ -43,25 +43,25 @@ pub struct Writer {
     next_seq: u64,
     /// The number of the present group's first unit.
     group: u64,
-    birth: Birth,
+    origin: TimeOrigin,
     generation: u32,
     stamper: Stamper,
     /// Where the path has begun to count.
     first: Numbers,
-    dates: Dates,
+    wall_estimator: WallClockEstimator,
     cadence: Cadence,
     /// Latest time given so far, microseconds of path time.
     latest_micros: Option<i64>,
     last_group_micros: Option<i64>,
-    session: Option<Session>,
+    session: Option<PublisherState>,
 }
 
 /// What holds for one publisher.
 #[derive(Debug)]
-struct Session {
+struct PublisherState {
     tracks: Tracks,
     leading: Option<TrackId>,
-    tie: Tie,
+    timestamps: TimestampMapper,
     /// Of each track, whether decoding has begun.
     started: SmallVec<[bool; 2]>,
     /// It waits for its turn: its times stay its own, and are tied to path time with that.
@@ -70,18 +70,18 @@ struct Session {
 
 impl Writer {
     /// A path with this birth, under `epoch`.
-    pub fn new(epoch: Epoch, birth: Birth, cadence: Cadence) -> Self {
+    pub fn new(epoch: Epoch, origin: TimeOrigin, cadence: Cadence) -> Self {
         Self {
             epoch,
             next_epoch: None,
             withheld: None,
             next_seq: 0,
             group: 0,
-            birth,
+            origin,
             generation: 0,
             stamper: Stamper::new(cadence, FIRST_NUMBERS, false),
             first: FIRST_NUMBERS,
-            dates: Dates::new(birth.skew_micros()),
+            wall_estimator: WallClockEstimator::new(origin.skew_micros()),
             cadence,
             latest_micros: None,
             last_group_micros: None,
@@ -96,11 +96,11 @@ impl Writer {
         }
         self.generation += 1;
         let leading = tracks.leading();
-        let (tie, started) = (Tie::new(tracks.len()), SmallVec::from_elem(false, tracks.len()));
-        self.session = Some(Session { tracks, leading, tie, started, waits: false });
+        let (timestamps, started) = (TimestampMapper::new(tracks.len()), SmallVec::from_elem(false, tracks.len()));
+        self.session = Some(PublisherState { tracks, leading, timestamps, started, waits: false });
         let follows = self.latest_micros.is_some() || self.stamper.numbers() != self.first;
         self.stamper = Stamper::new(self.cadence, self.stamper.numbers(), follows);
-        self.dates.begin();
+        self.wall_estimator.begin();
         self.last_group_micros = None;
         self.group = self.next_seq;
         self.generation
@@ -132,7 +132,7 @@ impl Writer {
         if let Some(marks) = entry.marks {
             self.stamper.follow(marks);
             if let Some(zero) = marks.segment.and_then(|segment| segment.zero.wall()) {
-                self.dates.follow(zero, entry.dts_micros);
+                self.wall_estimator.follow(zero, entry.dts_micros);
             }
         }
     }
@@ -163,7 +163,7 @@ impl Writer {
     }
 
     /// Goes on after what another node has reached, where that is further.
-    pub fn reached_elsewhere(&mut self, reached: &Reached) {
+    pub fn reached_elsewhere(&mut self, reached: &PathProgress) {
         if self.latest_micros.is_none_or(|latest| reached.path_micros > latest) {
             self.latest_micros = Some(reached.path_micros);
             self.stamper = Stamper::new(self.cadence, reached.numbers, true);
@@ -190,24 +190,24 @@ impl Writer {
     /// More than any path can have counted, whenever it began.
     fn highest(&self, now: Now) -> Numbers {
         let shortest = self.cadence.part.clamp(Duration::from_millis(1), PART_MIN);
-        let longest = self.dates.wall(now).unix_micros().saturating_sub(EARLIEST.unix_micros());
+        let longest = self.wall_estimator.wall(now).unix_micros().saturating_sub(EARLIEST.unix_micros());
         // A clock that nobody has set says nothing.
-        let longest = u128::try_from(longest).unwrap_or(0).max(self.birth.age(now).as_micros());
+        let longest = u128::try_from(longest).unwrap_or(0).max(self.origin.age(now).as_micros());
         let highest = u64::try_from(longest / shortest.as_micros()).unwrap_or(0);
         Numbers { segment: highest, part: highest, discontinuities: highest, ..FIRST_NUMBERS }
     }
 
     /// Where another node may go on; `None` before the first unit.
-    pub fn reached(&self) -> Option<Reached> {
+    pub fn reached(&self) -> Option<PathProgress> {
         let path_micros = self.latest_micros?;
-        Some(Reached { epoch: self.epoch, path_micros, numbers: self.stamper.numbers() })
+        Some(PathProgress { epoch: self.epoch, path_micros, numbers: self.stamper.numbers() })
     }
 
     /// The path is older than was thought. Of no effect once it has had a unit.
-    pub const fn set_birth(&mut self, birth: Birth) -> bool {
+    pub const fn set_origin(&mut self, origin: TimeOrigin) -> bool {
         let is_new = self.latest_micros.is_none();
         if is_new {
-            self.birth = birth;
+            self.origin = origin;
         }
         is_new
     }
@@ -215,7 +215,7 @@ impl Writer {
     /// Positions from now on are of this ownership. Their numbers go on. Under a publisher that goes on as well it begins with a
     /// leading unit, and that begins a segment: so what is cut misses nothing in between.
     pub fn set_epoch(&mut self, epoch: Epoch) {
-        if self.session.as_ref().is_some_and(|session| !session.waits && session.tie.is_tied()) {
+        if self.session.as_ref().is_some_and(|session| !session.waits && session.timestamps.is_tied()) {
             self.next_epoch = Some(epoch);
             self.stamper.divide();
         } else {
@@ -241,7 +241,7 @@ impl Writer {
 
     /// The wall clock less the monotonic one, microseconds: what units are dated by.
     pub(super) const fn set_skew(&mut self, micros: i64) {
-        self.dates.set_skew(micros);
+        self.wall_estimator.set_skew(micros);
     }
 
     /// The generation in force.
@@ -256,7 +256,7 @@ impl Writer {
 
     /// Units since the last call whose timestamps were nobody's: they stand where they arrived.
     pub(super) fn take_strays(&mut self) -> u32 {
-        self.session.as_mut().map_or(0, |session| session.tie.take_strays())
+        self.session.as_mut().map_or(0, |session| session.timestamps.take_strays())
     }
 
     /// Gives a unit its place; `None` for what cannot be decoded because its track has not had a random access point.
@@ -270,9 +270,9 @@ impl Writer {
         }
         session.started[index] = true;
         if !session.waits {
-            let (birth, latest) = (self.birth, self.latest_micros);
-            session.tie.place(&mut unit, track.clock_rate, now, || {
-                let age = i64::try_from(birth.age(now).as_micros()).unwrap_or(i64::MAX);
+            let (origin, latest) = (self.origin, self.latest_micros);
+            session.timestamps.place(&mut unit, track.clock_rate, now, || {
+                let age = i64::try_from(origin.age(now).as_micros()).unwrap_or(i64::MAX);
                 latest.map_or(age, |latest| age.max(latest + SPLICE_GAP_MICROS))
             });
         }
@@ -308,10 +308,10 @@ impl Writer {
     }
 
     fn mark(&mut self, lead: Lead, now: Now) -> Option<Marks> {
-        self.dates.saw(lead.dts_micros, now);
+        self.wall_estimator.saw(lead.dts_micros, now);
         let mut marks = self.stamper.stamp(lead)?;
         if let Some(segment) = &mut marks.segment {
-            segment.zero = Zero::new(self.dates.stamp(lead.dts_micros));
+            segment.zero = Zero::new(self.wall_estimator.stamp(lead.dts_micros));
         }
         Some(marks)
     }
@@ -337,19 +337,19 @@ mod tests {
     use super::super::testing::{at, tracks, unit};
     use super::*;
 
-    fn birth() -> Birth {
-        Birth::new(at(0), WallClock::default())
+    fn origin() -> TimeOrigin {
+        TimeOrigin::new(at(0), WallClock::default())
     }
 
     fn writer() -> Writer {
-        let mut writer = Writer::new(Epoch(5), birth(), Cadence::default());
+        let mut writer = Writer::new(Epoch(5), origin(), Cadence::default());
         writer.begin(tracks());
         writer
     }
 
     #[test]
     fn numbers_go_on_above_all_where_nobody_remembers_them() {
-        let mut lost = Writer::new(Epoch(5), birth(), Cadence::default());
+        let mut lost = Writer::new(Epoch(5), origin(), Cadence::default());
         lost.begin_anew(at(180));
         lost.begin(tracks());
         let first = lost.admit(unit(0, 0, true, 10), at(181)).unwrap();
@@ -368,7 +368,7 @@ mod tests {
         let (hours, now) = (30 * 3_600_000_000_i64, at(0));
         let today = WallClock::from_unix_micros(1_800_000_000_000_000);
         let then = WallClock::from_unix_micros(today.unix_micros() - hours);
-        let mut writer = Writer::new(Epoch(5), Birth::remembered(then, now, today), Cadence::default());
+        let mut writer = Writer::new(Epoch(5), TimeOrigin::remembered(then, now, today), Cadence::default());
         writer.begin_anew(now);
         writer.begin(tracks());
         let first = writer.admit(unit(0, 0, true, 10), now).unwrap();
@@ -382,7 +382,7 @@ mod tests {
         let today = |n| WallClock::from_unix_micros(1_800_000_000_000_000 + n * 40_000);
         let begun = |frame: i64| {
             let now = at(frame as u64);
-            let mut writer = Writer::new(Epoch(5), Birth::new(now, today(frame)), Cadence::default());
+            let mut writer = Writer::new(Epoch(5), TimeOrigin::new(now, today(frame)), Cadence::default());
             writer.begin_new(now);
             writer.begin(tracks());
             writer
@@ -465,7 +465,7 @@ mod tests {
 
     #[test]
     fn plain_tracks_begin_a_group_each_second() {
-        let mut writer = Writer::new(Epoch(1), birth(), Cadence::default());
+        let mut writer = Writer::new(Epoch(1), origin(), Cadence::default());
         let audio = tracks().get(TrackId(1)).unwrap().clone();
         writer.begin(Tracks::new(vec![audio]).unwrap());
         let groups = (0..150).filter(|n| writer.admit(unit(0, n * 960, true, 10), at(*n as u64)).unwrap().group_start);

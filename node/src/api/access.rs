@@ -19,8 +19,8 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
 use super::failure;
-use crate::auth::web::{Shown, is_named};
-use crate::auth::{Action, AuthRequest, Authenticator, Decision};
+use crate::auth::web::{AuthorizationHeader, is_named};
+use crate::auth::{Action, AuthDecision, AuthRequest, Authenticator};
 use crate::config::network::IpRange;
 use crate::web;
 
@@ -30,10 +30,10 @@ pub(super) struct User(pub(super) Option<Arc<str>>);
 
 /// A user has shown a token, which no browser adds by itself: the page that asks is meant to have the answer.
 #[derive(Clone, Copy, Debug)]
-struct ByToken;
+struct TokenAuthenticated;
 
 /// What requests are judged by.
-pub(super) struct Rules {
+pub(super) struct AccessRules {
     pub(super) authenticator: Arc<dyn Authenticator>,
     /// Origins that may use the API; `*` names none.
     pub(super) allow_origins: Vec<String>,
@@ -60,20 +60,20 @@ const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 
 /// Lets a request pass if the authenticator agrees, and if it is not somebody else who makes the client ask.
-pub(super) async fn authenticate(State(rules): State<Arc<Rules>>, mut request: Request, next: Next) -> Response {
-    let shown = Shown::of(request.headers());
+pub(super) async fn authenticate(State(rules): State<Arc<AccessRules>>, mut request: Request, next: Next) -> Response {
+    let shown = AuthorizationHeader::of(request.headers());
     let question = AuthRequest {
         action: Action::Api,
         path: None,
         query: request.uri().query().unwrap_or_default(),
         protocol: "HTTP",
         peer: rules.client(&request),
-        credentials: shown.as_ref().map(Shown::credentials),
+        credentials: shown.as_ref().map(AuthorizationHeader::credentials),
     };
     match rules.authenticator.check(&question).await {
-        Decision::Allow { user, .. } => {
+        AuthDecision::Allow { user, .. } => {
             // A browser adds a password that it remembers by itself, and a token never.
-            let is_own_will = user.is_some() && matches!(shown, Some(Shown::Token(_)));
+            let is_own_will = user.is_some() && matches!(shown, Some(AuthorizationHeader::Token(_)));
             if !is_own_will && rules.is_foreign_page(request.headers()) {
                 return failure(StatusCode::FORBIDDEN, FOREIGN_PAGE);
             }
@@ -83,16 +83,16 @@ pub(super) async fn authenticate(State(rules): State<Arc<Rules>>, mut request: R
             request.extensions_mut().insert(User(user));
             let mut response = next.run(request).await;
             if is_own_will {
-                response.extensions_mut().insert(ByToken);
+                response.extensions_mut().insert(TokenAuthenticated);
             }
             response
         }
-        Decision::Challenge => {
+        AuthDecision::Challenge => {
             let mut response = failure(StatusCode::UNAUTHORIZED, "authentication error");
             response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"mediamtx\""));
             response
         }
-        Decision::Deny => failure(StatusCode::UNAUTHORIZED, "authentication error"),
+        AuthDecision::Deny => failure(StatusCode::UNAUTHORIZED, "authentication error"),
     }
 }
 
@@ -101,7 +101,7 @@ const FOREIGN_PAGE: &str = "cross-origin API request refused: add the page's ori
 const FOREIGN_HOST: &str = "API request refused because its Host header is not a name of this machine: use localhost or an IP address, or \
      add the name to apiAllowOrigins";
 
-impl Rules {
+impl AccessRules {
     /// Who asks. Whoever comes through a proxy is a stranger, unless the proxy is trusted to say who it is; and nobody is on this machine
     /// because a proxy says so.
     fn client(&self, request: &Request) -> SocketAddr {
@@ -161,13 +161,13 @@ fn will_show_credentials(headers: &HeaderMap) -> bool {
 }
 
 /// Tells browsers which origins may ask (CORS), and answers their question in advance.
-pub(super) async fn cross_origin(State(rules): State<Arc<Rules>>, request: Request, next: Next) -> Response {
+pub(super) async fn cross_origin(State(rules): State<Arc<AccessRules>>, request: Request, next: Next) -> Response {
     let asks_first =
         request.method() == Method::OPTIONS && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD);
     let origin = request.headers().get(ORIGIN).cloned();
     let will_show = asks_first && will_show_credentials(request.headers());
     let mut response = if asks_first { preflight() } else { next.run(request).await };
-    let shows_token = will_show || response.extensions().get::<ByToken>().is_some();
+    let shows_token = will_show || response.extensions().get::<TokenAuthenticated>().is_some();
     let headers = response.headers_mut();
     headers.insert(VARY, HeaderValue::from_static("Origin"));
     headers.insert("cross-origin-resource-policy", HeaderValue::from_static("same-origin"));

@@ -9,29 +9,29 @@ use axum::http::{Request, Version};
 use tower::ServiceExt;
 use uuid::Uuid;
 
-use super::tests::{Asked, FAKE, ask};
+use super::tests::{FAKE, TestResponse, ask};
 use super::*;
-use crate::auth::{AuthRequest, Credentials, Decision};
+use crate::auth::{AuthDecision, AuthRequest, Credentials};
 
 const HERE: &str = "127.0.0.1:1";
 
 /// Knows one user, by password and by token.
-struct Joe;
+struct PasswordOrTokenUser;
 
 #[async_trait::async_trait]
-impl Authenticator for Joe {
-    async fn check(&self, request: &AuthRequest<'_>) -> Decision {
+impl Authenticator for PasswordOrTokenUser {
+    async fn check(&self, request: &AuthRequest<'_>) -> AuthDecision {
         match request.credentials {
             Some(Credentials::Password { user: "joe", .. } | Credentials::Token("joe")) => {
-                Decision::Allow { user: Some("joe".into()), lease: None }
+                AuthDecision::Allow { user: Some("joe".into()), lease: None }
             }
-            _ => Decision::Challenge,
+            _ => AuthDecision::Challenge,
         }
     }
 }
 
-fn named() -> Access {
-    Access { allow_origins: vec!["https://a.example".into()], ..Access::default() }
+fn named() -> RouterOptions {
+    RouterOptions { allow_origins: vec!["https://a.example".into()], ..RouterOptions::default() }
 }
 
 #[tokio::test]
@@ -40,17 +40,17 @@ async fn a_page_of_another_origin_neither_reads_nor_changes() {
     let foreign = ("origin", "https://a.example");
     let password = ("authorization", "Basic am9lOnNlY3JldA==");
     let token = ("authorization", "Bearer joe");
-    let joe = || Access { authenticator: Arc::new(Joe), ..Access::default() };
+    let joe = || RouterOptions { authenticator: Arc::new(PasswordOrTokenUser), ..RouterOptions::default() };
     for (access, headers, status, readable) in [
-        (Access::default(), &[foreign, ("host", "127.0.0.1:9997")][..], 403, false),
-        (Access::default(), &[("origin", "http://127.0.0.1:9997"), ("host", "127.0.0.1:9997")], 200, false),
-        (Access::default(), &[("origin", "http://127.0.0.1:3000"), ("host", "127.0.0.1:9997")], 403, false),
-        (Access::default(), &[("origin", "null")], 403, false),
-        (Access::default(), &[("sec-fetch-site", "cross-site"), ("sec-fetch-mode", "no-cors")], 403, false),
-        (Access::default(), &[("sec-fetch-site", "none"), ("sec-fetch-mode", "navigate")], 200, false),
+        (RouterOptions::default(), &[foreign, ("host", "127.0.0.1:9997")][..], 403, false),
+        (RouterOptions::default(), &[("origin", "http://127.0.0.1:9997"), ("host", "127.0.0.1:9997")], 200, false),
+        (RouterOptions::default(), &[("origin", "http://127.0.0.1:3000"), ("host", "127.0.0.1:9997")], 403, false),
+        (RouterOptions::default(), &[("origin", "null")], 403, false),
+        (RouterOptions::default(), &[("sec-fetch-site", "cross-site"), ("sec-fetch-mode", "no-cors")], 403, false),
+        (RouterOptions::default(), &[("sec-fetch-site", "none"), ("sec-fetch-mode", "navigate")], 200, false),
         // Made-up credentials make nobody a user.
-        (Access::default(), &[foreign, password], 403, false),
-        (Access::default(), &[foreign, token], 403, false),
+        (RouterOptions::default(), &[foreign, password], 403, false),
+        (RouterOptions::default(), &[foreign, token], 403, false),
         (named(), &[foreign], 200, true),
         (named(), &[("origin", "https://b.example")], 403, false),
         // Browsers show passwords that they remember, whoever asks, and tokens never.
@@ -59,9 +59,9 @@ async fn a_page_of_another_origin_neither_reads_nor_changes() {
         (joe(), &[foreign, token], 200, true),
     ] {
         for (method, uri) in [("GET", "/v3/info"), ("POST", &kick)] {
-            let asked = ask(FAKE, access.clone(), HERE, method, uri, headers).await;
-            assert_eq!(asked.status, status, "{method} {headers:?}: {}", asked.body);
-            let allowed = asked.header("access-control-allow-origin");
+            let reply = ask(FAKE, access.clone(), HERE, method, uri, headers).await;
+            assert_eq!(reply.status, status, "{method} {headers:?}: {}", reply.body);
+            let allowed = reply.header("access-control-allow-origin");
             assert_eq!(allowed, readable.then_some("https://a.example"), "{method} {headers:?}");
         }
     }
@@ -74,24 +74,24 @@ async fn browsers_learn_in_advance_who_may_ask() {
             [("access-control-request-method", "PATCH"), ("origin", origin), ("access-control-request-headers", names)];
         ask(FAKE, access, "192.0.2.1:1", "OPTIONS", "/v3/info", &preflight).await
     };
-    let asked = asks(named(), "https://a.example", "").await;
-    assert_eq!((asked.status, asked.body.as_str()), (204, ""));
-    assert_eq!(asked.header("access-control-allow-origin"), Some("https://a.example"));
-    assert_eq!(asked.header("access-control-allow-methods"), Some("OPTIONS, GET, POST, PATCH, DELETE"));
+    let reply = asks(named(), "https://a.example", "").await;
+    assert_eq!((reply.status, reply.body.as_str()), (204, ""));
+    assert_eq!(reply.header("access-control-allow-origin"), Some("https://a.example"));
+    assert_eq!(reply.header("access-control-allow-methods"), Some("OPTIONS, GET, POST, PATCH, DELETE"));
     assert_eq!(
-        asked.header("access-control-allow-headers"),
+        reply.header("access-control-allow-headers"),
         Some("Authorization, Content-Type, If-Match, Idempotency-Key")
     );
-    let allowed = |asked: Asked| asked.header("access-control-allow-origin").map(str::to_owned);
+    let allowed = |reply: TestResponse| reply.header("access-control-allow-origin").map(str::to_owned);
     assert_eq!(allowed(asks(named(), "https://b.example", "authorization").await), None);
-    assert_eq!(allowed(asks(Access::default(), "https://b.example", "content-type").await), None);
-    let by_token = asks(Access::default(), "https://b.example", "content-type, authorization").await;
+    assert_eq!(allowed(asks(RouterOptions::default(), "https://b.example", "content-type").await), None);
+    let by_token = asks(RouterOptions::default(), "https://b.example", "content-type, authorization").await;
     assert_eq!(allowed(by_token), Some("https://b.example".into()));
 }
 
 #[tokio::test]
 async fn a_name_that_points_here_is_not_this_machine() {
-    let access = Access { hosts: vec!["Box".into()], ..named() };
+    let access = RouterOptions { hosts: vec!["Box".into()], ..named() };
     for (host, status) in [
         ("127.0.0.1:9997", 200),
         ("[::1]:9997", 200),
@@ -104,20 +104,21 @@ async fn a_name_that_points_here_is_not_this_machine() {
         ("", 403),
     ] {
         let headers = [("host", host), ("origin", &format!("http://{host}"))];
-        let asked = ask(FAKE, access.clone(), HERE, "GET", "/v3/info", &headers).await;
-        assert_eq!(asked.status, status, "{host}: {}", asked.body);
+        let reply = ask(FAKE, access.clone(), HERE, "GET", "/v3/info", &headers).await;
+        assert_eq!(reply.status, status, "{host}: {}", reply.body);
         let health = ask(FAKE, access.clone(), HERE, "GET", "/health", &headers).await;
         assert_eq!(health.status, 200, "probes ask under any name");
     }
-    let joe = Access { authenticator: Arc::new(Joe), ..Access::default() };
+    let joe = RouterOptions { authenticator: Arc::new(PasswordOrTokenUser), ..RouterOptions::default() };
     let headers = [("host", "api.example"), ("authorization", "Basic am9lOnNlY3JldA==")];
     assert_eq!(ask(FAKE, joe, HERE, "GET", "/v3/info", &headers).await.status, 200, "a user is one under any name");
 }
 
 #[tokio::test]
 async fn whoever_comes_through_a_proxy_is_not_on_this_machine() {
-    let trusting = Access { trusted_proxies: vec![IpRange::parse("127.0.0.1").unwrap()], ..Access::default() };
-    for access in [Access::default(), trusting] {
+    let trusting =
+        RouterOptions { trusted_proxies: vec![IpRange::parse("127.0.0.1").unwrap()], ..RouterOptions::default() };
+    for access in [RouterOptions::default(), trusting] {
         for header in [
             ("x-forwarded-for", "192.0.2.9"),
             ("x-forwarded-for", "127.0.0.1"),
@@ -125,13 +126,13 @@ async fn whoever_comes_through_a_proxy_is_not_on_this_machine() {
             ("forwarded", "for=192.0.2.9"),
             ("via", "1.1 proxy"),
         ] {
-            let asked = ask(FAKE, access.clone(), HERE, "GET", "/v3/info", &[header]).await;
-            assert_eq!(asked.status, 401, "{header:?}");
+            let reply = ask(FAKE, access.clone(), HERE, "GET", "/v3/info", &[header]).await;
+            assert_eq!(reply.status, 401, "{header:?}");
         }
     }
     // nginx without a word of its own.
     let mut request = Request::builder().version(Version::HTTP_10).uri("/v3/info").body(Body::empty()).unwrap();
     request.extensions_mut().insert(ConnectInfo(HERE.parse::<SocketAddr>().unwrap()));
-    let response = router(Arc::new(FAKE), Access::default()).oneshot(request).await.unwrap();
+    let response = router(Arc::new(FAKE), RouterOptions::default()).oneshot(request).await.unwrap();
     assert_eq!(response.status().as_u16(), 401);
 }

@@ -15,14 +15,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use weft_proto::id::PathName;
 
+use super::aggregate::Aggregator;
 use super::config::ConfigSource;
 use super::drain::{self, NamedNode};
-use super::moving::Mover;
-use super::part::PATHS;
+use super::move_path::MoveTarget;
+use super::rows::PATHS;
 use super::shapes::Timestamp;
 use super::source::ApiSource;
-use super::whole::Whole;
-use super::{Access, failure, moving};
+use super::{RouterOptions, failure, move_path};
 
 /// An answer of the cluster.
 pub type ClusterFuture<'a, T> = BoxFuture<'a, Result<T, ClusterError>>;
@@ -54,7 +54,7 @@ pub trait ClusterSource: Send + Sync {
     fn why(&self, path: PathName) -> ClusterFuture<'_, WhyView>;
 
     /// Whom a path that is pulled can be moved to by this name, an id or a label.
-    fn mover(&self, path: PathName, node: String) -> ClusterFuture<'_, Mover>;
+    fn mover(&self, path: PathName, node: String) -> ClusterFuture<'_, MoveTarget>;
 
     /// Waits until the path is that node's.
     fn moved(&self, path: PathName, node: String) -> ClusterFuture<'_, PathView>;
@@ -191,42 +191,45 @@ pub struct TokenView {
     pub expires: Timestamp,
 }
 
-type Source = State<Arc<dyn ClusterSource>>;
+type ClusterState = State<Arc<dyn ClusterSource>>;
 
 /// The routes, with their own sources.
 pub(super) fn routes(
     source: Arc<dyn ClusterSource>,
     node: Arc<dyn ApiSource>,
-    access: &Access,
+    access: &RouterOptions,
 ) -> Router<Arc<dyn ApiSource>> {
-    let whole = Whole { source: node, others: access.others.clone() };
-    let (moved, config) = (whole.clone(), access.config.clone());
+    let aggregator = Aggregator { source: node, others: access.others.clone() };
+    let (moved, config) = (aggregator.clone(), access.config.clone());
     Router::new()
         .route("/cluster/status", get(move |source| status(source, config.clone())))
         .route("/cluster/nodes", get(nodes))
         .route("/cluster/nodes/{node}", delete(remove))
         .route("/cluster/nodes/{node}/drain", {
-            let [begins, looks] = [whole.clone(), whole.clone()];
+            let [begins, looks] = [aggregator.clone(), aggregator.clone()];
             post(move |source, node, body| drain::begin(begins.clone(), source, node, body))
                 .get(move |source, node| drain::look(looks.clone(), source, node))
         })
         .route("/cluster/nodes/{node}/undrain", {
-            let whole = whole.clone();
-            post(move |source, node| drain::end(whole.clone(), source, node))
+            let aggregator = aggregator.clone();
+            post(move |source, node| drain::end(aggregator.clone(), source, node))
         })
         .route("/cluster/paths", get(paths))
         .route(
             "/cluster/paths/move",
-            post(move |State(source): Source, body| moving::move_source(moved.clone(), source, body)),
+            post(move |State(source): ClusterState, body| move_path::move_source(moved.clone(), source, body)),
         )
-        .route("/cluster/why/{*path}", get(move |source, path| why(whole.clone(), source, path)))
+        .route("/cluster/why/{*path}", get(move |source, path| why(aggregator.clone(), source, path)))
         .route("/cluster/tokens", post(invite))
         .route("/cluster/rekey", post(rekey))
         .route("/cluster/backup", get(backup))
         .with_state(source)
 }
 
-async fn status(State(source): Source, config: Option<Arc<dyn ConfigSource>>) -> Result<Json<Value>, ClusterError> {
+async fn status(
+    State(source): ClusterState,
+    config: Option<Arc<dyn ConfigSource>>,
+) -> Result<Json<Value>, ClusterError> {
     let mut status = serde_json::to_value(source.status().await?).unwrap_or_default();
     if let Some(config) = config {
         let in_force = config.in_force();
@@ -235,23 +238,27 @@ async fn status(State(source): Source, config: Option<Arc<dyn ConfigSource>>) ->
     Ok(Json(status))
 }
 
-async fn rekey(State(source): Source) -> Result<Json<Value>, ClusterError> {
+async fn rekey(State(source): ClusterState) -> Result<Json<Value>, ClusterError> {
     source.rekey().await.map(|nodes| Json(json!({"nodes": nodes})))
 }
 
-async fn nodes(State(source): Source) -> Result<Json<Vec<NodeView>>, ClusterError> {
+async fn nodes(State(source): ClusterState) -> Result<Json<Vec<NodeView>>, ClusterError> {
     Ok(Json(source.status().await?.nodes))
 }
 
-async fn paths(State(source): Source) -> Result<Json<Vec<PathView>>, ClusterError> {
+async fn paths(State(source): ClusterState) -> Result<Json<Vec<PathView>>, ClusterError> {
     source.paths().await.map(Json)
 }
 
-async fn why(whole: Whole, State(source): Source, Path(path): Path<String>) -> Result<Json<WhyView>, Response> {
+async fn why(
+    aggregator: Aggregator,
+    State(source): ClusterState,
+    Path(path): Path<String>,
+) -> Result<Json<WhyView>, Response> {
     let path = PathName::new(&path).map_err(|error| failure(StatusCode::BAD_REQUEST, &error.to_string()))?;
     let mut view = source.why(path.clone()).await.map_err(IntoResponse::into_response)?;
     // The nodes that carry it know how it comes to them. Who does not answer leaves a hole in the tree.
-    if let Ok((mut path, missing)) = whole.get(PATHS, path.as_str(), false).await {
+    if let Ok((mut path, missing)) = aggregator.get(PATHS, path.as_str(), false).await {
         if let Some(error) = path["sourceError"].as_str() {
             view.why += &format!(" Its source is failing: {error}.");
         }
@@ -295,7 +302,7 @@ fn tree(relays: &[Value]) -> String {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Invitation {
+struct TokenRequest {
     valid_for_seconds: u64,
 }
 
@@ -303,35 +310,35 @@ struct Invitation {
 const TOKEN_SECONDS: std::ops::RangeInclusive<u64> = 1..=86_400;
 const TOKEN_SECONDS_DEFAULT: u64 = 3600;
 
-async fn invite(State(source): Source, body: Bytes) -> Result<Json<TokenView>, Response> {
-    let wish = if body.is_empty() {
-        Ok(Invitation { valid_for_seconds: TOKEN_SECONDS_DEFAULT })
+async fn invite(State(source): ClusterState, body: Bytes) -> Result<Json<TokenView>, Response> {
+    let request = if body.is_empty() {
+        Ok(TokenRequest { valid_for_seconds: TOKEN_SECONDS_DEFAULT })
     } else {
-        serde_json::from_slice::<Invitation>(&body)
+        serde_json::from_slice::<TokenRequest>(&body)
     };
-    let wish = wish.ok().filter(|wish| TOKEN_SECONDS.contains(&wish.valid_for_seconds));
-    let wish = wish.ok_or_else(|| {
+    let request = request.ok().filter(|request| TOKEN_SECONDS.contains(&request.valid_for_seconds));
+    let request = request.ok_or_else(|| {
         failure(StatusCode::BAD_REQUEST, "expected {\"validForSeconds\": n} with n between 1 and 86400")
     })?;
-    let token = source.invite(Duration::from_secs(wish.valid_for_seconds)).await;
+    let token = source.invite(Duration::from_secs(request.valid_for_seconds)).await;
     token.map(Json).map_err(IntoResponse::into_response)
 }
 
 #[derive(Deserialize)]
-struct Force {
+struct ForceQuery {
     #[serde(default)]
     force: bool,
 }
 
 async fn remove(
-    State(source): Source,
+    State(source): ClusterState,
     Path(node): Path<String>,
-    Query(force): Query<Force>,
+    Query(force): Query<ForceQuery>,
 ) -> Result<Json<NodeView>, ClusterError> {
     source.remove(node, force.force).await.map(Json)
 }
 
-async fn backup(State(source): Source) -> Result<Response, ClusterError> {
+async fn backup(State(source): ClusterState) -> Result<Response, ClusterError> {
     let bytes = source.backup().await?;
     Ok(([(header::CONTENT_TYPE, "application/octet-stream")], bytes).into_response())
 }

@@ -17,12 +17,12 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::access::User;
+use super::aggregate::{MergedPage, MissingNodes};
 use super::failure;
 use super::list::PageQuery;
 use super::revisions;
 use super::source::{ApiError, ApiSource};
-use super::whole::{Listed, Missing};
-use crate::config::{Difference, Document, Edit, EditError, Effective, Fields, KeyValues, check_own, split};
+use crate::config::{Difference, Document, Edit, EditError, EditFields, EffectiveConfig, KeyValues, check_own, split};
 use crate::limits::HTTP_BODY_BYTES_MAX;
 
 /// An answer about the configuration.
@@ -54,7 +54,7 @@ pub enum ConfigError {
 
 /// Who asks for a change, and how.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Asked {
+pub struct WriteRequest {
     /// Only if this is the newest revision.
     pub expected: Option<u64>,
     /// Once under this id.
@@ -65,7 +65,7 @@ pub struct Asked {
 
 /// A change that was made.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Written {
+pub struct WriteResponse {
     /// The newest revision: that of the change, or the one before when there was nothing to change.
     pub revision: u64,
     /// What the user should know.
@@ -74,7 +74,7 @@ pub struct Written {
 
 /// What a change would do.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Tried {
+pub struct DryRunResponse {
     /// The revision that it was tried on.
     pub revision: u64,
     /// What it would change.
@@ -95,16 +95,16 @@ pub struct Revision {
 /// Knows the configuration.
 pub trait ConfigSource: Send + Sync {
     /// What is in force on this node.
-    fn in_force(&self) -> Arc<Effective>;
+    fn in_force(&self) -> Arc<EffectiveConfig>;
 
     /// Changes what is shared; done when it is agreed and in force here.
-    fn write(&self, edit: Edit, asked: Asked) -> ConfigFuture<'_, Written>;
+    fn write(&self, edit: Edit, write_request: WriteRequest) -> ConfigFuture<'_, WriteResponse>;
 
     /// Sets and takes back keys that are this node's own.
     fn write_own(&self, set: KeyValues, unset: Vec<String>) -> ConfigFuture<'_, ()>;
 
     /// What a change would do, and whether it is right.
-    fn try_out(&self, edit: Edit) -> ConfigFuture<'_, Tried>;
+    fn try_out(&self, edit: Edit) -> ConfigFuture<'_, DryRunResponse>;
 
     /// The revisions that are kept, the oldest first.
     fn revisions(&self) -> ConfigFuture<'_, Vec<Revision>>;
@@ -116,10 +116,10 @@ const KEY_MAX: usize = 64;
 /// Names its request, so that it is done once.
 const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 
-pub(super) type Source = State<Arc<dyn ConfigSource>>;
-pub(super) type Answer = Result<Response, ConfigError>;
-/// Who is asking, as far as the door knows.
-pub(super) type Who = Option<Extension<User>>;
+pub(super) type ConfigState = State<Arc<dyn ConfigSource>>;
+pub(super) type ConfigResult = Result<Response, ConfigError>;
+/// Who is asking, as far as the server knows.
+pub(super) type Caller = Option<Extension<User>>;
 
 /// The routes, with their own source.
 pub(super) fn routes(source: Arc<dyn ConfigSource>) -> Router<Arc<dyn ApiSource>> {
@@ -139,40 +139,40 @@ pub(super) fn routes(source: Arc<dyn ConfigSource>) -> Router<Arc<dyn ApiSource>
         .with_state(source)
 }
 
-async fn global(State(source): Source) -> Response {
+async fn global(State(source): ConfigState) -> Response {
     let in_force = source.in_force();
     tagged(in_force.revision, in_force.shown_global())
 }
 
-async fn defaults(State(source): Source) -> Response {
+async fn defaults(State(source): ConfigState) -> Response {
     let in_force = source.in_force();
     tagged(in_force.revision, in_force.shown_defaults())
 }
 
-async fn paths(State(source): Source, Query(query): Query<PageQuery>) -> Result<Response, ApiError> {
+async fn paths(State(source): ConfigState, Query(query): Query<PageQuery>) -> Result<Response, ApiError> {
     let window = query.window()?;
     let in_force = source.in_force();
     let names = &in_force.shared.paths;
     let (skip, take) = window.range();
     let page = names.keys().skip(skip).take(take);
     let items = page.filter_map(|name| in_force.shown_path(name)).map(Value::Object).collect();
-    let listed = Listed { count: names.len(), items, missing: Missing::new() };
+    let listed = MergedPage { count: names.len(), items, missing: MissingNodes::new() };
     Ok(tagged(in_force.revision, window.page(listed)))
 }
 
-async fn path(State(source): Source, Path(name): Path<String>) -> Answer {
+async fn path(State(source): ConfigState, Path(name): Path<String>) -> ConfigResult {
     let in_force = source.in_force();
     let shown = in_force.shown_path(&name).ok_or(EditError::NotFound)?;
     Ok(tagged(in_force.revision, shown))
 }
 
-async fn patch_global(State(source): Source, who: Who, headers: HeaderMap, body: Bytes) -> Answer {
+async fn patch_global(State(source): ConfigState, caller: Caller, headers: HeaderMap, body: Bytes) -> ConfigResult {
     let (shared, own) = split(fields(&body)?)?;
-    let asked = asked(&headers, who)?;
+    let write_request = write_request(&headers, caller)?;
     let (set, unset) = check_own(&own, &source.in_force().local.own())?;
     let mut revision = source.in_force().revision;
     if !shared.is_empty() {
-        revision = source.write(Edit::Global(shared), asked).await?.revision;
+        revision = source.write(Edit::Global(shared), write_request).await?.revision;
     }
     if !own.is_empty() {
         source.write_own(set, unset).await?;
@@ -180,41 +180,64 @@ async fn patch_global(State(source): Source, who: Who, headers: HeaderMap, body:
     Ok(tagged(revision, json!({"status": "ok"})))
 }
 
-async fn patch_defaults(source: Source, who: Who, headers: HeaderMap, body: Bytes) -> Answer {
-    change(source, Edit::Defaults(fields(&body)?), who, &headers).await
+async fn patch_defaults(source: ConfigState, caller: Caller, headers: HeaderMap, body: Bytes) -> ConfigResult {
+    change(source, Edit::Defaults(fields(&body)?), caller, &headers).await
 }
 
-async fn add_path(source: Source, who: Who, Path(name): Path<String>, headers: HeaderMap, body: Bytes) -> Answer {
-    change(source, Edit::AddPath(name, fields(&body)?), who, &headers).await
+async fn add_path(
+    source: ConfigState,
+    caller: Caller,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> ConfigResult {
+    change(source, Edit::AddPath(name, fields(&body)?), caller, &headers).await
 }
 
-async fn patch_path(source: Source, who: Who, Path(name): Path<String>, headers: HeaderMap, body: Bytes) -> Answer {
-    change(source, Edit::PatchPath(name, fields(&body)?), who, &headers).await
+async fn patch_path(
+    source: ConfigState,
+    caller: Caller,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> ConfigResult {
+    change(source, Edit::PatchPath(name, fields(&body)?), caller, &headers).await
 }
 
-async fn replace_path(source: Source, who: Who, Path(name): Path<String>, headers: HeaderMap, body: Bytes) -> Answer {
-    change(source, Edit::ReplacePath(name, fields(&body)?), who, &headers).await
+async fn replace_path(
+    source: ConfigState,
+    caller: Caller,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> ConfigResult {
+    change(source, Edit::ReplacePath(name, fields(&body)?), caller, &headers).await
 }
 
-async fn delete_path(source: Source, who: Who, Path(name): Path<String>, headers: HeaderMap) -> Answer {
-    change(source, Edit::DeletePath(name), who, &headers).await
+async fn delete_path(
+    source: ConfigState,
+    caller: Caller,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+) -> ConfigResult {
+    change(source, Edit::DeletePath(name), caller, &headers).await
 }
 
-async fn change(State(source): Source, edit: Edit, who: Who, headers: &HeaderMap) -> Answer {
-    let written = source.write(edit, asked(headers, who)?).await?;
+async fn change(State(source): ConfigState, edit: Edit, caller: Caller, headers: &HeaderMap) -> ConfigResult {
+    let written = source.write(edit, write_request(headers, caller)?).await?;
     Ok(tagged(written.revision, json!({"status": "ok"})))
 }
 
 /// The fields of a request. Nothing is no fields.
-fn fields(body: &[u8]) -> Result<Fields, ConfigError> {
+fn fields(body: &[u8]) -> Result<EditFields, ConfigError> {
     if body.is_empty() {
-        return Ok(Fields::new());
+        return Ok(EditFields::new());
     }
     let read = serde_json::from_slice(body);
     read.map_err(|error| EditError::Invalid(format!("the body is not a JSON object: {error}")).into())
 }
 
-pub(super) fn asked(headers: &HeaderMap, who: Who) -> Result<Asked, ConfigError> {
+pub(super) fn write_request(headers: &HeaderMap, caller: Caller) -> Result<WriteRequest, ConfigError> {
     let text = |name: &HeaderName| headers.get(name).map(|value| value.to_str().unwrap_or_default());
     let invalid = |message: &str| ConfigError::Edit(EditError::Invalid(message.to_owned()));
     let expected = match text(&header::IF_MATCH) {
@@ -230,8 +253,8 @@ pub(super) fn asked(headers: &HeaderMap, who: Who) -> Result<Asked, ConfigError>
         }
         id => id.map(str::to_owned),
     };
-    let user = who.and_then(|Extension(User(user))| user).map(|user| user.to_string());
-    Ok(Asked { expected, id, user })
+    let user = caller.and_then(|Extension(User(user))| user).map(|user| user.to_string());
+    Ok(WriteRequest { expected, id, user })
 }
 
 /// An answer with its revision.

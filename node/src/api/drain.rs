@@ -9,17 +9,17 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::{Deserialize, Serialize};
-use weft_cluster::inquiry::Answers;
+use weft_cluster::query::QueryResponses;
 
+use super::aggregate::{Aggregator, WITHIN, words};
 use super::cluster::{ClusterError, ClusterSource};
 use super::failure;
-use super::part::Question;
-use super::whole::{WITHIN, Whole, words};
+use super::rows::PeerRequest;
 
 /// What a node is asked about its drain.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum DrainWish {
+pub enum DrainCommand {
     /// Empty yourself; who is still there after this time is sent away.
     #[serde(rename_all = "camelCase")]
     Begin {
@@ -63,59 +63,65 @@ pub struct NamedNode {
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Deadline {
+struct DrainRequest {
     deadline_seconds: Option<f64>,
 }
 
 /// A day: nobody waits longer for viewers to go.
 const DEADLINE_MAX: Duration = Duration::from_secs(86_400);
 
-type Source = State<Arc<dyn ClusterSource>>;
+type DrainState = State<Arc<dyn ClusterSource>>;
 
 pub(super) async fn begin(
-    whole: Whole,
-    State(source): Source,
+    aggregator: Aggregator,
+    State(source): DrainState,
     Path(node): Path<String>,
     body: Bytes,
 ) -> Result<Json<DrainView>, Response> {
-    let wish = if body.is_empty() { Some(Deadline::default()) } else { serde_json::from_slice(&body).ok() };
+    let request = if body.is_empty() { Some(DrainRequest::default()) } else { serde_json::from_slice(&body).ok() };
     let may = |seconds: f64| (0.0..=DEADLINE_MAX.as_secs_f64()).contains(&seconds);
-    let wish = wish.filter(|wish: &Deadline| wish.deadline_seconds.is_none_or(may)).ok_or_else(|| {
-        failure(StatusCode::BAD_REQUEST, "expected nothing, or {\"deadlineSeconds\": n} with n up to 86400")
-    })?;
-    let wish = DrainWish::Begin { deadline_seconds: wish.deadline_seconds };
-    ask(&whole, &source, node, wish).await.map_err(IntoResponse::into_response)
+    let request =
+        request.filter(|request: &DrainRequest| request.deadline_seconds.is_none_or(may)).ok_or_else(|| {
+            failure(StatusCode::BAD_REQUEST, "expected nothing, or {\"deadlineSeconds\": n} with n up to 86400")
+        })?;
+    let request = DrainCommand::Begin { deadline_seconds: request.deadline_seconds };
+    ask(&aggregator, &source, node, request).await.map_err(IntoResponse::into_response)
 }
 
 pub(super) async fn end(
-    whole: Whole,
-    State(source): Source,
+    aggregator: Aggregator,
+    State(source): DrainState,
     Path(node): Path<String>,
 ) -> Result<Json<DrainView>, ClusterError> {
-    ask(&whole, &source, node, DrainWish::End).await
+    ask(&aggregator, &source, node, DrainCommand::End).await
 }
 
 pub(super) async fn look(
-    whole: Whole,
-    State(source): Source,
+    aggregator: Aggregator,
+    State(source): DrainState,
     Path(node): Path<String>,
 ) -> Result<Json<DrainView>, ClusterError> {
-    ask(&whole, &source, node, DrainWish::Look).await
+    ask(&aggregator, &source, node, DrainCommand::Look).await
 }
 
 async fn ask(
-    whole: &Whole,
+    aggregator: &Aggregator,
     source: &Arc<dyn ClusterSource>,
     node: String,
-    wish: DrainWish,
+    request: DrainCommand,
 ) -> Result<Json<DrainView>, ClusterError> {
     let NamedNode { id, name, here } = source.named(node).await?;
     let silent = || ClusterError::Unavailable(format!("node {name} does not answer"));
     if here {
-        return whole.source.drain(wish).await.map(Json).map_err(|error| ClusterError::Unavailable(error.to_string()));
+        return aggregator
+            .source
+            .drain(request)
+            .await
+            .map(Json)
+            .map_err(|error| ClusterError::Unavailable(error.to_string()));
     }
-    let others = whole.others.as_ref().ok_or_else(silent)?;
-    let Answers { parts, .. } = others.ask_each(vec![(id, words(&Question::Drain(wish)))], WITHIN).await;
+    let others = aggregator.others.as_ref().ok_or_else(silent)?;
+    let QueryResponses { parts, .. } = others.ask_each(vec![(id, words(&PeerRequest::Drain(request)))], WITHIN).await;
     let view = parts.first().and_then(|part| serde_json::from_slice(&part.answer).ok());
     view.map(Json).ok_or_else(silent)
 }

@@ -34,7 +34,7 @@ pub trait FaultSource: Send + Sync {
     fn list(&self) -> Vec<FaultView>;
 
     /// Puts all of them in force, or none.
-    fn add(&self, wishes: Vec<FaultWish>) -> Result<Vec<FaultView>, FaultError>;
+    fn add(&self, requests: Vec<FaultRequest>) -> Result<Vec<FaultView>, FaultError>;
 
     /// Ends one.
     fn remove(&self, id: u64) -> Result<(), FaultError>;
@@ -46,7 +46,7 @@ pub trait FaultSource: Send + Sync {
 /// A fault, and whom it concerns.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct FaultWish {
+pub struct FaultRequest {
     /// The label or id of a node, `IP`, `IP:PORT`, or `*` for everybody.
     pub peer: String,
     /// Which packets, as this node sees them.
@@ -165,7 +165,7 @@ pub struct FaultView {
     pub remaining_seconds: f64,
 }
 
-type Source = State<Arc<dyn FaultSource>>;
+type FaultState = State<Arc<dyn FaultSource>>;
 
 /// The routes, with their own source.
 pub(super) fn routes(source: Arc<dyn FaultSource>) -> Router<Arc<dyn ApiSource>> {
@@ -175,32 +175,32 @@ pub(super) fn routes(source: Arc<dyn FaultSource>) -> Router<Arc<dyn ApiSource>>
         .with_state(source)
 }
 
-async fn list(State(source): Source) -> Json<Vec<FaultView>> {
+async fn list(State(source): FaultState) -> Json<Vec<FaultView>> {
     Json(source.list())
 }
 
-async fn add(State(source): Source, body: Bytes) -> Result<Json<Vec<FaultView>>, Response> {
-    let wishes = parse(&body).map_err(|error| failure(StatusCode::BAD_REQUEST, &error))?;
-    source.add(wishes).map(Json).map_err(IntoResponse::into_response)
+async fn add(State(source): FaultState, body: Bytes) -> Result<Json<Vec<FaultView>>, Response> {
+    let requests = parse(&body).map_err(|error| failure(StatusCode::BAD_REQUEST, &error))?;
+    source.add(requests).map(Json).map_err(IntoResponse::into_response)
 }
 
-/// One wish, or a list of them.
-fn parse(body: &[u8]) -> Result<Vec<FaultWish>, String> {
+/// One request, or a list of them.
+fn parse(body: &[u8]) -> Result<Vec<FaultRequest>, String> {
     let is_list = body.trim_ascii_start().first() == Some(&b'[');
-    let wishes = if is_list {
+    let requests = if is_list {
         serde_json::from_slice(body)
     } else {
-        serde_json::from_slice::<FaultWish>(body).map(|wish| vec![wish])
+        serde_json::from_slice::<FaultRequest>(body).map(|request| vec![request])
     };
-    wishes.map_err(|error| format!("expected a fault or a list of faults: {error}"))
+    requests.map_err(|error| format!("expected a fault or a list of faults: {error}"))
 }
 
-async fn clear(State(source): Source) -> StatusCode {
+async fn clear(State(source): FaultState) -> StatusCode {
     source.clear();
     StatusCode::NO_CONTENT
 }
 
-async fn remove(State(source): Source, Path(id): Path<u64>) -> Result<StatusCode, FaultError> {
+async fn remove(State(source): FaultState, Path(id): Path<u64>) -> Result<StatusCode, FaultError> {
     source.remove(id).map(|()| StatusCode::NO_CONTENT)
 }
 
@@ -220,14 +220,14 @@ mod tests {
     use super::{Direction, Plane, parse};
 
     #[test]
-    fn one_wish_or_several_are_read() {
+    fn one_request_or_several_are_read() {
         let one = r#"{"peer":"b","partition":true,"durationSeconds":5}"#;
-        let [wish] = parse(one.as_bytes()).unwrap().try_into().unwrap();
-        assert_eq!((wish.direction, wish.plane), (Direction::Both, Plane::Control));
-        assert!(wish.kind.partition);
+        let [request] = parse(one.as_bytes()).unwrap().try_into().unwrap();
+        assert_eq!((request.direction, request.plane), (Direction::Both, Plane::Control));
+        assert!(request.kind.partition);
         let two = format!(r#" [{one},{{"peer":"*","direction":"in","loss":0.5,"seed":7,"durationSeconds":0.5}}]"#);
-        let wishes = parse(two.as_bytes()).unwrap();
-        assert_eq!((wishes[1].direction, wishes[1].seed, wishes[1].kind.loss), (Direction::In, Some(7), 0.5));
+        let requests = parse(two.as_bytes()).unwrap();
+        assert_eq!((requests[1].direction, requests[1].seed, requests[1].kind.loss), (Direction::In, Some(7), 0.5));
     }
 
     #[test]

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use super::tests::{FAKE, ask, error, get};
-use super::{Access, FaultError, FaultSource, FaultView, FaultWish};
+use super::{FaultError, FaultRequest, FaultSource, FaultView, RouterOptions};
 
 #[tokio::test]
 async fn faults_are_there_only_where_they_are_enabled_and_only_for_those_who_may() {
     assert_eq!(get("/cluster/faults").await, (404, error("not found")));
-    let access = Access { faults: Some(Arc::new(NoFaults)), ..Access::default() };
+    let access = RouterOptions { faults: Some(Arc::new(NoFaults)), ..RouterOptions::default() };
     let ask = async |peer: &str, method, uri| ask(FAKE, access.clone(), peer, method, uri, &[]).await;
     let listed = ask("127.0.0.1:1", "GET", "/cluster/faults").await;
     assert_eq!((listed.status, listed.body.as_str()), (200, "[]"));
@@ -27,7 +27,7 @@ impl FaultSource for NoFaults {
         Vec::new()
     }
 
-    fn add(&self, _: Vec<FaultWish>) -> Result<Vec<FaultView>, FaultError> {
+    fn add(&self, _: Vec<FaultRequest>) -> Result<Vec<FaultView>, FaultError> {
         Ok(Vec::new())
     }
 

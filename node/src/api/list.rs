@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::aggregate::{MergedPage, MissingNodes};
 use super::source::ApiError;
-use super::whole::{Listed, Missing};
 
 /// Which page is wanted, as it stands in the query.
 #[derive(Debug, Default, Deserialize)]
@@ -22,25 +22,25 @@ pub(super) struct Page {
     item_count: usize,
     page_count: usize,
     items: Vec<Value>,
-    #[serde(skip_serializing_if = "Missing::is_empty")]
-    missing_nodes: Missing,
+    #[serde(skip_serializing_if = "MissingNodes::is_empty")]
+    missing_nodes: MissingNodes,
 }
 
 /// Which part of a list is wanted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Window {
+pub(super) struct PageRange {
     page: usize,
     per_page: usize,
 }
 
 impl PageQuery {
     /// What is wanted, if that makes sense.
-    pub(super) fn window(&self) -> Result<Window, ApiError> {
+    pub(super) fn window(&self) -> Result<PageRange, ApiError> {
         let per_page = number(self.items_per_page.as_deref())?.unwrap_or(ITEMS_PER_PAGE);
         if per_page == 0 {
             return Err(ApiError::BadRequest("invalid items per page".into()));
         }
-        Ok(Window { page: number(self.page.as_deref())?.unwrap_or(0), per_page })
+        Ok(PageRange { page: number(self.page.as_deref())?.unwrap_or(0), per_page })
     }
 
     /// Whether only this node is asked.
@@ -49,14 +49,14 @@ impl PageQuery {
     }
 }
 
-impl Window {
+impl PageRange {
     /// How many to leave out, and how many to take. A page beyond the last is empty.
     pub(super) const fn range(self) -> (usize, usize) {
         (self.page.saturating_mul(self.per_page), self.per_page)
     }
 
     /// The page.
-    pub(super) fn page(self, Listed { count, items, missing }: Listed) -> Page {
+    pub(super) fn page(self, MergedPage { count, items, missing }: MergedPage) -> Page {
         Page { item_count: count, page_count: count.div_ceil(self.per_page), items, missing_nodes: missing }
     }
 }
@@ -86,7 +86,7 @@ mod tests {
         let window = query.window().map_err(|error| error.to_string())?;
         let (skip, take) = window.range();
         let items = (0..5).skip(skip).take(take).map(Value::from).collect();
-        let page = window.page(Listed { count: 5, items, missing: Missing::new() });
+        let page = window.page(MergedPage { count: 5, items, missing: MissingNodes::new() });
         let items = page.items.iter().filter_map(Value::as_u64).map(|item| item as u8).collect();
         Ok((page.item_count, page.page_count, items))
     }
@@ -102,7 +102,7 @@ mod tests {
         for (page, per_page) in [("-1", "1"), ("x", "1"), ("+1", "1"), ("0", "2147483648"), ("0", "1.5")] {
             assert!(cut(page, per_page).unwrap_err().starts_with("invalid number"), "{page} {per_page}");
         }
-        let empty = PageQuery::default().window().unwrap().page(Listed::default());
+        let empty = PageQuery::default().window().unwrap().page(MergedPage::default());
         assert_eq!((empty.item_count, empty.page_count), (0, 0));
     }
 }

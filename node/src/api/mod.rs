@@ -7,26 +7,26 @@
 mod access;
 #[cfg(test)]
 mod access_test;
+mod aggregate;
+#[cfg(test)]
+mod aggregate_test;
 mod cluster;
 mod config;
 mod drain;
+mod fan_out;
 mod faults;
 #[cfg(test)]
 mod faults_test;
 mod list;
-mod moving;
-mod part;
+mod move_path;
 mod revisions;
-mod round;
+mod rows;
 mod shapes;
 mod source;
+mod startup;
 #[cfg(test)]
 mod tests;
 mod v3;
-mod waiting;
-mod whole;
-#[cfg(test)]
-mod whole_test;
 
 use std::sync::Arc;
 
@@ -41,28 +41,28 @@ use http_body::Body as _;
 use serde_json::json;
 use tokio::sync::Semaphore;
 
-use crate::auth::{Authenticator, OpenMedia};
+use crate::auth::{Authenticator, DefaultAuthenticator};
 use crate::config::network::IpRange;
 use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_BODY_SMALL_BYTES, HTTP_BODY_WITHIN, HTTP_LARGE_BODIES_MAX};
 
+pub use aggregate::PeerNodes;
 pub use cluster::{
     ClusterError, ClusterFuture, ClusterSource, NodeView, PathView, RelayLinkView, StatusView, TokenView, WhyView,
 };
-pub use config::{Asked, ConfigError, ConfigFuture, ConfigSource, Revision, Tried, Written};
-pub use drain::{DrainView, DrainWish, NamedNode};
+pub use config::{ConfigError, ConfigFuture, ConfigSource, DryRunResponse, Revision, WriteRequest, WriteResponse};
+pub use drain::{DrainCommand, DrainView, NamedNode};
 pub use faults::{
-    Direction, FaultBandwidth, FaultBursts, FaultError, FaultKind, FaultSource, FaultView, FaultWish, Plane,
+    Direction, FaultBandwidth, FaultBursts, FaultError, FaultKind, FaultRequest, FaultSource, FaultView, Plane,
 };
-pub use moving::{Mover, take_source};
-pub use part::answer;
+pub use move_path::{MoveTarget, take_source};
+pub use rows::answer;
 pub use shapes::{CodecProps, PathInfo, PeerRef, ReaderRef, RelayRef, StandbyRef, Timestamp, TrackInfo};
-pub use source::{ApiError, ApiFuture, ApiSource, Info, Readiness};
-pub use waiting::{Reason, waiting};
-pub use whole::Others;
+pub use source::{ApiError, ApiFuture, ApiSource, NodeInfo, Readiness};
+pub use startup::{WaitReason, waiting};
 
 /// Who may use the API, and which parts of it there are.
 #[derive(Clone)]
-pub struct Access {
+pub struct RouterOptions {
     /// Asked for every request except those for `/health` and `/ready`.
     pub authenticator: Arc<dyn Authenticator>,
     /// Web origins whose pages may ask. `*` stands for all that show a token.
@@ -76,18 +76,18 @@ pub struct Access {
     /// Knows the configuration; without it, `/v3/config` and `/cluster/config` are not there.
     pub config: Option<Arc<dyn ConfigSource>>,
     /// The other nodes, whose part belongs into each answer; without them the node is alone.
-    pub others: Option<Arc<dyn Others>>,
+    pub others: Option<Arc<dyn PeerNodes>>,
     /// Keeps injected faults; without it, `/cluster/faults` is not there.
     pub faults: Option<Arc<dyn FaultSource>>,
     /// The keys of the listeners that are open: a server's lists have routes only while it listens.
     pub listeners: Vec<&'static str>,
 }
 
-impl Default for Access {
+impl Default for RouterOptions {
     /// Without users only this machine may ask.
     fn default() -> Self {
         Self {
-            authenticator: Arc::new(OpenMedia),
+            authenticator: Arc::new(DefaultAuthenticator),
             allow_origins: vec!["*".into()],
             hosts: Vec::new(),
             trusted_proxies: Vec::new(),
@@ -101,13 +101,13 @@ impl Default for Access {
 }
 
 /// The routes of the API.
-pub fn router(source: Arc<dyn ApiSource>, access: Access) -> Router {
+pub fn router(source: Arc<dyn ApiSource>, access: RouterOptions) -> Router {
     let cluster = access.cluster.clone().map(|cluster| cluster::routes(cluster, source.clone(), &access));
     let routes = v3::routes(source.clone(), &access)
         .merge(cluster.unwrap_or_default())
         .merge(access.config.map(config::routes).unwrap_or_default())
         .merge(access.faults.map(faults::routes).unwrap_or_default());
-    let rules = Arc::new(access::Rules {
+    let rules = Arc::new(access::AccessRules {
         authenticator: access.authenticator,
         allow_origins: access.allow_origins,
         hosts: access.hosts,
@@ -128,7 +128,7 @@ pub fn router(source: Arc<dyn ApiSource>, access: Access) -> Router {
 }
 
 async fn health(State(source): State<Arc<dyn ApiSource>>) -> Response {
-    let Info { version, uptime, .. } = source.info();
+    let NodeInfo { version, uptime, .. } = source.info();
     Json(json!({"status": "up", "version": version, "uptime": uptime.as_secs()})).into_response()
 }
 

@@ -13,9 +13,11 @@ use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::config::{Answer, Asked, ConfigError, ConfigSource, Revision, Source, Who, asked, tagged};
+use super::config::{
+    Caller, ConfigError, ConfigResult, ConfigSource, ConfigState, Revision, WriteRequest, tagged, write_request,
+};
 use super::shapes::Timestamp;
-use crate::config::{Difference, Edit, EditError, Effective, Fields, KeyValues, Shared, import};
+use crate::config::{Difference, Edit, EditError, EditFields, EffectiveConfig, KeyValues, SharedConfig, import};
 
 /// The routes.
 pub(super) fn routes() -> Router<Arc<dyn ConfigSource>> {
@@ -29,7 +31,7 @@ pub(super) fn routes() -> Router<Arc<dyn ConfigSource>> {
 }
 
 /// The newest revision as this node knows it.
-async fn document(State(source): Source) -> Answer {
+async fn document(State(source): ConfigState) -> ConfigResult {
     let in_force = source.in_force();
     let revision = Revision { number: in_force.revision, document: in_force.document.clone() };
     let mut shown = described(&revision);
@@ -42,19 +44,19 @@ async fn document(State(source): Source) -> Answer {
     Ok(tagged(in_force.revision, shown))
 }
 
-fn redacted(in_force: &Effective, part: impl Fn(&Shared) -> &KeyValues) -> Value {
+fn redacted(in_force: &EffectiveConfig, part: impl Fn(&SharedConfig) -> &KeyValues) -> Value {
     let all = [in_force.shown_global(), in_force.shown_defaults()];
     let shown = |key: &String| all.iter().find_map(|keys| keys.get(key)).cloned().unwrap_or_default();
     part(&in_force.shared).keys().map(|key| (key.clone(), shown(key))).collect::<serde_json::Map<_, _>>().into()
 }
 
 /// This node's file, and in what it differs from what the nodes agree on.
-pub(super) fn file(in_force: &Effective) -> Value {
+pub(super) fn file(in_force: &EffectiveConfig) -> Value {
     let differs: Vec<String> = in_force.file_differs().into_iter().map(|difference| difference.key).collect();
     json!({"name": in_force.local.file, "counts": in_force.document.whole.is_none(), "differs": differs})
 }
 
-async fn history(State(source): Source) -> Answer {
+async fn history(State(source): ConfigState) -> ConfigResult {
     let revisions = source.revisions().await?;
     let items: Vec<Value> = revisions.iter().map(described).collect();
     Ok(Json(items).into_response())
@@ -76,12 +78,12 @@ fn described(revision: &Revision) -> Value {
     })
 }
 
-async fn revision(State(source): Source, Path(number): Path<u64>) -> Answer {
+async fn revision(State(source): ConfigState, Path(number): Path<u64>) -> ConfigResult {
     let revision = find(&source.revisions().await?, number)?;
     let mut shown = described(&revision);
-    let nothing = Shared::default();
+    let nothing = SharedConfig::default();
     let says = nothing.differences(&revision.document.over(&source.in_force().local.shared));
-    shown["says"] = json!(says.into_iter().map(|one| (one.key, one.to.unwrap_or_default())).collect::<Fields>());
+    shown["says"] = json!(says.into_iter().map(|one| (one.key, one.to.unwrap_or_default())).collect::<EditFields>());
     Ok(tagged(number, shown))
 }
 
@@ -92,12 +94,12 @@ fn find(revisions: &[Revision], number: u64) -> Result<Revision, ConfigError> {
 
 /// Between which revisions; without one, between what is in force and this node's file.
 #[derive(Debug, Deserialize)]
-struct Between {
+struct DiffQuery {
     from: Option<u64>,
     to: Option<u64>,
 }
 
-async fn diff(State(source): Source, Query(Between { from, to }): Query<Between>) -> Answer {
+async fn diff(State(source): ConfigState, Query(DiffQuery { from, to }): Query<DiffQuery>) -> ConfigResult {
     let in_force = source.in_force();
     let local = &in_force.local.shared;
     let Some(from) = from else {
@@ -118,7 +120,7 @@ async fn diff(State(source): Source, Query(Between { from, to }): Query<Between>
 /// A file to be imported.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct ImportWish {
+struct ImportRequest {
     /// Its name, for messages and the history.
     name: String,
     /// What it says.
@@ -131,7 +133,7 @@ struct ImportWish {
 /// What an import or a rollback has done, or would do.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Changed {
+struct ChangeResponse {
     revision: u64,
     dry_run: bool,
     differences: Vec<Difference>,
@@ -140,27 +142,32 @@ struct Changed {
     warnings: Vec<String>,
 }
 
-async fn import_file(State(source): Source, who: Who, headers: HeaderMap, body: Bytes) -> Answer {
-    let ImportWish { name, text, dry_run } = wish(&body, "{\"name\": …, \"text\": …}")?;
+async fn import_file(State(source): ConfigState, caller: Caller, headers: HeaderMap, body: Bytes) -> ConfigResult {
+    let ImportRequest { name, text, dry_run } = request(&body, "{\"name\": …, \"text\": …}")?;
     let read = tokio::task::spawn_blocking(move || (import(&name, &text), name)).await;
     let (imported, name) = read.map_err(|error| ConfigError::Internal(error.to_string()))?;
     let imported = imported.map_err(|errors| EditError::Invalid(errors.to_string()))?;
     let warnings = imported.warnings.iter().map(ToString::to_string).collect();
-    take_all(source, Edit::Import(name, imported.shared), asked(&headers, who)?, (dry_run, imported.own, warnings))
-        .await
+    take_all(
+        source,
+        Edit::Import(name, imported.shared),
+        write_request(&headers, caller)?,
+        (dry_run, imported.own, warnings),
+    )
+    .await
 }
 
 /// A revision to go back to.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct RollbackWish {
+struct RollbackRequest {
     revision: u64,
     #[serde(default)]
     dry_run: bool,
 }
 
-async fn rollback(State(source): Source, who: Who, headers: HeaderMap, body: Bytes) -> Answer {
-    let RollbackWish { revision, dry_run } = wish(&body, "{\"revision\": n}")?;
+async fn rollback(State(source): ConfigState, caller: Caller, headers: HeaderMap, body: Bytes) -> ConfigResult {
+    let RollbackRequest { revision, dry_run } = request(&body, "{\"revision\": n}")?;
     let old = find(&source.revisions().await?, revision)?.document;
     let in_force = source.in_force();
     if old.whole.is_none() && in_force.document.whole.is_some() {
@@ -168,15 +175,15 @@ async fn rollback(State(source): Source, who: Who, headers: HeaderMap, body: Byt
         return Err(EditError::Invalid(message).into());
     }
     let edit = Edit::Rollback(revision, old.over(&in_force.local.shared));
-    take_all(source, edit, asked(&headers, who)?, (dry_run, Vec::new(), Vec::new())).await
+    take_all(source, edit, write_request(&headers, caller)?, (dry_run, Vec::new(), Vec::new())).await
 }
 
 async fn take_all(
     source: Arc<dyn ConfigSource>,
     edit: Edit,
-    asked: Asked,
+    write_request: WriteRequest,
     (dry_run, own, mut warnings): (bool, Vec<String>, Vec<String>),
-) -> Answer {
+) -> ConfigResult {
     let tried = source.try_out(edit.clone()).await?;
     warnings.extend(
         tried
@@ -185,11 +192,11 @@ async fn take_all(
             .filter(|warning| !warnings.iter().any(|known| known.contains(warning)))
             .collect::<Vec<_>>(),
     );
-    let revision = if dry_run { tried.revision } else { source.write(edit, asked).await?.revision };
-    Ok(tagged(revision, Changed { revision, dry_run, differences: tried.differences, own, warnings }))
+    let revision = if dry_run { tried.revision } else { source.write(edit, write_request).await?.revision };
+    Ok(tagged(revision, ChangeResponse { revision, dry_run, differences: tried.differences, own, warnings }))
 }
 
-fn wish<'a, T: Deserialize<'a>>(body: &'a [u8], expected: &str) -> Result<T, ConfigError> {
+fn request<'a, T: Deserialize<'a>>(body: &'a [u8], expected: &str) -> Result<T, ConfigError> {
     let read = serde_json::from_slice(body);
     read.map_err(|error| EditError::Invalid(format!("expected {expected}: {error}")).into())
 }

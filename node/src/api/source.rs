@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use weft_proto::id::PathName;
 
-use super::drain::{DrainView, DrainWish};
+use super::drain::{DrainCommand, DrainView};
 use super::shapes::{PathInfo, Timestamp};
 use crate::session::record::{Collection, CollectionKind};
 
@@ -39,7 +39,7 @@ impl ApiError {
 
 /// About the node itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Info {
+pub struct NodeInfo {
     /// The node's label.
     pub node: String,
     /// Of the program.
@@ -62,7 +62,7 @@ pub enum Readiness {
 /// Answers the API's questions, for this node alone. Lists may come in any order.
 pub trait ApiSource: Send + Sync {
     /// About the node itself.
-    fn info(&self) -> Info;
+    fn info(&self) -> NodeInfo;
 
     /// Whether clients should be sent here.
     fn readiness(&self) -> BoxFuture<'_, Readiness>;
@@ -87,5 +87,5 @@ pub trait ApiSource: Send + Sync {
     fn collections(&self) -> &[Collection];
 
     /// Empties the node, or does not, or says how far it is.
-    fn drain(&self, wish: DrainWish) -> ApiFuture<'_, DrainView>;
+    fn drain(&self, request: DrainCommand) -> ApiFuture<'_, DrainView>;
 }

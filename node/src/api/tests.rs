@@ -14,16 +14,16 @@ use uuid::Uuid;
 use weft_proto::id::PathName;
 
 use super::*;
-use crate::auth::{AuthRequest, Credentials, Decision};
+use crate::auth::{AuthDecision, AuthRequest, Credentials};
 use crate::session::record::{Collection, CollectionKind, CollectionRow, KickScope};
 
-pub(super) struct Fake {
+pub(super) struct FakeNode {
     pub(super) ready: bool,
     pub(super) paths: usize,
     pub(super) broken: bool,
 }
 
-pub(super) const FAKE: Fake = Fake { ready: true, paths: 2, broken: false };
+pub(super) const FAKE: FakeNode = FakeNode { ready: true, paths: 2, broken: false };
 
 fn at(seconds: u64, nanoseconds: u32) -> Timestamp {
     Timestamp(SystemTime::UNIX_EPOCH + Duration::new(seconds, nanoseconds))
@@ -90,9 +90,9 @@ fn answer<'a, T: Send + 'a>(value: T) -> ApiFuture<'a, T> {
     Box::pin(ready(Ok(value)))
 }
 
-impl ApiSource for Fake {
-    fn info(&self) -> Info {
-        Info { node: "a".into(), version: "1.2.3".into(), started: at(0, 0), uptime: Duration::from_millis(7900) }
+impl ApiSource for FakeNode {
+    fn info(&self) -> NodeInfo {
+        NodeInfo { node: "a".into(), version: "1.2.3".into(), started: at(0, 0), uptime: Duration::from_millis(7900) }
     }
 
     fn readiness(&self) -> BoxFuture<'_, Readiness> {
@@ -100,7 +100,7 @@ impl ApiSource for Fake {
         Box::pin(ready(state))
     }
 
-    fn drain(&self, _: DrainWish) -> ApiFuture<'_, DrainView> {
+    fn drain(&self, _: DrainCommand) -> ApiFuture<'_, DrainView> {
         answer(DrainView {
             node: "a".into(),
             draining: true,
@@ -128,26 +128,26 @@ impl ApiSource for Fake {
     }
 }
 
-pub(super) struct Asked {
+pub(super) struct TestResponse {
     pub(super) status: u16,
     pub(super) headers: HeaderMap,
     pub(super) body: String,
 }
 
-impl Asked {
+impl TestResponse {
     pub(super) fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name).map(|value| value.to_str().unwrap())
     }
 }
 
 pub(super) async fn ask(
-    source: Fake,
-    mut access: Access,
+    source: FakeNode,
+    mut access: RouterOptions,
     peer: &str,
     method: &str,
     uri: &str,
     headers: &[(&str, &str)],
-) -> Asked {
+) -> TestResponse {
     if access.listeners.is_empty() {
         access.listeners.push("open");
     }
@@ -162,12 +162,12 @@ pub(super) async fn ask(
     let response = router(Arc::new(source), access).oneshot(request).await.unwrap();
     let (parts, body) = response.into_parts();
     let body = String::from_utf8(to_bytes(body, 1 << 20).await.unwrap().to_vec()).unwrap();
-    Asked { status: parts.status.as_u16(), headers: parts.headers, body }
+    TestResponse { status: parts.status.as_u16(), headers: parts.headers, body }
 }
 
 pub(super) async fn get(uri: &str) -> (u16, String) {
-    let asked = ask(FAKE, Access::default(), "127.0.0.1:1", "GET", uri, &[]).await;
-    (asked.status, asked.body)
+    let reply = ask(FAKE, RouterOptions::default(), "127.0.0.1:1", "GET", uri, &[]).await;
+    (reply.status, reply.body)
 }
 
 pub(super) fn error(text: &str) -> String {
@@ -180,9 +180,9 @@ async fn info_and_health() {
     assert_eq!(get("/v3/info").await, (200, info.into()));
     assert_eq!(get("/health").await, (200, r#"{"status":"up","version":"1.2.3","uptime":7}"#.into()));
     assert_eq!(get("/ready").await, (200, r#"{"status":"ready"}"#.into()));
-    let busy = Fake { ready: false, ..FAKE };
-    let asked = ask(busy, Access::default(), "192.0.2.1:1", "GET", "/ready", &[]).await;
-    assert_eq!((asked.status, asked.body.as_str()), (503, r#"{"status":"not ready","reason":"draining"}"#));
+    let busy = FakeNode { ready: false, ..FAKE };
+    let reply = ask(busy, RouterOptions::default(), "192.0.2.1:1", "GET", "/ready", &[]).await;
+    assert_eq!((reply.status, reply.body.as_str()), (503, r#"{"status":"not ready","reason":"draining"}"#));
 }
 
 #[tokio::test]
@@ -221,9 +221,11 @@ async fn lists_are_sorted_and_come_in_pages() {
     assert_eq!(get("/v3/paths/list?page=7").await, (200, r#"{"itemCount":2,"pageCount":1,"items":[]}"#.into()));
     assert_eq!(get("/v3/paths/list?itemsPerPage=0").await, (400, error("invalid items per page")));
     assert_eq!(get("/v3/paths/list?page=x").await, (400, error(r#"invalid number \"x\""#)));
-    let empty = ask(Fake { paths: 0, ..FAKE }, Access::default(), "[::1]:1", "GET", "/v3/paths/list", &[]).await;
+    let empty =
+        ask(FakeNode { paths: 0, ..FAKE }, RouterOptions::default(), "[::1]:1", "GET", "/v3/paths/list", &[]).await;
     assert_eq!(empty.body, r#"{"itemCount":0,"pageCount":0,"items":[]}"#);
-    let broken = ask(Fake { broken: true, ..FAKE }, Access::default(), "[::1]:1", "GET", "/v3/paths/list", &[]).await;
+    let broken =
+        ask(FakeNode { broken: true, ..FAKE }, RouterOptions::default(), "[::1]:1", "GET", "/v3/paths/list", &[]).await;
     assert_eq!((broken.status, broken.body), (500, error("the fabric is gone")));
 }
 
@@ -243,8 +245,8 @@ async fn rows_are_listed_oldest_first_with_their_node_and_without_secrets() {
 #[tokio::test]
 async fn sessions_are_kicked() {
     let post = async |uri: &str| {
-        let asked = ask(FAKE, Access::default(), "127.0.0.1:1", "POST", uri, &[]).await;
-        (asked.status, asked.body)
+        let reply = ask(FAKE, RouterOptions::default(), "127.0.0.1:1", "POST", uri, &[]).await;
+        (reply.status, reply.body)
     };
     let kick = "/v3/rtspsessions/kick/00000000-0000-0000-0000-00000000000";
     assert_eq!(post(&format!("{kick}9")).await, (200, r#"{"status":"ok"}"#.into()));
@@ -257,7 +259,7 @@ async fn sessions_are_kicked() {
 #[tokio::test]
 async fn routes_of_a_server_are_there_while_it_runs() {
     assert_eq!(get("/v3/rtspsconns/list").await, (404, error("not found")));
-    let access = Access { listeners: vec!["closed"], ..Access::default() };
+    let access = RouterOptions { listeners: vec!["closed"], ..RouterOptions::default() };
     let secure = ask(FAKE, access.clone(), "127.0.0.1:1", "GET", "/v3/rtspsconns/list", &[]).await;
     assert_eq!((secure.status, secure.body.as_str()), (200, r#"{"itemCount":0,"pageCount":0,"items":[]}"#));
     assert_eq!(ask(FAKE, access, "127.0.0.1:1", "GET", "/v3/rtspconns/list", &[]).await.status, 404);
@@ -272,32 +274,32 @@ async fn strangers_are_asked_who_they_are() {
         ("192.0.2.1:1", "/health", 200),
         ("[::ffff:127.0.0.1]:1", "/v3/info", 200),
     ] {
-        let asked = ask(FAKE, Access::default(), peer, "GET", uri, &[]).await;
-        assert_eq!(asked.status, status, "{peer} {uri}");
+        let reply = ask(FAKE, RouterOptions::default(), peer, "GET", uri, &[]).await;
+        assert_eq!(reply.status, status, "{peer} {uri}");
         let challenge = (status == 401).then_some("Basic realm=\"mediamtx\"");
-        assert_eq!(asked.header("www-authenticate"), challenge);
-        assert!(status == 200 || asked.body == error("authentication error"));
+        assert_eq!(reply.header("www-authenticate"), challenge);
+        assert!(status == 200 || reply.body == error("authentication error"));
     }
 }
 
-struct Joe;
+struct PasswordUser;
 
 #[async_trait::async_trait]
-impl Authenticator for Joe {
-    async fn check(&self, request: &AuthRequest<'_>) -> Decision {
+impl Authenticator for PasswordUser {
+    async fn check(&self, request: &AuthRequest<'_>) -> AuthDecision {
         match request.credentials {
             Some(Credentials::Password { user: "joe", password: "secret" }) => {
-                Decision::Allow { user: None, lease: None }
+                AuthDecision::Allow { user: None, lease: None }
             }
-            Some(_) => Decision::Deny,
-            None => Decision::Challenge,
+            Some(_) => AuthDecision::Deny,
+            None => AuthDecision::Challenge,
         }
     }
 }
 
 #[tokio::test]
 async fn credentials_reach_the_authenticator() {
-    let access = Access { authenticator: Arc::new(Joe), ..Access::default() };
+    let access = RouterOptions { authenticator: Arc::new(PasswordUser), ..RouterOptions::default() };
     for (header, status, challenge) in [
         (None, 401, true),
         (Some("Basic am9lOnNlY3JldA=="), 200, false),
@@ -305,7 +307,7 @@ async fn credentials_reach_the_authenticator() {
         (Some("Bearer token"), 401, false),
     ] {
         let headers: Vec<_> = header.iter().map(|value| ("authorization", *value)).collect();
-        let asked = ask(FAKE, access.clone(), "127.0.0.1:1", "GET", "/v3/info", &headers).await;
-        assert_eq!((asked.status, asked.header("www-authenticate").is_some()), (status, challenge), "{header:?}");
+        let reply = ask(FAKE, access.clone(), "127.0.0.1:1", "GET", "/v3/info", &headers).await;
+        assert_eq!((reply.status, reply.header("www-authenticate").is_some()), (status, challenge), "{header:?}");
     }
 }

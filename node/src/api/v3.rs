@@ -12,28 +12,28 @@ use serde_json::json;
 use uuid::Uuid;
 use weft_proto::id::PathName;
 
-use super::Access;
+use super::RouterOptions;
+use super::aggregate::{Aggregator, MissingNodes};
 use super::list::PageQuery;
-use super::part::PATHS;
+use super::rows::PATHS;
 use super::source::{ApiError, ApiSource};
-use super::whole::{Missing, Whole};
 use crate::session::record::CollectionKind;
 
-type Source = State<Whole>;
-type Answer = Result<Response, ApiError>;
+type AggregatorState = State<Aggregator>;
+type ApiResult = Result<Response, ApiError>;
 
 /// Names the nodes that did not answer, where what is said would else be taken for all there is.
 const MISSING_NODES: HeaderName = HeaderName::from_static("weft-missing-nodes");
 
 /// The routes; those of a server only if it runs.
-pub(super) fn routes(source: Arc<dyn ApiSource>, access: &Access) -> Router<Arc<dyn ApiSource>> {
+pub(super) fn routes(source: Arc<dyn ApiSource>, access: &RouterOptions) -> Router<Arc<dyn ApiSource>> {
     let served = source.collections().iter().filter(|collection| access.listeners.contains(&collection.listener));
     let first = Router::new().route("/v3/info", get(info)).route("/v3/paths/get/", get(no_name));
     let there = served.map(|collection| collection.kind).chain([PATHS]);
-    there.fold(first, with).with_state(Whole { source, others: access.others.clone() })
+    there.fold(first, with).with_state(Aggregator { source, others: access.others.clone() })
 }
 
-fn with(routes: Router<Whole>, kind: CollectionKind) -> Router<Whole> {
+fn with(routes: Router<Aggregator>, kind: CollectionKind) -> Router<Aggregator> {
     let (word, name) = (kind.name, if kind.is_named { "{*name}" } else { "{name}" });
     let routes = routes
         .route(&format!("/v3/{word}/list"), get(move |source, query| list(kind, source, query)))
@@ -44,8 +44,8 @@ fn with(routes: Router<Whole>, kind: CollectionKind) -> Router<Whole> {
     routes.route(&format!("/v3/{word}/kick/{name}"), post(move |source, name, query| kick(kind, source, name, query)))
 }
 
-async fn info(State(whole): Source) -> Response {
-    let info = whole.source.info();
+async fn info(State(aggregator): AggregatorState) -> Response {
+    let info = aggregator.source.info();
     Json(json!({"version": info.version, "started": info.started})).into_response()
 }
 
@@ -53,20 +53,20 @@ async fn no_name() -> ApiError {
     ApiError::BadRequest("invalid name".into())
 }
 
-async fn list(kind: CollectionKind, State(whole): Source, Query(query): Query<PageQuery>) -> Answer {
+async fn list(kind: CollectionKind, State(aggregator): AggregatorState, Query(query): Query<PageQuery>) -> ApiResult {
     let window = query.window()?;
-    let listed = whole.list(kind, window.range(), query.is_local()).await?;
+    let listed = aggregator.list(kind, window.range(), query.is_local()).await?;
     let missing = listed.missing.clone();
     Ok(naming(&missing, Json(window.page(listed)).into_response()))
 }
 
 /// `?local=1`: only what this node has itself.
 #[derive(Debug, Default, Deserialize)]
-struct Scope {
+struct ScopeQuery {
     local: Option<String>,
 }
 
-impl Scope {
+impl ScopeQuery {
     fn is_local(&self) -> bool {
         super::list::is_set(self.local.as_deref())
     }
@@ -74,22 +74,22 @@ impl Scope {
 
 async fn one(
     kind: CollectionKind,
-    State(whole): Source,
+    State(aggregator): AggregatorState,
     Path(name): Path<String>,
-    Query(scope): Query<Scope>,
-) -> Answer {
+    Query(scope): Query<ScopeQuery>,
+) -> ApiResult {
     let name = named(kind, name)?;
-    let (value, missing) = whole.get(kind, &name, scope.is_local()).await?;
+    let (value, missing) = aggregator.get(kind, &name, scope.is_local()).await?;
     Ok(naming(&missing, Json(value).into_response()))
 }
 
 async fn kick(
     kind: CollectionKind,
-    State(whole): Source,
+    State(aggregator): AggregatorState,
     Path(name): Path<String>,
-    Query(scope): Query<Scope>,
-) -> Answer {
-    whole.kick(kind, &named(kind, name)?, scope.is_local()).await?;
+    Query(scope): Query<ScopeQuery>,
+) -> ApiResult {
+    aggregator.kick(kind, &named(kind, name)?, scope.is_local()).await?;
     Ok(Json(json!({"status": "ok"})).into_response())
 }
 
@@ -103,7 +103,7 @@ fn named(kind: CollectionKind, text: String) -> Result<String, ApiError> {
     Ok(id.to_string())
 }
 
-fn naming(missing: &Missing, mut response: Response) -> Response {
+fn naming(missing: &MissingNodes, mut response: Response) -> Response {
     let names = missing.iter().map(String::as_str).collect::<Vec<_>>().join(",");
     // A label with a line break in it cannot stand in a header; lists have it in their body.
     if !missing.is_empty()

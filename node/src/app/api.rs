@@ -1,4 +1,4 @@
-//! The API's answers, from the fabric and the doors.
+//! The API's answers, from the fabric and the servers.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,26 +9,26 @@ use futures_util::future::{BoxFuture, ready};
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
 use weft_cluster::{Fabric, PathDescription, Policy as _, SessionDescription, StandbyDescription};
-use weft_proto::bitstream::{Prop, codec_props};
+use weft_proto::bitstream::{CodecProp, codec_props};
 use weft_proto::id::PathName;
 use weft_proto::media::Codec;
 use weft_proto::time::WallClock;
 
 use super::drain::Drain;
-use super::policy::Configured;
+use super::policy::ConfigPolicy;
 use crate::api::{
-    ApiFuture, ApiSource, CodecProps, DrainView, DrainWish, Info, PathInfo, PeerRef, ReaderRef, Readiness, RelayRef,
-    StandbyRef, Timestamp, TrackInfo,
+    ApiFuture, ApiSource, CodecProps, DrainCommand, DrainView, NodeInfo, PathInfo, PeerRef, ReaderRef, Readiness,
+    RelayRef, StandbyRef, Timestamp, TrackInfo,
 };
 use crate::session::record::Collection;
-use crate::source::Board;
+use crate::source::SourceRegistry;
 
 /// Answers for this node.
-pub(super) struct Source {
+pub(super) struct NodeApi {
     fabric: Fabric,
     cluster: Cluster,
-    sources: Board,
-    policy: Arc<Configured>,
+    sources: SourceRegistry,
+    policy: Arc<ConfigPolicy>,
     drain: Drain,
     collections: Vec<Collection>,
     started: SystemTime,
@@ -40,12 +40,12 @@ pub(super) struct Source {
 /// How long a node that has just come says that it is not ready because votes are being given out. They may stay as they are for good.
 const SETTLES_WITHIN: Duration = Duration::from_secs(30);
 
-impl Source {
+impl NodeApi {
     pub(super) fn new(
         fabric: Fabric,
         cluster: Cluster,
-        sources: Board,
-        policy: Arc<Configured>,
+        sources: SourceRegistry,
+        policy: Arc<ConfigPolicy>,
         collections: Vec<Collection>,
     ) -> Self {
         let drain = Drain::new(fabric.clone(), cluster.clone());
@@ -109,7 +109,7 @@ impl Source {
     }
 }
 
-impl Source {
+impl NodeApi {
     /// What is to be pulled for a path, as MediaMTX shows it: whether it is there or not.
     fn pulled(&self, path: &PathName) -> Option<PeerRef> {
         let source = self.policy.path(path)?.source?;
@@ -143,11 +143,11 @@ impl Source {
     }
 }
 
-impl ApiSource for Source {
-    fn info(&self) -> Info {
+impl ApiSource for NodeApi {
+    fn info(&self) -> NodeInfo {
         let version = format!("v{}", env!("CARGO_PKG_VERSION"));
         let node = self.fabric.node().to_owned();
-        Info { node, version, started: Timestamp(self.started), uptime: self.since.elapsed() }
+        NodeInfo { node, version, started: Timestamp(self.started), uptime: self.since.elapsed() }
     }
 
     fn readiness(&self) -> BoxFuture<'_, Readiness> {
@@ -165,7 +165,7 @@ impl ApiSource for Source {
                     self.settled.store(true, Ordering::Relaxed);
                     Readiness::Ready
                 }
-                Some(status) => Readiness::NotReady(match status.standing.stalled {
+                Some(status) => Readiness::NotReady(match status.raft_status.stalled {
                     Some(why) => format!("{why}: streams continue, new publishers have to wait"),
                     None => "no quorum: streams continue, new publishers have to wait".into(),
                 }),
@@ -196,8 +196,8 @@ impl ApiSource for Source {
         &self.collections
     }
 
-    fn drain(&self, wish: DrainWish) -> ApiFuture<'_, DrainView> {
-        ready(Ok(self.drain.handle(wish))).boxed()
+    fn drain(&self, request: DrainCommand) -> ApiFuture<'_, DrainView> {
+        ready(Ok(self.drain.handle(request))).boxed()
     }
 }
 
@@ -209,13 +209,13 @@ fn props(codec: &Codec) -> Option<CodecProps> {
     let props = codec_props(codec);
     let number = |name: &str| {
         props.iter().find_map(|(key, value)| match value {
-            Prop::Number(number) if *key == name => Some(*number),
+            CodecProp::Number(number) if *key == name => Some(*number),
             _ => None,
         })
     };
     let text = |name: &str| {
         props.iter().find_map(|(key, value)| match value {
-            Prop::Text(text) if *key == name => Some(text.to_string()),
+            CodecProp::Text(text) if *key == name => Some(text.to_string()),
             _ => None,
         })
     };

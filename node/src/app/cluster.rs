@@ -1,4 +1,4 @@
-//! Takes the node's seat in its cluster, as the configuration says.
+//! Forms or joins the node's cluster, as the configuration says.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -6,38 +6,38 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 use tracing::error;
-use weft_cluster::liveness::Timings;
+use weft_cluster::liveness::LivenessTimings;
 use weft_cluster::membership::{
-    Cluster, ClusterConfig, Ended, Follow, Host, MemberConfig, MemberTimings, Progress, SeatConfig, StoredIncarnations,
-    Way, levels,
+    AdaptiveTimings, BootstrapMode, BootstrapOptions, BootstrapProgress, Cluster, ClusterConfig, MemberConfig,
+    MemberExit, MemberTimings, OwnershipEvents, StoredIncarnations, levels,
 };
 use weft_cluster::mesh::faults::Faults;
-use weft_cluster::ownership::MemberFacts;
+use weft_cluster::ownership::MemberInfo;
 use weft_cluster::raft::{Disk, MemoryDisk, Observer, RaftTimings};
 use weft_cluster::relay::{RelayConfig, Relays};
 use weft_cluster::{Clock, Fabric, NodeState, Storage};
 
-use super::Failure;
+use super::StartError;
 use crate::config::{BootstrapConfig, ClusterTimings, Config, Mode};
 use crate::sys::machine;
-use crate::worker::Pool;
+use crate::worker::WorkerPool;
 
 /// The node's label.
 pub(super) fn name(config: &Config) -> String {
     config.cluster.node.clone().unwrap_or_else(machine::host_name)
 }
 
-/// Starts the cluster thread and waits for the node's seat.
+/// Starts the cluster thread and waits until the node is a member.
 pub(super) async fn start(
     config: &Config,
-    ((state, storage), progress): ((NodeState, Option<Storage>), Progress),
+    ((state, storage), progress): ((NodeState, Option<Storage>), BootstrapProgress),
     clock: Clock,
-    host: Arc<dyn Host>,
+    events: Arc<dyn OwnershipEvents>,
     observer: Arc<dyn Observer>,
     faults: Option<Faults>,
-) -> Result<(Cluster, oneshot::Receiver<Ended>), Failure> {
-    let way = way(config)?;
-    let alone = matches!(way, Way::Alone) && state.cluster.is_none();
+) -> Result<(Cluster, oneshot::Receiver<MemberExit>), StartError> {
+    let mode = mode(config)?;
+    let alone = matches!(mode, BootstrapMode::Alone) && state.cluster.is_none();
     let disk: Arc<dyn Disk> = match &storage {
         Some(storage) => Arc::new(storage.clone()),
         None => Arc::new(MemoryDisk),
@@ -51,18 +51,18 @@ pub(super) async fn start(
         disk,
         transport: (),
         clock,
-        host,
+        events,
         observer: Some(observer),
     };
-    let mut leads = config.cluster.peers.clone();
-    if let Way::Token(token) = &way {
-        leads.extend(token.addresses.iter().cloned());
+    let mut seeds = config.cluster.peers.clone();
+    if let BootstrapMode::Token(token) = &mode {
+        seeds.extend(token.addresses.iter().cloned());
     }
-    leads.sort();
-    leads.dedup();
-    let seat = SeatConfig {
-        way,
-        leads,
+    seeds.sort();
+    seeds.dedup();
+    let bootstrap = BootstrapOptions {
+        mode,
+        seeds,
         bind: bind(config)?,
         folder: config.data_dir.clone(),
         storage,
@@ -72,11 +72,11 @@ pub(super) async fn start(
         progress,
     };
     let (tell, ended) = oneshot::channel();
-    let cluster = Cluster::start(ClusterConfig { seat, member }, tell).await;
-    let cluster = cluster.map_err(|error| Failure::Cluster(error.to_string()))?;
+    let cluster = Cluster::start(ClusterConfig { bootstrap, member }, tell).await;
+    let cluster = cluster.map_err(|error| StartError::Cluster(error.to_string()))?;
     // A node that is alone is up after a few writes to its disk; others may have to wait for a quorum, and serve meanwhile.
     if alone && !cluster.is_up(UP_WITHIN).await {
-        return Err(Failure::Cluster("timed out starting the node: check the disk of its data folder".into()));
+        return Err(StartError::Cluster("timed out starting the node: check the disk of its data folder".into()));
     }
     Ok((cluster, ended))
 }
@@ -86,18 +86,18 @@ pub(super) fn open_relays(
     config: &Config,
     cluster: &Cluster,
     fabric: &Fabric,
-    pool: &Pool,
+    pool: &WorkerPool,
     clock: Clock,
     faults: Option<Faults>,
-) -> Result<Option<Relays>, Failure> {
+) -> Result<Option<Relays>, StartError> {
     let Some(identity) = cluster.identity() else { return Ok(None) };
     let mut address = bind(config)?;
     let port = address.port().checked_add(1);
     address.set_port(port.ok_or_else(|| {
-        Failure::Cluster("cluster.address: the port must be below 65535, because relays use the next one".into())
+        StartError::Cluster("cluster.address: the port must be below 65535, because relays use the next one".into())
     })?);
     let sockets = Relays::bind(address, pool.len())
-        .map_err(|error| Failure::Cluster(format!("cannot listen on UDP {address} for relays: {error}")))?;
+        .map_err(|error| StartError::Cluster(format!("cannot listen on UDP {address} for relays: {error}")))?;
     let relays = Relays::new(RelayConfig {
         me: cluster.id(),
         identity: identity.clone(),
@@ -105,7 +105,7 @@ pub(super) fn open_relays(
         clock,
         latency_max: config.cluster.relay_latency_max,
         faults,
-        whereabouts: cluster.whereabouts().unwrap_or_default(),
+        address_book: cluster.address_book().unwrap_or_default(),
     });
     fabric.set_relays(&relays);
     let opened = relays.clone();
@@ -124,10 +124,10 @@ fn timings(said: &ClusterTimings) -> MemberTimings {
     let ClusterTimings { heartbeat, election_timeout, suspect_after, down_after, claim_timeout, .. } = *said;
     MemberTimings {
         raft: RaftTimings { heartbeat, election_min: election_timeout / 2, election_max: election_timeout },
-        liveness: Timings { suspect_after, down_after, ..Timings::default() },
+        liveness: LivenessTimings { suspect_after, down_after, ..LivenessTimings::default() },
         claim_timeout,
         voter_replace_after: said.voter_replace_after,
-        follow: Follow { raft: said.elections_follow, liveness: said.liveness_follows },
+        follow: AdaptiveTimings { raft: said.elections_follow, liveness: said.liveness_follows },
     }
 }
 
@@ -136,23 +136,23 @@ fn at_rest() -> MemberTimings {
     let secs = Duration::from_secs;
     MemberTimings {
         raft: RaftTimings { heartbeat: secs(1), election_min: secs(4), election_max: secs(5) },
-        liveness: Timings { tick: secs(1), ..Timings::default() },
+        liveness: LivenessTimings { tick: secs(1), ..LivenessTimings::default() },
         ..MemberTimings::default()
     }
 }
 
 /// How the node comes to its cluster; reads the secret of one that is to be formed.
-pub(super) fn way(config: &Config) -> Result<Way, Failure> {
+pub(super) fn mode(config: &Config) -> Result<BootstrapMode, StartError> {
     if config.mode == Mode::Standalone {
-        return Ok(Way::Alone);
+        return Ok(BootstrapMode::Alone);
     }
     if let Some(token) = &config.cluster.join {
-        let token = token.parse().map_err(|error| Failure::Cluster(format!("--join: {error}")))?;
-        return Ok(Way::Token(token));
+        let token = token.parse().map_err(|error| StartError::Cluster(format!("--join: {error}")))?;
+        return Ok(BootstrapMode::Token(token));
     }
-    let Some(bootstrap) = &config.cluster.bootstrap else { return Ok(Way::Found) };
-    let secret = secret(bootstrap).map_err(Failure::Cluster)?;
-    Ok(Way::Bootstrap { expect: bootstrap.expect, peers: bootstrap.peers.clone(), secret })
+    let Some(bootstrap) = &config.cluster.bootstrap else { return Ok(BootstrapMode::Found) };
+    let secret = secret(bootstrap).map_err(StartError::Cluster)?;
+    Ok(BootstrapMode::Bootstrap { expect: bootstrap.expect, peers: bootstrap.peers.clone(), secret })
 }
 
 /// The secret that the nodes of a formation share.
@@ -163,15 +163,15 @@ pub(crate) fn secret(bootstrap: &BootstrapConfig) -> Result<Vec<u8>, String> {
     Ok(secret.trim_ascii().to_vec())
 }
 
-fn bind(config: &Config) -> Result<SocketAddr, Failure> {
+fn bind(config: &Config) -> Result<SocketAddr, StartError> {
     let address = &config.cluster.address;
-    address.resolve().map_err(|error| Failure::Cluster(format!("cluster.address: {error}")))
+    address.resolve().map_err(|error| StartError::Cluster(format!("cluster.address: {error}")))
 }
 
-fn facts(config: &Config) -> MemberFacts {
+fn facts(config: &Config) -> MemberInfo {
     let cluster = &config.cluster;
     let host = if cluster.address.host.is_empty() { machine::host_name() } else { cluster.address.host.clone() };
-    MemberFacts {
+    MemberInfo {
         name: name(config),
         address: cluster.advertise.clone().unwrap_or_else(|| format!("{host}:{}", cluster.address.port)),
         public_host: cluster.public_host.clone(),

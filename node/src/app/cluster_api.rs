@@ -4,22 +4,22 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use futures_util::FutureExt;
-use weft_cluster::membership::{Cluster, History, MemberStatus, NodeStatus, Story};
-use weft_cluster::ownership::{Answer, Entry, Kind, MemberState, NodeId, Ownership, State};
+use weft_cluster::membership::{Cluster, MemberStatus, NodeStatus, OwnershipHistory, PathHistory};
+use weft_cluster::ownership::{Entry, EntryResponse, MemberState, NodeId, PathRecord, PublisherKind, State};
 use weft_cluster::raft::ProposeError;
-use weft_cluster::relay::{LinkWay, RelayLink, Relays};
+use weft_cluster::relay::{LinkDirection, RelayLink, Relays};
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::WallClock;
 
 use crate::api::{
-    ClusterError, ClusterFuture, ClusterSource, Mover, NamedNode, NodeView, PathView, RelayLinkView, StatusView,
+    ClusterError, ClusterFuture, ClusterSource, MoveTarget, NamedNode, NodeView, PathView, RelayLinkView, StatusView,
     Timestamp, TokenView, WhyView,
 };
 
 /// Answers for the cluster, from this node's view of it.
-pub(super) struct View {
+pub(super) struct ClusterApi {
     cluster: Cluster,
-    history: Arc<History>,
+    history: Arc<OwnershipHistory>,
     node: String,
     /// None on a node that is alone.
     relays: Option<Relays>,
@@ -37,8 +37,8 @@ const LOOK: Duration = Duration::from_millis(20);
 /// How long a change may take.
 const CHANGE_WITHIN: Duration = Duration::from_secs(5);
 
-impl View {
-    pub(super) fn new(cluster: Cluster, history: Arc<History>, node: String, relays: Option<Relays>) -> Self {
+impl ClusterApi {
+    pub(super) fn new(cluster: Cluster, history: Arc<OwnershipHistory>, node: String, relays: Option<Relays>) -> Self {
         Self { cluster, history, node, relays }
     }
 
@@ -67,14 +67,14 @@ impl View {
         let _ = self.cluster.catch_up(FRESH_WITHIN).await;
     }
 
-    fn path_view(state: &State, path: &PathName, ownership: &Ownership) -> PathView {
+    fn path_view(state: &State, path: &PathName, ownership: &PathRecord) -> PathView {
         PathView {
             name: path.to_string(),
             node: ownership.owner_node().map(|node| label(state, node)),
             epoch: ownership.epoch.0.to_string(),
             kind: ownership.owner.map(|owner| match owner.kind {
-                Kind::Pushed => "pushed",
-                Kind::Pulled => "pulled",
+                PublisherKind::Pushed => "pushed",
+                PublisherKind::Pulled => "pulled",
             }),
             standbys: ownership.standbys.iter().map(|standby| label(state, standby.claim.node)).collect(),
             born: timestamp(WallClock::from_unix_micros(ownership.born_micros)),
@@ -90,22 +90,25 @@ impl View {
         is_its.then(|| Self::path_view(&state, path, ownership))
     }
 
-    fn sentence(&self, state: &State, path: &PathName, ownership: &Ownership) -> String {
+    fn sentence(&self, state: &State, path: &PathName, ownership: &PathRecord) -> String {
         let Epoch(epoch) = ownership.epoch;
-        let story = self.history.of(path);
-        let since = story.as_ref().map(|story| format!(" since {}", timestamp(story.since))).unwrap_or_default();
+        let path_history = self.history.of(path);
+        let since = path_history
+            .as_ref()
+            .map(|path_history| format!(" since {}", timestamp(path_history.since)))
+            .unwrap_or_default();
         let now = match ownership.owner {
             Some(owner) => {
                 let how = match owner.kind {
-                    Kind::Pushed => "a client publishes it there",
-                    Kind::Pulled => "it pulls the source",
+                    PublisherKind::Pushed => "a client publishes it there",
+                    PublisherKind::Pulled => "it pulls the source",
                 };
                 let node = label(state, owner.claim.node);
                 format!("{path}: node {node} owns it{since} under epoch {epoch}; {how}.")
             }
             None => format!("{path}: nobody owns it{since}; its last epoch was {epoch}, and it waits for a publisher."),
         };
-        let before = story.as_ref().and_then(|story| before(state, story)).unwrap_or_default();
+        let before = path_history.as_ref().and_then(|path_history| before(state, path_history)).unwrap_or_default();
         let standbys: Vec<String> = ownership.standbys.iter().map(|standby| label(state, standby.claim.node)).collect();
         let next = match standbys.as_slice() {
             [] => String::new(),
@@ -115,8 +118,8 @@ impl View {
     }
 }
 
-fn before(state: &State, story: &Story) -> Option<String> {
-    let (node, reason) = story.before?;
+fn before(state: &State, path_history: &PathHistory) -> Option<String> {
+    let (node, reason) = path_history.before?;
     Some(format!(" Node {} owned it before and lost it because {}.", label(state, node), reason.as_str()))
 }
 
@@ -134,8 +137,8 @@ fn link_view(link: &RelayLink) -> RelayLinkView {
     let share = |part: u64, whole: u64| if whole == 0 { 0.0 } else { part as f64 * 100.0 / whole as f64 };
     RelayLinkView {
         way: match link.way {
-            LinkWay::From => "from",
-            LinkWay::To => "to",
+            LinkDirection::From => "from",
+            LinkDirection::To => "to",
         },
         worker: link.worker,
         round_trip_ms: link.round_trip.as_secs_f64() * 1e3,
@@ -182,19 +185,19 @@ fn unavailable(error: ProposeError) -> ClusterError {
     ClusterError::Unavailable(error.to_string())
 }
 
-impl ClusterSource for View {
+impl ClusterSource for ClusterApi {
     fn status(&self) -> ClusterFuture<'_, StatusView> {
         async {
             let status = self.member_status().await?;
             let links = self.links();
-            let leader = status.nodes.iter().find(|node| Some(node.id) == status.standing.leader);
+            let leader = status.nodes.iter().find(|node| Some(node.id) == status.raft_status.leader);
             Ok(StatusView {
                 leader: leader.map(|node| node.facts.name.clone()).filter(|_| status.quorum),
                 quorum: status.quorum,
                 level: status.level,
                 node: self.node.clone(),
-                term: status.standing.term,
-                log: [status.standing.last, status.standing.applied],
+                term: status.raft_status.term,
+                log: [status.raft_status.last, status.raft_status.applied],
                 nodes: status.nodes.iter().map(|node| node_view(node, &links)).collect(),
                 troubles: self.troubles(),
             })
@@ -224,7 +227,7 @@ impl ClusterSource for View {
         .boxed()
     }
 
-    fn mover(&self, path: PathName, node: String) -> ClusterFuture<'_, Mover> {
+    fn mover(&self, path: PathName, node: String) -> ClusterFuture<'_, MoveTarget> {
         async move {
             self.refresh().await;
             let status = self.member_status().await?;
@@ -236,12 +239,12 @@ impl ClusterSource for View {
             }
             let state = self.cluster.state().read();
             let owner = state.paths().get(&path).and_then(|ownership| ownership.owner);
-            let owner = owner.filter(|owner| owner.kind == Kind::Pulled);
+            let owner = owner.filter(|owner| owner.kind == PublisherKind::Pulled);
             let owner = owner.ok_or_else(|| ClusterError::NotFound(format!("{path}: no node pulls it")))?;
             if owner.claim.node == known.id {
                 return Err(ClusterError::Conflict(format!("{path}: node {node} pulls it already")));
             }
-            Ok(if known.id == self.cluster.id() { Mover::This } else { Mover::Other(known.id) })
+            Ok(if known.id == self.cluster.id() { MoveTarget::This } else { MoveTarget::Other(known.id) })
         }
         .boxed()
     }
@@ -283,7 +286,7 @@ impl ClusterSource for View {
             let (_, answer) =
                 self.cluster.propose(Entry::Remove { node: known.id }, CHANGE_WITHIN).await.map_err(unavailable)?;
             match answer {
-                Answer::Refused(refusal) => Err(ClusterError::Conflict(refusal.to_string())),
+                EntryResponse::Refused(refusal) => Err(ClusterError::Conflict(refusal.to_string())),
                 _ => Ok(view),
             }
         }

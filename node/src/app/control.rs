@@ -14,30 +14,30 @@ use hyper::{Request, Response};
 use tokio_rustls::TlsAcceptor;
 use tower::ServiceExt as _;
 
-use super::configuration::Configuration;
-use super::{api, cluster_api, faults, inquiry};
-use crate::api::{Access, FaultSource, Reason, router, waiting};
+use super::configuration::ConfigManager;
+use super::{api, cluster_api, faults, peer_queries};
+use crate::api::{FaultSource, RouterOptions, WaitReason, router, waiting};
 use crate::auth::Authenticator;
 use crate::config::Config;
 use crate::server::{Generation, ServerError, Sockets};
 use crate::sys::machine;
-use crate::web::{self, Site};
+use crate::web::{self, HttpHandler};
 use crate::worker::admission::Admission;
 
 /// Who answers, and who says who may ask.
 #[derive(Clone)]
-pub(super) struct Answers {
-    pub(super) node: Arc<api::Source>,
-    pub(super) cluster: Arc<cluster_api::View>,
-    pub(super) config: Arc<Configuration>,
-    pub(super) others: Arc<inquiry::Mesh>,
-    pub(super) faults: Option<Arc<faults::Injected>>,
+pub(super) struct ApiBackends {
+    pub(super) node: Arc<api::NodeApi>,
+    pub(super) cluster: Arc<cluster_api::ClusterApi>,
+    pub(super) config: Arc<ConfigManager>,
+    pub(super) others: Arc<peer_queries::MeshPeers>,
+    pub(super) faults: Option<Arc<faults::NodeFaults>>,
     pub(super) authenticator: Arc<dyn Authenticator>,
 }
 
 /// The API, serving on the control thread.
-pub(super) struct Service {
-    answers: Answers,
+pub(super) struct ApiServer {
+    answers: ApiBackends,
     sockets: Sockets,
     /// Its own, so that whoever takes all places of media does not keep the operator out.
     admission: Arc<Admission>,
@@ -45,13 +45,13 @@ pub(super) struct Service {
 }
 
 /// The API as it is served over HTTP.
-struct Api {
+struct ApiHandler {
     router: Router,
     admission: Arc<Admission>,
     write_timeout: Duration,
 }
 
-impl Site for Api {
+impl HttpHandler for ApiHandler {
     const NAME: &'static str = "API";
 
     type Body = Body;
@@ -85,9 +85,9 @@ pub(super) fn bind(config: &Config, old: &Sockets) -> Result<Sockets, ServerErro
     old.reopen(config.api.declaration(), config, 1)
 }
 
-impl Service {
+impl ApiServer {
     /// Serves.
-    pub(super) fn start(config: &Config, answers: Answers, mut sockets: Sockets) -> Self {
+    pub(super) fn start(config: &Config, answers: ApiBackends, mut sockets: Sockets) -> Self {
         let admission = Arc::default();
         let generation = serve(config, &answers, &mut sockets, &admission);
         Self { answers, sockets, admission, _generation: generation }
@@ -110,11 +110,11 @@ pub(super) fn serve_probes(
     config: &Config,
     sockets: &Sockets,
     since: Instant,
-    reason: Reason,
+    reason: WaitReason,
 ) -> Result<Generation, ServerError> {
     let router = waiting(env!("CARGO_PKG_VERSION"), since, reason);
-    let site = Api { router, admission: Arc::default(), write_timeout: config.write_timeout };
-    Ok(accept(site, &mut bind(config, sockets)?))
+    let handler = ApiHandler { router, admission: Arc::default(), write_timeout: config.write_timeout };
+    Ok(accept(handler, &mut bind(config, sockets)?))
 }
 
 /// The names under which this machine may be asked.
@@ -126,8 +126,8 @@ fn hosts(config: &Config) -> Vec<String> {
     names.filter(|name| !name.is_empty()).collect()
 }
 
-fn serve(config: &Config, answers: &Answers, sockets: &mut Sockets, admission: &Arc<Admission>) -> Generation {
-    let access = Access {
+fn serve(config: &Config, answers: &ApiBackends, sockets: &mut Sockets, admission: &Arc<Admission>) -> Generation {
+    let access = RouterOptions {
         authenticator: answers.authenticator.clone(),
         cluster: Some(answers.cluster.clone()),
         config: Some(answers.config.clone()),
@@ -139,11 +139,11 @@ fn serve(config: &Config, answers: &Answers, sockets: &mut Sockets, admission: &
         listeners: config.listeners().iter().map(|listener| listener.key).collect(),
     };
     let router = router(answers.node.clone(), access);
-    accept(Api { router, admission: admission.clone(), write_timeout: config.write_timeout }, sockets)
+    accept(ApiHandler { router, admission: admission.clone(), write_timeout: config.write_timeout }, sockets)
 }
 
-fn accept(site: Api, sockets: &mut Sockets) -> Generation {
+fn accept(handler: ApiHandler, sockets: &mut Sockets) -> Generation {
     let generation = Generation::default();
-    sockets.take_listeners(&generation).accept("apiAddress", |listener| web::accept(Rc::new(site), listener));
+    sockets.take_listeners(&generation).accept("apiAddress", |listener| web::accept(Rc::new(handler), listener));
     generation
 }

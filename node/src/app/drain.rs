@@ -11,25 +11,25 @@ use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::MemberState;
 use weft_cluster::{Fabric, Occupants};
 
-use crate::api::{DrainView, DrainWish, take_source};
+use crate::api::{DrainCommand, DrainView, take_source};
 
 /// The drain of this node, if there is one. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct Drain {
-    shared: Arc<Shared>,
-    wanted: Arc<watch::Sender<Wanted>>,
+    shared: Arc<DrainContext>,
+    wanted: Arc<watch::Sender<DrainTarget>>,
 }
 
-struct Shared {
+struct DrainContext {
     fabric: Fabric,
     cluster: Cluster,
-    /// Held by the wish that is being agreed on.
+    /// Held by the request that is being agreed on.
     agreeing: Arc<Mutex<()>>,
 }
 
 /// What was asked for last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Wanted {
+enum DrainTarget {
     /// Nothing yet.
     Nothing,
     Empty {
@@ -51,38 +51,38 @@ const LOOK: Duration = Duration::from_millis(100);
 impl Drain {
     /// On the control thread, which does what it takes.
     pub(super) fn new(fabric: Fabric, cluster: Cluster) -> Self {
-        let shared = Arc::new(Shared { fabric, cluster, agreeing: Arc::default() });
-        let (wanted, wishes) = watch::channel(Wanted::Nothing);
-        actix_rt::spawn(shared.clone().run(wishes));
+        let shared = Arc::new(DrainContext { fabric, cluster, agreeing: Arc::default() });
+        let (wanted, requests) = watch::channel(DrainTarget::Nothing);
+        actix_rt::spawn(shared.clone().run(requests));
         Self { shared, wanted: Arc::new(wanted) }
     }
 
     /// Begins, or ends, or says how far it is. A drain that is asked for again gets the new deadline.
-    pub(super) fn handle(&self, wish: DrainWish) -> DrainView {
+    pub(super) fn handle(&self, request: DrainCommand) -> DrainView {
         let fabric = &self.shared.fabric;
-        match wish {
-            DrainWish::Begin { deadline_seconds } => {
+        match request {
+            DrainCommand::Begin { deadline_seconds } => {
                 let within = deadline_seconds.map(Duration::from_secs_f64);
                 info!(deadline = ?within, again = fabric.is_draining(), "draining the node");
                 fabric.drain();
-                self.wanted.send_replace(Wanted::Empty { until: within.map(|within| Instant::now() + within) });
+                self.wanted.send_replace(DrainTarget::Empty { until: within.map(|within| Instant::now() + within) });
             }
-            DrainWish::End => {
+            DrainCommand::End => {
                 info!("node undrained: accepting publishers and readers");
                 fabric.undrain();
-                self.wanted.send_replace(Wanted::Full);
+                self.wanted.send_replace(DrainTarget::Full);
             }
-            DrainWish::Look => {}
+            DrainCommand::Look => {}
         }
         self.view()
     }
 
     fn view(&self) -> DrainView {
-        let Shared { fabric, cluster, .. } = &*self.shared;
+        let DrainContext { fabric, cluster, .. } = &*self.shared;
         let Occupants { publishers, readers } = fabric.occupants();
         let until = match *self.wanted.borrow() {
-            Wanted::Empty { until } => until,
-            Wanted::Nothing | Wanted::Full => None,
+            DrainTarget::Empty { until } => until,
+            DrainTarget::Nothing | DrainTarget::Full => None,
         };
         let state = cluster.state().read();
         let agreed = state.members().get(cluster.id()).is_some_and(|me| me.state == MemberState::Draining);
@@ -97,13 +97,13 @@ impl Drain {
     }
 }
 
-impl Shared {
-    async fn run(self: Arc<Self>, mut wishes: watch::Receiver<Wanted>) {
+impl DrainContext {
+    async fn run(self: Arc<Self>, mut requests: watch::Receiver<DrainTarget>) {
         loop {
-            let wanted = *wishes.borrow_and_update();
+            let wanted = *requests.borrow_and_update();
             tokio::select! {
-                // Another wish ends what is done for this one.
-                next = wishes.changed() => if next.is_err() {
+                // Another request ends what is done for this one.
+                next = requests.changed() => if next.is_err() {
                     return;
                 },
                 () = self.follow(wanted) => {}
@@ -111,11 +111,11 @@ impl Shared {
         }
     }
 
-    async fn follow(&self, wanted: Wanted) {
+    async fn follow(&self, wanted: DrainTarget) {
         match wanted {
-            Wanted::Nothing => {}
-            Wanted::Empty { until } => drop(tokio::join!(self.hand_over(), self.send_away(until))),
-            Wanted::Full => self.agree(false).await,
+            DrainTarget::Nothing => {}
+            DrainTarget::Empty { until } => drop(tokio::join!(self.hand_over(), self.send_away(until))),
+            DrainTarget::Full => self.agree(false).await,
         }
         std::future::pending::<()>().await;
     }
@@ -165,7 +165,7 @@ impl Shared {
             info!(sources = questions.len(), "moving sources to other nodes");
             let questions = questions.iter().map(|(path, to)| (*to, take_source(path))).collect();
             // Who does not answer, or is not willing, is asked again.
-            let _ = self.cluster.inquirer().ask_each(questions, AGREE).await;
+            let _ = self.cluster.query_client().ask_each(questions, AGREE).await;
         }
     }
 

@@ -5,15 +5,17 @@ use std::time::Duration;
 
 use weft_cluster::Clock;
 use weft_cluster::membership::Cluster;
-use weft_cluster::mesh::faults::{Bandwidth, Bursts, Fault, FaultLease, FaultRefused, Faults, Target, Way};
+use weft_cluster::mesh::faults::{
+    Bandwidth, BurstLoss, Fault, FaultDirection, FaultLease, FaultRefused, FaultTarget, Faults,
+};
 use weft_cluster::ownership::{NodeId, State};
 
 use crate::api::{
-    Direction, FaultBandwidth, FaultBursts, FaultError, FaultKind, FaultSource, FaultView, FaultWish, Plane,
+    Direction, FaultBandwidth, FaultBursts, FaultError, FaultKind, FaultRequest, FaultSource, FaultView, Plane,
 };
 
 /// The faults of this node.
-pub(super) struct Injected {
+pub(super) struct NodeFaults {
     /// Between nodes.
     faults: Faults,
     /// Between WebRTC's clients and this node.
@@ -22,7 +24,7 @@ pub(super) struct Injected {
     clock: Clock,
 }
 
-impl Injected {
+impl NodeFaults {
     pub(super) const fn new(faults: Faults, clients: Faults, cluster: Cluster, clock: Clock) -> Self {
         Self { faults, clients, cluster, clock }
     }
@@ -38,14 +40,14 @@ impl Injected {
         FaultView {
             id: id + first(plane),
             peer: match lease.target {
-                Target::Everyone => "*".to_owned(),
-                Target::Node(node) => node.to_string(),
-                Target::Host(host) => host.to_string(),
-                Target::Socket(address) => address.to_string(),
+                FaultTarget::Everyone => "*".to_owned(),
+                FaultTarget::Node(node) => node.to_string(),
+                FaultTarget::Host(host) => host.to_string(),
+                FaultTarget::Socket(address) => address.to_string(),
             },
-            direction: match lease.way {
-                Some(Way::In) => Direction::In,
-                Some(Way::Out) => Direction::Out,
+            direction: match lease.direction {
+                Some(FaultDirection::In) => Direction::In,
+                Some(FaultDirection::Out) => Direction::Out,
                 None => Direction::Both,
             },
             plane,
@@ -55,20 +57,20 @@ impl Injected {
         }
     }
 
-    fn put(&self, (target, fault, wish): &(Target, Fault, FaultWish)) -> Result<u64, FaultError> {
-        let way = match wish.direction {
-            Direction::In => Some(Way::In),
-            Direction::Out => Some(Way::Out),
+    fn put(&self, (target, fault, request): &(FaultTarget, Fault, FaultRequest)) -> Result<u64, FaultError> {
+        let direction = match request.direction {
+            Direction::In => Some(FaultDirection::In),
+            Direction::Out => Some(FaultDirection::Out),
             Direction::Both => None,
         };
-        let lasts = time("durationSeconds", wish.duration_seconds)?;
-        let seed = wish.seed.unwrap_or_else(|| uuid::Uuid::new_v4().as_u64_pair().1);
-        let id = self.table(wish.plane).add(*target, way, fault.clone(), seed, lasts).map_err(refused)?;
-        Ok(id + first(wish.plane))
+        let lasts = time("durationSeconds", request.duration_seconds)?;
+        let seed = request.seed.unwrap_or_else(|| uuid::Uuid::new_v4().as_u64_pair().1);
+        let id = self.table(request.plane).add(*target, direction, fault.clone(), seed, lasts).map_err(refused)?;
+        Ok(id + first(request.plane))
     }
 }
 
-impl FaultSource for Injected {
+impl FaultSource for NodeFaults {
     fn list(&self) -> Vec<FaultView> {
         let of = |plane| {
             let list = self.table(plane).list().into_iter();
@@ -77,15 +79,15 @@ impl FaultSource for Injected {
         PLANES.into_iter().flat_map(of).collect()
     }
 
-    fn add(&self, wishes: Vec<FaultWish>) -> Result<Vec<FaultView>, FaultError> {
-        let wishes: Vec<_> = {
+    fn add(&self, requests: Vec<FaultRequest>) -> Result<Vec<FaultView>, FaultError> {
+        let requests: Vec<_> = {
             let state = self.cluster.state().read();
-            let known = |wish: FaultWish| Ok((target(&state, &wish.peer)?, fault(&wish.kind)?, wish));
-            wishes.into_iter().map(known).collect::<Result<_, FaultError>>()?
+            let known = |request: FaultRequest| Ok((target(&state, &request.peer)?, fault(&request.kind)?, request));
+            requests.into_iter().map(known).collect::<Result<_, FaultError>>()?
         };
         let mut added = Vec::new();
-        for wish in &wishes {
-            match self.put(wish) {
+        for request in &requests {
+            match self.put(request) {
                 Ok(id) => added.push(id),
                 Err(error) => {
                     // All or none. One that has ended by itself meanwhile is as gone as it should be.
@@ -128,9 +130,9 @@ fn refused(error: FaultRefused) -> FaultError {
     }
 }
 
-fn target(state: &State, peer: &str) -> Result<Target, FaultError> {
+fn target(state: &State, peer: &str) -> Result<FaultTarget, FaultError> {
     if peer == "*" {
-        return Ok(Target::Everyone);
+        return Ok(FaultTarget::Everyone);
     }
     let known = state.members().iter();
     let named: Vec<NodeId> = known
@@ -138,10 +140,10 @@ fn target(state: &State, peer: &str) -> Result<Target, FaultError> {
         .map(|(node, _)| node)
         .collect();
     match named.as_slice() {
-        [node] => Ok(Target::Node(*node)),
+        [node] => Ok(FaultTarget::Node(*node)),
         [] => {
-            let address = peer.parse::<SocketAddr>().map(Target::Socket);
-            let target = address.or_else(|_| peer.parse::<IpAddr>().map(Target::Host));
+            let address = peer.parse::<SocketAddr>().map(FaultTarget::Socket);
+            let target = address.or_else(|_| peer.parse::<IpAddr>().map(FaultTarget::Host));
             target.map_err(|_| FaultError::NotFound(format!("{peer:?} is neither a node nor an address")))
         }
         _ => Err(FaultError::Conflict(format!("several nodes are called {peer}; name one by its id"))),
@@ -162,7 +164,7 @@ fn fault(kind: &FaultKind) -> Result<Fault, FaultError> {
         jitter_correlation,
         loss,
         loss_correlation,
-        bursts: kind.bursts.map(|FaultBursts { begin, end, loss }| Bursts { begin, end, loss }),
+        bursts: kind.bursts.map(|FaultBursts { begin, end, loss }| BurstLoss { begin, end, loss }),
         duplicate,
         reorder,
         reorder_by: millis("reorderByMs", kind.reorder_by_ms)?,
@@ -183,7 +185,7 @@ fn kind(fault: &Fault) -> FaultKind {
         jitter_correlation,
         loss,
         loss_correlation,
-        bursts: fault.bursts.map(|Bursts { begin, end, loss }| FaultBursts { begin, end, loss }),
+        bursts: fault.bursts.map(|BurstLoss { begin, end, loss }| FaultBursts { begin, end, loss }),
         duplicate,
         reorder,
         reorder_by_ms: millis(fault.reorder_by),
@@ -198,7 +200,7 @@ fn kind(fault: &Fault) -> FaultKind {
 mod tests {
     use std::time::Duration;
 
-    use weft_cluster::mesh::faults::{Bandwidth, Bursts, Fault};
+    use weft_cluster::mesh::faults::{Bandwidth, BurstLoss, Fault};
 
     use super::{fault, kind};
     use crate::api::{FaultError, FaultKind};
@@ -212,7 +214,7 @@ mod tests {
             jitter_correlation: 0.25,
             loss: 0.1,
             loss_correlation: 0.2,
-            bursts: Some(Bursts { begin: 0.01, end: 0.2, loss: 1.0 }),
+            bursts: Some(BurstLoss { begin: 0.01, end: 0.2, loss: 1.0 }),
             duplicate: 0.3,
             reorder: 0.4,
             reorder_by: Duration::from_millis(7),

@@ -7,14 +7,14 @@ mod configuration;
 mod control;
 mod drain;
 mod faults;
-mod greeting;
-mod inquiry;
+mod peer_queries;
 pub(crate) mod policy;
-mod rehearsal;
+mod preflight;
 mod reload;
 mod servers;
 mod sources;
 mod start;
+mod startup_log;
 mod watch;
 
 use std::io;
@@ -24,25 +24,25 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch as channel};
 use tracing::{error, info, warn};
 use weft_cluster::Fabric;
-use weft_cluster::membership::{Cluster, Ended};
+use weft_cluster::membership::{Cluster, MemberExit};
 
 pub(crate) use self::cluster::secret;
-pub use self::greeting::greet;
-pub use self::rehearsal::missing;
+pub use self::preflight::missing;
 pub use self::servers::register_protocols;
+pub use self::startup_log::greet;
 
-use self::configuration::{Configuration, LateHost, Wish};
-use crate::config::{Effective, LoadSource, Loaded};
+use self::configuration::{ConfigManager, DeferredOwnershipEvents, LocalEditRequest};
+use crate::config::{EffectiveConfig, LoadSource, LoadedConfig};
 use crate::exit::Exit;
 use crate::limits::{HAND_OVER_WITHIN, SHUTDOWN_TIMEOUT};
 use crate::server::{RunningServer, ServerError};
 use crate::sys::{machine, signal};
 use crate::telemetry::logs::LogLevels;
-use crate::worker::Pool;
+use crate::worker::WorkerPool;
 use crate::worker::bind::BindError;
 
 /// Serves until a signal asks to stop. `source`: where to load the configuration from again when it changes.
-pub fn serve(loaded: Loaded, source: LoadSource, levels: LogLevels) -> Exit {
+pub fn serve(loaded: LoadedConfig, source: LoadSource, levels: LogLevels) -> Exit {
     if rustls::crypto::aws_lc_rs::default_provider().install_default().is_err() {
         warn!("a TLS crypto provider is already installed");
     }
@@ -61,7 +61,7 @@ pub fn serve(loaded: Loaded, source: LoadSource, levels: LogLevels) -> Exit {
 
 /// Why a node does not start.
 #[derive(Debug, thiserror::Error)]
-enum Failure {
+enum StartError {
     #[error(transparent)]
     Server(#[from] ServerError),
     #[error("data folder {folder}: {error}")]
@@ -70,7 +70,7 @@ enum Failure {
     Cluster(String),
 }
 
-impl Failure {
+impl StartError {
     const fn exit(&self) -> Exit {
         match self {
             Self::Server(ServerError::Bind(BindError::Taken { .. })) => Exit::PortTaken,
@@ -84,30 +84,30 @@ impl Failure {
 /// A node that serves.
 struct Node {
     /// The configuration in force.
-    effective: Effective,
-    configuration: Arc<Configuration>,
+    effective: EffectiveConfig,
+    configuration: Arc<ConfigManager>,
     /// The revision of the configuration that is agreed.
     agreed: channel::Receiver<u64>,
     /// Changes of this node's own keys, by the API.
-    wishes: mpsc::Receiver<Wish>,
-    host: Arc<LateHost>,
+    edit_requests: mpsc::Receiver<LocalEditRequest>,
+    host: Arc<DeferredOwnershipEvents>,
     source: LoadSource,
     levels: LogLevels,
     fabric: Fabric,
-    policy: Arc<policy::Configured>,
-    pool: Pool,
+    policy: Arc<policy::ConfigPolicy>,
+    pool: WorkerPool,
     /// One for each of [`servers::PROTOCOLS`].
     servers: Vec<RunningServer>,
-    control: control::Service,
-    sources: sources::Service,
+    control: control::ApiServer,
+    sources: sources::SourceManager,
     cluster: Cluster,
     /// Told when the node takes no part in its cluster any more.
-    ended: tokio::sync::oneshot::Receiver<Ended>,
+    ended: tokio::sync::oneshot::Receiver<MemberExit>,
 }
 
 impl Node {
     async fn run(mut self) -> Exit {
-        let mut watch = watch::Watch::start();
+        let mut watch = watch::ConfigWatcher::start();
         watch.set(self.files());
         self.report_file();
         let end = signal::terminated();
@@ -121,8 +121,8 @@ impl Node {
                     return Exit::Failure;
                 }
                 Ok(()) = self.agreed.changed() => self.follow().await,
-                Some(wish) = self.wishes.recv() => {
-                    self.take_wish(wish).await;
+                Some(request) = self.edit_requests.recv() => {
+                    self.take_edit_request(request).await;
                     watch.set(self.files());
                 }
                 () = watch.changed() => {

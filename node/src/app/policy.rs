@@ -8,10 +8,10 @@ use weft_cluster::stream::{LogLimits, StartLimits, StreamSettings};
 use weft_cluster::{PathPolicy, Policy, PulledSource};
 use weft_proto::id::PathName;
 
-use crate::config::{Config, PathConfig, Source};
+use crate::config::{Config, PathConfig, PathSource};
 
 /// Answers from the configuration in force.
-pub(crate) struct Configured {
+pub(crate) struct ConfigPolicy {
     /// Sessions read it too.
     pub(crate) config: Arc<ArcSwap<Config>>,
     /// The paths whose sources are always to be pulled.
@@ -20,7 +20,7 @@ pub(crate) struct Configured {
     named: ArcSwap<Arc<[PathName]>>,
 }
 
-impl Configured {
+impl ConfigPolicy {
     pub(crate) fn new(config: Config) -> Self {
         let always = ArcSwap::from_pointee(always_pulled(&config));
         let named = ArcSwap::from_pointee(named(&config, |_| true));
@@ -42,7 +42,7 @@ impl Configured {
 
 /// What expressions stand for is pulled on demand.
 fn always_pulled(config: &Config) -> Arc<[PathName]> {
-    named(config, |path| matches!(&path.source, Source::Pulled(source) if source.on_demand.is_none()))
+    named(config, |path| matches!(&path.source, PathSource::Pulled(source) if source.on_demand.is_none()))
 }
 
 /// Paths by their configured names; expressions are no names.
@@ -54,15 +54,15 @@ fn named(config: &Config, is_wanted: impl Fn(&PathConfig) -> bool) -> Arc<[PathN
     names.into()
 }
 
-impl Policy for Configured {
+impl Policy for ConfigPolicy {
     fn path(&self, path: &PathName) -> Option<PathPolicy> {
         let config = self.config.load();
         let (conf_name, found) = config.path(path)?;
-        if matches!(found.source, Source::NotServed(_)) {
+        if matches!(found.source, PathSource::NotServed(_)) {
             return None;
         }
         let pulled = match &found.source {
-            Source::Pulled(source) => Some(source),
+            PathSource::Pulled(source) => Some(source),
             _ => None,
         };
         let stream = &config.stream;

@@ -1,16 +1,16 @@
 //! Takes a changed configuration: as a whole or not at all, and touching only what has changed.
 //!
-//! First all that can fail: reading the file, binding new ports, reading certificates. Then all that cannot: the fabric's
-//! policy, the doors' settings, the accepting tasks. Sessions that are there stay, unless their path is not allowed any
-//! more.
+//! First all that can fail: reading the file, binding new ports, reading certificates. Then all that cannot: the
+//! fabric's policy, the servers' settings, the accepting tasks. Sessions that are there stay, unless their path is not
+//! allowed any more.
 
 use std::path::PathBuf;
 
 use tracing::{error, info, warn};
-use weft_cluster::ownership::Claimant as _;
+use weft_cluster::ownership::OwnershipClient as _;
 
 use super::{Node, control};
-use crate::config::{Changed, Config, Effective, keys::Reload};
+use crate::config::{ChangedKey, Config, EffectiveConfig, keys::Reload};
 use crate::server::{PreparedServer, ServerError, Sockets};
 
 /// What all servers need for the next configuration.
@@ -59,7 +59,7 @@ impl Node {
     }
 
     /// Names what has changed in the file and has no effect, because an edit lies over it.
-    fn report_shadowed(&self, effective: &Effective) {
+    fn report_shadowed(&self, effective: &EffectiveConfig) {
         let own = effective.local.own_shadowed(&self.effective.local);
         for key in effective.shadowed(&self.effective.local.shared).into_iter().chain(own) {
             warn!("`{key}` has changed in the file, but a change made through the API overrides it");
@@ -76,14 +76,14 @@ impl Node {
     }
 
     /// Nothing in here can fail.
-    pub(super) fn take(&mut self, effective: Effective, prepared: PreparedReload, why: &str) {
+    pub(super) fn take(&mut self, effective: EffectiveConfig, prepared: PreparedReload, why: &str) {
         let changed = effective.settings.changed(&self.effective.settings);
         self.commit(&effective.config, prepared);
         self.put_in_force(effective);
         report(&changed, why);
     }
 
-    /// Lets the doors go on with other settings and sockets.
+    /// Lets the servers go on with other settings and sockets.
     pub(super) fn commit(&mut self, config: &Config, prepared: PreparedReload) {
         for (server, prepared) in self.servers.iter_mut().zip(prepared.servers) {
             server.commit(prepared, &self.pool);
@@ -93,7 +93,7 @@ impl Node {
     }
 
     /// What the fabric and the sources ask is answered from this from now on.
-    pub(super) fn put_in_force(&mut self, effective: Effective) {
+    pub(super) fn put_in_force(&mut self, effective: EffectiveConfig) {
         self.policy.set(effective.config.clone());
         self.fabric.reconfigured();
         self.sources.change(&effective.config);
@@ -106,7 +106,7 @@ impl Node {
     }
 }
 
-fn report(changed: &[Changed], why: &str) {
+fn report(changed: &[ChangedKey], why: &str) {
     let list = |when: Reload| {
         let keys = changed.iter().filter(|changed| changed.reload == when).map(|changed| changed.key.as_str());
         keys.collect::<Vec<_>>().join(", ")

@@ -10,10 +10,10 @@ use tracing::{debug, error};
 use weft_cluster::{Assignment, Fabric};
 use weft_proto::id::PathName;
 
-use crate::config::{Config, Source, SourceConfig};
+use crate::config::{Config, PathSource, SourceConfig};
 use crate::server::ProtocolClient;
-use crate::source::{Board, Pull, Stopper, keep};
-use crate::worker::Pool;
+use crate::source::{CancelHandle, PullContext, SourceRegistry, keep};
+use crate::worker::WorkerPool;
 
 /// The clients, by the name of the kind of source that each pulls.
 type ProtocolClients = BTreeMap<&'static str, Arc<dyn ProtocolClient>>;
@@ -28,18 +28,24 @@ const ROUND: Duration = Duration::from_secs(1);
 const END_WITHIN: Duration = Duration::from_millis(500);
 
 /// Starts and ends the tasks, on the control thread.
-pub(super) struct Service {
+pub(super) struct SourceManager {
     config: watch::Sender<Arc<Config>>,
     stop: oneshot::Sender<oneshot::Sender<()>>,
 }
 
-impl Service {
+impl SourceManager {
     /// Pulls what is assigned from now on.
-    pub(super) fn start(config: &Config, fabric: &Fabric, pool: &Pool, clients: ProtocolClients, board: Board) -> Self {
+    pub(super) fn start(
+        config: &Config,
+        fabric: &Fabric,
+        pool: &WorkerPool,
+        clients: ProtocolClients,
+        registry: SourceRegistry,
+    ) -> Self {
         let (config, changes) = watch::channel(Arc::new(config.clone()));
         let (stop, stopped) = oneshot::channel();
         let workers = pool.handles().into_iter().map(|handle| (handle, 0)).collect();
-        let pulling = Pulling { fabric: fabric.clone(), workers, clients, board, running: BTreeMap::new() };
+        let pulling = SourceTasks { fabric: fabric.clone(), workers, clients, registry, running: BTreeMap::new() };
         actix_rt::spawn(pulling.run(changes, stopped));
         Self { config, stop }
     }
@@ -59,31 +65,31 @@ impl Service {
     }
 }
 
-struct Pulling {
+struct SourceTasks {
     fabric: Fabric,
     /// The workers, and how many sources each has.
     workers: Vec<(ArbiterHandle, usize)>,
     clients: ProtocolClients,
-    board: Board,
-    running: BTreeMap<PathName, Running>,
+    registry: SourceRegistry,
+    running: BTreeMap<PathName, SourceTask>,
 }
 
 /// What a task was started with: another one means another task.
 #[derive(Clone, PartialEq)]
-struct Wanted {
+struct SourceSpec {
     url: String,
     config: SourceConfig,
     read_timeout: Duration,
 }
 
-struct Running {
-    wanted: Wanted,
+struct SourceTask {
+    spec: SourceSpec,
     worker: usize,
-    stopper: Stopper,
+    stopper: CancelHandle,
     ended: oneshot::Receiver<()>,
 }
 
-impl Pulling {
+impl SourceTasks {
     async fn run(mut self, mut config: watch::Receiver<Arc<Config>>, mut stop: oneshot::Receiver<oneshot::Sender<()>>) {
         let mut assignments = self.fabric.assignments();
         let mut quorum = self.fabric.quorum();
@@ -122,12 +128,12 @@ impl Pulling {
 
     /// Makes what runs what is to run.
     fn follow(&mut self, assignments: &[Assignment], config: &Config) {
-        let wanted = |assignment: &Assignment| Some((assignment.path.clone(), wanted(assignment, config)?));
-        let mut all: BTreeMap<PathName, Wanted> = assignments.iter().filter_map(wanted).collect();
+        let spec = |assignment: &Assignment| Some((assignment.path.clone(), spec(assignment, config)?));
+        let mut all: BTreeMap<PathName, SourceSpec> = assignments.iter().filter_map(spec).collect();
         let over: Vec<PathName> = self
             .running
             .iter()
-            .filter(|(path, it)| all.get(*path) != Some(&it.wanted))
+            .filter(|(path, it)| all.get(*path) != Some(&it.spec))
             .map(|(path, _)| path.clone())
             .collect();
         let mut ended: BTreeMap<PathName, oneshot::Receiver<()>> = BTreeMap::new();
@@ -139,21 +145,21 @@ impl Pulling {
             }
         }
         all.retain(|path, _| !self.running.contains_key(path));
-        for (path, wanted) in all {
+        for (path, spec) in all {
             let before = ended.remove(&path);
-            self.begin(path, wanted, before);
+            self.begin(path, spec, before);
         }
     }
 
-    fn begin(&mut self, path: PathName, wanted: Wanted, before: Option<oneshot::Receiver<()>>) {
-        let Some(client) = self.clients.get(wanted.config.kind.name).cloned() else { return };
+    fn begin(&mut self, path: PathName, spec: SourceSpec, before: Option<oneshot::Receiver<()>>) {
+        let Some(client) = self.clients.get(spec.config.kind.name).cloned() else { return };
         let least = self.workers.iter().enumerate().min_by_key(|(_, (_, sources))| *sources);
         let Some(worker) = least.map(|(index, _)| index) else { return };
-        let (stopper, stop) = Stopper::new();
+        let (stopper, stop) = CancelHandle::new();
         let (tell, ended) = oneshot::channel();
-        let Wanted { url, config, read_timeout } = wanted.clone();
-        let (record, fabric) = (self.board.record(&path, &url), self.fabric.clone());
-        let pull = Pull { path: path.clone(), url, config, read_timeout, fabric, stop, record };
+        let SourceSpec { url, config, read_timeout } = spec.clone();
+        let (record, fabric) = (self.registry.record(&path, &url), self.fabric.clone());
+        let pull = PullContext { path: path.clone(), url, config, read_timeout, fabric, stop, record };
         let (handle, sources) = &mut self.workers[worker];
         *sources += 1;
         handle.spawn_fn(move || {
@@ -162,12 +168,12 @@ impl Pulling {
                     // Two connections at once are more than some cameras allow.
                     let _ = tokio::time::timeout(FOLLOW_AFTER, before).await;
                 }
-                keep(pull, async |pull: &Pull| client.pull(pull).await).await;
+                keep(pull, async |pull: &PullContext| client.pull(pull).await).await;
                 // Nobody may want to know.
                 let _ = tell.send(());
             });
         });
-        self.running.insert(path, Running { wanted, worker, stopper, ended });
+        self.running.insert(path, SourceTask { spec, worker, stopper, ended });
     }
 
     async fn end(self, tell: Option<oneshot::Sender<()>>) {
@@ -183,10 +189,10 @@ impl Pulling {
 }
 
 /// What the configuration says of an assigned source.
-fn wanted(assignment: &Assignment, config: &Config) -> Option<Wanted> {
+fn spec(assignment: &Assignment, config: &Config) -> Option<SourceSpec> {
     let (_, found) = config.path(&assignment.path)?;
-    let Source::Pulled(source) = &found.source else { return None };
+    let PathSource::Pulled(source) = &found.source else { return None };
     // When it is pulled is not this task's: it need not begin anew for that.
     let settings = SourceConfig { on_demand: None, exclusive: false, ..source.as_ref().clone() };
-    Some(Wanted { url: assignment.source.url.clone(), config: settings, read_timeout: config.read_timeout })
+    Some(SourceSpec { url: assignment.source.url.clone(), config: settings, read_timeout: config.read_timeout })
 }

@@ -7,26 +7,30 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 use tracing::{info, warn};
-use weft_cluster::membership::{Cluster, History, Progress};
+use weft_cluster::membership::{BootstrapProgress, Cluster, OwnershipHistory};
 use weft_cluster::mesh::faults::Faults;
-use weft_cluster::ownership::{Claimant as _, NodeId};
+use weft_cluster::ownership::{NodeId, OwnershipClient as _};
 use weft_cluster::{Clock, Fabric, FabricConfig, NodeState, Storage};
 
-use super::configuration::{self, Agreed, Configuration, LateHost};
-use super::policy::Configured;
+use super::configuration::{self, CommitObserver, ConfigManager, DeferredOwnershipEvents};
+use super::policy::ConfigPolicy;
 use super::servers::PROTOCOLS;
-use super::{Failure, Node, api, cluster, cluster_api, control, faults, inquiry, sources};
-use crate::auth::OpenMedia;
-use crate::config::{Config, LoadSource, Loaded, Mode};
+use super::{Node, StartError, api, cluster, cluster_api, control, faults, peer_queries, sources};
+use crate::auth::DefaultAuthenticator;
+use crate::config::{Config, LoadSource, LoadedConfig, Mode};
 use crate::server::{RunningServer, Sockets};
 use crate::session::Services;
-use crate::source::Board;
+use crate::source::SourceRegistry;
 use crate::sys::machine;
 use crate::telemetry::logs::LogLevels;
-use crate::worker::Pool;
+use crate::worker::WorkerPool;
 
 impl Node {
-    pub(super) async fn start(loaded: Loaded, mut source: LoadSource, levels: LogLevels) -> Result<Self, Failure> {
+    pub(super) async fn start(
+        loaded: LoadedConfig,
+        mut source: LoadSource,
+        levels: LogLevels,
+    ) -> Result<Self, StartError> {
         let loaded = configuration::read(loaded, &mut source);
         let config = &loaded.config;
         let cores = || std::thread::available_parallelism().map_or(1, usize::from);
@@ -38,10 +42,10 @@ impl Node {
         let storage = node_state(config, clock).await?;
         log_start(config, &storage.0);
         let [(revision, in_force), (agrees, agreed)] = [watch::channel(0), watch::channel(0)];
-        let host = Arc::new(LateHost::new(agreed.clone(), in_force));
-        let history = Arc::new(History::new(clock));
-        let observer = Arc::new(Agreed { history: history.clone(), revision: agrees.clone() });
-        let (chaos, progress) = (config.chaos.then(|| Faults::new(clock)), Progress::default());
+        let host = Arc::new(DeferredOwnershipEvents::new(agreed.clone(), in_force));
+        let history = Arc::new(OwnershipHistory::new(clock));
+        let observer = Arc::new(CommitObserver { history: history.clone(), revision: agrees.clone() });
+        let (chaos, progress) = (config.chaos.then(|| Faults::new(clock)), BootstrapProgress::default());
         let joining = cluster::start(config, (storage, progress.clone()), clock, host.clone(), observer, chaos.clone());
         let (cluster, ended) = answering_probes(joining, config, &api_sockets, progress).await?;
 
@@ -49,44 +53,45 @@ impl Node {
         let config = &effective.config;
         levels.set(config.log.level);
         sockets.iter().chain([&api_sockets]).for_each(Sockets::announce);
-        let policy = Arc::new(Configured::new(config.clone()));
+        let policy = Arc::new(ConfigPolicy::new(config.clone()));
         let services = start_services(config, &policy, &cluster, clock);
         let fabric = services.fabric.clone();
         host.set(fabric.host());
-        let pool = Pool::start(workers);
+        let pool = WorkerPool::start(workers);
         let relays = cluster::open_relays(config, &cluster, &fabric, &pool, clock, chaos.clone())?;
         let servers = PROTOCOLS
             .iter()
             .zip(sockets)
             .map(|(protocol, sockets)| protocol.start(&services, sockets, &cluster, &pool));
         let servers = servers.collect::<Result<Vec<_>, _>>()?;
-        let (board, clients) = (Board::default(), servers.iter().filter_map(RunningServer::client).collect());
-        let sources = sources::Service::start(config, &fabric, &pool, clients, board.clone());
+        let (registry, clients) =
+            (SourceRegistry::default(), servers.iter().filter_map(RunningServer::client).collect());
+        let sources = sources::SourceManager::start(config, &fabric, &pool, clients, registry.clone());
 
         let collections = servers.iter().flat_map(RunningServer::collections).collect();
-        let api = Arc::new(api::Source::new(fabric.clone(), cluster.clone(), board, policy.clone(), collections));
-        inquiry::answer(api.clone(), &cluster);
+        let api = Arc::new(api::NodeApi::new(fabric.clone(), cluster.clone(), registry, policy.clone(), collections));
+        peer_queries::answer(api.clone(), &cluster);
         let label = cluster::name(config);
-        let (configuration, wishes) =
-            Configuration::new((cluster.clone(), clock), label.clone(), effective.clone(), revision);
+        let (configuration, edit_requests) =
+            ConfigManager::new((cluster.clone(), clock), label.clone(), effective.clone(), revision);
         host.look_again().iter().for_each(|path| cluster.let_go(path));
-        let injected = |(mesh, clients)| Arc::new(faults::Injected::new(mesh, clients, cluster.clone(), clock));
-        let answers = control::Answers {
+        let injected = |(mesh, clients)| Arc::new(faults::NodeFaults::new(mesh, clients, cluster.clone(), clock));
+        let answers = control::ApiBackends {
             node: api,
-            cluster: Arc::new(cluster_api::View::new(cluster.clone(), history, label, relays)),
+            cluster: Arc::new(cluster_api::ClusterApi::new(cluster.clone(), history, label, relays)),
             config: configuration.clone(),
-            others: Arc::new(inquiry::Mesh::new(cluster.clone())),
+            others: Arc::new(peer_queries::MeshPeers::new(cluster.clone())),
             faults: chaos.zip(services.faults.clone()).map(injected),
             authenticator: services.authenticator.clone(),
         };
-        let control = control::Service::start(config, answers, api_sockets);
+        let control = control::ApiServer::start(config, answers, api_sockets);
         cluster.sources_changed();
         actix_rt::spawn(configuration::import(configuration.clone()));
         Ok(Self {
             effective,
             configuration,
             agreed,
-            wishes,
+            edit_requests,
             host,
             source,
             levels,
@@ -115,22 +120,22 @@ fn log_start(config: &Config, state: &NodeState) {
 
 /// Waits until the node has joined its cluster. If that takes long, `/health` and `/ready` are answered meanwhile.
 async fn answering_probes<T>(
-    joining: impl Future<Output = Result<T, Failure>>,
+    joining: impl Future<Output = Result<T, StartError>>,
     config: &Config,
     sockets: &Sockets,
-    progress: Progress,
-) -> Result<T, Failure> {
+    progress: BootstrapProgress,
+) -> Result<T, StartError> {
     let (begun, mut joining) = (Instant::now(), pin!(joining));
     if let Ok(joined) = tokio::time::timeout(WAITS_AFTER, &mut joining).await {
         return joined;
     }
-    let reason = Arc::new(move || format!("this node is not in a cluster yet: {}", progress.words()));
+    let reason = Arc::new(move || format!("this node is not in a cluster yet: {}", progress.reason()));
     let _serving = control::serve_probes(config, sockets, begun, reason)?;
     joining.await
 }
 
 /// Starts the fabric, and gathers what the protocol servers need beside it.
-fn start_services(config: &Config, policy: &Arc<Configured>, cluster: &Cluster, clock: Clock) -> Arc<Services> {
+fn start_services(config: &Config, policy: &Arc<ConfigPolicy>, cluster: &Cluster, clock: Clock) -> Arc<Services> {
     let budget = config.stream.log_budget.of(machine::memory_bytes());
     let fabric = Fabric::start(FabricConfig {
         node: cluster::name(config),
@@ -141,18 +146,18 @@ fn start_services(config: &Config, policy: &Arc<Configured>, cluster: &Cluster, 
     });
     Arc::new(Services {
         fabric,
-        authenticator: Arc::new(OpenMedia),
+        authenticator: Arc::new(DefaultAuthenticator),
         config: policy.config.clone(),
         admission: Arc::default(),
         faults: config.chaos.then(|| Faults::new(clock)),
     })
 }
 
-/// A node that is alone, or comes back to its cluster, has its seat sooner.
+/// A node that is alone, or comes back to its cluster, is a member sooner.
 const WAITS_AFTER: Duration = Duration::from_millis(500);
 
 /// Counts this start on disk. Where the folder cannot be written the node runs without memory of itself.
-async fn node_state(config: &Config, clock: Clock) -> Result<(NodeState, Option<Storage>), Failure> {
+async fn node_state(config: &Config, clock: Clock) -> Result<(NodeState, Option<Storage>), StartError> {
     let folder = &config.data_dir;
     let wall_micros = u64::try_from(clock.wall().unix_micros()).unwrap_or(0);
     // Half of a random UUID has 61 random bits, and nobody needs more to tell 64 nodes apart.
@@ -169,7 +174,7 @@ async fn node_state(config: &Config, clock: Clock) -> Result<(NodeState, Option<
                 NodeState { id: new_id, incarnation: 1, epoch_base: wall_micros, cluster: None, founder: false };
             Ok((state, None))
         }
-        Err(error) => Err(Failure::Data { folder: folder.display().to_string(), error }),
+        Err(error) => Err(StartError::Data { folder: folder.display().to_string(), error }),
     }
 }
 

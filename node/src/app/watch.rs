@@ -25,20 +25,20 @@ const QUIET_MAX: Duration = Duration::from_secs(1);
 const LOOK: Duration = Duration::from_secs(5);
 
 /// Watches files.
-pub(super) struct Watch {
+pub(super) struct ConfigWatcher {
     /// Something happened to one of the files or in one of the folders.
     stirred: mpsc::Receiver<()>,
     /// Stops watching when dropped.
     watcher: Option<RecommendedWatcher>,
     folders: BTreeSet<PathBuf>,
     files: Vec<PathBuf>,
-    stamps: Vec<Option<Stamp>>,
+    stamps: Vec<Option<FileFingerprint>>,
     hang_up: ReloadSignal,
 }
 
 /// What tells one state of a file from another.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Stamp {
+struct FileFingerprint {
     /// Where it really is.
     place: PathBuf,
     bytes: u64,
@@ -47,7 +47,7 @@ struct Stamp {
     is_lost: bool,
 }
 
-impl Watch {
+impl ConfigWatcher {
     /// Watches nothing yet but for `SIGHUP`.
     pub(super) fn start() -> Self {
         // One message is enough to say that something has happened.
@@ -101,8 +101,9 @@ impl Watch {
                 // Something happened while nobody waited; it may go on.
                 self.settle().await;
                 let now = self.look().await;
-                let is_lost =
-                    |stamps: &[Option<Stamp>], at: usize| stamps[at].as_ref().is_some_and(|stamp| stamp.is_lost);
+                let is_lost = |stamps: &[Option<FileFingerprint>], at: usize| {
+                    stamps[at].as_ref().is_some_and(|stamp| stamp.is_lost)
+                };
                 for (at, file) in self.files.iter().enumerate().filter(|(at, _)| is_lost(&now, *at)) {
                     if !is_lost(&self.stamps, at) {
                         warn!(
@@ -126,12 +127,12 @@ impl Watch {
         }
     }
 
-    fn stamped(&self) -> Vec<Option<Stamp>> {
+    fn stamped(&self) -> Vec<Option<FileFingerprint>> {
         self.files.iter().map(|file| stamp(file)).collect()
     }
 
     /// The same from another thread: a disk behind a network may keep who asks.
-    async fn look(&self) -> Vec<Option<Stamp>> {
+    async fn look(&self) -> Vec<Option<FileFingerprint>> {
         let files = self.files.clone();
         let looked = tokio::task::spawn_blocking(move || files.iter().map(|file| stamp(file)).collect());
         looked.await.unwrap_or_else(|_| self.stamps.clone())
@@ -151,10 +152,15 @@ fn folders(file: &Path) -> impl Iterator<Item = PathBuf> {
     own.canonicalize().into_iter().chain(real)
 }
 
-fn stamp(file: &Path) -> Option<Stamp> {
+fn stamp(file: &Path) -> Option<FileFingerprint> {
     let place = file.canonicalize().ok()?;
     let facts = std::fs::metadata(&place).ok()?;
-    Some(Stamp { place, bytes: facts.len(), written: facts.modified().ok()?, is_lost: sys::fs::is_unlinked(&facts) })
+    Some(FileFingerprint {
+        place,
+        bytes: facts.len(),
+        written: facts.modified().ok()?,
+        is_lost: sys::fs::is_unlinked(&facts),
+    })
 }
 
 #[cfg(test)]
@@ -165,7 +171,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("weft.yml");
         std::fs::write(&file, "old").unwrap();
-        let mut watch = Watch::start();
+        let mut watch = ConfigWatcher::start();
         watch.set(vec![file.clone()]);
         act(&file);
         timeout(Duration::from_secs(10), watch.changed()).await.is_ok()
@@ -181,7 +187,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("weft.yml");
         std::fs::write(&file, "old").unwrap();
-        let mut watch = Watch::start();
+        let mut watch = ConfigWatcher::start();
         watch.set(vec![file.clone()]);
         // Somebody reads it for the change before, and then says again what is to be watched.
         std::fs::write(&file, "newer").unwrap();
@@ -216,7 +222,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("weft.yml");
         std::fs::write(&file, "old").unwrap();
-        let mut watch = Watch::start();
+        let mut watch = ConfigWatcher::start();
         watch.watcher = None;
         watch.set(vec![file.clone()]);
         let write = async {
@@ -238,7 +244,7 @@ mod tests {
         }
         sys::fs::symlink("1", at("data")).unwrap();
         sys::fs::symlink("data/weft.yml", at("weft.yml")).unwrap();
-        let mut watch = Watch::start();
+        let mut watch = ConfigWatcher::start();
         watch.set(vec![at("weft.yml")]);
         sys::fs::symlink("2", at("next")).unwrap();
         std::fs::rename(at("next"), at("data")).unwrap();

@@ -1,8 +1,8 @@
-//! Who may do what, asked by every door in the same words.
+//! Who may do what, asked by every server in the same words.
 //!
-//! A door turns what its protocol brings into an [`AuthRequest`] and acts on the [`Decision`]. An [`Authenticator`] knows
-//! users; it knows no protocol, and no header. Digest, whose proof can be checked only by whoever has the password, passes
-//! through as [`Credentials::Proof`].
+//! A server turns what its protocol brings into an [`AuthRequest`] and acts on the [`AuthDecision`]. An
+//! [`Authenticator`] knows users; it knows no protocol, and no header. Digest, whose proof can be checked only by
+//! whoever has the password, passes through as [`Credentials::Proof`].
 
 pub mod web;
 
@@ -66,7 +66,7 @@ pub enum Credentials<'a> {
         /// Name.
         user: &'a str,
         /// Checks a password.
-        proof: &'a dyn Proof,
+        proof: &'a dyn PasswordProof,
     },
 }
 
@@ -82,13 +82,13 @@ impl fmt::Debug for Credentials<'_> {
 
 /// A proof of knowing a password without saying it, as in Digest (RFC 7616).
 ///
-/// The door makes it of all that the client sent. Any `Fn(&str) -> bool` is one.
-pub trait Proof: Sync {
+/// The server makes it of all that the client sent. Any `Fn(&str) -> bool` is one.
+pub trait PasswordProof: Sync {
     /// Whether the proof was made with this password. Compares in constant time, see [`same`].
     fn fits(&self, password: &str) -> bool;
 }
 
-impl<F: Fn(&str) -> bool + Sync> Proof for F {
+impl<F: Fn(&str) -> bool + Sync> PasswordProof for F {
     fn fits(&self, password: &str) -> bool {
         self(password)
     }
@@ -96,7 +96,7 @@ impl<F: Fn(&str) -> bool + Sync> Proof for F {
 
 /// The answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Decision {
+pub enum AuthDecision {
     /// Go on, as this user; without a name for nobody in particular.
     Allow {
         /// Name.
@@ -145,23 +145,23 @@ impl Eq for Lease {}
 #[async_trait]
 pub trait Authenticator: Send + Sync {
     /// May take seconds, and is dropped if the client leaves meanwhile. Must not block: it runs on worker threads.
-    async fn check(&self, request: &AuthRequest<'_>) -> Decision;
+    async fn check(&self, request: &AuthRequest<'_>) -> AuthDecision;
 }
 
 /// What holds without users: everybody may publish, read and play back; only this machine may use API, metrics and profiles.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct OpenMedia;
+pub struct DefaultAuthenticator;
 
 #[async_trait]
-impl Authenticator for OpenMedia {
-    async fn check(&self, request: &AuthRequest<'_>) -> Decision {
+impl Authenticator for DefaultAuthenticator {
+    async fn check(&self, request: &AuthRequest<'_>) -> AuthDecision {
         match request.action {
-            Action::Publish | Action::Read | Action::Playback => Decision::Allow { user: None, lease: None },
+            Action::Publish | Action::Read | Action::Playback => AuthDecision::Allow { user: None, lease: None },
             // A client that came by IPv4 to an IPv6 socket has a mapped address.
             Action::Api | Action::Metrics | Action::Pprof if request.peer.ip().to_canonical().is_loopback() => {
-                Decision::Allow { user: None, lease: None }
+                AuthDecision::Allow { user: None, lease: None }
             }
-            Action::Api | Action::Metrics | Action::Pprof => Decision::Challenge,
+            Action::Api | Action::Metrics | Action::Pprof => AuthDecision::Challenge,
         }
     }
 }

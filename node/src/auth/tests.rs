@@ -15,7 +15,7 @@ struct OneUser {
 
 #[async_trait]
 impl Authenticator for OneUser {
-    async fn check(&self, request: &AuthRequest<'_>) -> Decision {
+    async fn check(&self, request: &AuthRequest<'_>) -> AuthDecision {
         let known = match &request.credentials {
             None => false,
             Some(Credentials::Password { user, password }) => {
@@ -27,16 +27,16 @@ impl Authenticator for OneUser {
             }
         };
         match (known, request.action) {
-            (false, _) => Decision::Challenge,
-            (true, Action::Publish | Action::Read) => Decision::Allow { user: Some(self.name.into()), lease: None },
-            (true, _) => Decision::Deny,
+            (false, _) => AuthDecision::Challenge,
+            (true, Action::Publish | Action::Read) => AuthDecision::Allow { user: Some(self.name.into()), lease: None },
+            (true, _) => AuthDecision::Deny,
         }
     }
 }
 
 const JOE: OneUser = OneUser { name: "joe", password: "s3cret", token: "t0ken" };
 
-fn ask(auth: &dyn Authenticator, action: Action, credentials: Option<Credentials<'_>>) -> Decision {
+fn ask(auth: &dyn Authenticator, action: Action, credentials: Option<Credentials<'_>>) -> AuthDecision {
     let path = PathName::new("cam").unwrap();
     let peer = "192.0.2.1:5000".parse().unwrap();
     auth.check(&AuthRequest { action, path: Some(&path), query: "", protocol: "RTSP", peer, credentials })
@@ -44,18 +44,18 @@ fn ask(auth: &dyn Authenticator, action: Action, credentials: Option<Credentials
         .unwrap()
 }
 
-fn joe() -> Decision {
-    Decision::Allow { user: Some("joe".into()), lease: None }
+fn joe() -> AuthDecision {
+    AuthDecision::Allow { user: Some("joe".into()), lease: None }
 }
 
 #[test]
 fn basic() {
     let password = |user, password| Some(Credentials::Password { user, password });
-    assert_eq!(ask(&JOE, Action::Read, None), Decision::Challenge);
-    assert_eq!(ask(&JOE, Action::Read, password("joe", "wrong")), Decision::Challenge);
-    assert_eq!(ask(&JOE, Action::Read, password("ann", "s3cret")), Decision::Challenge);
+    assert_eq!(ask(&JOE, Action::Read, None), AuthDecision::Challenge);
+    assert_eq!(ask(&JOE, Action::Read, password("joe", "wrong")), AuthDecision::Challenge);
+    assert_eq!(ask(&JOE, Action::Read, password("ann", "s3cret")), AuthDecision::Challenge);
     assert_eq!(ask(&JOE, Action::Read, password("joe", "s3cret")), joe());
-    assert_eq!(ask(&JOE, Action::Api, password("joe", "s3cret")), Decision::Deny);
+    assert_eq!(ask(&JOE, Action::Api, password("joe", "s3cret")), AuthDecision::Deny);
     assert_eq!(ask(&JOE, Action::Read, Some(Credentials::Token("t0ken"))), joe());
 }
 
@@ -77,7 +77,7 @@ fn response(user: &str, realm: &str, password: &str, nonce: &str, method: &str, 
 fn digest() {
     let (nonce, uri) = ("dcd98b7102dd", "rtsp://host/cam");
     let sent = response("joe", "weft", "s3cret", nonce, "DESCRIBE", uri);
-    // The door knows everything but the password.
+    // The server knows everything but the password.
     let proof_for = |nonce: &'static str| {
         let sent = sent.clone();
         move |password: &str| {
@@ -87,29 +87,29 @@ fn digest() {
     let (good, stale) = (proof_for(nonce), proof_for("another"));
     let proof = |user, proof| Some(Credentials::Proof { user, proof });
     assert_eq!(ask(&JOE, Action::Publish, proof("joe", &good)), joe());
-    assert_eq!(ask(&JOE, Action::Publish, proof("joe", &stale)), Decision::Challenge);
-    assert_eq!(ask(&JOE, Action::Publish, proof("ann", &good)), Decision::Challenge);
+    assert_eq!(ask(&JOE, Action::Publish, proof("joe", &stale)), AuthDecision::Challenge);
+    assert_eq!(ask(&JOE, Action::Publish, proof("ann", &good)), AuthDecision::Challenge);
     let other = OneUser { password: "other", ..JOE };
-    assert_eq!(ask(&other, Action::Publish, proof("joe", &good)), Decision::Challenge);
+    assert_eq!(ask(&other, Action::Publish, proof("joe", &good)), AuthDecision::Challenge);
 }
 
 #[test]
 fn without_users_media_is_open_and_the_api_is_local() {
-    let nobody = Decision::Allow { user: None, lease: None };
+    let nobody = AuthDecision::Allow { user: None, lease: None };
     for (peer, action, decision) in [
         ("192.0.2.1:1", Action::Publish, &nobody),
         ("192.0.2.1:1", Action::Read, &nobody),
-        ("192.0.2.1:1", Action::Api, &Decision::Challenge),
-        ("192.0.2.1:1", Action::Metrics, &Decision::Challenge),
+        ("192.0.2.1:1", Action::Api, &AuthDecision::Challenge),
+        ("192.0.2.1:1", Action::Metrics, &AuthDecision::Challenge),
         ("127.0.0.1:1", Action::Api, &nobody),
         ("127.8.9.1:1", Action::Pprof, &nobody),
         ("[::1]:1", Action::Api, &nobody),
         ("[::ffff:127.0.0.1]:1", Action::Metrics, &nobody),
-        ("[::ffff:192.0.2.1]:1", Action::Metrics, &Decision::Challenge),
+        ("[::ffff:192.0.2.1]:1", Action::Metrics, &AuthDecision::Challenge),
     ] {
         let peer = peer.parse().unwrap();
         let request = AuthRequest { action, path: None, query: "", protocol: "HTTP", peer, credentials: None };
-        assert_eq!(&OpenMedia.check(&request).now_or_never().unwrap(), decision, "{peer} {action:?}");
+        assert_eq!(&DefaultAuthenticator.check(&request).now_or_never().unwrap(), decision, "{peer} {action:?}");
     }
 }
 

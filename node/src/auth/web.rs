@@ -1,4 +1,4 @@
-//! What all HTTP doors have in common: credentials out of headers, and which web origins may ask.
+//! What all HTTP servers have in common: credentials out of headers, and which web origins may ask.
 
 use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderMap, HeaderValue};
@@ -9,7 +9,7 @@ use super::Credentials;
 
 /// What an `Authorization` header shows.
 #[derive(PartialEq, Eq)]
-pub enum Shown {
+pub enum AuthorizationHeader {
     /// A name and a password.
     Password {
         /// Name.
@@ -21,7 +21,7 @@ pub enum Shown {
     Token(String),
 }
 
-impl Shown {
+impl AuthorizationHeader {
     /// Reads the header; `None` when there is none, or it makes no sense.
     pub fn of(headers: &HeaderMap) -> Option<Self> {
         Self::parse(headers.get(AUTHORIZATION)?.to_str().ok()?)
@@ -52,7 +52,7 @@ impl Shown {
     }
 }
 
-impl std::fmt::Debug for Shown {
+impl std::fmt::Debug for AuthorizationHeader {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.credentials().fmt(f)
     }
@@ -88,16 +88,16 @@ fn fits(pattern: &str, origin: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn shown(header: &str) -> Option<Shown> {
-        Shown::of(&HeaderMap::from_iter([(AUTHORIZATION, header.parse().unwrap())]))
+    fn shown(header: &str) -> Option<AuthorizationHeader> {
+        AuthorizationHeader::of(&HeaderMap::from_iter([(AUTHORIZATION, header.parse().unwrap())]))
     }
 
     #[test]
     fn credentials_come_out_of_headers() {
-        let joe = || Some(Shown::Password { user: "joe".into(), password: "pa:ss".into() });
+        let joe = || Some(AuthorizationHeader::Password { user: "joe".into(), password: "pa:ss".into() });
         assert_eq!(shown("Basic am9lOnBhOnNz"), joe());
         assert_eq!(shown("bearer joe:pa:ss"), joe());
-        assert_eq!(shown("Bearer abc.def"), Some(Shown::Token("abc.def".into())));
+        assert_eq!(shown("Bearer abc.def"), Some(AuthorizationHeader::Token("abc.def".into())));
         for bad in ["Basic", "Basic !!!", "Basic am9l", "Digest x", ""] {
             assert_eq!(shown(bad), None, "{bad}");
         }

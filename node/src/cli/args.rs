@@ -7,54 +7,54 @@ use std::time::Duration;
 use clap::{Arg, ArgMatches, Args, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::config::value::parse_duration;
-use crate::config::{Change, LoadSource, Override, suggestion};
+use crate::config::{LoadSource, Override, OverrideValue, suggestion};
 
 /// Clustered live-media server.
 #[derive(Debug, Parser)]
 #[command(name = "weft", version, after_help = AFTER_HELP, subcommand_negates_reqs = true)]
 pub(super) struct Cli {
     #[command(subcommand)]
-    pub(super) command: Option<Task>,
+    pub(super) command: Option<CliCommand>,
     #[command(flatten)]
     pub(super) serve: ServeArgs,
 }
 
 /// What to do instead of serving.
 #[derive(Debug, Subcommand)]
-pub(super) enum Task {
+pub(super) enum CliCommand {
     /// Check, import, compare and roll back the configuration
     #[command(subcommand)]
-    Config(ConfigTask),
+    Config(ConfigCommand),
     /// Inspect and manage a cluster through any of its nodes
     #[command(subcommand)]
-    Cluster(ClusterTask),
+    Cluster(ClusterCommand),
     /// List the paths of the cluster with their publishers and readers
-    Paths(Ask),
+    Paths(ApiArgs),
     /// Check whether a node is up: exit code 0 or 1, for health checks
     Health {
         /// Also check that it accepts publishers: its cluster has a quorum and it is not shutting down
         #[arg(long)]
         ready: bool,
         #[command(flatten)]
-        ask: Ask,
+        ask: ApiArgs,
     },
 }
 
 /// What to do with the cluster.
 #[derive(Debug, Subcommand)]
-pub(super) enum ClusterTask {
+pub(super) enum ClusterCommand {
     /// Show the members, the leader and whether there is a quorum
-    Status(Ask),
+    Status(ApiArgs),
     /// List the nodes and the connections to them
-    Nodes(Ask),
+    Nodes(ApiArgs),
     /// Show which node owns each path
-    Paths(Ask),
+    Paths(ApiArgs),
     /// Explain which node owns a path, and why
     Why {
         /// The path
         path: String,
         #[command(flatten)]
-        ask: Ask,
+        ask: ApiArgs,
     },
     /// Move a path's source to another node
     Move {
@@ -63,7 +63,7 @@ pub(super) enum ClusterTask {
         /// The node, by its label or its id
         node: String,
         #[command(flatten)]
-        ask: Ask,
+        ask: ApiArgs,
     },
     /// Create a single-use join token
     Token {
@@ -71,10 +71,10 @@ pub(super) enum ClusterTask {
         #[arg(long, value_name = "SECONDS", value_parser = number, default_value_t = 3600)]
         valid_for: u64,
         #[command(flatten)]
-        ask: Ask,
+        ask: ApiArgs,
     },
     /// Rotate the cluster's keys without a restart, after a node was removed or a disk was lost
-    Rekey(Ask),
+    Rekey(ApiArgs),
     /// Remove a node permanently
     Remove {
         /// Its name or its id
@@ -83,7 +83,7 @@ pub(super) enum ClusterTask {
         #[arg(long)]
         force: bool,
         #[command(flatten)]
-        ask: Ask,
+        ask: ApiArgs,
     },
     /// Empty a node before stopping it: refuse new clients, transfer leadership, ask clients to reconnect elsewhere
     Drain {
@@ -96,21 +96,21 @@ pub(super) enum ClusterTask {
         #[arg(long, value_name = "TIME", value_parser = duration)]
         deadline: Option<Duration>,
         #[command(flatten)]
-        ask: Ask,
+        ask: ApiArgs,
     },
     /// Return a drained node to service
     Undrain {
         /// Its name or its id [default: the node at --api]
         node: Option<String>,
         #[command(flatten)]
-        ask: Ask,
+        ask: ApiArgs,
     },
     /// Write the cluster's state to a file, without keys and tokens
     Backup {
         /// The file
         file: PathBuf,
         #[command(flatten)]
-        ask: Ask,
+        ask: ApiArgs,
     },
     /// Create a new cluster on this machine from a backup; the data folder must be new
     Restore {
@@ -127,7 +127,7 @@ pub(super) enum ClusterTask {
 
 /// How to ask a node.
 #[derive(Debug, Args)]
-pub(super) struct Ask {
+pub(super) struct ApiArgs {
     /// The API of any node
     #[arg(long, value_name = "URL", env = "WEFT_API", default_value = "http://127.0.0.1:9997")]
     pub(super) api: String,
@@ -150,7 +150,7 @@ fn number(text: &str) -> Result<u64, String> {
 
 /// What to do with the configuration.
 #[derive(Debug, Subcommand)]
-pub(super) enum ConfigTask {
+pub(super) enum ConfigCommand {
     /// Check a configuration file and list all its errors
     Check {
         /// The file; without it, the one that `weft` would use
@@ -164,7 +164,7 @@ pub(super) enum ConfigTask {
         #[arg(long)]
         dry_run: bool,
         #[command(flatten)]
-        ask: Ask,
+        ask: ApiArgs,
     },
     /// Compare two revisions of the cluster-wide configuration
     Diff {
@@ -175,10 +175,10 @@ pub(super) enum ConfigTask {
         #[arg(value_parser = number)]
         to: Option<u64>,
         #[command(flatten)]
-        ask: Ask,
+        ask: ApiArgs,
     },
     /// Show who changed the cluster-wide configuration, and when
-    History(Ask),
+    History(ApiArgs),
     /// Restore an earlier revision, as a new revision
     Rollback {
         /// Its number; on a standalone node, 0 is the file without API changes
@@ -188,7 +188,7 @@ pub(super) enum ConfigTask {
         #[arg(long)]
         dry_run: bool,
         #[command(flatten)]
-        ask: Ask,
+        ask: ApiArgs,
     },
     /// Print a configuration file with every key, its default and what it does
     Sample,
@@ -289,7 +289,7 @@ pub(super) fn understand(matches: &ArgMatches) -> Result<(Cli, LoadSource), clap
 fn overrides(serve: &ServeArgs, matches: &ArgMatches) -> Vec<Override> {
     let set = |flag: &str, key: &str, value: &str| Override {
         flag: flag.to_owned(),
-        change: Change::Set(key.to_owned(), value.to_owned()),
+        change: OverrideValue::Set(key.to_owned(), value.to_owned()),
     };
     let mut overrides = Vec::new();
     overrides.extend(serve.data.iter().map(|value| set("--data", "dataDir", value)));
@@ -300,7 +300,7 @@ fn overrides(serve: &ServeArgs, matches: &ArgMatches) -> Vec<Override> {
         for (key, above) in keys.iter().zip(0u16..) {
             // 0 is any free port, for all of them.
             let port = if *first == 0 { 0 } else { first.saturating_add(above) };
-            overrides.push(Override { flag: format!("--{flag}"), change: Change::Port(key, port) });
+            overrides.push(Override { flag: format!("--{flag}"), change: OverrideValue::Port(key, port) });
         }
     }
     overrides.extend(serve.set.iter().map(|(key, value)| set("--set", key, value)));

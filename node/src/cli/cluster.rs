@@ -7,60 +7,60 @@ use std::path::Path;
 use axum::http::Method;
 use serde_json::{Value, json};
 use weft_cluster::membership::levels;
-use weft_cluster::ownership::{MemberFacts, NodeId};
+use weft_cluster::ownership::{MemberInfo, NodeId};
 use weft_cluster::raft::{Disk, begin_alone, everything, read_backup};
 use weft_cluster::{NodeState, Storage};
 
-use super::args::{Ask, ClusterTask};
-use super::ask::{AskError, ask};
+use super::args::{ApiArgs, ClusterCommand};
+use super::client::{ApiClientError, ask};
 use super::table::{age, some, table, text};
 use super::{complain, drain, refuse, say};
 use crate::config::{Config, LoadSource};
 use crate::exit::Exit;
 
 /// Does it.
-pub(super) fn run(task: ClusterTask, source: &LoadSource) -> Exit {
+pub(super) fn run(task: ClusterCommand, source: &LoadSource) -> Exit {
     match task {
-        ClusterTask::Status(how) => show(&how, "/cluster/status", status),
-        ClusterTask::Nodes(how) => show(&how, "/cluster/nodes", table_of_nodes),
-        ClusterTask::Paths(how) => show(&how, "/cluster/paths", paths),
-        ClusterTask::Why { path, ask: how } => show(&how, &format!("/cluster/why/{path}"), |why| text(&why["why"])),
-        ClusterTask::Move { path, node, ask: how } => {
-            let wish = json!({"path": path, "node": node});
+        ClusterCommand::Status(how) => show(&how, "/cluster/status", status),
+        ClusterCommand::Nodes(how) => show(&how, "/cluster/nodes", table_of_nodes),
+        ClusterCommand::Paths(how) => show(&how, "/cluster/paths", paths),
+        ClusterCommand::Why { path, ask: how } => show(&how, &format!("/cluster/why/{path}"), |why| text(&why["why"])),
+        ClusterCommand::Move { path, node, ask: how } => {
+            let request = json!({"path": path, "node": node});
             let said = |path: &Value| format!("node {} pulls {}", text(&path["node"]), text(&path["name"]));
-            change(&how, Method::POST, "/cluster/paths/move", Some(wish), said)
+            change(&how, Method::POST, "/cluster/paths/move", Some(request), said)
         }
-        ClusterTask::Token { valid_for, ask: how } => {
-            let wish = json!({"validForSeconds": valid_for});
-            change(&how, Method::POST, "/cluster/tokens", Some(wish), |token| text(&token["token"]))
+        ClusterCommand::Token { valid_for, ask: how } => {
+            let request = json!({"validForSeconds": valid_for});
+            change(&how, Method::POST, "/cluster/tokens", Some(request), |token| text(&token["token"]))
         }
-        ClusterTask::Rekey(how) => {
+        ClusterCommand::Rekey(how) => {
             let said = |done: &Value| {
                 format!("{} nodes have new keys; earlier join tokens and the old secret are now invalid", done["nodes"])
             };
             // Each step takes each node a moment.
             change(&how, Method::POST, "/cluster/rekey", None, said)
         }
-        ClusterTask::Remove { node, force, ask: how } => {
+        ClusterCommand::Remove { node, force, ask: how } => {
             let path = format!("/cluster/nodes/{node}{}", if force { "?force=true" } else { "" });
             let said = |node: &Value| format!("node {} ({}) is removed", text(&node["name"]), text(&node["id"]));
             change(&how, Method::DELETE, &path, None, said)
         }
-        ClusterTask::Drain { node, wait, deadline, ask: how } => drain::begin(&how, node, deadline, wait),
-        ClusterTask::Undrain { node, ask: how } => drain::end(&how, node),
-        ClusterTask::Backup { file, ask: how } => finish(backup(&how, &file)),
-        ClusterTask::Restore { file } => offline(source, |config| restore(config, &file)),
-        ClusterTask::Recover { .. } => offline(source, recover),
+        ClusterCommand::Drain { node, wait, deadline, ask: how } => drain::begin(&how, node, deadline, wait),
+        ClusterCommand::Undrain { node, ask: how } => drain::end(&how, node),
+        ClusterCommand::Backup { file, ask: how } => finish(backup(&how, &file)),
+        ClusterCommand::Restore { file } => offline(source, |config| restore(config, &file)),
+        ClusterCommand::Recover { .. } => offline(source, recover),
     }
 }
 
-fn show(how: &Ask, path: &str, people: impl Fn(&Value) -> String) -> Exit {
+fn show(how: &ApiArgs, path: &str, people: impl Fn(&Value) -> String) -> Exit {
     change(how, Method::GET, path, None, people)
 }
 
-fn change(how: &Ask, method: Method, path: &str, body: Option<Value>, people: impl Fn(&Value) -> String) -> Exit {
+fn change(how: &ApiArgs, method: Method, path: &str, body: Option<Value>, people: impl Fn(&Value) -> String) -> Exit {
     let answer = ask(&how.api, method, path, body).and_then(|bytes| {
-        serde_json::from_slice::<Value>(&bytes).map_err(|error| AskError::BadAnswer(error.to_string()))
+        serde_json::from_slice::<Value>(&bytes).map_err(|error| ApiClientError::BadAnswer(error.to_string()))
     });
     match answer {
         Ok(answer) if how.json => say(&answer.to_string()),
@@ -141,7 +141,7 @@ fn paths(paths: &Value) -> String {
     table(&["PATH", "NODE", "KIND", "STANDBYS", "AGE", "EPOCH"], paths.as_array().into_iter().flatten().map(row))
 }
 
-fn backup(how: &Ask, file: &Path) -> Result<String, String> {
+fn backup(how: &ApiArgs, file: &Path) -> Result<String, String> {
     let bytes = ask(&how.api, Method::GET, "/cluster/backup", None).map_err(|error| error.to_string())?;
     let cannot = |error: std::io::Error| format!("cannot write {}: {error}", file.display());
     let out = crate::sys::fs::private_file().create_new(true).open(file);
@@ -216,7 +216,7 @@ fn begin(
     known: Option<NodeState>,
 ) -> Result<(), String> {
     let failed = |error: std::io::Error| error.to_string();
-    let facts = MemberFacts { level: levels().1, ..MemberFacts::default() };
+    let facts = MemberInfo { level: levels().1, ..MemberInfo::default() };
     begin_alone(storage, state, (node, &facts), at, base()).map_err(failed)?;
     let fresh = NodeState { id: node, incarnation: 0, epoch_base: base(), cluster: None, founder: false };
     // Another cluster from here on: those that come back with the old data are refused.

@@ -5,33 +5,33 @@ use std::path::Path;
 use axum::http::Method;
 use serde_json::{Value, json};
 
-use super::args::Ask;
-use super::ask::{AskError, ask};
+use super::args::ApiArgs;
+use super::client::{ApiClientError, ask};
 use super::table::{some, table, text, time};
 use super::{complain, say};
-use crate::config::saved;
+use crate::config::encoding;
 use crate::exit::Exit;
 
 /// Lets the cluster take what a file says of what is shared.
-pub(super) fn import(how: &Ask, file: &Path, dry_run: bool) -> Exit {
-    let said = match saved::read(file) {
+pub(super) fn import(how: &ApiArgs, file: &Path, dry_run: bool) -> Exit {
+    let said = match encoding::read(file) {
         Ok(saved) => saved.text,
         Err(error) => {
             complain(&format!("cannot read {}: {error}", file.display()));
             return Exit::Configuration;
         }
     };
-    let wish = json!({"name": file.display().to_string(), "text": said, "dryRun": dry_run});
-    change(how, "/cluster/config/import", wish)
+    let request = json!({"name": file.display().to_string(), "text": said, "dryRun": dry_run});
+    change(how, "/cluster/config/import", request)
 }
 
 /// Goes back to what a revision said.
-pub(super) fn rollback(how: &Ask, revision: u64, dry_run: bool) -> Exit {
+pub(super) fn rollback(how: &ApiArgs, revision: u64, dry_run: bool) -> Exit {
     change(how, "/cluster/config/rollback", json!({"revision": revision, "dryRun": dry_run}))
 }
 
 /// Says what differs: between two revisions, one and what is in force, or that and the file of the node that is asked.
-pub(super) fn diff(how: &Ask, from: Option<u64>, to: Option<u64>) -> Exit {
+pub(super) fn diff(how: &ApiArgs, from: Option<u64>, to: Option<u64>) -> Exit {
     let query = match (from, to) {
         (None, _) => String::new(),
         (Some(from), None) => format!("?from={from}"),
@@ -52,7 +52,7 @@ pub(super) fn diff(how: &Ask, from: Option<u64>, to: Option<u64>) -> Exit {
 }
 
 /// Who has changed what, and when.
-pub(super) fn history(how: &Ask) -> Exit {
+pub(super) fn history(how: &ApiArgs) -> Exit {
     match get(how, Method::GET, "/cluster/config/history", None) {
         Ok(answer) => {
             let row = |revision: &Value| {
@@ -71,8 +71,8 @@ pub(super) fn history(how: &Ask) -> Exit {
     }
 }
 
-fn change(how: &Ask, path: &str, wish: Value) -> Exit {
-    let answer = match get(how, Method::POST, path, Some(wish)) {
+fn change(how: &ApiArgs, path: &str, request: Value) -> Exit {
+    let answer = match get(how, Method::POST, path, Some(request)) {
         Ok(answer) => answer,
         Err(error) => return failed(&error),
     };
@@ -101,19 +101,19 @@ fn differences(differences: &Value) -> String {
     differences.as_array().into_iter().flatten().map(line).collect::<Vec<_>>().join("\n")
 }
 
-fn get(how: &Ask, method: Method, path: &str, body: Option<Value>) -> Result<Value, AskError> {
+fn get(how: &ApiArgs, method: Method, path: &str, body: Option<Value>) -> Result<Value, ApiClientError> {
     let bytes = ask(&how.api, method, path, body)?;
-    serde_json::from_slice(&bytes).map_err(|error| AskError::BadAnswer(error.to_string()))
+    serde_json::from_slice(&bytes).map_err(|error| ApiClientError::BadAnswer(error.to_string()))
 }
 
-fn show(how: &Ask, answer: &Value, people: &str) {
+fn show(how: &ApiArgs, answer: &Value, people: &str) {
     if how.json { say(&answer.to_string()) } else { say(people) }
 }
 
-/// A wish that makes no sense is another failure than a cluster that cannot agree.
-fn failed(error: &AskError) -> Exit {
+/// A request that makes no sense is another failure than a cluster that cannot agree.
+fn failed(error: &ApiClientError) -> Exit {
     complain(&error.to_string());
-    if matches!(error, AskError::Wrong(_)) { Exit::Configuration } else { Exit::Failure }
+    if matches!(error, ApiClientError::Wrong(_)) { Exit::Configuration } else { Exit::Failure }
 }
 
 #[cfg(test)]

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use axum::http::Method;
 use serde_json::{Value, json};
 
-use super::args::Ask;
-use super::ask::ask;
+use super::args::ApiArgs;
+use super::client::ask;
 use super::cluster::finish;
 use super::say;
 use super::table::text;
@@ -20,18 +20,18 @@ const LOOK: Duration = Duration::from_millis(250);
 const GRACE: Duration = Duration::from_secs(10);
 
 /// Begins to drain; `wait` until nobody publishes or reads there.
-pub(super) fn begin(how: &Ask, node: Option<String>, deadline: Option<Duration>, wait: bool) -> Exit {
+pub(super) fn begin(how: &ApiArgs, node: Option<String>, deadline: Option<Duration>, wait: bool) -> Exit {
     finish(named(how, node).and_then(|node| {
         let path = format!("/cluster/nodes/{node}/drain");
-        let wish = deadline.map(|deadline| json!({"deadlineSeconds": deadline.as_secs_f64()}));
-        let view = told(how, Method::POST, &path, wish)?;
+        let request = deadline.map(|deadline| json!({"deadlineSeconds": deadline.as_secs_f64()}));
+        let view = told(how, Method::POST, &path, request)?;
         let view = if wait { until_empty(how, &path, deadline)? } else { view };
         Ok(if how.json { view.to_string() } else { sentence(&view) })
     }))
 }
 
 /// Ends a drain.
-pub(super) fn end(how: &Ask, node: Option<String>) -> Exit {
+pub(super) fn end(how: &ApiArgs, node: Option<String>) -> Exit {
     finish(named(how, node).and_then(|node| {
         let view = told(how, Method::POST, &format!("/cluster/nodes/{node}/undrain"), None)?;
         Ok(if how.json { view.to_string() } else { sentence(&view) })
@@ -39,19 +39,19 @@ pub(super) fn end(how: &Ask, node: Option<String>) -> Exit {
 }
 
 /// Without a name, the node that is asked.
-fn named(how: &Ask, node: Option<String>) -> Result<String, String> {
+fn named(how: &ApiArgs, node: Option<String>) -> Result<String, String> {
     match node {
         Some(node) => Ok(node),
         None => Ok(text(&told(how, Method::GET, "/cluster/status", None)?["node"])),
     }
 }
 
-fn told(how: &Ask, method: Method, path: &str, body: Option<Value>) -> Result<Value, String> {
+fn told(how: &ApiArgs, method: Method, path: &str, body: Option<Value>) -> Result<Value, String> {
     let bytes = ask(&how.api, method, path, body).map_err(|error| error.to_string())?;
     serde_json::from_slice(&bytes).map_err(|error| format!("invalid API response: {error}"))
 }
 
-fn until_empty(how: &Ask, path: &str, deadline: Option<Duration>) -> Result<Value, String> {
+fn until_empty(how: &ApiArgs, path: &str, deadline: Option<Duration>) -> Result<Value, String> {
     let begun = Instant::now();
     let mut said = String::new();
     loop {

@@ -1,7 +1,7 @@
 //! The `weft` command: flags, tasks and exit codes. Serving itself is handed in by whoever calls [`run`].
 
 mod args;
-mod ask;
+mod client;
 mod cluster;
 mod config;
 mod configuration;
@@ -17,15 +17,15 @@ use std::io::Write;
 
 use clap::error::ErrorKind;
 
-use crate::config::{Config, ConfigErrors, LoadSource, Loaded};
+use crate::config::{Config, ConfigErrors, LoadSource, LoadedConfig};
 use crate::exit::Exit;
-use args::{ConfigTask, Task};
+use args::{CliCommand, ConfigCommand};
 
 /// Runs a command line, the program's name first. Without a task, loads the configuration and serves with it.
 ///
-/// Warnings are not shown here: `serve` has them in [`Loaded`] and logs them once it has set up logging. The second
-/// argument of `serve` is where to load from again, for a reload.
-pub fn run<T>(arguments: T, serve: impl FnOnce(Loaded, LoadSource) -> Exit) -> Exit
+/// Warnings are not shown here: `serve` has them in [`LoadedConfig`] and logs them once it has set up logging. The
+/// second argument of `serve` is where to load from again, for a reload.
+pub fn run<T>(arguments: T, serve: impl FnOnce(LoadedConfig, LoadSource) -> Exit) -> Exit
 where
     T: IntoIterator<Item: Into<OsString> + Clone>,
 {
@@ -41,18 +41,20 @@ where
         Err(error) => return usage(&error),
     };
     match cli.command {
-        Some(Task::Config(ConfigTask::Check { file })) => config::check(file, source),
-        Some(Task::Config(ConfigTask::Import { file, dry_run, ask })) => configuration::import(&ask, &file, dry_run),
-        Some(Task::Config(ConfigTask::Diff { from, to, ask })) => configuration::diff(&ask, from, to),
-        Some(Task::Config(ConfigTask::History(ask))) => configuration::history(&ask),
-        Some(Task::Config(ConfigTask::Rollback { revision, dry_run, ask })) => {
+        Some(CliCommand::Config(ConfigCommand::Check { file })) => config::check(file, source),
+        Some(CliCommand::Config(ConfigCommand::Import { file, dry_run, ask })) => {
+            configuration::import(&ask, &file, dry_run)
+        }
+        Some(CliCommand::Config(ConfigCommand::Diff { from, to, ask })) => configuration::diff(&ask, from, to),
+        Some(CliCommand::Config(ConfigCommand::History(ask))) => configuration::history(&ask),
+        Some(CliCommand::Config(ConfigCommand::Rollback { revision, dry_run, ask })) => {
             configuration::rollback(&ask, revision, dry_run)
         }
-        Some(Task::Config(ConfigTask::Sample)) => config::sample(),
-        Some(Task::Config(ConfigTask::Docs)) => config::docs(),
-        Some(Task::Cluster(task)) => cluster::run(task, &source),
-        Some(Task::Paths(how)) => paths::run(&how),
-        Some(Task::Health { ready, ask }) => health::run(&ask, ready),
+        Some(CliCommand::Config(ConfigCommand::Sample)) => config::sample(),
+        Some(CliCommand::Config(ConfigCommand::Docs)) => config::docs(),
+        Some(CliCommand::Cluster(task)) => cluster::run(task, &source),
+        Some(CliCommand::Paths(how)) => paths::run(&how),
+        Some(CliCommand::Health { ready, ask }) => health::run(&ask, ready),
         None => match Config::load(&source) {
             Ok(loaded) => serve(loaded, source),
             Err(errors) => refuse(&errors),

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use weft_cluster::stream::Beginning;
+use weft_cluster::stream::StartMode;
 
 use super::key_set::KeySet;
 use super::keys::{self, Key};
 use super::layers::{Layers, Values};
 use super::model::{
-    ApiConfig, BootstrapConfig, ClusterConfig, ClusterTimings, Config, LogConfig, LogLevel, Mode, PathConfig, Source,
-    StreamConfig,
+    ApiConfig, BootstrapConfig, ClusterConfig, ClusterTimings, Config, LogConfig, LogLevel, Mode, PathConfig,
+    PathSource, StreamConfig,
 };
 use super::paths::Paths;
 use super::section::{SourceKind, TrustedProxies, sections};
@@ -118,17 +118,17 @@ fn paths(layers: &Layers) -> Paths {
 fn path(layers: &Layers, own: &Values) -> PathConfig {
     let view = KeySet::of(&keys::PATH, &[own, &layers.path_defaults]);
     let source = match view.text("source") {
-        source if source == "publisher" => Source::Publisher,
+        source if source == "publisher" => PathSource::Publisher,
         url => match sources::pulled_by(&url) {
-            Some((kind, keys)) => Source::Pulled(Box::new(source(&view, url, kind, view.only(keys)))),
-            None => Source::NotServed(url),
+            Some((kind, keys)) => PathSource::Pulled(Box::new(source(&view, url, kind, view.only(keys)))),
+            None => PathSource::NotServed(url),
         },
     };
     PathConfig {
         source,
         max_readers: some_unless_zero(view.int("maxReaders")),
         override_publisher: view.bool("overridePublisher"),
-        reader_start: Beginning::named(&view.text("readerStart")).unwrap_or_default(),
+        reader_start: StartMode::named(&view.text("readerStart")).unwrap_or_default(),
         reader_hold: view.duration("readerHold"),
         standby: view.bool("standby"),
         standby_return: view.bool("standbyReturn"),

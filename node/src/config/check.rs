@@ -6,12 +6,12 @@ use std::time::Duration;
 use super::error::{Problem, SourceFile, may_hold_a_secret, suggestion};
 use super::json;
 use super::keys::Kind;
-use super::tree::{self, Body, Entry, Node, Style};
+use super::tree::{self, Quoting, YamlEntry, YamlNode, YamlValue};
 use super::value::{Address, Budget, Ipv4Range, Value, parse_bool, parse_duration, parse_size};
 use crate::text::harmless;
 
 /// Checks a value. Says what is wrong, or returns nothing when nothing was written, which leaves the default.
-pub(crate) fn check(node: &Node, name: &str, kind: &Kind, problems: &mut Vec<Problem>) -> Option<Value> {
+pub(crate) fn check(node: &YamlNode, name: &str, kind: &Kind, problems: &mut Vec<Problem>) -> Option<Value> {
     let list = kind.is_list();
     if node.is_null() {
         if list {
@@ -22,22 +22,22 @@ pub(crate) fn check(node: &Node, name: &str, kind: &Kind, problems: &mut Vec<Pro
     if list { check_list(node, name, kind, problems) } else { check_scalar(node, name, kind, problems) }
 }
 
-fn check_scalar(node: &Node, name: &str, kind: &Kind, problems: &mut Vec<Problem>) -> Option<Value> {
+fn check_scalar(node: &YamlNode, name: &str, kind: &Kind, problems: &mut Vec<Problem>) -> Option<Value> {
     let value = match &node.body {
-        Body::Scalar(text, style) => scalar(text, *style, kind).ok_or_else(|| found(text, *style, kind)),
-        Body::List(_) => Err("a list".to_owned()),
-        Body::Map(_) => Err("a map".to_owned()),
+        YamlValue::Scalar(text, style) => scalar(text, *style, kind).ok_or_else(|| found(text, *style, kind)),
+        YamlValue::List(_) => Err("a list".to_owned()),
+        YamlValue::Map(_) => Err("a map".to_owned()),
     };
     value.map_err(|found| wrong(node, name, kind, &found, problems)).ok()
 }
 
-fn wrong(node: &Node, name: &str, kind: &Kind, found: &str, problems: &mut Vec<Problem>) {
+fn wrong(node: &YamlNode, name: &str, kind: &Kind, found: &str, problems: &mut Vec<Problem>) {
     let message = format!("`{name}` expects {}, found {found}", kind.expected());
     problems.push(Problem::new(&node.origin, message));
 }
 
 /// Describes what was found, without repeating a secret.
-fn found(text: &str, style: Style, kind: &Kind) -> String {
+fn found(text: &str, style: Quoting, kind: &Kind) -> String {
     let shown = harmless(&text.chars().take(40).collect::<String>());
     let numeric = matches!(kind, Kind::Bool | Kind::Int(..) | Kind::PowerOfTwo | Kind::Float | Kind::Port);
     match kind {
@@ -48,15 +48,15 @@ fn found(text: &str, style: Style, kind: &Kind) -> String {
             let (min, max) = (json::duration(Duration::from_millis(*min)), json::duration(Duration::from_millis(*max)));
             format!("`{shown}`, which is not from {min} to {max}")
         }
-        Kind::Text if style == Style::Plain => format!("the boolean {shown}; put it in quotes"),
-        _ if numeric && style == Style::Quoted => format!("the text \"{shown}\"; remove the quotes"),
+        Kind::Text if style == Quoting::Plain => format!("the boolean {shown}; put it in quotes"),
+        _ if numeric && style == Quoting::Quoted => format!("the text \"{shown}\"; remove the quotes"),
         Kind::Choice(words) => format!("`{shown}`{}", suggestion(text, words.iter().copied())),
         _ => format!("`{shown}`"),
     }
 }
 
-fn scalar(text: &str, style: Style, kind: &Kind) -> Option<Value> {
-    let bare = style != Style::Quoted;
+fn scalar(text: &str, style: Quoting, kind: &Kind) -> Option<Value> {
+    let bare = style != Quoting::Quoted;
     let int = || text.parse::<i64>().ok().filter(|_| bare);
     match kind {
         Kind::Bool => parse_bool(text).filter(|_| bare).map(Value::Bool),
@@ -64,8 +64,8 @@ fn scalar(text: &str, style: Style, kind: &Kind) -> Option<Value> {
         Kind::PowerOfTwo => int().filter(|n| u64::try_from(*n).is_ok_and(u64::is_power_of_two)).map(Value::Int),
         Kind::Port => int().filter(|n| (0..=65535).contains(n)).map(Value::Int),
         Kind::Float => text.parse::<f64>().ok().filter(|n| bare && n.is_finite()).map(Value::Float),
-        Kind::Text | Kind::Secret if style == Style::Plain && parse_bool(text).is_some() => None,
-        Kind::Text | Kind::Secret if style == Style::Bare => None,
+        Kind::Text | Kind::Secret if style == Quoting::Plain && parse_bool(text).is_some() => None,
+        Kind::Text | Kind::Secret if style == Quoting::Bare => None,
         Kind::Text | Kind::Secret => Some(Value::Text(text.to_owned())),
         Kind::Duration(min, max) => {
             let range = Duration::from_millis(*min)..=Duration::from_millis(*max);
@@ -92,22 +92,22 @@ fn encryption(text: &str) -> Option<&'static str> {
     }
 }
 
-fn check_list(node: &Node, name: &str, kind: &Kind, problems: &mut Vec<Problem>) -> Option<Value> {
+fn check_list(node: &YamlNode, name: &str, kind: &Kind, problems: &mut Vec<Problem>) -> Option<Value> {
     let before = problems.len();
     let parsed;
     let items = match &node.body {
-        Body::List(items) => items,
-        Body::Scalar(text, Style::Raw) => {
+        YamlValue::List(items) => items,
+        YamlValue::Scalar(text, Quoting::Raw) => {
             parsed = split(node, text, problems);
             &parsed
         }
-        Body::Scalar(text, style) => {
+        YamlValue::Scalar(text, style) => {
             let found = found(text, *style, &Kind::Choice(&[]));
             let way = if text.is_empty() || text.contains(['`', ',']) { "" } else { "; write it in brackets" };
             wrong(node, name, kind, &format!("{found}{way}"), problems);
             return None;
         }
-        Body::Map(_) => {
+        YamlValue::Map(_) => {
             wrong(node, name, kind, "a map", problems);
             return None;
         }
@@ -144,7 +144,7 @@ fn item_kind(kind: &Kind) -> Kind {
     }
 }
 
-fn check_item(item: &Node, name: &str, kind: &Kind, problems: &mut Vec<Problem>) -> Option<Value> {
+fn check_item(item: &YamlNode, name: &str, kind: &Kind, problems: &mut Vec<Problem>) -> Option<Value> {
     if item.is_null() {
         wrong(item, &format!("{name}[]"), kind, "nothing", problems);
         return None;
@@ -153,15 +153,15 @@ fn check_item(item: &Node, name: &str, kind: &Kind, problems: &mut Vec<Problem>)
 }
 
 /// Bytes of a node, counted up to [`RECORDS_BYTES_MAX`], for aliases of aliases can be very long.
-fn weigh(node: &Node, bytes: &mut usize) {
+fn weigh(node: &YamlNode, bytes: &mut usize) {
     if *bytes > RECORDS_BYTES_MAX {
         return;
     }
     *bytes += 8;
     match &node.body {
-        Body::Scalar(text, _) => *bytes += text.len(),
-        Body::List(items) => items.iter().for_each(|item| weigh(item, bytes)),
-        Body::Map(entries) => entries.iter().for_each(|Entry { key, value, .. }| {
+        YamlValue::Scalar(text, _) => *bytes += text.len(),
+        YamlValue::List(items) => items.iter().for_each(|item| weigh(item, bytes)),
+        YamlValue::Map(entries) => entries.iter().for_each(|YamlEntry { key, value, .. }| {
             *bytes += key.len();
             weigh(value, bytes);
         }),
@@ -171,33 +171,33 @@ fn weigh(node: &Node, bytes: &mut usize) {
 /// Users and their permissions take a few hundred bytes each.
 const RECORDS_BYTES_MAX: usize = 1 << 20;
 
-fn check_record(item: &Node, name: &str, fields: &[&str], problems: &mut Vec<Problem>) {
-    let Body::Map(entries) = &item.body else {
+fn check_record(item: &YamlNode, name: &str, fields: &[&str], problems: &mut Vec<Problem>) {
+    let YamlValue::Map(entries) = &item.body else {
         let message = format!("each entry of `{name}` is a map with {}", fields.join(", "));
         problems.push(Problem::new(&item.origin, message));
         return;
     };
-    for Entry { key, origin, .. } in entries.iter().filter(|entry| !fields.contains(&entry.key.as_str())) {
+    for YamlEntry { key, origin, .. } in entries.iter().filter(|entry| !fields.contains(&entry.key.as_str())) {
         let hint = suggestion(key, fields.iter().copied());
         problems.push(Problem::new(origin, format!("unknown key `{key}` in an entry of `{name}`{hint}")));
     }
 }
 
 /// A list in an environment variable or flag: YAML, or words between commas.
-fn split(node: &Node, text: &str, problems: &mut Vec<Problem>) -> Vec<Arc<Node>> {
+fn split(node: &YamlNode, text: &str, problems: &mut Vec<Problem>) -> Vec<Arc<YamlNode>> {
     if text.starts_with(['[', '-']) {
         let parsed = parse_raw(node, text, problems);
         return match parsed.as_deref() {
-            Some(Node { body: Body::List(items), .. }) => items.clone(),
+            Some(YamlNode { body: YamlValue::List(items), .. }) => items.clone(),
             _ => Vec::new(),
         };
     }
     let words = text.split(',').map(str::trim).filter(|word| !word.is_empty());
-    words.map(|word| Arc::new(Node::raw(&node.origin, word))).collect()
+    words.map(|word| Arc::new(YamlNode::raw(&node.origin, word))).collect()
 }
 
 /// Reads YAML from outside a file. Its places count inside that text.
-pub(crate) fn parse_raw(node: &Node, text: &str, problems: &mut Vec<Problem>) -> Option<Arc<Node>> {
+pub(crate) fn parse_raw(node: &YamlNode, text: &str, problems: &mut Vec<Problem>) -> Option<Arc<YamlNode>> {
     let file = SourceFile { name: node.origin.to_string().into(), text: text.to_owned() };
     tree::parse(&Arc::new(file), problems)
 }

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::keys::{self, Group, Key, Kind, Now, Reload, Scope, Table};
+use super::keys::{self, Key, KeyGroup, KeyTable, Kind, Reload, Replacement, Scope};
 
 /// The whole page. `weft config docs` prints it.
 pub fn markdown() -> String {
@@ -44,8 +44,8 @@ A path is looked up by its exact name, then in regular expressions (names that b
 ## Keys
 ";
 
-fn table(page: &mut String, table: &Table) {
-    for Group { title, keys } in table.groups {
+fn table(page: &mut String, table: &KeyTable) {
+    for KeyGroup { title, keys } in table.groups {
         let _ = write!(page, "\n### {title}\n\n");
         rows(page, keys);
     }
@@ -83,17 +83,17 @@ fn default(key: &Key) -> String {
     }
 }
 
-fn deprecated(page: &mut String, title: &str, table: &Table) {
+fn deprecated(page: &mut String, title: &str, table: &KeyTable) {
     let _ = write!(page, "\n## {title}\n\nAccepted with a warning.\n\n| Key | Now |\n|---|---|\n");
     for old in table.deprecated {
         let now = match old.now {
-            Now::Is(new) => format!("`{new}`"),
-            Now::IsNot(new) => format!("`{new}`, with the opposite value"),
-            Now::OneOf(new) => format!("`{new}`, a list"),
-            Now::PathDefault(new) => format!("`pathDefaults`: `{new}`"),
-            Now::See(new) => format!("no effect; see `{new}`"),
-            Now::IceServers(new) => format!("more entries of `{new}`"),
-            Now::Gone => "no effect".to_owned(),
+            Replacement::Is(new) => format!("`{new}`"),
+            Replacement::IsNot(new) => format!("`{new}`, with the opposite value"),
+            Replacement::OneOf(new) => format!("`{new}`, a list"),
+            Replacement::PathDefault(new) => format!("`pathDefaults`: `{new}`"),
+            Replacement::See(new) => format!("no effect; see `{new}`"),
+            Replacement::IceServers(new) => format!("more entries of `{new}`"),
+            Replacement::Gone => "no effect".to_owned(),
         };
         let _ = writeln!(page, "| `{}` | {now} |", old.name);
     }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use super::shared::{KeyValues, Shared};
+use super::shared::{KeyValues, SharedConfig};
 
 /// One revision's text.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -17,12 +17,12 @@ use super::shared::{KeyValues, Shared};
 pub struct Document {
     /// All that is shared, where it is whole.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub whole: Option<Shared>,
+    pub whole: Option<SharedConfig>,
     /// What lies over the file, where it is not.
     #[serde(skip_serializing_if = "Edits::is_empty")]
     pub edits: Edits,
     /// How it came about.
-    pub write: Write,
+    pub write: RevisionInfo,
     /// The ids of the last writes, this one's last: a write that is tried again is found here, and not done twice.
     #[serde(skip_serializing_if = "VecDeque::is_empty")]
     pub recent: VecDeque<String>,
@@ -34,7 +34,7 @@ pub struct Document {
 /// How a revision came about.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Write {
+pub struct RevisionInfo {
     /// When, by the clock of the node that was asked: microseconds since 1970.
     pub at_micros: i64,
     /// The label of that node.
@@ -95,12 +95,19 @@ impl Document {
     }
 
     /// What is in force where a node's own file says this.
-    pub fn over(&self, file: &Shared) -> Shared {
+    pub fn over(&self, file: &SharedConfig) -> SharedConfig {
         self.whole.clone().unwrap_or_else(|| self.edits.over(file))
     }
 
     /// The document that brings `wanted` into force after this one, and under this id.
-    pub fn next(&self, wanted: Shared, file: &Shared, whole: bool, id: &str, mut write: Write) -> Self {
+    pub fn next(
+        &self,
+        wanted: SharedConfig,
+        file: &SharedConfig,
+        whole: bool,
+        id: &str,
+        mut write: RevisionInfo,
+    ) -> Self {
         let changed = self.over(file).differences(&wanted);
         write.changed = changed.iter().take(CHANGED_MAX).map(|difference| difference.key.clone()).collect();
         write.more = changed.len().saturating_sub(CHANGED_MAX);
@@ -126,7 +133,7 @@ impl Edits {
     }
 
     /// The edits that make this of that.
-    fn between(file: &Shared, wanted: &Shared) -> Self {
+    fn between(file: &SharedConfig, wanted: &SharedConfig) -> Self {
         let mut paths = BTreeMap::new();
         for (name, values) in &wanted.paths {
             match file.paths.get(name) {
@@ -146,7 +153,7 @@ impl Edits {
         }
     }
 
-    fn over(&self, file: &Shared) -> Shared {
+    fn over(&self, file: &SharedConfig) -> SharedConfig {
         let mut shared = file.clone();
         lay(&mut shared.global, &self.global);
         lay(&mut shared.path_defaults, &self.path_defaults);
@@ -202,16 +209,16 @@ mod tests {
 
     use super::*;
 
-    fn shared(value: Json) -> Shared {
+    fn shared(value: Json) -> SharedConfig {
         serde_json::from_value(value).unwrap()
     }
 
-    fn file() -> Shared {
+    fn file() -> SharedConfig {
         shared(json!({"pathDefaults": {"maxReaders": 3}, "paths": {"all_others": {}, "cam": {"source": "rtsp://a/b"}}}))
     }
 
-    fn next(document: &Document, wanted: &Shared, whole: bool) -> Document {
-        document.next(wanted.clone(), &file(), whole, "id", Write::default())
+    fn next(document: &Document, wanted: &SharedConfig, whole: bool) -> Document {
+        document.next(wanted.clone(), &file(), whole, "id", RevisionInfo::default())
     }
 
     #[test]
@@ -292,7 +299,7 @@ mod tests {
     fn the_last_writes_are_remembered() {
         let mut document = Document::default();
         for n in 0..RECENT_MAX + 10 {
-            document = document.next(file(), &file(), true, &n.to_string(), Write::default());
+            document = document.next(file(), &file(), true, &n.to_string(), RevisionInfo::default());
         }
         assert_eq!((document.recent.len(), document.recent.back().map(String::as_str)), (RECENT_MAX, Some("137")));
     }

@@ -8,32 +8,32 @@ use serde_json::{Map, Value as Json};
 
 use super::error::{Origin, Problem};
 use super::json;
-use super::keys::{self, Scope, Table};
-use super::layers::{Layers, Level};
-use super::shared::{KeyValues, Shared, in_a_line, is_shared};
+use super::keys::{self, KeyTable, Scope};
+use super::layers::{KeyLevel, Layers};
+use super::shared::{KeyValues, SharedConfig, in_a_line, is_shared};
 
 /// Fields of a request, by the names of keys. `null` takes what was set away.
-pub type Fields = Map<String, Json>;
+pub type EditFields = Map<String, Json>;
 
 /// A change.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Edit {
     /// Sets keys of the top level that are shared.
-    Global(Fields),
+    Global(EditFields),
     /// Sets keys of `pathDefaults`.
-    Defaults(Fields),
+    Defaults(EditFields),
     /// A path that is not there yet.
-    AddPath(String, Fields),
+    AddPath(String, EditFields),
     /// Sets keys of a path that is there.
-    PatchPath(String, Fields),
+    PatchPath(String, EditFields),
     /// A path with these keys and no others, whether it is there or not.
-    ReplacePath(String, Fields),
+    ReplacePath(String, EditFields),
     /// A path is there no more.
     DeletePath(String),
     /// This and nothing else, from a file of this name.
-    Import(String, Shared),
+    Import(String, SharedConfig),
     /// What revision so-and-so said.
-    Rollback(u64, Shared),
+    Rollback(u64, SharedConfig),
 }
 
 impl Edit {
@@ -47,7 +47,7 @@ impl Edit {
             Self::ReplacePath(name, fields) => ("replace", name.as_str(), canonical(fields)),
             Self::DeletePath(name) => ("delete", name.as_str(), String::new()),
             Self::Import(file, shared) => ("import", file.as_str(), canonical(shared)),
-            // The revision alone: over what the rest lies is no part of the wish.
+            // The revision alone: over what the rest lies is no part of the request.
             Self::Rollback(revision, _) => ("rollback", "", revision.to_string()),
         };
         let digest = digest::digest(&digest::SHA256, Json::from(vec![tag, name, &fields]).to_string().as_bytes());
@@ -101,11 +101,11 @@ impl Edit {
     }
 
     /// What is to be in force, out of what is, where a node's file says `file`.
-    pub fn apply(&self, now: &Shared, file: Option<&Shared>) -> Result<Shared, EditError> {
+    pub fn apply(&self, now: &SharedConfig, file: Option<&SharedConfig>) -> Result<SharedConfig, EditError> {
         let mut wanted = now.clone();
         match self {
             Self::Global(fields) => {
-                let (set, unset) = checked(Level::Global, fields, &now.global)?;
+                let (set, unset) = checked(KeyLevel::Global, fields, &now.global)?;
                 wanted.global.extend(set);
                 for key in unset {
                     // Over a file, an edit is taken back; what the file says holds again.
@@ -116,19 +116,19 @@ impl Edit {
                 }
             }
             Self::Defaults(fields) => {
-                patch(&mut wanted.path_defaults, checked(Level::PathDefaults, fields, &now.path_defaults)?);
+                patch(&mut wanted.path_defaults, checked(KeyLevel::PathDefaults, fields, &now.path_defaults)?);
             }
             Self::AddPath(name, _) if now.paths.contains_key(name) => {
                 return Err(EditError::Invalid("path already exists".into()));
             }
             Self::AddPath(name, fields) | Self::ReplacePath(name, fields) => {
                 let old = now.paths.get(name).cloned().unwrap_or_default();
-                let (set, _) = checked(Level::Path(name), fields, &old)?;
+                let (set, _) = checked(KeyLevel::Path(name), fields, &old)?;
                 wanted.paths.insert(name.clone(), set);
             }
             Self::PatchPath(name, fields) => {
                 let path = wanted.paths.get_mut(name).ok_or(EditError::NotFound)?;
-                let changes = checked(Level::Path(name), fields, path)?;
+                let changes = checked(KeyLevel::Path(name), fields, path)?;
                 patch(path, changes);
             }
             Self::DeletePath(name) => {
@@ -146,14 +146,14 @@ fn patch(values: &mut KeyValues, (set, unset): (KeyValues, Vec<String>)) {
 }
 
 /// The fields under the names and in the form in which they are kept, and those that are to be taken away.
-fn checked(level: Level<'_>, fields: &Fields, old: &KeyValues) -> Result<(KeyValues, Vec<String>), EditError> {
+fn checked(level: KeyLevel<'_>, fields: &EditFields, old: &KeyValues) -> Result<(KeyValues, Vec<String>), EditError> {
     let mut layers = Layers::default();
-    if let Level::Path(name) = level {
+    if let KeyLevel::Path(name) = level {
         layers.add_path(name, &Origin::Request);
     }
     let mut unset = Vec::new();
     for (name, written) in fields {
-        if let (Level::Path(path), "name", Some(said)) = (level, name.as_str(), written.as_str()) {
+        if let (KeyLevel::Path(path), "name", Some(said)) = (level, name.as_str(), written.as_str()) {
             // As it is shown.
             if said != path {
                 layers.problem(&Origin::Request, format!("`name` is `{said}`, but the path is `{path}`"));
@@ -175,23 +175,26 @@ fn checked(level: Level<'_>, fields: &Fields, old: &KeyValues) -> Result<(KeyVal
         }
     }
     // Who writes a value now can write it right, whoever it concerns.
-    let problems: Vec<Problem> =
-        layers.problems.drain(..).chain(layers.doubts.drain(..).map(|doubt| doubt.problem)).collect();
+    let problems: Vec<Problem> = layers
+        .problems
+        .drain(..)
+        .chain(layers.deferred_problems.drain(..).map(|deferred_problem| deferred_problem.problem))
+        .collect();
     if !problems.is_empty() {
         return Err(EditError::Invalid(in_a_line(&problems)));
     }
-    let Shared { global, path_defaults, mut paths } = Shared::of(&layers);
+    let SharedConfig { global, path_defaults, mut paths } = SharedConfig::of(&layers);
     let set = match level {
-        Level::Global => global,
-        Level::PathDefaults => path_defaults,
-        Level::Path(name) => paths.remove(name).unwrap_or_default(),
+        KeyLevel::Global => global,
+        KeyLevel::PathDefaults => path_defaults,
+        KeyLevel::Path(name) => paths.remove(name).unwrap_or_default(),
     };
     Ok((set, unset))
 }
 
 /// The fields of a request for the top level, apart: what the cluster shares, and what is this node's.
-pub fn split(fields: Fields) -> Result<(Fields, BTreeMap<String, Json>), EditError> {
-    let (mut shared, mut own, mut problems) = (Fields::new(), BTreeMap::new(), Vec::new());
+pub fn split(fields: EditFields) -> Result<(EditFields, BTreeMap<String, Json>), EditError> {
+    let (mut shared, mut own, mut problems) = (EditFields::new(), BTreeMap::new(), Vec::new());
     for (name, value) in fields {
         let found = keys::GLOBAL.find(&name);
         match name.as_str() {
@@ -199,7 +202,7 @@ pub fn split(fields: Fields) -> Result<(Fields, BTreeMap<String, Json>), EditErr
                 problems.push(format!("`{name}` cannot be changed here: use /v3/config/{}", name.to_lowercase()));
             }
             old if keys::GLOBAL.find_deprecated(old).is_some() => {
-                problems.extend(keys::GLOBAL.find_deprecated(old).map(keys::Deprecated::advice));
+                problems.extend(keys::GLOBAL.find_deprecated(old).map(keys::DeprecatedKey::advice));
             }
             "cluster" | "mode" | "dataDir" => {
                 problems.push(format!(
@@ -215,7 +218,7 @@ pub fn split(fields: Fields) -> Result<(Fields, BTreeMap<String, Json>), EditErr
 
 /// Looks at this node's own keys in a request: names and values, not yet what must hold between them.
 pub fn check_own(own: &BTreeMap<String, Json>, old: &KeyValues) -> Result<(KeyValues, Vec<String>), EditError> {
-    let fields: Fields = own.iter().map(|(key, value)| (key.clone(), value.clone())).collect();
+    let fields: EditFields = own.iter().map(|(key, value)| (key.clone(), value.clone())).collect();
     let mut layers = Layers::default();
     let mut unset = Vec::new();
     for (name, written) in &fields {
@@ -224,13 +227,16 @@ pub fn check_own(own: &BTreeMap<String, Json>, old: &KeyValues) -> Result<(KeyVa
             found => {
                 let kind = found.map_or(keys::Kind::Text, |key| key.kind);
                 let value = json::with_secrets(&kind, written, old.get(name));
-                layers.apply_json(Level::Global, name, &Origin::Request, &value.unwrap_or_else(|| written.clone()));
+                layers.apply_json(KeyLevel::Global, name, &Origin::Request, &value.unwrap_or_else(|| written.clone()));
             }
         }
     }
     // Who writes a value now can write it right, whoever it concerns.
-    let problems: Vec<Problem> =
-        layers.problems.drain(..).chain(layers.doubts.drain(..).map(|doubt| doubt.problem)).collect();
+    let problems: Vec<Problem> = layers
+        .problems
+        .drain(..)
+        .chain(layers.deferred_problems.drain(..).map(|deferred_problem| deferred_problem.problem))
+        .collect();
     if !problems.is_empty() {
         return Err(EditError::Invalid(in_a_line(&problems)));
     }
@@ -244,7 +250,11 @@ pub(crate) fn invalid(problems: &[Problem]) -> EditError {
 }
 
 /// Every key of a table with its value, as it is shown.
-pub(crate) fn all(table: &'static Table, layered: &[&KeyValues], own: impl Fn(&keys::Key) -> Option<Json>) -> Fields {
+pub(crate) fn all(
+    table: &'static KeyTable,
+    layered: &[&KeyValues],
+    own: impl Fn(&keys::Key) -> Option<Json>,
+) -> EditFields {
     let keys = table.keys().filter(|key| !matches!(key.kind, keys::Kind::PathKeys | keys::Kind::Paths));
     let value = |key: &'static keys::Key| {
         let set = layered.iter().find_map(|values| values.get(key.name)).cloned().or_else(|| own(key));
@@ -266,16 +276,17 @@ mod tests {
 
     #[test]
     fn equal_changes_have_equal_fingerprints_and_others_have_not() {
-        let fields = |text: &str| serde_json::from_str::<Fields>(text).unwrap();
+        let fields = |text: &str| serde_json::from_str::<EditFields>(text).unwrap();
         let patch = |text: &str| Edit::PatchPath("cam".into(), fields(text)).fingerprint();
         let once = patch(r#"{"source": "publisher", "recordPath": {"a": 1, "b": 2}}"#);
         assert_eq!(once, patch(r#"{"recordPath": {"b": 2, "a": 1}, "source": "publisher"}"#), "in another order");
         assert_ne!(once, patch(r#"{"source": "publisher"}"#));
         let [add, replace] =
-            [Edit::AddPath, Edit::ReplacePath].map(|kind| kind("a".into(), Fields::default()).fingerprint());
+            [Edit::AddPath, Edit::ReplacePath].map(|kind| kind("a".into(), EditFields::default()).fingerprint());
         assert_ne!(add, replace);
         let rollback = |name: &str| {
-            let shared = Shared { paths: [(name.to_owned(), KeyValues::new())].into(), ..Shared::default() };
+            let shared =
+                SharedConfig { paths: [(name.to_owned(), KeyValues::new())].into(), ..SharedConfig::default() };
             Edit::Rollback(12, shared).fingerprint()
         };
         assert_eq!(rollback("a"), rollback("b"), "whatever lies under it now");

@@ -6,50 +6,50 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value as Json};
 
-use super::document::{Document, Write};
+use super::document::{Document, RevisionInfo};
 use super::edit::{self, Edit, EditError};
 use super::error::{ConfigErrors, Origin, Problem};
 use super::keys::{self, Key, Kind};
 use super::layers::Layers;
 use super::model::Config;
-use super::settings::Settings;
-use super::shared::{Difference, KeyValues, Shared, is_shared};
-use super::{Loaded, build, json, rules};
+use super::settings::FlatSettings;
+use super::shared::{Difference, KeyValues, SharedConfig, is_shared};
+use super::{LoadedConfig, build, json, rules};
 
 /// What a node itself says: its file, environment, flags, and edits of its own keys.
 #[derive(Clone, Debug)]
-pub struct Local {
+pub struct LocalConfig {
     layers: Layers,
     /// What it says of what is shared.
-    pub shared: Shared,
+    pub shared: SharedConfig,
     /// The file.
     pub file: Option<PathBuf>,
 }
 
 /// A configuration in force.
 #[derive(Clone, Debug)]
-pub struct Effective {
+pub struct EffectiveConfig {
     /// What the node itself says.
-    pub local: Arc<Local>,
+    pub local: Arc<LocalConfig>,
     /// The revision of the document; 0 before the first.
     pub revision: u64,
     /// The document.
     pub document: Document,
     /// What is shared and in force.
-    pub shared: Shared,
+    pub shared: SharedConfig,
     /// All of it, for the node to use.
     pub config: Config,
     /// What is set, to be compared.
-    pub settings: Settings,
+    pub settings: FlatSettings,
     /// What the user should know.
     pub warnings: Vec<Problem>,
 }
 
-impl Local {
+impl LocalConfig {
     /// Out of what was loaded.
-    pub fn of(loaded: &Loaded) -> Self {
+    pub fn of(loaded: &LoadedConfig) -> Self {
         let layers = loaded.layers.clone();
-        Self { shared: Shared::of(&layers), file: loaded.file.clone(), layers }
+        Self { shared: SharedConfig::of(&layers), file: loaded.file.clone(), layers }
     }
 
     /// This node's own keys of the top level that somebody set.
@@ -66,7 +66,7 @@ impl Local {
     }
 
     /// With this in place of what is shared; and all that is wrong with that.
-    fn with(&self, shared: &Shared, origin: &Origin) -> (Layers, Config) {
+    fn with(&self, shared: &SharedConfig, origin: &Origin) -> (Layers, Config) {
         let mut layers = self.layers.clone();
         layers.warnings.clear();
         layers.replace_shared(shared, origin);
@@ -76,17 +76,17 @@ impl Local {
     }
 }
 
-impl Effective {
+impl EffectiveConfig {
     /// What is in force with this revision. What this node does not understand of it, as of a newer version, it warns of and
     /// leaves out.
-    pub fn of(local: Arc<Local>, revision: u64, document: Document) -> Self {
+    pub fn of(local: Arc<LocalConfig>, revision: u64, document: Document) -> Self {
         let shared = document.over(&local.shared);
         let (mut layers, config) = local.with(&shared, &Origin::Agreed(revision));
         let problems = layers.problems.iter().map(|problem| {
             Problem::new(&problem.origin, format!("{}; this node ignores the setting", problem.message))
         });
         let warnings = problems.chain(layers.warnings.drain(..)).collect();
-        let settings = Settings::of(&layers);
+        let settings = FlatSettings::of(&layers);
         Self { local, revision, document, shared, config, settings, warnings }
     }
 
@@ -96,7 +96,7 @@ impl Effective {
         edit: &Edit,
         whole: bool,
         id: &str,
-        write: Write,
+        write: RevisionInfo,
     ) -> Result<(Document, Vec<Problem>), EditError> {
         let file = self.document.whole.is_none().then_some(&self.local.shared);
         let wanted = edit.apply(&self.shared, file)?;
@@ -109,7 +109,7 @@ impl Effective {
                 return Err(edit::invalid(&new));
             }
         }
-        let write = Write { what: edit.what(), ..write };
+        let write = RevisionInfo { what: edit.what(), ..write };
         let mut document = self.document.next(wanted, &self.local.shared, whole, id, write);
         document.fingerprints.insert(id.to_owned(), edit.fingerprint());
         Ok((document, layers.warnings))
@@ -124,7 +124,7 @@ impl Effective {
     }
 
     /// Keys whose value in the file is another than it was, and counts for nothing because of an edit.
-    pub fn shadowed(&self, before: &Shared) -> Vec<String> {
+    pub fn shadowed(&self, before: &SharedConfig) -> Vec<String> {
         let changed = before.differences(&self.local.shared).into_iter().map(|difference| difference.key);
         changed.filter(|key| self.document.edits.shadows(key)).collect()
     }
@@ -170,14 +170,14 @@ fn section(layers: &Layers, parent: &str, table: &'static [Key]) -> Json {
 }
 
 fn default(key: &Key) -> Json {
-    let node = super::tree::Node::raw(&Origin::Default, key.default);
+    let node = super::tree::YamlNode::raw(&Origin::Default, key.default);
     super::check::check(&node, key.name, &key.kind, &mut Vec::new()).map_or(Json::Null, |value| json::of(&value))
 }
 
 /// What a file says of what is shared, for an import; with the keys in it that stay with each node, and warnings.
-pub struct Imported {
+pub struct ImportedConfig {
     /// It.
-    pub shared: Shared,
+    pub shared: SharedConfig,
     /// Keys that are not taken.
     pub own: Vec<String>,
     /// What the user should know.
@@ -185,38 +185,40 @@ pub struct Imported {
 }
 
 /// Reads the text of a file under this name, as a node would that has no other settings.
-pub fn import(name: &str, text: &str) -> Result<Imported, ConfigErrors> {
+pub fn import(name: &str, text: &str) -> Result<ImportedConfig, ConfigErrors> {
     let loaded = super::load::text(name, text)?;
-    let shared = Shared::of(&loaded.layers);
+    let shared = SharedConfig::of(&loaded.layers);
     let own = loaded.layers.global.keys().filter(|name| edit::is_own(name)).map(|name| (*name).to_owned());
-    Ok(Imported { shared, own: own.collect(), warnings: loaded.warnings })
+    Ok(ImportedConfig { shared, own: own.collect(), warnings: loaded.warnings })
 }
 
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
-    use super::super::model::Source;
+    use super::super::model::PathSource;
     use super::*;
 
-    fn local(text: &str) -> Arc<Local> {
-        Arc::new(Local::of(&super::super::load::text("weft.yml", text).unwrap_or_else(|errors| panic!("{errors}"))))
+    fn local(text: &str) -> Arc<LocalConfig> {
+        Arc::new(LocalConfig::of(
+            &super::super::load::text("weft.yml", text).unwrap_or_else(|errors| panic!("{errors}")),
+        ))
     }
 
-    fn effective(text: &str) -> Effective {
-        Effective::of(local(text), 0, Document::default())
+    fn effective(text: &str) -> EffectiveConfig {
+        EffectiveConfig::of(local(text), 0, Document::default())
     }
 
-    fn edit(before: &Effective, edit: &Edit, whole: bool) -> Result<Effective, EditError> {
-        let (document, _) = before.edited(edit, whole, "id", Write::default())?;
-        Ok(Effective::of(before.local.clone(), before.revision + 1, document))
+    fn edit(before: &EffectiveConfig, edit: &Edit, whole: bool) -> Result<EffectiveConfig, EditError> {
+        let (document, _) = before.edited(edit, whole, "id", RevisionInfo::default())?;
+        Ok(EffectiveConfig::of(before.local.clone(), before.revision + 1, document))
     }
 
-    fn fields(value: Json) -> edit::Fields {
+    fn fields(value: Json) -> edit::EditFields {
         serde_json::from_value(value).unwrap()
     }
 
-    fn refused(before: &Effective, what: &Edit) -> String {
+    fn refused(before: &EffectiveConfig, what: &Edit) -> String {
         edit(before, what, true).map(|_| ()).expect_err("refused").to_string()
     }
 
@@ -245,7 +247,7 @@ mod tests {
             let add = Edit::AddPath("new".into(), fields(json!({"source": "rtsp://u:p@a/b", "name": "new"})));
             let added = edit(&before, &add, whole).unwrap();
             let (_, path) = added.config.paths.iter().find(|(name, _)| *name == "new").unwrap();
-            assert!(matches!(&path.source, Source::Pulled(source) if source.url == "rtsp://u:p@a/b"));
+            assert!(matches!(&path.source, PathSource::Pulled(source) if source.url == "rtsp://u:p@a/b"));
             assert_eq!(path.max_readers, Some(3));
             let shown = added.shown_path("new").unwrap();
             assert_eq!((&shown["source"], &shown["readerHold"]), (&json!("rtsp://u:<redacted>@a/b"), &json!("10s")));
@@ -268,7 +270,8 @@ mod tests {
         let before = effective("logLevel: debug\nhlsVariant: fmp4\npaths: {cam: {}}\n");
         let set = Edit::Global(fields(json!({"hlsSegmentDuration": "2s"})));
         let whole = edit(&before, &set, true).unwrap();
-        let other = Effective::of(local("logLevel: warn\nhlsVariant: mpegts\npaths: {other: {}}\n"), 1, whole.document);
+        let other =
+            EffectiveConfig::of(local("logLevel: warn\nhlsVariant: mpegts\npaths: {other: {}}\n"), 1, whole.document);
         assert_eq!(other.shown_global()["hlsVariant"], "fmp4");
         assert_eq!(
             (&other.shown_global()["hlsSegmentDuration"], &other.shown_global()["logLevel"]),
@@ -282,7 +285,7 @@ mod tests {
     fn a_file_that_changes_under_an_edit_is_told() {
         let before = effective("paths: {cam: {maxReaders: 1}}\n");
         let edited = edit(&before, &Edit::PatchPath("cam".into(), fields(json!({"maxReaders": 2}))), false).unwrap();
-        let after = Effective::of(local("paths: {cam: {maxReaders: 3, standby: yes}}\n"), 1, edited.document);
+        let after = EffectiveConfig::of(local("paths: {cam: {maxReaders: 3, standby: yes}}\n"), 1, edited.document);
         assert_eq!(after.shadowed(&before.local.shared), ["paths.cam.maxReaders"]);
         assert_eq!(after.shown_path("cam").unwrap()["maxReaders"], 2);
         assert_eq!(after.shown_path("cam").unwrap()["standby"], true);
@@ -304,7 +307,7 @@ mod tests {
     #[test]
     fn what_a_newer_node_wrote_is_left_out_with_a_warning() {
         let text = r#"{"whole": {"paths": {"cam": {"fromTheFuture": 1, "maxReaders": 2}}}}"#;
-        let effective = Effective::of(local(""), 7, Document::parse(text).unwrap());
+        let effective = EffectiveConfig::of(local(""), 7, Document::parse(text).unwrap());
         assert_eq!(effective.config.paths.iter().next().map(|(_, path)| path.max_readers), Some(Some(2)));
         assert!(effective.warnings.iter().any(|warning| warning.message.contains("fromTheFuture")));
         // It can still be written over, and keeps what it does not understand.

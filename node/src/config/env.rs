@@ -4,42 +4,42 @@
 //! `paths.cam.source`, `WEFT_CLUSTER_BOOTSTRAP_EXPECT` is `cluster.bootstrap.expect`. `MTX_AUTHINTERNALUSERS_0_USER` is a field
 //! of the first entry of a list.
 
+use super::env_lists::{ListOverride, ListPathSegment};
 use super::error::suggestion;
-use super::keys::{self, Key, Kind, Table};
-use super::listed::{Piece, Step};
+use super::keys::{self, Key, KeyTable, Kind};
 
 /// What a variable means to the configuration.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Meaning {
+pub(crate) enum EnvMapping {
     /// Nothing: it is somebody else's.
     None,
     /// A key, dotted.
     Key(String),
     /// A part of a list.
-    Piece(Piece),
+    Piece(ListOverride),
     /// It looks like ours but has no effect; what to say.
     Useless(String),
 }
 
 /// Finds out what a variable means. `paths` are the names that are configured already.
-pub(crate) fn meaning(variable: &str, value: &str, paths: &[&str]) -> Meaning {
+pub(crate) fn meaning(variable: &str, value: &str, paths: &[&str]) -> EnvMapping {
     let Some(name) = variable.strip_prefix("MTX_").or_else(|| variable.strip_prefix("WEFT_")) else {
-        return Meaning::None;
+        return EnvMapping::None;
     };
     // `WEFT_API` tells the admin commands which node to ask; it is never the `api` key.
     if variable == "WEFT_API" {
-        return if value.contains("://") { Meaning::None } else { Meaning::Useless(API_HINT.to_owned()) };
+        return if value.contains("://") { EnvMapping::None } else { EnvMapping::Useless(API_HINT.to_owned()) };
     }
     // `WEFT_JOIN` is the flag `--join`.
     if variable == "WEFT_JOIN" || is_kubernetes(name) {
-        return Meaning::None;
+        return EnvMapping::None;
     }
     if let Some(key) = dotted(name, paths) {
-        return Meaning::Key(key);
+        return EnvMapping::Key(key);
     }
     piece(name, paths).unwrap_or_else(|| {
         let hint = suggestion(name, keys::GLOBAL.keys().map(|key| key.name));
-        Meaning::Useless(format!("this variable matches no configuration key; it has no effect{hint}"))
+        EnvMapping::Useless(format!("this variable matches no configuration key; it has no effect{hint}"))
     })
 }
 
@@ -59,7 +59,7 @@ fn dotted(name: &str, paths: &[&str]) -> Option<String> {
 const API_HINT: &str = "WEFT_API is the URL of a node, for the admin commands; for the key `api` use MTX_API";
 
 /// Finds the list that a variable is about: the key ends where a number stands.
-fn piece(name: &str, paths: &[&str]) -> Option<Meaning> {
+fn piece(name: &str, paths: &[&str]) -> Option<EnvMapping> {
     let number = |text: &str| text.parse::<usize>().ok().filter(|_| text.bytes().all(|byte| byte.is_ascii_digit()));
     let pieces: Vec<&str> = name.split('_').collect();
     let (at, first, key, kind) = (1..pieces.len()).find_map(|at| {
@@ -73,20 +73,24 @@ fn piece(name: &str, paths: &[&str]) -> Option<Meaning> {
         |fields: &[&'static str], upper: &str| fields.iter().find(|name| name.eq_ignore_ascii_case(upper)).copied();
     let steps = match pieces[at + 1..] {
         [] if fields.is_empty() => Some(Vec::new()),
-        [upper] => field(fields, upper).map(|name| vec![Step::Field(name)]),
+        [upper] => field(fields, upper).map(|name| vec![ListPathSegment::Field(name)]),
         // The only list within a list.
         ["PERMISSIONS", at, upper] if fields.contains(&"permissions") => {
             let steps = number(at).zip(field(&["action", "path"], upper));
-            steps.map(|(at, name)| vec![Step::Field("permissions"), Step::At(at), Step::Field(name)])
+            steps.map(|(at, name)| {
+                vec![ListPathSegment::Field("permissions"), ListPathSegment::At(at), ListPathSegment::Field(name)]
+            })
         }
         _ => None,
     };
     Some(match steps {
-        Some(steps) => Meaning::Piece(Piece { key, steps: [vec![Step::At(first)], steps].concat() }),
-        None if fields.is_empty() => {
-            Meaning::Useless(format!("an entry of `{key}` is a single string; this has no effect"))
+        Some(steps) => {
+            EnvMapping::Piece(ListOverride { key, steps: [vec![ListPathSegment::At(first)], steps].concat() })
         }
-        None => Meaning::Useless(format!("an entry of `{key}` has {}; this has no effect", fields.join(", "))),
+        None if fields.is_empty() => {
+            EnvMapping::Useless(format!("an entry of `{key}` is a single string; this has no effect"))
+        }
+        None => EnvMapping::Useless(format!("an entry of `{key}` has {}; this has no effect", fields.join(", "))),
     })
 }
 
@@ -102,7 +106,7 @@ pub(super) fn list_kind(dotted: &str) -> Option<Kind> {
 }
 
 /// A key without regard to case, also of older versions.
-fn named(table: &'static Table, upper: &str) -> Option<&'static str> {
+fn named(table: &'static KeyTable, upper: &str) -> Option<&'static str> {
     let old = table.deprecated.iter().map(|old| old.name);
     table.keys().map(|key| key.name).chain(old).find(|name| name.eq_ignore_ascii_case(upper))
 }
@@ -151,29 +155,42 @@ mod tests {
             ("WEFT_CLUSTER_NODE", "cluster.node"),
             ("WEFT_CLUSTER_BOOTSTRAP_EXPECT", "cluster.bootstrap.expect"),
         ] {
-            assert_eq!(key(variable), Meaning::Key(dotted.to_owned()), "{variable}");
+            assert_eq!(key(variable), EnvMapping::Key(dotted.to_owned()), "{variable}");
         }
         for (variable, list, steps) in [
-            ("MTX_AUTHINTERNALUSERS_0_USER", "authInternalUsers", vec![Step::At(0), Step::Field("user")]),
+            (
+                "MTX_AUTHINTERNALUSERS_0_USER",
+                "authInternalUsers",
+                vec![ListPathSegment::At(0), ListPathSegment::Field("user")],
+            ),
             (
                 "MTX_AUTHINTERNALUSERS_12_PERMISSIONS_1_ACTION",
                 "authInternalUsers",
-                vec![Step::At(12), Step::Field("permissions"), Step::At(1), Step::Field("action")],
+                vec![
+                    ListPathSegment::At(12),
+                    ListPathSegment::Field("permissions"),
+                    ListPathSegment::At(1),
+                    ListPathSegment::Field("action"),
+                ],
             ),
-            ("MTX_PATHS_CAM_1_A_FORWARD_0_DEST", "paths.Cam-1/a.forward", vec![Step::At(0), Step::Field("dest")]),
-            ("MTX_RTSPTRANSPORTS_1", "rtspTransports", vec![Step::At(1)]),
-            ("WEFT_CLUSTER_BOOTSTRAP_PEERS_2", "cluster.bootstrap.peers", vec![Step::At(2)]),
+            (
+                "MTX_PATHS_CAM_1_A_FORWARD_0_DEST",
+                "paths.Cam-1/a.forward",
+                vec![ListPathSegment::At(0), ListPathSegment::Field("dest")],
+            ),
+            ("MTX_RTSPTRANSPORTS_1", "rtspTransports", vec![ListPathSegment::At(1)]),
+            ("WEFT_CLUSTER_BOOTSTRAP_PEERS_2", "cluster.bootstrap.peers", vec![ListPathSegment::At(2)]),
         ] {
-            assert_eq!(key(variable), Meaning::Piece(Piece { key: list.to_owned(), steps }), "{variable}");
+            assert_eq!(key(variable), EnvMapping::Piece(ListOverride { key: list.to_owned(), steps }), "{variable}");
         }
-        let told = |variable: &str| if let Meaning::Useless(text) = key(variable) { text } else { String::new() };
+        let told = |variable: &str| if let EnvMapping::Useless(text) = key(variable) { text } else { String::new() };
         assert!(told("MTX_WEBRTCICESERVERS2_0_URI").starts_with("an entry of `webrtcICEServers2` has url, username"));
         assert!(told("MTX_LOGLEVEL_0").starts_with("this variable matches no configuration key"));
-        assert_eq!(key("PATH"), Meaning::None);
-        assert_eq!(key("WEFT_SERVICE_HOST"), Meaning::None);
-        assert_eq!(key("WEFT_JOIN"), Meaning::None);
-        assert!(matches!(key("MTX_LOGLEVL"), Meaning::Useless(text) if text.ends_with("did you mean `logLevel`?")));
-        assert_eq!(meaning("WEFT_API", "http://a:9997", &[]), Meaning::None);
-        assert_eq!(key("WEFT_API"), Meaning::Useless(API_HINT.to_owned()));
+        assert_eq!(key("PATH"), EnvMapping::None);
+        assert_eq!(key("WEFT_SERVICE_HOST"), EnvMapping::None);
+        assert_eq!(key("WEFT_JOIN"), EnvMapping::None);
+        assert!(matches!(key("MTX_LOGLEVL"), EnvMapping::Useless(text) if text.ends_with("did you mean `logLevel`?")));
+        assert_eq!(meaning("WEFT_API", "http://a:9997", &[]), EnvMapping::None);
+        assert_eq!(key("WEFT_API"), EnvMapping::Useless(API_HINT.to_owned()));
     }
 }

@@ -17,7 +17,7 @@ pub struct SourceFile {
 
 /// A spot in a file. Lines and columns count from 1, columns in characters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Spot {
+pub struct Location {
     /// Line.
     pub line: usize,
     /// Column of the first character.
@@ -32,7 +32,7 @@ pub enum Origin {
     /// The table of keys.
     Default,
     /// A spot in a file.
-    File(Arc<SourceFile>, Spot),
+    File(Arc<SourceFile>, Location),
     /// An environment variable.
     Environment(String),
     /// A flag of the command line.
@@ -49,7 +49,7 @@ impl fmt::Display for Origin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Default => f.write_str("default"),
-            Self::File(file, spot) => write!(f, "{}:{}:{}", file.name.display(), spot.line, spot.column),
+            Self::File(file, location) => write!(f, "{}:{}:{}", file.name.display(), location.line, location.column),
             Self::Environment(name) => write!(f, "environment variable {name}"),
             Self::CommandLine(flag) => write!(f, "command line {flag}"),
             Self::Request => f.write_str("request"),
@@ -76,17 +76,17 @@ impl Problem {
 
     /// The source line with a caret, if the problem is in a file and the line holds no secret.
     pub fn snippet(&self) -> Option<String> {
-        let Origin::File(file, spot) = &self.origin else { return None };
-        let line = file.text.lines().nth(spot.line.checked_sub(1)?)?;
+        let Origin::File(file, location) = &self.origin else { return None };
+        let line = file.text.lines().nth(location.line.checked_sub(1)?)?;
         let shown: String = line.chars().map(|c| if c.is_control() { ' ' } else { c }).take(SHOWN_MAX).collect();
-        if spot.column > SHOWN_MAX || may_hold_a_secret(line) {
+        if location.column > SHOWN_MAX || may_hold_a_secret(line) {
             return None;
         }
-        let number = spot.line.to_string();
+        let number = location.line.to_string();
         let margin = " ".repeat(number.len());
-        let indent = " ".repeat(spot.column.saturating_sub(1));
+        let indent = " ".repeat(location.column.saturating_sub(1));
         let room = shown.chars().count().saturating_sub(indent.len());
-        let caret = "^".repeat(spot.width.clamp(1, room.max(1)));
+        let caret = "^".repeat(location.width.clamp(1, room.max(1)));
         Some(format!("  {number} | {shown}\n  {margin} | {indent}{caret}"))
     }
 }
@@ -150,7 +150,7 @@ mod tests {
     #[test]
     fn a_problem_in_a_file_shows_its_line() {
         let file = Arc::new(SourceFile { name: "weft.yml".into(), text: "a: 1\nrtsppp: yes\n".into() });
-        let origin = Origin::File(file, Spot { line: 2, column: 1, width: 6 });
+        let origin = Origin::File(file, Location { line: 2, column: 1, width: 6 });
         let errors = ConfigErrors(vec![Problem::new(&origin, "unknown key `rtsppp`")]);
         assert_eq!(errors.to_string(), "weft.yml:2:1: unknown key `rtsppp`\n  2 | rtsppp: yes\n    | ^^^^^^");
     }

@@ -1,7 +1,7 @@
 //! Values as JSON, as the API shows and takes them, and back.
 //!
 //! Texts, durations, sizes and addresses are strings, as in MediaMTX. What comes as JSON goes through the same checks as the
-//! file: it becomes a [`Node`] first.
+//! file: it becomes a [`YamlNode`] first.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use serde_json::{Map, Value as Json};
 
 use super::error::Origin;
 use super::keys::Kind;
-use super::tree::{Body, Entry, Node, Style};
+use super::tree::{Quoting, YamlEntry, YamlNode, YamlValue};
 use super::value::{Budget, Value};
 
 /// What stands in place of a secret.
@@ -105,29 +105,29 @@ fn holds_redacted(value: &Json) -> bool {
 }
 
 /// JSON as if it stood in a file.
-pub(crate) fn node(value: &Json, origin: &Origin) -> Node {
+pub(crate) fn node(value: &Json, origin: &Origin) -> YamlNode {
     let body = match value {
-        Json::Null => Body::Scalar("null".into(), Style::Plain),
-        Json::Bool(value) => Body::Scalar(value.to_string(), Style::Bare),
-        Json::Number(number) => Body::Scalar(number.to_string(), Style::Bare),
-        Json::String(text) => Body::Scalar(text.clone(), Style::Quoted),
-        Json::Array(items) => Body::List(items.iter().map(|item| Arc::new(node(item, origin))).collect()),
-        Json::Object(fields) => Body::Map(fields.iter().map(|(key, value)| entry(key, value, origin)).collect()),
+        Json::Null => YamlValue::Scalar("null".into(), Quoting::Plain),
+        Json::Bool(value) => YamlValue::Scalar(value.to_string(), Quoting::Bare),
+        Json::Number(number) => YamlValue::Scalar(number.to_string(), Quoting::Bare),
+        Json::String(text) => YamlValue::Scalar(text.clone(), Quoting::Quoted),
+        Json::Array(items) => YamlValue::List(items.iter().map(|item| Arc::new(node(item, origin))).collect()),
+        Json::Object(fields) => YamlValue::Map(fields.iter().map(|(key, value)| entry(key, value, origin)).collect()),
     };
-    Node { origin: origin.clone(), body }
+    YamlNode { origin: origin.clone(), body }
 }
 
-fn entry(key: &str, value: &Json, origin: &Origin) -> Entry {
-    Entry { key: key.to_owned(), origin: origin.clone(), value: Arc::new(node(value, origin)) }
+fn entry(key: &str, value: &Json, origin: &Origin) -> YamlEntry {
+    YamlEntry { key: key.to_owned(), origin: origin.clone(), value: Arc::new(node(value, origin)) }
 }
 
 /// A node of a file as JSON, for values that are kept as they were written: what is empty is left out.
-pub(crate) fn of_node(node: &Node) -> Json {
+pub(crate) fn of_node(node: &YamlNode) -> Json {
     match &node.body {
-        Body::Scalar(text, _) => text.clone().into(),
-        Body::List(items) => Json::Array(items.iter().map(|item| of_node(item)).collect()),
-        Body::Map(entries) => {
-            let field = |entry: &Entry| (entry.key.clone(), typed(&entry.key, of_node(&entry.value)));
+        YamlValue::Scalar(text, _) => text.clone().into(),
+        YamlValue::List(items) => Json::Array(items.iter().map(|item| of_node(item)).collect()),
+        YamlValue::Map(entries) => {
+            let field = |entry: &YamlEntry| (entry.key.clone(), typed(&entry.key, of_node(&entry.value)));
             let mut fields: Vec<_> = entries.iter().filter(|entry| !entry.value.is_empty()).map(field).collect();
             fields.sort_by(|(a, _), (b, _)| a.cmp(b));
             Json::Object(Map::from_iter(fields))

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use super::check::check;
 use super::error::Origin;
-use super::keys::{Key, Table};
+use super::keys::{Key, KeyTable};
 use super::layers::{Layers, Values};
 use super::model::Encryption;
-use super::tree::Node;
+use super::tree::YamlNode;
 use super::value::{Address, Budget, Ipv4Range, Value};
 
 /// The values of some keys.
@@ -25,7 +25,7 @@ pub struct KeySet {
 
 #[derive(Clone, Copy)]
 enum Defaults {
-    Table(&'static Table),
+    Table(&'static KeyTable),
     Section(&'static [Key]),
 }
 
@@ -43,7 +43,7 @@ macro_rules! readers {
 
 impl KeySet {
     /// One level of the file. The first layer that has a key wins.
-    pub(super) fn of(table: &'static Table, layers: &[&Values]) -> Self {
+    pub(super) fn of(table: &'static KeyTable, layers: &[&Values]) -> Self {
         let set = layers.iter().rev().copied().flatten().map(|(name, setting)| (*name, setting.value.clone()));
         Self { defaults: Defaults::Table(table), set: set.collect() }
     }
@@ -159,10 +159,10 @@ impl fmt::Debug for KeySet {
 }
 
 /// The value that a key has when nobody sets it.
-pub(crate) fn default_value(table: &Table, name: &str) -> Option<Value> {
+pub(crate) fn default_value(table: &KeyTable, name: &str) -> Option<Value> {
     default_of(table.find(name)?)
 }
 
 fn default_of(key: &Key) -> Option<Value> {
-    check(&Node::raw(&Origin::Default, key.default), key.name, &key.kind, &mut Vec::new())
+    check(&YamlNode::raw(&Origin::Default, key.default), key.name, &key.kind, &mut Vec::new())
 }

@@ -9,10 +9,10 @@ use serde_json::{Value as Json, json};
 use weft_proto::id::PathName;
 
 use super::check::{check, parse_raw};
-use super::error::{Origin, Problem, Spot, suggestion};
-use super::keys::{self, Concern, Deprecated, Key, Kind, Now, Table};
+use super::error::{Location, Origin, Problem, suggestion};
+use super::keys::{self, DeprecatedKey, Key, KeyTable, Kind, Precondition, Replacement};
 use super::misplaced;
-use super::tree::{Body, Entry, Node, Style};
+use super::tree::{Quoting, YamlEntry, YamlNode, YamlValue};
 use super::value::{Address, Value};
 use crate::text::harmless;
 
@@ -35,9 +35,9 @@ pub(crate) struct PathLayer {
 
 /// A value that makes no sense, of a key that may concern nobody: then it stops no node.
 #[derive(Clone, Debug)]
-pub(crate) struct Doubt {
+pub(crate) struct DeferredProblem {
     pub(crate) key: &'static Key,
-    pub(crate) concern: Concern,
+    pub(crate) concern: Precondition,
     /// The path that it was written for; none for all paths, and for keys of servers.
     pub(crate) path: Option<String>,
     pub(crate) problem: Problem,
@@ -60,21 +60,21 @@ pub(crate) struct Layers {
     /// Entries that old keys add to lists.
     pub(super) added: Vec<(&'static str, Origin, Json)>,
     /// What is a problem or a warning, as the rules find.
-    pub(crate) doubts: Vec<Doubt>,
+    pub(crate) deferred_problems: Vec<DeferredProblem>,
     pub(crate) problems: Vec<Problem>,
     pub(crate) warnings: Vec<Problem>,
 }
 
 /// Which level of the file a key is on.
 #[derive(Clone, Copy)]
-pub(crate) enum Level<'a> {
+pub(crate) enum KeyLevel<'a> {
     Global,
     PathDefaults,
     Path(&'a str),
 }
 
-impl Level<'_> {
-    pub(crate) fn table(self) -> &'static Table {
+impl KeyLevel<'_> {
+    pub(crate) fn table(self) -> &'static KeyTable {
         match self {
             Self::Global => &keys::GLOBAL,
             Self::PathDefaults | Self::Path(_) => &keys::PATH,
@@ -89,33 +89,33 @@ impl Layers {
     }
 
     /// Lays a whole file over what is there.
-    pub(crate) fn apply_file(&mut self, root: &Node) {
-        if let Body::Map(entries) = &root.body {
+    pub(crate) fn apply_file(&mut self, root: &YamlNode) {
+        if let YamlValue::Map(entries) = &root.body {
             self.file_has_paths = entries.iter().any(|entry| entry.key == "paths");
         }
-        self.apply_map(Level::Global, root);
+        self.apply_map(KeyLevel::Global, root);
     }
 
     /// Sets one key, named as `key`, `pathDefaults.key`, `paths.NAME.key` or `cluster.key`.
     pub(crate) fn apply_key(&mut self, dotted: &str, origin: &Origin, text: &str) {
-        self.apply_dotted(dotted, origin, &Arc::new(Node::raw(origin, text)));
+        self.apply_dotted(dotted, origin, &Arc::new(YamlNode::raw(origin, text)));
     }
 
-    pub(super) fn apply_dotted(&mut self, dotted: &str, origin: &Origin, node: &Arc<Node>) {
+    pub(super) fn apply_dotted(&mut self, dotted: &str, origin: &Origin, node: &Arc<YamlNode>) {
         if let Some(key) = dotted.strip_prefix("pathDefaults.") {
-            return self.apply_entry(Level::PathDefaults, key, origin, node);
+            return self.apply_entry(KeyLevel::PathDefaults, key, origin, node);
         }
         if let Some(rest) = dotted.strip_prefix("paths.") {
             let Some((name, key)) = rest.rsplit_once('.') else {
                 return self.problem(origin, format!("expected `paths.NAME.KEY`, found `{dotted}`"));
             };
             self.add_path(name, origin);
-            return self.apply_entry(Level::Path(name), key, origin, node);
+            return self.apply_entry(KeyLevel::Path(name), key, origin, node);
         }
         if let Some(key) = dotted.strip_prefix("cluster.") {
             return self.apply_cluster_key(key, origin, node);
         }
-        self.apply_entry(Level::Global, dotted, origin, node);
+        self.apply_entry(KeyLevel::Global, dotted, origin, node);
     }
 
     /// Replaces the port of a listener's address and leaves its host.
@@ -129,18 +129,18 @@ impl Layers {
         self.global.insert(key.name, Setting { value, origin: origin.clone() });
     }
 
-    fn apply_map(&mut self, level: Level<'_>, node: &Node) {
-        let Body::Map(entries) = &node.body else {
+    fn apply_map(&mut self, level: KeyLevel<'_>, node: &YamlNode) {
+        let YamlValue::Map(entries) = &node.body else {
             return self.problem(&node.origin, misplaced::no_map(level, node));
         };
         // Deprecated keys first, so that a current key beside them wins.
-        let is_old = |entry: &&Entry| level.table().find_deprecated(&entry.key).is_some();
+        let is_old = |entry: &&YamlEntry| level.table().find_deprecated(&entry.key).is_some();
         for entry in entries.iter().filter(is_old).chain(entries.iter().filter(|entry| !is_old(entry))) {
             self.apply_entry(level, &entry.key, &entry.origin, &entry.value);
         }
     }
 
-    pub(crate) fn apply_entry(&mut self, level: Level<'_>, name: &str, origin: &Origin, node: &Arc<Node>) {
+    pub(crate) fn apply_entry(&mut self, level: KeyLevel<'_>, name: &str, origin: &Origin, node: &Arc<YamlNode>) {
         if let Some(key) = level.table().find(name) {
             self.apply(level, key, origin, node);
         } else if let Some(old) = level.table().find_deprecated(name) {
@@ -151,10 +151,10 @@ impl Layers {
         }
     }
 
-    fn apply(&mut self, level: Level<'_>, key: &'static Key, origin: &Origin, node: &Arc<Node>) {
+    fn apply(&mut self, level: KeyLevel<'_>, key: &'static Key, origin: &Origin, node: &Arc<YamlNode>) {
         let map = self.as_map(key, node);
         match key.kind {
-            Kind::PathKeys => self.apply_section(&map, |layers, map| layers.apply_map(Level::PathDefaults, map)),
+            Kind::PathKeys => self.apply_section(&map, |layers, map| layers.apply_map(KeyLevel::PathDefaults, map)),
             Kind::Paths => self.apply_section(&map, Self::apply_paths),
             Kind::Section(table) => {
                 self.apply_section(&map, |layers, map| layers.check_section(key.name, table, map));
@@ -167,11 +167,11 @@ impl Layers {
                 } else if !found.is_empty() {
                     self.refused.insert(key.name);
                 }
-                match key.concerns().filter(|_| matches!(node.body, Body::Scalar(..))) {
+                match key.concerns().filter(|_| matches!(node.body, YamlValue::Scalar(..))) {
                     Some(concern) => {
-                        let path = if let Level::Path(name) = level { Some(name.to_owned()) } else { None };
-                        let doubt = |problem| Doubt { key, concern, path: path.clone(), problem };
-                        self.doubts.extend(found.into_iter().map(doubt));
+                        let path = if let KeyLevel::Path(name) = level { Some(name.to_owned()) } else { None };
+                        let deferred_problem = |problem| DeferredProblem { key, concern, path: path.clone(), problem };
+                        self.deferred_problems.extend(found.into_iter().map(deferred_problem));
                     }
                     None => self.problems.extend(found),
                 }
@@ -180,23 +180,25 @@ impl Layers {
     }
 
     /// A section given as text in the environment or on the command line is YAML.
-    fn as_map(&mut self, key: &Key, node: &Arc<Node>) -> Arc<Node> {
+    fn as_map(&mut self, key: &Key, node: &Arc<YamlNode>) -> Arc<YamlNode> {
         match &node.body {
-            Body::Scalar(text, Style::Raw) if matches!(key.kind, Kind::PathKeys | Kind::Paths | Kind::Section(_)) => {
+            YamlValue::Scalar(text, Quoting::Raw)
+                if matches!(key.kind, Kind::PathKeys | Kind::Paths | Kind::Section(_)) =>
+            {
                 parse_raw(node, text, &mut self.problems).unwrap_or_else(|| node.clone())
             }
             _ => node.clone(),
         }
     }
 
-    fn apply_section(&mut self, node: &Node, then: impl FnOnce(&mut Self, &Node)) {
+    fn apply_section(&mut self, node: &YamlNode, then: impl FnOnce(&mut Self, &YamlNode)) {
         if !node.is_null() {
             then(self, node);
         }
     }
 
-    fn apply_paths(&mut self, node: &Node) {
-        let Body::Map(entries) = &node.body else {
+    fn apply_paths(&mut self, node: &YamlNode) {
+        let YamlValue::Map(entries) = &node.body else {
             return self.problem(&node.origin, "expected path names, each with its keys below it");
         };
         for (at, entry) in entries.iter().enumerate() {
@@ -206,7 +208,7 @@ impl Layers {
             }
             self.add_path(&entry.key, &entry.origin);
             if !entry.value.is_null() {
-                self.apply_map(Level::Path(&entry.key), &entry.value);
+                self.apply_map(KeyLevel::Path(&entry.key), &entry.value);
             }
         }
     }
@@ -226,38 +228,38 @@ impl Layers {
         self.paths.insert(name.to_owned(), PathLayer { origin: origin.clone(), values: Values::new() });
     }
 
-    fn apply_deprecated(&mut self, level: Level<'_>, old: &Deprecated, origin: &Origin, node: &Arc<Node>) {
+    fn apply_deprecated(&mut self, level: KeyLevel<'_>, old: &DeprecatedKey, origin: &Origin, node: &Arc<YamlNode>) {
         self.warnings.push(Problem::new(origin, old.advice()));
         match old.now {
-            Now::Is(new) => self.apply_entry(level, new, origin, node),
-            Now::OneOf(new) => {
-                let list = Node { origin: origin.clone(), body: Body::List(vec![node.clone()]) };
+            Replacement::Is(new) => self.apply_entry(level, new, origin, node),
+            Replacement::OneOf(new) => {
+                let list = YamlNode { origin: origin.clone(), body: YamlValue::List(vec![node.clone()]) };
                 self.apply_entry(level, new, origin, &Arc::new(list));
             }
-            Now::IceServers(new) => {
+            Replacement::IceServers(new) => {
                 if let Some(Value::List(servers)) = check(node, old.name, &Kind::Texts, &mut self.problems) {
                     let texts =
                         servers.iter().filter_map(|one| if let Value::Text(text) = one { Some(text) } else { None });
                     self.added.extend(texts.map(|text| (new, origin.clone(), ice_server(text))));
                 }
             }
-            Now::PathDefault(new) => self.apply_entry(Level::PathDefaults, new, origin, node),
-            Now::IsNot(new) => {
+            Replacement::PathDefault(new) => self.apply_entry(KeyLevel::PathDefaults, new, origin, node),
+            Replacement::IsNot(new) => {
                 let value = check(node, old.name, &Kind::Bool, &mut self.problems);
                 if let (Some(Value::Bool(is)), Some(key)) = (value, level.table().find(new)) {
                     self.set(level, key.name, Value::Bool(!is), origin);
                 }
             }
-            Now::See(_) | Now::Gone => {}
+            Replacement::See(_) | Replacement::Gone => {}
         }
     }
 
     /// Keys of a section are kept by their dotted names.
-    fn check_section(&mut self, parent: &str, table: &'static [Key], node: &Node) {
-        let Body::Map(entries) = &node.body else {
+    fn check_section(&mut self, parent: &str, table: &'static [Key], node: &YamlNode) {
+        let YamlValue::Map(entries) = &node.body else {
             return self.problem(&node.origin, format!("`{parent}` expects a map of keys"));
         };
-        for Entry { key: name, origin, value } in entries {
+        for YamlEntry { key: name, origin, value } in entries {
             let dotted = format!("{parent}.{name}");
             match table.iter().find(|key| key.name == name) {
                 Some(Key { kind: Kind::Section(inner), .. }) => {
@@ -276,20 +278,20 @@ impl Layers {
         }
     }
 
-    fn apply_cluster_key(&mut self, dotted: &str, origin: &Origin, node: &Arc<Node>) {
+    fn apply_cluster_key(&mut self, dotted: &str, origin: &Origin, node: &Arc<YamlNode>) {
         let mut wrapped = node.clone();
         for key in dotted.rsplit('.') {
-            let entry = Entry { key: key.to_owned(), origin: origin.clone(), value: wrapped };
-            wrapped = Arc::new(Node { origin: origin.clone(), body: Body::Map(vec![entry]) });
+            let entry = YamlEntry { key: key.to_owned(), origin: origin.clone(), value: wrapped };
+            wrapped = Arc::new(YamlNode { origin: origin.clone(), body: YamlValue::Map(vec![entry]) });
         }
-        self.apply_entry(Level::Global, "cluster", origin, &wrapped);
+        self.apply_entry(KeyLevel::Global, "cluster", origin, &wrapped);
     }
 
-    fn set(&mut self, level: Level<'_>, name: &'static str, value: Value, origin: &Origin) {
+    fn set(&mut self, level: KeyLevel<'_>, name: &'static str, value: Value, origin: &Origin) {
         let values = match level {
-            Level::Global => &mut self.global,
-            Level::PathDefaults => &mut self.path_defaults,
-            Level::Path(path) => match self.paths.get_mut(path) {
+            KeyLevel::Global => &mut self.global,
+            KeyLevel::PathDefaults => &mut self.path_defaults,
+            KeyLevel::Path(path) => match self.paths.get_mut(path) {
                 Some(layer) => &mut layer.values,
                 None => return,
             },
@@ -303,11 +305,11 @@ impl Layers {
 }
 
 /// Where a setting is: its key and value, or its key only when the value came through an alias.
-fn place(key: &Origin, value: &Node) -> Origin {
+fn place(key: &Origin, value: &YamlNode) -> Origin {
     match (key, &value.origin) {
         (Origin::File(file, key), Origin::File(_, value)) if key.line == value.line && value.width < usize::MAX => {
             let width = (value.column + value.width).saturating_sub(key.column);
-            Origin::File(file.clone(), Spot { width, ..*key })
+            Origin::File(file.clone(), Location { width, ..*key })
         }
         _ => key.clone(),
     }

@@ -4,18 +4,18 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::error::{ConfigErrors, Origin, Problem, SourceFile, Spot};
-use super::layers::{Layers, Level};
+use super::encoding::DecodedText;
+use super::error::{ConfigErrors, Location, Origin, Problem, SourceFile};
+use super::layers::{KeyLevel, Layers};
 use super::model::Config;
-use super::saved::Saved;
-use super::settings::Settings;
+use super::settings::FlatSettings;
 use super::shared::KeyValues;
-use super::{build, env, rules, saved, tree};
+use super::{build, encoding, env, rules, tree};
 use crate::sys::fs::CONFIG_SEARCH;
 
 /// Where a configuration comes from. Kept by a running node, which loads again from the same places.
 #[derive(Clone, Debug, Default)]
-pub struct Source {
+pub struct LoadSource {
     /// The file that the user named; it must exist.
     pub file: Option<PathBuf>,
     /// Where to look when no file was named: the first that exists.
@@ -34,12 +34,12 @@ pub struct Override {
     /// As the user wrote it, for messages: `--rtsp-port`.
     pub flag: String,
     /// What it does.
-    pub change: Change,
+    pub change: OverrideValue,
 }
 
 /// What a flag does to a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Change {
+pub enum OverrideValue {
     /// Sets a key to a text: `paths.cam.maxReaders`, `3`.
     Set(String, String),
     /// Replaces the port of a listener's address.
@@ -48,20 +48,20 @@ pub enum Change {
 
 /// A configuration that can be used.
 #[derive(Clone, Debug)]
-pub struct Loaded {
+pub struct LoadedConfig {
     /// It.
     pub config: Config,
     /// What the user should know: keys without effect, deprecated keys.
     pub warnings: Vec<Problem>,
     /// What was set, to be compared with what is set later.
-    pub settings: Settings,
+    pub settings: FlatSettings,
     /// The file it came from, if there was one.
     pub file: Option<PathBuf>,
     /// All that was said.
     pub(crate) layers: Layers,
 }
 
-impl Loaded {
+impl LoadedConfig {
     /// Where a key of the top level or of a section was set, by its dotted name.
     pub fn place(&self, key: &str) -> Origin {
         let set = self.layers.sections.get(key).or_else(|| self.layers.global.get(key));
@@ -69,7 +69,7 @@ impl Loaded {
     }
 }
 
-impl Source {
+impl LoadSource {
     /// The places of a node that is started without a flag.
     pub fn standard() -> Self {
         let environment = std::env::vars_os()
@@ -90,7 +90,7 @@ impl Config {
     /// the environment to the command line. All errors are reported at once.
     ///
     /// Reads files: not for a worker thread.
-    pub fn load(source: &Source) -> Result<Loaded, ConfigErrors> {
+    pub fn load(source: &LoadSource) -> Result<LoadedConfig, ConfigErrors> {
         let mut layers = Layers::default();
         let file = source.file.clone().or_else(|| source.search.iter().find(|path| path.exists()).cloned());
         if let Some(path) = &file {
@@ -100,37 +100,37 @@ impl Config {
         for Override { flag, change } in &source.overrides {
             let origin = Origin::CommandLine(flag.clone());
             match change {
-                Change::Set(key, text) => layers.apply_key(key, &origin, text),
-                Change::Port(key, port) => layers.apply_port(key, &origin, *port),
+                OverrideValue::Set(key, text) => layers.apply_key(key, &origin, text),
+                OverrideValue::Port(key, port) => layers.apply_port(key, &origin, *port),
             }
         }
         layers.apply_added();
         for (key, value) in &source.edits {
             let beneath = layers.global.get(key.as_str()).map(|setting| setting.value.clone());
             layers.beneath.insert(key.clone(), beneath);
-            layers.apply_json(Level::Global, key, &Origin::Edit, value);
+            layers.apply_json(KeyLevel::Global, key, &Origin::Edit, value);
         }
         finish(layers, file)
     }
 }
 
 /// A file of this name that says this, and nothing else.
-pub(crate) fn text(name: &str, text: &str) -> Result<Loaded, ConfigErrors> {
+pub(crate) fn text(name: &str, text: &str) -> Result<LoadedConfig, ConfigErrors> {
     let mut layers = Layers::default();
-    apply_text(&mut layers, Path::new(name), Saved { text: text.to_owned(), guessed_at: None });
+    apply_text(&mut layers, Path::new(name), DecodedText { text: text.to_owned(), guessed_at: None });
     layers.apply_added();
     finish(layers, Some(name.into()))
 }
 
-fn finish(mut layers: Layers, file: Option<PathBuf>) -> Result<Loaded, ConfigErrors> {
+fn finish(mut layers: Layers, file: Option<PathBuf>) -> Result<LoadedConfig, ConfigErrors> {
     let config = build::build(&layers);
     rules::check(&mut layers, &config);
-    let settings = Settings::of(&layers);
+    let settings = FlatSettings::of(&layers);
     let (mut problems, mut warnings) = (std::mem::take(&mut layers.problems), std::mem::take(&mut layers.warnings));
     sort(&mut problems);
     sort(&mut warnings);
     if problems.is_empty() {
-        Ok(Loaded { config, warnings, settings, file, layers })
+        Ok(LoadedConfig { config, warnings, settings, file, layers })
     } else {
         Err(ConfigErrors(problems))
     }
@@ -139,14 +139,14 @@ fn finish(mut layers: Layers, file: Option<PathBuf>) -> Result<Loaded, ConfigErr
 /// In the order of the file, then whatever is not in it.
 fn sort(problems: &mut Vec<Problem>) {
     problems.sort_by_key(|problem| match &problem.origin {
-        Origin::File(_, spot) => (0, spot.line, spot.column),
+        Origin::File(_, location) => (0, location.line, location.column),
         _ => (1, 0, 0),
     });
     problems.dedup();
 }
 
 fn apply_file(layers: &mut Layers, path: &Path) {
-    match saved::read(path) {
+    match encoding::read(path) {
         Ok(saved) => apply_text(layers, path, saved),
         Err(error) => {
             let message = format!("cannot read configuration file {}: {error}", path.display());
@@ -155,10 +155,10 @@ fn apply_file(layers: &mut Layers, path: &Path) {
     }
 }
 
-fn apply_text(layers: &mut Layers, name: &Path, saved: Saved) {
+fn apply_text(layers: &mut Layers, name: &Path, saved: DecodedText) {
     let file = Arc::new(SourceFile { name: name.to_owned(), text: saved.text });
     if let Some(line) = saved.guessed_at {
-        let origin = Origin::File(file.clone(), Spot { line, column: 1, width: 1 });
+        let origin = Origin::File(file.clone(), Location { line, column: 1, width: 1 });
         layers.warnings.push(Problem::new(&origin, "the file is not saved as UTF-8: it is read as Windows-1252"));
     }
     if let Some(root) = tree::parse(&file, &mut layers.problems) {
@@ -176,10 +176,10 @@ fn apply_environment(layers: &mut Layers, variables: &[(String, String)]) {
     for (name, value) in variables {
         let origin = Origin::Environment(name.clone());
         match env::meaning(name, value, &configured) {
-            env::Meaning::None => {}
-            env::Meaning::Key(key) => layers.apply_key(&key, &origin, value),
-            env::Meaning::Piece(piece) => drop(pieces.insert(piece, (name.clone(), value.clone()))),
-            env::Meaning::Useless(why) => layers.warnings.push(Problem::new(&origin, why)),
+            env::EnvMapping::None => {}
+            env::EnvMapping::Key(key) => layers.apply_key(&key, &origin, value),
+            env::EnvMapping::Piece(piece) => drop(pieces.insert(piece, (name.clone(), value.clone()))),
+            env::EnvMapping::Useless(why) => layers.warnings.push(Problem::new(&origin, why)),
         }
     }
     // A list as a whole first, then its parts.

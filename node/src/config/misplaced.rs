@@ -2,34 +2,34 @@
 
 use super::error::suggestion;
 use super::keys::{self, Key};
-use super::layers::Level;
-use super::tree::{Body, Entry, Node};
+use super::layers::KeyLevel;
+use super::tree::{YamlEntry, YamlNode, YamlValue};
 
 /// What to say where keys and values are expected and something else stands.
-pub(super) fn no_map(level: Level<'_>, node: &Node) -> String {
-    if matches!(&node.body, Body::Scalar(text, _) if text.contains('\u{a0}')) {
+pub(super) fn no_map(level: KeyLevel<'_>, node: &YamlNode) -> String {
+    if matches!(&node.body, YamlValue::Scalar(text, _) if text.contains('\u{a0}')) {
         return "this is a no-break space, perhaps copied from a web page: replace it with a plain space".to_owned();
     }
     let (place, example) = match level {
-        Level::Global => return "expected keys and values, as in `logLevel: debug`".to_owned(),
-        Level::PathDefaults => ("`pathDefaults`".to_owned(), "maxReaders: 5"),
-        Level::Path(name) => (format!("path `{name}`"), "source: publisher"),
+        KeyLevel::Global => return "expected keys and values, as in `logLevel: debug`".to_owned(),
+        KeyLevel::PathDefaults => ("`pathDefaults`".to_owned(), "maxReaders: 5"),
+        KeyLevel::Path(name) => (format!("path `{name}`"), "source: publisher"),
     };
-    let instead = if matches!(node.body, Body::List(_)) { ", without dashes" } else { "" };
+    let instead = if matches!(node.body, YamlValue::List(_)) { ", without dashes" } else { "" };
     format!("the keys of {place} go on the lines below it, indented further{instead}, as in `{example}`")
 }
 
 /// What to do about an unknown key.
-pub(super) fn hint(level: Level<'_>, name: &str, value: &Node) -> String {
+pub(super) fn hint(level: KeyLevel<'_>, name: &str, value: &YamlNode) -> String {
     match level {
-        Level::Global if is_path_key(name) => "; it belongs to a path or to `pathDefaults`".to_owned(),
-        Level::Global if is_path(name, value) => {
+        KeyLevel::Global if is_path_key(name) => "; it belongs to a path or to `pathDefaults`".to_owned(),
+        KeyLevel::Global if is_path(name, value) => {
             format!("; if it is a path, it belongs below `paths`: indent `{name}:` and its keys further")
         }
-        Level::PathDefaults | Level::Path(_) if keys::GLOBAL.find(name).is_some() => {
+        KeyLevel::PathDefaults | KeyLevel::Path(_) if keys::GLOBAL.find(name).is_some() => {
             "; it belongs to the top level".to_owned()
         }
-        Level::PathDefaults | Level::Path(_) if is_path(name, value) => {
+        KeyLevel::PathDefaults | KeyLevel::Path(_) if is_path(name, value) => {
             "; if it is a path, it belongs right below `paths`: indent it less".to_owned()
         }
         _ => suggestion(name, level.table().keys().map(|key| key.name)),
@@ -37,7 +37,7 @@ pub(super) fn hint(level: Level<'_>, name: &str, value: &Node) -> String {
 }
 
 /// What to say of an entry of `paths` that is no path, but a key of the last one `before`.
-pub(super) fn key_for_path(entry: &Entry, before: &[Entry]) -> Option<String> {
+pub(super) fn key_for_path(entry: &YamlEntry, before: &[YamlEntry]) -> Option<String> {
     if !is_key_for_path(entry) {
         return None;
     }
@@ -48,8 +48,8 @@ pub(super) fn key_for_path(entry: &Entry, before: &[Entry]) -> Option<String> {
 }
 
 /// `record:` may be a path, and `record: yes` is none.
-fn is_key_for_path(entry: &Entry) -> bool {
-    is_path_key(&entry.key) && !matches!(entry.value.body, Body::Map(_)) && !entry.value.is_null()
+fn is_key_for_path(entry: &YamlEntry) -> bool {
+    is_path_key(&entry.key) && !matches!(entry.value.body, YamlValue::Map(_)) && !entry.value.is_null()
 }
 
 /// What to do about a text that is no YAML, by the words of the parser.
@@ -68,9 +68,9 @@ fn is_path_key(name: &str) -> bool {
 }
 
 /// Whether an unknown key is the name of a path, by what is below it.
-fn is_path(name: &str, value: &Node) -> bool {
+fn is_path(name: &str, value: &YamlNode) -> bool {
     match &value.body {
-        Body::Map(entries) => entries.iter().any(|entry| is_path_key(&entry.key)),
+        YamlValue::Map(entries) => entries.iter().any(|entry| is_path_key(&entry.key)),
         // `cam:` alone may be a key with a slip of the pen as well.
         _ => value.is_null() && suggestion(name, all_keys().map(|key| key.name)).is_empty(),
     }

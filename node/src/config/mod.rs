@@ -1,10 +1,10 @@
 //! Configuration: what a user may write, and what the node makes of it.
 //!
 //! [`keys`] is the table of keys, as data. `tree` reads YAML and keeps places; `check` holds one value against its key;
-//! `layers` lays file, environment and command line over each other; `build` makes the typed [`Config`]; `rules` says what
-//! must hold between keys. [`Config::load`] does all of it. What the nodes of a cluster share is a [`Document`]; [`Effective`]
-//! is that over what a node itself says, and an [`Edit`] makes the next one. Nothing here knows how a key is served:
-//! each protocol brings its keys and rules as a [`section`].
+//! `layers` lays file, environment and command line over each other; `build` makes the typed [`Config`]; `rules` says
+//! what must hold between keys. [`Config::load`] does all of it. What the nodes of a cluster share is a [`Document`];
+//! [`EffectiveConfig`] is that over what a node itself says, and an [`Edit`] makes the next one. Nothing here knows how
+//! a key is served: each protocol brings its keys and rules as a [`section`].
 
 mod build;
 mod check;
@@ -12,13 +12,14 @@ pub mod docs;
 mod document;
 mod edit;
 mod effective;
+pub mod encoding;
 mod env;
+mod env_lists;
 mod error;
 mod json;
 mod key_set;
 pub mod keys;
 mod layers;
-mod listed;
 mod listeners;
 mod load;
 mod misplaced;
@@ -27,7 +28,6 @@ pub mod network;
 mod paths;
 mod rules;
 pub mod sample;
-pub mod saved;
 pub mod section;
 mod settings;
 mod shared;
@@ -37,19 +37,19 @@ mod tests;
 mod tree;
 pub mod value;
 
-pub use document::{Document, Write};
-pub use edit::{Edit, EditError, Fields, check_own, split};
-pub use effective::{Effective, Imported, Local, import};
+pub use document::{Document, RevisionInfo};
+pub use edit::{Edit, EditError, EditFields, check_own, split};
+pub use effective::{EffectiveConfig, ImportedConfig, LocalConfig, import};
 pub(crate) use error::suggestion;
-pub use error::{ConfigErrors, Origin, Problem, SourceFile, Spot};
+pub use error::{ConfigErrors, Location, Origin, Problem, SourceFile};
 pub use key_set::KeySet;
 pub use listeners::Listener;
-pub use load::{Change, Loaded, Override, Source as LoadSource};
+pub use load::{LoadSource, LoadedConfig, Override, OverrideValue};
 pub use model::{
     ApiConfig, BootstrapConfig, ClusterConfig, ClusterTimings, Config, Encryption, LogConfig, LogLevel, Mode,
-    PathConfig, Source, StreamConfig,
+    PathConfig, PathSource, StreamConfig,
 };
 pub use paths::Paths;
-pub use settings::{Changed, Settings};
-pub use shared::{Difference, KeyValues, Shared};
+pub use settings::{ChangedKey, FlatSettings};
+pub use shared::{Difference, KeyValues, SharedConfig};
 pub use sources::{OnDemandConfig, SourceConfig};

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use weft_cluster::stream::Beginning;
+use weft_cluster::stream::StartMode;
 use weft_proto::id::PathName;
 use weft_proto::media::marks::Cadence;
 
@@ -193,13 +193,13 @@ pub struct StreamConfig {
 #[derive(Clone, Debug, PartialEq)]
 pub struct PathConfig {
     /// `source`.
-    pub source: Source,
+    pub source: PathSource,
     /// `maxReaders`; `None` is no limit.
     pub max_readers: Option<u64>,
     /// `overridePublisher`: a new publisher replaces the one that is there.
     pub override_publisher: bool,
     /// `readerStart`: with what readers begin.
-    pub reader_start: Beginning,
+    pub reader_start: StartMode,
     /// `readerHold`: how long readers wait for the publisher to come back.
     pub reader_hold: Duration,
     /// `standby`: a second publisher waits until the active one fails.
@@ -214,7 +214,7 @@ pub struct PathConfig {
 
 /// Where a path's stream comes from.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Source {
+pub enum PathSource {
     /// A client that publishes.
     Publisher,
     /// A node of the cluster pulls it.

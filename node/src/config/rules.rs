@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::error::{Origin, Problem};
 use super::json;
 use super::key_set::default_value;
-use super::keys::{self, Concern, Table};
-use super::layers::{Doubt, Layers, Setting, Values};
+use super::keys::{self, KeyTable, Precondition};
+use super::layers::{DeferredProblem, Layers, Setting, Values};
 use super::listeners;
-use super::model::{Config, Mode, PathConfig, Source};
+use super::model::{Config, Mode, PathConfig, PathSource};
 use super::paths::is_catch_all;
 use super::section::{TrustedProxies, Violation, sections};
 use super::sources::{self, SourceConfig};
@@ -16,7 +16,7 @@ use super::value::Value;
 
 /// Adds what is wrong with the whole, now that each key alone is right.
 pub(crate) fn check(layers: &mut Layers, config: &Config) {
-    doubts(layers, config);
+    deferred_problems(layers, config);
     protocols(layers, config);
     listeners::check(layers, config);
     trusted_proxies(layers, config);
@@ -32,12 +32,12 @@ pub(crate) fn check(layers: &mut Layers, config: &Config) {
 }
 
 /// A value that makes no sense is a problem only where somebody would use it, as in MediaMTX.
-fn doubts(layers: &mut Layers, config: &Config) {
-    for Doubt { key, concern, path, problem } in std::mem::take(&mut layers.doubts) {
+fn deferred_problems(layers: &mut Layers, config: &Config) {
+    for DeferredProblem { key, concern, path, problem } in std::mem::take(&mut layers.deferred_problems) {
         let (counts, only) = match concern {
-            Concern::Server(switch) => (is_on(layers, switch), format!("and `{switch}` is off")),
-            Concern::Source(source) => {
-                let has = |path: &PathConfig| matches!(&path.source, Source::NotServed(kind) if kind == source);
+            Precondition::Server(switch) => (is_on(layers, switch), format!("and `{switch}` is off")),
+            Precondition::Source(source) => {
+                let has = |path: &PathConfig| matches!(&path.source, PathSource::NotServed(kind) if kind == source);
                 let concerned = |(name, _): &(&str, _)| path.as_deref().is_none_or(|path| path == *name);
                 let mut paths = config.paths.iter().filter(concerned);
                 (paths.any(|(_, path)| has(path)), format!("and only `source: {source}` would use it"))
@@ -156,16 +156,16 @@ const UNSERVED_SCHEMES: &[&str] = &[
 fn sources(layers: &mut Layers, config: &Config) {
     for (name, path) in config.paths.iter() {
         let (source, mistake) = match &path.source {
-            Source::Publisher => continue,
-            Source::Pulled(pulled) => {
+            PathSource::Publisher => continue,
+            PathSource::Pulled(pulled) => {
                 pulled_source(layers, name, pulled);
                 (&pulled.url, sources::mistake(pulled))
             }
-            Source::NotServed(source) => (source, None),
+            PathSource::NotServed(source) => (source, None),
         };
         let Some((setting, on_demand)) = source_of(layers, name) else { continue };
         let kind = source.split_once("://").map_or(source.as_str(), |(scheme, _)| scheme);
-        let is_pulled = matches!(path.source, Source::Pulled(_));
+        let is_pulled = matches!(path.source, PathSource::Pulled(_));
         let is_url = is_pulled || source.contains("://") && UNSERVED_SCHEMES.contains(&kind);
         let problem = if !is_url && !matches!(kind, "redirect" | "rpiCamera") {
             // Not repeated: it may hold a password.
@@ -242,7 +242,7 @@ fn unserved(layers: &mut Layers) {
     }
 }
 
-fn without_effect<'a>(table: &'a Table, values: &'a Values) -> impl Iterator<Item = (&'static str, &'a Setting)> {
+fn without_effect<'a>(table: &'a KeyTable, values: &'a Values) -> impl Iterator<Item = (&'static str, &'a Setting)> {
     let is_unserved = |name: &str| table.find(name).is_some_and(|key| key.since.is_none());
     // What is switched off has the effect that was asked for.
     let is_off = |setting: &Setting| matches!(setting.value, Value::Bool(false));

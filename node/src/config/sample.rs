@@ -2,12 +2,12 @@
 
 use std::fmt::Write;
 
-use super::keys::{self, Group, Key, Kind};
+use super::keys::{self, Key, KeyGroup, Kind};
 
 /// The whole file. `weft config sample` prints it.
 pub fn yaml() -> String {
     let mut file = String::from(HEAD);
-    for Group { title, keys } in keys::GLOBAL.groups {
+    for KeyGroup { title, keys } in keys::GLOBAL.groups {
         let keys: Vec<&Key> = keys.iter().filter(|key| !matches!(key.kind, Kind::PathKeys | Kind::Paths)).collect();
         if !keys.is_empty() {
             heading(&mut file, "", title);
@@ -15,7 +15,7 @@ pub fn yaml() -> String {
         }
     }
     file.push_str(DEFAULTS);
-    for Group { title, keys } in keys::PATH.groups {
+    for KeyGroup { title, keys } in keys::PATH.groups {
         heading(&mut file, "  ", title);
         keys.iter().for_each(|key| entry(&mut file, "  ", key));
     }

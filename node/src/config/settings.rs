@@ -3,24 +3,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::key_set::default_value;
-use super::keys::{self, Reload, Table};
+use super::keys::{self, KeyTable, Reload};
 use super::layers::{Layers, Values};
 use super::value::Value;
 
 /// The values that somebody set: `logLevel`, `pathDefaults.maxReaders`, `paths.cam.source`; `paths.cam` for its being there.
 #[derive(Clone, Debug, Default)]
-pub struct Settings(BTreeMap<String, Value>);
+pub struct FlatSettings(BTreeMap<String, Value>);
 
 /// A key whose value differs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Changed {
+pub struct ChangedKey {
     /// Its dotted name. Values are not said: some are secrets.
     pub key: String,
     /// When the change takes effect.
     pub reload: Reload,
 }
 
-impl Settings {
+impl FlatSettings {
     /// What the layers hold.
     pub(crate) fn of(layers: &Layers) -> Self {
         let mut all = BTreeMap::new();
@@ -42,10 +42,10 @@ impl Settings {
     }
 
     /// The keys whose values differ, by name. To set a key to its default changes nothing.
-    pub fn changed(&self, other: &Self) -> Vec<Changed> {
+    pub fn changed(&self, other: &Self) -> Vec<ChangedKey> {
         let keys: BTreeSet<&String> = self.0.keys().chain(other.0.keys()).collect();
         let differs = |key: &&&String| self.value(key) != other.value(key);
-        keys.iter().filter(differs).map(|key| Changed { key: (**key).clone(), reload: reload(key) }).collect()
+        keys.iter().filter(differs).map(|key| ChangedKey { key: (**key).clone(), reload: reload(key) }).collect()
     }
 
     fn value(&self, key: &str) -> Option<Value> {
@@ -53,14 +53,14 @@ impl Settings {
             return Some(value.clone());
         }
         match table(key) {
-            (table, Level::Whole, name) => default_value(table, name),
-            (table, Level::Defaults, name) => default_value(table, name),
+            (table, SettingLevel::Whole, name) => default_value(table, name),
+            (table, SettingLevel::Defaults, name) => default_value(table, name),
             // What a path does not say, `pathDefaults` says.
-            (_, Level::Path, name) => {
+            (_, SettingLevel::Path, name) => {
                 let inherited = format!("pathDefaults.{name}");
                 self.0.get(&inherited).cloned().or_else(|| default_value(&keys::PATH, name))
             }
-            (_, Level::PathItself, _) => None,
+            (_, SettingLevel::PathItself, _) => None,
         }
     }
 }
@@ -69,7 +69,7 @@ fn add(all: &mut BTreeMap<String, Value>, prefix: &str, values: &Values) {
     all.extend(values.iter().map(|(name, setting)| (format!("{prefix}{name}"), setting.value.clone())));
 }
 
-enum Level {
+enum SettingLevel {
     Whole,
     Defaults,
     Path,
@@ -77,17 +77,17 @@ enum Level {
 }
 
 /// The table that a dotted key is in, and its name there.
-fn table(key: &str) -> (&'static Table, Level, &str) {
+fn table(key: &str) -> (&'static KeyTable, SettingLevel, &str) {
     if let Some(name) = key.strip_prefix("pathDefaults.") {
-        return (&keys::PATH, Level::Defaults, name);
+        return (&keys::PATH, SettingLevel::Defaults, name);
     }
     match key.strip_prefix("paths.") {
         // Path names have dots, keys have none.
         Some(rest) => match rest.rsplit_once('.').filter(|(_, name)| keys::PATH.find(name).is_some()) {
-            Some((_, name)) => (&keys::PATH, Level::Path, name),
-            None => (&keys::PATH, Level::PathItself, rest),
+            Some((_, name)) => (&keys::PATH, SettingLevel::Path, name),
+            None => (&keys::PATH, SettingLevel::PathItself, rest),
         },
-        None => (&keys::GLOBAL, Level::Whole, key),
+        None => (&keys::GLOBAL, SettingLevel::Whole, key),
     }
 }
 
@@ -101,7 +101,7 @@ mod tests {
     use super::super::{Config, LoadSource};
     use super::*;
 
-    fn settings(text: &str) -> Settings {
+    fn settings(text: &str) -> FlatSettings {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("weft.yml");
         std::fs::write(&file, text).unwrap();

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use super::error::{Origin, Problem};
-use super::keys::{self, Key, Scope, Table};
-use super::layers::{Layers, Level, Values};
+use super::keys::{self, Key, KeyTable, Scope};
+use super::layers::{KeyLevel, Layers, Values};
 use super::{json, paths};
 
 /// Keys and their values.
@@ -17,7 +17,7 @@ pub type KeyValues = BTreeMap<String, Json>;
 /// The shared part of a configuration.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Shared {
+pub struct SharedConfig {
     /// Keys of the top level.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub global: KeyValues,
@@ -44,7 +44,7 @@ pub(crate) fn is_shared(key: &Key) -> bool {
     key.scope == Scope::Cluster
 }
 
-impl Shared {
+impl SharedConfig {
     /// What the layers say.
     pub(crate) fn of(layers: &Layers) -> Self {
         let global = layers.global.iter().filter(|(name, _)| keys::GLOBAL.find(name).is_some_and(is_shared));
@@ -61,7 +61,7 @@ impl Shared {
     }
 
     /// All that is set, by dotted names.
-    fn flat(&self) -> BTreeMap<String, (&'static Table, &str, Option<&Json>)> {
+    fn flat(&self) -> BTreeMap<String, (&'static KeyTable, &str, Option<&Json>)> {
         let mut all = BTreeMap::new();
         for (key, value) in &self.global {
             all.insert(key.clone(), (&*keys::GLOBAL, key.as_str(), Some(value)));
@@ -82,7 +82,7 @@ impl Shared {
     pub fn differences(&self, to: &Self) -> Vec<Difference> {
         let (before, after) = (self.flat(), to.flat());
         let names: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
-        let show = |found: Option<&(&'static Table, &str, Option<&Json>)>| {
+        let show = |found: Option<&(&'static KeyTable, &str, Option<&Json>)>| {
             let (table, key, value) = found?;
             let kind = table.find(key).map(|key| key.kind);
             Some(match (kind, value) {
@@ -105,28 +105,28 @@ fn values(values: &Values) -> KeyValues {
 
 impl Layers {
     /// Puts this in place of all that the layers say of what is shared. What cannot be taken is among the problems.
-    pub(crate) fn replace_shared(&mut self, shared: &Shared, origin: &Origin) {
+    pub(crate) fn replace_shared(&mut self, shared: &SharedConfig, origin: &Origin) {
         self.global.retain(|name, _| !keys::GLOBAL.find(name).is_some_and(is_shared));
         self.path_defaults.clear();
         self.paths.clear();
         self.file_has_paths = true;
         for (key, value) in &shared.global {
             if keys::GLOBAL.find(key).is_none_or(is_shared) {
-                self.apply_json(Level::Global, key, origin, value);
+                self.apply_json(KeyLevel::Global, key, origin, value);
             }
         }
         for (key, value) in &shared.path_defaults {
-            self.apply_json(Level::PathDefaults, key, origin, value);
+            self.apply_json(KeyLevel::PathDefaults, key, origin, value);
         }
         for (name, values) in &shared.paths {
             self.add_path(name, origin);
             for (key, value) in values {
-                self.apply_json(Level::Path(name), key, origin, value);
+                self.apply_json(KeyLevel::Path(name), key, origin, value);
             }
         }
     }
 
-    pub(crate) fn apply_json(&mut self, level: Level<'_>, key: &str, origin: &Origin, value: &Json) {
+    pub(crate) fn apply_json(&mut self, level: KeyLevel<'_>, key: &str, origin: &Origin, value: &Json) {
         self.apply_entry(level, key, origin, &std::sync::Arc::new(json::node(value, origin)));
     }
 }

@@ -25,12 +25,12 @@ impl Case {
     }
 
     fn set(mut self, key: &str, value: &str) -> Self {
-        let change = Change::Set(key.to_owned(), value.to_owned());
+        let change = OverrideValue::Set(key.to_owned(), value.to_owned());
         self.source.overrides.push(Override { flag: "--set".to_owned(), change });
         self
     }
 
-    fn load(&self) -> Loaded {
+    fn load(&self) -> LoadedConfig {
         Config::load(&self.source).unwrap_or_else(|errors| panic!("{errors}"))
     }
 
@@ -325,7 +325,7 @@ authInternalUsers: [{user: joe, pass: x}]
         [("stun:c:3", "", true), ("turn:d:4", "ann", false), ("stun:a:1", "", false), ("turn:b:2", "joe", false)]
     );
     assert_eq!(transports(&config.protocol_keys), ["udp", "tcp"]);
-    let Source::Pulled(cam) = &config.path(&PathName::new("cam").unwrap()).unwrap().1.source else { panic!() };
+    let PathSource::Pulled(cam) = &config.path(&PathName::new("cam").unwrap()).unwrap().1.source else { panic!() };
     assert_eq!(cam.protocol_keys.numbers("rtspUDPSourcePortRange"), [40000.0, 50000.0]);
     let users = json::of(&loaded.layers.global["authInternalUsers"].value);
     let expected = serde_json::json!([{

@@ -7,32 +7,32 @@ use std::sync::Arc;
 
 use granit_parser::{Event, Parser, ScalarStyle, Span};
 
-use super::error::{Origin, Problem, SourceFile, Spot};
+use super::error::{Location, Origin, Problem, SourceFile};
 use super::misplaced;
 
 /// A piece of the document.
 #[derive(Clone, Debug)]
-pub(crate) struct Node {
+pub(crate) struct YamlNode {
     /// Where it was written.
     pub(crate) origin: Origin,
     /// What it is.
-    pub(crate) body: Body,
+    pub(crate) body: YamlValue,
 }
 
 /// What a node is.
 #[derive(Clone, Debug)]
-pub(crate) enum Body {
+pub(crate) enum YamlValue {
     /// A single value.
-    Scalar(String, Style),
+    Scalar(String, Quoting),
     /// `[a, b]` or lines with dashes.
-    List(Vec<Arc<Node>>),
+    List(Vec<Arc<YamlNode>>),
     /// Keys and values, in the order of the file.
-    Map(Vec<Entry>),
+    Map(Vec<YamlEntry>),
 }
 
 /// How a scalar was written, which decides what it may mean.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Style {
+pub(crate) enum Quoting {
     /// Bare: may be a number, a boolean or nothing.
     Plain,
     /// In quotes or as a block: text and only text.
@@ -45,48 +45,55 @@ pub(crate) enum Style {
 
 /// A key and its value.
 #[derive(Clone, Debug)]
-pub(crate) struct Entry {
+pub(crate) struct YamlEntry {
     /// The key.
     pub(crate) key: String,
     /// Where the key was written.
     pub(crate) origin: Origin,
     /// The value.
-    pub(crate) value: Arc<Node>,
+    pub(crate) value: Arc<YamlNode>,
 }
 
-impl Node {
+impl YamlNode {
     /// A scalar from outside a file.
     pub(crate) fn raw(origin: &Origin, text: &str) -> Self {
-        Self { origin: origin.clone(), body: Body::Scalar(text.to_owned(), Style::Raw) }
+        Self { origin: origin.clone(), body: YamlValue::Scalar(text.to_owned(), Quoting::Raw) }
     }
 
     /// Whether nothing was written, or `~` or `null`.
     pub(crate) fn is_null(&self) -> bool {
-        matches!(&self.body, Body::Scalar(text, Style::Plain) if matches!(text.as_str(), "" | "~" | "null" | "Null" | "NULL"))
+        matches!(&self.body, YamlValue::Scalar(text, Quoting::Plain) if matches!(text.as_str(), "" | "~" | "null" | "Null" | "NULL"))
     }
 
     /// Whether there is nothing in it.
     pub(crate) fn is_empty(&self) -> bool {
         match &self.body {
-            Body::Scalar(text, _) => self.is_null() || text.is_empty(),
-            Body::List(items) => items.is_empty(),
-            Body::Map(entries) => entries.is_empty(),
+            YamlValue::Scalar(text, _) => self.is_null() || text.is_empty(),
+            YamlValue::List(items) => items.is_empty(),
+            YamlValue::Map(entries) => entries.is_empty(),
         }
     }
 }
 
 /// Reads one document. An empty one is `None`. Problems are collected; the tree holds what could be read.
-pub(crate) fn parse(file: &Arc<SourceFile>, problems: &mut Vec<Problem>) -> Option<Arc<Node>> {
-    let mut builder =
-        Builder { file, problems, stack: Vec::new(), anchors: HashMap::new(), repeated: 0, root: None, documents: 0 };
+pub(crate) fn parse(file: &Arc<SourceFile>, problems: &mut Vec<Problem>) -> Option<Arc<YamlNode>> {
+    let mut builder = TreeBuilder {
+        file,
+        problems,
+        stack: Vec::new(),
+        anchors: HashMap::new(),
+        repeated: 0,
+        root: None,
+        documents: 0,
+    };
     for next in Parser::new_from_str(&file.text) {
         match next {
             Ok((event, span)) => builder.event(event, span),
             Err(error) => {
                 let mark = error.marker();
-                let spot = Spot { line: mark.line(), column: mark.col() + 1, width: 1 };
+                let location = Location { line: mark.line(), column: mark.col() + 1, width: 1 };
                 let message = format!("not valid YAML: {}{}", error.info(), misplaced::no_yaml(&error.info()));
-                builder.problems.push(Problem::new(&Origin::File(file.clone(), spot), message));
+                builder.problems.push(Problem::new(&Origin::File(file.clone(), location), message));
                 break;
             }
         }
@@ -94,20 +101,20 @@ pub(crate) fn parse(file: &Arc<SourceFile>, problems: &mut Vec<Problem>) -> Opti
     builder.root.filter(|root| !root.is_null())
 }
 
-struct Builder<'a> {
+struct TreeBuilder<'a> {
     file: &'a Arc<SourceFile>,
     problems: &'a mut Vec<Problem>,
-    stack: Vec<Frame>,
-    anchors: HashMap<usize, (Arc<Node>, Size)>,
+    stack: Vec<StackFrame>,
+    anchors: HashMap<usize, (Arc<YamlNode>, ExpandedSize)>,
     /// What aliases have brought so far.
     repeated: usize,
-    root: Option<Arc<Node>>,
+    root: Option<Arc<YamlNode>>,
     documents: usize,
 }
 
 /// How large a node is with all that its aliases stand for.
 #[derive(Clone, Copy, Default)]
-struct Size {
+struct ExpandedSize {
     depth: usize,
     bytes: usize,
 }
@@ -117,27 +124,27 @@ const DEPTH_MAX: usize = 64;
 const REPEATED_BYTES_MAX: usize = 16 << 20;
 
 /// A list or map whose end has not come yet.
-struct Frame {
+struct StackFrame {
     origin: Origin,
     anchor: usize,
     /// Of what is in it so far.
-    size: Size,
-    open: Open,
+    size: ExpandedSize,
+    open: OpenCollection,
 }
 
-enum Open {
-    List(Vec<Arc<Node>>),
-    Map { entries: Vec<Entry>, seen: HashMap<String, usize>, merges: Vec<Arc<Node>>, key: Option<Key> },
+enum OpenCollection {
+    List(Vec<Arc<YamlNode>>),
+    Map { entries: Vec<YamlEntry>, seen: HashMap<String, usize>, merges: Vec<Arc<YamlNode>>, key: Option<PendingKey> },
 }
 
 /// A key that waits for its value.
-struct Key {
+struct PendingKey {
     text: String,
     origin: Origin,
     merge: bool,
 }
 
-impl Builder<'_> {
+impl TreeBuilder<'_> {
     fn event(&mut self, event: Event<'_>, span: Span) {
         let origin = self.origin(span);
         match event {
@@ -149,16 +156,22 @@ impl Builder<'_> {
             }
             Event::Scalar(text, style, anchor, tag) => {
                 let plain = style == ScalarStyle::Plain && !tag.is_some_and(|tag| tag.is_yaml_core_schema_tag("str"));
-                let style = if plain { Style::Plain } else { Style::Quoted };
-                let size = Size { depth: 1, bytes: size_of::<Node>() + text.len() };
-                self.finish(Node { origin, body: Body::Scalar(text.into_owned(), style) }, anchor, size);
+                let style = if plain { Quoting::Plain } else { Quoting::Quoted };
+                let size = ExpandedSize { depth: 1, bytes: size_of::<YamlNode>() + text.len() };
+                self.finish(YamlNode { origin, body: YamlValue::Scalar(text.into_owned(), style) }, anchor, size);
             }
             Event::SequenceStart(_, anchor, _) => {
-                self.stack.push(Frame { origin, anchor, size: Size::default(), open: Open::List(Vec::new()) });
+                self.stack.push(StackFrame {
+                    origin,
+                    anchor,
+                    size: ExpandedSize::default(),
+                    open: OpenCollection::List(Vec::new()),
+                });
             }
             Event::MappingStart(_, anchor, _) => {
-                let open = Open::Map { entries: Vec::new(), seen: HashMap::new(), merges: Vec::new(), key: None };
-                self.stack.push(Frame { origin, anchor, size: Size::default(), open });
+                let open =
+                    OpenCollection::Map { entries: Vec::new(), seen: HashMap::new(), merges: Vec::new(), key: None };
+                self.stack.push(StackFrame { origin, anchor, size: ExpandedSize::default(), open });
             }
             Event::SequenceEnd | Event::MappingEnd => self.close(),
             Event::Alias(id) => match self.anchors.get(&id).cloned() {
@@ -171,43 +184,43 @@ impl Builder<'_> {
     }
 
     /// Whether an alias may bring so much once more.
-    fn may_repeat(&mut self, size: Size) -> bool {
+    fn may_repeat(&mut self, size: ExpandedSize) -> bool {
         self.repeated = self.repeated.saturating_add(size.bytes);
         self.stack.len() + size.depth <= DEPTH_MAX && self.repeated <= REPEATED_BYTES_MAX
     }
 
     fn place_nothing(&mut self, origin: &Origin, why: &str) {
         self.problem(origin, why);
-        let nothing = Node { origin: origin.clone(), body: Body::List(Vec::new()) };
-        self.place(Arc::new(nothing), origin, Size::default());
+        let nothing = YamlNode { origin: origin.clone(), body: YamlValue::List(Vec::new()) };
+        self.place(Arc::new(nothing), origin, ExpandedSize::default());
     }
 
     fn close(&mut self) {
         let Some(frame) = self.stack.pop() else { return };
         let body = match frame.open {
-            Open::List(items) => Body::List(items),
-            Open::Map { mut entries, mut seen, merges, .. } => {
+            OpenCollection::List(items) => YamlValue::List(items),
+            OpenCollection::Map { mut entries, mut seen, merges, .. } => {
                 for merge in merges {
                     self.merge(&merge, &mut entries, &mut seen);
                 }
-                Body::Map(entries)
+                YamlValue::Map(entries)
             }
         };
-        let size = Size { depth: frame.size.depth + 1, bytes: frame.size.bytes + size_of::<Node>() };
-        self.finish(Node { origin: frame.origin, body }, frame.anchor, size);
+        let size = ExpandedSize { depth: frame.size.depth + 1, bytes: frame.size.bytes + size_of::<YamlNode>() };
+        self.finish(YamlNode { origin: frame.origin, body }, frame.anchor, size);
     }
 
     /// Adds what `<<` brings; keys that are there already win.
-    fn merge(&mut self, from: &Node, entries: &mut Vec<Entry>, seen: &mut HashMap<String, usize>) {
+    fn merge(&mut self, from: &YamlNode, entries: &mut Vec<YamlEntry>, seen: &mut HashMap<String, usize>) {
         match &from.body {
-            Body::Map(brought) => {
+            YamlValue::Map(brought) => {
                 for entry in brought {
                     if seen.insert(entry.key.clone(), 0).is_none() {
                         entries.push(entry.clone());
                     }
                 }
             }
-            Body::List(maps) if maps.iter().all(|map| matches!(map.body, Body::Map(_))) => {
+            YamlValue::List(maps) if maps.iter().all(|map| matches!(map.body, YamlValue::Map(_))) => {
                 for map in maps {
                     self.merge(map, entries, seen);
                 }
@@ -216,7 +229,7 @@ impl Builder<'_> {
         }
     }
 
-    fn finish(&mut self, node: Node, anchor: usize, size: Size) {
+    fn finish(&mut self, node: YamlNode, anchor: usize, size: ExpandedSize) {
         let origin = node.origin.clone();
         let node = Arc::new(node);
         if anchor != 0 {
@@ -226,7 +239,7 @@ impl Builder<'_> {
     }
 
     /// Puts a finished node where it belongs. `at` is where it stands, which differs from its own origin for an alias.
-    fn place(&mut self, node: Arc<Node>, at: &Origin, size: Size) {
+    fn place(&mut self, node: Arc<YamlNode>, at: &Origin, size: ExpandedSize) {
         let Some(frame) = self.stack.last_mut() else {
             self.root.get_or_insert(node);
             return;
@@ -234,19 +247,19 @@ impl Builder<'_> {
         frame.size.depth = frame.size.depth.max(size.depth);
         frame.size.bytes = frame.size.bytes.saturating_add(size.bytes);
         match &mut frame.open {
-            Open::List(items) => items.push(node),
-            Open::Map { key: key @ None, .. } => {
+            OpenCollection::List(items) => items.push(node),
+            OpenCollection::Map { key: key @ None, .. } => {
                 let (text, merge) = match &node.body {
-                    Body::Scalar(text, style) => (text.clone(), *style == Style::Plain && text == "<<"),
+                    YamlValue::Scalar(text, style) => (text.clone(), *style == Quoting::Plain && text == "<<"),
                     _ => (String::new(), false),
                 };
-                let is_scalar = matches!(node.body, Body::Scalar(..));
-                *key = Some(Key { text, origin: at.clone(), merge });
+                let is_scalar = matches!(node.body, YamlValue::Scalar(..));
+                *key = Some(PendingKey { text, origin: at.clone(), merge });
                 if !is_scalar {
                     self.problem(at, "a key must be a plain string");
                 }
             }
-            Open::Map { entries, seen, merges, key } => {
+            OpenCollection::Map { entries, seen, merges, key } => {
                 let Some(key) = key.take() else { return };
                 if key.merge {
                     merges.push(node);
@@ -254,9 +267,9 @@ impl Builder<'_> {
                     let message = format!("duplicate key `{}`; it is set on line {line} already", key.text);
                     self.problem(&key.origin, message);
                 } else {
-                    let line = if let Origin::File(_, spot) = &key.origin { spot.line } else { 0 };
+                    let line = if let Origin::File(_, location) = &key.origin { location.line } else { 0 };
                     seen.insert(key.text.clone(), line);
-                    entries.push(Entry { key: key.text, origin: key.origin, value: node });
+                    entries.push(YamlEntry { key: key.text, origin: key.origin, value: node });
                 }
             }
         }
@@ -268,7 +281,7 @@ impl Builder<'_> {
         } else {
             usize::MAX
         };
-        Origin::File(self.file.clone(), Spot { line: span.start.line(), column: span.start.col() + 1, width })
+        Origin::File(self.file.clone(), Location { line: span.start.line(), column: span.start.col() + 1, width })
     }
 
     fn problem(&mut self, origin: &Origin, message: impl Into<String>) {
@@ -280,12 +293,12 @@ impl Builder<'_> {
 mod tests {
     use super::*;
 
-    fn show(node: &Node) -> String {
+    fn show(node: &YamlNode) -> String {
         match &node.body {
-            Body::Scalar(text, Style::Plain) => text.clone(),
-            Body::Scalar(text, _) => format!("{text:?}"),
-            Body::List(items) => format!("[{}]", items.iter().map(|n| show(n)).collect::<Vec<_>>().join(" ")),
-            Body::Map(entries) => {
+            YamlValue::Scalar(text, Quoting::Plain) => text.clone(),
+            YamlValue::Scalar(text, _) => format!("{text:?}"),
+            YamlValue::List(items) => format!("[{}]", items.iter().map(|n| show(n)).collect::<Vec<_>>().join(" ")),
+            YamlValue::Map(entries) => {
                 let entries: Vec<_> = entries.iter().map(|e| format!("{}:{}", e.key, show(&e.value))).collect();
                 format!("{{{}}}", entries.join(" "))
             }

@@ -15,9 +15,9 @@ use rml_rtmp::time::RtmpTimestamp;
 use weft_cluster::stream::{Entry, Stream, StreamKey};
 use weft_proto::id::Position;
 use weft_proto::media::Kind;
-use weft_proto::rtmp::Outgoing;
+use weft_proto::rtmp::OutboundMessage;
 use weft_proto::rtmp::message::kind;
-use weft_proto::rtmp::tag::{Form, write_unit};
+use weft_proto::rtmp::tag::{TagFormat, write_unit};
 
 /// Bytes of our chunks, the same for all clients. Most frames fit into one; what other servers use, too.
 pub const CHUNK_BYTES: u32 = 60_000;
@@ -39,7 +39,7 @@ const WARM_BYTES_MAX: usize = 64 << 10;
 
 /// A unit's message in chunks, with timestamp 0 and message stream 1.
 #[derive(Debug)]
-pub struct Packed {
+pub struct ChunkedMessage {
     bytes: Bytes,
     /// Chunk header and head of the tag: what each reader writes for itself.
     own_bytes: usize,
@@ -47,7 +47,7 @@ pub struct Packed {
     composition_at: Option<usize>,
 }
 
-impl Packed {
+impl ChunkedMessage {
     /// The message as one reader gets it: its own beginning into `arena`, and all of it to `send`. Says how many bytes.
     pub fn send(
         &self,
@@ -107,14 +107,14 @@ pub struct ChunkEgress {
 
 struct State {
     serializer: ChunkSerializer,
-    remembered: VecDeque<Remembered>,
-    warm: VecDeque<Arc<Packed>>,
+    remembered: VecDeque<CachedMessage>,
+    warm: VecDeque<Arc<ChunkedMessage>>,
     warm_bytes: usize,
 }
 
-struct Remembered {
-    place: (Position, Form),
-    packed: Weak<Packed>,
+struct CachedMessage {
+    place: (Position, TagFormat),
+    packed: Weak<ChunkedMessage>,
 }
 
 impl std::fmt::Debug for ChunkEgress {
@@ -137,7 +137,7 @@ impl Default for ChunkEgress {
 
 impl ChunkEgress {
     /// The message of an entry of the stream's log; `None` when RTMP has no place for it.
-    pub fn pack(&self, entry: &Entry, form: Form) -> Option<Arc<Packed>> {
+    pub fn pack(&self, entry: &Entry, form: TagFormat) -> Option<Arc<ChunkedMessage>> {
         let mut state = self.state.lock();
         let place = (entry.position, form);
         let found = state.remembered.binary_search_by(|known| known.place.cmp(&place));
@@ -147,7 +147,7 @@ impl ChunkEgress {
             return Some(packed);
         }
         let packed = Arc::new(state.make(entry, form)?);
-        let remembered = Remembered { place, packed: Arc::downgrade(&packed) };
+        let remembered = CachedMessage { place, packed: Arc::downgrade(&packed) };
         match found {
             Ok(at) => state.remembered[at] = remembered,
             // Older than what is remembered: its reader is alone.
@@ -163,7 +163,7 @@ impl ChunkEgress {
 }
 
 impl State {
-    fn make(&mut self, entry: &Entry, form: Form) -> Option<Packed> {
+    fn make(&mut self, entry: &Entry, form: TagFormat) -> Option<ChunkedMessage> {
         let unit = &entry.unit;
         let track = entry.tracks.get(unit.track)?;
         let mut body = BytesMut::with_capacity(unit.payload.len() + 64);
@@ -177,14 +177,14 @@ impl State {
             MessagePayload { timestamp: RtmpTimestamp::new(0), type_id, message_stream_id: 1, data: body.freeze() };
         // "Can be dropped" makes the serialiser give the next message a full header.
         let bytes: Bytes = self.serializer.serialize(&message, false, true).ok()?.bytes.into();
-        Some(Packed {
+        Some(ChunkedMessage {
             bytes,
             own_bytes: HEADER_BYTES + written.head_bytes,
             composition_at: written.composition_at.map(|at| HEADER_BYTES + at),
         })
     }
 
-    fn keep_warm(&mut self, packed: &Arc<Packed>) {
+    fn keep_warm(&mut self, packed: &Arc<ChunkedMessage>) {
         self.warm_bytes += packed.bytes.len();
         self.warm.push_back(packed.clone());
         while self.warm_bytes > WARM_BYTES_MAX && self.warm.len() > 1 {
@@ -196,8 +196,8 @@ impl State {
 }
 
 /// A message that is not shared, in chunks of this size, at this time.
-pub fn chunked(message: Outgoing, timestamp: u32, chunk_bytes: u32) -> Bytes {
-    let Outgoing { kind, stream_id, payload } = message;
+pub fn chunked(message: OutboundMessage, timestamp: u32, chunk_bytes: u32) -> Bytes {
+    let OutboundMessage { kind, stream_id, payload } = message;
     let timestamp = RtmpTimestamp::new(timestamp);
     let payload = MessagePayload { timestamp, type_id: kind, message_stream_id: stream_id, data: payload };
     // All headers in full, which the serialiser does to further chunks of a message, too: only those of one chunk may ask

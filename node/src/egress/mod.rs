@@ -1,7 +1,7 @@
 //! What is made once per stream and shared by all readers of a protocol, lazily, while somebody reads.
 
 pub mod chunks;
-pub mod joining;
+pub mod reader_start;
 pub mod rtp;
 pub mod rtp_reader;
 pub mod segments;

@@ -38,20 +38,20 @@ pub const HISTORY_BYTES: usize = 2 << 20;
 
 /// The packets of one unit.
 #[derive(Debug)]
-pub struct Packed {
+pub struct PackedUnit {
     framed: Bytes,
     /// End of each packet in `framed`.
     ends: Box<[u32]>,
-    /// Which line it belongs to.
-    pub line: TrackId,
+    /// Which RTP stream it belongs to.
+    pub rtp_stream: TrackId,
     /// What the packets bear beside their numbers and times.
-    pub shared: Line,
+    pub shared: RtpStream,
     /// Sequence number of the first packet.
     pub first_sequence: u16,
     plain: OnceLock<Bytes>,
 }
 
-impl Packed {
+impl PackedUnit {
     /// All packets, each behind `$`, channel and length.
     pub const fn framed(&self) -> &Bytes {
         &self.framed
@@ -88,7 +88,7 @@ impl Packed {
 }
 
 #[cfg(test)]
-impl Packed {
+impl PackedUnit {
     /// These packets, for tests of what is made of them.
     pub(crate) fn of(packets: &[Vec<u8>]) -> Arc<Self> {
         let (mut framed, mut ends) = (Vec::new(), Vec::new());
@@ -97,15 +97,15 @@ impl Packed {
             framed.extend_from_slice(packet);
             ends.push(framed.len() as u32);
         }
-        let shared = Line { ssrc: 0, payload_type: 0, offset: 0 };
+        let shared = RtpStream { ssrc: 0, payload_type: 0, offset: 0 };
         let (framed, ends) = (framed.into(), ends.into());
-        Arc::new(Self { framed, ends, line: TrackId(0), shared, first_sequence: 0, plain: OnceLock::new() })
+        Arc::new(Self { framed, ends, rtp_stream: TrackId(0), shared, first_sequence: 0, plain: OnceLock::new() })
     }
 }
 
 /// What readers of a track share beside the packets.
 #[derive(Clone, Copy, Debug)]
-pub struct Line {
+pub struct RtpStream {
     /// Synchronisation source.
     pub ssrc: u32,
     /// Payload type.
@@ -123,27 +123,27 @@ pub struct RtpEgress {
 
 #[derive(Debug)]
 struct State {
-    lines: Vec<LineState>,
+    rtp_streams: Vec<RtpStreamState>,
     tracks: Tracks,
     generation: u32,
-    /// Line of each track of the current generation.
+    /// RTP stream of each track of the current generation.
     map: Vec<TrackId>,
-    remembered: VecDeque<Remembered>,
-    recent: VecDeque<(Position, Weak<Packed>)>,
-    warm: VecDeque<Arc<Packed>>,
+    remembered: VecDeque<SequenceRecord>,
+    recent: VecDeque<(Position, Weak<PackedUnit>)>,
+    warm: VecDeque<Arc<PackedUnit>>,
     warm_bytes: usize,
     warm_bytes_max: usize,
 }
 
 #[derive(Debug)]
-struct LineState {
-    line: Line,
+struct RtpStreamState {
+    rtp_stream: RtpStream,
     track: Track,
     next_sequence: u16,
 }
 
 #[derive(Debug)]
-struct Remembered {
+struct SequenceRecord {
     position: Position,
     first_sequence: u16,
 }
@@ -153,7 +153,7 @@ impl RtpEgress {
     /// `warm_bytes_max`: how much of what was sent is kept.
     pub fn new(tracks: &Tracks, packet_bytes_max: usize, warm_bytes_max: usize) -> Self {
         let mut state = State {
-            lines: Vec::new(),
+            rtp_streams: Vec::new(),
             tracks: tracks.clone(),
             generation: 0,
             map: Vec::new(),
@@ -163,42 +163,45 @@ impl RtpEgress {
             warm_bytes: 0,
             warm_bytes_max,
         };
-        tracks.iter().for_each(|(id, track)| state.add_line(id, track));
+        tracks.iter().for_each(|(id, track)| state.add_rtp_stream(id, track));
         state.map = tracks.iter().map(|(id, _)| id).collect();
         Self { packet_bytes_max, state: Mutex::new(state) }
     }
 
-    /// Lines of the tracks a reader joined with.
-    pub fn lines_of(&self, tracks: &Tracks) -> Vec<Option<Line>> {
+    /// RTP streams of the tracks a reader joined with.
+    pub fn rtp_streams_of(&self, tracks: &Tracks) -> Vec<Option<RtpStream>> {
         let state = self.state.lock();
-        let lines = state.line_tracks();
-        map_tracks(&lines, tracks).into_iter().map(|id| Some(state.lines[usize::from(id?.0)].line)).collect()
+        let rtp_streams = state.rtp_stream_tracks();
+        map_tracks(&rtp_streams, tracks)
+            .into_iter()
+            .map(|id| Some(state.rtp_streams[usize::from(id?.0)].rtp_stream))
+            .collect()
     }
 
-    /// The sequence number that the next packet of a line will bear.
+    /// The sequence number that the next packet of an RTP stream will bear.
     pub fn next_sequence(&self, id: TrackId) -> u16 {
-        self.state.lock().lines.get(usize::from(id.0)).map_or(0, |line| line.next_sequence)
+        self.state.lock().rtp_streams.get(usize::from(id.0)).map_or(0, |rtp_stream| rtp_stream.next_sequence)
     }
 
     /// The packets of an entry of the stream's log.
-    pub fn pack(&self, entry: &Entry) -> Arc<Packed> {
+    pub fn pack(&self, entry: &Entry) -> Arc<PackedUnit> {
         let mut state = self.state.lock();
         if entry.generation > state.generation {
             state.follow(entry);
         }
-        let line = state.line_for(entry);
+        let rtp_stream = state.rtp_stream_for(entry);
         let sequence = match state.known(entry.position) {
-            Known::Packed(packed) => return packed,
-            Known::Numbered(sequence) => Some(sequence),
-            Known::Next => None,
+            CacheLookup::Packed(packed) => return packed,
+            CacheLookup::Numbered(sequence) => Some(sequence),
+            CacheLookup::Next => None,
             // Was passed over when the others were packed: its numbers are its reader's own affair.
-            Known::Never => {
-                let sequence = state.lines[usize::from(line.0)].next_sequence;
-                return Arc::new(state.make(self.packet_bytes_max, entry, line, sequence));
+            CacheLookup::Never => {
+                let sequence = state.rtp_streams[usize::from(rtp_stream.0)].next_sequence;
+                return Arc::new(state.make(self.packet_bytes_max, entry, rtp_stream, sequence));
             }
         };
-        let first = sequence.unwrap_or(state.lines[usize::from(line.0)].next_sequence);
-        let packed = Arc::new(state.make(self.packet_bytes_max, entry, line, first));
+        let first = sequence.unwrap_or(state.rtp_streams[usize::from(rtp_stream.0)].next_sequence);
+        let packed = Arc::new(state.make(self.packet_bytes_max, entry, rtp_stream, first));
         // What is made once more is old: it would push out what many readers want now.
         if sequence.is_none() {
             state.remember(entry.position, &packed);
@@ -207,87 +210,94 @@ impl RtpEgress {
     }
 }
 
-enum Known {
-    Packed(Arc<Packed>),
+enum CacheLookup {
+    Packed(Arc<PackedUnit>),
     Numbered(u16),
     Next,
     Never,
 }
 
 impl State {
-    fn add_line(&mut self, id: TrackId, track: &Track) {
+    fn add_rtp_stream(&mut self, id: TrackId, track: &Track) {
         let mut random = RandomState::new().hash_one(id);
         // Two sources with one number under one key would be an end of SRTP. The last bit is for the source of repairs.
-        while self.lines.iter().any(|other| other.line.ssrc | 1 == random as u32 | 1) {
+        while self.rtp_streams.iter().any(|other| other.rtp_stream.ssrc | 1 == random as u32 | 1) {
             random = RandomState::new().hash_one(id);
         }
-        let line = Line { ssrc: random as u32, payload_type: payload_type(id, track), offset: (random >> 32) as u32 };
-        let next_sequence = RandomState::new().hash_one(line.ssrc) as u16;
-        self.lines.push(LineState { line, track: track.clone(), next_sequence });
+        let rtp_stream =
+            RtpStream { ssrc: random as u32, payload_type: payload_type(id, track), offset: (random >> 32) as u32 };
+        let next_sequence = RandomState::new().hash_one(rtp_stream.ssrc) as u16;
+        self.rtp_streams.push(RtpStreamState { rtp_stream, track: track.clone(), next_sequence });
     }
 
-    fn line_tracks(&self) -> Tracks {
-        let tracks = self.lines.iter().map(|line| line.track.clone()).collect();
+    fn rtp_stream_tracks(&self) -> Tracks {
+        let tracks = self.rtp_streams.iter().map(|rtp_stream| rtp_stream.track.clone()).collect();
         Tracks::new(tracks).unwrap_or_else(|_| self.tracks.clone())
     }
 
-    /// Another publisher: its tracks go on in the lines they continue, new ones get lines of their own.
+    /// Another publisher: its tracks go on in the RTP streams they continue, new ones get RTP streams of their own.
     fn follow(&mut self, entry: &Entry) {
         self.generation = entry.generation;
         self.tracks = entry.tracks.clone();
-        let continued = map_tracks(&self.line_tracks(), &entry.tracks);
+        let continued = map_tracks(&self.rtp_stream_tracks(), &entry.tracks);
         self.map = continued
             .into_iter()
             .zip(entry.tracks.iter())
-            .map(|(line, (_, track))| {
-                line.unwrap_or_else(|| {
-                    let id = TrackId(self.lines.len() as u8);
-                    self.add_line(id, track);
+            .map(|(rtp_stream, (_, track))| {
+                rtp_stream.unwrap_or_else(|| {
+                    let id = TrackId(self.rtp_streams.len() as u8);
+                    self.add_rtp_stream(id, track);
                     id
                 })
             })
             .collect();
     }
 
-    fn line_for(&self, entry: &Entry) -> TrackId {
+    fn rtp_stream_for(&self, entry: &Entry) -> TrackId {
         self.map.get(usize::from(entry.unit.track.0)).copied().unwrap_or_default()
     }
 
-    fn known(&self, position: Position) -> Known {
+    fn known(&self, position: Position) -> CacheLookup {
         if self.remembered.back().is_none_or(|last| last.position < position) {
-            return Known::Next;
+            return CacheLookup::Next;
         }
         let recent = self.recent.iter().rev().find(|(known, _)| *known == position);
         if let Some(packed) = recent.and_then(|(_, packed)| packed.upgrade()) {
-            return Known::Packed(packed);
+            return CacheLookup::Packed(packed);
         }
         match self.remembered.binary_search_by(|known| known.position.cmp(&position)) {
-            Ok(at) => Known::Numbered(self.remembered[at].first_sequence),
-            Err(_) => Known::Never,
+            Ok(at) => CacheLookup::Numbered(self.remembered[at].first_sequence),
+            Err(_) => CacheLookup::Never,
         }
     }
 
-    fn make(&self, packet_bytes_max: usize, entry: &Entry, line: TrackId, first_sequence: u16) -> Packed {
-        let Line { ssrc, payload_type, offset } = self.lines[usize::from(line.0)].line;
+    fn make(&self, packet_bytes_max: usize, entry: &Entry, rtp_stream: TrackId, first_sequence: u16) -> PackedUnit {
+        let RtpStream { ssrc, payload_type, offset } = self.rtp_streams[usize::from(rtp_stream.0)].rtp_stream;
         let timestamp = (entry.unit.pts as u32).wrapping_add(offset);
         let header = Header { marker: false, payload_type, sequence: first_sequence, timestamp, ssrc };
         let packets = entry.unit.payload.len() / (packet_bytes_max - HEADER_BYTES) + 2;
         let buffer = Vec::with_capacity(entry.unit.payload.len() + packets * (FRAME_BYTES + HEADER_BYTES + 4));
-        let mut sink =
-            Sink { header, base: timestamp, channel: line.0.wrapping_mul(2), buffer, ends: Vec::new(), start: 0 };
+        let mut sink = PacketWriter {
+            header,
+            base: timestamp,
+            channel: rtp_stream.0.wrapping_mul(2),
+            buffer,
+            ends: Vec::new(),
+            start: 0,
+        };
         if let Some(track) = entry.tracks.get(entry.unit.track) {
             pack(&track.codec, &entry.unit, packet_bytes_max - HEADER_BYTES, &mut sink);
         }
         let (framed, ends) = (sink.buffer.into(), sink.ends.into());
-        let shared = self.lines[usize::from(line.0)].line;
-        Packed { framed, ends, line, shared, first_sequence, plain: OnceLock::new() }
+        let shared = self.rtp_streams[usize::from(rtp_stream.0)].rtp_stream;
+        PackedUnit { framed, ends, rtp_stream, shared, first_sequence, plain: OnceLock::new() }
     }
 
-    fn remember(&mut self, position: Position, packed: &Arc<Packed>) {
-        let line = &mut self.lines[usize::from(packed.line.0)];
-        line.next_sequence = packed.first_sequence.wrapping_add(packed.count());
+    fn remember(&mut self, position: Position, packed: &Arc<PackedUnit>) {
+        let rtp_stream = &mut self.rtp_streams[usize::from(packed.rtp_stream.0)];
+        rtp_stream.next_sequence = packed.first_sequence.wrapping_add(packed.count());
         let first_sequence = packed.first_sequence;
-        self.remembered.push_back(Remembered { position, first_sequence });
+        self.remembered.push_back(SequenceRecord { position, first_sequence });
         if self.remembered.len() > REMEMBERED_MAX {
             self.remembered.pop_front();
         }
@@ -298,7 +308,7 @@ impl State {
         }
     }
 
-    fn keep_warm(&mut self, packed: &Arc<Packed>) {
+    fn keep_warm(&mut self, packed: &Arc<PackedUnit>) {
         self.warm_bytes += packed.framed.len();
         self.warm.push_back(packed.clone());
         while self.warm_bytes > self.warm_bytes_max && self.warm.len() > 1 {
@@ -310,7 +320,7 @@ impl State {
 }
 
 /// Lays packets out behind each other.
-struct Sink {
+struct PacketWriter {
     header: Header,
     base: u32,
     channel: u8,
@@ -319,7 +329,7 @@ struct Sink {
     start: usize,
 }
 
-impl PacketSink for Sink {
+impl PacketSink for PacketWriter {
     fn begin(&mut self, ticks_after: u32) {
         self.start = self.buffer.len();
         self.header.timestamp = self.base.wrapping_add(ticks_after);

@@ -9,7 +9,7 @@ use weft_proto::rtp::HEADER_BYTES;
 use weft_proto::rtp::rtcp::SenderInfo;
 use weft_proto::time::{ClockRate, NtpTime, WallClock};
 
-use super::rtp::{FRAME_BYTES, Line, Packed, RtpEgress};
+use super::rtp::{FRAME_BYTES, PackedUnit, RtpEgress, RtpStream};
 
 /// A track that the reader has set up.
 #[derive(Clone, Debug)]
@@ -21,7 +21,7 @@ pub struct ReaderTrack {
     /// The clock.
     pub rate: ClockRate,
     /// What is shared; set when the reader starts.
-    pub line: Line,
+    pub rtp_stream: RtpStream,
     /// Next sequence number; fixed by the first packet.
     pub next_sequence: Option<u16>,
     /// Packets sent.
@@ -42,20 +42,20 @@ const FOLLOW_MICROS: i64 = 1_000_000;
 
 /// The packets of one unit as this reader gets them.
 #[derive(Debug)]
-pub enum Rewritten {
+pub enum ReaderPackets {
     /// As all others.
-    Shared(Arc<Packed>),
+    Shared(Arc<PackedUnit>),
     /// With the reader's own numbers: the framed bytes, and the packet ends in them.
-    Own(Bytes, Arc<Packed>),
+    Own(Bytes, Arc<PackedUnit>),
 }
 
 /// What a reader calls the packets of a unit.
 #[derive(Debug)]
-pub struct Numbered {
+pub struct SequencedUnit {
     /// The track, as the reader knows it.
     pub track: TrackId,
     /// The packets.
-    pub packed: Arc<Packed>,
+    pub packed: Arc<PackedUnit>,
     /// The sequence number of the first.
     pub sequence: u16,
     /// What is added to their timestamps.
@@ -64,7 +64,7 @@ pub struct Numbered {
 
 /// What a reader is told of time, in microseconds.
 #[derive(Clone, Copy, Debug)]
-struct Reference {
+struct TimeReference {
     /// The wall clock at zero of path time.
     zero_micros: i64,
     /// The publisher told; otherwise it is how the path is dated. What a session began with it keeps.
@@ -73,7 +73,7 @@ struct Reference {
     followed_micros: i64,
 }
 
-impl Reference {
+impl TimeReference {
     const fn wall_at(self, path_micros: i64) -> i64 {
         self.zero_micros.saturating_add(path_micros)
     }
@@ -105,7 +105,7 @@ pub struct RtpReader {
     /// Joined track that each current track continues.
     map: Vec<Option<TrackId>>,
     /// The same for all tracks, which keeps lips in sync.
-    reference: Option<Reference>,
+    reference: Option<TimeReference>,
     /// Path time of the last unit sent.
     latest_micros: i64,
     /// The wall clock at zero of path time, as the path is dated now.
@@ -115,9 +115,9 @@ pub struct RtpReader {
 impl RtpReader {
     /// A reader that joined with `joined` and set up some of them.
     pub fn new(egress: Arc<RtpEgress>, joined: Tracks, mut tracks: Vec<Option<ReaderTrack>>, born: WallClock) -> Self {
-        for (track, line) in tracks.iter_mut().zip(egress.lines_of(&joined)) {
-            if let (Some(track), Some(line)) = (track, line) {
-                track.line = line;
+        for (track, rtp_stream) in tracks.iter_mut().zip(egress.rtp_streams_of(&joined)) {
+            if let (Some(track), Some(rtp_stream)) = (track, rtp_stream) {
+                track.rtp_stream = rtp_stream;
             }
         }
         Self { egress, tracks, joined, generation: 0, map: Vec::new(), reference: None, latest_micros: 0, born }
@@ -129,23 +129,23 @@ impl RtpReader {
     }
 
     /// The packets of a delivered unit; `None` when its track is not set up.
-    pub fn rewrite(&mut self, delivery: &Delivery) -> Option<(TrackId, Rewritten)> {
-        let Numbered { track: id, packed, sequence, shift } = self.number(delivery)?;
+    pub fn rewrite(&mut self, delivery: &Delivery) -> Option<(TrackId, ReaderPackets)> {
+        let SequencedUnit { track: id, packed, sequence, shift } = self.number(delivery)?;
         let track = self.tracks.get(usize::from(id.0))?.as_ref()?;
         let same = sequence == packed.first_sequence
             && shift == 0
-            && track.channel == packed.line.0.wrapping_mul(2)
-            && packed.shared.ssrc == track.line.ssrc
+            && track.channel == packed.rtp_stream.0.wrapping_mul(2)
+            && packed.shared.ssrc == track.rtp_stream.ssrc
             && packed.shared.payload_type == track.payload_type;
         if same {
-            return Some((id, Rewritten::Shared(packed)));
+            return Some((id, ReaderPackets::Shared(packed)));
         }
         let own = patch(&packed, track, sequence, shift);
-        Some((id, Rewritten::Own(own, packed)))
+        Some((id, ReaderPackets::Own(own, packed)))
     }
 
     /// The same for who writes the numbers by itself.
-    pub fn number(&mut self, delivery: &Delivery) -> Option<Numbered> {
+    pub fn number(&mut self, delivery: &Delivery) -> Option<SequencedUnit> {
         let entry = &delivery.entry;
         if entry.generation != self.generation {
             self.generation = entry.generation;
@@ -168,7 +168,7 @@ impl RtpReader {
         let path_micros = track.rate.to_micros(entry.unit.pts);
         self.refer(entry, path_micros);
         self.latest_micros = path_micros;
-        Some(Numbered { track: id, packed, sequence, shift })
+        Some(SequencedUnit { track: id, packed, sequence, shift })
     }
 
     /// Takes note of what a unit says of the wall clock.
@@ -176,7 +176,7 @@ impl RtpReader {
         let captured = entry.unit.captured.map(|wall| wall.unix_micros().saturating_sub(path_micros));
         let zero_micros = captured.unwrap_or(self.born.unix_micros());
         let captured = captured.is_some();
-        let new = Reference { zero_micros, captured, followed_micros: path_micros };
+        let new = TimeReference { zero_micros, captured, followed_micros: path_micros };
         let known = self.reference.get_or_insert(new);
         match known.captured {
             true if captured => known.follow(zero_micros, path_micros),
@@ -189,9 +189,9 @@ impl RtpReader {
     pub fn sender_info(&self, track: &ReaderTrack) -> Option<SenderInfo> {
         let (path_micros, wall_micros) = (self.latest_micros, self.reference?.wall_at(self.latest_micros));
         Some(SenderInfo {
-            ssrc: track.line.ssrc,
+            ssrc: track.rtp_stream.ssrc,
             ntp: NtpTime::from_wall(WallClock::from_unix_micros(wall_micros)),
-            rtp_timestamp: (track.rate.from_micros(path_micros) as u32).wrapping_add(track.line.offset),
+            rtp_timestamp: (track.rate.from_micros(path_micros) as u32).wrapping_add(track.rtp_stream.offset),
             packets: track.packets,
             octets: track.octets,
         })
@@ -199,7 +199,7 @@ impl RtpReader {
 }
 
 /// Copies the packets and writes the reader's own fields over the shared ones.
-fn patch(packed: &Packed, track: &ReaderTrack, sequence: u16, shift: u32) -> Bytes {
+fn patch(packed: &PackedUnit, track: &ReaderTrack, sequence: u16, shift: u32) -> Bytes {
     let mut own = packed.framed().to_vec();
     let mut at = 0;
     for i in 0..packed.count() {
@@ -210,7 +210,7 @@ fn patch(packed: &Packed, track: &ReaderTrack, sequence: u16, shift: u32) -> Byt
         header[2..4].copy_from_slice(&sequence.wrapping_add(i).to_be_bytes());
         let timestamp = u32::from_be_bytes([header[4], header[5], header[6], header[7]]).wrapping_add(shift);
         header[4..8].copy_from_slice(&timestamp.to_be_bytes());
-        header[8..12].copy_from_slice(&track.line.ssrc.to_be_bytes());
+        header[8..12].copy_from_slice(&track.rtp_stream.ssrc.to_be_bytes());
         at += FRAME_BYTES + length;
     }
     own.into()
@@ -224,7 +224,7 @@ mod tests {
 
     #[test]
     fn what_readers_are_told_follows_drift_slowly_and_a_set_clock_at_once() {
-        let mut told = Reference { zero_micros: 0, captured: true, followed_micros: 0 };
+        let mut told = TimeReference { zero_micros: 0, captured: true, followed_micros: 0 };
         let mut before = 0;
         for n in 0..3_600_i64 {
             // A clock that is off by 100 ppm, and reports that jitter by 8 ms.

@@ -7,8 +7,8 @@ use weft_cluster::Subscription;
 use weft_cluster::stream::{Delivery, Join, Start, Times};
 use weft_proto::media::Payload;
 use weft_proto::rtmp::message::kind;
-use weft_proto::rtmp::tag::Form;
-use weft_proto::rtmp::{ChunkReader, Outgoing};
+use weft_proto::rtmp::tag::TagFormat;
+use weft_proto::rtmp::{ChunkReader, OutboundMessage};
 
 use super::chunks::{CHUNK_BYTES, ChunkEgresses, chunked};
 use super::rtp::{RtpEgress, RtpEgresses, WARM_BYTES};
@@ -64,11 +64,11 @@ async fn a_shared_message_bears_each_readers_own_time_and_stream() {
     let egress = ChunkEgresses::default().of(subscription.stream());
     let mut reader = ChunkReader::new();
     reader.allow_media();
-    reader.buffer().extend_from_slice(&chunked(Outgoing::number(kind::SET_CHUNK_SIZE, CHUNK_BYTES), 0, 128));
+    reader.buffer().extend_from_slice(&chunked(OutboundMessage::number(kind::SET_CHUNK_SIZE, CHUNK_BYTES), 0, 128));
     while reader.next().unwrap().is_some() {}
     for (delivery, size) in all.iter().zip(sizes) {
-        let packed = egress.pack(&delivery.entry, Form::First).unwrap();
-        assert!(Arc::ptr_eq(&packed, &egress.pack(&delivery.entry, Form::First).unwrap()));
+        let packed = egress.pack(&delivery.entry, TagFormat::First).unwrap();
+        assert!(Arc::ptr_eq(&packed, &egress.pack(&delivery.entry, TagFormat::First).unwrap()));
         // From 0xff_ffff on, timestamps are extended.
         for (stream_id, timestamp) in (1..).zip([0, 0xff_fffe, 0xff_ffff, u32::MAX]) {
             let sent =

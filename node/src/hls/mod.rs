@@ -4,8 +4,8 @@
 //! is made by `egress::segments`, once for all viewers. `source` is the client that pulls from other servers.
 
 mod api;
-mod asking;
 mod config;
+mod head;
 mod page;
 mod request;
 mod respond;

@@ -3,18 +3,18 @@
 use axum::http::HeaderValue;
 use axum::http::header::CONTENT_SECURITY_POLICY;
 
-use super::respond::{Answer, NEVER_KEPT, ok};
+use super::respond::{HttpResponse, NEVER_KEPT, ok};
 use crate::web::page::{POLICY, SCREEN, player, script as whole};
 
 /// The page. Query flags are read by the script.
-pub(super) fn page() -> Answer {
+pub(super) fn page() -> HttpResponse {
     let mut response = ok("text/html; charset=utf-8", NEVER_KEPT, player("player.js"));
     response.headers_mut().insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
     response
 }
 
 /// The script.
-pub(super) fn script() -> Answer {
+pub(super) fn script() -> HttpResponse {
     let [ways, controls, screen] = SCREEN;
     let own = [
         ways,

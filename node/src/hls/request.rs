@@ -10,32 +10,33 @@ use axum::http::{Method, Request};
 use futures_util::future::LocalBoxFuture;
 use uuid::Uuid;
 use weft_cluster::SubscribeError;
-use weft_proto::hls::{File, FileKind, Reload, Rendition, Template};
+use weft_proto::hls::{BlockingReload, FileKind, MediaFile, PlaylistTemplate, Rendition};
 use weft_proto::id::PathName;
 use weft_proto::query::parameter;
 
-use super::asking::Asking;
+use super::head::RequestHead;
 use super::page;
 use super::respond::{
-    Answer, Failure, KEPT_BRIEFLY, KEPT_BY_ALL, KEPT_BY_VIEWERS, NEVER_KEPT, done, moved, ok, preflight, redirect,
+    HttpError, HttpResponse, KEPT_BRIEFLY, KEPT_BY_ALL, KEPT_BY_VIEWERS, NEVER_KEPT, done, moved, ok, preflight,
+    redirect,
 };
 use super::server::{HlsServer, LocalServer};
-use super::session::{Details, KIND, Known, Session};
-use super::token::{Holder, Pass};
+use super::session::{Details, KIND, Session, SessionLookup};
+use super::token::{TokenClaims, TokenSubject};
 use crate::auth::same;
-use crate::auth::web::Shown;
-use crate::egress::segments::{Answer as Made, Muxer, OpenError};
+use crate::auth::web::AuthorizationHeader;
+use crate::egress::segments::{Muxer, MuxerResponse, OpenError};
 use crate::session::attending::Attending;
 use crate::session::permit::{Permit, PermitRequest, Refusal, Role};
 use crate::session::record::SessionRecord;
-use crate::telemetry::refusals::Refused;
+use crate::telemetry::refusals::RefusedClient;
 use crate::web::{self, Body};
 
 const PLAYLIST: &str = "application/vnd.apple.mpegurl";
 
 /// What is asked for.
 #[derive(Debug, PartialEq, Eq)]
-enum Target {
+enum Route {
     /// The path without a slash behind it.
     Bare(PathName),
     /// The page that plays it.
@@ -44,7 +45,7 @@ enum Target {
     Script(PathName),
     Multivariant(PathName),
     Playlist(PathName, Rendition),
-    File(PathName, File),
+    File(PathName, MediaFile),
 }
 
 /// Under what name a viewer is served.
@@ -57,39 +58,41 @@ struct Viewer {
     is_cdn: bool,
 }
 
-/// Answers a request. What waits for an answer holds nothing of the request's head, see [`Asking`].
+/// Answers a request. What waits for an answer holds nothing of the request's head, see [`RequestHead`].
 pub(super) fn answer<B>(
-    site: Rc<LocalServer>,
+    local_server: Rc<LocalServer>,
     request: Request<B>,
     peer: SocketAddr,
     secure: bool,
-) -> impl Future<Output = Answer> {
-    let asking = Asking::new(&site.server, &request, peer, secure);
+) -> impl Future<Output = HttpResponse> {
+    let head = RequestHead::new(&local_server.server, &request, peer, secure);
     drop(request);
     async move {
-        let mut response = match asking.method {
-            Method::GET | Method::HEAD => asking.serve(&site).await.unwrap_or_else(|failure| asking.refuse(failure)),
-            Method::DELETE => asking.leave(&site.server).await.unwrap_or_else(|failure| asking.refuse(failure)),
-            Method::OPTIONS if asking.preflight => preflight(),
-            _ => Failure::Method.into(),
+        let mut response = match head.method {
+            Method::GET | Method::HEAD => {
+                head.serve(&local_server).await.unwrap_or_else(|failure| head.refuse(failure))
+            }
+            Method::DELETE => head.leave(&local_server.server).await.unwrap_or_else(|failure| head.refuse(failure)),
+            Method::OPTIONS if head.preflight => preflight(),
+            _ => HttpError::Method.into(),
         };
-        web::finish(response.headers_mut(), &site.server.settings.load().allow_origins, asking.origin.as_ref());
+        web::finish(response.headers_mut(), &local_server.server.settings.load().allow_origins, head.origin.as_ref());
         response
     }
 }
 
-impl Target {
-    fn of(path: &str) -> Result<Self, Failure> {
+impl Route {
+    fn of(path: &str) -> Result<Self, HttpError> {
         let path = path.strip_prefix('/').unwrap_or(path);
         if path.is_empty() || path == "favicon.ico" {
-            return Err(Failure::NotFound("not found"));
+            return Err(HttpError::NotFound("not found"));
         }
-        let name = |text: &str| PathName::new(text).map_err(|error| Failure::Bad(error.to_string().into()));
+        let name = |text: &str| PathName::new(text).map_err(|error| HttpError::Bad(error.to_string().into()));
         if let Some(bare) = path.strip_suffix('/') {
             return name(bare).map(Self::Page);
         }
         let Some((folder, file)) = path.rsplit_once('/') else { return name(path).map(Self::Bare) };
-        let unknown = || Failure::NotFound("not found");
+        let unknown = || HttpError::NotFound("not found");
         match file {
             "index.m3u8" => name(folder).map(Self::Multivariant),
             "player.js" => name(folder).map(Self::Script),
@@ -98,41 +101,44 @@ impl Target {
                     let rendition = stem.strip_suffix("_stream").and_then(|stream| stream.parse().ok());
                     Ok(Self::Playlist(name(folder)?, rendition.ok_or_else(unknown)?))
                 }
-                Some((_, "mp4" | "mp" | "ts")) => Ok(Self::File(name(folder)?, File::parse(file).ok_or_else(unknown)?)),
+                Some((_, "mp4" | "mp" | "ts")) => {
+                    Ok(Self::File(name(folder)?, MediaFile::parse(file).ok_or_else(unknown)?))
+                }
                 _ => name(path).map(Self::Bare),
             },
         }
     }
 }
 
-impl Asking {
-    fn refuse(&self, failure: Failure) -> Answer {
+impl RequestHead {
+    fn refuse(&self, failure: HttpError) -> HttpResponse {
         // Browsers ask for this of each host.
         if let Some(why) = failure.why().filter(|_| &*self.path != "/favicon.ico") {
-            Refused { who: "reader", protocol: "HLS", path: &self.path, peer: self.peer }.because(why);
+            RefusedClient { who: "reader", protocol: "HLS", path: &self.path, peer: self.peer }.because(why);
         }
         failure.into()
     }
 
-    async fn serve(&self, site: &Rc<LocalServer>) -> Result<Answer, Failure> {
-        let server = &site.server;
-        let target = Target::of(&self.path)?;
+    async fn serve(&self, local_server: &Rc<LocalServer>) -> Result<HttpResponse, HttpError> {
+        let server = &local_server.server;
+        let target = Route::of(&self.path)?;
         if let Some(elsewhere) = self.elsewhere(server, &target) {
             return Ok(moved(&elsewhere));
         }
         match target {
-            Target::Bare(_) => Ok(redirect(&web::folder(&self.path, &self.query))),
-            Target::Page(path) => {
+            Route::Bare(_) => Ok(redirect(&web::folder(&self.path, &self.query))),
+            Route::Page(path) => {
                 Box::pin(self.permit(server, &path)).await?;
                 Ok(page::page())
             }
-            Target::Script(_) => Ok(page::script()),
+            Route::Script(_) => Ok(page::script()),
             // Asked for once a viewer: what it takes is not to be room that each waiting request has.
-            Target::Multivariant(path) => Box::pin(self.multivariant(site, path)).await,
-            Target::Playlist(path, rendition) => {
-                let reload = Reload::parse(&self.query).map_err(|error| Failure::Bad(error.to_string().into()))?;
+            Route::Multivariant(path) => Box::pin(self.multivariant(local_server, path)).await,
+            Route::Playlist(path, rendition) => {
+                let reload =
+                    BlockingReload::parse(&self.query).map_err(|error| HttpError::Bad(error.to_string().into()))?;
                 let viewer = self.viewer(server, &path).await?;
-                let muxer = open(site, &path).await?;
+                let muxer = open(local_server, &path).await?;
                 // Apple's player knows the standard.
                 let exact = self.user_agent.as_deref().is_some_and(|agent| agent.starts_with("AppleCoreMedia"));
                 let playlist = made(muxer.playlist(rendition, reload, exact && !muxer.has_ended()).await)?;
@@ -147,17 +153,17 @@ impl Asking {
                 }
                 Ok(response)
             }
-            Target::File(path, file) => self.file(site, path, file).await,
+            Route::File(path, file) => self.file(local_server, path, file).await,
         }
     }
 
     /// A viewer says that it goes: its place is free at once. Its token stays good, for a page that is loaded again has it still.
-    async fn leave(&self, server: &HlsServer) -> Result<Answer, Failure> {
-        let Target::Multivariant(path) = Target::of(&self.path)? else { return Err(Failure::Method) };
+    async fn leave(&self, server: &HlsServer) -> Result<HttpResponse, HttpError> {
+        let Route::Multivariant(path) = Route::of(&self.path)? else { return Err(HttpError::Method) };
         if let Some((token, _)) = self.token() {
-            server.seal.ready().await;
-            if let Some(pass) = server.seal.check(token, self.peer.ip(), path.as_str(), SystemTime::now()) {
-                server.sessions.leave(&pass.holder.id);
+            server.signer.ready().await;
+            if let Some(claims) = server.signer.check(token, self.peer.ip(), path.as_str(), SystemTime::now()) {
+                server.sessions.leave(&claims.subject.id);
             }
         }
         Ok(done())
@@ -165,20 +171,25 @@ impl Asking {
 
     /// While the node is drained, playlists and pages are at another one, under the same URI; a viewer's token is good there too.
     /// The files of its last playlist are still here.
-    fn elsewhere(&self, server: &HlsServer, target: &Target) -> Option<String> {
-        if !server.services.fabric.is_draining() || matches!(target, Target::File(..)) {
+    fn elsewhere(&self, server: &HlsServer, target: &Route) -> Option<String> {
+        if !server.services.fabric.is_draining() || matches!(target, Route::File(..)) {
             return None;
         }
         let host = server.services.fabric.elsewhere()?;
         Some(web::at_node(&host, self.secure, self.port, &self.path, &self.query))
     }
 
-    async fn file(&self, site: &Rc<LocalServer>, path: PathName, file: File) -> Result<Answer, Failure> {
-        let viewer = self.viewer(&site.server, &path).await?;
-        let muxer = open(site, &path).await?;
+    async fn file(
+        &self,
+        local_server: &Rc<LocalServer>,
+        path: PathName,
+        file: MediaFile,
+    ) -> Result<HttpResponse, HttpError> {
+        let viewer = self.viewer(&local_server.server, &path).await?;
+        let muxer = open(local_server, &path).await?;
         let mut found = muxer.file(&file).await;
-        if matches!(found, Made::NotFound | Made::Later)
-            && let Some(rest) = site.server.muxers.rest(&path)
+        if matches!(found, MuxerResponse::NotFound | MuxerResponse::Later)
+            && let Some(rest) = local_server.server.muxers.rest(&path)
         {
             // It stood in a playlist of before the publisher went.
             found = rest.file(&file).await;
@@ -191,12 +202,12 @@ impl Asking {
         Ok(ok(content_type, cache, body))
     }
 
-    async fn multivariant(&self, site: &Rc<LocalServer>, path: PathName) -> Result<Answer, Failure> {
-        let server = &site.server;
+    async fn multivariant(&self, local_server: &Rc<LocalServer>, path: PathName) -> Result<HttpResponse, HttpError> {
+        let server = &local_server.server;
         let known = self.is_cdn(server) || self.token().is_some();
         if known {
             let viewer = self.viewer(server, &path).await?;
-            let muxer = open(site, &path).await?;
+            let muxer = open(local_server, &path).await?;
             let playlist = made(muxer.multivariant().await)?;
             return Ok(viewer.playlist(&muxer, &playlist, NEVER_KEPT));
         }
@@ -209,51 +220,53 @@ impl Asking {
             }
             return Ok(response);
         }
-        server.seal.ready().await;
+        server.signer.ready().await;
         let (id, user) = (Uuid::new_v4(), permit.user.clone());
         let session = self.attend(server, id, permit).await?;
-        let token = server.seal.token(&Holder { id, user }, self.peer.ip(), path.as_str(), SystemTime::now());
+        let token = server.signer.token(&TokenSubject { id, user }, self.peer.ip(), path.as_str(), SystemTime::now());
         let viewer = Viewer::new(session, token, self.secure && self.keeps_cookies, true);
-        let muxer = open(site, &path).await?;
+        let muxer = open(local_server, &path).await?;
         let playlist = made(muxer.multivariant().await)?;
         Ok(viewer.playlist(&muxer, &playlist, NEVER_KEPT))
     }
 
     /// Whoever asks must be known: by a token that it was given, or as a content delivery network.
-    async fn viewer(&self, server: &HlsServer, path: &PathName) -> Result<Viewer, Failure> {
+    async fn viewer(&self, server: &HlsServer, path: &PathName) -> Result<Viewer, HttpError> {
         if self.is_cdn(server) {
             return Box::pin(self.network(server, path)).await;
         }
-        let refused = || Failure::Unauthorized { ask: false };
+        let refused = || HttpError::Unauthorized { ask: false };
         let (token, by_cookie) = self.token().ok_or_else(refused)?;
-        Box::pin(server.seal.ready()).await;
+        Box::pin(server.signer.ready()).await;
         let (address, now) = (self.peer.ip(), SystemTime::now());
-        let Pass { holder, is_over, is_old } =
-            server.seal.check(token, address, path.as_str(), now).ok_or_else(refused)?;
-        let session = match server.sessions.find(&holder.id) {
-            Known::Here(session) => session,
-            Known::Kicked => return Err(refused()),
-            Known::Left(session) => {
-                let back = self.attend_again(server, holder.id, path, &holder.user).await;
+        let TokenClaims { subject, is_over, is_old } =
+            server.signer.check(token, address, path.as_str(), now).ok_or_else(refused)?;
+        let session = match server.sessions.find(&subject.id) {
+            SessionLookup::Here(session) => session,
+            SessionLookup::Kicked => return Err(refused()),
+            SessionLookup::Left(session) => {
+                let back = self.attend_again(server, subject.id, path, &subject.user).await;
                 self.or_rest(server, path, session, back)?
             }
-            Known::No if is_over => return Err(refused()),
+            SessionLookup::No if is_over => return Err(refused()),
             // It was here before, or on a node with the same key.
-            Known::No => self.attend_again(server, holder.id, path, &holder.user).await?,
+            SessionLookup::No => self.attend_again(server, subject.id, path, &subject.user).await?,
         };
-        let token = if is_old { server.seal.token(&holder, address, path.as_str(), now) } else { token.to_owned() };
+        let token = if is_old { server.signer.token(&subject, address, path.as_str(), now) } else { token.to_owned() };
         Ok(Viewer::new(session, token, by_cookie, is_old))
     }
 
-    async fn network(&self, server: &HlsServer, path: &PathName) -> Result<Viewer, Failure> {
+    async fn network(&self, server: &HlsServer, path: &PathName) -> Result<Viewer, HttpError> {
         let known = server.sessions.network(self.peer.ip(), path).map(|id| server.sessions.find(&id));
         let session = match known {
-            Some(Known::Here(session)) => session,
-            Some(Known::Left(session)) => {
+            Some(SessionLookup::Here(session)) => session,
+            Some(SessionLookup::Left(session)) => {
                 let back = self.attend_again(server, session.record.id, path, "").await;
                 self.or_rest(server, path, session, back)?
             }
-            Some(Known::Kicked) | Some(Known::No) | None => self.attend_again(server, Uuid::new_v4(), path, "").await?,
+            Some(SessionLookup::Kicked) | Some(SessionLookup::No) | None => {
+                self.attend_again(server, Uuid::new_v4(), path, "").await?
+            }
         };
         Ok(Viewer { session, words: String::new(), cookie: None, is_cdn: true })
     }
@@ -264,10 +277,10 @@ impl Asking {
         server: &HlsServer,
         path: &PathName,
         left: Arc<Session>,
-        back: Result<Arc<Session>, Failure>,
-    ) -> Result<Arc<Session>, Failure> {
+        back: Result<Arc<Session>, HttpError>,
+    ) -> Result<Arc<Session>, HttpError> {
         match back {
-            Err(Failure::NotFound(_)) if server.muxers.rest(path).is_some() => Ok(left),
+            Err(HttpError::NotFound(_)) if server.muxers.rest(path).is_some() => Ok(left),
             back => back,
         }
     }
@@ -279,14 +292,14 @@ impl Asking {
         id: Uuid,
         path: &PathName,
         user: &str,
-    ) -> LocalBoxFuture<'a, Result<Arc<Session>, Failure>> {
+    ) -> LocalBoxFuture<'a, Result<Arc<Session>, HttpError>> {
         Box::pin(self.attend(server, id, server.services.renew_permit(path.clone(), &self.query, user)))
     }
 
     /// Takes a place among the path's readers.
-    async fn attend(&self, server: &HlsServer, id: Uuid, mut permit: Permit) -> Result<Arc<Session>, Failure> {
+    async fn attend(&self, server: &HlsServer, id: Uuid, mut permit: Permit) -> Result<Arc<Session>, HttpError> {
         if !server.sessions.has_room(self.peer.ip()) {
-            return Err(Failure::Later("too many HLS viewers on this node, in total or from one address".into()));
+            return Err(HttpError::Later("too many HLS viewers on this node, in total or from one address".into()));
         }
         let mut record = SessionRecord::new(&KIND, self.peer, Details { is_cdn: self.is_cdn(server) });
         record.id = id;
@@ -299,15 +312,15 @@ impl Asking {
         Ok(server.sessions.add(record, attending))
     }
 
-    async fn permit(&self, server: &HlsServer, path: &PathName) -> Result<Permit, Failure> {
-        let shown = self.authorization.as_deref().and_then(Shown::parse);
+    async fn permit(&self, server: &HlsServer, path: &PathName) -> Result<Permit, HttpError> {
+        let shown = self.authorization.as_deref().and_then(AuthorizationHeader::parse);
         let request = PermitRequest {
             role: Role::Reader,
             path: path.as_str(),
             query: &self.query,
             protocol: KIND.protocol,
             peer: self.peer,
-            credentials: shown.as_ref().map(Shown::credentials),
+            credentials: shown.as_ref().map(AuthorizationHeader::credentials),
         };
         server.services.permit(request).await.map_err(refusal)
     }
@@ -338,7 +351,7 @@ impl Viewer {
         self.session.count_sent(bytes);
     }
 
-    fn playlist(&self, muxer: &Muxer, playlist: &Template, cache: &'static str) -> Answer {
+    fn playlist(&self, muxer: &Muxer, playlist: &PlaylistTemplate, cache: &'static str) -> HttpResponse {
         let body = Body::from(playlist.fill(&self.words));
         self.count(muxer, body.len());
         let mut response = ok(PLAYLIST, cache, body);
@@ -352,11 +365,11 @@ impl Viewer {
 /// Says in a playlist's head that its publisher has gone.
 const PUBLISHER: HeaderName = HeaderName::from_static("weft-publisher");
 
-async fn open(site: &Rc<LocalServer>, path: &PathName) -> Result<Arc<Muxer>, Failure> {
-    let muxer = match site.server.muxers.find(path) {
+async fn open(local_server: &Rc<LocalServer>, path: &PathName) -> Result<Arc<Muxer>, HttpError> {
+    let muxer = match local_server.server.muxers.find(path) {
         Some(muxer) => muxer,
-        None => match (Box::pin(start(site, path)).await, site.server.muxers.rest(path)) {
-            (Err(Failure::NotFound(_)), Some(rest)) => rest,
+        None => match (Box::pin(start(local_server, path)).await, local_server.server.muxers.rest(path)) {
+            (Err(HttpError::NotFound(_)), Some(rest)) => rest,
             (started, _) => started?,
         },
     };
@@ -364,32 +377,34 @@ async fn open(site: &Rc<LocalServer>, path: &PathName) -> Result<Arc<Muxer>, Fai
     Ok(muxer)
 }
 
-async fn start(site: &Rc<LocalServer>, path: &PathName) -> Result<Arc<Muxer>, Failure> {
-    let muxer = site.server.muxers.open(&site.server.services.fabric, &site.worker, path).await;
+async fn start(local_server: &Rc<LocalServer>, path: &PathName) -> Result<Arc<Muxer>, HttpError> {
+    let muxer = local_server.server.muxers.open(&local_server.server.services.fabric, &local_server.worker, path).await;
     muxer.map_err(|error| match error {
         OpenError::Subscribe(error) => refusal(error),
-        unplayable @ OpenError::Unplayable(_) => Failure::Bad(unplayable.to_string().into()),
+        unplayable @ OpenError::Unplayable(_) => HttpError::Bad(unplayable.to_string().into()),
     })
 }
 
-fn made<T>(made: Made<T>) -> Result<T, Failure> {
+fn made<T>(made: MuxerResponse<T>) -> Result<T, HttpError> {
     match made {
-        Made::Here(made) => Ok(made),
-        Made::NotFound => Err(Failure::NotFound("not found")),
-        Made::TooFar => Err(Failure::Bad("the requested segment or part is too far ahead of the live edge".into())),
-        Made::Later => Err(Failure::Later("not there yet".into())),
+        MuxerResponse::Here(made) => Ok(made),
+        MuxerResponse::NotFound => Err(HttpError::NotFound("not found")),
+        MuxerResponse::TooFar => {
+            Err(HttpError::Bad("the requested segment or part is too far ahead of the live edge".into()))
+        }
+        MuxerResponse::Later => Err(HttpError::Later("not there yet".into())),
     }
 }
 
 /// A refusal in HTTP's words.
-fn refusal(refusal: impl Into<Refusal>) -> Failure {
+fn refusal(refusal: impl Into<Refusal>) -> HttpError {
     match refusal.into() {
-        Refusal::Malformed(why) | Refusal::Unsupported(why) => Failure::Bad(why.into()),
-        Refusal::NoCredentials | Refusal::WrongCredentials => Failure::Unauthorized { ask: true },
-        Refusal::Forbidden => Failure::Unauthorized { ask: false },
-        Refusal::Subscribe(SubscribeError::NoStream) => Failure::NotFound("no one is publishing to this path"),
-        Refusal::Subscribe(SubscribeError::NotConfigured) => Failure::NotFound("the path is not configured"),
-        other => Failure::Later(other.to_string().into()),
+        Refusal::Malformed(why) | Refusal::Unsupported(why) => HttpError::Bad(why.into()),
+        Refusal::NoCredentials | Refusal::WrongCredentials => HttpError::Unauthorized { ask: true },
+        Refusal::Forbidden => HttpError::Unauthorized { ask: false },
+        Refusal::Subscribe(SubscribeError::NoStream) => HttpError::NotFound("no one is publishing to this path"),
+        Refusal::Subscribe(SubscribeError::NotConfigured) => HttpError::NotFound("the path is not configured"),
+        other => HttpError::Later(other.to_string().into()),
     }
 }
 
@@ -402,7 +417,7 @@ fn shown_query(query: &str) -> String {
 
 /// Only over TLS: browsers keep such a cookie for each site that embeds the player apart (CHIPS). It names no path: then it is good for
 /// the folder that was asked, which may be below a proxy's own.
-fn set_cookie(response: &mut Answer, cookie: &str) {
+fn set_cookie(response: &mut HttpResponse, cookie: &str) {
     let value = format!("{cookie}; Secure; HttpOnly; SameSite=None; Partitioned");
     if let Ok(value) = HeaderValue::from_str(&value) {
         response.headers_mut().append(SET_COOKIE, value);
@@ -417,26 +432,26 @@ mod tests {
     fn urls_name_what_they_ask_for() {
         let name = |text: &str| PathName::new(text).unwrap();
         for (url, target) in [
-            ("/cam", Target::Bare(name("cam"))),
-            ("/cam/front", Target::Bare(name("cam/front"))),
-            ("/cam/front/", Target::Page(name("cam/front"))),
-            ("/cam/front/index.m3u8", Target::Multivariant(name("cam/front"))),
-            ("/cam/player.js", Target::Script(name("cam"))),
-            ("/cam/main_stream.m3u8", Target::Playlist(name("cam"), Rendition::Main)),
-            ("/a/b/audio2_stream.m3u8", Target::Playlist(name("a/b"), Rendition::Audio(1))),
+            ("/cam", Route::Bare(name("cam"))),
+            ("/cam/front", Route::Bare(name("cam/front"))),
+            ("/cam/front/", Route::Page(name("cam/front"))),
+            ("/cam/front/index.m3u8", Route::Multivariant(name("cam/front"))),
+            ("/cam/player.js", Route::Script(name("cam"))),
+            ("/cam/main_stream.m3u8", Route::Playlist(name("cam"), Rendition::Main)),
+            ("/a/b/audio2_stream.m3u8", Route::Playlist(name("a/b"), Rendition::Audio(1))),
         ] {
-            assert_eq!(Target::of(url).unwrap(), target, "{url}");
+            assert_eq!(Route::of(url).unwrap(), target, "{url}");
         }
-        assert!(matches!(Target::of("/cam/00000000000a_main_seg7.mp4").unwrap(), Target::File(..)));
+        assert!(matches!(Route::of("/cam/00000000000a_main_seg7.mp4").unwrap(), Route::File(..)));
     }
 
     #[test]
     fn urls_that_could_escape_or_mean_nothing_are_refused() {
         for url in ["/../etc/passwd", "/cam/../../x/index.m3u8", "/%2e%2e/x", "/cam//index.m3u8", "//host/", "/a b"] {
-            assert!(matches!(Target::of(url), Err(Failure::Bad(_))), "{url}");
+            assert!(matches!(Route::of(url), Err(HttpError::Bad(_))), "{url}");
         }
         for url in ["/", "", "/favicon.ico", "/cam/x_stream.m3u8", "/cam/other.m3u8", "/cam/1_main_seg7.mp4"] {
-            assert!(matches!(Target::of(url), Err(Failure::NotFound(_))), "{url}");
+            assert!(matches!(Route::of(url), Err(HttpError::NotFound(_))), "{url}");
         }
     }
 

@@ -8,11 +8,11 @@ use axum::http::{HeaderName, HeaderValue, Response, StatusCode};
 
 use crate::web::Body;
 
-pub(super) type Answer = Response<Body>;
+pub(super) type HttpResponse = Response<Body>;
 
 /// Why a request is not answered with what it asks for.
 #[derive(Debug)]
-pub(super) enum Failure {
+pub(super) enum HttpError {
     /// 400: it cannot be meant so.
     Bad(Box<str>),
     /// 401, with or without being asked for credentials.
@@ -28,7 +28,7 @@ pub(super) enum Failure {
     Later(Box<str>),
 }
 
-impl Failure {
+impl HttpError {
     /// In words, where an operator wants to know: not that a viewer was asked for a password, or what it must not ask at all.
     pub(super) fn why(&self) -> Option<&str> {
         match self {
@@ -46,11 +46,11 @@ pub(super) const NEVER_KEPT: &str = "no-cache";
 pub(super) const KEPT_BY_VIEWERS: &str = "private, max-age=3600";
 /// The same for a network that serves many.
 pub(super) const KEPT_BY_ALL: &str = "public, max-age=3600";
-/// A playlist that names what it waited for is final for that wish (RFC 8216bis section B.1).
+/// A playlist that names what it waited for is final for that request (RFC 8216bis section B.1).
 pub(super) const KEPT_BRIEFLY: &str = "public, max-age=6";
 
 /// 200.
-pub(super) fn ok(content_type: &'static str, cache: &'static str, body: Body) -> Answer {
+pub(super) fn ok(content_type: &'static str, cache: &'static str, body: Body) -> HttpResponse {
     let mut response = Response::new(body);
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
@@ -59,23 +59,23 @@ pub(super) fn ok(content_type: &'static str, cache: &'static str, body: Body) ->
 }
 
 /// 204: it is done.
-pub(super) fn done() -> Answer {
+pub(super) fn done() -> HttpResponse {
     let mut response = Response::new(Body::default());
     *response.status_mut() = StatusCode::NO_CONTENT;
     response
 }
 
 /// 302: the same under another name.
-pub(super) fn redirect(to: &str) -> Answer {
+pub(super) fn redirect(to: &str) -> HttpResponse {
     located(StatusCode::FOUND, to)
 }
 
 /// 307: for now at another node.
-pub(super) fn moved(to: &str) -> Answer {
+pub(super) fn moved(to: &str) -> HttpResponse {
     located(StatusCode::TEMPORARY_REDIRECT, to)
 }
 
-fn located(status: StatusCode, to: &str) -> Answer {
+fn located(status: StatusCode, to: &str) -> HttpResponse {
     let mut response = Response::new(Body::default());
     match HeaderValue::from_str(to) {
         Ok(to) => {
@@ -89,7 +89,7 @@ fn located(status: StatusCode, to: &str) -> Answer {
 }
 
 /// The answer of a browser's question in advance.
-pub(super) fn preflight() -> Answer {
+pub(super) fn preflight() -> HttpResponse {
     let mut response = Response::new(Body::default());
     *response.status_mut() = StatusCode::NO_CONTENT;
     let headers = response.headers_mut();
@@ -98,21 +98,21 @@ pub(super) fn preflight() -> Answer {
     response
 }
 
-impl From<Failure> for Answer {
-    fn from(failure: Failure) -> Self {
+impl From<HttpError> for HttpResponse {
+    fn from(failure: HttpError) -> Self {
         let mut extra: Option<(HeaderName, &'static str)> = None;
         let (status, text) = match failure {
-            Failure::Bad(text) => (StatusCode::BAD_REQUEST, text.into_string()),
-            Failure::Unauthorized { ask } => {
+            HttpError::Bad(text) => (StatusCode::BAD_REQUEST, text.into_string()),
+            HttpError::Unauthorized { ask } => {
                 extra = ask.then_some((WWW_AUTHENTICATE, "Basic realm=\"mediamtx\""));
                 (StatusCode::UNAUTHORIZED, "authentication error".into())
             }
-            Failure::NotFound(text) => (StatusCode::NOT_FOUND, text.into()),
-            Failure::Method => {
+            HttpError::NotFound(text) => (StatusCode::NOT_FOUND, text.into()),
+            HttpError::Method => {
                 extra = Some((ALLOW, "OPTIONS, GET, HEAD"));
                 (StatusCode::METHOD_NOT_ALLOWED, "method not allowed".into())
             }
-            Failure::Later(text) => {
+            HttpError::Later(text) => {
                 extra = Some((RETRY_AFTER, "1"));
                 (StatusCode::SERVICE_UNAVAILABLE, text.into_string())
             }

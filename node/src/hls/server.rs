@@ -15,18 +15,18 @@ use weft_cluster::membership::Cluster;
 
 use super::config::{SECTION, Settings};
 use super::session::Sessions;
-use super::token::Seal;
+use super::token::TokenSigner;
 use super::{api, request, token_key};
 use crate::config::Config;
 use crate::config::section::ProtocolSection;
-use crate::egress::segments::{Muxers, Windows};
+use crate::egress::segments::{Muxers, WindowResponder};
 use crate::server::{Listeners, ProtocolClient, ProtocolServer, ServerError, Sockets};
 use crate::session::Services;
 use crate::session::record::Collection;
-use crate::source::{Pull, SourceEnd};
-use crate::web::{self, Body, Site};
+use crate::source::{PullContext, SourceEnd};
+use crate::web::{self, Body, HttpHandler};
 use crate::worker::admission::Admission;
-use crate::worker::{Pool, Worker};
+use crate::worker::{Worker, WorkerPool};
 
 /// How often viewers that have gone are looked for.
 const SWEEP: Duration = Duration::from_millis(250);
@@ -42,7 +42,7 @@ pub struct HlsServer {
     pub(super) muxers: Arc<Muxers>,
     /// The viewers.
     pub(super) sessions: Arc<Sessions>,
-    pub(super) seal: Seal,
+    pub(super) signer: TokenSigner,
 }
 
 /// The server on one worker.
@@ -63,9 +63,9 @@ impl ProtocolServer for HlsServer {
 
     fn new(services: Arc<Services>, settings: Settings) -> Result<Self, ServerError> {
         let (fabric, muxers) = (&services.fabric, Arc::new(Muxers::new(settings.muxer.clone())));
-        fabric.set_answers(Arc::new(Windows::new(muxers.clone(), fabric.clone())));
-        let (sessions, seal) = (Arc::new(Sessions::new(fabric.clock())), Seal::new(&token_key::random()));
-        Ok(Self { services, settings: ArcSwap::from_pointee(settings), muxers, sessions, seal })
+        fabric.set_answers(Arc::new(WindowResponder::new(muxers.clone(), fabric.clone())));
+        let (sessions, signer) = (Arc::new(Sessions::new(fabric.clock())), TokenSigner::new(&token_key::random()));
+        Ok(Self { services, settings: ArcSwap::from_pointee(settings), muxers, sessions, signer })
     }
 
     /// Muxers that run keep their settings.
@@ -78,15 +78,15 @@ impl ProtocolServer for HlsServer {
         if worker.index() == 0 && self.muxers.runs_always() && !listeners.is_empty() {
             listeners.spawn(remux_always(self.clone(), worker.clone()));
         }
-        let site = Rc::new(LocalServer { server: self, worker, tls: listeners.tls().map(with_http2) });
-        listeners.accept("hlsAddress", |listener| web::accept(site, listener));
+        let local_server = Rc::new(LocalServer { server: self, worker, tls: listeners.tls().map(with_http2) });
+        listeners.accept("hlsAddress", |listener| web::accept(local_server, listener));
     }
 
     fn collections(&self) -> Vec<Collection> {
         vec![api::muxers(self.muxers.clone()), api::sessions(self.sessions.clone())]
     }
 
-    fn spawn_tasks(self: Arc<Self>, cluster: &Cluster, _: &Pool) {
+    fn spawn_tasks(self: Arc<Self>, cluster: &Cluster, _: &WorkerPool) {
         actix_rt::spawn(token_key::share(self.clone(), cluster.clone()));
         actix_rt::spawn(async move {
             loop {
@@ -102,12 +102,12 @@ impl ProtocolServer for HlsServer {
 }
 
 impl ProtocolClient for HlsServer {
-    fn pull<'a>(&'a self, pull: &'a Pull) -> LocalBoxFuture<'a, SourceEnd> {
+    fn pull<'a>(&'a self, pull: &'a PullContext) -> LocalBoxFuture<'a, SourceEnd> {
         Box::pin(super::source::pull(pull))
     }
 }
 
-impl Site for LocalServer {
+impl HttpHandler for LocalServer {
     const NAME: &'static str = "HLS";
 
     type Body = Body;

@@ -16,7 +16,7 @@ use weft_cluster::path::EndReason;
 use weft_proto::id::PathName;
 use weft_proto::time::Now;
 
-use crate::limits::{HLS_NEWCOMERS_MAX, HLS_SESSION_IDLE, HLS_SESSIONS_MAX};
+use crate::limits::{HLS_NEW_VIEWERS_MAX, HLS_SESSION_IDLE, HLS_SESSIONS_MAX};
 use crate::session::SessionEnd;
 use crate::session::attending::Attending;
 use crate::session::record::{SessionCounters, SessionKind, SessionRecord, StopReason};
@@ -40,17 +40,17 @@ pub(super) struct Session {
     attending: Attending,
     seen_micros: AtomicU64,
     /// Until media is fetched.
-    newcomer: Mutex<Option<Place>>,
+    new_viewer: Mutex<Option<PendingViewerSlot>>,
 }
 
 /// One of the places that an address has for viewers that have fetched nothing.
 #[derive(Debug)]
-struct Place {
+struct PendingViewerSlot {
     taken: Arc<Mutex<HashMap<IpAddr, u32>>>,
     address: IpAddr,
 }
 
-impl Drop for Place {
+impl Drop for PendingViewerSlot {
     fn drop(&mut self) {
         let mut taken = self.taken.lock();
         if let Some(count) = taken.get_mut(&self.address) {
@@ -65,7 +65,7 @@ impl Drop for Place {
 impl Session {
     /// It has fetched media: it is a viewer.
     pub(super) fn watches(&self) {
-        drop(self.newcomer.lock().take());
+        drop(self.new_viewer.lock().take());
     }
 
     /// What a content delivery network is known by.
@@ -84,7 +84,7 @@ impl Session {
 }
 
 /// What is known of a session id.
-pub(super) enum Known {
+pub(super) enum SessionLookup {
     /// It watches.
     Here(Arc<Session>),
     /// It is not listed.
@@ -99,13 +99,13 @@ pub(super) enum Known {
 #[derive(Debug)]
 pub(super) struct Sessions {
     clock: Clock,
-    inner: Mutex<Inner>,
+    inner: Mutex<ViewerTable>,
     /// Viewers that have fetched nothing, by address.
-    newcomers: Arc<Mutex<HashMap<IpAddr, u32>>>,
+    new_viewers: Arc<Mutex<HashMap<IpAddr, u32>>>,
 }
 
 #[derive(Debug, Default)]
-struct Inner {
+struct ViewerTable {
     by_id: HashMap<Uuid, Arc<Session>>,
     /// Networks have no token: they are known by address and path.
     networks: HashMap<(IpAddr, PathName), Uuid>,
@@ -116,7 +116,7 @@ struct Inner {
 impl Sessions {
     /// Nobody yet.
     pub(super) fn new(clock: Clock) -> Self {
-        Self { clock, inner: Mutex::default(), newcomers: Arc::default() }
+        Self { clock, inner: Mutex::default(), new_viewers: Arc::default() }
     }
 
     /// All that watch.
@@ -134,29 +134,29 @@ impl Sessions {
     }
 
     /// Looks a viewer up, and notes that it was seen.
-    pub(super) fn find(&self, id: &Uuid) -> Known {
+    pub(super) fn find(&self, id: &Uuid) -> SessionLookup {
         let mut inner = self.inner.lock();
         if inner.kicked.contains(id) {
-            return Known::Kicked;
+            return SessionLookup::Kicked;
         }
-        let Some(session) = inner.by_id.get(id).cloned() else { return Known::No };
+        let Some(session) = inner.by_id.get(id).cloned() else { return SessionLookup::No };
         match session.attending.ended() {
             Some(SessionEnd::Stopped(_)) => {
                 inner.kick(*id);
-                Known::Kicked
+                SessionLookup::Kicked
             }
             Some(SessionEnd::Fabric(EndReason::PublisherGone)) => {
                 session.seen_micros.store(self.clock.now().micros(), Ordering::Relaxed);
-                Known::Left(session)
+                SessionLookup::Left(session)
             }
             // The path ended, and may be there again.
             Some(_) => {
                 inner.forget(id);
-                Known::No
+                SessionLookup::No
             }
             None => {
                 session.seen_micros.store(self.clock.now().micros(), Ordering::Relaxed);
-                Known::Here(session)
+                SessionLookup::Here(session)
             }
         }
     }
@@ -168,22 +168,22 @@ impl Sessions {
 
     /// Whether there is room for one more from this address.
     pub(super) fn has_room(&self, address: IpAddr) -> bool {
-        let newcomers = self.newcomers.lock().get(&address).copied().unwrap_or(0);
-        newcomers < HLS_NEWCOMERS_MAX && self.inner.lock().by_id.len() < HLS_SESSIONS_MAX
+        let new_viewers = self.new_viewers.lock().get(&address).copied().unwrap_or(0);
+        new_viewers < HLS_NEW_VIEWERS_MAX && self.inner.lock().by_id.len() < HLS_SESSIONS_MAX
     }
 
-    fn place(&self, address: IpAddr) -> Place {
-        *self.newcomers.lock().entry(address).or_default() += 1;
-        Place { taken: self.newcomers.clone(), address }
+    fn place(&self, address: IpAddr) -> PendingViewerSlot {
+        *self.new_viewers.lock().entry(address).or_default() += 1;
+        PendingViewerSlot { taken: self.new_viewers.clone(), address }
     }
 
     /// Lists a viewer that attends its path.
     pub(super) fn add(&self, record: Arc<SessionRecord<Details>>, attending: Attending) -> Arc<Session> {
         let (id, peer) = (record.id, record.peer);
         info!(path = %attending.stream().path(), %peer, protocol = KIND.protocol, "reader joined");
-        let newcomer = Mutex::new((!record.details.is_cdn).then(|| self.place(peer.ip())));
+        let new_viewer = Mutex::new((!record.details.is_cdn).then(|| self.place(peer.ip())));
         let seen_micros = AtomicU64::new(self.clock.now().micros());
-        let session = Arc::new(Session { record, attending, seen_micros, newcomer });
+        let session = Arc::new(Session { record, attending, seen_micros, new_viewer });
         let mut inner = self.inner.lock();
         inner.networks.extend(session.network().map(|key| (key, id)));
         inner.by_id.insert(id, session.clone());
@@ -235,7 +235,7 @@ impl Drop for Session {
     }
 }
 
-impl Inner {
+impl ViewerTable {
     fn forget(&mut self, id: &Uuid) {
         let Some(key) = self.by_id.remove(id).and_then(|session| session.network()) else { return };
         if self.networks.get(&key) == Some(id) {

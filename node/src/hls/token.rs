@@ -29,7 +29,7 @@ const EXPIRY_BYTES: usize = 4;
 const GOOD_FOR: Duration = Duration::from_secs(24 * 3600);
 
 /// Makes and checks tokens: under the key that all nodes share, and under one of this node's own until that is known.
-pub(super) struct Seal {
+pub(super) struct TokenSigner {
     own: Key,
     shared: OnceLock<Key>,
     /// Told when it is there.
@@ -42,7 +42,7 @@ pub(super) struct Seal {
 
 /// For whom a token is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Holder {
+pub(super) struct TokenSubject {
     /// The session.
     pub(super) id: Uuid,
     /// Who logged in; empty for anybody.
@@ -51,8 +51,8 @@ pub(super) struct Holder {
 
 /// What a token says.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Pass {
-    pub(super) holder: Holder,
+pub(super) struct TokenClaims {
+    pub(super) subject: TokenSubject,
     /// It is good only for who is still watching.
     pub(super) is_over: bool,
     /// It is time for another one.
@@ -62,14 +62,14 @@ pub(super) struct Pass {
 /// How long viewers wait for the key that all nodes share. It is there a moment after a node's start, where a quorum is.
 const SHARED_WITHIN: Duration = Duration::from_secs(2);
 
-impl std::fmt::Debug for Seal {
+impl std::fmt::Debug for TokenSigner {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Seal(<redacted>)")
     }
 }
 
-impl Seal {
-    /// A seal with a key of this node's own.
+impl TokenSigner {
+    /// A signer with a key of this node's own.
     pub(super) fn new(key: &[u8; 32]) -> Self {
         Self {
             own: Key::new(HMAC_SHA256, key),
@@ -104,16 +104,16 @@ impl Seal {
     }
 
     /// A token for who asks from this address.
-    pub(super) fn token(&self, holder: &Holder, address: IpAddr, path: &str, now: SystemTime) -> String {
+    pub(super) fn token(&self, subject: &TokenSubject, address: IpAddr, path: &str, now: SystemTime) -> String {
         let key = self.shared.get().unwrap_or(&self.own);
         match self.roams.load(Ordering::Relaxed) {
-            true => roaming(key, holder, seconds(now).saturating_add(GOOD_FOR.as_secs() as u32), path),
-            false => bound(key, holder.id, address, path),
+            true => roaming(key, subject, seconds(now).saturating_add(GOOD_FOR.as_secs() as u32), path),
+            false => bound(key, subject.id, address, path),
         }
     }
 
     /// What a token says, if it was made for this path, and for this address where it names one.
-    pub(super) fn check(&self, token: &str, address: IpAddr, path: &str, now: SystemTime) -> Option<Pass> {
+    pub(super) fn check(&self, token: &str, address: IpAddr, path: &str, now: SystemTime) -> Option<TokenClaims> {
         let bytes = from_hex(token)?;
         let id = Uuid::from_bytes(*bytes.first_chunk()?);
         let is_good = |made: &dyn Fn(&Key) -> String| {
@@ -121,17 +121,25 @@ impl Seal {
             self.shared.get().is_some_and(is_by) || is_by(&self.own)
         };
         if bytes.len() == ID_BYTES + PROOF_BYTES {
-            let holder = Holder { id, user: String::new() };
+            let subject = TokenSubject { id, user: String::new() };
             let is_old = self.roams.load(Ordering::Relaxed);
-            return is_good(&|key| bound(key, id, address, path)).then_some(Pass { holder, is_over: false, is_old });
+            return is_good(&|key| bound(key, id, address, path)).then_some(TokenClaims {
+                subject,
+                is_over: false,
+                is_old,
+            });
         }
         let said = bytes.get(ID_BYTES..bytes.len().checked_sub(PROOF_BYTES)?)?;
         let (expiry, user) = said.split_first_chunk::<EXPIRY_BYTES>()?;
         let expiry = u32::from_be_bytes(*expiry);
-        let holder = Holder { id, user: String::from_utf8(user.to_vec()).ok()? };
+        let subject = TokenSubject { id, user: String::from_utf8(user.to_vec()).ok()? };
         let left = expiry.saturating_sub(seconds(now));
         let is_old = u64::from(left) < GOOD_FOR.as_secs() / 2;
-        is_good(&|key| roaming(key, &holder, expiry, path)).then_some(Pass { is_over: left == 0, is_old, holder })
+        is_good(&|key| roaming(key, &subject, expiry, path)).then_some(TokenClaims {
+            is_over: left == 0,
+            is_old,
+            subject,
+        })
     }
 }
 
@@ -144,10 +152,10 @@ fn bound(key: &Key, id: Uuid, address: IpAddr, path: &str) -> String {
 }
 
 /// A token that is good for every address, up to a time: the id, the time, the user, and the proof of them.
-fn roaming(key: &Key, holder: &Holder, expiry: u32, path: &str) -> String {
+fn roaming(key: &Key, subject: &TokenSubject, expiry: u32, path: &str) -> String {
     /// No address begins so: what is proved is never what [`bound`] proves.
     const MARK: &[u8] = b"\0roaming\0";
-    let (id, expiry, user) = (holder.id.as_bytes(), expiry.to_be_bytes(), holder.user.as_bytes());
+    let (id, expiry, user) = (subject.id.as_bytes(), expiry.to_be_bytes(), subject.user.as_bytes());
     let length = (user.len() as u32).to_be_bytes();
     let proof = proof(key, &[id, MARK, &expiry, &length, user, path.as_bytes()]);
     hex(&[id, &expiry, user, &proof])
@@ -182,8 +190,8 @@ mod tests {
 
     const NOW: SystemTime = UNIX_EPOCH;
 
-    fn holder(user: &str) -> Holder {
-        Holder { id: Uuid::from_u128(1), user: user.into() }
+    fn subject(user: &str) -> TokenSubject {
+        TokenSubject { id: Uuid::from_u128(1), user: user.into() }
     }
 
     fn address(text: &str) -> IpAddr {
@@ -192,16 +200,16 @@ mod tests {
 
     #[test]
     fn a_token_is_good_for_its_address_and_path_only() {
-        let seal = Seal::new(&[7; 32]);
+        let signer = TokenSigner::new(&[7; 32]);
         let (here, there) = (address("10.0.0.1"), address("10.0.0.2"));
-        let id = |token: &str, address, path| seal.check(token, address, path, NOW).map(|pass| pass.holder.id);
-        let token = seal.token(&holder(""), here, "cam", NOW);
+        let id = |token: &str, address, path| signer.check(token, address, path, NOW).map(|claims| claims.subject.id);
+        let token = signer.token(&subject(""), here, "cam", NOW);
         let own = Some(Uuid::from_u128(1));
         assert_eq!(id(&token, here, "cam"), own);
         assert_eq!(id(&token, address("::ffff:10.0.0.1"), "cam"), own);
         assert_eq!(id(&token, there, "cam"), None);
         assert_eq!(id(&token, here, "cam/b"), None);
-        assert_eq!(Seal::new(&[8; 32]).check(&token, here, "cam", NOW), None);
+        assert_eq!(TokenSigner::new(&[8; 32]).check(&token, here, "cam", NOW), None);
         for bad in ["", "x", &token[..63], &format!("{token}0"), &token.to_uppercase(), &"ä".repeat(32)] {
             assert_eq!(id(bad, here, "cam"), None, "{bad}");
         }
@@ -209,41 +217,42 @@ mod tests {
 
     #[test]
     fn a_token_of_the_first_release_is_as_it_was() {
-        let token = Seal::new(&[7; 32]).token(&holder(""), address("10.0.0.1"), "cam", NOW);
+        let token = TokenSigner::new(&[7; 32]).token(&subject(""), address("10.0.0.1"), "cam", NOW);
         assert_eq!(token, "0000000000000000000000000000000140d5de5cb84fdb370e2123c54470c239");
     }
 
     #[test]
     fn a_token_that_roams_is_good_for_a_day() {
-        let seal = Seal::new(&[7; 32]);
+        let signer = TokenSigner::new(&[7; 32]);
         let (here, there) = (address("10.0.0.1"), address("2001:db8::1"));
-        let before = seal.token(&holder(""), here, "cam", NOW);
-        seal.roam();
-        assert!(seal.check(&before, here, "cam", NOW).unwrap().is_old, "it is exchanged for one that roams");
+        let before = signer.token(&subject(""), here, "cam", NOW);
+        signer.roam();
+        assert!(signer.check(&before, here, "cam", NOW).unwrap().is_old, "it is exchanged for one that roams");
         for user in ["", "anna", "Jürgen"] {
-            let token = seal.token(&holder(user), here, "cam", NOW);
-            let pass = |hours: u64| seal.check(&token, there, "cam", NOW + Duration::from_secs(hours * 3600)).unwrap();
-            assert_eq!(pass(1), Pass { holder: holder(user), is_over: false, is_old: false });
-            assert_eq!((pass(13).is_over, pass(13).is_old), (false, true), "who watches is given another one");
-            assert!(pass(24).is_over);
-            assert_eq!(seal.check(&token, here, "other", NOW), None);
+            let token = signer.token(&subject(user), here, "cam", NOW);
+            let claims =
+                |hours: u64| signer.check(&token, there, "cam", NOW + Duration::from_secs(hours * 3600)).unwrap();
+            assert_eq!(claims(1), TokenClaims { subject: subject(user), is_over: false, is_old: false });
+            assert_eq!((claims(13).is_over, claims(13).is_old), (false, true), "who watches is given another one");
+            assert!(claims(24).is_over);
+            assert_eq!(signer.check(&token, here, "other", NOW), None);
             for at in 0..token.len() {
                 let mut other = token.clone();
                 other.replace_range(at..=at, if &token[at..=at] == "0" { "1" } else { "0" });
-                assert_eq!(seal.check(&other, here, "cam", NOW), None, "{at}");
+                assert_eq!(signer.check(&other, here, "cam", NOW), None, "{at}");
             }
         }
     }
 
     #[test]
     fn a_token_is_good_on_every_node_that_has_the_shared_key() {
-        let (a, b) = (Seal::new(&[1; 32]), Seal::new(&[2; 32]));
-        let (holder, address) = (holder(""), address("10.0.0.1"));
-        let before = a.token(&holder, address, "cam", NOW);
+        let (a, b) = (TokenSigner::new(&[1; 32]), TokenSigner::new(&[2; 32]));
+        let (subject, address) = (subject(""), address("10.0.0.1"));
+        let before = a.token(&subject, address, "cam", NOW);
         assert_eq!(b.check(&before, address, "cam", NOW), None);
         a.share(&[3; 32]);
         b.share(&[3; 32]);
-        assert!(b.check(&a.token(&holder, address, "cam", NOW), address, "cam", NOW).is_some());
+        assert!(b.check(&a.token(&subject, address, "cam", NOW), address, "cam", NOW).is_some());
         assert!(a.check(&before, address, "cam", NOW).is_some(), "what it gave before stays good");
         assert_eq!(b.check(&before, address, "cam", NOW), None);
     }

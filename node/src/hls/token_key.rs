@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use tracing::debug;
 use weft_cluster::membership::Cluster;
-use weft_cluster::ownership::{Entry, SealKey};
+use weft_cluster::ownership::{Entry, TokenSigningKey};
 use weft_proto::wire::ROAMING_LEVEL;
 
 use super::HlsServer;
 
 /// How long an agreement on the key of all nodes may take before it is tried again.
-const SEALED_WITHIN: Duration = Duration::from_secs(2);
+const SIGNING_KEY_WAIT: Duration = Duration::from_secs(2);
 
 /// How soon an agreement is looked for again.
-const SEALED_AGAIN: Duration = Duration::from_millis(20);
+const SIGNING_KEY_RETRY: Duration = Duration::from_millis(20);
 
 /// How soon the cluster's level is looked at again, while it has nodes of an older release.
 const LEVEL_AGAIN: Duration = Duration::from_secs(1);
@@ -22,18 +22,18 @@ const LEVEL_AGAIN: Duration = Duration::from_secs(1);
 /// Has the cluster agree on a key, and signs with it from then on. Tokens become good for every address once all nodes understand that.
 pub(super) async fn share(server: Arc<HlsServer>, cluster: Cluster) {
     let key = loop {
-        if let Some(key) = cluster.state().read().seal() {
+        if let Some(key) = cluster.state().read().signing_key() {
             break key;
         }
         // Whichever node comes first: the others' keys change nothing.
-        let proposed = cluster.propose(Entry::Seal { key: SealKey(random()) }, SEALED_WITHIN).await;
+        let proposed = cluster.propose(Entry::Seal { key: TokenSigningKey(random()) }, SIGNING_KEY_WAIT).await;
         if let Err(error) = proposed {
             debug!(%error, "the cluster's key for HLS session tokens is not available yet");
         }
         // What was agreed is known here a moment later.
-        tokio::time::sleep(SEALED_AGAIN).await;
+        tokio::time::sleep(SIGNING_KEY_RETRY).await;
     };
-    server.seal.share(&key.0);
+    server.signer.share(&key.0);
     let others_may_not_know = || {
         let state = cluster.state().read();
         state.members().iter().len() > 1 && state.level() < ROAMING_LEVEL
@@ -41,7 +41,7 @@ pub(super) async fn share(server: Arc<HlsServer>, cluster: Cluster) {
     while others_may_not_know() {
         tokio::time::sleep(LEVEL_AGAIN).await;
     }
-    server.seal.roam();
+    server.signer.roam();
 }
 
 /// A new key.

@@ -1,4 +1,5 @@
-//! The tracks of a publisher that sends RTP, whichever door its packets come through: packets in, units into the fabric.
+//! The tracks of a publisher that sends RTP, whichever protocol its packets come over: packets in, units into the
+//! fabric.
 
 use std::time::Duration;
 
@@ -8,29 +9,29 @@ use weft_cluster::Publication;
 use weft_cluster::stream::Replaced;
 use weft_proto::bitstream::DtsEstimator;
 use weft_proto::media::{Track, TrackId, Unit};
-use weft_proto::rtp::{Aligner, Format, Received, TrackReceiver, Verdict, rtcp};
+use weft_proto::rtp::{PacketOutcome, PayloadFormat, ReceivedUnit, TrackAligner, TrackReceiver, rtcp};
 use weft_proto::time::{Now, WallClock};
 
 use crate::limits::ALIGN_UNITS_MAX;
 
 /// A track that is to be received.
 #[derive(Clone, Debug)]
-pub struct Expected {
+pub struct TrackSpec {
     /// The track.
     pub track: Track,
     /// The payload type that its packets bear.
     pub payload_type: u8,
     /// How it is packed, where its codec has several ways.
-    pub format: Format,
+    pub format: PayloadFormat,
 }
 
 /// A publisher's tracks.
 #[derive(Debug)]
 pub struct RtpIngress {
     publication: Publication,
-    lines: Vec<Line>,
-    aligner: Aligner,
-    held: Vec<Held>,
+    inputs: Vec<IngressTrack>,
+    aligner: TrackAligner,
+    held: Vec<UnalignedUnit>,
     /// After a loss a track's units are left out until decoding may start again.
     skips_losses: bool,
     last_media: Now,
@@ -38,9 +39,9 @@ pub struct RtpIngress {
 
 /// A unit that waits until the tracks stand on one time axis.
 #[derive(Debug)]
-struct Held {
+struct UnalignedUnit {
     track: TrackId,
-    received: Received,
+    received: ReceivedUnit,
     arrived: Now,
     /// Something of its track was lost just before it.
     lost_before: bool,
@@ -48,7 +49,7 @@ struct Held {
 
 /// One track on its way in.
 #[derive(Debug)]
-struct Line {
+struct IngressTrack {
     receiver: TrackReceiver,
     dts: DtsEstimator,
     report_ssrc: u32,
@@ -65,8 +66,8 @@ struct Line {
 impl RtpIngress {
     /// Begins. `wait`: how long packets that come out of order are waited for, and how many may come meanwhile
     /// (see [`TrackReceiver::holding`]).
-    pub fn new(publication: Publication, tracks: &[Expected], (wait, packets): (Duration, usize), now: Now) -> Self {
-        let line = |expected: &Expected| Line {
+    pub fn new(publication: Publication, tracks: &[TrackSpec], (wait, packets): (Duration, usize), now: Now) -> Self {
+        let input = |expected: &TrackSpec| IngressTrack {
             receiver: TrackReceiver::new(&expected.track, expected.payload_type, &expected.format, wait)
                 .holding(packets),
             dts: DtsEstimator::new(&expected.track.codec),
@@ -76,9 +77,9 @@ impl RtpIngress {
             random_access: false,
             begun: 0,
         };
-        let lines: Vec<Line> = tracks.iter().map(line).collect();
-        let aligner = Aligner::new(lines.iter().map(|line| line.receiver.rate()));
-        Self { publication, lines, aligner, held: Vec::new(), skips_losses: false, last_media: now }
+        let inputs: Vec<IngressTrack> = tracks.iter().map(input).collect();
+        let aligner = TrackAligner::new(inputs.iter().map(|input| input.receiver.rate()));
+        Self { publication, inputs, aligner, held: Vec::new(), skips_losses: false, last_media: now }
     }
 
     /// The same, leaving out what refers to what was lost.
@@ -91,7 +92,8 @@ impl RtpIngress {
     /// The same where each track's reports come on a way of their own (see [`TrackReceiver::alone`]).
     #[must_use]
     pub fn reporting_apart(mut self) -> Self {
-        self.lines = self.lines.into_iter().map(|line| Line { receiver: line.receiver.alone(), ..line }).collect();
+        self.inputs =
+            self.inputs.into_iter().map(|input| IngressTrack { receiver: input.receiver.alone(), ..input }).collect();
         self
     }
 
@@ -107,45 +109,45 @@ impl RtpIngress {
 
     /// What receives a track.
     pub fn receiver(&self, track: TrackId) -> Option<&TrackReceiver> {
-        Some(&self.lines.get(usize::from(track.0))?.receiver)
+        Some(&self.inputs.get(usize::from(track.0))?.receiver)
     }
 
     /// The source that reports on a track are sent as.
     pub fn report_ssrc(&self, track: TrackId) -> u32 {
-        self.lines.get(usize::from(track.0)).map_or(0, |line| line.report_ssrc)
+        self.inputs.get(usize::from(track.0)).map_or(0, |input| input.report_ssrc)
     }
 
     /// Takes an RTP packet of a track. Units wait for [`Self::flush`].
-    pub fn rtp(&mut self, track: TrackId, bytes: Bytes, now: Now) -> Verdict {
-        let Some(line) = self.lines.get_mut(usize::from(track.0)) else { return Verdict::Foreign };
+    pub fn rtp(&mut self, track: TrackId, bytes: Bytes, now: Now) -> PacketOutcome {
+        let Some(input) = self.inputs.get_mut(usize::from(track.0)) else { return PacketOutcome::Foreign };
         self.last_media = now;
-        line.begun += bytes.len();
+        input.begun += bytes.len();
         let (first, held) = (self.held.len(), &mut self.held);
-        let hold = &mut |received| held.push(Held { track, received, arrived: now, lost_before: false });
-        let verdict = line.receiver.rtp(bytes, now, hold);
+        let hold = &mut |received| held.push(UnalignedUnit { track, received, arrived: now, lost_before: false });
+        let verdict = input.receiver.rtp(bytes, now, hold);
         self.settle(track, first);
         verdict
     }
 
     /// Bytes that are held of units that are not complete, at most.
     pub fn begun_bytes(&self) -> usize {
-        self.lines.iter().map(|line| line.begun).sum()
+        self.inputs.iter().map(|input| input.begun).sum()
     }
 
     /// Takes RTCP about a track; says whether its source left.
     pub fn rtcp(&mut self, track: TrackId, datagram: &[u8], now: Now) -> bool {
         self.last_media = now;
-        self.lines.get_mut(usize::from(track.0)).is_some_and(|line| line.receiver.rtcp(datagram, now))
+        self.inputs.get_mut(usize::from(track.0)).is_some_and(|input| input.receiver.rtcp(datagram, now))
     }
 
     /// Whether a track's units are left out.
     pub fn skips(&self, track: TrackId) -> bool {
-        self.lines.get(usize::from(track.0)).is_some_and(|line| line.skips)
+        self.inputs.get(usize::from(track.0)).is_some_and(|input| input.skips)
     }
 
     /// Whether a random access point of a track has come since the last call.
     pub fn take_random_access(&mut self, track: TrackId) -> bool {
-        self.lines.get_mut(usize::from(track.0)).is_some_and(|line| core::mem::take(&mut line.random_access))
+        self.inputs.get_mut(usize::from(track.0)).is_some_and(|input| core::mem::take(&mut input.random_access))
     }
 
     /// Hands what is ready to the readers.
@@ -158,7 +160,7 @@ impl RtpIngress {
         }
         let mut held = core::mem::take(&mut self.held);
         let mut before = now;
-        for Held { track, received, arrived, lost_before } in held.drain(..) {
+        for UnalignedUnit { track, received, arrived, lost_before } in held.drain(..) {
             if arrived != before {
                 self.publication.flush_arrived(before)?;
                 before = arrived;
@@ -171,9 +173,9 @@ impl RtpIngress {
 
     /// What is known of the tracks is not held back: readers ask before they read.
     fn tell_parameters(&mut self) -> Result<(), Replaced> {
-        for Held { track, received, .. } in &mut self.held {
+        for UnalignedUnit { track, received, .. } in &mut self.held {
             if core::mem::take(&mut received.codec_changed) {
-                self.publication.set_codec(*track, self.lines[usize::from(track.0)].receiver.codec().clone())?;
+                self.publication.set_codec(*track, self.inputs[usize::from(track.0)].receiver.codec().clone())?;
             }
         }
         Ok(())
@@ -181,7 +183,7 @@ impl RtpIngress {
 
     /// When [`Self::handle_timeout`] is due.
     pub fn next_timeout(&self) -> Option<Now> {
-        let reorder = self.lines.iter().filter_map(|line| line.receiver.next_timeout()).min();
+        let reorder = self.inputs.iter().filter_map(|input| input.receiver.next_timeout()).min();
         let waiting = !self.held.is_empty() && !self.aligner.is_settled();
         let align = waiting.then(|| self.aligner.deadline(self.publication.is_read())).flatten();
         reorder.into_iter().chain(align).min()
@@ -189,10 +191,10 @@ impl RtpIngress {
 
     /// Gives up waiting for what did not come.
     pub fn handle_timeout(&mut self, now: Now) -> Result<(), Replaced> {
-        for index in 0..self.lines.len() {
+        for index in 0..self.inputs.len() {
             let (track, first, held) = (TrackId(index as u8), self.held.len(), &mut self.held);
-            let hold = &mut |received| held.push(Held { track, received, arrived: now, lost_before: false });
-            self.lines[index].receiver.handle_timeout(now, hold);
+            let hold = &mut |received| held.push(UnalignedUnit { track, received, arrived: now, lost_before: false });
+            self.inputs[index].receiver.handle_timeout(now, hold);
             self.settle(track, first);
         }
         self.flush(now)
@@ -200,47 +202,47 @@ impl RtpIngress {
 
     /// Receiver reports for the publisher: track and packet.
     pub fn reports(&mut self, now: Now, cname: &str) -> Vec<(TrackId, Bytes)> {
-        let report = |(index, line): (usize, &mut Line)| {
-            let block = line.receiver.report(now)?;
+        let report = |(index, input): (usize, &mut IngressTrack)| {
+            let block = input.receiver.report(now)?;
             let mut packet = Vec::new();
-            rtcp::write_receiver_report(&mut packet, line.report_ssrc, &[block], cname);
+            rtcp::write_receiver_report(&mut packet, input.report_ssrc, &[block], cname);
             Some((TrackId(index as u8), packet.into()))
         };
-        self.lines.iter_mut().enumerate().filter_map(report).collect()
+        self.inputs.iter_mut().enumerate().filter_map(report).collect()
     }
 
     /// Jitter of all tracks, the mean, in ticks.
     pub fn jitter(&self) -> f64 {
-        let sum: f64 = self.lines.iter().map(|line| f64::from(line.receiver.stats().jitter())).sum();
-        sum / self.lines.len().max(1) as f64
+        let sum: f64 = self.inputs.iter().map(|input| f64::from(input.receiver.stats().jitter())).sum();
+        sum / self.inputs.len().max(1) as f64
     }
 
     /// Packets of all tracks that did not come.
     pub fn lost(&self) -> u64 {
-        self.lines.iter().map(|line| line.receiver.stats().lost().max(0)).sum::<i64>() as u64
+        self.inputs.iter().map(|input| input.receiver.stats().lost().max(0)).sum::<i64>() as u64
     }
 
     /// Notes where new units stand in time, before they are aligned, and what was lost before them. `first`: the first of the units
     /// that came with what was lost.
     fn settle(&mut self, id: TrackId, first: usize) {
-        let line = &mut self.lines[usize::from(id.0)];
-        let receiver = &mut line.receiver;
+        let input = &mut self.inputs[usize::from(id.0)];
+        let receiver = &mut input.receiver;
         let tied = self.aligner.is_tied();
-        for Held { received, arrived, .. } in self.held.iter().filter(|held| held.track == id) {
-            line.random_access |= received.random_access;
+        for UnalignedUnit { received, arrived, .. } in self.held.iter().filter(|held| held.track == id) {
+            input.random_access |= received.random_access;
             self.aligner.saw(id, received.ticks, *arrived, receiver.captured(received.ticks));
         }
         if !tied && self.aligner.is_tied() {
             debug!(path = %self.publication.path(), "tracks synchronized by RTCP sender reports");
         }
         if let Some(next) = self.held.get_mut(first)
-            && core::mem::take(&mut line.lost_next)
+            && core::mem::take(&mut input.lost_next)
         {
             next.lost_before = true;
         }
         let dropped = receiver.take_dropped();
         if dropped > 0 || self.held.len() > first {
-            line.begun = 0;
+            input.begun = 0;
         }
         if dropped > 0 {
             self.publication.lose(dropped);
@@ -250,28 +252,28 @@ impl RtpIngress {
             // What came in order had come before: all of this follows the loss.
             match self.held.get_mut(first) {
                 Some(next) => next.lost_before = true,
-                None => line.lost_next = true,
+                None => input.lost_next = true,
             }
         }
     }
 
-    fn push(&mut self, id: TrackId, received: Received, lost_before: bool) -> Result<(), Replaced> {
+    fn push(&mut self, id: TrackId, received: ReceivedUnit, lost_before: bool) -> Result<(), Replaced> {
         let skips_losses = self.skips_losses;
-        let line = &mut self.lines[usize::from(id.0)];
+        let input = &mut self.inputs[usize::from(id.0)];
         if received.codec_changed {
-            self.publication.set_codec(id, line.receiver.codec().clone())?;
+            self.publication.set_codec(id, input.receiver.codec().clone())?;
         }
         if lost_before && skips_losses {
-            line.skips = line.receiver.codec().has_dependent_units();
+            input.skips = input.receiver.codec().has_dependent_units();
         }
-        if line.skips && !received.random_access {
+        if input.skips && !received.random_access {
             self.publication.lose(1);
             return Ok(());
         }
-        line.skips = false;
-        let captured: Option<WallClock> = line.receiver.captured(received.ticks);
+        input.skips = false;
+        let captured: Option<WallClock> = input.receiver.captured(received.ticks);
         let pts = self.aligner.align(id, received.ticks);
-        let dts = line.dts.dts(pts, received.random_access, line.receiver.codec());
+        let dts = input.dts.dts(pts, received.random_access, input.receiver.codec());
         self.publication.push(Unit {
             track: id,
             pts,

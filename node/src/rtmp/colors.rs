@@ -11,30 +11,30 @@ use weft_cluster::stream::StreamKey;
 use weft_proto::media::TrackId;
 
 /// By track, the values of a metadata packet.
-pub(super) type Described = Arc<Vec<(TrackId, Bytes)>>;
+pub(super) type ColorMetadata = Arc<Vec<(TrackId, Bytes)>>;
 
 /// What is known of all streams.
 #[derive(Debug, Default)]
-pub(super) struct Colors {
-    streams: Mutex<HashMap<StreamKey, Described>>,
+pub(super) struct ColorRegistry {
+    streams: Mutex<HashMap<StreamKey, ColorMetadata>>,
     version: AtomicU64,
 }
 
 /// Keeps a stream's entry as long as its publisher.
 #[derive(Debug)]
-pub(super) struct Kept {
-    colors: Arc<Colors>,
+pub(super) struct ColorRegistration {
+    colors: Arc<ColorRegistry>,
     key: StreamKey,
-    described: Described,
+    described: ColorMetadata,
 }
 
-impl Colors {
+impl ColorRegistry {
     /// Takes note for a stream.
-    pub(super) fn keep(self: &Arc<Self>, key: StreamKey, described: Vec<(TrackId, Bytes)>) -> Kept {
+    pub(super) fn keep(self: &Arc<Self>, key: StreamKey, described: Vec<(TrackId, Bytes)>) -> ColorRegistration {
         let described = Arc::new(described);
         self.streams.lock().insert(key, described.clone());
         self.version.fetch_add(1, Ordering::Release);
-        Kept { colors: self.clone(), key, described }
+        ColorRegistration { colors: self.clone(), key, described }
     }
 
     /// Changes with every entry: what a reader has looked up is still right while this is the same.
@@ -43,12 +43,12 @@ impl Colors {
     }
 
     /// What is known of a stream.
-    pub(super) fn of(&self, key: StreamKey) -> Option<Described> {
+    pub(super) fn of(&self, key: StreamKey) -> Option<ColorMetadata> {
         self.streams.lock().get(&key).cloned()
     }
 }
 
-impl Drop for Kept {
+impl Drop for ColorRegistration {
     fn drop(&mut self) {
         let mut streams = self.colors.streams.lock();
         // A successor may have said something else.

@@ -6,7 +6,7 @@
 mod api;
 mod colors;
 mod config;
-mod pieces;
+mod parse_errors;
 mod play;
 mod publish;
 mod request;
@@ -15,7 +15,7 @@ mod session;
 mod source;
 #[cfg(test)]
 mod tests;
-mod unreadable;
+mod url_parts;
 mod version;
 
 pub use server::RtmpServer;

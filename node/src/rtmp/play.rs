@@ -8,24 +8,24 @@ use weft_cluster::Subscription;
 use weft_cluster::stream::Delivery;
 use weft_proto::media::{Codec, Kind, Track, TrackId, Tracks};
 use weft_proto::rtmp::message::kind;
-use weft_proto::rtmp::tag::{Form, carriage, on_metadata, write_config, write_metadata};
-use weft_proto::rtmp::{Capabilities, Outgoing};
+use weft_proto::rtmp::tag::{TagFormat, codec_support, on_metadata, write_config, write_metadata};
+use weft_proto::rtmp::{ClientCapabilities, OutboundMessage};
 use weft_proto::time::ClockRate;
 
-use super::colors::Colors;
+use super::colors::ColorRegistry;
 use crate::egress::chunks::{CHUNK_BYTES, ChunkEgress, chunked};
 use crate::session::reading::Reading;
 use crate::worker::Worker;
-use crate::worker::tcp::Outbox;
+use crate::worker::tcp::WriteQueue;
 
 /// A connection that reads.
-pub(super) struct Playing {
+pub(super) struct Player {
     pub(super) reading: Reading,
     egress: Arc<ChunkEgress>,
     stream_id: u32,
     /// By joined track; `None` for those that the client does not understand.
-    lines: Vec<Option<Line>>,
-    /// Joined line of each current track.
+    outputs: Vec<Option<FlvTrack>>,
+    /// Joined output of each current track.
     map: Vec<Option<TrackId>>,
     /// The list of tracks that `map` and the configurations were made from.
     current: Option<Tracks>,
@@ -34,13 +34,13 @@ pub(super) struct Playing {
     zero_millis: Option<i64>,
     arena: BytesMut,
     /// Where HDR and the like is looked up, and the version of it that the client has.
-    colors: Option<(Arc<Colors>, u64)>,
+    colors: Option<(Arc<ColorRegistry>, u64)>,
 }
 
 /// A track as this client gets it.
 #[derive(Debug)]
-pub(super) struct Line {
-    form: Form,
+pub(super) struct FlvTrack {
+    form: TagFormat,
     rate: ClockRate,
     /// The codec whose configuration the client has.
     told: Option<Codec>,
@@ -52,36 +52,36 @@ pub(super) struct Line {
 const ARENA_BYTES: usize = 1024;
 
 /// Which tracks a client gets, and in which form.
-pub(super) fn choose(tracks: &Tracks, capabilities: &Capabilities) -> Vec<Option<Line>> {
+pub(super) fn choose(tracks: &Tracks, capabilities: &ClientCapabilities) -> Vec<Option<FlvTrack>> {
     let mut counts = [(Kind::Video, 0u8), (Kind::Audio, 0u8)];
-    let line = |(_, track): (TrackId, &Track)| {
-        let carriage = carriage(&track.codec)?;
+    let output = |(_, track): (TrackId, &Track)| {
+        let codec_support = codec_support(&track.codec)?;
         let (_, count) = counts.iter_mut().find(|(kind, _)| *kind == track.kind())?;
         let (form, takes) = match *count {
-            0 => (Form::First, capabilities.takes(carriage)),
-            number => (Form::Numbered(number), capabilities.takes_numbered(carriage)),
+            0 => (TagFormat::First, capabilities.takes(codec_support)),
+            number => (TagFormat::Numbered(number), capabilities.takes_numbered(codec_support)),
         };
         *count += u8::from(takes);
-        takes.then_some(Line { form, rate: track.clock_rate, told: None, unsure: true })
+        takes.then_some(FlvTrack { form, rate: track.clock_rate, told: None, unsure: true })
     };
-    tracks.iter().map(line).collect()
+    tracks.iter().map(output).collect()
 }
 
-impl Playing {
+impl Player {
     pub(super) fn new(
         subscription: Subscription,
         worker: &Rc<Worker>,
         egress: Arc<ChunkEgress>,
-        lines: Vec<Option<Line>>,
+        outputs: Vec<Option<FlvTrack>>,
         stream_id: u32,
     ) -> Self {
         let taken = subscription.tracks().clone();
-        let taken = taken.iter().zip(&lines).filter_map(|((id, _), line)| line.as_ref().map(|_| id));
+        let taken = taken.iter().zip(&outputs).filter_map(|((id, _), output)| output.as_ref().map(|_| id));
         Self {
             reading: Reading::new(subscription.relying_on(taken), worker),
             egress,
             stream_id,
-            lines,
+            outputs,
             map: Vec::new(),
             current: None,
             generation: 0,
@@ -92,41 +92,41 @@ impl Playing {
     }
 
     /// The client understands what describes the pictures, too.
-    pub(super) fn with_colors(mut self, colors: &Arc<Colors>) -> Self {
+    pub(super) fn with_colors(mut self, colors: &Arc<ColorRegistry>) -> Self {
         self.colors = Some((colors.clone(), 0));
         self
     }
 
     /// Describes the tracks.
-    pub(super) fn send_metadata(&self, outbox: &mut Outbox) {
+    pub(super) fn send_metadata(&self, write_queue: &mut WriteQueue) {
         let tracks = self.reading.subscription.tracks();
         let described =
-            tracks.iter().zip(&self.lines).filter_map(|((_, track), line)| Some((line.as_ref()?.form, track)));
-        let message = Outgoing { kind: kind::DATA, stream_id: self.stream_id, payload: on_metadata(described) };
-        outbox.push(chunked(message, 0, CHUNK_BYTES));
+            tracks.iter().zip(&self.outputs).filter_map(|((_, track), output)| Some((output.as_ref()?.form, track)));
+        let message = OutboundMessage { kind: kind::DATA, stream_id: self.stream_id, payload: on_metadata(described) };
+        write_queue.push(chunked(message, 0, CHUNK_BYTES));
     }
 
     /// Takes the next batch from the log and sends it.
-    pub(super) fn pump(&mut self, outbox: &mut Outbox) {
+    pub(super) fn pump(&mut self, write_queue: &mut WriteQueue) {
         let batch = self.reading.read();
-        let sent = batch.iter().map(|delivery| self.send(delivery, outbox)).sum();
+        let sent = batch.iter().map(|delivery| self.send(delivery, write_queue)).sum();
         self.reading.recycle(batch);
         self.reading.subscription.count_sent(sent);
     }
 
-    fn send(&mut self, delivery: &Delivery, outbox: &mut Outbox) -> usize {
+    fn send(&mut self, delivery: &Delivery, write_queue: &mut WriteQueue) -> usize {
         let entry = &delivery.entry;
         self.follow(&entry.tracks, entry.generation);
-        let Some(line) = self.line_of(entry.unit.track) else { return 0 };
-        let (rate, form) = (line.rate, line.form);
+        let Some(output) = self.output_of(entry.unit.track) else { return 0 };
+        let (rate, form) = (output.rate, output.form);
         let Some(track) = entry.tracks.get(entry.unit.track) else { return 0 };
         let dts_millis = millis(rate, delivery.dts(rate));
         let zero = *self.zero_millis.get_or_insert(dts_millis);
         // Wraps after 49 days, as RTMP does.
         let timestamp = (dts_millis - zero).max(0) as u32;
-        let mut sent = self.send_config(entry.unit.track, track, timestamp, outbox);
+        let mut sent = self.send_config(entry.unit.track, track, timestamp, write_queue);
         if track.kind() == Kind::Video {
-            sent += self.send_colors(&entry.tracks, timestamp, outbox);
+            sent += self.send_colors(&entry.tracks, timestamp, write_queue);
         }
         let Some(packed) = self.egress.pack(entry, form) else { return sent };
         let composition = millis(rate, delivery.pts(rate)) - dts_millis;
@@ -134,7 +134,7 @@ impl Playing {
         if self.arena.capacity() < ARENA_BYTES / 8 {
             self.arena.reserve(ARENA_BYTES);
         }
-        sent + packed.send(timestamp, self.stream_id, composition, &mut self.arena, |bytes| outbox.push(bytes))
+        sent + packed.send(timestamp, self.stream_id, composition, &mut self.arena, |bytes| write_queue.push(bytes))
     }
 
     /// Takes note of another list of tracks: parameters may have changed, or the publisher.
@@ -147,38 +147,38 @@ impl Playing {
             self.map = self.reading.subscription.map_tracks(tracks);
         }
         self.current = Some(tracks.clone());
-        self.lines.iter_mut().flatten().for_each(|line| line.unsure = true);
+        self.outputs.iter_mut().flatten().for_each(|output| output.unsure = true);
     }
 
     /// How the client gets a current track, if it does.
-    fn line_of(&mut self, track: TrackId) -> Option<&mut Line> {
+    fn output_of(&mut self, track: TrackId) -> Option<&mut FlvTrack> {
         let id = (*self.map.get(usize::from(track.0))?)?;
-        self.lines.get_mut(usize::from(id.0))?.as_mut()
+        self.outputs.get_mut(usize::from(id.0))?.as_mut()
     }
 
     /// Sends a track's configuration, where the client has another one. Says how many bytes.
-    fn send_config(&mut self, id: TrackId, track: &Track, timestamp: u32, outbox: &mut Outbox) -> usize {
+    fn send_config(&mut self, id: TrackId, track: &Track, timestamp: u32, write_queue: &mut WriteQueue) -> usize {
         let stream_id = self.stream_id;
-        let Some(line) = self.line_of(id).filter(|line| line.unsure) else { return 0 };
-        line.unsure = false;
-        if line.told.as_ref() == Some(&track.codec) {
+        let Some(output) = self.output_of(id).filter(|output| output.unsure) else { return 0 };
+        output.unsure = false;
+        if output.told.as_ref() == Some(&track.codec) {
             return 0;
         }
-        line.told = Some(track.codec.clone());
+        output.told = Some(track.codec.clone());
         let mut body = BytesMut::new();
-        if !write_config(&track.codec, line.form, &mut body) {
+        if !write_config(&track.codec, output.form, &mut body) {
             return 0;
         }
         let kind = if track.kind() == Kind::Video { kind::VIDEO } else { kind::AUDIO };
-        let message = Outgoing { kind, stream_id, payload: body.freeze() };
+        let message = OutboundMessage { kind, stream_id, payload: body.freeze() };
         let bytes = chunked(message, timestamp, CHUNK_BYTES);
         let sent = bytes.len();
-        outbox.push(bytes);
+        write_queue.push(bytes);
         sent
     }
 
     /// Sends what the publisher says of its pictures, where that changed. Says how many bytes.
-    fn send_colors(&mut self, tracks: &Tracks, timestamp: u32, outbox: &mut Outbox) -> usize {
+    fn send_colors(&mut self, tracks: &Tracks, timestamp: u32, write_queue: &mut WriteQueue) -> usize {
         let Some((colors, known)) = &mut self.colors else { return 0 };
         let version = colors.version();
         if core::mem::replace(known, version) == version {
@@ -187,13 +187,13 @@ impl Playing {
         let mut sent = 0;
         let described = colors.of(self.reading.subscription.key());
         for (id, values) in described.iter().flat_map(|described| described.iter()) {
-            let (Some(line), Some(track)) = (self.line_of(*id), tracks.get(*id)) else { continue };
+            let (Some(output), Some(track)) = (self.output_of(*id), tracks.get(*id)) else { continue };
             let mut body = BytesMut::new();
-            if write_metadata(&track.codec, line.form, values, &mut body) {
-                let message = Outgoing { kind: kind::VIDEO, stream_id: self.stream_id, payload: body.freeze() };
+            if write_metadata(&track.codec, output.form, values, &mut body) {
+                let message = OutboundMessage { kind: kind::VIDEO, stream_id: self.stream_id, payload: body.freeze() };
                 let bytes = chunked(message, timestamp, CHUNK_BYTES);
                 sent += bytes.len();
-                outbox.push(bytes);
+                write_queue.push(bytes);
             }
         }
         sent

@@ -8,17 +8,17 @@ use weft_cluster::stream::Replaced;
 use weft_cluster::{Fabric, Publication, PublishError};
 use weft_proto::id::PathName;
 use weft_proto::media::Tracks;
-use weft_proto::rtmp::{Media, Receiver};
+use weft_proto::rtmp::{MediaMessage, Receiver};
 use weft_proto::time::Now;
 
-use super::colors::{Colors, Kept};
-use super::unreadable::{Told, Unreadable};
+use super::colors::{ColorRegistration, ColorRegistry};
+use super::parse_errors::{ParseErrorSummary, ParseErrorThrottle};
 
 /// A publisher may change its tracks so often; who does it more is broken.
 const RESTARTS_MAX: u32 = 16;
 
 /// A connection that publishes.
-pub(super) struct Publishing {
+pub(super) struct Publisher {
     path: PathName,
     info: SessionInfo,
     /// It waits where another one is active; with which rank.
@@ -26,36 +26,36 @@ pub(super) struct Publishing {
     /// It is a source of this node's.
     is_pulled: bool,
     receiver: Receiver,
-    unreadable: Unreadable,
+    parse_errors: ParseErrorThrottle,
     /// Once the tracks are known.
     publication: Option<Publication>,
-    colors: Arc<Colors>,
-    kept: Option<Kept>,
+    colors: Arc<ColorRegistry>,
+    kept: Option<ColorRegistration>,
     begun_at: Now,
     restarts: u32,
 }
 
 /// Why publishing ends.
 #[derive(Clone, Copy)]
-pub(super) enum Failure {
+pub(super) enum PublishFailure {
     /// Another publisher has the path.
     Replaced,
     /// The tracks change all the time.
     Restless,
 }
 
-impl From<Replaced> for Failure {
+impl From<Replaced> for PublishFailure {
     fn from(_: Replaced) -> Self {
         Self::Replaced
     }
 }
 
-impl Publishing {
+impl Publisher {
     pub(super) fn new(
         path: PathName,
         info: SessionInfo,
         standby: Option<NonZeroU8>,
-        colors: &Arc<Colors>,
+        colors: &Arc<ColorRegistry>,
         now: Now,
     ) -> Self {
         let (receiver, colors) = (Receiver::new(), colors.clone());
@@ -66,7 +66,7 @@ impl Publishing {
             standby,
             is_pulled,
             receiver,
-            unreadable: Unreadable::default(),
+            parse_errors: ParseErrorThrottle::default(),
             publication: None,
             colors,
             kept: None,
@@ -76,7 +76,7 @@ impl Publishing {
     }
 
     /// What this node pulls by itself.
-    pub(super) fn pulled(path: PathName, info: SessionInfo, colors: &Arc<Colors>, now: Now) -> Self {
+    pub(super) fn pulled(path: PathName, info: SessionInfo, colors: &Arc<ColorRegistry>, now: Now) -> Self {
         Self { is_pulled: true, ..Self::new(path, info, None, colors, now) }
     }
 
@@ -102,15 +102,15 @@ impl Publishing {
 
     /// Takes media. Units wait for [`Self::advance`]. What cannot be read is left out: encoders send data of their own
     /// (ffmpeg the timecode of a camera's film), and one message is no reason to lose the stream.
-    pub(super) fn media(&mut self, media: Media, now: Now) {
+    pub(super) fn media(&mut self, media: MediaMessage, now: Now) {
         if let Err(why) = self.receiver.media(media, now) {
-            self.unreadable.add(why);
+            self.parse_errors.add(why);
         }
     }
 
     /// Messages that could not be read, when they are to be told.
-    pub(super) fn take_unreadable(&mut self, now: Now) -> Option<Told> {
-        self.unreadable.take(now)
+    pub(super) fn take_unreadable(&mut self, now: Now) -> Option<ParseErrorSummary> {
+        self.parse_errors.take(now)
     }
 
     /// A codec that is left out, each once.
@@ -141,7 +141,7 @@ impl Publishing {
 
     /// Hands on what is ready. Gives the tracks when they have become known: then [`Self::claim`] and [`Self::begin`] come before the
     /// next call.
-    pub(super) fn advance(&mut self, now: Now) -> Result<Option<Tracks>, Failure> {
+    pub(super) fn advance(&mut self, now: Now) -> Result<Option<Tracks>, PublishFailure> {
         if let Some(publication) = &mut self.publication {
             // What a standby says of its picture counts from its turn on.
             if publication.is_active()
@@ -166,7 +166,7 @@ impl Publishing {
             // Other tracks: this publication ends, and the readers wait for the next.
             self.restarts += 1;
             if self.restarts > RESTARTS_MAX {
-                return Err(Failure::Restless);
+                return Err(PublishFailure::Restless);
             }
             (self.publication, self.kept) = (None, None);
         }

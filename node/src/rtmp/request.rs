@@ -2,19 +2,19 @@
 
 use tracing::info;
 use weft_cluster::{PublishError, SubscribeError, Subscription};
-use weft_proto::rtmp::{self, Capabilities, Outcome, Pending, query_value};
+use weft_proto::rtmp::{self, ClientCapabilities, Outcome, PendingRequest, query_value};
 
-use super::play::{Playing, choose};
-use super::publish::Publishing;
+use super::play::{Player, choose};
+use super::publish::Publisher;
 use super::session::{Activity, Session};
 use crate::auth::Credentials;
-use crate::egress::joining::Made;
+use crate::egress::reader_start::ClientLibrary;
 use crate::session::SessionEnd;
 use crate::session::permit::{Permit, PermitRequest, Refusal, Role, standby_rank};
 
 impl Session {
     /// Lets a publisher begin, or tells it why not.
-    pub(super) fn publish(&mut self, pending: Pending, path: String, query: String) {
+    pub(super) fn publish(&mut self, pending: PendingRequest, path: String, query: String) {
         let standby = standby_rank(&query);
         let permit = self.permit(Role::Publisher, path.clone(), query);
         self.answer_later(pending, Role::Publisher, path, permit, |session, pending, permit| {
@@ -23,16 +23,17 @@ impl Session {
             session.reader.allow_media();
             session.accept(pending, Role::Publisher);
             let publishing =
-                Publishing::new(permit.path, info, standby, &session.server.colors, session.connection.now());
+                Publisher::new(permit.path, info, standby, &session.server.colors, session.connection.now());
             session.activity = Activity::Publishing(Box::new(publishing));
             Ok(())
         });
     }
 
     /// Lets a reader begin, or tells it why not.
-    pub(super) fn play(&mut self, pending: Pending, path: String, query: String) {
+    pub(super) fn play(&mut self, pending: PendingRequest, path: String, query: String) {
         // Players call themselves what Flash did; those made with libavformat or librtmp say nothing of Enhanced RTMP.
-        let made = if self.capabilities().is_enhanced() { Made::Otherwise } else { Made::Libavformat };
+        let made =
+            if self.capabilities().is_enhanced() { ClientLibrary::Otherwise } else { ClientLibrary::Libavformat };
         let join = made.join(&query, None);
         let permit = self.permit(Role::Reader, path.clone(), query);
         let (fabric, record, worker) =
@@ -44,12 +45,12 @@ impl Session {
         self.answer_later(pending, Role::Reader, path, work, Self::start_playing);
     }
 
-    fn start_playing(&mut self, pending: &Pending, subscription: Subscription) -> Result<(), Refusal> {
+    fn start_playing(&mut self, pending: &PendingRequest, subscription: Subscription) -> Result<(), Refusal> {
         let capabilities = self.capabilities();
-        let lines = choose(subscription.tracks(), &capabilities);
-        let left_out = subscription.tracks().iter().zip(&lines).filter(|(_, line)| line.is_none());
+        let outputs = choose(subscription.tracks(), &capabilities);
+        let left_out = subscription.tracks().iter().zip(&outputs).filter(|(_, output)| output.is_none());
         let left_out = left_out.map(|((_, track), _)| track.codec.label()).collect::<Vec<_>>().join(", ");
-        if lines.iter().all(Option::is_none) {
+        if outputs.iter().all(Option::is_none) {
             return Err(Refusal::Unsupported(format!("the client supports none of the codecs ({left_out})")));
         }
         self.accept(pending, Role::Reader);
@@ -59,10 +60,10 @@ impl Session {
             info!(%path, %peer, tracks = left_out, "skipping tracks that the reader cannot receive");
         }
         let egress = self.server.egresses.of(subscription.stream());
-        let playing = Playing::new(subscription, &self.worker, egress, lines, pending.stream_id());
-        let playing = if capabilities.is_enhanced() { playing.with_colors(&self.server.colors) } else { playing };
-        playing.send_metadata(&mut self.connection.outbox);
-        self.activity = Activity::Playing(Box::new(playing));
+        let player = Player::new(subscription, &self.worker, egress, outputs, pending.stream_id());
+        let player = if capabilities.is_enhanced() { player.with_colors(&self.server.colors) } else { player };
+        player.send_metadata(&mut self.connection.write_queue);
+        self.activity = Activity::Playing(Box::new(player));
         Ok(())
     }
 
@@ -93,11 +94,11 @@ impl Session {
     /// Hands the result of `work` to `begin`. A refusal by either is told and ends the connection; `role` and `path` are for the log.
     fn answer_later<T: 'static>(
         &mut self,
-        pending: Pending,
+        pending: PendingRequest,
         role: Role,
         path: String,
         work: impl Future<Output = Result<T, Refusal>> + 'static,
-        begin: impl FnOnce(&mut Self, &Pending, T) -> Result<(), Refusal> + 'static,
+        begin: impl FnOnce(&mut Self, &PendingRequest, T) -> Result<(), Refusal> + 'static,
     ) {
         self.connection.defer(work, move |session, result| {
             let Err(refusal) = result.and_then(|value| begin(session, &pending, value)) else { return Ok(()) };
@@ -107,33 +108,33 @@ impl Session {
         });
     }
 
-    fn accept(&mut self, pending: &Pending, role: Role) {
+    fn accept(&mut self, pending: &PendingRequest, role: Role) {
         self.connection.establish();
         self.record.set_role(Some(role));
         self.answer(pending, Outcome::Accepted);
     }
 
-    fn answer(&mut self, pending: &Pending, outcome: Outcome) {
+    fn answer(&mut self, pending: &PendingRequest, outcome: Outcome) {
         let mut actions = Vec::new();
         self.machine.answer(pending, outcome, &mut actions);
         self.send_all(actions);
     }
 
-    fn capabilities(&self) -> Capabilities {
+    fn capabilities(&self) -> ClientCapabilities {
         self.machine.client().map(|client| client.capabilities.clone()).unwrap_or_default()
     }
 }
 
 /// A refusal in RTMP's words.
-pub(super) const fn status_of(refusal: &Refusal) -> rtmp::Refusal {
+pub(super) const fn status_of(refusal: &Refusal) -> rtmp::RejectReason {
     match refusal {
-        Refusal::Malformed(_) => rtmp::Refusal::BadName,
-        Refusal::NoCredentials | Refusal::WrongCredentials | Refusal::Forbidden => rtmp::Refusal::Denied,
-        Refusal::Publish(PublishError::AlreadyPublished | PublishError::Pulled) => rtmp::Refusal::Taken,
+        Refusal::Malformed(_) => rtmp::RejectReason::BadName,
+        Refusal::NoCredentials | Refusal::WrongCredentials | Refusal::Forbidden => rtmp::RejectReason::Denied,
+        Refusal::Publish(PublishError::AlreadyPublished | PublishError::Pulled) => rtmp::RejectReason::Taken,
         Refusal::Publish(PublishError::NotConfigured)
-        | Refusal::Subscribe(SubscribeError::NoStream | SubscribeError::NotConfigured) => rtmp::Refusal::NotFound,
-        Refusal::Unsupported(_) | Refusal::Publish(PublishError::NoRandomAccess(_)) => rtmp::Refusal::NoTracks,
-        Refusal::Subscribe(SubscribeError::TooManyReaders) => rtmp::Refusal::Full,
-        Refusal::Undecided | Refusal::Publish(_) | Refusal::Subscribe(_) => rtmp::Refusal::Unavailable,
+        | Refusal::Subscribe(SubscribeError::NoStream | SubscribeError::NotConfigured) => rtmp::RejectReason::NotFound,
+        Refusal::Unsupported(_) | Refusal::Publish(PublishError::NoRandomAccess(_)) => rtmp::RejectReason::NoTracks,
+        Refusal::Subscribe(SubscribeError::TooManyReaders) => rtmp::RejectReason::Full,
+        Refusal::Undecided | Refusal::Publish(_) | Refusal::Subscribe(_) => rtmp::RejectReason::Unavailable,
     }
 }

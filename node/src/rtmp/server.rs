@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures_util::future::LocalBoxFuture;
 
-use super::colors::Colors;
+use super::colors::ColorRegistry;
 use super::session::Session;
 use super::{api, config};
 use crate::config::Config;
@@ -14,7 +14,7 @@ use crate::egress::chunks::ChunkEgresses;
 use crate::server::{Listeners, ProtocolClient, ProtocolServer, ServerError, Sockets};
 use crate::session::Services;
 use crate::session::record::{Collection, SessionTable};
-use crate::source::{Pull, SourceEnd};
+use crate::source::{PullContext, SourceEnd};
 use crate::worker::Worker;
 
 /// The RTMP server.
@@ -24,7 +24,7 @@ pub struct RtmpServer {
     /// Messages shared by readers.
     pub(super) egresses: ChunkEgresses,
     /// What publishers and sources say of their pictures.
-    pub(super) colors: Arc<Colors>,
+    pub(super) colors: Arc<ColorRegistry>,
 }
 
 impl ProtocolServer for RtmpServer {
@@ -60,7 +60,7 @@ impl ProtocolServer for RtmpServer {
 }
 
 impl ProtocolClient for RtmpServer {
-    fn pull<'a>(&'a self, pull: &'a Pull) -> LocalBoxFuture<'a, SourceEnd> {
+    fn pull<'a>(&'a self, pull: &'a PullContext) -> LocalBoxFuture<'a, SourceEnd> {
         Box::pin(super::source::pull(pull, &self.colors))
     }
 }

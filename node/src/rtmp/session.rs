@@ -11,12 +11,12 @@ use weft_cluster::path::EndReason;
 use weft_cluster::{Publication, PublishError};
 use weft_proto::media::Tracks;
 use weft_proto::rtmp::message::kind::SET_CHUNK_SIZE;
-use weft_proto::rtmp::{Action, ChunkReader, Outgoing, Refusal, ServerMachine};
+use weft_proto::rtmp::{Action, ChunkReader, OutboundMessage, RejectReason, ServerMachine};
 use weft_proto::time::Now;
 
 use super::api::{ENCRYPTED, PLAIN};
-use super::play::Playing;
-use super::publish::{Failure, Publishing};
+use super::play::Player;
+use super::publish::{PublishFailure, Publisher};
 use super::request::status_of;
 use super::server::RtmpServer;
 use crate::egress::chunks::{CHUNK_BYTES, chunked};
@@ -55,9 +55,9 @@ pub(super) enum Activity {
     /// Nothing.
     Idle,
     /// Reads.
-    Playing(Box<Playing>),
+    Playing(Box<Player>),
     /// Publishes.
-    Publishing(Box<Publishing>),
+    Publishing(Box<Publisher>),
 }
 
 impl Session {
@@ -96,7 +96,7 @@ impl Session {
             }
             Err(error) => return Err(SessionEnd::Protocol(format!("handshake: {error}"))),
         };
-        self.connection.outbox.push(response.into());
+        self.connection.write_queue.push(response.into());
         let Some(rest) = rest else { return Ok(false) };
         self.handshake = None;
         self.reader.buffer().extend_from_slice(&rest);
@@ -107,15 +107,15 @@ impl Session {
         match (action, &mut self.activity) {
             (Action::Send(message), _) => self.send(message),
             (Action::SetChunkSize, _) => {
-                self.send(Outgoing::number(SET_CHUNK_SIZE, CHUNK_BYTES));
+                self.send(OutboundMessage::number(SET_CHUNK_SIZE, CHUNK_BYTES));
                 self.chunk_bytes = CHUNK_BYTES;
             }
             (Action::Publish { pending, path, query }, _) => self.publish(pending, path, query),
             (Action::Play { pending, path, query }, _) => self.play(pending, path, query),
             (Action::Media(media), Activity::Publishing(publishing)) => {
-                publishing.media(media, self.connection.read_at())
+                publishing.media(media, self.connection.read_at());
             }
-            (Action::Pause(on), Activity::Playing(playing)) => playing.reading.set_paused(on),
+            (Action::Pause(on), Activity::Playing(player)) => player.reading.set_paused(on),
             (Action::Stop, Activity::Playing(_) | Activity::Publishing(_)) => self.stop()?,
             (Action::Media(_) | Action::Pause(_) | Action::Stop, _) => {}
         }
@@ -146,8 +146,8 @@ impl Session {
         while let Some(codec) = publishing.take_foreign() {
             warn!(path = %publishing.path(), %peer, codec, "skipping a track: its codec is not supported");
         }
-        if let Some(unreadable) = publishing.take_unreadable(now) {
-            warn!(path = %publishing.path(), %peer, protocol, "{unreadable}");
+        if let Some(parse_errors) = publishing.take_unreadable(now) {
+            warn!(path = %publishing.path(), %peer, protocol, "{parse_errors}");
         }
         match publishing.advance(now) {
             Ok(Some(tracks)) => {
@@ -156,8 +156,8 @@ impl Session {
                 Ok(())
             }
             Ok(None) => Ok(()),
-            Err(Failure::Replaced) => Err(SessionEnd::Fabric(EndReason::Replaced)),
-            Err(Failure::Restless) => Err(SessionEnd::Protocol("the tracks change too often".to_owned())),
+            Err(PublishFailure::Replaced) => Err(SessionEnd::Fabric(EndReason::Replaced)),
+            Err(PublishFailure::Restless) => Err(SessionEnd::Protocol("the tracks change too often".to_owned())),
         }
     }
 
@@ -176,14 +176,14 @@ impl Session {
     }
 
     /// Tells the client that its stream is over.
-    fn end_stream(&mut self, refusal: Option<Refusal>) {
+    fn end_stream(&mut self, refusal: Option<RejectReason>) {
         let mut actions = Vec::new();
         self.machine.end(refusal, &mut actions);
         self.send_all(actions);
     }
 
-    pub(super) fn send(&mut self, message: Outgoing) {
-        self.connection.outbox.answer(chunked(message, 0, self.chunk_bytes));
+    pub(super) fn send(&mut self, message: OutboundMessage) {
+        self.connection.write_queue.answer(chunked(message, 0, self.chunk_bytes));
     }
 
     pub(super) fn send_all(&mut self, actions: Vec<Action>) {
@@ -240,12 +240,12 @@ impl StreamSession for Session {
     }
 
     fn reading(&mut self) -> Option<&mut Reading> {
-        if let Activity::Playing(playing) = &mut self.activity { Some(&mut playing.reading) } else { None }
+        if let Activity::Playing(player) = &mut self.activity { Some(&mut player.reading) } else { None }
     }
 
     fn send_media(&mut self) {
-        if let Activity::Playing(playing) = &mut self.activity {
-            playing.pump(&mut self.connection.outbox);
+        if let Activity::Playing(player) = &mut self.activity {
+            player.pump(&mut self.connection.write_queue);
         }
     }
 
@@ -282,7 +282,7 @@ impl StreamSession for Session {
         if publishing.waits_since().is_some_and(|since| now.since(since) > limit) {
             let (peer, protocol) = (self.record.peer, self.record.kind.protocol);
             info!(path = %publishing.path(), %peer, protocol, "publisher refused: none of its tracks can be read");
-            self.end_stream(Some(Refusal::NoTracks));
+            self.end_stream(Some(RejectReason::NoTracks));
             return Err(SessionEnd::Refused);
         }
         Ok(())

@@ -12,16 +12,16 @@ use tracing::{info, warn};
 use url::Url;
 use weft_cluster::path::PublisherEvent;
 use weft_proto::rtmp::message::kind;
-use weft_proto::rtmp::{ChunkReader, ClientEvent, ClientMachine, LOGIN_QUESTIONS, Outgoing, log_in};
+use weft_proto::rtmp::{ChunkReader, ClientEvent, ClientMachine, LOGIN_QUESTIONS, OutboundMessage, log_in};
 use weft_proto::time::Now;
 
-use super::colors::Colors;
-use super::pieces::Pieces;
-use super::publish::{Failure, Publishing};
+use super::colors::ColorRegistry;
+use super::publish::{PublishFailure, Publisher};
+use super::url_parts::UrlParts;
 use crate::egress::chunks::{CHUNK_BYTES, chunked};
 use crate::limits::PUBLISHER_CHUNK_BYTES;
-use crate::source::{Pull, SourceEnd, connect, labels, login};
-use crate::worker::tcp::{Outbox, Wire};
+use crate::source::{PullContext, SourceEnd, connect, labels, login};
+use crate::worker::tcp::{MaybeTlsStream, WriteQueue};
 
 /// How often it is looked how long a server has been silent.
 const TICK: Duration = Duration::from_secs(1);
@@ -43,7 +43,7 @@ const MEDIA_SERVER_PORT: u16 = 1936;
 const SERVICE_WITHIN: Duration = Duration::from_secs(3);
 
 /// Pulls until it ends; says why it did.
-pub(super) async fn pull(pull: &Pull, colors: &Arc<Colors>) -> SourceEnd {
+pub(super) async fn pull(pull: &PullContext, colors: &Arc<ColorRegistry>) -> SourceEnd {
     let begun = pull.step("no answer to play", Client::begin(pull)).await;
     match begun {
         Ok(mut client) => client.receive(pull, colors).await,
@@ -53,9 +53,9 @@ pub(super) async fn pull(pull: &Pull, colors: &Arc<Colors>) -> SourceEnd {
 
 /// One connection that plays one stream.
 struct Client {
-    wire: Wire,
+    socket: MaybeTlsStream,
     reader: ChunkReader,
-    outbox: Outbox,
+    write_queue: WriteQueue,
     machine: ClientMachine,
     received: u64,
     events: Vec<ClientEvent>,
@@ -63,25 +63,25 @@ struct Client {
 
 impl Client {
     /// Everything up to the first media.
-    async fn begin(pull: &Pull) -> Result<Self, SourceEnd> {
+    async fn begin(pull: &PullContext) -> Result<Self, SourceEnd> {
         let url = Url::parse(&pull.url).ok();
-        let found = url.as_ref().and_then(|url| Some((url, Pieces::of(url)?)));
-        let (url, pieces) = found.ok_or_else(|| SourceEnd::Server("invalid URL".into()))?;
-        let mut client = Self::open(pull, url, &pieces).await?;
+        let found = url.as_ref().and_then(|url| Some((url, UrlParts::of(url)?)));
+        let (url, parts) = found.ok_or_else(|| SourceEnd::Server("invalid URL".into()))?;
+        let mut client = Self::open(pull, url, &parts).await?;
         for _ in 0..LOGIN_QUESTIONS {
             let Some(refusal) = client.play().await? else { return Ok(client) };
             let (user, password) =
                 login(url).ok_or_else(|| SourceEnd::Server("the server requires a password".into()))?;
             let nonce = uuid::Uuid::new_v4().simple().to_string();
             let answer = log_in(&refusal, &user, &password, &nonce).ok_or_else(wrong_login)?;
-            client = Self::open(pull, url, &pieces.saying(&answer)).await?;
+            client = Self::open(pull, url, &parts.saying(&answer)).await?;
         }
         client.play().await?.map_or(Ok(client), |_| Err(wrong_login()))
     }
 
     /// Asks for the stream, up to the first media. Gives the server's sentence if it wants to know who asks.
     async fn play(&mut self) -> Result<Option<String>, SourceEnd> {
-        self.send(Outgoing::number(kind::SET_CHUNK_SIZE, CHUNK_BYTES), CHUNK_BYTES_AT_FIRST);
+        self.send(OutboundMessage::number(kind::SET_CHUNK_SIZE, CHUNK_BYTES), CHUNK_BYTES_AT_FIRST);
         let connect = self.machine.connect();
         self.send(connect, CHUNK_BYTES);
         loop {
@@ -105,31 +105,31 @@ impl Client {
     }
 
     /// A connection that speaks RTMP, at the first port that has one.
-    async fn open(pull: &Pull, url: &Url, pieces: &Pieces) -> Result<Self, SourceEnd> {
+    async fn open(pull: &PullContext, url: &Url, parts: &UrlParts) -> Result<Self, SourceEnd> {
         if url.scheme() != "rtmps" {
-            return Self::open_at(pull, url, RTMP_PORT, pieces).await;
+            return Self::open_at(pull, url, RTMP_PORT, parts).await;
         }
         if url.port().is_some() {
-            return Self::open_at(pull, url, RTMPS_PORT, pieces).await;
+            return Self::open_at(pull, url, RTMPS_PORT, parts).await;
         }
-        let service = tokio::time::timeout(SERVICE_WITHIN, Self::open_at(pull, url, RTMPS_PORT, pieces)).await;
+        let service = tokio::time::timeout(SERVICE_WITHIN, Self::open_at(pull, url, RTMPS_PORT, parts)).await;
         let failed = match service.unwrap_or(Err(SourceEnd::TimedOut("no answer at port 443"))) {
             Ok(client) => return Ok(client),
             Err(failed) => failed,
         };
-        match Self::open_at(pull, url, MEDIA_SERVER_PORT, pieces).await {
+        match Self::open_at(pull, url, MEDIA_SERVER_PORT, parts).await {
             // Nobody is there either: the port that everybody expects is the one to speak of.
             Err(SourceEnd::Connect { .. }) => Err(failed),
             opened => opened,
         }
     }
 
-    async fn open_at(pull: &Pull, url: &Url, port: u16, pieces: &Pieces) -> Result<Self, SourceEnd> {
-        let Pieces { app, tc_url, key } = pieces;
+    async fn open_at(pull: &PullContext, url: &Url, port: u16, parts: &UrlParts) -> Result<Self, SourceEnd> {
+        let UrlParts { app, tc_url, key } = parts;
         let mut client = Self {
-            wire: connect(pull, url, port, url.scheme() == "rtmps").await?,
+            socket: connect(pull, url, port, url.scheme() == "rtmps").await?,
             reader: ChunkReader::new(),
-            outbox: Outbox::default(),
+            write_queue: WriteQueue::default(),
             machine: ClientMachine::new(app, tc_url, key, false, true),
             received: 0,
             events: Vec::new(),
@@ -143,14 +143,14 @@ impl Client {
     async fn shake_hands(&mut self) -> Result<(), SourceEnd> {
         let failed = |_| SourceEnd::Server("invalid RTMP handshake from the server".into());
         let mut handshake = Handshake::new(PeerType::Client);
-        self.outbox.push(handshake.generate_outbound_p0_and_p1().map_err(failed)?.into());
+        self.write_queue.push(handshake.generate_outbound_p0_and_p1().map_err(failed)?.into());
         loop {
             self.exchange().await?;
             let bytes = self.reader.buffer().split();
             match handshake.process_bytes(&bytes).map_err(failed)? {
-                HandshakeProcessResult::InProgress { response_bytes } => self.outbox.push(response_bytes.into()),
+                HandshakeProcessResult::InProgress { response_bytes } => self.write_queue.push(response_bytes.into()),
                 HandshakeProcessResult::Completed { response_bytes, remaining_bytes } => {
-                    self.outbox.push(response_bytes.into());
+                    self.write_queue.push(response_bytes.into());
                     self.received = remaining_bytes.len() as u64;
                     self.reader.buffer().extend_from_slice(&remaining_bytes);
                     return Ok(());
@@ -159,18 +159,18 @@ impl Client {
         }
     }
 
-    fn send(&mut self, message: Outgoing, chunk_bytes: u32) {
-        self.outbox.push(chunked(message, 0, chunk_bytes));
+    fn send(&mut self, message: OutboundMessage, chunk_bytes: u32) {
+        self.write_queue.push(chunked(message, 0, chunk_bytes));
     }
 
     /// Writes what waits and reads what is there, until something was read.
     async fn exchange(&mut self) -> Result<(), SourceEnd> {
-        let (outbox, wire, reader) = (&mut self.outbox, &mut self.wire, &mut self.reader);
+        let (write_queue, socket, reader) = (&mut self.write_queue, &mut self.socket, &mut self.reader);
         let read = poll_fn(|cx| {
-            if let Poll::Ready(Err(error)) = outbox.poll_drain(wire.writer(), cx) {
+            if let Poll::Ready(Err(error)) = write_queue.poll_drain(socket.writer(), cx) {
                 return Poll::Ready(Err(error));
             }
-            wire.poll_read(cx, reader.buffer(), PUBLISHER_CHUNK_BYTES)
+            socket.poll_read(cx, reader.buffer(), PUBLISHER_CHUNK_BYTES)
         });
         match read.await? {
             0 => Err(SourceEnd::Closed),
@@ -205,9 +205,9 @@ impl Client {
         Ok(())
     }
 
-    async fn receive(&mut self, pull: &Pull, colors: &Arc<Colors>) -> SourceEnd {
+    async fn receive(&mut self, pull: &PullContext, colors: &Arc<ColorRegistry>) -> SourceEnd {
         let clock = pull.fabric.clock();
-        let mut publishing = Publishing::pulled(pull.path.clone(), pull.info(), colors, clock.now());
+        let mut publishing = Publisher::pulled(pull.path.clone(), pull.info(), colors, clock.now());
         let mut heard_at = clock.now();
         loop {
             if let Err(end) = self.feed(pull, &mut publishing, clock.now()).await {
@@ -246,7 +246,7 @@ impl Client {
     }
 
     /// Hands on what has come.
-    async fn feed(&mut self, pull: &Pull, publishing: &mut Publishing, now: Now) -> Result<(), SourceEnd> {
+    async fn feed(&mut self, pull: &PullContext, publishing: &mut Publisher, now: Now) -> Result<(), SourceEnd> {
         self.take()?;
         for event in std::mem::take(&mut self.events) {
             match event {
@@ -257,8 +257,8 @@ impl Client {
         while let Some(codec) = publishing.take_foreign() {
             warn!(path = %pull.path, source = "rtmpSource", codec, "skipping a track: its codec is not supported");
         }
-        if let Some(unreadable) = publishing.take_unreadable(now) {
-            warn!(path = %pull.path, source = "rtmpSource", "{unreadable}");
+        if let Some(parse_errors) = publishing.take_unreadable(now) {
+            warn!(path = %pull.path, source = "rtmpSource", "{parse_errors}");
         }
         while let Some(tracks) = publishing.advance(now).map_err(ended)? {
             let claimed = publishing.claim(pull.fabric.clone(), tracks.clone()).await;
@@ -273,9 +273,9 @@ fn wrong_login() -> SourceEnd {
     SourceEnd::Server("the server rejected the user or password".into())
 }
 
-fn ended(failure: Failure) -> SourceEnd {
+fn ended(failure: PublishFailure) -> SourceEnd {
     match failure {
-        Failure::Replaced => SourceEnd::Fabric(weft_cluster::path::EndReason::Replaced),
-        Failure::Restless => SourceEnd::Server("the server's tracks change too often".into()),
+        PublishFailure::Replaced => SourceEnd::Fabric(weft_cluster::path::EndReason::Replaced),
+        PublishFailure::Restless => SourceEnd::Server("the server's tracks change too often".into()),
     }
 }

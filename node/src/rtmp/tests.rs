@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use weft_proto::rtmp::message::{event, kind};
-use weft_proto::rtmp::{ChunkReader, ClientEvent, ClientMachine, Media, Outgoing};
+use weft_proto::rtmp::{ChunkReader, ClientEvent, ClientMachine, MediaMessage, OutboundMessage};
 
 use super::session::Session;
 use crate::egress::chunks::chunked;
@@ -27,7 +27,7 @@ struct RtmpTestClient {
 }
 
 impl RtmpTestClient {
-    async fn send(&mut self, message: Outgoing, timestamp: u32) {
+    async fn send(&mut self, message: OutboundMessage, timestamp: u32) {
         self.connection.stream.write_all(&chunked(message, timestamp, CHUNK_BYTES)).await.unwrap();
     }
 
@@ -73,13 +73,14 @@ impl TestClient for RtmpTestClient {
     async fn send_frame(&mut self, number: u8) {
         // The tag's head says G.711 µ-law, mono.
         let payload = [&[0x82][..], &[number; FRAME_BYTES]].concat().into();
-        self.send(Outgoing { kind: kind::AUDIO, stream_id: self.stream_id, payload }, u32::from(number) * 20).await;
+        self.send(OutboundMessage { kind: kind::AUDIO, stream_id: self.stream_id, payload }, u32::from(number) * 20)
+            .await;
     }
 
     async fn next_frame(&mut self) -> Option<u8> {
         loop {
             match self.next().await {
-                ClientEvent::Media(Media::Audio(_, body)) => return body.peek().map(|[_, number]| number),
+                ClientEvent::Media(MediaMessage::Audio(_, body)) => return body.peek().map(|[_, number]| number),
                 ClientEvent::Ended { .. } => return None,
                 _ => {}
             }
@@ -87,7 +88,7 @@ impl TestClient for RtmpTestClient {
     }
 
     fn ping() -> Vec<u8> {
-        chunked(Outgoing::event(event::PING_REQUEST, 0), 0, CHUNK_BYTES).into()
+        chunked(OutboundMessage::event(event::PING_REQUEST, 0), 0, CHUNK_BYTES).into()
     }
 
     fn connection(&mut self) -> &mut TestConnection {

@@ -3,7 +3,7 @@
 use weft_cluster::{PublishError, SubscribeError};
 use weft_proto::rtsp::auth::{self, Algorithm, basic_challenge, digest_challenge};
 use weft_proto::rtsp::machine::Outcome;
-use weft_proto::rtsp::{Method, Status};
+use weft_proto::rtsp::{Method, StatusCode};
 
 use super::session::Session;
 use crate::auth::Credentials;
@@ -53,17 +53,17 @@ impl Session {
         }
         Outcome::refused(match refusal {
             Refusal::NoCredentials | Refusal::WrongCredentials => return self.challenge(),
-            Refusal::Malformed(_) => Status::BAD_REQUEST,
+            Refusal::Malformed(_) => StatusCode::BAD_REQUEST,
             Refusal::Forbidden | Refusal::Publish(PublishError::AlreadyPublished | PublishError::Pulled) => {
-                Status::FORBIDDEN
+                StatusCode::FORBIDDEN
             }
             Refusal::Publish(PublishError::NotConfigured)
-            | Refusal::Subscribe(SubscribeError::NoStream | SubscribeError::NotConfigured) => Status::NOT_FOUND,
+            | Refusal::Subscribe(SubscribeError::NoStream | SubscribeError::NotConfigured) => StatusCode::NOT_FOUND,
             Refusal::Unsupported(_) | Refusal::Publish(PublishError::NoRandomAccess(_)) => {
-                Status::UNSUPPORTED_MEDIA_TYPE
+                StatusCode::UNSUPPORTED_MEDIA_TYPE
             }
-            Refusal::Subscribe(SubscribeError::TooManyReaders) => Status::NOT_ENOUGH_BANDWIDTH,
-            Refusal::Undecided | Refusal::Publish(_) | Refusal::Subscribe(_) => Status::SERVICE_UNAVAILABLE,
+            Refusal::Subscribe(SubscribeError::TooManyReaders) => StatusCode::NOT_ENOUGH_BANDWIDTH,
+            Refusal::Undecided | Refusal::Publish(_) | Refusal::Subscribe(_) => StatusCode::SERVICE_UNAVAILABLE,
         })
     }
 
@@ -72,6 +72,6 @@ impl Session {
         let digest = settings.digest.then(|| digest_challenge(REALM, &self.nonce, Algorithm::Md5));
         let basic = settings.basic.then(|| basic_challenge(REALM));
         let headers = digest.into_iter().chain(basic).map(|value| ("WWW-Authenticate", value)).collect();
-        Outcome::Refused { status: Status::UNAUTHORIZED, headers }
+        Outcome::Refused { status: StatusCode::UNAUTHORIZED, headers }
     }
 }

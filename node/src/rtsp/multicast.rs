@@ -17,23 +17,23 @@ use weft_proto::rtsp::machine::RtpInfo;
 use weft_proto::sdp::payload_type;
 use weft_proto::time::ClockRate;
 
-use super::play::{Carrier, Playing, UdpTarget};
+use super::play::{MediaTransport, Player, UdpTarget};
 use super::server::LocalServer;
-use crate::egress::rtp::{Line, RtpEgress};
+use crate::egress::rtp::{RtpEgress, RtpStream};
 use crate::egress::rtp_reader::{ReaderTrack, RtpReader};
 use crate::session::reading::Reading;
 use crate::session::record::SessionCounters;
-use crate::worker::tcp::Outbox;
+use crate::worker::tcp::WriteQueue;
 
 /// The groups of a node.
 #[derive(Debug, Default)]
-pub(super) struct Groups {
-    groups: Mutex<HashMap<PathName, Weak<Group>>>,
+pub(super) struct MulticastGroups {
+    groups: Mutex<HashMap<PathName, Weak<MulticastGroup>>>,
 }
 
 /// A group that a path is sent to, as long as somebody holds it.
 #[derive(Debug)]
-pub(super) struct Group {
+pub(super) struct MulticastGroup {
     /// The group's address.
     pub(super) address: Ipv4Addr,
     /// RTP port of track 0; each track has the next two.
@@ -44,7 +44,7 @@ pub(super) struct Group {
     members: watch::Sender<()>,
 }
 
-impl Group {
+impl MulticastGroup {
     /// Whether nothing is sent any more.
     pub(super) fn has_ended(&self) -> bool {
         self.members.is_closed()
@@ -71,9 +71,13 @@ impl Group {
     }
 }
 
-impl Groups {
+impl MulticastGroups {
     /// The group of a path, and its sender on this worker if there is none yet.
-    pub(super) async fn join(&self, local: &LocalServer, path: &PathName) -> Result<Arc<Group>, SubscribeError> {
+    pub(super) async fn join(
+        &self,
+        local: &LocalServer,
+        path: &PathName,
+    ) -> Result<Arc<MulticastGroup>, SubscribeError> {
         if let Some(group) = self.find(path) {
             return Ok(group);
         }
@@ -98,19 +102,21 @@ impl Groups {
         let (members, news) = watch::channel(());
         let tracks = subscription.tracks().clone();
         let egress = server.egresses.of(subscription.stream(), &tracks, server.settings.load().packet_bytes_max);
-        let lines = egress.lines_of(&tracks);
-        let clocks =
-            tracks.iter().zip(&lines).map(|((_, track), line)| (track.clock_rate, line.map_or(0, |l| l.offset)));
+        let rtp_streams = egress.rtp_streams_of(&tracks);
+        let clocks = tracks
+            .iter()
+            .zip(&rtp_streams)
+            .map(|((_, track), rtp_stream)| (track.clock_rate, rtp_stream.map_or(0, |l| l.offset)));
         let rtp_port = server.settings.load().multicast_rtp_port;
-        let group = Arc::new(Group { address, rtp_port, clocks: clocks.collect(), members });
+        let group = Arc::new(MulticastGroup { address, rtp_port, clocks: clocks.collect(), members });
         groups.insert(path.clone(), Arc::downgrade(&group));
         drop(groups);
-        let sender = sender(local, &group, subscription, (egress, lines));
+        let sender = sender(local, &group, subscription, (egress, rtp_streams));
         actix_rt::spawn(send(sender, path.clone(), address, news));
         Ok(group)
     }
 
-    fn find(&self, path: &PathName) -> Option<Arc<Group>> {
+    fn find(&self, path: &PathName) -> Option<Arc<MulticastGroup>> {
         self.groups.lock().get(path).and_then(Weak::upgrade).filter(|group| !group.has_ended())
     }
 }
@@ -121,19 +127,19 @@ fn free_address(range: crate::config::value::Ipv4Range, used: &[Ipv4Addr]) -> Op
 
 fn sender(
     local: &LocalServer,
-    group: &Group,
+    group: &MulticastGroup,
     subscription: Subscription,
-    (egress, lines): (Arc<RtpEgress>, Vec<Option<Line>>),
-) -> Option<Playing> {
+    (egress, rtp_streams): (Arc<RtpEgress>, Vec<Option<RtpStream>>),
+) -> Option<Player> {
     let udp = local.udp.clone()?;
     let tracks = subscription.tracks().clone();
     let stream = subscription.stream();
-    let set_up = tracks.iter().zip(lines).map(|((id, track), line)| {
+    let set_up = tracks.iter().zip(rtp_streams).map(|((id, track), rtp_stream)| {
         Some(ReaderTrack {
             channel: id.0.wrapping_mul(2),
             payload_type: payload_type(id, track),
             rate: track.clock_rate,
-            line: line?,
+            rtp_stream: rtp_stream?,
             next_sequence: None,
             packets: 0,
             octets: 0,
@@ -141,35 +147,35 @@ fn sender(
     });
     let reader = RtpReader::new(egress, tracks.clone(), set_up.collect(), stream.born_wall());
     let targets = (0..tracks.len()).map(|track| Some(group.target(track))).collect();
-    let carrier = Carrier::Udp { sockets: udp, targets, pending: Default::default() };
-    Some(Playing::new(Reading::new(subscription, &local.worker), reader, carrier))
+    let media_transport = MediaTransport::Udp { sockets: udp, targets, pending: Default::default() };
+    Some(Player::new(Reading::new(subscription, &local.worker), reader, media_transport))
 }
 
 /// When reports follow a member's join: its sockets are open by then.
 const WELCOME: std::time::Duration = std::time::Duration::from_millis(250);
 
 /// Sends until the last reader leaves the group or the stream ends.
-async fn send(playing: Option<Playing>, path: PathName, address: Ipv4Addr, mut news: watch::Receiver<()>) {
-    let Some(mut playing) = playing else { return };
+async fn send(player: Option<Player>, path: PathName, address: Ipv4Addr, mut news: watch::Receiver<()>) {
+    let Some(mut player) = player else { return };
     info!(%path, %address, "multicast started");
-    let (mut outbox, counters) = (Outbox::default(), SessionCounters::default());
+    let (mut write_queue, counters) = (WriteQueue::default(), SessionCounters::default());
     let mut reports = tokio::time::interval(super::session::REPORT_INTERVAL);
     loop {
-        let woken = poll_fn(|cx| if playing.reading.poll_woken(cx) { Poll::Ready(()) } else { Poll::Pending });
+        let woken = poll_fn(|cx| if player.reading.poll_woken(cx) { Poll::Ready(()) } else { Poll::Pending });
         tokio::select! {
             joined = news.changed() => match joined {
                 Ok(()) => reports.reset_after(WELCOME),
                 Err(_) => break,
             },
-            _ = reports.tick() => playing.send_reports(&mut outbox, &counters),
-            () = woken => playing.pump(&mut outbox, &counters),
+            _ = reports.tick() => player.send_reports(&mut write_queue, &counters),
+            () = woken => player.pump(&mut write_queue, &counters),
         }
-        if playing.reading.subscription.ended().is_some() {
-            playing.send_byes(&mut outbox);
+        if player.reading.subscription.ended().is_some() {
+            player.send_byes(&mut write_queue);
             break;
         }
-        if playing.is_blocked() {
-            let _ = poll_fn(|cx| playing.poll_ready(cx)).await;
+        if player.is_blocked() {
+            let _ = poll_fn(|cx| player.poll_ready(cx)).await;
         }
     }
     info!(%path, %address, "multicast ended");

@@ -16,10 +16,10 @@ use weft_proto::time::Now;
 
 use super::server::UdpPair;
 use crate::egress::rtp::FRAME_BYTES;
-use crate::egress::rtp_reader::{ReaderTrack, Rewritten, RtpReader};
+use crate::egress::rtp_reader::{ReaderPackets, ReaderTrack, RtpReader};
 use crate::session::reading::Reading;
 use crate::session::record::SessionCounters;
-use crate::worker::tcp::Outbox;
+use crate::worker::tcp::WriteQueue;
 use crate::worker::udp::{UdpPort, gso_runs};
 
 /// Where a track's packets go over UDP.
@@ -32,7 +32,7 @@ pub(super) struct UdpTarget {
 }
 
 /// How packets reach the reader.
-pub(super) enum Carrier {
+pub(super) enum MediaTransport {
     /// Inside the RTSP connection.
     Interleaved,
     /// By UDP, each track to its own ports.
@@ -55,18 +55,18 @@ pub(super) struct UdpSend {
 }
 
 /// A session that reads.
-pub(super) struct Playing {
+pub(super) struct Player {
     pub(super) reading: Reading,
     reader: RtpReader,
-    carrier: Carrier,
+    media_transport: MediaTransport,
     /// The first batch, taken before the reply to PLAY, and when the next is due.
     first: Option<(Vec<Delivery>, Option<Now>)>,
     started: bool,
 }
 
-impl Playing {
-    pub(super) const fn new(reading: Reading, reader: RtpReader, carrier: Carrier) -> Self {
-        Self { reading, reader, carrier, first: None, started: false }
+impl Player {
+    pub(super) const fn new(reading: Reading, reader: RtpReader, media_transport: MediaTransport) -> Self {
+        Self { reading, reader, media_transport, first: None, started: false }
     }
 
     /// Takes what comes first and says where all tracks stand then; at `now_micros` of path time where nothing is here yet. Players of
@@ -83,13 +83,13 @@ impl Playing {
         let info = |(id, track): (TrackId, &ReaderTrack)| RtpInfo {
             track: usize::from(id.0),
             sequence: None,
-            timestamp: (track.rate.from_micros(first) as u32).wrapping_add(track.line.offset),
+            timestamp: (track.rate.from_micros(first) as u32).wrapping_add(track.rtp_stream.offset),
         };
         self.reader.tracks().map(info).collect()
     }
 
     /// Takes the next batch from the log and sends it.
-    pub(super) fn pump(&mut self, outbox: &mut Outbox, counters: &SessionCounters) {
+    pub(super) fn pump(&mut self, write_queue: &mut WriteQueue, counters: &SessionCounters) {
         let mut batch = match self.first.take() {
             Some((batch, resume_at)) => {
                 self.reading.resume_at = resume_at;
@@ -103,9 +103,9 @@ impl Playing {
             let Some((id, rewritten)) = self.reader.rewrite(&delivery) else { continue };
             if !core::mem::replace(&mut self.started, true) {
                 // Players need both clocks before the first packet, or lips go out of sync.
-                self.send_reports(outbox, counters);
+                self.send_reports(write_queue, counters);
             }
-            sent += self.send(id, &rewritten, outbox, counters);
+            sent += self.send(id, &rewritten, write_queue, counters);
         }
         self.reading.recycle(batch);
         self.reading.subscription.count_sent(sent);
@@ -114,17 +114,23 @@ impl Playing {
         }
     }
 
-    fn send(&mut self, id: TrackId, rewritten: &Rewritten, outbox: &mut Outbox, counters: &SessionCounters) -> usize {
-        let (Rewritten::Shared(packed) | Rewritten::Own(_, packed)) = rewritten;
+    fn send(
+        &mut self,
+        id: TrackId,
+        rewritten: &ReaderPackets,
+        write_queue: &mut WriteQueue,
+        counters: &SessionCounters,
+    ) -> usize {
+        let (ReaderPackets::Shared(packed) | ReaderPackets::Own(_, packed)) = rewritten;
         SessionCounters::add(&counters.outbound_packets, usize::from(packed.count()));
-        match (&mut self.carrier, rewritten) {
-            (Carrier::Interleaved, Rewritten::Shared(packed)) => outbox.push(packed.framed().clone()),
-            (Carrier::Interleaved, Rewritten::Own(bytes, _)) => outbox.push(bytes.clone()),
-            (Carrier::Udp { sockets, targets, pending }, _) => {
+        match (&mut self.media_transport, rewritten) {
+            (MediaTransport::Interleaved, ReaderPackets::Shared(packed)) => write_queue.push(packed.framed().clone()),
+            (MediaTransport::Interleaved, ReaderPackets::Own(bytes, _)) => write_queue.push(bytes.clone()),
+            (MediaTransport::Udp { sockets, targets, pending }, _) => {
                 let Some(target) = targets.get(usize::from(id.0)).copied().flatten() else { return 0 };
                 let plain = match rewritten {
-                    Rewritten::Shared(packed) => packed.plain().clone(),
-                    Rewritten::Own(framed, _) => without_frames(framed),
+                    ReaderPackets::Shared(packed) => packed.plain().clone(),
+                    ReaderPackets::Own(framed, _) => without_frames(framed),
                 };
                 for (range, segment) in gso_runs(packed.packets().map(<[u8]>::len)) {
                     let bytes = plain.slice(range);
@@ -137,28 +143,30 @@ impl Playing {
     }
 
     /// Sends a sender report for each track.
-    pub(super) fn send_reports(&mut self, outbox: &mut Outbox, counters: &SessionCounters) {
+    pub(super) fn send_reports(&mut self, write_queue: &mut WriteQueue, counters: &SessionCounters) {
         for (id, track) in self.reader.tracks() {
             let Some(info) = self.reader.sender_info(track) else { continue };
             let mut packet = Vec::with_capacity(64);
             rtcp::write_sender_report(&mut packet, &info, &[], CNAME);
             SessionCounters::add(&counters.outbound_rtcp, 1);
-            send_rtcp(&mut self.carrier, id, track.channel + 1, packet, outbox);
+            send_rtcp(&mut self.media_transport, id, track.channel + 1, packet, write_queue);
         }
     }
 
     /// Says that the stream is over.
-    pub(super) fn send_byes(&mut self, outbox: &mut Outbox) {
+    pub(super) fn send_byes(&mut self, write_queue: &mut WriteQueue) {
         for (id, track) in self.reader.tracks() {
             let mut packet = Vec::new();
-            rtcp::write_bye(&mut packet, track.line.ssrc);
-            send_rtcp(&mut self.carrier, id, track.channel + 1, packet, outbox);
+            rtcp::write_bye(&mut packet, track.rtp_stream.ssrc);
+            send_rtcp(&mut self.media_transport, id, track.channel + 1, packet, write_queue);
         }
     }
 
     /// Whether all that was sent has left; only UDP holds anything back here.
     pub(super) fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let Carrier::Udp { sockets, pending, .. } = &mut self.carrier else { return Poll::Ready(Ok(())) };
+        let MediaTransport::Udp { sockets, pending, .. } = &mut self.media_transport else {
+            return Poll::Ready(Ok(()));
+        };
         while let Some(send) = pending.front_mut() {
             let port = if send.rtcp { &sockets.rtcp } else { &sockets.rtp };
             match port.try_send(send.to, &send.bytes, send.segment) {
@@ -172,26 +180,32 @@ impl Playing {
 
     /// Whether packets go inside the connection.
     pub(super) const fn is_interleaved(&self) -> bool {
-        matches!(self.carrier, Carrier::Interleaved)
+        matches!(self.media_transport, MediaTransport::Interleaved)
     }
 
     /// Whether something waits for the UDP socket.
     pub(super) fn is_blocked(&self) -> bool {
-        matches!(&self.carrier, Carrier::Udp { pending, .. } if !pending.is_empty())
+        matches!(&self.media_transport, MediaTransport::Udp { pending, .. } if !pending.is_empty())
     }
 }
 
 /// The canonical name in reports. One for all: it says nothing about the machine.
 pub(super) const CNAME: &str = "weft";
 
-fn send_rtcp(carrier: &mut Carrier, id: TrackId, channel: u8, packet: Vec<u8>, outbox: &mut Outbox) {
-    match carrier {
-        Carrier::Interleaved => {
+fn send_rtcp(
+    media_transport: &mut MediaTransport,
+    id: TrackId,
+    channel: u8,
+    packet: Vec<u8>,
+    write_queue: &mut WriteQueue,
+) {
+    match media_transport {
+        MediaTransport::Interleaved => {
             if let Some(header) = write_interleaved_header(channel, packet.len()) {
-                outbox.push([&header[..], &packet].concat().into());
+                write_queue.push([&header[..], &packet].concat().into());
             }
         }
-        Carrier::Udp { sockets, targets, pending } => {
+        MediaTransport::Udp { sockets, targets, pending } => {
             let Some(target) = targets.get(usize::from(id.0)).copied().flatten() else { return };
             let send = UdpSend { rtcp: true, to: target.rtcp, bytes: packet.into(), segment: None };
             send_or_keep(sockets, pending, send);

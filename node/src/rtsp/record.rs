@@ -9,18 +9,18 @@ use weft_cluster::Publication;
 use weft_cluster::stream::Replaced;
 use weft_proto::limits::REORDER_PACKETS_MAX;
 use weft_proto::media::{Track, TrackId, Tracks};
-use weft_proto::rtp::{Format, Verdict, rtcp};
+use weft_proto::rtp::{PacketOutcome, PayloadFormat, rtcp};
 use weft_proto::sdp::MediaDescription;
 use weft_proto::time::Now;
 
-use crate::ingress::rtp::{Expected, RtpIngress};
+use crate::ingress::rtp::{RtpIngress, TrackSpec};
 use crate::session::record::SessionCounters;
 
 /// How long packets that come out of order over UDP are waited for.
 const REORDER_WAIT: Duration = Duration::from_millis(100);
 
 /// A session that publishes.
-pub(super) struct Recording {
+pub(super) struct Publisher {
     ingress: RtpIngress,
     /// The media section of each track.
     sections: Vec<usize>,
@@ -32,7 +32,7 @@ pub(super) fn tracks_of(media: &[MediaDescription], sections: &[usize]) -> Vec<T
     sections.iter().filter_map(|section| media.get(*section)).map(|media| media.track.clone()).collect()
 }
 
-impl Recording {
+impl Publisher {
     /// Begins. `sections`: the media sections that were set up, ascending.
     pub(super) fn new(
         publication: Publication,
@@ -44,7 +44,7 @@ impl Recording {
     ) -> Self {
         let wait = if ordered { Duration::ZERO } else { REORDER_WAIT };
         let known: Vec<usize> = sections.iter().copied().filter(|section| *section < media.len()).collect();
-        let expected: Vec<Expected> = known.iter().map(|section| expected(&media[*section])).collect();
+        let expected: Vec<TrackSpec> = known.iter().map(|section| expected(&media[*section])).collect();
         Self {
             ingress: RtpIngress::new(publication, &expected, (wait, REORDER_PACKETS_MAX), now).reporting_apart(),
             sections: known,
@@ -77,7 +77,8 @@ impl Recording {
             return;
         }
         let verdict = self.ingress.rtp(track, bytes, now);
-        let counter = if verdict == Verdict::Taken { &counters.inbound_packets } else { &counters.inbound_in_error };
+        let counter =
+            if verdict == PacketOutcome::Taken { &counters.inbound_packets } else { &counters.inbound_in_error };
         SessionCounters::add(counter, 1);
     }
 
@@ -109,11 +110,14 @@ impl Recording {
     }
 }
 
-fn expected(media: &MediaDescription) -> Expected {
+fn expected(media: &MediaDescription) -> TrackSpec {
     let lengths = media.au_headers;
-    let format =
-        Format { size_length: lengths.size, index_length: lengths.index, index_delta_length: lengths.index_delta };
-    Expected { track: media.track.clone(), payload_type: media.payload_type, format }
+    let format = PayloadFormat {
+        size_length: lengths.size,
+        index_length: lengths.index,
+        index_delta_length: lengths.index_delta,
+    };
+    TrackSpec { track: media.track.clone(), payload_type: media.payload_type, format }
 }
 
 /// The announced tracks as the fabric takes them.

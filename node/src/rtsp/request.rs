@@ -12,17 +12,17 @@ use weft_cluster::Subscription;
 use weft_cluster::stream::Stream;
 use weft_proto::id::PathName;
 use weft_proto::media::Tracks;
-use weft_proto::rtsp::machine::{Action, Outcome, Pending, State};
-use weft_proto::rtsp::{Delivery, Ports, Request, Status, Transport};
+use weft_proto::rtsp::machine::{Action, Outcome, PendingRequest, State};
+use weft_proto::rtsp::{Delivery, Ports, Request, StatusCode, Transport};
 use weft_proto::sdp::{self, WriteDelivery, WriteParams, payload_type};
 
 use super::auth::AccessRequest;
-use super::multicast::Group;
-use super::play::{Carrier, Playing, UdpTarget};
-use super::record::{Recording, announced};
+use super::multicast::MulticastGroup;
+use super::play::{MediaTransport, Player, UdpTarget};
+use super::record::{Publisher, announced};
 use super::session::{Activity, Session};
-use crate::egress::joining::Made;
-use crate::egress::rtp::{Line, RtpEgress};
+use crate::egress::reader_start::ClientLibrary;
+use crate::egress::rtp::{RtpEgress, RtpStream};
 use crate::egress::rtp_reader::{ReaderTrack, RtpReader};
 use crate::session::SessionEnd;
 use crate::session::attending::Attending;
@@ -30,7 +30,7 @@ use crate::session::permit::{Permit, Refusal, Role, standby_rank};
 use crate::session::reading::Reading;
 use crate::source::labels;
 use crate::worker::bind::MULTICAST_TTL;
-use crate::worker::udp::Port;
+use crate::worker::udp::PortKind;
 
 /// Pace of a join burst over UDP. A default socket buffer holds about 90 packets; at 8 MB/s 24 packets come every 4 ms,
 /// which any player has read by then, and a group of 2 MB takes 250 ms.
@@ -64,7 +64,7 @@ impl Session {
             Action::Setup { pending, track, transport, record: true, .. } => {
                 let outcome = match track_index(track, self.media.len()) {
                     Ok(section) => self.set_up(section, transport, true),
-                    Err(_) => Outcome::refused(Status::AGGREGATE_NOT_ALLOWED),
+                    Err(_) => Outcome::refused(StatusCode::AGGREGATE_NOT_ALLOWED),
                 };
                 self.reply(pending, outcome);
             }
@@ -77,7 +77,7 @@ impl Session {
             Action::Play { pending, .. } => match (PathName::new(self.machine.path()), self.group.clone()) {
                 (Ok(path), Some(group)) => self.attend(pending, path, group),
                 (Ok(path), None) => self.play(pending, path),
-                (Err(_), _) => self.reply(pending, Outcome::refused(Status::BAD_REQUEST)),
+                (Err(_), _) => self.reply(pending, Outcome::refused(StatusCode::BAD_REQUEST)),
             },
             Action::Record { pending, .. } if matches!(self.activity, Activity::Recording(_)) => {
                 self.reply(pending, Outcome::Accepted);
@@ -91,7 +91,7 @@ impl Session {
         Ok(())
     }
 
-    fn reply(&mut self, pending: Pending, outcome: Outcome) {
+    fn reply(&mut self, pending: PendingRequest, outcome: Outcome) {
         if !matches!(outcome, Outcome::Refused { .. }) {
             self.connection.establish();
         }
@@ -109,7 +109,7 @@ impl Session {
     /// Replies with what `finish` makes of the result of `work`, or with the refusal. `role` and `path` are for the log.
     fn reply_later<T: 'static>(
         &mut self,
-        pending: Pending,
+        pending: PendingRequest,
         role: Role,
         path: String,
         work: impl Future<Output = Result<T, Refusal>> + 'static,
@@ -141,7 +141,7 @@ impl Session {
     }
 
     /// Leaves the session's own permit alone: a client may describe one path while it plays another.
-    fn describe(&mut self, pending: Pending, request: AccessRequest) {
+    fn describe(&mut self, pending: PendingRequest, request: AccessRequest) {
         let (path, readable) = (request.path.clone(), self.readable_tracks(request));
         let delivery = WriteDelivery::Unicast(unspecified(self.record.peer.ip()));
         let work = async move {
@@ -154,7 +154,7 @@ impl Session {
         self.reply_later(pending, Role::Reader, path, work, |_, sdp| Outcome::Described { sdp });
     }
 
-    fn announce(&mut self, pending: Pending, request: AccessRequest, body: Bytes) {
+    fn announce(&mut self, pending: PendingRequest, request: AccessRequest, body: Bytes) {
         let (path, permit) = (request.path.clone(), self.permit(Role::Publisher, request));
         let work = async move {
             let permit = permit.await?;
@@ -171,7 +171,7 @@ impl Session {
 
     fn set_up_reader(
         &mut self,
-        pending: Pending,
+        pending: PendingRequest,
         request: AccessRequest,
         track: Option<usize>,
         mut transport: Transport,
@@ -219,24 +219,24 @@ impl Session {
         let Some(ports) = transport.client_port.filter(|_| transport.delivery == Delivery::Unicast) else {
             return Ok(());
         };
-        let mut wanted = vec![(Port::Rtcp, SocketAddr::new(self.record.peer.ip(), ports.rtcp))];
+        let mut wanted = vec![(PortKind::Rtcp, SocketAddr::new(self.record.peer.ip(), ports.rtcp))];
         if record {
-            wanted.push((Port::Rtp, SocketAddr::new(self.record.peer.ip(), ports.rtp)));
+            wanted.push((PortKind::Rtp, SocketAddr::new(self.record.peer.ip(), ports.rtp)));
         }
         for (port, address) in wanted {
             if !self.local.server.routes.add(port, address, &self.inbox, track as u16) {
-                return Err(Outcome::refused(Status::BAD_REQUEST));
+                return Err(Outcome::refused(StatusCode::BAD_REQUEST));
             }
             self.routes.push((port, address));
         }
         Ok(())
     }
 
-    fn start_recording(&mut self, pending: Pending) {
+    fn start_recording(&mut self, pending: PendingRequest) {
         let mut sections: Vec<usize> = self.machine.tracks().iter().map(|track| track.track).collect();
         sections.sort_unstable();
         let (Some(tracks), Ok(path)) = (announced(&self.media, &sections), PathName::new(self.machine.path())) else {
-            return self.reply(pending, Outcome::refused(Status::BAD_REQUEST));
+            return self.reply(pending, Outcome::refused(StatusCode::BAD_REQUEST));
         };
         let (fabric, info) = (self.connection.services.fabric.clone(), self.record.info());
         let (name, codecs, standby) = (path.to_string(), labels(&tracks), standby_rank(&self.record.status().query));
@@ -246,15 +246,15 @@ impl Session {
             let who = if publication.is_active() { "publisher" } else { "standby" };
             info!(%path, %peer, protocol, tracks = %codecs, transport = session.transport(), "{who} joined");
             let (counters, now) = (session.record.counters.clone(), session.connection.now());
-            let recording = Recording::new(publication, &session.media, &sections, !session.uses_udp(), counters, now);
+            let recording = Publisher::new(publication, &session.media, &sections, !session.uses_udp(), counters, now);
             session.activity = Activity::Recording(Box::new(recording));
             Outcome::Accepted
         });
     }
 
-    fn play(&mut self, pending: Pending, path: PathName) {
+    fn play(&mut self, pending: PendingRequest, path: PathName) {
         let (status, pace) = (self.record.status(), self.uses_udp().then_some(UDP_BURST_BYTES_PER_SECOND));
-        let join = Made::by(&status.user_agent).join(&status.query, pace);
+        let join = ClientLibrary::by(&status.user_agent).join(&status.query, pace);
         let (local, info) = (self.local.clone(), self.record.info());
         let work =
             async move { Ok(local.server.services.fabric.subscribe(path, info, join, local.worker.gate()).await?) };
@@ -263,17 +263,17 @@ impl Session {
 
     fn start_playing(&mut self, subscription: Subscription) -> Outcome {
         let (server, tracks) = (&self.local.server, subscription.tracks().clone());
-        let Some(carrier) = self.carrier(tracks.len(), self.uses_udp()) else {
-            return Outcome::refused(Status::UNSUPPORTED_TRANSPORT);
+        let Some(media_transport) = self.media_transport(tracks.len(), self.uses_udp()) else {
+            return Outcome::refused(StatusCode::UNSUPPORTED_TRANSPORT);
         };
         let egress = server.egresses.of(subscription.stream(), &tracks, server.settings.load().packet_bytes_max);
         let reader_tracks = self.reader_tracks(&tracks, &egress);
         let reader = RtpReader::new(egress, tracks, reader_tracks, subscription.stream().born_wall());
         let subscription = subscription.relying_on(reader.tracks().map(|(id, _)| id));
         let path_micros = self.path_micros(subscription.stream());
-        let mut playing = Playing::new(Reading::new(subscription, &self.local.worker), reader, carrier);
-        let rtp_info = playing.begin(path_micros);
-        self.activity = Activity::Playing(Box::new(playing));
+        let mut player = Player::new(Reading::new(subscription, &self.local.worker), reader, media_transport);
+        let rtp_info = player.begin(path_micros);
+        self.activity = Activity::Playing(Box::new(player));
         self.report_soon();
         let (path, peer, protocol) = (self.machine.path(), self.record.peer, self.record.kind.protocol);
         info!(%path, %peer, protocol, transport = self.transport(), "reader joined");
@@ -281,7 +281,7 @@ impl Session {
     }
 
     /// Becomes a reader of a multicast group, which has a sender already.
-    fn attend(&mut self, pending: Pending, path: PathName, group: Arc<Group>) {
+    fn attend(&mut self, pending: PendingRequest, path: PathName, group: Arc<MulticastGroup>) {
         let (name, fabric, record) = (path.to_string(), self.connection.services.fabric.clone(), self.record.clone());
         let work = async move { Ok(Attending::begin(&fabric, path, record).await?) };
         self.reply_later(pending, Role::Reader, name, work, move |session, attending| {
@@ -300,17 +300,17 @@ impl Session {
     }
 
     fn reader_tracks(&self, tracks: &Tracks, egress: &Arc<RtpEgress>) -> Vec<Option<ReaderTrack>> {
-        let lines = egress.lines_of(tracks);
+        let rtp_streams = egress.rtp_streams_of(tracks);
         tracks
             .iter()
-            .zip(lines)
-            .map(|((id, track), line)| {
+            .zip(rtp_streams)
+            .map(|((id, track), rtp_stream)| {
                 let set_up = self.machine.tracks().iter().find(|set_up| set_up.track == usize::from(id.0))?;
                 Some(ReaderTrack {
                     channel: set_up.transport.interleaved.map_or(0, |channels| channels.rtp),
                     payload_type: payload_type(id, track),
                     rate: track.clock_rate,
-                    line: line.unwrap_or(Line { ssrc: 0, payload_type: 0, offset: 0 }),
+                    rtp_stream: rtp_stream.unwrap_or(RtpStream { ssrc: 0, payload_type: 0, offset: 0 }),
                     next_sequence: None,
                     packets: 0,
                     octets: 0,
@@ -319,9 +319,9 @@ impl Session {
             .collect()
     }
 
-    fn carrier(&self, tracks: usize, udp: bool) -> Option<Carrier> {
+    fn media_transport(&self, tracks: usize, udp: bool) -> Option<MediaTransport> {
         if !udp {
-            return Some(Carrier::Interleaved);
+            return Some(MediaTransport::Interleaved);
         }
         let target = |track: usize| {
             let set_up = self.machine.tracks().iter().find(|set_up| set_up.track == track)?;
@@ -330,7 +330,7 @@ impl Session {
             Some(UdpTarget { rtp: at(ports.rtp), rtcp: at(ports.rtcp) })
         };
         let sockets = self.local.udp.clone()?;
-        Some(Carrier::Udp { sockets, targets: (0..tracks).map(target).collect(), pending: Default::default() })
+        Some(MediaTransport::Udp { sockets, targets: (0..tracks).map(target).collect(), pending: Default::default() })
     }
 
     fn uses_udp(&self) -> bool {
@@ -343,12 +343,12 @@ impl Session {
 }
 
 /// Which of `count` tracks a SETUP means. Without a number it means the only one.
-const fn track_index(track: Option<usize>, count: usize) -> Result<usize, Status> {
+const fn track_index(track: Option<usize>, count: usize) -> Result<usize, StatusCode> {
     match track {
         Some(index) if index < count => Ok(index),
-        Some(_) => Err(Status::NOT_FOUND),
+        Some(_) => Err(StatusCode::NOT_FOUND),
         None if count == 1 => Ok(0),
-        None => Err(Status::AGGREGATE_NOT_ALLOWED),
+        None => Err(StatusCode::AGGREGATE_NOT_ALLOWED),
     }
 }
 

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use futures_util::future::LocalBoxFuture;
 use weft_proto::rtsp::Ports;
-use weft_proto::rtsp::machine::Capabilities;
+use weft_proto::rtsp::machine::ServerCapabilities;
 
 use super::api::{self, Details};
 use super::config::{SECTION, Settings};
-use super::multicast::Groups;
+use super::multicast::MulticastGroups;
 use super::session::Session;
 use crate::config::Config;
 use crate::config::section::ProtocolSection;
@@ -18,9 +18,9 @@ use crate::egress::rtp::{RtpEgresses, WARM_BYTES};
 use crate::server::{Listeners, ProtocolClient, ProtocolServer, ServerError, Sockets};
 use crate::session::Services;
 use crate::session::record::{Collection, SessionTable};
-use crate::source::{Pull, SourceEnd};
+use crate::source::{PullContext, SourceEnd};
 use crate::worker::Worker;
-use crate::worker::udp::{Port, Routes, UdpPort};
+use crate::worker::udp::{PortKind, UdpPort, UdpRoutes};
 
 /// The RTSP server.
 pub struct RtspServer {
@@ -31,9 +31,9 @@ pub struct RtspServer {
     /// Packets shared by readers.
     pub(super) egresses: RtpEgresses,
     /// Which UDP sender belongs to which session.
-    pub(super) routes: Routes,
+    pub(super) routes: UdpRoutes,
     /// Multicast groups in use.
-    pub(super) groups: Groups,
+    pub(super) groups: MulticastGroups,
 }
 
 /// The server on one worker.
@@ -66,8 +66,8 @@ impl ProtocolServer for RtspServer {
             settings: ArcSwap::from_pointee(settings),
             sessions: Arc::default(),
             egresses: RtpEgresses::new(WARM_BYTES),
-            routes: Routes::default(),
-            groups: Groups::default(),
+            routes: UdpRoutes::default(),
+            groups: MulticastGroups::default(),
         })
     }
 
@@ -76,7 +76,7 @@ impl ProtocolServer for RtspServer {
     }
 
     fn listen(self: Arc<Self>, worker: Rc<Worker>, mut listeners: Listeners) {
-        let [rtp, rtcp] = [("rtpAddress", Port::Rtp), ("rtcpAddress", Port::Rtcp)].map(|(key, port)| {
+        let [rtp, rtcp] = [("rtpAddress", PortKind::Rtp), ("rtcpAddress", PortKind::Rtcp)].map(|(key, port)| {
             let server = self.clone();
             listeners.receive(key, UdpPort::new, async move |socket| socket.receive(port, &server.routes).await)
         });
@@ -98,18 +98,18 @@ impl ProtocolServer for RtspServer {
 }
 
 impl ProtocolClient for RtspServer {
-    fn pull<'a>(&'a self, pull: &'a Pull) -> LocalBoxFuture<'a, SourceEnd> {
+    fn pull<'a>(&'a self, pull: &'a PullContext) -> LocalBoxFuture<'a, SourceEnd> {
         Box::pin(super::source::pull(pull))
     }
 }
 
 impl LocalServer {
     /// What a session may offer.
-    pub(super) fn capabilities(&self, secure: bool) -> Capabilities {
+    pub(super) fn capabilities(&self, secure: bool) -> ServerCapabilities {
         let settings = self.server.settings.load();
         let port = |port: &UdpPort| port.local_addr().map_or(0, |address| address.port());
         let ports = self.udp.as_ref().map(|udp| Ports { rtp: port(&udp.rtp), rtcp: port(&udp.rtcp) });
-        Capabilities {
+        ServerCapabilities {
             // Over TLS media must not leave it: SRTP is not offered yet.
             udp: ports.filter(|_| settings.udp && !secure),
             tcp: settings.tcp,

@@ -11,14 +11,14 @@ use bytes::BytesMut;
 use uuid::Uuid;
 use weft_cluster::Publication;
 use weft_proto::rtsp::machine::ServerMachine;
-use weft_proto::rtsp::{Incoming, Reader, Response, write_interleaved_header};
+use weft_proto::rtsp::{MessageReader, Response, RtspMessage, write_interleaved_header};
 use weft_proto::sdp::MediaDescription;
 use weft_proto::time::Now;
 
 use super::api::{Details, ENCRYPTED, PLAIN};
-use super::multicast::Group;
-use super::play::{CNAME, Playing};
-use super::record::Recording;
+use super::multicast::MulticastGroup;
+use super::play::{CNAME, Player};
+use super::record::Publisher;
 use super::server::LocalServer;
 use crate::limits::RTSP_SESSION_TIMEOUT;
 use crate::session::SessionEnd;
@@ -27,7 +27,7 @@ use crate::session::permit::Role;
 use crate::session::reading::Reading;
 use crate::session::record::{Registration, SessionCounters, SessionRecord};
 use crate::session::stream_loop::{Accepted, Connection, StreamSession};
-use crate::worker::udp::{Datagram, Inbox, Port};
+use crate::worker::udp::{Datagram, PortKind, UdpInbox};
 
 /// How often sender and receiver reports go out (RFC 3550 section 6.2: 5 s).
 pub(super) const REPORT_INTERVAL: Duration = Duration::from_secs(5);
@@ -41,16 +41,16 @@ pub(super) struct Session {
     pub(super) connection: Connection<Self>,
     pub(super) record: Registration<Details>,
     pub(super) local: Rc<LocalServer>,
-    reader: Reader,
+    reader: MessageReader,
     pub(super) machine: ServerMachine,
     /// Of its Digest challenges.
     pub(super) nonce: String,
     /// What a publisher has announced.
     pub(super) media: Vec<MediaDescription>,
-    pub(super) inbox: Arc<Inbox>,
+    pub(super) inbox: Arc<UdpInbox>,
     /// The client's UDP ports that lead to `inbox`.
-    pub(super) routes: Vec<(Port, SocketAddr)>,
-    pub(super) group: Option<Arc<Group>>,
+    pub(super) routes: Vec<(PortKind, SocketAddr)>,
+    pub(super) group: Option<Arc<MulticastGroup>>,
     report_at: Now,
     /// Last request or datagram: the session lives.
     pub(super) alive_at: Now,
@@ -61,11 +61,11 @@ pub(super) enum Activity {
     /// Nothing.
     Idle,
     /// Reads.
-    Playing(Box<Playing>),
+    Playing(Box<Player>),
     /// Is served by the sender of a multicast group.
     Attending(Attending),
     /// Publishes.
-    Recording(Box<Recording>),
+    Recording(Box<Publisher>),
 }
 
 impl Session {
@@ -82,7 +82,7 @@ impl Session {
             activity: Activity::Idle,
             connection,
             record,
-            reader: Reader::new(),
+            reader: MessageReader::new(),
             machine: ServerMachine::new(secret(), local.capabilities(accepted.is_encrypted)),
             local,
             nonce: secret(),
@@ -121,8 +121,8 @@ impl Session {
     fn send_reports(&mut self, now: Now) {
         match &mut self.activity {
             // Nothing is added for a reader that takes nothing.
-            Activity::Playing(playing) if !self.connection.is_blocked() => {
-                playing.send_reports(&mut self.connection.outbox, &self.record.counters);
+            Activity::Playing(player) if !self.connection.is_blocked() => {
+                player.send_reports(&mut self.connection.write_queue, &self.record.counters);
             }
             Activity::Recording(recording) => {
                 let reports = recording.reports(now, CNAME);
@@ -139,7 +139,7 @@ impl Session {
         match (transport.interleaved, transport.client_port, &self.local.udp) {
             (Some(channels), ..) => {
                 if let Some(header) = write_interleaved_header(channels.rtcp, packet.len()) {
-                    self.connection.outbox.push([&header[..], packet].concat().into());
+                    self.connection.write_queue.push([&header[..], packet].concat().into());
                 }
             }
             (None, Some(ports), Some(udp)) => {
@@ -162,7 +162,7 @@ impl Session {
     }
 
     pub(super) fn send_bytes(&mut self, bytes: Vec<u8>) {
-        self.connection.outbox.answer(bytes.into());
+        self.connection.write_queue.answer(bytes.into());
     }
 }
 
@@ -179,12 +179,12 @@ impl StreamSession for Session {
         let now = self.connection.read_at();
         match self.reader.next() {
             Ok(None) => return Ok(false),
-            Ok(Some(Incoming::Interleaved { channel, data })) => self.on_interleaved(channel, data, now),
-            Ok(Some(Incoming::Request(request))) => {
+            Ok(Some(RtspMessage::Interleaved { channel, data })) => self.on_interleaved(channel, data, now),
+            Ok(Some(RtspMessage::Request(request))) => {
                 self.alive_at = now;
                 self.on_request(request)?;
             }
-            Ok(Some(Incoming::Response(_))) => {}
+            Ok(Some(RtspMessage::Response(_))) => {}
             Err(error) => {
                 self.send(&Response::new(error.status()));
                 return Err(SessionEnd::Protocol(error.to_string()));
@@ -209,12 +209,12 @@ impl StreamSession for Session {
     }
 
     fn reading(&mut self) -> Option<&mut Reading> {
-        if let Activity::Playing(playing) = &mut self.activity { Some(&mut playing.reading) } else { None }
+        if let Activity::Playing(player) = &mut self.activity { Some(&mut player.reading) } else { None }
     }
 
     fn send_media(&mut self) {
-        if let Activity::Playing(playing) = &mut self.activity {
-            playing.pump(&mut self.connection.outbox, &self.record.counters);
+        if let Activity::Playing(player) = &mut self.activity {
+            player.pump(&mut self.connection.write_queue, &self.record.counters);
         }
     }
 
@@ -247,7 +247,7 @@ impl StreamSession for Session {
         match &self.activity {
             Activity::Recording(recording) => self.connection.check_publisher(recording.last_media(), now),
             // A reader over TCP shows that it lives by taking what is written.
-            Activity::Playing(playing) if playing.is_interleaved() => Ok(()),
+            Activity::Playing(player) if player.is_interleaved() => Ok(()),
             _ if now.since(self.alive_at) <= RTSP_SESSION_TIMEOUT => Ok(()),
             Activity::Playing(_) | Activity::Attending(_) => {
                 Err(SessionEnd::TimedOut("no keepalive request or RTCP report"))
@@ -257,7 +257,7 @@ impl StreamSession for Session {
     }
 
     fn poll_send_datagrams(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if let Activity::Playing(playing) = &mut self.activity { playing.poll_ready(cx) } else { Poll::Ready(Ok(())) }
+        if let Activity::Playing(player) = &mut self.activity { player.poll_ready(cx) } else { Poll::Ready(Ok(())) }
     }
 
     fn poll_receive_datagrams(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), SessionEnd>> {
@@ -276,8 +276,10 @@ impl StreamSession for Session {
         for Datagram { tag, port, bytes } in datagrams {
             SessionCounters::add(&self.record.counters.inbound_bytes, bytes.len());
             match &mut self.activity {
-                Activity::Recording(recording) => recording.packet(usize::from(tag), port == Port::Rtcp, bytes, now),
-                Activity::Playing(_) if port == Port::Rtcp => self.on_receiver_report(&bytes),
+                Activity::Recording(recording) => {
+                    recording.packet(usize::from(tag), port == PortKind::Rtcp, bytes, now);
+                }
+                Activity::Playing(_) if port == PortKind::Rtcp => self.on_receiver_report(&bytes),
                 _ => {}
             }
         }
@@ -285,8 +287,8 @@ impl StreamSession for Session {
     }
 
     fn say_goodbye(&mut self) {
-        if let Activity::Playing(playing) = &mut self.activity {
-            playing.send_byes(&mut self.connection.outbox);
+        if let Activity::Playing(player) = &mut self.activity {
+            player.send_byes(&mut self.connection.write_queue);
         }
     }
 }

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::Instant;
 use weft_proto::rtp::{RtcpItem, rtcp};
-use weft_proto::rtsp::{Incoming, Method, Reader, Status};
+use weft_proto::rtsp::{MessageReader, Method, RtspMessage, StatusCode};
 
 use super::server::LocalServer;
 use super::session::Session;
@@ -20,7 +20,7 @@ use crate::session::testing::{FRAME_BYTES, SDP, TestClient, TestConnection, Test
 
 struct RtspTestClient {
     connection: TestConnection,
-    reader: Reader,
+    reader: MessageReader,
     /// Header lines that go with each request.
     headers: String,
 }
@@ -32,7 +32,7 @@ impl RtspTestClient {
         self.connection.stream.write_all(request.as_bytes()).await.unwrap();
     }
 
-    async fn next(&mut self) -> Incoming {
+    async fn next(&mut self) -> RtspMessage {
         loop {
             if let Some(incoming) = self.reader.next().unwrap() {
                 return incoming;
@@ -41,9 +41,9 @@ impl RtspTestClient {
         }
     }
 
-    async fn status(&mut self) -> Status {
+    async fn status(&mut self) -> StatusCode {
         loop {
-            let Incoming::Response(response) = self.next().await else { continue };
+            let RtspMessage::Response(response) = self.next().await else { continue };
             if let Some(session) = response.headers.get("Session").filter(|_| !self.headers.contains("Session")) {
                 self.headers += &format!("Session: {}\r\n", session.split(';').next().unwrap());
             }
@@ -53,7 +53,7 @@ impl RtspTestClient {
 
     async fn succeeds(&mut self, method: &str, path: &str, rest: &str) -> bool {
         self.send(method, path, rest).await;
-        self.status().await == Status::OK
+        self.status().await == StatusCode::OK
     }
 }
 
@@ -61,7 +61,7 @@ impl TestClient for RtspTestClient {
     async fn connect(node: &TestNode) -> Self {
         let local = Rc::new(LocalServer { server: node.server(), worker: node.worker.clone(), udp: None });
         let connection = node.connect(|accepted| Session::new(local, accepted));
-        Self { connection, reader: Reader::new(), headers: String::new() }
+        Self { connection, reader: MessageReader::new(), headers: String::new() }
     }
 
     async fn begin(&mut self, role: Role, password: Option<&str>) -> bool {
@@ -88,7 +88,7 @@ impl TestClient for RtspTestClient {
 
     async fn next_frame(&mut self) -> Option<u8> {
         loop {
-            let Incoming::Interleaved { channel, data } = self.next().await else { continue };
+            let RtspMessage::Interleaved { channel, data } = self.next().await else { continue };
             if channel == 0 {
                 return data.last().copied();
             }
@@ -122,10 +122,10 @@ async fn media_and_a_drain_reach_a_reader_whose_request_waits() {
     push_frame(&mut publication, 1);
     assert_eq!(client.next_frame().await, Some(1));
     node.services.fabric.drain();
-    let Incoming::Request(request) = client.next().await else { panic!("no request") };
+    let RtspMessage::Request(request) = client.next().await else { panic!("no request") };
     assert_eq!((request.method, request.uri.as_str()), (Method::Redirect, "rtsp://b.example:554/cam"));
     assert_eq!(asked.elapsed().as_secs(), 1);
-    assert_eq!(client.status().await, Status::SERVICE_UNAVAILABLE);
+    assert_eq!(client.status().await, StatusCode::SERVICE_UNAVAILABLE);
     assert_eq!(client.connection.record.status().path, "cam");
 }
 
@@ -137,7 +137,7 @@ async fn a_script_that_closes_its_half_gets_its_replies_in_order() {
     client.send("DESCRIBE", "cam", "\r\n").await;
     client.send("OPTIONS", "cam", "\r\n").await;
     client.connection.stream.shutdown().await.unwrap();
-    assert_eq!([client.status().await, client.status().await], [Status::NOT_FOUND, Status::OK]);
+    assert_eq!([client.status().await, client.status().await], [StatusCode::NOT_FOUND, StatusCode::OK]);
 }
 
 #[actix::test]

@@ -16,9 +16,9 @@ use crate::config::Listener;
 use crate::config::network::IpRange;
 use crate::session::Services;
 use crate::session::stream_loop::{Accepted, StreamLoop, StreamSession};
-use crate::worker::admission::Admitted;
+use crate::worker::admission::AdmissionGuard;
 use crate::worker::udp::UdpPort;
-use crate::worker::{accept, proxied};
+use crate::worker::{accept, proxy_protocol};
 
 /// How often a socket of an older configuration checks whether sessions still hold it.
 const HELD_ROUND: Duration = Duration::from_secs(1);
@@ -128,8 +128,8 @@ struct SessionAcceptor<F> {
 }
 
 impl<S: StreamSession, F: Fn(Accepted) -> S> SessionAcceptor<F> {
-    async fn serve(self: Rc<Self>, mut stream: TcpStream, peer: SocketAddr, admitted: Admitted) {
-        let peer = match proxied::client(&mut stream, peer, &self.trusted_proxies).await {
+    async fn serve(self: Rc<Self>, mut stream: TcpStream, peer: SocketAddr, admitted: AdmissionGuard) {
+        let peer = match proxy_protocol::client(&mut stream, peer, &self.trusted_proxies).await {
             Ok(client) => client,
             Err(error) => return debug!(%peer, "invalid PROXY protocol header: {error}"),
         };

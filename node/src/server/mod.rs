@@ -27,9 +27,9 @@ use crate::config::section::ProtocolSection;
 use crate::config::value::Address;
 use crate::session::Services;
 use crate::session::record::Collection;
-use crate::source::{Pull, SourceEnd};
+use crate::source::{PullContext, SourceEnd};
 use crate::worker::bind::BindError;
-use crate::worker::{Pool, Worker};
+use crate::worker::{Worker, WorkerPool};
 
 /// A protocol's server. All workers share one, which lives as long as the node, also while it is switched off.
 pub trait ProtocolServer: Sized + Send + Sync + 'static {
@@ -55,7 +55,7 @@ pub trait ProtocolServer: Sized + Send + Sync + 'static {
     fn collections(&self) -> Vec<Collection>;
 
     /// Starts the tasks that last as long as the node. Called once, on the control thread.
-    fn spawn_tasks(self: Arc<Self>, _cluster: &Cluster, _pool: &Pool) {}
+    fn spawn_tasks(self: Arc<Self>, _cluster: &Cluster, _pool: &WorkerPool) {}
 
     /// The client for the sources that its section declares.
     fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>> {
@@ -66,7 +66,7 @@ pub trait ProtocolServer: Sized + Send + Sync + 'static {
 /// A protocol's client of other servers.
 pub trait ProtocolClient: Send + Sync {
     /// Connects to `pull.url` and publishes what comes, until that ends. Runs on a worker; the caller retries.
-    fn pull<'a>(&'a self, pull: &'a Pull) -> LocalBoxFuture<'a, SourceEnd>;
+    fn pull<'a>(&'a self, pull: &'a PullContext) -> LocalBoxFuture<'a, SourceEnd>;
 }
 
 /// Why a server cannot run with a configuration.

@@ -9,7 +9,7 @@ use crate::config::Config;
 use crate::config::section::ProtocolSection;
 use crate::session::Services;
 use crate::session::record::Collection;
-use crate::worker::Pool;
+use crate::worker::WorkerPool;
 
 /// An entry in the list of protocols.
 pub struct Protocol {
@@ -58,7 +58,7 @@ impl Protocol {
         services: &Arc<Services>,
         mut sockets: Sockets,
         cluster: &Cluster,
-        pool: &Pool,
+        pool: &WorkerPool,
     ) -> Result<RunningServer, ServerError> {
         let server = (self.create)(services, &sockets)?;
         let _generation = server.clone().listen(&mut sockets, pool);
@@ -75,7 +75,7 @@ impl RunningServer {
     }
 
     /// Goes on with what was prepared.
-    pub fn commit(&mut self, PreparedServer { mut sockets, commit }: PreparedServer, pool: &Pool) {
+    pub fn commit(&mut self, PreparedServer { mut sockets, commit }: PreparedServer, pool: &WorkerPool) {
         commit();
         self._generation = self.server.clone().listen(&mut sockets, pool);
         self.sockets = sockets;
@@ -95,8 +95,8 @@ impl RunningServer {
 /// [`ProtocolServer`] as a trait object.
 trait AnyServer {
     fn prepare(self: Arc<Self>, config: &Config, sockets: &Sockets) -> Result<Box<dyn FnOnce()>, ServerError>;
-    fn listen(self: Arc<Self>, sockets: &mut Sockets, pool: &Pool) -> Generation;
-    fn spawn_tasks(self: Arc<Self>, cluster: &Cluster, pool: &Pool);
+    fn listen(self: Arc<Self>, sockets: &mut Sockets, pool: &WorkerPool) -> Generation;
+    fn spawn_tasks(self: Arc<Self>, cluster: &Cluster, pool: &WorkerPool);
     fn collections(&self) -> Vec<Collection>;
     fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>>;
 }
@@ -107,14 +107,14 @@ impl<S: ProtocolServer> AnyServer for S {
         Ok(Box::new(move || self.commit(settings)))
     }
 
-    fn listen(self: Arc<Self>, sockets: &mut Sockets, pool: &Pool) -> Generation {
+    fn listen(self: Arc<Self>, sockets: &mut Sockets, pool: &WorkerPool) -> Generation {
         let generation = Generation::default();
         let each = (0..pool.len()).map(|_| sockets.take_listeners(&generation)).collect();
         pool.run(each, move |worker, listeners| ProtocolServer::listen(self.clone(), worker, listeners));
         generation
     }
 
-    fn spawn_tasks(self: Arc<Self>, cluster: &Cluster, pool: &Pool) {
+    fn spawn_tasks(self: Arc<Self>, cluster: &Cluster, pool: &WorkerPool) {
         ProtocolServer::spawn_tasks(self, cluster, pool);
     }
 

@@ -14,7 +14,7 @@ use crate::config::network::IpRange;
 use crate::config::section::{CertificateFiles, Declaration};
 use crate::config::value::Address;
 use crate::config::{Config, Listener};
-use crate::worker::bind::{self, Holders};
+use crate::worker::bind::{self, PortSharing};
 
 /// What one server has declared, bound and loaded.
 #[derive(Default)]
@@ -99,8 +99,8 @@ impl Sockets {
                     // The same in other words.
                     Some((old, local)) if local == resolved => old.sockets.clone(),
                     // The old sockets go when the new ones are there: a client finds one of the two at any time.
-                    Some((_, local)) if local.port() == resolved.port() => bind(resolved, Holders::Ourselves)?,
-                    _ => bind(resolved, Holders::Nobody)?,
+                    Some((_, local)) if local.port() == resolved.port() => bind(resolved, PortSharing::Ourselves)?,
+                    _ => bind(resolved, PortSharing::Nobody)?,
                 }
             }
         };

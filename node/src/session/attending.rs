@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use weft_cluster::stream::Stream;
-use weft_cluster::{Attendance, Fabric, SubscribeError};
+use weft_cluster::{Fabric, ReaderHandle, SubscribeError};
 use weft_proto::id::PathName;
 
 use super::SessionEnd;
@@ -14,7 +14,7 @@ use super::record::SessionRecord;
 /// [`Self::ended`] now and then.
 #[derive(Debug)]
 pub struct Attending {
-    handle: Attendance,
+    handle: ReaderHandle,
     record: Arc<SessionRecord>,
 }
 

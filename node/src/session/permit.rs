@@ -9,10 +9,10 @@ use std::num::NonZeroU8;
 use weft_cluster::path::STANDBY_RANK;
 use weft_cluster::{PublishError, SubscribeError};
 use weft_proto::id::PathName;
-use weft_proto::query::StandbyWish;
+use weft_proto::query::StandbyRequest;
 
 use super::Services;
-use crate::auth::{Action, AuthRequest, Credentials, Decision, Lease};
+use crate::auth::{Action, AuthDecision, AuthRequest, Credentials, Lease};
 use crate::config::KeySet;
 use crate::limits::{PERMIT_TIMEOUT, QUERY_CHARS_MAX};
 
@@ -105,13 +105,13 @@ impl Services {
         let request = AuthRequest { action, path: Some(&path), query, protocol, peer, credentials };
         let decision = tokio::time::timeout(PERMIT_TIMEOUT, self.authenticator.check(&request)).await;
         match decision.map_err(|_| Refusal::Undecided)? {
-            Decision::Allow { user, lease } => {
+            AuthDecision::Allow { user, lease } => {
                 let permit = self.renew_permit(path, query, user.as_deref().unwrap_or_default());
                 Ok(Permit { lease, ..permit })
             }
-            Decision::Challenge if request.credentials.is_none() => Err(Refusal::NoCredentials),
-            Decision::Challenge => Err(Refusal::WrongCredentials),
-            Decision::Deny => Err(Refusal::Forbidden),
+            AuthDecision::Challenge if request.credentials.is_none() => Err(Refusal::NoCredentials),
+            AuthDecision::Challenge => Err(Refusal::WrongCredentials),
+            AuthDecision::Deny => Err(Refusal::Forbidden),
         }
     }
 
@@ -125,6 +125,6 @@ impl Services {
 
 /// The rank of a publisher whose query asks to stand by.
 pub fn standby_rank(query: &str) -> Result<Option<NonZeroU8>, Refusal> {
-    let standby = StandbyWish::of(query).map_err(|error| Refusal::Malformed(error.to_string()))?;
+    let standby = StandbyRequest::of(query).map_err(|error| Refusal::Malformed(error.to_string()))?;
     Ok(standby.map(|standby| standby.rank.unwrap_or(STANDBY_RANK)))
 }

@@ -10,7 +10,7 @@ use weft_cluster::stream::Delivery;
 use weft_proto::time::Now;
 
 use super::record::SessionRecord;
-use crate::worker::{Bell, Listening, Worker};
+use crate::worker::{ReaderWaker, WakerRegistration, Worker};
 
 /// Deliveries whose room is kept between batches.
 const BATCH_KEPT: usize = 8;
@@ -22,8 +22,8 @@ pub struct Reading {
     pub subscription: Subscription,
     /// The reader is paced: nothing is read before this time.
     pub resume_at: Option<Now>,
-    bell: Rc<Bell>,
-    _listening: Listening,
+    waker: Rc<ReaderWaker>,
+    _waker_registration: WakerRegistration,
     batch: Vec<Delivery>,
     is_paused: bool,
     /// Units skipped since the last report.
@@ -33,10 +33,18 @@ pub struct Reading {
 impl Reading {
     /// Reads on the worker whose gate the subscription was made with. The first batch is ready at once.
     pub fn new(subscription: Subscription, worker: &Rc<Worker>) -> Self {
-        let bell = Bell::new();
-        let _listening = worker.listen(subscription.key(), &bell);
-        bell.ring();
-        Self { subscription, resume_at: None, bell, _listening, batch: Vec::new(), is_paused: false, skipped: 0 }
+        let waker = ReaderWaker::new();
+        let _waker_registration = worker.listen(subscription.key(), &waker);
+        waker.wake();
+        Self {
+            subscription,
+            resume_at: None,
+            waker,
+            _waker_registration,
+            batch: Vec::new(),
+            is_paused: false,
+            skipped: 0,
+        }
     }
 
     /// Whether to [`read`](Self::read) now. If not, `cx` is woken for new units; `resume_at` is for the caller's timer.
@@ -46,12 +54,12 @@ impl Reading {
 
     /// The same without regard to pacing, for a reader that paces its tracks apart.
     pub fn poll_woken(&self, cx: &Context<'_>) -> bool {
-        self.bell.poll(cx)
+        self.waker.poll(cx)
     }
 
     /// Has the reader look at the log again.
     pub fn wake(&self) {
-        self.bell.ring();
+        self.waker.wake();
     }
 
     /// Goes on, if `resume_at` has come.

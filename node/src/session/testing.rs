@@ -11,7 +11,7 @@ use tokio::io::DuplexStream;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use uuid::Uuid;
-use weft_cluster::ownership::{Claimant, Claiming};
+use weft_cluster::ownership::{ClaimFuture, OwnershipClient};
 use weft_cluster::path::SessionInfo;
 use weft_cluster::{Clock, Fabric, FabricConfig, Publication};
 use weft_proto::id::{Epoch, PathName};
@@ -21,8 +21,8 @@ use super::permit::{Permit, Role};
 use super::record::{SessionCounters, SessionKind, SessionRecord};
 use super::stream_loop::{Accepted, StreamLoop, StreamSession};
 use super::{Services, SessionEnd};
-use crate::app::policy::Configured;
-use crate::auth::{AuthRequest, Authenticator, Credentials, Decision, Revoker};
+use crate::app::policy::ConfigPolicy;
+use crate::auth::{AuthDecision, AuthRequest, Authenticator, Credentials, Revoker};
 use crate::config::{Config, LoadSource};
 use crate::server::{ProtocolServer, Sockets};
 use crate::worker::Worker;
@@ -88,7 +88,7 @@ impl TestNode {
     /// Pauses the runtime's clock: from now on time passes only while all tasks wait.
     pub(crate) fn start(yaml: &str) -> Self {
         tokio::time::pause();
-        let (policy, backend) = (Arc::new(Configured::new(config(yaml))), Arc::<TestBackend>::default());
+        let (policy, backend) = (Arc::new(ConfigPolicy::new(config(yaml))), Arc::<TestBackend>::default());
         let (config, clock) = (policy.config.clone(), Clock::start());
         let fabric = Fabric::start(FabricConfig {
             node: "a".into(),
@@ -136,21 +136,21 @@ impl TestConnection {
 
 #[async_trait]
 impl Authenticator for TestBackend {
-    async fn check(&self, request: &AuthRequest<'_>) -> Decision {
+    async fn check(&self, request: &AuthRequest<'_>) -> AuthDecision {
         let (delay, wanted) = (*self.auth_delay.lock(), *self.password.lock());
         sleep(delay).await;
         let user = match (wanted, &request.credentials) {
             (None, _) => None,
             (Some(wanted), Some(Credentials::Password { user, password })) if *password == wanted => Some(*user),
             (Some(wanted), Some(Credentials::Proof { user, proof })) if proof.fits(wanted) => Some(*user),
-            _ => return Decision::Challenge,
+            _ => return AuthDecision::Challenge,
         };
-        Decision::Allow { user: user.map(Arc::from), lease: Some(self.revoker.lock().lease()) }
+        AuthDecision::Allow { user: user.map(Arc::from), lease: Some(self.revoker.lock().lease()) }
     }
 }
 
-impl Claimant for TestBackend {
-    fn claim(&self, _: &PathName, _: bool) -> Claiming {
+impl OwnershipClient for TestBackend {
+    fn claim(&self, _: &PathName, _: bool) -> ClaimFuture {
         let delay = *self.claim_delay.lock();
         Box::pin(async move {
             sleep(delay).await;

@@ -4,12 +4,12 @@
 //! protocol's; [`keep`] is the loop around that. It is not here that is decided what is pulled: that is the cluster's, and
 //! `app` starts and ends the tasks.
 
-mod board;
-pub mod line;
-mod pinned;
+mod connection;
+mod fingerprint;
+pub mod http;
+mod registry;
 mod retry;
 pub mod tls;
-mod wire;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,12 +23,12 @@ use weft_proto::id::PathName;
 use weft_proto::media::Tracks;
 
 use crate::config::SourceConfig;
-pub use board::{Board, Record, Trouble};
+pub use connection::connect;
+pub use registry::{SourceFailure, SourceRegistry, SourceStatus};
 pub use retry::keep;
-pub use wire::connect;
 
 /// What is pulled, for which path.
-pub struct Pull {
+pub struct PullContext {
     /// The path.
     pub path: PathName,
     /// From where, with the user's name and password in it.
@@ -40,9 +40,9 @@ pub struct Pull {
     /// Where the media goes.
     pub fabric: Fabric,
     /// Says when it is enough.
-    pub stop: Stop,
+    pub stop: CancelToken,
     /// What is known of it, and is to be known of it.
-    pub record: Arc<Record>,
+    pub record: Arc<SourceStatus>,
 }
 
 /// Why a source gives no more media.
@@ -81,17 +81,17 @@ pub enum SourceEnd {
 
 /// Told when a source is to end.
 #[derive(Clone, Debug)]
-pub struct Stop(watch::Receiver<bool>);
+pub struct CancelToken(watch::Receiver<bool>);
 
 /// Ends a source; so does dropping it.
 #[derive(Debug)]
-pub struct Stopper(watch::Sender<bool>);
+pub struct CancelHandle(watch::Sender<bool>);
 
-impl Stopper {
+impl CancelHandle {
     /// One, and what it stops.
-    pub fn new() -> (Self, Stop) {
+    pub fn new() -> (Self, CancelToken) {
         let (sender, receiver) = watch::channel(false);
-        (Self(sender), Stop(receiver))
+        (Self(sender), CancelToken(receiver))
     }
 
     /// It is enough.
@@ -100,7 +100,7 @@ impl Stopper {
     }
 }
 
-impl Stop {
+impl CancelToken {
     /// Waits until it is enough.
     pub async fn stopped(&self) {
         // Whoever could have said so is gone: that says it too.
@@ -108,7 +108,7 @@ impl Stop {
     }
 }
 
-impl Pull {
+impl PullContext {
     /// The source as the fabric describes it.
     pub fn info(&self) -> SessionInfo {
         let identity = Identity { user: String::new(), address: None };

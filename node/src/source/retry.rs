@@ -7,13 +7,13 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 use weft_cluster::PublishError;
 
-use super::{Pull, SourceEnd};
+use super::{PullContext, SourceEnd};
 
 /// Pulls until it is enough. A source that fails is tried again, sooner than MediaMTX does it after 5 s.
-pub async fn keep(pull: Pull, attempt: impl AsyncFn(&Pull) -> SourceEnd) {
+pub async fn keep(pull: PullContext, attempt: impl AsyncFn(&PullContext) -> SourceEnd) {
     let (path, kind) = (&pull.path, pull.config.kind.name);
     info!(%path, source = kind, "source started");
-    let mut pauses = Pauses::default();
+    let mut backoff = Backoff::default();
     loop {
         let begun = Instant::now();
         let end = watched(&pull, attempt(&pull)).await;
@@ -22,8 +22,8 @@ pub async fn keep(pull: Pull, attempt: impl AsyncFn(&Pull) -> SourceEnd) {
             info!(%path, source = kind, "source stopped: {end}");
             return;
         }
-        let (pause, reason) = (pauses.next(begun.elapsed()), pull.record.fail(&end));
-        if pull.record.told.lock().is_news(&reason, Instant::now()) {
+        let (pause, reason) = (backoff.next(begun.elapsed()), pull.record.fail(&end));
+        if pull.record.logged.lock().is_news(&reason, Instant::now()) {
             warn!(%path, source = kind, "source failed: {reason}; retrying in {} s", pause.as_secs());
         }
         tokio::select! {
@@ -39,7 +39,7 @@ pub async fn keep(pull: Pull, attempt: impl AsyncFn(&Pull) -> SourceEnd) {
 }
 
 /// An attempt at a source that has failed before: notes when it gives media again, whichever protocol it is of.
-async fn watched(pull: &Pull, attempt: impl Future<Output = SourceEnd>) -> SourceEnd {
+async fn watched(pull: &PullContext, attempt: impl Future<Output = SourceEnd>) -> SourceEnd {
     let mut attempt = pin!(attempt);
     let received = || pull.fabric.describe(&pull.path).map_or(0, |path| path.inbound_bytes);
     let before = received();
@@ -52,7 +52,7 @@ async fn watched(pull: &Pull, attempt: impl Future<Output = SourceEnd>) -> Sourc
         let by_now = received();
         if by_now != 0 && by_now != before {
             pull.record.mend();
-            if pull.record.told.lock().is_well(Instant::now()) {
+            if pull.record.logged.lock().is_well(Instant::now()) {
                 info!(path = %pull.path, source = pull.config.kind.name, "source recovered");
             }
         }
@@ -77,7 +77,7 @@ const fn is_final(end: &SourceEnd) -> bool {
 ///
 /// A camera that is off would write 17,000 lines a day. So each reason is said once, and once an hour while it lasts.
 #[derive(Debug, Default)]
-pub(super) struct Told {
+pub(super) struct RetryLogThrottle {
     /// Reasons, and when they were said last.
     reasons: Vec<(String, Instant)>,
     /// It was said that it fails, and not yet that it is well.
@@ -94,7 +94,7 @@ const REASONS_MAX: usize = 8;
 /// Who was well for so long fails anew; who fails sooner flaps.
 const FAILS_ANEW: Duration = Duration::from_secs(60);
 
-impl Told {
+impl RetryLogThrottle {
     /// Whether a failure is to be said.
     fn is_news(&mut self, reason: &str, now: Instant) -> bool {
         if self.well_since.take().is_some_and(|since| now - since >= FAILS_ANEW) {
@@ -118,7 +118,7 @@ impl Told {
 
 /// How long to wait between attempts. Pure.
 #[derive(Debug, Default)]
-struct Pauses {
+struct Backoff {
     failures: u32,
 }
 
@@ -131,7 +131,7 @@ const LONGEST: Duration = Duration::from_secs(5);
 /// A source that gave media for so long has not failed before.
 const WAS_WELL: Duration = Duration::from_secs(10);
 
-impl Pauses {
+impl Backoff {
     /// The pause after an attempt that lasted so long.
     fn next(&mut self, lasted: Duration) -> Duration {
         if lasted >= WAS_WELL {
@@ -149,29 +149,29 @@ mod tests {
 
     #[test]
     fn pauses_grow_while_it_fails_and_begin_anew_when_it_was_well() {
-        let mut pauses = Pauses::default();
-        let mut after = |secs| pauses.next(Duration::from_secs(secs)).as_secs();
+        let mut backoff = Backoff::default();
+        let mut after = |secs| backoff.next(Duration::from_secs(secs)).as_secs();
         assert_eq!([after(0), after(0), after(0), after(0), after(3)], [1, 2, 4, 5, 5]);
         assert_eq!([after(60), after(0)], [1, 2]);
     }
 
     #[test]
     fn a_source_that_is_off_for_a_day_is_said_to_be_24_times() {
-        let (mut told, start) = (Told::default(), Instant::now());
-        let lines = (0..86_400).step_by(5).filter(|at| told.is_news("off", start + Duration::from_secs(*at)));
+        let (mut logged, start) = (RetryLogThrottle::default(), Instant::now());
+        let lines = (0..86_400).step_by(5).filter(|at| logged.is_news("off", start + Duration::from_secs(*at)));
         assert_eq!(lines.count(), 24);
-        let reasons = (0..1000).filter(|n| told.is_news(&n.to_string(), start + Duration::from_secs(90_000)));
+        let reasons = (0..1000).filter(|n| logged.is_news(&n.to_string(), start + Duration::from_secs(90_000)));
         assert_eq!(reasons.count(), REASONS_MAX);
     }
 
     #[test]
     fn that_it_is_well_again_is_said_once_and_that_it_fails_anew_too() {
-        let (mut told, start) = (Told::default(), Instant::now());
+        let (mut logged, start) = (RetryLogThrottle::default(), Instant::now());
         let at = |secs| start + Duration::from_secs(secs);
-        assert!(told.is_news("off", at(0)) && !told.is_news("off", at(5)));
-        assert!(told.is_well(at(10)) && !told.is_well(at(11)));
-        assert!(!told.is_news("off", at(20)), "it flaps");
-        assert!(!told.is_well(at(25)), "nobody heard that it had failed");
-        assert!(told.is_news("off", at(90)));
+        assert!(logged.is_news("off", at(0)) && !logged.is_news("off", at(5)));
+        assert!(logged.is_well(at(10)) && !logged.is_well(at(11)));
+        assert!(!logged.is_news("off", at(20)), "it flaps");
+        assert!(!logged.is_well(at(25)), "nobody heard that it had failed");
+        assert!(logged.is_news("off", at(90)));
     }
 }

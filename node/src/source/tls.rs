@@ -12,7 +12,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use super::SourceEnd;
-use super::pinned::{self, Refused};
+use super::fingerprint::{self, PinningError};
 
 /// For a server of this name.
 pub async fn connector(
@@ -22,7 +22,7 @@ pub async fn connector(
     let server = ServerName::try_from(name.trim_matches(['[', ']']).to_owned())
         .map_err(|_| format!("TLS: {name} is not a valid server name"))?;
     let config = match fingerprint {
-        Some(hash) => Arc::new(pinned::config(hash, false).map_err(|error| format!("TLS: {error}"))?),
+        Some(hash) => Arc::new(fingerprint::config(hash, false).map_err(|error| format!("TLS: {error}"))?),
         None => trusted().await?,
     };
     Ok((config.into(), server))
@@ -37,12 +37,12 @@ pub(super) async fn connect(
     let (connector, server) = connector(name, fingerprint).await.map_err(SourceEnd::Server)?;
     let mut shaken = connector.connect(server.clone(), dial().await?).await;
     if let (Err(error), Some(hash)) = (&shaken, fingerprint)
-        && matches!(pinned::refused(error), Some(Refused::ShortKey))
+        && matches!(fingerprint::refused(error), Some(PinningError::ShortKey))
     {
-        let config = pinned::config(hash, true).map_err(|error| SourceEnd::Server(format!("TLS: {error}")))?;
+        let config = fingerprint::config(hash, true).map_err(|error| SourceEnd::Server(format!("TLS: {error}")))?;
         shaken = TlsConnector::from(Arc::new(config)).connect(server, dial().await?).await;
     }
-    shaken.map_err(|error| match pinned::refused(&error) {
+    shaken.map_err(|error| match fingerprint::refused(&error) {
         Some(refused) => SourceEnd::Server(format!("TLS: {refused}")),
         None => SourceEnd::Server(format!("TLS: {error}{}", advice(&error))),
     })

@@ -12,7 +12,7 @@ use crate::text::harmless;
 
 /// A transport protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Proto {
+pub enum IpProtocol {
     /// TCP; only listening sockets count.
     Tcp,
     /// UDP; only unconnected sockets count.
@@ -21,27 +21,27 @@ pub enum Proto {
 
 /// A process that holds a port.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Holder {
+pub struct PortOwner {
     /// Process id.
     pub pid: u32,
     /// Its short name, as `ps` shows it.
     pub name: String,
 }
 
-impl fmt::Display for Holder {
+impl fmt::Display for PortOwner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} (pid {})", self.name, self.pid)
     }
 }
 
 /// Finds the process that holds an address, or a part of it.
-pub fn who_holds(address: SocketAddr, proto: Proto) -> Option<Holder> {
+pub fn who_holds(address: SocketAddr, proto: IpProtocol) -> Option<PortOwner> {
     find(&in_the_way(address, proto))
 }
 
 /// A sentence as [`taken`] gives it, if another process than this one holds an address or a part of it. Looks at nothing but
 /// the kernel's tables, so a shared port shows as well.
-pub fn taken_by_another(address: SocketAddr, proto: Proto) -> Option<String> {
+pub fn taken_by_another(address: SocketAddr, proto: IpProtocol) -> Option<String> {
     let own = format!("/proc/{}", std::process::id());
     let others: Vec<u64> = in_the_way(address, proto).into_iter().filter(|inode| !holds(&own, &[*inode])).collect();
     (!others.is_empty()).then(|| sentence(address, proto, find(&others)))
@@ -55,30 +55,30 @@ pub fn overlap(a: IpAddr, b: IpAddr) -> bool {
 }
 
 /// The sockets that keep an address from being bound.
-fn in_the_way(address: SocketAddr, proto: Proto) -> Vec<u64> {
+fn in_the_way(address: SocketAddr, proto: IpProtocol) -> Vec<u64> {
     let sockets = sockets(address.port(), proto).into_iter();
     sockets.filter(|(ip, _)| overlap(*ip, address.ip())).map(|(_, inode)| inode).collect()
 }
 
-fn find(inodes: &[u64]) -> Option<Holder> {
+fn find(inodes: &[u64]) -> Option<PortOwner> {
     if inodes.is_empty() {
         return None;
     }
     let processes = std::fs::read_dir("/proc").ok()?.flatten();
     let mut pids = processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    pids.find(|pid: &u32| holds(&format!("/proc/{pid}"), inodes)).map(|pid| Holder { pid, name: name(pid) })
+    pids.find(|pid: &u32| holds(&format!("/proc/{pid}"), inodes)).map(|pid| PortOwner { pid, name: name(pid) })
 }
 
 /// A sentence for an address that could not be bound: `port 8554 (TCP) is taken by ffmpeg (pid 123)`.
-pub fn taken(address: SocketAddr, proto: Proto) -> String {
+pub fn taken(address: SocketAddr, proto: IpProtocol) -> String {
     sentence(address, proto, who_holds(address, proto))
 }
 
-fn sentence(address: SocketAddr, proto: Proto, holder: Option<Holder>) -> String {
+fn sentence(address: SocketAddr, proto: IpProtocol, holder: Option<PortOwner>) -> String {
     let port = address.port();
     let word = match proto {
-        Proto::Tcp => "TCP",
-        Proto::Udp => "UDP",
+        IpProtocol::Tcp => "TCP",
+        IpProtocol::Udp => "UDP",
     };
     match holder {
         Some(holder) if holder.pid == std::process::id() => {
@@ -90,11 +90,11 @@ fn sentence(address: SocketAddr, proto: Proto, holder: Option<Holder>) -> String
 }
 
 /// The sockets of all processes on a port: address and inode.
-fn sockets(port: u16, proto: Proto) -> Vec<(IpAddr, u64)> {
+fn sockets(port: u16, proto: IpProtocol) -> Vec<(IpAddr, u64)> {
     // The kernel's names: 0A is LISTEN; 07 is CLOSE, which for UDP means bound and not connected.
     let (tables, state) = match proto {
-        Proto::Tcp => (["/proc/net/tcp", "/proc/net/tcp6"], "0A"),
-        Proto::Udp => (["/proc/net/udp", "/proc/net/udp6"], "07"),
+        IpProtocol::Tcp => (["/proc/net/tcp", "/proc/net/tcp6"], "0A"),
+        IpProtocol::Udp => (["/proc/net/udp", "/proc/net/udp6"], "07"),
     };
     let texts = tables.iter().filter_map(|table| std::fs::read_to_string(table).ok());
     texts
@@ -149,14 +149,14 @@ mod tests {
     fn our_own_ports_lead_to_us() {
         let tcp = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let udp = std::net::UdpSocket::bind("[::]:0").unwrap();
-        let ports = [(tcp.local_addr(), Proto::Tcp), (udp.local_addr(), Proto::Udp)];
+        let ports = [(tcp.local_addr(), IpProtocol::Tcp), (udp.local_addr(), IpProtocol::Udp)];
         for (address, proto) in ports.map(|(address, proto)| (address.unwrap(), proto)) {
             assert_eq!(who_holds(address, proto).unwrap().pid, std::process::id());
             assert!(taken(address, proto).ends_with("is already in use by another server of this configuration"));
         }
         let free = tcp.local_addr().unwrap();
         drop(tcp);
-        assert_eq!(who_holds(free, Proto::Tcp), None);
+        assert_eq!(who_holds(free, IpProtocol::Tcp), None);
     }
 
     #[test]
@@ -166,7 +166,7 @@ mod tests {
         for (ip, is_held) in
             [("127.0.0.2", false), ("::1", false), ("127.0.0.1", true), ("0.0.0.0", true), ("::", true)]
         {
-            assert_eq!(who_holds(at(ip), Proto::Tcp).is_some(), is_held, "{ip}");
+            assert_eq!(who_holds(at(ip), IpProtocol::Tcp).is_some(), is_held, "{ip}");
         }
         let overlap = |a: &str, b: &str| overlap(a.parse().unwrap(), b.parse().unwrap());
         assert!(overlap("::", "10.0.0.1") && overlap("::ffff:10.0.0.1", "10.0.0.1") && !overlap("0.0.0.0", "::1"));
@@ -175,7 +175,7 @@ mod tests {
     #[test]
     fn our_own_sockets_are_no_strangers() {
         let own = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        assert_eq!(taken_by_another(own.local_addr().unwrap(), Proto::Tcp), None);
+        assert_eq!(taken_by_another(own.local_addr().unwrap(), IpProtocol::Tcp), None);
     }
 
     #[test]

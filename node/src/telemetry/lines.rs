@@ -15,12 +15,12 @@ use crate::text::{escape, harmless};
 
 /// Fields of an event or span, in order; `message` apart.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Fields {
+pub(super) struct LogFields {
     message: String,
     others: Vec<(&'static str, Value)>,
 }
 
-impl Fields {
+impl LogFields {
     /// Adds the fields of a span around the event.
     pub(super) fn extend(&mut self, other: &Self) {
         self.others.extend(other.others.iter().cloned());
@@ -38,7 +38,7 @@ impl Fields {
     }
 }
 
-impl Visit for Fields {
+impl Visit for LogFields {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         let text = limited(format_args!("{value:?}"));
         // The message is text already; fields may be values in the form that programmers read.
@@ -93,7 +93,7 @@ fn word(level: Level) -> &'static str {
 }
 
 /// `2026-11-23T22:30:00.123Z INF message key=value`.
-pub(super) fn text(time: SystemTime, level: Level, fields: &Fields) -> String {
+pub(super) fn text(time: SystemTime, level: Level, fields: &LogFields) -> String {
     let mut line = format!("{} {} ", rfc3339_millis(time), word(level));
     escape(&mut line, &fields.message);
     for (name, value) in &fields.others {
@@ -115,7 +115,7 @@ pub(super) fn text(time: SystemTime, level: Level, fields: &Fields) -> String {
 }
 
 /// `{"timestamp":…,"level":"INF","message":…,"key":value}`.
-pub(super) fn json(time: SystemTime, level: Level, fields: &Fields) -> String {
+pub(super) fn json(time: SystemTime, level: Level, fields: &LogFields) -> String {
     let mut object = Map::new();
     object.insert("timestamp".into(), rfc3339(time).into());
     object.insert("level".into(), word(level).into());
@@ -137,8 +137,8 @@ fn is_bare(text: &str) -> bool {
 
 /// Formats a value; what is beyond [`VALUE_BYTES_MAX`] is cut.
 fn limited(arguments: fmt::Arguments<'_>) -> String {
-    struct Limited(String);
-    impl Write for Limited {
+    struct TruncatingWriter(String);
+    impl Write for TruncatingWriter {
         fn write_str(&mut self, piece: &str) -> fmt::Result {
             let room = VALUE_BYTES_MAX - self.0.len();
             if piece.len() <= room {
@@ -149,7 +149,7 @@ fn limited(arguments: fmt::Arguments<'_>) -> String {
             Err(fmt::Error)
         }
     }
-    let mut limited = Limited(String::new());
+    let mut limited = TruncatingWriter(String::new());
     if limited.write_fmt(arguments).is_err() {
         limited.0.push('…');
     }

@@ -14,8 +14,8 @@ use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 use tracing_subscriber::registry::{LookupSpan, Registry};
 use tracing_subscriber::reload;
 
-use super::lines::{self, Fields};
-use super::writer::{Lines, LogFile, Sink};
+use super::lines::{self, LogFields};
+use super::writer::{LogFile, LogSink, LogWriter};
 use crate::config::{LogConfig, LogLevel};
 
 /// Why nothing can be logged.
@@ -41,7 +41,7 @@ pub enum LogError {
 /// Writes out what is queued when it is dropped. Keep it until the node ends.
 #[must_use]
 pub struct LogGuard {
-    lines: Lines,
+    lines: LogWriter,
     levels: LogLevels,
 }
 
@@ -76,20 +76,20 @@ pub fn init(config: &LogConfig) -> Result<LogGuard, LogError> {
     Ok(guard)
 }
 
-fn sinks(config: &LogConfig) -> Result<Vec<Sink>, LogError> {
+fn sinks(config: &LogConfig) -> Result<Vec<LogSink>, LogError> {
     let mut sinks = Vec::new();
     if config.stdout {
-        sinks.push(Sink::Stdout);
+        sinks.push(LogSink::Stdout);
     }
     if let Some(path) = &config.file {
         let opened = LogFile::open(path);
-        sinks.push(Sink::File(opened.map_err(|source| LogError::File { path: path.clone(), source })?));
+        sinks.push(LogSink::File(opened.map_err(|source| LogError::File { path: path.clone(), source })?));
     }
     Ok(sinks)
 }
 
-fn subscriber(config: &LogConfig, sinks: Vec<Sink>) -> Result<(impl Subscriber + use<>, LogGuard), LogError> {
-    let lines = Lines::start(sinks).map_err(LogError::Thread)?;
+fn subscriber(config: &LogConfig, sinks: Vec<LogSink>) -> Result<(impl Subscriber + use<>, LogGuard), LogError> {
+    let lines = LogWriter::start(sinks).map_err(LogError::Thread)?;
     let layer = LineLayer { lines: lines.clone(), structured: config.structured };
     let (filter, handle) = reload::Layer::new(targets(config.level));
     let subscriber = Registry::default().with(layer.with_filter(filter));
@@ -111,13 +111,13 @@ fn targets(level: LogLevel) -> Targets {
 }
 
 struct LineLayer {
-    lines: Lines,
+    lines: LogWriter,
     structured: bool,
 }
 
 impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for LineLayer {
     fn on_new_span(&self, attributes: &Attributes<'_>, id: &Id, context: Context<'_, S>) {
-        let mut fields = Fields::default();
+        let mut fields = LogFields::default();
         attributes.record(&mut fields);
         if let Some(span) = context.span(id) {
             span.extensions_mut().replace(fields);
@@ -126,17 +126,17 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for LineLayer {
 
     fn on_record(&self, id: &Id, values: &Record<'_>, context: Context<'_, S>) {
         if let Some(span) = context.span(id)
-            && let Some(fields) = span.extensions_mut().get_mut::<Fields>()
+            && let Some(fields) = span.extensions_mut().get_mut::<LogFields>()
         {
             values.record(fields);
         }
     }
 
     fn on_event(&self, event: &Event<'_>, context: Context<'_, S>) {
-        let mut fields = Fields::default();
+        let mut fields = LogFields::default();
         event.record(&mut fields);
         for span in context.event_scope(event).into_iter().flatten() {
-            if let Some(outer) = span.extensions().get::<Fields>() {
+            if let Some(outer) = span.extensions().get::<LogFields>() {
                 fields.extend(outer);
             }
         }
@@ -153,7 +153,7 @@ mod tests {
     fn logged(level: LogLevel, structured: bool, log: impl FnOnce()) -> Vec<String> {
         let memory = Arc::new(Mutex::new(Vec::new()));
         let config = LogConfig { level, stdout: false, file: None, structured };
-        let (subscriber, guard) = subscriber(&config, vec![Sink::Memory(memory.clone())]).unwrap();
+        let (subscriber, guard) = subscriber(&config, vec![LogSink::Memory(memory.clone())]).unwrap();
         tracing::subscriber::with_default(subscriber, log);
         drop(guard);
         let text = String::from_utf8(memory.lock().clone()).unwrap();
@@ -211,7 +211,7 @@ mod tests {
     fn the_level_can_be_changed_while_it_runs() {
         let memory = Arc::new(Mutex::new(Vec::new()));
         let config = LogConfig { level: LogLevel::Warn, stdout: false, file: None, structured: false };
-        let (subscriber, guard) = subscriber(&config, vec![Sink::Memory(memory.clone())]).unwrap();
+        let (subscriber, guard) = subscriber(&config, vec![LogSink::Memory(memory.clone())]).unwrap();
         tracing::subscriber::with_default(subscriber, || {
             tracing::info!("before");
             guard.levels().set(LogLevel::Info);

@@ -17,13 +17,13 @@ const EVERY: Duration = Duration::from_secs(60);
 const KNOWN_MAX: usize = 4096;
 
 /// Refusals by what they are, when each was told last, and how often it came since.
-type Known = HashMap<u64, (Instant, u32)>;
+type RecentRefusals = HashMap<u64, (Instant, u32)>;
 
-static KNOWN: Mutex<Option<Known>> = Mutex::new(None);
+static KNOWN: Mutex<Option<RecentRefusals>> = Mutex::new(None);
 
 /// Somebody who does not get what he asks for.
 #[derive(Clone, Copy, Debug)]
-pub struct Refused<'a> {
+pub struct RefusedClient<'a> {
     /// `reader` or `publisher`.
     pub who: &'static str,
     /// The protocol's name, for people.
@@ -34,13 +34,15 @@ pub struct Refused<'a> {
     pub peer: SocketAddr,
 }
 
-impl Refused<'_> {
+impl RefusedClient<'_> {
     /// Says why, unless that was said just now.
     pub fn because(&self, why: impl Display) {
         let why = why.to_string();
         let mut hasher = DefaultHasher::new();
         (self.who, self.protocol, self.path, self.peer.ip(), &why).hash(&mut hasher);
-        let Some(before) = told(KNOWN.lock().get_or_insert_default(), hasher.finish(), Instant::now()) else { return };
+        let Some(before) = logged(KNOWN.lock().get_or_insert_default(), hasher.finish(), Instant::now()) else {
+            return;
+        };
         let Self { who, protocol, path, peer } = self;
         match before {
             0 => info!(%path, %peer, protocol, "{who} refused: {why}"),
@@ -50,7 +52,7 @@ impl Refused<'_> {
 }
 
 /// Whether this is to be told now, and how often it was not.
-fn told(known: &mut Known, what: u64, now: Instant) -> Option<u32> {
+fn logged(known: &mut RecentRefusals, what: u64, now: Instant) -> Option<u32> {
     if let Some((last, times)) = known.get_mut(&what) {
         *times += 1;
         if now.duration_since(*last) < EVERY {
@@ -72,14 +74,14 @@ mod tests {
 
     #[test]
     fn the_same_is_told_once_a_minute() {
-        let (mut known, start) = (Known::new(), Instant::now());
+        let (mut known, start) = (RecentRefusals::new(), Instant::now());
         let at = |seconds| start + Duration::from_secs(seconds);
-        assert_eq!(told(&mut known, 1, at(0)), Some(0));
-        assert_eq!((2..60).step_by(2).find_map(|second| told(&mut known, 1, at(second))), None);
-        assert_eq!(told(&mut known, 2, at(30)), Some(0), "something else");
-        assert_eq!(told(&mut known, 1, at(60)), Some(30));
-        assert_eq!(told(&mut known, 1, at(62)), None);
-        assert!((3..10_000).all(|other| told(&mut known, other, at(63)) == Some(0)));
+        assert_eq!(logged(&mut known, 1, at(0)), Some(0));
+        assert_eq!((2..60).step_by(2).find_map(|second| logged(&mut known, 1, at(second))), None);
+        assert_eq!(logged(&mut known, 2, at(30)), Some(0), "something else");
+        assert_eq!(logged(&mut known, 1, at(60)), Some(30));
+        assert_eq!(logged(&mut known, 1, at(62)), None);
+        assert!((3..10_000).all(|other| logged(&mut known, other, at(63)) == Some(0)));
         assert!(known.len() <= KNOWN_MAX);
     }
 }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant, SystemTime};
 use crate::clock::rfc3339_millis;
 
 /// Where lines go.
-pub(super) enum Sink {
+pub(super) enum LogSink {
     /// Standard output.
     Stdout,
     /// A file, at its end.
@@ -56,7 +56,7 @@ impl LogFile {
     }
 }
 
-enum Message {
+enum LogCommand {
     Line(String),
     /// Answered once everything before it is written.
     Flush(SyncSender<()>),
@@ -64,14 +64,14 @@ enum Message {
 
 /// Hands lines over; cheap to clone.
 #[derive(Clone)]
-pub(super) struct Lines {
-    queue: SyncSender<Message>,
+pub(super) struct LogWriter {
+    queue: SyncSender<LogCommand>,
     lost: Arc<AtomicU64>,
 }
 
-impl Lines {
+impl LogWriter {
     /// Starts the thread.
-    pub(super) fn start(sinks: Vec<Sink>) -> io::Result<Self> {
+    pub(super) fn start(sinks: Vec<LogSink>) -> io::Result<Self> {
         let (queue, messages) = sync_channel(LINES_MAX);
         let lost = Arc::new(AtomicU64::new(0));
         let count = lost.clone();
@@ -81,7 +81,7 @@ impl Lines {
 
     /// Queues a line; when the queue is full it is lost, and counted.
     pub(super) fn send(&self, line: String) {
-        if self.queue.try_send(Message::Line(line)).is_err() {
+        if self.queue.try_send(LogCommand::Line(line)).is_err() {
             self.lost.fetch_add(1, Ordering::Relaxed);
         }
     }
@@ -89,7 +89,7 @@ impl Lines {
     /// Waits until what was sent is written, or [`FLUSH_MAX`] is over.
     pub(super) fn flush(&self) {
         let (done, wait) = sync_channel(1);
-        let mut message = Message::Flush(done);
+        let mut message = LogCommand::Flush(done);
         for _ in 0..10 {
             match self.queue.try_send(message) {
                 Ok(()) => {
@@ -104,11 +104,11 @@ impl Lines {
     }
 }
 
-fn write_all(messages: &Receiver<Message>, mut sinks: Vec<Sink>, lost: &AtomicU64) {
+fn write_all(messages: &Receiver<LogCommand>, mut sinks: Vec<LogSink>, lost: &AtomicU64) {
     while let Ok(message) = messages.recv() {
         match message {
-            Message::Line(line) => write(&mut sinks, &line),
-            Message::Flush(done) => {
+            LogCommand::Line(line) => write(&mut sinks, &line),
+            LogCommand::Flush(done) => {
                 let _ = done.try_send(());
             }
         }
@@ -121,13 +121,13 @@ fn write_all(messages: &Receiver<Message>, mut sinks: Vec<Sink>, lost: &AtomicU6
 }
 
 /// A destination that fails loses the line: there is nowhere left to say so.
-fn write(sinks: &mut [Sink], line: &str) {
+fn write(sinks: &mut [LogSink], line: &str) {
     for sink in sinks {
         let _ = match sink {
-            Sink::Stdout => io::stdout().lock().write_all(line.as_bytes()),
-            Sink::File(file) => file.write(line.as_bytes()),
+            LogSink::Stdout => io::stdout().lock().write_all(line.as_bytes()),
+            LogSink::File(file) => file.write(line.as_bytes()),
             #[cfg(test)]
-            Sink::Memory(memory) => memory.lock().write_all(line.as_bytes()),
+            LogSink::Memory(memory) => memory.lock().write_all(line.as_bytes()),
         };
     }
 }

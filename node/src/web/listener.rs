@@ -19,14 +19,14 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tracing::debug;
 
-use super::patient::Patient;
+use super::write_timeout::WriteTimeout;
 use crate::limits::{HTTP_HEAD_BYTES_MAX, HTTP_IDLE, HTTP2_STREAMS_MAX};
 use crate::worker::accept;
-use crate::worker::admission::{Admission, Admitted};
+use crate::worker::admission::{Admission, AdmissionGuard};
 
-/// What a door serves over HTTP on one worker.
-pub trait Site: 'static {
-    /// The door's name, for people.
+/// What a server answers over HTTP on one worker.
+pub trait HttpHandler: 'static {
+    /// The server's name, for people.
     const NAME: &'static str;
 
     /// What its answers are made of.
@@ -51,39 +51,44 @@ pub trait Site: 'static {
 }
 
 /// Accepts for ever.
-pub async fn accept<S: Site>(site: Rc<S>, listener: StdListener) -> io::Result<()> {
-    let admission = site.admission().clone();
-    let serve = |stream, peer, admitted| serve(site.clone(), stream, peer, admitted);
+pub async fn accept<S: HttpHandler>(handler: Rc<S>, listener: StdListener) -> io::Result<()> {
+    let admission = handler.admission().clone();
+    let serve = |stream, peer, admitted| serve(handler.clone(), stream, peer, admitted);
     accept::connections(S::NAME, listener, admission, serve).await
 }
 
 /// A connection as its requests know it.
-struct Connection<S> {
-    site: Rc<S>,
+struct HttpConnection<S> {
+    handler: Rc<S>,
     peer: SocketAddr,
     secure: bool,
     /// Counts against its address until one of its requests was granted.
-    admitted: RefCell<Admitted>,
+    admitted: RefCell<AdmissionGuard>,
 }
 
-async fn serve<S: Site>(site: Rc<S>, stream: TcpStream, peer: SocketAddr, admitted: Admitted) {
+async fn serve<S: HttpHandler>(handler: Rc<S>, stream: TcpStream, peer: SocketAddr, admitted: AdmissionGuard) {
     // What only encrypted connections need is not to weigh on all others.
-    if site.tls().is_some() {
-        return Box::pin(serve_encrypted(site, stream, peer, admitted)).await;
+    if handler.tls().is_some() {
+        return Box::pin(serve_encrypted(handler, stream, peer, admitted)).await;
     }
-    let stream = Patient::new(stream, site.write_timeout());
-    let connection = Connection { site, peer, secure: false, admitted: RefCell::new(admitted) };
+    let stream = WriteTimeout::new(stream, handler.write_timeout());
+    let connection = HttpConnection { handler, peer, secure: false, admitted: RefCell::new(admitted) };
     report::<S>(first(stream, connection).await, peer);
 }
 
-async fn serve_encrypted<S: Site>(site: Rc<S>, stream: TcpStream, peer: SocketAddr, admitted: Admitted) {
-    let Some(tls) = site.tls() else { return };
+async fn serve_encrypted<S: HttpHandler>(
+    handler: Rc<S>,
+    stream: TcpStream,
+    peer: SocketAddr,
+    admitted: AdmissionGuard,
+) {
+    let Some(tls) = handler.tls() else { return };
     let Some(stream) = accept::handshake(tls, stream, peer).await else { return };
     let is_second = stream.get_ref().1.alpn_protocol() == Some(b"h2");
-    let stream = Patient::new(stream, site.write_timeout());
-    let connection = Connection { site, peer, secure: true, admitted: RefCell::new(admitted) };
+    let stream = WriteTimeout::new(stream, handler.write_timeout());
+    let connection = HttpConnection { handler, peer, secure: true, admitted: RefCell::new(admitted) };
     if is_second {
-        let mut builder = http2::Builder::new(Local);
+        let mut builder = http2::Builder::new(LocalExecutor);
         builder.timer(TokioTimer::new()).keep_alive_interval(HTTP_IDLE).max_concurrent_streams(HTTP2_STREAMS_MAX);
         builder.max_header_list_size(HTTP_HEAD_BYTES_MAX as u32);
         let connection = Rc::new(connection);
@@ -95,10 +100,10 @@ async fn serve_encrypted<S: Site>(site: Rc<S>, stream: TcpStream, peer: SocketAd
 }
 
 /// HTTP/1.1. No `async fn`: that would hold what it is given twice.
-fn first<T, S>(stream: T, connection: Connection<S>) -> impl Future<Output = hyper::Result<()>>
+fn first<T, S>(stream: T, connection: HttpConnection<S>) -> impl Future<Output = hyper::Result<()>>
 where
     T: AsyncRead + AsyncWrite + Unpin + 'static,
-    S: Site,
+    S: HttpHandler,
 {
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(HTTP_IDLE).max_buf_size(HTTP_HEAD_BYTES_MAX);
@@ -106,12 +111,12 @@ where
     builder.serve_connection(TokioIo::new(stream), service_fn(move |request| answer(&connection, request)))
 }
 
-fn answer<S: Site>(
-    connection: &Rc<Connection<S>>,
+fn answer<S: HttpHandler>(
+    connection: &Rc<HttpConnection<S>>,
     request: Request<Incoming>,
 ) -> impl Future<Output = Result<Response<S::Body>, Infallible>> + use<S> {
     let connection = connection.clone();
-    let answer = connection.site.clone().answer(request, connection.peer, connection.secure);
+    let answer = connection.handler.clone().answer(request, connection.peer, connection.secure);
     async move {
         let response = answer.await;
         if response.status().is_success() || response.status().is_redirection() {
@@ -121,7 +126,7 @@ fn answer<S: Site>(
     }
 }
 
-fn report<S: Site>(ended: hyper::Result<()>, peer: SocketAddr) {
+fn report<S: HttpHandler>(ended: hyper::Result<()>, peer: SocketAddr) {
     if let Err(error) = ended {
         debug!(%peer, "{} connection ended: {error}", S::NAME);
     }
@@ -129,9 +134,9 @@ fn report<S: Site>(ended: hyper::Result<()>, peer: SocketAddr) {
 
 /// Runs the streams of an HTTP/2 connection on this worker.
 #[derive(Clone, Copy, Debug)]
-struct Local;
+struct LocalExecutor;
 
-impl<F> hyper::rt::Executor<F> for Local
+impl<F> hyper::rt::Executor<F> for LocalExecutor
 where
     F: Future + 'static,
     F::Output: 'static,

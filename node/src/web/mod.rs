@@ -1,4 +1,4 @@
-//! HTTP as doors serve it to browsers and players: on the workers, within bounds, each door with its own answers.
+//! HTTP for browsers and players: on the workers, within bounds, each server with its own answers.
 
 use std::net::IpAddr;
 
@@ -14,10 +14,10 @@ use crate::config::network::IpRange;
 mod body;
 mod listener;
 pub mod page;
-mod patient;
+mod write_timeout;
 
 pub use body::Body;
-pub use listener::{Site, accept};
+pub use listener::{HttpHandler, accept};
 
 /// The client that a proxy speaks for: the last address of `X-Forwarded-For` that is no trusted proxy's own. All lines of it are one
 /// list: HAProxy adds a line of its own behind whatever the client has sent.
@@ -43,7 +43,8 @@ pub fn port<B>(request: &Request<B>, secure: bool) -> u16 {
     asked.or_else(host).unwrap_or(if secure { 443 } else { 80 })
 }
 
-/// The same at another node, whose host is this; nodes have their doors at one port. `query`: empty, or what follows `?`.
+/// The same at another node, whose host is this; nodes have their servers at one port. `query`: empty, or what follows
+/// `?`.
 pub fn at_node(host: &str, secure: bool, port: u16, path: &str, query: &str) -> String {
     let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
     let scheme = if secure { "https" } else { "http" };

@@ -1,5 +1,5 @@
-//! What the pages of all doors have in common: how they look, the screen of a player, and in which words it says what is wrong. Each
-//! door has its own scripts behind these.
+//! What the pages of all servers have in common: how they look, the screen of a player, and in which words it says what
+//! is wrong. Each server has its own scripts behind these.
 
 use bytes::Bytes;
 

@@ -6,39 +6,39 @@ use weft_proto::media::{Track, Tracks};
 use weft_proto::rtp::header::is_rtcp;
 use weft_proto::time::Now;
 
-use super::end::End;
-use super::gathering::Gathering;
-use super::offer::Wanted;
-use super::outgoing::Outgoing;
-use super::playing::Playing;
-use super::publishing::Publishing;
-use super::secure::Secure;
+use super::dtls::DtlsTransport;
+use super::end::CloseReason;
+use super::offer::PendingPublish;
+use super::play::Player;
+use super::publish::Publisher;
 use super::server::WebrtcServer;
+use super::track_gatherer::TrackGatherer;
+use super::transmit::Transmitter;
 use crate::session::record::{SessionCounters, SessionRecord};
 
 /// See the module.
 pub(super) enum Activity {
-    /// Reads, once there is a way.
-    Playing(Box<Playing>),
-    /// Will publish, once there is a way and something has come on it.
-    Waiting(Box<Wanted>, Option<Gathering>),
+    /// Reads, once there is a candidate pair.
+    Playing(Box<Player>),
+    /// Will publish, once there is a candidate pair and something has come on it.
+    Waiting(Box<PendingPublish>, Option<TrackGatherer>),
     /// Publishes.
-    Publishing(Box<Publishing>),
+    Publishing(Box<Publisher>),
 }
 
 impl Activity {
     /// Takes a protected packet. Whether the client has written it, as far as was looked.
-    pub(super) fn hear(
+    pub(super) fn handle_input(
         &mut self,
         bytes: &[u8],
-        (secure, out): (&mut Secure, &mut Outgoing),
+        (dtls, out): (&mut DtlsTransport, &mut Transmitter),
         counters: &SessionCounters,
         now: Now,
     ) -> bool {
         if is_rtcp(bytes) {
-            let Some(plain) = secure.open_rtcp(bytes) else { return false };
+            let Some(plain) = dtls.open_rtcp(bytes) else { return false };
             match self {
-                Self::Playing(playing) => playing.hear(&plain, secure, out, counters, now),
+                Self::Playing(player) => player.handle_input(&plain, dtls, out, counters, now),
                 Self::Publishing(publishing) => {
                     publishing.rtcp(&plain, now);
                 }
@@ -51,7 +51,7 @@ impl Activity {
         if matches!(self, Self::Playing(_) | Self::Waiting(_, None)) {
             return false;
         }
-        let Some(plain) = secure.open_rtp(bytes) else { return false };
+        let Some(plain) = dtls.open_rtp(bytes) else { return false };
         match self {
             Self::Publishing(publishing) => publishing.rtp(plain, now, counters),
             Self::Waiting(_, Some(gathering)) => gathering.take(plain, now),
@@ -61,9 +61,9 @@ impl Activity {
     }
 
     /// Hands on what was heard.
-    pub(super) fn flush(&mut self, now: Now) -> Result<(), End> {
+    pub(super) fn flush(&mut self, now: Now) -> Result<(), CloseReason> {
         match self {
-            Self::Publishing(publishing) => publishing.flush(now).map_err(|_| End::Fabric(EndReason::Replaced)),
+            Self::Publishing(publishing) => publishing.flush(now).map_err(|_| CloseReason::Fabric(EndReason::Replaced)),
             Self::Playing(_) | Self::Waiting(..) => Ok(()),
         }
     }
@@ -74,25 +74,25 @@ impl Activity {
         server: &WebrtcServer,
         record: &SessionRecord,
         now: Now,
-    ) -> Result<(), End> {
-        let Self::Waiting(wanted, gathering) = self else { return Ok(()) };
+    ) -> Result<(), CloseReason> {
+        let Self::Waiting(pending, gathering) = self else { return Ok(()) };
         let Some(gathering) = gathering.take_if(|gathering| gathering.is_over(now)) else { return Ok(()) };
         let (heard, silent, held) = gathering.finish();
         if !silent.is_empty() {
-            let tracks = labels(silent.iter().map(|line| &line.track));
+            let tracks = labels(silent.iter().map(|mapping| &mapping.track));
             info!(path = record.status().path, peer = %record.peer, protocol = "WebRTC", tracks, "skipping tracks that sent no media");
         }
-        wanted.lines = heard;
+        pending.negotiated = heard;
         let within = server.settings.load().handshake_timeout;
-        let published = tokio::time::timeout(within, wanted.publish(&server.services.fabric, record)).await;
-        let published = published.map_err(|_| End::TimedOut("waiting to publish to the path"))?;
-        let publication = published.map_err(|error| End::Refused(error.to_string()))?;
+        let published = tokio::time::timeout(within, pending.publish(&server.services.fabric, record)).await;
+        let published = published.map_err(|_| CloseReason::TimedOut("waiting to publish to the path"))?;
+        let publication = published.map_err(|error| CloseReason::Refused(error.to_string()))?;
         let waits = !publication.is_active();
-        let lines = core::mem::take(&mut wanted.lines);
-        let tracks = labels(lines.iter().map(|line| &line.track));
+        let negotiated = core::mem::take(&mut pending.negotiated);
+        let tracks = labels(negotiated.iter().map(|mapping| &mapping.track));
         info!(path = record.status().path, peer = %record.peer, protocol = "WebRTC", tracks, "{} joined", if waits { "standby" } else { "publisher" });
-        let mut publishing = Box::new(Publishing::new(publication, lines, now));
-        publishing.take_held(held, &record.counters).map_err(|_| End::Fabric(EndReason::Replaced))?;
+        let mut publishing = Box::new(Publisher::new(publication, negotiated, now));
+        publishing.take_held(held, &record.counters).map_err(|_| CloseReason::Fabric(EndReason::Replaced))?;
         *self = Self::Publishing(publishing);
         Ok(())
     }
@@ -100,24 +100,24 @@ impl Activity {
     /// When [`Self::handle_timeout`] is due.
     pub(super) fn next_timeout(&self) -> Option<Now> {
         match self {
-            Self::Playing(playing) => playing.reading.resume_at,
+            Self::Playing(player) => player.reading.resume_at,
             Self::Publishing(publishing) => publishing.next_timeout(),
-            Self::Waiting(_, gathering) => gathering.as_ref().and_then(Gathering::until),
+            Self::Waiting(_, gathering) => gathering.as_ref().and_then(TrackGatherer::until),
         }
     }
 
     /// Time has passed.
     pub(super) fn handle_timeout(
         &mut self,
-        (secure, out): (&mut Secure, &mut Outgoing),
+        (dtls, out): (&mut DtlsTransport, &mut Transmitter),
         counters: &SessionCounters,
         now: Now,
-    ) -> Result<(), End> {
+    ) -> Result<(), CloseReason> {
         match self {
             Self::Publishing(publishing) => publishing
-                .handle_timeout(now, &mut |packet| out.push_rtcp(packet, secure, counters))
-                .map_err(|_| End::Fabric(EndReason::Replaced))?,
-            Self::Playing(playing) => playing.reading.resume(now),
+                .handle_timeout(now, &mut |packet| out.push_rtcp(packet, dtls, counters))
+                .map_err(|_| CloseReason::Fabric(EndReason::Replaced))?,
+            Self::Playing(player) => player.reading.resume(now),
             Self::Waiting(..) => {}
         }
         Ok(())
@@ -126,14 +126,14 @@ impl Activity {
     /// Sends sender or receiver reports.
     pub(super) fn send_reports(
         &mut self,
-        (secure, out): (&mut Secure, &mut Outgoing),
+        (dtls, out): (&mut DtlsTransport, &mut Transmitter),
         counters: &SessionCounters,
         now: Now,
     ) {
         match self {
-            Self::Playing(playing) => playing.send_reports(secure, out, counters),
+            Self::Playing(player) => player.send_reports(dtls, out, counters),
             Self::Publishing(publishing) => {
-                publishing.send_reports(now, &mut |packet| out.push_rtcp(packet, secure, counters));
+                publishing.send_reports(now, &mut |packet| out.push_rtcp(packet, dtls, counters));
                 publishing.count(counters);
             }
             Self::Waiting(..) => {}
@@ -143,13 +143,13 @@ impl Activity {
     /// Why a reader's stream is over, if it is.
     pub(super) fn ended(&self) -> Option<EndReason> {
         match self {
-            Self::Playing(playing) => playing.reading.subscription.ended(),
+            Self::Playing(player) => player.reading.subscription.ended(),
             Self::Waiting(..) | Self::Publishing(_) => None,
         }
     }
 
     /// When a publisher was heard last, or since when it is waited for.
-    pub(super) fn heard_at(&self) -> Option<Now> {
+    pub(super) fn received_at(&self) -> Option<Now> {
         match self {
             Self::Publishing(publishing) => Some(publishing.last_media()),
             Self::Waiting(_, Some(gathering)) if gathering.until().is_none() => Some(gathering.began_at()),

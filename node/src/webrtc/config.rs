@@ -54,7 +54,7 @@ static PATH_KEYS: &[Key] = &[
     key("whepTrackGatherTimeout", Duration(1, DAY), "2s", "How long to wait for all tracks.").shared().served(),
 ];
 
-/// A server that helps clients to find a way (RFC 8489, RFC 8656).
+/// A server that helps clients to connect (RFC 8489, RFC 8656).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct IceServer {
     /// `stun:…`, `turn:…` or `turns:…`.

@@ -5,19 +5,19 @@ use std::io;
 
 use weft_cluster::path::EndReason;
 
-use super::secure::Broken;
+use super::dtls::DtlsError;
 use crate::session::record::StopReason;
 
 /// Why a session ended.
 #[derive(Debug)]
-pub(super) enum End {
+pub(super) enum CloseReason {
     /// It was stopped through its record.
     Stopped(StopReason),
     /// It cannot be trusted, or said so by itself.
-    Secure(Broken),
-    /// No way was found.
-    NoWay,
-    /// The way was found, and no keys.
+    Secure(DtlsError),
+    /// No candidate pair was found.
+    IceTimeout,
+    /// The candidate pair was found, and no keys.
     NoKeys,
     /// Nothing comes any more.
     TimedOut(&'static str),
@@ -31,12 +31,12 @@ pub(super) enum End {
     Broken(io::Error),
 }
 
-impl fmt::Display for End {
+impl fmt::Display for CloseReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Stopped(reason) => f.write_str(reason.as_str()),
             Self::Secure(error) => write!(f, "{error}"),
-            Self::NoWay => f.write_str(
+            Self::IceTimeout => f.write_str(
                 "ICE failed: the client did not reach the UDP port; check the firewall and `webrtcAdditionalHosts`",
             ),
             Self::NoKeys => f.write_str("ICE connected, but the DTLS handshake timed out"),
@@ -49,8 +49,8 @@ impl fmt::Display for End {
     }
 }
 
-impl From<Broken> for End {
-    fn from(broken: Broken) -> Self {
+impl From<DtlsError> for CloseReason {
+    fn from(broken: DtlsError) -> Self {
         Self::Secure(broken)
     }
 }

@@ -12,14 +12,14 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use tracing::warn;
-use weft_proto::webrtc::answer::{Candidate, Origin};
+use weft_proto::webrtc::answer::{Candidate, CandidateKind};
 use weft_proto::webrtc::server_url::{ServerKind, ServerTransport, ServerUrl};
 
 use super::config::IceServer;
 
 /// A server that is to be asked.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Wanted {
+pub(super) struct IceServerTarget {
     /// As it is configured.
     pub(super) server: IceServer,
     /// Its URL, taken apart.
@@ -28,7 +28,7 @@ pub(super) struct Wanted {
 
 /// What a server has said.
 #[derive(Clone, Debug)]
-struct Found {
+struct ServerCandidates {
     server: IceServer,
     /// It has answered, or is known not to.
     is_settled: bool,
@@ -36,8 +36,8 @@ struct Found {
 }
 
 #[derive(Clone, Debug)]
-struct Gathering {
-    servers: Vec<Found>,
+struct CandidateGathering {
+    servers: Vec<ServerCandidates>,
     /// Answers to clients wait for the servers up to here.
     until: Instant,
 }
@@ -45,26 +45,26 @@ struct Gathering {
 /// All servers that this node asks itself.
 #[derive(Debug)]
 pub(crate) struct IceServers {
-    wanted: watch::Sender<Arc<[Wanted]>>,
-    gathering: watch::Sender<Gathering>,
+    target: watch::Sender<Arc<[IceServerTarget]>>,
+    gathering: watch::Sender<CandidateGathering>,
     /// Whom TURN servers are to let through, and for how many sessions.
-    peers: watch::Sender<Peers>,
+    peers: watch::Sender<PermittedPeers>,
 }
 
-type Peers = HashMap<IpAddr, u32>;
+type PermittedPeers = HashMap<IpAddr, u32>;
 
 /// Addresses that a session names: a browser has some, of two families.
 const PERMITS_MAX: usize = 16;
 
 /// Whom TURN servers let through for a session, as long as this is there.
 #[derive(Debug)]
-pub(super) struct Permits {
+pub(super) struct TurnPermissions {
     /// None where there is no TURN server.
-    peers: Option<watch::Sender<Peers>>,
+    peers: Option<watch::Sender<PermittedPeers>>,
     own: Vec<IpAddr>,
 }
 
-impl Permits {
+impl TurnPermissions {
     /// Lets these through as well.
     pub(super) fn add<'a>(&mut self, peers: impl Iterator<Item = &'a IpAddr>) {
         let Some(all) = &self.peers else { return };
@@ -81,7 +81,7 @@ impl Permits {
     }
 }
 
-impl Drop for Permits {
+impl Drop for TurnPermissions {
     fn drop(&mut self) {
         let Some(all) = self.peers.as_ref().filter(|_| !self.own.is_empty()) else { return };
         all.send_modify(|all| {
@@ -99,9 +99,9 @@ impl Drop for Permits {
 
 impl Default for IceServers {
     fn default() -> Self {
-        let gathering = Gathering { servers: Vec::new(), until: Instant::now() };
-        let (wanted, peers) = (watch::channel(Arc::default()).0, watch::channel(Peers::default()).0);
-        Self { wanted, gathering: watch::channel(gathering).0, peers }
+        let gathering = CandidateGathering { servers: Vec::new(), until: Instant::now() };
+        let (target, peers) = (watch::channel(Arc::default()).0, watch::channel(PermittedPeers::default()).0);
+        Self { target, gathering: watch::channel(gathering).0, peers }
     }
 }
 
@@ -109,38 +109,38 @@ impl IceServers {
     /// Asks these from now on, and no others. `has_udp`: there is a port for media that STUN servers can see. Answers wait for new
     /// ones for `timeout`.
     pub(crate) fn set(&self, servers: &[IceServer], has_udp: bool, timeout: Duration) {
-        let is_asked = |wanted: &Wanted| has_udp || wanted.url.kind == ServerKind::Turn;
-        let wanted: Arc<[Wanted]> = servers.iter().filter_map(wanted).filter(is_asked).collect();
-        if *self.wanted.borrow() == wanted {
+        let is_asked = |target: &IceServerTarget| has_udp || target.url.kind == ServerKind::Turn;
+        let target: Arc<[IceServerTarget]> = servers.iter().filter_map(target).filter(is_asked).collect();
+        if *self.target.borrow() == target {
             return;
         }
         self.gathering.send_modify(|gathering| {
-            let is_wanted = |found: &Found| wanted.iter().any(|wanted| wanted.server == found.server);
+            let is_wanted = |found: &ServerCandidates| target.iter().any(|target| target.server == found.server);
             gathering.servers.retain(is_wanted);
-            for Wanted { server, .. } in wanted.iter() {
+            for IceServerTarget { server, .. } in target.iter() {
                 if !gathering.servers.iter().any(|found| found.server == *server) {
-                    let found = Found { server: server.clone(), is_settled: false, candidates: Vec::new() };
+                    let found = ServerCandidates { server: server.clone(), is_settled: false, candidates: Vec::new() };
                     gathering.servers.push(found);
                     gathering.until = Instant::now() + timeout;
                 }
             }
         });
-        self.wanted.send_replace(wanted);
+        self.target.send_replace(target);
     }
 
     /// What is to be asked, as it changes.
-    pub(super) fn subscribe(&self) -> watch::Receiver<Arc<[Wanted]>> {
-        self.wanted.subscribe()
+    pub(super) fn subscribe(&self) -> watch::Receiver<Arc<[IceServerTarget]>> {
+        self.target.subscribe()
     }
 
     /// Nobody yet, whom TURN servers let through for a session.
-    pub(super) fn permits(&self) -> Permits {
-        let has_turn = self.wanted.borrow().iter().any(|wanted| wanted.url.kind == ServerKind::Turn);
-        Permits { peers: has_turn.then(|| self.peers.clone()), own: Vec::new() }
+    pub(super) fn permits(&self) -> TurnPermissions {
+        let has_turn = self.target.borrow().iter().any(|target| target.url.kind == ServerKind::Turn);
+        TurnPermissions { peers: has_turn.then(|| self.peers.clone()), own: Vec::new() }
     }
 
     /// Whom they are to let through for all sessions, as it changes.
-    pub(super) fn peers(&self) -> watch::Receiver<Peers> {
+    pub(super) fn peers(&self) -> watch::Receiver<PermittedPeers> {
         self.peers.subscribe()
     }
 
@@ -201,7 +201,7 @@ impl IceServers {
         }
         let gathering = self.gathering.borrow();
         let mut found = gathering.servers.iter().flat_map(|found| &found.candidates);
-        found.find(|one| matches!(one.origin, Origin::Reflexive(base) if base.ip() == ip)).map(|one| one.address)
+        found.find(|one| matches!(one.origin, CandidateKind::Reflexive(base) if base.ip() == ip)).map(|one| one.address)
     }
 }
 
@@ -213,7 +213,7 @@ const fn is_private(ip: IpAddr) -> bool {
     }
 }
 
-fn wanted(server: &IceServer) -> Option<Wanted> {
+fn target(server: &IceServer) -> Option<IceServerTarget> {
     let url = match ServerUrl::parse(&server.url) {
         Ok(url) => url,
         Err(error) => {
@@ -222,7 +222,7 @@ fn wanted(server: &IceServer) -> Option<Wanted> {
         }
     };
     match (url.kind, url.transport) {
-        (ServerKind::Stun, ServerTransport::Udp) => Some(Wanted { server: server.clone(), url }),
+        (ServerKind::Stun, ServerTransport::Udp) => Some(IceServerTarget { server: server.clone(), url }),
         (ServerKind::Stun, _) => {
             warn!(
                 "webrtcICEServers2: {}: STUN can discover the media port only over UDP; this node does not use it",
@@ -234,7 +234,7 @@ fn wanted(server: &IceServer) -> Option<Wanted> {
             warn!("webrtcICEServers2: {}: it has no username; this node does not use it", server.url);
             None
         }
-        (ServerKind::Turn, _) => Some(Wanted { server: server.clone(), url }),
+        (ServerKind::Turn, _) => Some(IceServerTarget { server: server.clone(), url }),
     }
 }
 

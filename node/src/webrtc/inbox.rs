@@ -6,7 +6,7 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use futures_util::task::AtomicWaker;
 use parking_lot::Mutex;
-use weft_proto::webrtc::ice::Way;
+use weft_proto::webrtc::ice::CandidatePair;
 
 use super::session::IceRestart;
 
@@ -15,9 +15,9 @@ const INBOX_MAX: usize = 2048;
 
 /// A datagram for a session.
 #[derive(Clone, Debug)]
-pub(super) struct Datagram {
-    /// The way it came.
-    pub(super) way: Way,
+pub(super) struct IceDatagram {
+    /// The candidate pair it came on.
+    pub(super) pair: CandidatePair,
     /// The payload.
     pub(super) bytes: Bytes,
 }
@@ -25,8 +25,8 @@ pub(super) struct Datagram {
 /// What waits for a session: datagrams from whichever worker's socket, and what others than its browser want of it. One lock and
 /// one look for both, for a reader wakes with each unit and finds nothing here most times.
 #[derive(Debug, Default)]
-pub(super) struct Inbox {
-    waiting: Mutex<Waiting>,
+pub(super) struct SessionInbox {
+    waiting: Mutex<InboxQueues>,
     waker: AtomicWaker,
     /// The session has ended: nobody takes anything any more.
     is_closed: AtomicBool,
@@ -35,34 +35,34 @@ pub(super) struct Inbox {
 }
 
 #[derive(Debug, Default)]
-struct Waiting {
-    datagrams: Vec<Datagram>,
+struct InboxQueues {
+    datagrams: Vec<IceDatagram>,
     /// Each comes with a request by HTTP, which waits for what comes of it.
     restarts: Vec<IceRestart>,
 }
 
 /// What has come for a session.
 #[derive(Debug)]
-pub(super) enum Came {
+pub(super) enum InboxEvent {
     /// ICE is to begin anew. Goes first.
     Restart(IceRestart),
     /// All datagrams that have waited.
     Datagrams,
 }
 
-impl Inbox {
+impl SessionInbox {
     /// Takes a restart, or all datagrams that wait, which are put into `out`, or arranges to be woken.
-    pub(super) fn poll(&self, cx: &Context<'_>, out: &mut Vec<Datagram>) -> Poll<Came> {
+    pub(super) fn poll(&self, cx: &Context<'_>, out: &mut Vec<IceDatagram>) -> Poll<InboxEvent> {
         self.waker.register(cx.waker());
         let mut waiting = self.waiting.lock();
         if !waiting.restarts.is_empty() {
-            return Poll::Ready(Came::Restart(waiting.restarts.remove(0)));
+            return Poll::Ready(InboxEvent::Restart(waiting.restarts.remove(0)));
         }
         if waiting.datagrams.is_empty() {
             return Poll::Pending;
         }
         std::mem::swap(&mut waiting.datagrams, out);
-        Poll::Ready(Came::Datagrams)
+        Poll::Ready(InboxEvent::Datagrams)
     }
 
     /// Asks the session to restart ICE. Whether it will hear of that; what it has not taken when it ends is dropped.
@@ -80,7 +80,7 @@ impl Inbox {
     /// The session has ended.
     pub(super) fn close(&self) {
         self.is_closed.store(true, Ordering::Release);
-        *self.waiting.lock() = Waiting::default();
+        *self.waiting.lock() = InboxQueues::default();
     }
 
     /// Keys are agreed with the client.
@@ -98,7 +98,7 @@ impl Inbox {
         self.is_closed.load(Ordering::Acquire)
     }
 
-    pub(super) fn deliver(&self, datagrams: &mut Vec<Datagram>) {
+    pub(super) fn deliver(&self, datagrams: &mut Vec<IceDatagram>) {
         if self.is_closed() {
             return datagrams.clear();
         }
@@ -116,22 +116,22 @@ impl Inbox {
 mod tests {
 
     use futures_util::task::noop_waker_ref;
-    use weft_proto::webrtc::ice::From as Local;
+    use weft_proto::webrtc::ice::LocalEndpoint;
 
     use super::*;
 
-    fn datagram(byte: u8) -> Datagram {
-        let way = Way { from: Local::Udp(None), to: "192.0.2.1:5000".parse().unwrap() };
-        Datagram { way, bytes: Bytes::copy_from_slice(&[byte]) }
+    fn datagram(byte: u8) -> IceDatagram {
+        let pair = CandidatePair { from: LocalEndpoint::Udp(None), to: "192.0.2.1:5000".parse().unwrap() };
+        IceDatagram { pair, bytes: Bytes::copy_from_slice(&[byte]) }
     }
 
     fn restart(ufrag: &str) -> IceRestart {
-        let mut remote = super::super::ways::new_credentials();
+        let mut remote = super::super::candidate_pairs::new_credentials();
         remote.ufrag = ufrag.into();
         IceRestart { remote, answer: tokio::sync::oneshot::channel().0 }
     }
 
-    fn poll(inbox: &Inbox) -> (Poll<Came>, Vec<u8>) {
+    fn poll(inbox: &SessionInbox) -> (Poll<InboxEvent>, Vec<u8>) {
         let mut out = Vec::new();
         let came = inbox.poll(&Context::from_waker(noop_waker_ref()), &mut out);
         (came, out.iter().map(|datagram| datagram.bytes[0]).collect())
@@ -139,24 +139,24 @@ mod tests {
 
     #[test]
     fn what_is_wanted_of_a_session_goes_before_what_it_hears() {
-        let inbox = Inbox::default();
+        let inbox = SessionInbox::default();
         assert!(matches!(poll(&inbox), (Poll::Pending, none) if none.is_empty()));
         inbox.deliver(&mut vec![datagram(1), datagram(2)]);
         assert!(inbox.restart(restart("first")) && inbox.restart(restart("second")));
         assert!(
-            matches!(poll(&inbox), (Poll::Ready(Came::Restart(one)), none) if one.remote.ufrag == "first" && none.is_empty())
+            matches!(poll(&inbox), (Poll::Ready(InboxEvent::Restart(one)), none) if one.remote.ufrag == "first" && none.is_empty())
         );
         inbox.deliver(&mut vec![datagram(3)]);
-        assert!(matches!(poll(&inbox).0, Poll::Ready(Came::Restart(one)) if one.remote.ufrag == "second"));
-        assert!(matches!(poll(&inbox), (Poll::Ready(Came::Datagrams), all) if all == [1, 2, 3]));
+        assert!(matches!(poll(&inbox).0, Poll::Ready(InboxEvent::Restart(one)) if one.remote.ufrag == "second"));
+        assert!(matches!(poll(&inbox), (Poll::Ready(InboxEvent::Datagrams), all) if all == [1, 2, 3]));
         assert!(poll(&inbox).0.is_pending());
     }
 
     #[test]
     fn whoever_waits_for_a_session_that_ends_is_told() {
-        let inbox = Inbox::default();
+        let inbox = SessionInbox::default();
         let (answer, mut answered) = tokio::sync::oneshot::channel();
-        let credentials = super::super::ways::new_credentials();
+        let credentials = super::super::candidate_pairs::new_credentials();
         assert!(inbox.restart(IceRestart { remote: credentials, answer }));
         inbox.close();
         assert!(matches!(answered.try_recv(), Err(tokio::sync::oneshot::error::TryRecvError::Closed)));
@@ -167,8 +167,8 @@ mod tests {
 
     #[test]
     fn a_session_that_does_not_keep_up_loses_the_newest() {
-        let inbox = Inbox::default();
-        let mut many: Vec<Datagram> = (0..INBOX_MAX + 9).map(|n| datagram(n as u8)).collect();
+        let inbox = SessionInbox::default();
+        let mut many: Vec<IceDatagram> = (0..INBOX_MAX + 9).map(|n| datagram(n as u8)).collect();
         inbox.deliver(&mut many);
         assert_eq!((many.len(), poll(&inbox).1.len()), (0, INBOX_MAX));
     }

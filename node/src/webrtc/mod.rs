@@ -1,41 +1,42 @@
 //! WebRTC: WHIP and WHEP over HTTP, media over one UDP port.
 //!
-//! [`request`] says what an HTTP request comes to, and [`ice_session`] which ICE session it means; [`session`] is one browser from its offer to its end: [`secure`] makes its
-//! packets its own, with [`srtp`] for what is sent, [`ways`] knows where they go, [`playing`] sends, each track over a [`line`],
-//! [`publishing`] receives. [`mux`] finds a datagram's session, in whose [`inbox`] it waits. [`ice_servers`] asks others how this node
-//! is reached, [`relay`] is media through them. [`source`] is the other end: streams that this node pulls by WHEP.
+//! [`request`] says what an HTTP request comes to, and [`ice_session`] which ICE session it means; [`session`] is one
+//! browser from its offer to its end: [`dtls`] makes its packets its own, with [`srtp`] for what is sent,
+//! [`candidate_pairs`] knows where they go, [`play`] sends, each track over a [`outbound_track`], [`publish`] receives.
+//! [`mux`] finds a datagram's session, in whose [`inbox`] it waits. [`ice_servers`] asks others how this node is
+//! reached, [`turn_relay`] is media through them. [`source`] is the other end: streams that this node pulls by WHEP.
 
 mod activity;
 mod api;
+mod candidate_pairs;
 mod config;
-mod data;
+mod data_channels;
+mod dtls;
 mod end;
-mod flow;
-mod gathering;
 mod host_candidates;
 mod ice_servers;
 mod ice_session;
 mod inbox;
-mod line;
 mod mux;
 mod offer;
-mod outgoing;
+mod outbound_track;
+mod pacer;
 mod page;
-mod playing;
-mod publishing;
+mod play;
+mod publish;
 mod record;
-mod relay;
 mod repair;
 mod request;
 mod respond;
-mod secure;
-mod sending;
+mod send_queue;
 mod server;
 mod session;
 mod source;
 mod srtp;
 mod tcp;
-mod ways;
+mod track_gatherer;
+mod transmit;
+mod turn_relay;
 
 /// The name that descriptions and reports say of what this node sends (RFC 3550 section 6.5.1).
 const CNAME: &str = "weft";

@@ -12,33 +12,33 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use bytes::Bytes;
 use parking_lot::RwLock;
 use tokio::sync::mpsc::Sender;
-use weft_proto::webrtc::ice::{From as Local, Way};
+use weft_proto::webrtc::ice::{CandidatePair, LocalEndpoint};
 use weft_proto::webrtc::stun::{self, Class};
 
-use super::inbox::{Datagram, Inbox};
-use super::relay::{Relay, Wish};
+use super::inbox::{IceDatagram, SessionInbox};
+use super::turn_relay::{TurnCommand, TurnRelay};
 use crate::worker::udp::UdpPort;
 
 /// Who gets which datagrams.
 #[derive(Debug, Default)]
 pub(crate) struct Mux {
     /// By the name fragment that this end has said.
-    names: RwLock<HashMap<Box<str>, Arc<Inbox>>>,
+    names: RwLock<HashMap<Box<str>, Arc<SessionInbox>>>,
     /// By addresses that are proven.
-    addresses: RwLock<HashMap<SocketAddr, Arc<Inbox>>>,
+    addresses: RwLock<HashMap<SocketAddr, Arc<SessionInbox>>>,
     /// What waits to be written to connections, by their numbers.
     connections: RwLock<HashMap<u64, Sender<Bytes>>>,
     connected: AtomicU64,
     /// Allocations at TURN servers, by their numbers.
-    relays: RwLock<HashMap<u32, Arc<Relay>>>,
+    relays: RwLock<HashMap<u32, Arc<TurnRelay>>>,
     allocated: AtomicU32,
     /// STUN servers that are being asked.
-    servers: RwLock<HashMap<SocketAddr, Vec<Sender<Answered>>>>,
+    servers: RwLock<HashMap<SocketAddr, Vec<Sender<StunResponse>>>>,
 }
 
 /// What a STUN server has answered.
 #[derive(Clone, Debug)]
-pub(super) struct Answered {
+pub(super) struct StunResponse {
     /// The server.
     pub(super) from: SocketAddr,
     /// Which of this machine's addresses it has answered to, where that is known.
@@ -48,13 +48,13 @@ pub(super) struct Answered {
 }
 
 /// A STUN server's answers are waited for until this is dropped.
-pub(super) struct Asked<'a> {
+pub(super) struct StunSubscription<'a> {
     mux: &'a Mux,
     server: SocketAddr,
-    answers: Sender<Answered>,
+    answers: Sender<StunResponse>,
 }
 
-impl Drop for Asked<'_> {
+impl Drop for StunSubscription<'_> {
     fn drop(&mut self) {
         let mut servers = self.mux.servers.write();
         if let Some(asking) = servers.get_mut(&self.server) {
@@ -68,13 +68,13 @@ impl Drop for Asked<'_> {
 
 impl Mux {
     /// Answers of this STUN server go to `answers`, as long as that has room for them; to others who ask it as well.
-    pub(super) fn ask(&self, server: SocketAddr, answers: Sender<Answered>) -> Asked<'_> {
+    pub(super) fn ask(&self, server: SocketAddr, answers: Sender<StunResponse>) -> StunSubscription<'_> {
         self.servers.write().entry(server).or_default().push(answers.clone());
-        Asked { mux: self, server, answers }
+        StunSubscription { mux: self, server, answers }
     }
 
     /// Checks with this name are for `inbox`.
-    pub(super) fn add_name(&self, ufrag: &str, inbox: &Arc<Inbox>) {
+    pub(super) fn add_name(&self, ufrag: &str, inbox: &Arc<SessionInbox>) {
         self.names.write().insert(ufrag.into(), inbox.clone());
     }
 
@@ -84,12 +84,12 @@ impl Mux {
     }
 
     /// What comes from this address is for `inbox`: an authentic check has just come from it.
-    pub(super) fn add_address(&self, address: SocketAddr, inbox: &Arc<Inbox>) {
+    pub(super) fn add_address(&self, address: SocketAddr, inbox: &Arc<SessionInbox>) {
         self.addresses.write().insert(address, inbox.clone());
     }
 
     /// Forgets an address, unless another session has it now.
-    pub(super) fn remove_address(&self, address: SocketAddr, inbox: &Arc<Inbox>) {
+    pub(super) fn remove_address(&self, address: SocketAddr, inbox: &Arc<SessionInbox>) {
         let mut addresses = self.addresses.write();
         if addresses.get(&address).is_some_and(|known| Arc::ptr_eq(known, inbox)) {
             addresses.remove(&address);
@@ -115,7 +115,7 @@ impl Mux {
     }
 
     /// An allocation at a TURN server, with a number that none before had.
-    pub(super) fn add_relay(&self, make: impl FnOnce(u32) -> Relay) -> Arc<Relay> {
+    pub(super) fn add_relay(&self, make: impl FnOnce(u32) -> TurnRelay) -> Arc<TurnRelay> {
         let relay = Arc::new(make(self.allocated.fetch_add(1, Ordering::Relaxed)));
         self.relays.write().insert(relay.number(), relay.clone());
         relay
@@ -127,53 +127,61 @@ impl Mux {
     }
 
     /// The allocation with this number, if it is still there.
-    pub(super) fn relay(&self, number: u32) -> Option<Arc<Relay>> {
+    pub(super) fn relay(&self, number: u32) -> Option<Arc<TurnRelay>> {
         self.relays.read().get(&number).cloned()
     }
 
-    /// What comes on this way is for `inbox`: an authentic check has just come on it.
-    pub(super) fn add_way(&self, way: Way, inbox: &Arc<Inbox>) {
-        match way.from {
-            Local::Udp(_) => self.add_address(way.to, inbox),
+    /// What comes on this candidate pair is for `inbox`: an authentic check has just come on it.
+    pub(super) fn add_pair(&self, pair: CandidatePair, inbox: &Arc<SessionInbox>) {
+        match pair.from {
+            LocalEndpoint::Udp(_) => self.add_address(pair.to, inbox),
             // A connection is one session's.
-            Local::Tcp(_) => {}
-            Local::Relay(number) => self.relay(number).iter().for_each(|relay| relay.add_address(way.to, inbox)),
+            LocalEndpoint::Tcp(_) => {}
+            LocalEndpoint::Relay(number) => {
+                self.relay(number).iter().for_each(|relay| relay.add_address(pair.to, inbox));
+            }
         }
     }
 
-    /// Forgets a way, unless another session has it now.
-    pub(super) fn remove_way(&self, way: Way, inbox: &Arc<Inbox>) {
-        match way.from {
-            Local::Udp(_) => self.remove_address(way.to, inbox),
-            Local::Tcp(_) => {}
-            Local::Relay(number) => self.relay(number).iter().for_each(|relay| relay.remove_address(way.to, inbox)),
+    /// Forgets a candidate pair, unless another session has it now.
+    pub(super) fn remove_pair(&self, pair: CandidatePair, inbox: &Arc<SessionInbox>) {
+        match pair.from {
+            LocalEndpoint::Udp(_) => self.remove_address(pair.to, inbox),
+            LocalEndpoint::Tcp(_) => {}
+            LocalEndpoint::Relay(number) => {
+                self.relay(number).iter().for_each(|relay| relay.remove_address(pair.to, inbox));
+            }
         }
     }
 
-    /// Media takes this way.
-    pub(super) fn select_way(&self, way: Way) {
-        if let Local::Relay(number) = way.from {
-            self.relay(number).iter().for_each(|relay| relay.wish(Wish::Bind(way.to)));
+    /// Media takes this candidate pair.
+    pub(super) fn select_pair(&self, pair: CandidatePair) {
+        if let LocalEndpoint::Relay(number) = pair.from {
+            self.relay(number).iter().for_each(|relay| relay.command(TurnCommand::Bind(pair.to)));
         }
     }
 
     /// The session that a connectivity check names.
-    pub(super) fn named(&self, check: &[u8]) -> Option<Arc<Inbox>> {
-        self.named_in(&stun::Message::parse(check)?)
+    pub(super) fn named(&self, check: &[u8]) -> Option<Arc<SessionInbox>> {
+        self.named_in(&stun::StunMessage::parse(check)?)
     }
 
-    fn named_in(&self, check: &stun::Message<'_>) -> Option<Arc<Inbox>> {
+    fn named_in(&self, check: &stun::StunMessage<'_>) -> Option<Arc<SessionInbox>> {
         let (receiver, _) = check.username()?;
         self.names.read().get(receiver).cloned()
     }
 
     /// Whose a datagram is: a check names its session, anything else is found by where it has come from. Answers to checks have no
     /// names in them (RFC 8489 section 9.1.3), nor have keep-alives (RFC 8445 section 11).
-    pub(super) fn find(&self, bytes: &[u8], by_address: impl FnOnce() -> Option<Arc<Inbox>>) -> Option<Arc<Inbox>> {
+    pub(super) fn find(
+        &self,
+        bytes: &[u8],
+        by_address: impl FnOnce() -> Option<Arc<SessionInbox>>,
+    ) -> Option<Arc<SessionInbox>> {
         if !stun::is_stun(bytes) {
             return by_address();
         }
-        let message = stun::Message::parse(bytes)?;
+        let message = stun::StunMessage::parse(bytes)?;
         if message.class() != Class::Request {
             return by_address();
         }
@@ -181,13 +189,13 @@ impl Mux {
     }
 
     /// Whose a datagram at the port is. A STUN server's answers are no session's.
-    fn find_at_port(&self, from: SocketAddr, to: Option<IpAddr>, bytes: &Bytes) -> Option<Arc<Inbox>> {
+    fn find_at_port(&self, from: SocketAddr, to: Option<IpAddr>, bytes: &Bytes) -> Option<Arc<SessionInbox>> {
         self.find(bytes, || {
             if stun::is_stun(bytes)
                 && let Some(answers) = self.servers.read().get(&from)
             {
                 for asking in answers {
-                    let _ = asking.try_send(Answered { from, to, bytes: bytes.clone() });
+                    let _ = asking.try_send(StunResponse { from, to, bytes: bytes.clone() });
                 }
                 return None;
             }
@@ -197,10 +205,10 @@ impl Mux {
 
     /// Gives what comes in at a socket to its sessions, for ever. What is nobody's is dropped: nobody is answered who is not known.
     pub(crate) async fn receive(&self, port: &UdpPort) {
-        let batch = std::cell::RefCell::new(Batch::default());
+        let batch = std::cell::RefCell::new(DatagramBatch::default());
         let take = |from, to, bytes: Bytes| {
-            let way = Way { from: Local::Udp(to), to: from };
-            batch.borrow_mut().take(way, bytes, |bytes| self.find_at_port(from, to, bytes));
+            let pair = CandidatePair { from: LocalEndpoint::Udp(to), to: from };
+            batch.borrow_mut().take(pair, bytes, |bytes| self.find_at_port(from, to, bytes));
         };
         let turn = || batch.borrow_mut().end();
         port.receive_all(take, turn).await;
@@ -209,22 +217,27 @@ impl Mux {
 
 /// Datagrams of one session that came at once.
 #[derive(Default)]
-pub(super) struct Batch {
+pub(super) struct DatagramBatch {
     from: Option<SocketAddr>,
-    inbox: Option<Arc<Inbox>>,
-    waiting: Vec<Datagram>,
+    inbox: Option<Arc<SessionInbox>>,
+    waiting: Vec<IceDatagram>,
 }
 
-impl Batch {
-    /// One more that came on this way; `find` says whose it is, where that is not known.
-    pub(super) fn take(&mut self, way: Way, bytes: Bytes, find: impl FnOnce(&Bytes) -> Option<Arc<Inbox>>) {
-        let is_next = self.from == Some(way.to) && !stun::is_stun(&bytes);
+impl DatagramBatch {
+    /// One more that came on this candidate pair; `find` says whose it is, where that is not known.
+    pub(super) fn take(
+        &mut self,
+        pair: CandidatePair,
+        bytes: Bytes,
+        find: impl FnOnce(&Bytes) -> Option<Arc<SessionInbox>>,
+    ) {
+        let is_next = self.from == Some(pair.to) && !stun::is_stun(&bytes);
         if !is_next {
             self.flush();
             self.inbox = find(&bytes);
-            self.from = Some(way.to).filter(|_| !stun::is_stun(&bytes));
+            self.from = Some(pair.to).filter(|_| !stun::is_stun(&bytes));
         }
-        self.waiting.push(Datagram { way, bytes });
+        self.waiting.push(IceDatagram { pair, bytes });
     }
 
     /// No more come at once.
@@ -245,7 +258,7 @@ impl Batch {
 #[cfg(test)]
 mod tests {
     use tokio::sync::mpsc;
-    use weft_proto::webrtc::stun::{Role, Writer};
+    use weft_proto::webrtc::stun::{IceRole, StunWriter};
 
     use super::*;
 
@@ -255,12 +268,12 @@ mod tests {
 
     #[test]
     fn answers_find_who_has_asked() {
-        let (mux, inbox) = (Mux::default(), Arc::<Inbox>::default());
+        let (mux, inbox) = (Mux::default(), Arc::<SessionInbox>::default());
         mux.add_name("here", &inbox);
         let found = |port, bytes: Vec<u8>| mux.find_at_port(address(port), None, &bytes.into()).is_some();
-        let check = |name| Writer::request(&[1; 12], (name, "there"), 7, Role::Controlling(1)).signed("x");
+        let check = |name| StunWriter::request(&[1; 12], (name, "there"), 7, IceRole::Controlling(1)).signed("x");
         assert!(found(1, check("here")) && !found(1, check("elsewhere")));
-        let answer = || Writer::success(&[1; 12], address(9)).signed("x");
+        let answer = || StunWriter::success(&[1; 12], address(9)).signed("x");
         assert!(!found(1, answer()), "nothing was asked there");
         mux.add_address(address(1), &inbox);
         assert!(found(1, answer()) && !found(2, answer()));
@@ -272,7 +285,7 @@ mod tests {
     #[test]
     fn what_a_stun_server_answers_is_no_sessions() {
         let (mux, (sender, mut answers)) = (Mux::default(), mpsc::channel(1));
-        let answer = || Bytes::from(Writer::success(&[1; 12], address(9)).unsigned());
+        let answer = || Bytes::from(StunWriter::success(&[1; 12], address(9)).unsigned());
         let asked = mux.ask(address(1), sender);
         for _ in 0..3 {
             assert!(mux.find_at_port(address(1), None, &answer()).is_none(), "more than there is room for is lost");

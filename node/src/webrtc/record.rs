@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 use uuid::Uuid;
 
-use super::ice_servers::Permits;
+use super::ice_servers::TurnPermissions;
 use super::ice_session::IceSession;
-use super::inbox::Inbox;
+use super::inbox::SessionInbox;
 use crate::limits::{WEBRTC_PENDING_MAX, WEBRTC_SESSIONS_MAX};
 use crate::session::record::{Registration, SessionKind, SessionRecord, SessionTable};
 
@@ -27,13 +27,13 @@ pub(super) struct Details {
     /// What both ends have said of ICE.
     pub(super) ice: Mutex<IceSession>,
     /// Whom TURN servers let through for it.
-    pub(super) permits: Mutex<Permits>,
+    pub(super) permits: Mutex<TurnPermissions>,
     /// Where its task finds datagrams and ICE restarts.
-    pub(super) inbox: Arc<Inbox>,
+    pub(super) inbox: Arc<SessionInbox>,
 }
 
 impl Details {
-    pub(super) fn new(ice: IceSession, permits: Permits) -> Self {
+    pub(super) fn new(ice: IceSession, permits: TurnPermissions) -> Self {
         Self {
             secret: Uuid::new_v4(),
             selected_pair: Mutex::default(),
@@ -66,13 +66,13 @@ pub(super) fn fits(table: &SessionTable<Details>, from: IpAddr, more: usize) -> 
 
 #[cfg(test)]
 mod tests {
-    use weft_proto::webrtc::description::Credentials;
+    use weft_proto::webrtc::description::IceCredentials;
 
     use super::super::ice_servers::IceServers;
     use super::*;
 
     fn record(address: [u8; 4]) -> SessionRecord<Details> {
-        let credentials = Credentials { ufrag: "name".into(), password: "word".into() };
+        let credentials = IceCredentials { ufrag: "name".into(), password: "word".into() };
         let details = Details::new(IceSession::new(&credentials, credentials.clone()), IceServers::default().permits());
         SessionRecord::new(&KIND, (address, 5000).into(), details)
     }

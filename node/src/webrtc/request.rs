@@ -13,23 +13,23 @@ use uuid::Uuid;
 use weft_cluster::Fabric;
 use weft_proto::id::PathName;
 use weft_proto::webrtc::answer::Candidate;
-use weft_proto::webrtc::description::{self, Credentials, DESCRIPTION_BYTES_MAX};
+use weft_proto::webrtc::description::{self, DESCRIPTION_BYTES_MAX, IceCredentials};
 use weft_proto::webrtc::fragment::{self, FRAGMENT_BYTES_MAX};
 
 use super::TAKES_REORDERED;
-use super::ice_session::{Said, entity_tag};
-use super::offer::{self, Opened};
+use super::ice_session::{IceUpdate, entity_tag};
+use super::offer::{self, OpenedSession};
 use super::page;
 use super::record::{Details, KIND, fits};
 use super::respond::{
-    Answer, Failure, LEFT_OUT, finish, link_alternate, link_ice_servers, located, nothing, ok, preflight,
+    HttpError, HttpResponse, LEFT_OUT, finish, link_alternate, link_ice_servers, located, nothing, ok, preflight,
 };
 use super::server::{LocalServer, WebrtcServer};
 use super::session::IceRestart;
-use crate::auth::web::Shown;
+use crate::auth::web::AuthorizationHeader;
 use crate::session::permit::{Permit, PermitRequest, Refusal, Role};
 use crate::session::record::{SessionRecord, StopReason};
-use crate::telemetry::refusals::Refused;
+use crate::telemetry::refusals::RefusedClient;
 use crate::web::{self, Body};
 
 const SDP: &str = "application/sdp";
@@ -37,7 +37,7 @@ const FRAGMENT: &str = "application/trickle-ice-sdpfrag";
 
 /// What is asked for.
 #[derive(Debug, PartialEq, Eq)]
-enum Target {
+enum Route {
     /// The path without a slash behind it.
     Bare,
     /// The page that plays it.
@@ -53,7 +53,7 @@ enum Target {
 }
 
 /// Who asks, and with what.
-pub(super) struct Asking {
+pub(super) struct RequestHead {
     method: Method,
     pub(super) peer: SocketAddr,
     secure: bool,
@@ -74,23 +74,28 @@ pub(super) struct Asking {
 }
 
 /// Answers a request.
-pub(super) async fn answer<B>(site: Rc<LocalServer>, request: Request<B>, peer: SocketAddr, secure: bool) -> Answer
+pub(super) async fn answer<B>(
+    local_server: Rc<LocalServer>,
+    request: Request<B>,
+    peer: SocketAddr,
+    secure: bool,
+) -> HttpResponse
 where
     B: http_body::Body + Unpin,
 {
-    let asking = Asking::new(&site.server, &request, peer, secure);
-    let mut response = asking.serve(&site, request.into_body()).await.unwrap_or_else(Answer::from);
-    finish(response.headers_mut(), &site.server.settings.load().allow_origins, asking.origin.as_ref());
+    let head = RequestHead::new(&local_server.server, &request, peer, secure);
+    let mut response = head.serve(&local_server, request.into_body()).await.unwrap_or_else(HttpResponse::from);
+    finish(response.headers_mut(), &local_server.server.settings.load().allow_origins, head.origin.as_ref());
     response
 }
 
-impl Target {
-    fn of(path: &str) -> Result<Self, Failure> {
+impl Route {
+    fn of(path: &str) -> Result<Self, HttpError> {
         let path = path.strip_prefix('/').unwrap_or(path);
         if path.is_empty() || path == "favicon.ico" {
-            return Err(Failure::NotFound("not found"));
+            return Err(HttpError::NotFound("not found"));
         }
-        let name = |text: &str| PathName::new(text).map_err(|error| Failure::Bad(error.to_string()));
+        let name = |text: &str| PathName::new(text).map_err(|error| HttpError::Bad(error.to_string()));
         match path.rsplit('/').next() {
             Some("reader.js") => return Ok(Self::Script(Role::Reader)),
             Some("publisher.js") => return Ok(Self::Script(Role::Publisher)),
@@ -111,11 +116,11 @@ impl Target {
             Some("whip") => Role::Publisher,
             _ => return Ok(Self::Bare),
         };
-        last.parse().map(|secret| Self::Session(secret, role)).map_err(|_| Failure::NotFound("session not found"))
+        last.parse().map(|secret| Self::Session(secret, role)).map_err(|_| HttpError::NotFound("session not found"))
     }
 }
 
-impl Asking {
+impl RequestHead {
     fn new<B>(server: &WebrtcServer, request: &Request<B>, peer: SocketAddr, secure: bool) -> Self {
         let headers = request.headers();
         let text = |name| headers.get(name).and_then(|value| value.to_str().ok()).map(str::to_owned);
@@ -139,42 +144,42 @@ impl Asking {
         }
     }
 
-    async fn serve<B>(&self, site: &Rc<LocalServer>, body: B) -> Result<Answer, Failure>
+    async fn serve<B>(&self, local_server: &Rc<LocalServer>, body: B) -> Result<HttpResponse, HttpError>
     where
         B: http_body::Body + Unpin,
     {
-        let target = Target::of(&self.path)?;
+        let target = Route::of(&self.path)?;
         let is_get = matches!(self.method, Method::GET | Method::HEAD);
         match target {
-            Target::Endpoint(path, role) => match self.method {
-                Method::OPTIONS => Ok(self.options(&site.server, &path, role).await),
+            Route::Endpoint(path, role) => match self.method {
+                Method::OPTIONS => Ok(self.options(&local_server.server, &path, role).await),
                 Method::POST => {
-                    self.offer(site, path, role, body).await.inspect_err(|failure| self.refused(role, failure))
+                    self.offer(local_server, path, role, body).await.inspect_err(|failure| self.refused(role, failure))
                 }
                 Method::GET | Method::HEAD => Ok(nothing()),
-                _ => Err(Failure::Method),
+                _ => Err(HttpError::Method),
             },
-            Target::Session(secret, role) => match self.method {
+            Route::Session(secret, role) => match self.method {
                 Method::OPTIONS => {
                     let mut response = nothing();
                     preflight(response.headers_mut());
                     Ok(response)
                 }
-                Method::PATCH => self.change(&site.server, secret, role, body).await,
-                Method::DELETE => end(&site.server, secret, role),
+                Method::PATCH => self.change(&local_server.server, secret, role, body).await,
+                Method::DELETE => end(&local_server.server, secret, role),
                 // Without content, and no error (RFC 9725 section 4.1).
-                Method::GET | Method::HEAD => find(&site.server, secret, role).map(|_| nothing()),
-                _ => Err(Failure::Method),
+                Method::GET | Method::HEAD => find(&local_server.server, secret, role).map(|_| nothing()),
+                _ => Err(HttpError::Method),
             },
-            Target::Script(Role::Reader) if is_get => Ok(page::reader_script()),
-            Target::Script(Role::Publisher) if is_get => Ok(page::publisher_script()),
-            Target::Bare if is_get => Ok(located(StatusCode::FOUND, &web::folder(&self.path, &self.query))),
-            Target::Reader(path) if is_get => {
-                self.permit(&site.server, &path, Role::Reader).await?;
+            Route::Script(Role::Reader) if is_get => Ok(page::reader_script()),
+            Route::Script(Role::Publisher) if is_get => Ok(page::publisher_script()),
+            Route::Bare if is_get => Ok(located(StatusCode::FOUND, &web::folder(&self.path, &self.query))),
+            Route::Reader(path) if is_get => {
+                self.permit(&local_server.server, &path, Role::Reader).await?;
                 Ok(page::reader())
             }
-            Target::Publisher(path) if is_get => {
-                self.permit(&site.server, &path, Role::Publisher).await?;
+            Route::Publisher(path) if is_get => {
+                self.permit(&local_server.server, &path, Role::Publisher).await?;
                 Ok(page::publisher())
             }
             _ if self.method == Method::OPTIONS => {
@@ -182,12 +187,12 @@ impl Asking {
                 preflight(response.headers_mut());
                 Ok(response)
             }
-            _ => Err(Failure::Method),
+            _ => Err(HttpError::Method),
         }
     }
 
     /// What a browser may ask, and for whoever may go on which servers help.
-    async fn options(&self, server: &WebrtcServer, path: &PathName, role: Role) -> Answer {
+    async fn options(&self, server: &WebrtcServer, path: &PathName, role: Role) -> HttpResponse {
         let mut response = nothing();
         preflight(response.headers_mut());
         response.headers_mut().insert("accept-post", HeaderValue::from_static(SDP));
@@ -198,19 +203,26 @@ impl Asking {
         response
     }
 
-    fn refused(&self, role: Role, failure: &Failure) {
+    fn refused(&self, role: Role, failure: &HttpError) {
         if let Some(why) = failure.why() {
-            Refused { who: role.as_str(), protocol: KIND.protocol, path: &self.path, peer: self.peer }.because(why);
+            RefusedClient { who: role.as_str(), protocol: KIND.protocol, path: &self.path, peer: self.peer }
+                .because(why);
         }
     }
 
-    async fn offer<B>(&self, site: &Rc<LocalServer>, path: PathName, role: Role, body: B) -> Result<Answer, Failure>
+    async fn offer<B>(
+        &self,
+        local_server: &Rc<LocalServer>,
+        path: PathName,
+        role: Role,
+        body: B,
+    ) -> Result<HttpResponse, HttpError>
     where
         B: http_body::Body + Unpin,
     {
-        let server = &site.server;
+        let server = &local_server.server;
         if !is_type(&self.content_type, SDP) {
-            return Err(Failure::Format(SDP));
+            return Err(HttpError::Format(SDP));
         }
         let permit = self.permit(server, &path, role).await?;
         if let Some(elsewhere) =
@@ -222,13 +234,13 @@ impl Asking {
             return Err(offer::full());
         }
         let sdp = whole_soon(body, DESCRIPTION_BYTES_MAX).await?;
-        let offer = description::parse(&sdp).map_err(|error| Failure::Bad(error.to_string()))?;
+        let offer = description::parse(&sdp).map_err(|error| HttpError::Bad(error.to_string()))?;
         server.ice_servers.gathered().await;
         let opened = match role {
-            Role::Reader => offer::read(site, self, permit, &offer).await,
-            Role::Publisher => offer::publish(site, self, permit, &offer),
+            Role::Reader => offer::read(local_server, self, permit, &offer).await,
+            Role::Publisher => offer::publish(local_server, self, permit, &offer),
         };
-        let Opened { record, answer, entity_tag, left_out } = opened?;
+        let OpenedSession { record, answer, entity_tag, left_out } = opened?;
         let mut response = ok(SDP, Body::from(answer));
         *response.status_mut() = StatusCode::CREATED;
         let headers = response.headers_mut();
@@ -236,13 +248,13 @@ impl Asking {
             // From the root: OBS puts what is here behind the host, whatever it begins with.
             (LOCATION, format!("{}{}/{}", self.prefix, self.path, record.details.secret)),
             (ETAG, entity_tag),
-            ("id".parse().map_err(|_| Failure::Method)?, record.id.to_string()),
-            ("accept-patch".parse().map_err(|_| Failure::Method)?, FRAGMENT.to_owned()),
+            ("id".parse().map_err(|_| HttpError::Method)?, record.id.to_string()),
+            ("accept-patch".parse().map_err(|_| HttpError::Method)?, FRAGMENT.to_owned()),
         ] {
             headers.insert(
                 name,
                 HeaderValue::from_str(&value)
-                    .map_err(|_| Failure::Bad("the path is not valid in a Location header".into()))?,
+                    .map_err(|_| HttpError::Bad("the path is not valid in a Location header".into()))?,
             );
         }
         if !left_out.is_empty() {
@@ -262,39 +274,47 @@ impl Asking {
     }
 
     /// What is said of ICE later.
-    async fn change<B>(&self, server: &WebrtcServer, secret: Uuid, role: Role, body: B) -> Result<Answer, Failure>
+    async fn change<B>(
+        &self,
+        server: &WebrtcServer,
+        secret: Uuid,
+        role: Role,
+        body: B,
+    ) -> Result<HttpResponse, HttpError>
     where
         B: http_body::Body + Unpin,
     {
         let record = find(server, secret, role)?;
         if !is_type(&self.content_type, FRAGMENT) {
-            return Err(Failure::Format(FRAGMENT));
+            return Err(HttpError::Format(FRAGMENT));
         }
         let said = whole_soon(body, FRAGMENT_BYTES_MAX).await?;
-        let said = fragment::parse(&said).ok_or_else(|| Failure::Bad("the SDP fragment is not valid UTF-8".into()))?;
+        let said =
+            fragment::parse(&said).ok_or_else(|| HttpError::Bad("the SDP fragment is not valid UTF-8".into()))?;
         let heard = {
             let mut ice = record.details.ice.lock();
             ice.check(self.if_match.as_deref())?;
-            ice.hear(said.credentials)
+            ice.handle_input(said.credentials)
         };
-        if heard != Said::Late {
+        if heard != IceUpdate::Late {
             record.details.permits.lock().add(said.addresses.iter());
         }
-        let Said::Restart(remote) = heard else { return Ok(nothing()) };
+        let IceUpdate::Restart(remote) = heard else { return Ok(nothing()) };
         let (answer, answered) = oneshot::channel();
         if !record.details.inbox.restart(IceRestart { remote, answer }) {
             return Err(GONE);
         }
         let answered = tokio::time::timeout(WITHIN, answered).await;
-        let local = answered.map_err(|_| Failure::Later("the session is busy".into()))?.map_err(|_| GONE)?;
+        let local = answered.map_err(|_| HttpError::Later("the session is busy".into()))?.map_err(|_| GONE)?;
         let mut response = ok(FRAGMENT, Body::from(restarted(&local, &server.candidates())));
         response.headers_mut().extend(HeaderValue::from_str(&entity_tag(&local)).map(|tag| (ETAG, tag)));
         Ok(response)
     }
 
     async fn permit(&self, server: &WebrtcServer, path: &PathName, role: Role) -> Result<Permit, Refusal> {
-        let shown = self.authorization.as_deref().and_then(Shown::parse);
-        let (path, query, credentials) = (path.as_str(), &self.query, shown.as_ref().map(Shown::credentials));
+        let shown = self.authorization.as_deref().and_then(AuthorizationHeader::parse);
+        let (path, query, credentials) =
+            (path.as_str(), &self.query, shown.as_ref().map(AuthorizationHeader::credentials));
         server
             .services
             .permit(PermitRequest { role, path, query, protocol: KIND.protocol, peer: self.peer, credentials })
@@ -302,19 +322,19 @@ impl Asking {
     }
 }
 
-const GONE: Failure = Failure::NotFound("session not found");
+const GONE: HttpError = HttpError::NotFound("session not found");
 
-fn find(server: &WebrtcServer, secret: Uuid, role: Role) -> Result<Arc<SessionRecord<Details>>, Failure> {
+fn find(server: &WebrtcServer, secret: Uuid, role: Role) -> Result<Arc<SessionRecord<Details>>, HttpError> {
     server.sessions.get(secret).filter(|record| record.role() == Some(role)).ok_or(GONE)
 }
 
-fn end(server: &WebrtcServer, secret: Uuid, role: Role) -> Result<Answer, Failure> {
+fn end(server: &WebrtcServer, secret: Uuid, role: Role) -> Result<HttpResponse, HttpError> {
     find(server, secret, role)?.stop(StopReason::Deleted);
     Ok(ok("text/plain; charset=utf-8", Body::default()))
 }
 
 /// This end's part of a restart (RFC 9725 section 4.3.3).
-fn restarted(local: &Credentials, candidates: &[Candidate]) -> String {
+fn restarted(local: &IceCredentials, candidates: &[Candidate]) -> String {
     let mut text = format!(
         "a=ice-lite\r\na=ice-options:trickle\r\na=ice-ufrag:{}\r\na=ice-pwd:{}\r\nm=audio 9 UDP/TLS/RTP/SAVPF 0\r\na=mid:0\r\n",
         local.ufrag, local.password
@@ -329,24 +349,24 @@ fn restarted(local: &Credentials, candidates: &[Candidate]) -> String {
 const WITHIN: Duration = Duration::from_secs(10);
 
 /// The whole body, if it comes soon.
-async fn whole_soon<B: http_body::Body + Unpin>(body: B, bytes_max: usize) -> Result<Vec<u8>, Failure> {
+async fn whole_soon<B: http_body::Body + Unpin>(body: B, bytes_max: usize) -> Result<Vec<u8>, HttpError> {
     let whole = tokio::time::timeout(WITHIN, whole(body, bytes_max)).await;
-    whole.map_err(|_| Failure::Bad("timed out reading the request body".into()))?
+    whole.map_err(|_| HttpError::Bad("timed out reading the request body".into()))?
 }
 
 /// The whole body, if it is no longer than that.
-async fn whole<B: http_body::Body + Unpin>(mut body: B, bytes_max: usize) -> Result<Vec<u8>, Failure> {
+async fn whole<B: http_body::Body + Unpin>(mut body: B, bytes_max: usize) -> Result<Vec<u8>, HttpError> {
     if body.size_hint().lower() > bytes_max as u64 {
-        return Err(Failure::TooLarge);
+        return Err(HttpError::TooLarge);
     }
     let mut whole = Vec::new();
     while let Some(frame) = std::future::poll_fn(|cx| std::pin::Pin::new(&mut body).poll_frame(cx)).await {
-        let frame = frame.map_err(|_| Failure::Bad("the request ended early".into()))?;
+        let frame = frame.map_err(|_| HttpError::Bad("the request ended early".into()))?;
         let Ok(mut data) = frame.into_data() else { continue };
         while data.has_remaining() {
             let chunk = data.chunk();
             if whole.len() + chunk.len() > bytes_max {
-                return Err(Failure::TooLarge);
+                return Err(HttpError::TooLarge);
             }
             whole.extend_from_slice(chunk);
             let taken = chunk.len();
@@ -369,18 +389,18 @@ mod tests {
         let name = |text: &str| PathName::new(text).unwrap();
         let secret = Uuid::from_u128(7);
         for (url, target) in [
-            ("/cam", Target::Bare),
-            ("/cam/front", Target::Bare),
-            ("/cam/front/", Target::Reader(name("cam/front"))),
-            ("/cam/front/publish", Target::Publisher(name("cam/front"))),
-            ("/cam/front/whep", Target::Endpoint(name("cam/front"), Role::Reader)),
-            ("/cam/whip", Target::Endpoint(name("cam"), Role::Publisher)),
-            (&format!("/cam/whep/{secret}"), Target::Session(secret, Role::Reader)),
-            (&format!("/a/b/whip/{secret}"), Target::Session(secret, Role::Publisher)),
+            ("/cam", Route::Bare),
+            ("/cam/front", Route::Bare),
+            ("/cam/front/", Route::Reader(name("cam/front"))),
+            ("/cam/front/publish", Route::Publisher(name("cam/front"))),
+            ("/cam/front/whep", Route::Endpoint(name("cam/front"), Role::Reader)),
+            ("/cam/whip", Route::Endpoint(name("cam"), Role::Publisher)),
+            (&format!("/cam/whep/{secret}"), Route::Session(secret, Role::Reader)),
+            (&format!("/a/b/whip/{secret}"), Route::Session(secret, Role::Publisher)),
         ] {
-            assert_eq!(Target::of(url).unwrap(), target, "{url}");
+            assert_eq!(Route::of(url).unwrap(), target, "{url}");
         }
-        assert!(Target::of("/").is_err() && Target::of("/cam/whep/guess").is_err());
+        assert!(Route::of("/").is_err() && Route::of("/cam/whep/guess").is_err());
     }
 
     #[test]

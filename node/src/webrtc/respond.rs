@@ -16,11 +16,11 @@ use super::config::IceServer;
 use crate::session::permit::Refusal;
 use crate::web::{self, Body};
 
-pub(super) type Answer = Response<Body>;
+pub(super) type HttpResponse = Response<Body>;
 
 /// Why a request is not answered with what it asks for.
 #[derive(Debug)]
-pub(super) enum Failure {
+pub(super) enum HttpError {
     /// 400: it cannot be meant so.
     Bad(String),
     /// 401, with or without being asked for credentials.
@@ -48,7 +48,7 @@ pub(super) enum Failure {
     Later(String),
 }
 
-impl Failure {
+impl HttpError {
     /// In words, where an operator wants to know: not that a client was asked for a password, or what it must not ask at all.
     pub(super) fn why(&self) -> Option<&str> {
         match self {
@@ -62,7 +62,7 @@ impl Failure {
     }
 }
 
-impl From<Refusal> for Failure {
+impl From<Refusal> for HttpError {
     fn from(refusal: Refusal) -> Self {
         let why = refusal.to_string();
         match refusal {
@@ -89,7 +89,7 @@ pub(super) const LEFT_OUT: HeaderName = HeaderName::from_static("weft-left-out")
 const NEVER_KEPT: &str = "no-cache";
 
 /// 200.
-pub(super) fn ok(content_type: &'static str, body: Body) -> Answer {
+pub(super) fn ok(content_type: &'static str, body: Body) -> HttpResponse {
     let mut response = Response::new(body);
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
@@ -98,14 +98,14 @@ pub(super) fn ok(content_type: &'static str, body: Body) -> Answer {
 }
 
 /// 204.
-pub(super) fn nothing() -> Answer {
+pub(super) fn nothing() -> HttpResponse {
     let mut response = Response::new(Body::default());
     *response.status_mut() = StatusCode::NO_CONTENT;
     response
 }
 
 /// 302 or 307: the same under another name.
-pub(super) fn located(status: StatusCode, to: &str) -> Answer {
+pub(super) fn located(status: StatusCode, to: &str) -> HttpResponse {
     let mut response = Response::new(Body::default());
     match HeaderValue::from_str(to) {
         Ok(to) => {
@@ -125,27 +125,27 @@ pub(super) fn preflight(headers: &mut HeaderMap) {
 
 const METHODS: &str = "OPTIONS, GET, POST, PATCH, DELETE";
 
-impl From<Failure> for Answer {
-    fn from(failure: Failure) -> Self {
+impl From<HttpError> for HttpResponse {
+    fn from(failure: HttpError) -> Self {
         let mut extra: Option<(HeaderName, &'static str)> = None;
         let (status, text) = match failure {
-            Failure::Bad(text) => (StatusCode::BAD_REQUEST, text),
-            Failure::Unauthorized { ask } => {
+            HttpError::Bad(text) => (StatusCode::BAD_REQUEST, text),
+            HttpError::Unauthorized { ask } => {
                 extra = ask.then_some((WWW_AUTHENTICATE, "Basic realm=\"mediamtx\""));
                 (StatusCode::UNAUTHORIZED, "authentication error".into())
             }
-            Failure::NotFound(text) => (StatusCode::NOT_FOUND, text.into()),
-            Failure::Method => {
+            HttpError::NotFound(text) => (StatusCode::NOT_FOUND, text.into()),
+            HttpError::Method => {
                 extra = Some((ALLOW, "OPTIONS, GET, HEAD, POST"));
                 (StatusCode::METHOD_NOT_ALLOWED, "method not allowed".into())
             }
-            Failure::Unusable(text) => (StatusCode::NOT_ACCEPTABLE, text),
-            Failure::Taken(text) => (StatusCode::CONFLICT, text),
-            Failure::Stale => (StatusCode::PRECONDITION_FAILED, "the ETag is out of date: ICE was restarted".into()),
-            Failure::Unnamed => (StatusCode::PRECONDITION_REQUIRED, "expected If-Match with the last ETag".into()),
-            Failure::TooLarge => (StatusCode::PAYLOAD_TOO_LARGE, "the SDP is too large".into()),
-            Failure::Format(wanted) => (StatusCode::UNSUPPORTED_MEDIA_TYPE, format!("expected {wanted}")),
-            Failure::Later(text) => {
+            HttpError::Unusable(text) => (StatusCode::NOT_ACCEPTABLE, text),
+            HttpError::Taken(text) => (StatusCode::CONFLICT, text),
+            HttpError::Stale => (StatusCode::PRECONDITION_FAILED, "the ETag is out of date: ICE was restarted".into()),
+            HttpError::Unnamed => (StatusCode::PRECONDITION_REQUIRED, "expected If-Match with the last ETag".into()),
+            HttpError::TooLarge => (StatusCode::PAYLOAD_TOO_LARGE, "the SDP is too large".into()),
+            HttpError::Format(wanted) => (StatusCode::UNSUPPORTED_MEDIA_TYPE, format!("expected {wanted}")),
+            HttpError::Later(text) => {
                 extra = Some((RETRY_AFTER, "1"));
                 (StatusCode::SERVICE_UNAVAILABLE, text)
             }
@@ -171,7 +171,7 @@ pub(super) fn finish(headers: &mut HeaderMap, allowed: &[String], origin: Option
 /// How long a password lasts that is made of a shared secret.
 const LASTS: Duration = Duration::from_secs(24 * 3600);
 
-/// Adds the servers that help to find a way (RFC 9725 section 4.6).
+/// Adds the servers that help to connect (RFC 9725 section 4.6).
 pub(super) fn link_ice_servers(headers: &mut HeaderMap, servers: &[IceServer]) {
     for server in servers {
         let mut link = format!("<{}>; rel=\"ice-server\"", server.url);

@@ -12,13 +12,13 @@ use hyper::{Request, Response};
 use tokio_rustls::TlsAcceptor;
 use weft_cluster::membership::Cluster;
 use weft_proto::webrtc::answer::Candidate;
-use weft_proto::webrtc::ice::{From as Local, Way};
+use weft_proto::webrtc::ice::{CandidatePair, LocalEndpoint};
 
 use super::config::{SECTION, Settings};
+use super::dtls::DtlsCertificate;
 use super::ice_servers::{IceServers, stun, turn};
 use super::mux::Mux;
 use super::record::Details;
-use super::secure::Certificate;
 use super::{api, request, tcp};
 use crate::config::Config;
 use crate::config::section::ProtocolSection;
@@ -26,11 +26,11 @@ use crate::egress::rtp::{HISTORY_BYTES, RtpEgresses};
 use crate::server::{Listeners, ProtocolClient, ProtocolServer, ServerError, Sockets};
 use crate::session::Services;
 use crate::session::record::{Collection, SessionTable};
-use crate::source::{Pull, SourceEnd};
-use crate::web::{self, Body, Site};
+use crate::source::{PullContext, SourceEnd};
+use crate::web::{self, Body, HttpHandler};
 use crate::worker::admission::Admission;
 use crate::worker::udp::UdpPort;
-use crate::worker::{Pool, Worker};
+use crate::worker::{Worker, WorkerPool};
 
 /// How often the node's own addresses are gathered again.
 const GATHER_INTERVAL: Duration = Duration::from_secs(15);
@@ -42,7 +42,7 @@ pub struct WebrtcServer {
     /// By the secrets in their URLs.
     pub(super) sessions: Arc<SessionTable<Details>>,
     /// What this node shows in DTLS.
-    pub(super) certificate: Arc<Certificate>,
+    pub(super) certificate: Arc<DtlsCertificate>,
     /// Finds a datagram's session.
     pub(super) mux: Arc<Mux>,
     /// What STUN and TURN servers say of this node.
@@ -70,7 +70,7 @@ impl ProtocolServer for WebrtcServer {
     }
 
     fn new(services: Arc<Services>, settings: Settings) -> Result<Self, ServerError> {
-        let certificate = Certificate::generate().map_err(|error| ServerError::Tls { what: "WebRTC", error })?;
+        let certificate = DtlsCertificate::generate().map_err(|error| ServerError::Tls { what: "WebRTC", error })?;
         let server = Self {
             services,
             settings: ArcSwap::from_pointee(settings),
@@ -99,16 +99,16 @@ impl ProtocolServer for WebrtcServer {
         if let Some(port) = udp.clone().filter(|_| worker.index() == 0) {
             listeners.spawn(stun::ask(self.clone(), port));
         }
-        let site = Rc::new(LocalServer { server: self, worker, udp, tls: listeners.tls().cloned() });
-        listeners.accept("webrtcLocalTCPAddress", |listener| tcp::accept(site.clone(), listener));
-        listeners.accept("webrtcAddress", |listener| web::accept(site, listener));
+        let local_server = Rc::new(LocalServer { server: self, worker, udp, tls: listeners.tls().cloned() });
+        listeners.accept("webrtcLocalTCPAddress", |listener| tcp::accept(local_server.clone(), listener));
+        listeners.accept("webrtcAddress", |listener| web::accept(local_server, listener));
     }
 
     fn collections(&self) -> Vec<Collection> {
         vec![api::sessions(&self.sessions)]
     }
 
-    fn spawn_tasks(self: Arc<Self>, _: &Cluster, pool: &Pool) {
+    fn spawn_tasks(self: Arc<Self>, _: &Cluster, pool: &WorkerPool) {
         actix_rt::spawn(self.clone().follow_addresses());
         // Not where STUN servers are asked and the first sessions live.
         if let Some(worker) = pool.handles().last() {
@@ -122,7 +122,7 @@ impl ProtocolServer for WebrtcServer {
 }
 
 impl ProtocolClient for WebrtcServer {
-    fn pull<'a>(&'a self, pull: &'a Pull) -> LocalBoxFuture<'a, SourceEnd> {
+    fn pull<'a>(&'a self, pull: &'a PullContext) -> LocalBoxFuture<'a, SourceEnd> {
         Box::pin(super::source::pull(pull))
     }
 }
@@ -133,16 +133,17 @@ impl WebrtcServer {
         self.ice_servers.candidates(&self.settings.load().candidates)
     }
 
-    /// This end of a way as operators know it: kind, transport, address and port. `port` is the one of media.
-    pub(super) fn local_candidate(&self, way: Way, port: u16) -> String {
-        match way.from {
-            Local::Relay(number) => {
+    /// This end of a candidate pair as operators know it: kind, transport, address and port. `port` is the one of
+    /// media.
+    pub(super) fn local_candidate(&self, pair: CandidatePair, port: u16) -> String {
+        match pair.from {
+            LocalEndpoint::Relay(number) => {
                 let relayed = self.mux.relay(number).map(|relay| relay.relayed);
                 relayed.map_or_else(String::new, |relayed| format!("relay/udp/{}/{}", relayed.ip(), relayed.port()))
             }
-            Local::Tcp(_) => format!("host/tcp//{port}"),
-            Local::Udp(ip) => {
-                self.ice_servers.local_candidate((ip, port), way.to.ip(), &self.settings.load().candidates)
+            LocalEndpoint::Tcp(_) => format!("host/tcp//{port}"),
+            LocalEndpoint::Udp(ip) => {
+                self.ice_servers.local_candidate((ip, port), pair.to.ip(), &self.settings.load().candidates)
             }
         }
     }
@@ -168,7 +169,7 @@ impl WebrtcServer {
     }
 }
 
-impl Site for LocalServer {
+impl HttpHandler for LocalServer {
     const NAME: &'static str = "WebRTC";
 
     type Body = Body;

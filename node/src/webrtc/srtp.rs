@@ -1,8 +1,10 @@
-//! The sending half of SRTP for the profiles with AES-GCM (RFC 7714): keys from what was agreed, and packets sealed where they lie.
+//! The sending half of SRTP for the profiles with AES-GCM (RFC 7714): keys from what was agreed, and packets protected
+//! where they lie.
 //!
-//! `rtc` has both halves of all profiles, for a packet at a time that it parses, looks up and copies. This is what is done for
-//! each packet of each reader, so it does none of that: the numbers of a source are held where the source is ([`Index`]). What
-//! comes in, reports (SRTCP has keys and numbers of its own), and the profile without AES-GCM stay with `rtc`. Pure.
+//! `rtc` has both halves of all profiles, for a packet at a time that it parses, looks up and copies. This is what is
+//! done for each packet of each reader, so it does none of that: the numbers of a source are held where the source is
+//! ([`PacketIndex`]). What comes in, reports (SRTCP has keys and numbers of its own), and the profile without AES-GCM
+//! stay with `rtc`. Pure.
 
 use aws_lc_rs::aead::{AES_128_GCM, AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use aws_lc_rs::cipher::{self, AES_128, AES_256, EncryptingKey, EncryptionContext, UnboundCipherKey};
@@ -12,7 +14,7 @@ use weft_proto::rtp::header::payload_start;
 /// Bytes of a salt of AES-GCM (RFC 7714 section 12).
 const SALT_BYTES: usize = 12;
 
-/// Bytes that a sealed packet is longer by (RFC 7714 section 13.1).
+/// Bytes that a protected packet is longer by (RFC 7714 section 13.1).
 #[cfg(test)]
 const TAG_BYTES: usize = 16;
 
@@ -22,9 +24,9 @@ const LABEL_SALT: u8 = 2;
 
 /// The number of a packet among all of its source: `2^16 * ROC + SEQ` (RFC 3711 section 3.3.1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Index(u64);
+pub(super) struct PacketIndex(u64);
 
-impl Index {
+impl PacketIndex {
     /// Of a source's first packet. In the lower half, whatever `sequence` is: a receiver that misses the first packets must not miss
     /// that the sequence numbers have begun anew meanwhile, for then it opens nothing ever (RFC 3711 section 3.3.1).
     pub(super) const fn first(sequence: u16) -> Self {
@@ -52,13 +54,13 @@ impl Index {
     }
 }
 
-/// What seals the packets of all sources of a session.
-pub(super) struct Sealer {
+/// What protects the packets of all sources of a session.
+pub(super) struct SrtpEncryptor {
     key: LessSafeKey,
     salt: [u8; SALT_BYTES],
 }
 
-impl Sealer {
+impl SrtpEncryptor {
     /// From a master key of 16 or 32 bytes and its salt of 12, as DTLS gives them. Fails where they have other lengths.
     pub(super) fn new(master_key: &[u8], master_salt: &[u8]) -> Result<Self, Unspecified> {
         let (mut key, mut salt) = ([0; 32], [0; SALT_BYTES]);
@@ -73,12 +75,12 @@ impl Sealer {
         Ok(Self { key: LessSafeKey::new(UnboundKey::new(algorithm, key)?), salt })
     }
 
-    /// Seals the packet that ends `buffer` and begins at `start` (RFC 7714 section 8): its payload is encrypted, its head vouched
-    /// for, its tag added. `None`, and nothing is changed, where it is no packet or the keys are used up.
+    /// Protects the packet that ends `buffer` and begins at `start` (RFC 7714 section 8): its payload is encrypted, its
+    /// head vouched for, its tag added. `None`, and nothing is changed, where it is no packet or the keys are used up.
     ///
-    /// `index` is the packet's own, and what a source has sealed under an index once it may seal under it again, but nothing else:
-    /// whoever sees both can open and forge all that is sealed with these keys.
-    pub(super) fn seal(&self, index: Index, buffer: &mut Vec<u8>, start: usize) -> Option<()> {
+    /// `index` is the packet's own, and what a source has protected under an index once it may protect under it again,
+    /// but nothing else: whoever sees both can open and forge all that is protected with these keys.
+    pub(super) fn protect(&self, index: PacketIndex, buffer: &mut Vec<u8>, start: usize) -> Option<()> {
         let packet = buffer.get_mut(start..)?;
         let (head, payload) = packet.split_at_mut(payload_start(packet)?);
         let nonce = self.nonce(head.get(8..12)?.try_into().ok()?, index)?;
@@ -89,7 +91,7 @@ impl Sealer {
     }
 
     /// RFC 7714 section 8.1: the source behind two zeros, the rollovers, the sequence number, all over the salt.
-    fn nonce(&self, source: [u8; 4], index: Index) -> Option<Nonce> {
+    fn nonce(&self, source: [u8; 4], index: PacketIndex) -> Option<Nonce> {
         let mut nonce = [0; SALT_BYTES];
         nonce[2..6].copy_from_slice(&source);
         nonce[6..10].copy_from_slice(&index.rollovers()?.to_be_bytes());
@@ -119,7 +121,7 @@ mod tests {
     use rtc::srtp::context::Context;
     use rtc::srtp::option::srtp_replay_protection;
     use rtc::srtp::protection_profile::ProtectionProfile;
-    use weft_proto::rtp::extension::Block;
+    use weft_proto::rtp::extension::ExtensionBlock;
     use weft_proto::rtp::{HEADER_BYTES, Header};
 
     use super::*;
@@ -135,23 +137,23 @@ mod tests {
         73207472 6573";
     const SALT: &[u8; SALT_BYTES] = b"Quid pro quo";
 
-    fn sealed_by_the_standard(key: std::ops::Range<u8>) -> Vec<u8> {
-        let sealer = Sealer::from_session_keys(&key.collect::<Vec<_>>(), *SALT).unwrap();
+    fn protected_by_the_standard(key: std::ops::Range<u8>) -> Vec<u8> {
+        let encryptor = SrtpEncryptor::from_session_keys(&key.collect::<Vec<_>>(), *SALT).unwrap();
         let mut buffer = [&b"before"[..], &hex(PLAIN)].concat();
-        sealer.seal(Index(0xf17b), &mut buffer, 6).unwrap();
+        encryptor.protect(PacketIndex(0xf17b), &mut buffer, 6).unwrap();
         assert_eq!(buffer[..6], *b"before");
         buffer.split_off(6)
     }
 
     #[test]
-    fn the_examples_of_the_standard_are_sealed_as_it_says() {
+    fn the_examples_of_the_standard_are_protected_as_it_says() {
         // RFC 7714 sections 16.1.1 and 16.2.1.
-        let sealed = "8040f17b 8041f8d3 5501a0b2 f24de3a3 fb34de6c acba861c 9d7e4bca be633bd5 0d294e6f 42a5f47a 51c7d19b 36de3adf
+        let protected = "8040f17b 8041f8d3 5501a0b2 f24de3a3 fb34de6c acba861c 9d7e4bca be633bd5 0d294e6f 42a5f47a 51c7d19b 36de3adf
             8833899d 7f27beb1 6a9152cf 765ee439 0cce";
-        assert_eq!(sealed_by_the_standard(0..16), hex(sealed));
-        let sealed = "8040f17b 8041f8d3 5501a0b2 32b1de78 a822fe12 ef9f78fa 332e33aa b1801238 9a58e2f3 b50b2a02 76ffae0f 1ba63799
+        assert_eq!(protected_by_the_standard(0..16), hex(protected));
+        let protected = "8040f17b 8041f8d3 5501a0b2 32b1de78 a822fe12 ef9f78fa 332e33aa b1801238 9a58e2f3 b50b2a02 76ffae0f 1ba63799
             b87b7aa3 db36dfff d6b0f9bb 7878d7a7 6c13";
-        assert_eq!(sealed_by_the_standard(0..32), hex(sealed));
+        assert_eq!(protected_by_the_standard(0..32), hex(protected));
     }
 
     #[test]
@@ -173,33 +175,33 @@ mod tests {
 
     #[test]
     fn what_is_no_packet_and_what_has_no_number_left_stays_as_it_is() {
-        let sealer = Sealer::new(&[1; 16], &[2; 12]).unwrap();
+        let encryptor = SrtpEncryptor::new(&[1; 16], &[2; 12]).unwrap();
         let mut buffer = hex(PLAIN);
-        assert_eq!(sealer.seal(Index(1 << 48 | 0xf17b), &mut buffer, 0), None, "2^48 packets were sealed");
-        assert_eq!(sealer.seal(Index(0), &mut buffer, 39), None);
-        assert_eq!(sealer.seal(Index(0), &mut buffer, 30), None);
+        assert_eq!(encryptor.protect(PacketIndex(1 << 48 | 0xf17b), &mut buffer, 0), None, "2^48 packets were sealed");
+        assert_eq!(encryptor.protect(PacketIndex(0), &mut buffer, 39), None);
+        assert_eq!(encryptor.protect(PacketIndex(0), &mut buffer, 30), None);
         assert_eq!(buffer, hex(PLAIN));
     }
 
     #[test]
     fn keys_of_other_lengths_are_refused() {
         for (key, salt) in [(15, 12), (17, 12), (24, 12), (33, 12), (0, 12), (16, 15)] {
-            assert!(Sealer::new(&vec![1; key], &vec![2; salt]).is_err(), "{key} and {salt}");
+            assert!(SrtpEncryptor::new(&vec![1; key], &vec![2; salt]).is_err(), "{key} and {salt}");
         }
     }
 
     #[test]
     fn a_source_begins_in_the_lower_half() {
-        assert_eq!((Index::first(0xfffe).sequence(), Index::first(7).sequence()), (0x7ffe, 7));
-        let index = Index::first(0x7fff).after(0x8001);
+        assert_eq!((PacketIndex::first(0xfffe).sequence(), PacketIndex::first(7).sequence()), (0x7ffe, 7));
+        let index = PacketIndex::first(0x7fff).after(0x8001);
         assert_eq!((index.sequence(), index.rollovers()), (0, Some(1)));
     }
 
     /// A packet of SSRC 7, with an extension where `extended`.
-    fn packet(index: Index, payload: &[u8], extended: bool) -> Vec<u8> {
+    fn packet(index: PacketIndex, payload: &[u8], extended: bool) -> Vec<u8> {
         let mut head = [0; HEADER_BYTES];
         Header { marker: true, payload_type: 96, sequence: index.sequence(), timestamp: 5, ssrc: 7 }.write(&mut head);
-        let mut block = Block::new();
+        let mut block = ExtensionBlock::new();
         if extended {
             Header::set_extension(&mut head);
             block.transport_sequence(3, index.sequence());
@@ -212,13 +214,13 @@ mod tests {
         Context::new(key, salt, profile, replay, None, default_provider().unwrap().crypto()).unwrap()
     }
 
-    fn opened(receiver: &mut Context, sealed: &[u8]) -> Vec<u8> {
-        receiver.decrypt_rtp(sealed).unwrap().to_vec()
+    fn opened(receiver: &mut Context, protected: &[u8]) -> Vec<u8> {
+        receiver.decrypt_rtp(protected).unwrap().to_vec()
     }
 
     proptest! {
         #[test]
-        fn what_is_sealed_here_others_open(
+        fn what_is_protected_here_others_open(
             is_long: bool,
             key: [u8; 32],
             salt: [u8; SALT_BYTES],
@@ -229,12 +231,12 @@ mod tests {
                 false => (ProtectionProfile::AeadAes128Gcm, &key[..16]),
                 true => (ProtectionProfile::AeadAes256Gcm, &key[..]),
             };
-            let (sealer, mut receiver) = (Sealer::new(key, &salt).unwrap(), receiver(profile, key, &salt));
-            let mut index = Index::first(first);
+            let (encryptor, mut receiver) = (SrtpEncryptor::new(key, &salt).unwrap(), receiver(profile, key, &salt));
+            let mut index = PacketIndex::first(first);
             for (ahead, length, extended) in steps {
                 let plain = packet(index, &vec![0xa5; length], extended);
                 let mut buffer = [&b"before"[..], &plain].concat();
-                sealer.seal(index, &mut buffer, 6).unwrap();
+                encryptor.protect(index, &mut buffer, 6).unwrap();
                 prop_assert_eq!(buffer.len(), 6 + plain.len() + TAG_BYTES);
                 prop_assert_eq!(opened(&mut receiver, &buffer[6..]), plain, "{:?}", index);
                 index = index.after(ahead);
@@ -242,26 +244,26 @@ mod tests {
         }
 
         #[test]
-        fn what_is_sealed_again_after_a_rollover_others_open_too(
+        fn what_is_protected_again_after_a_rollover_others_open_too(
             before in 1u16..500, behind in prop::collection::btree_set(0u16..500, 1..20),
         ) {
-            let (sealer, mut receiver) =
-                (Sealer::new(&[1; 16], &[2; 12]).unwrap(), receiver(ProtectionProfile::AeadAes128Gcm, &[1; 16], &[2; 12]));
-            let seal = |index: Index| {
+            let (encryptor, mut receiver) =
+                (SrtpEncryptor::new(&[1; 16], &[2; 12]).unwrap(), receiver(ProtectionProfile::AeadAes128Gcm, &[1; 16], &[2; 12]));
+            let protect = |index: PacketIndex| {
                 let mut buffer = packet(index, b"media", true);
-                sealer.seal(index, &mut buffer, 0).unwrap();
+                encryptor.protect(index, &mut buffer, 0).unwrap();
                 buffer
             };
             // Twice around, up to shortly before the numbers begin anew.
-            let last = Index(3 << 16).0 - u64::from(before);
-            (0x7000..last).step_by(0x3000).for_each(|index| drop(opened(&mut receiver, &seal(Index(index)))));
-            opened(&mut receiver, &seal(Index(last)));
-            let newest = Index(last).after(600);
-            opened(&mut receiver, &seal(newest));
+            let last = PacketIndex(3 << 16).0 - u64::from(before);
+            (0x7000..last).step_by(0x3000).for_each(|index| drop(opened(&mut receiver, &protect(PacketIndex(index)))));
+            opened(&mut receiver, &protect(PacketIndex(last)));
+            let newest = PacketIndex(last).after(600);
+            opened(&mut receiver, &protect(newest));
             for one in behind {
-                let missing = Index(last + 1).after(one);
-                prop_assert_eq!(seal(missing), seal(missing));
-                prop_assert_eq!(opened(&mut receiver, &seal(missing)), packet(missing, b"media", true));
+                let missing = PacketIndex(last + 1).after(one);
+                prop_assert_eq!(protect(missing), protect(missing));
+                prop_assert_eq!(opened(&mut receiver, &protect(missing)), packet(missing, b"media", true));
             }
         }
     }

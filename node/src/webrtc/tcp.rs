@@ -1,7 +1,8 @@
 //! Media over TCP, where a network lets no UDP through (RFC 6544): the client connects, and each packet is behind its length
 //! (RFC 4571).
 //!
-//! A connection is one more way of a session, and is found as the others are: by the name in its first connectivity check.
+//! A connection is one more candidate pair of a session, and is found as the others are: by the name in its first
+//! connectivity check.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener as StdListener};
@@ -16,13 +17,13 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tracing::debug;
-use weft_proto::webrtc::ice::{From as Local, Way};
+use weft_proto::webrtc::ice::{CandidatePair, LocalEndpoint};
 use weft_proto::webrtc::stun;
 
-use super::inbox::{Datagram, Inbox};
+use super::inbox::{IceDatagram, SessionInbox};
 use super::server::LocalServer;
 use crate::worker::accept;
-use crate::worker::admission::Admitted;
+use crate::worker::admission::AdmissionGuard;
 
 /// Packets that wait to be written; beyond that they are lost, as on any network.
 const QUEUE_MAX: usize = 512;
@@ -40,18 +41,22 @@ const LENGTH_BYTES: usize = 2;
 const PACKET_BYTES_MAX: usize = 4096;
 
 /// Accepts for ever.
-pub(crate) async fn accept(site: Rc<LocalServer>, listener: StdListener) -> io::Result<()> {
-    let admission = site.server.services.admission.clone();
-    let serve = |stream, peer, admitted| serve(site.clone(), stream, peer, admitted);
+pub(crate) async fn accept(local_server: Rc<LocalServer>, listener: StdListener) -> io::Result<()> {
+    let admission = local_server.server.services.admission.clone();
+    let serve = |stream, peer, admitted| serve(local_server.clone(), stream, peer, admitted);
     accept::connections("WebRTC media", listener, admission, serve).await
 }
 
-async fn serve(site: Rc<LocalServer>, stream: TcpStream, peer: SocketAddr, admitted: Admitted) {
+async fn serve(local_server: Rc<LocalServer>, stream: TcpStream, peer: SocketAddr, admitted: AdmissionGuard) {
     let (queue, queued) = mpsc::channel(QUEUE_MAX);
-    let id = site.server.mux.connect(queue);
-    let write_timeout = site.server.services.config.load().write_timeout;
-    let mut incoming =
-        Incoming { site: site.clone(), way: Way { from: Local::Tcp(id), to: peer }, inbox: None, admitted };
+    let id = local_server.server.mux.connect(queue);
+    let write_timeout = local_server.server.services.config.load().write_timeout;
+    let mut incoming = IceTcpConnection {
+        local_server: local_server.clone(),
+        pair: CandidatePair { from: LocalEndpoint::Tcp(id), to: peer },
+        inbox: None,
+        admitted,
+    };
     let (reading, writing) = stream.into_split();
     // Reading goes on while nothing can be written: checks are to be heard.
     let ended = tokio::select! {
@@ -61,7 +66,7 @@ async fn serve(site: Rc<LocalServer>, stream: TcpStream, peer: SocketAddr, admit
     if let Err(error) = ended {
         debug!(%peer, "WebRTC connection ended: {error}");
     }
-    site.server.mux.disconnect(id);
+    local_server.server.mux.disconnect(id);
 }
 
 async fn write(mut stream: OwnedWriteHalf, mut queued: mpsc::Receiver<Bytes>, limit: Duration) -> io::Result<()> {
@@ -76,15 +81,15 @@ async fn write(mut stream: OwnedWriteHalf, mut queued: mpsc::Receiver<Bytes>, li
     Ok(())
 }
 
-struct Incoming {
-    site: Rc<LocalServer>,
-    way: Way,
+struct IceTcpConnection {
+    local_server: Rc<LocalServer>,
+    pair: CandidatePair,
     /// The session that it belongs to, once a check has named it.
-    inbox: Option<Arc<Inbox>>,
-    admitted: Admitted,
+    inbox: Option<Arc<SessionInbox>>,
+    admitted: AdmissionGuard,
 }
 
-impl Incoming {
+impl IceTcpConnection {
     async fn read(&mut self, mut stream: OwnedReadHalf) -> io::Result<()> {
         let mut buffer = BytesMut::new();
         loop {
@@ -109,12 +114,12 @@ impl Incoming {
             let mut frame = buffer.split_to(LENGTH_BYTES + length);
             let bytes = frame.split_off(LENGTH_BYTES).freeze();
             if self.inbox.is_none() && stun::is_stun(&bytes) {
-                self.inbox = self.site.server.mux.named(&bytes);
+                self.inbox = self.local_server.server.mux.named(&bytes);
             }
             if self.inbox.as_ref().is_none_or(|inbox| inbox.is_closed()) {
                 return Err(io::ErrorKind::InvalidData.into());
             }
-            datagrams.push(Datagram { way: self.way, bytes });
+            datagrams.push(IceDatagram { pair: self.pair, bytes });
         }
         if let Some(inbox) = &self.inbox {
             inbox.deliver(&mut datagrams);

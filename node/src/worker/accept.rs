@@ -1,4 +1,4 @@
-//! Accepts connections, within bounds, and hands each to its door on this worker.
+//! Accepts connections, within bounds, and hands each to its server on this worker.
 
 use std::future::Future;
 use std::io;
@@ -12,8 +12,8 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tracing::{debug, warn};
 
-use super::admission::{Admission, Admitted};
-use super::tcp::Wire;
+use super::admission::{Admission, AdmissionGuard};
+use super::tcp::MaybeTlsStream;
 use crate::limits::HANDSHAKE_TIMEOUT;
 
 /// Pause after an accept that failed for want of descriptors or memory: trying at once would only burn the core.
@@ -24,7 +24,7 @@ pub async fn connections<F>(
     what: &'static str,
     listener: StdListener,
     admission: Arc<Admission>,
-    serve: impl Fn(TcpStream, SocketAddr, Admitted) -> F,
+    serve: impl Fn(TcpStream, SocketAddr, AdmissionGuard) -> F,
 ) -> io::Result<()>
 where
     F: Future<Output = ()> + 'static,
@@ -39,7 +39,7 @@ where
                     debug!(%peer, "connection refused: too many unauthenticated connections");
                     continue;
                 };
-                match Wire::tune(&stream) {
+                match MaybeTlsStream::tune(&stream) {
                     Ok(()) => drop(actix_rt::spawn(serve(stream, peer, admitted))),
                     Err(error) => debug!(%peer, "connection closed at once: {error}"),
                 }

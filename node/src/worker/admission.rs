@@ -29,7 +29,7 @@ struct HalfOpen {
 
 /// An admitted connection; counts until dropped.
 #[derive(Debug)]
-pub struct Admitted {
+pub struct AdmissionGuard {
     admission: Arc<Admission>,
     /// The address, while nothing is proven.
     half_open: Option<IpAddr>,
@@ -39,7 +39,7 @@ pub struct Admitted {
 
 impl Admission {
     /// Admits a connection that has proven nothing yet, if the bounds allow it.
-    pub fn admit(self: &Arc<Self>, address: IpAddr) -> Option<Admitted> {
+    pub fn admit(self: &Arc<Self>, address: IpAddr) -> Option<AdmissionGuard> {
         let mut half_open = self.half_open.lock();
         let of_address = half_open.by_address.get(&address).copied().unwrap_or(0);
         let full = half_open.total >= HALF_OPEN_NODE_MAX
@@ -51,11 +51,11 @@ impl Admission {
         half_open.total += 1;
         half_open.by_address.insert(address, of_address + 1);
         self.all.fetch_add(1, Ordering::Relaxed);
-        Some(Admitted { admission: self.clone(), half_open: Some(address), begun: (0, None) })
+        Some(AdmissionGuard { admission: self.clone(), half_open: Some(address), begun: (0, None) })
     }
 }
 
-impl Admitted {
+impl AdmissionGuard {
     /// The connection got past handshake and authentication: it no longer counts against its address.
     pub fn establish(&mut self) {
         let Some(address) = self.half_open.take() else { return };
@@ -104,7 +104,7 @@ impl Admitted {
     }
 }
 
-impl Drop for Admitted {
+impl Drop for AdmissionGuard {
     fn drop(&mut self) {
         self.establish();
         self.admission.begun.fetch_sub(self.begun.0, Ordering::Relaxed);
@@ -137,7 +137,8 @@ mod tests {
     fn one_address_cannot_take_the_place_of_others() {
         let admission = Arc::new(Admission::default());
         let (greedy, other) = ("10.0.0.1".parse().unwrap(), "10.0.0.2".parse().unwrap());
-        let mut held: Vec<Admitted> = (0..HALF_OPEN_ADDRESS_MAX).filter_map(|_| admission.admit(greedy)).collect();
+        let mut held: Vec<AdmissionGuard> =
+            (0..HALF_OPEN_ADDRESS_MAX).filter_map(|_| admission.admit(greedy)).collect();
         assert_eq!(held.len() as u32, HALF_OPEN_ADDRESS_MAX);
         assert!(admission.admit(greedy).is_none());
         assert!(admission.admit(other).is_some());

@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpListener, UdpSocket};
 
 use socket2::{Domain, Protocol, Socket, Type};
 
-use crate::sys::ports::{self, Proto};
+use crate::sys::ports::{self, IpProtocol};
 use crate::sys::socket::allow_reuse;
 
 /// Connections that wait to be accepted; the kernel cuts it to `somaxconn`.
@@ -36,7 +36,7 @@ pub enum BindError {
 
 /// Who may hold the port already.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Holders {
+pub enum PortSharing {
     /// Nobody.
     Nobody,
     /// This process, on another host of the machine: its sockets are to be followed by those that are bound now.
@@ -48,17 +48,17 @@ pub fn tcp(
     what: &'static str,
     address: SocketAddr,
     workers: usize,
-    holders: Holders,
+    holders: PortSharing,
 ) -> Result<Vec<TcpListener>, BindError> {
-    let wrap = |error| refuse(what, address, Proto::Tcp, error);
+    let wrap = |error| refuse(what, address, IpProtocol::Tcp, error);
     let address = match holders {
-        Holders::Nobody => {
+        PortSharing::Nobody => {
             // `SO_REUSEPORT` would let a second server share the port in silence: first ask for it alone.
             let probe = socket(address, Type::STREAM, Protocol::TCP, false).map_err(wrap)?;
             probe.bind(&address.into()).and_then(|()| probe.listen(1)).map_err(wrap)?;
             local(&probe, address)
         }
-        Holders::Ourselves => not_of_others(what, address, Proto::Tcp)?,
+        PortSharing::Ourselves => not_of_others(what, address, IpProtocol::Tcp)?,
     };
     (0..workers)
         .map(|_| {
@@ -77,16 +77,16 @@ pub fn udp(
     address: SocketAddr,
     workers: usize,
     read_buffer_bytes: Option<usize>,
-    holders: Holders,
+    holders: PortSharing,
 ) -> Result<Vec<UdpSocket>, BindError> {
-    let wrap = |error| refuse(what, address, Proto::Udp, error);
+    let wrap = |error| refuse(what, address, IpProtocol::Udp, error);
     let address = match holders {
-        Holders::Nobody => {
+        PortSharing::Nobody => {
             let probe = socket(address, Type::DGRAM, Protocol::UDP, false).map_err(wrap)?;
             probe.bind(&address.into()).map_err(wrap)?;
             local(&probe, address)
         }
-        Holders::Ourselves => not_of_others(what, address, Proto::Udp)?,
+        PortSharing::Ourselves => not_of_others(what, address, IpProtocol::Udp)?,
     };
     (0..workers)
         .map(|_| {
@@ -119,7 +119,7 @@ fn socket(address: SocketAddr, kind: Type, protocol: Protocol, share: bool) -> i
 }
 
 /// Where asking for the port alone would meet only ourselves.
-fn not_of_others(what: &'static str, address: SocketAddr, proto: Proto) -> Result<SocketAddr, BindError> {
+fn not_of_others(what: &'static str, address: SocketAddr, proto: IpProtocol) -> Result<SocketAddr, BindError> {
     match ports::taken_by_another(address, proto) {
         Some(holder) => Err(BindError::Taken { what, holder }),
         None => Ok(address),
@@ -131,7 +131,7 @@ fn local(socket: &Socket, asked: SocketAddr) -> SocketAddr {
     socket.local_addr().ok().and_then(|address| address.as_socket()).unwrap_or(asked)
 }
 
-fn refuse(what: &'static str, address: SocketAddr, proto: Proto, error: io::Error) -> BindError {
+fn refuse(what: &'static str, address: SocketAddr, proto: IpProtocol, error: io::Error) -> BindError {
     if error.kind() == io::ErrorKind::AddrInUse {
         return BindError::Taken { what, holder: ports::taken(address, proto) };
     }
@@ -145,24 +145,24 @@ mod tests {
     #[test]
     fn workers_share_a_port_and_others_are_told_who_holds_it() {
         let any: SocketAddr = "127.0.0.1:0".parse().unwrap();
-        let listeners = tcp("RTSP", any, 2, Holders::Nobody).unwrap();
+        let listeners = tcp("RTSP", any, 2, PortSharing::Nobody).unwrap();
         let address = listeners[0].local_addr().unwrap();
         assert_eq!(listeners[1].local_addr().unwrap(), address);
-        let error = tcp("RTSP", address, 1, Holders::Nobody).unwrap_err().to_string();
+        let error = tcp("RTSP", address, 1, PortSharing::Nobody).unwrap_err().to_string();
         assert!(error.contains("is already in use by another server of this configuration"), "{error}");
-        let sockets = udp("RTP", any, 2, None, Holders::Nobody).unwrap();
-        assert!(udp("RTP", sockets[0].local_addr().unwrap(), 1, None, Holders::Nobody).is_err());
+        let sockets = udp("RTP", any, 2, None, PortSharing::Nobody).unwrap();
+        assert!(udp("RTP", sockets[0].local_addr().unwrap(), 1, None, PortSharing::Nobody).is_err());
     }
 
     #[test]
     fn our_own_port_can_be_had_on_another_host_too() {
-        let listeners = tcp("RTSP", "0.0.0.0:0".parse().unwrap(), 2, Holders::Nobody).unwrap();
+        let listeners = tcp("RTSP", "0.0.0.0:0".parse().unwrap(), 2, PortSharing::Nobody).unwrap();
         let port = listeners[0].local_addr().unwrap().port();
         let narrow = SocketAddr::from(([127, 0, 0, 1], port));
-        assert!(tcp("RTSP", narrow, 1, Holders::Nobody).is_err());
-        assert!(tcp("RTSP", narrow, 2, Holders::Ourselves).is_ok());
-        let sockets = udp("RTP", "127.0.0.1:0".parse().unwrap(), 2, None, Holders::Nobody).unwrap();
+        assert!(tcp("RTSP", narrow, 1, PortSharing::Nobody).is_err());
+        assert!(tcp("RTSP", narrow, 2, PortSharing::Ourselves).is_ok());
+        let sockets = udp("RTP", "127.0.0.1:0".parse().unwrap(), 2, None, PortSharing::Nobody).unwrap();
         let wide = SocketAddr::from(([0, 0, 0, 0], sockets[0].local_addr().unwrap().port()));
-        assert!(udp("RTP", wide, 1, None, Holders::Ourselves).is_ok());
+        assert!(udp("RTP", wide, 1, None, PortSharing::Ourselves).is_ok());
     }
 }

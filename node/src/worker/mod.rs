@@ -2,14 +2,14 @@
 
 pub mod accept;
 pub mod admission;
-mod bell;
 pub mod bind;
-mod failures;
-mod faulty;
+mod faults;
 mod pool;
-pub mod proxied;
+pub mod proxy_protocol;
+mod send_errors;
 pub mod tcp;
 pub mod udp;
+mod waker;
 
-pub use bell::Bell;
-pub use pool::{Listening, Pool, Worker};
+pub use pool::{WakerRegistration, Worker, WorkerPool};
+pub use waker::ReaderWaker;

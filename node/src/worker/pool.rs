@@ -8,13 +8,13 @@ use std::thread;
 use std::time::Duration;
 
 use actix_rt::{Arbiter, ArbiterHandle};
-use weft_cluster::stream::{StreamKey, WakeGate};
+use weft_cluster::stream::{StreamKey, WorkerWaker};
 
-use super::Bell;
+use super::ReaderWaker;
 
 /// The workers of a node.
 #[derive(Debug)]
-pub struct Pool {
+pub struct WorkerPool {
     arbiters: Vec<Arbiter>,
 }
 
@@ -22,13 +22,13 @@ pub struct Pool {
 #[derive(Debug)]
 pub struct Worker {
     index: usize,
-    gate: Arc<WakeGate>,
-    bells: RefCell<HashMap<StreamKey, Vec<Rc<Bell>>>>,
+    gate: Arc<WorkerWaker>,
+    wakers: RefCell<HashMap<StreamKey, Vec<Rc<ReaderWaker>>>>,
 }
 
 thread_local!(static WORKER: OnceCell<Rc<Worker>> = const { OnceCell::new() });
 
-impl Pool {
+impl WorkerPool {
     /// Starts `workers` threads. Must be called inside an actix system.
     pub fn start(workers: usize) -> Self {
         Self { arbiters: (0..workers.max(1)).map(|_| Arbiter::new()).collect() }
@@ -96,7 +96,7 @@ impl Worker {
 
     /// A worker on the current thread.
     pub(crate) fn start(index: usize) -> Rc<Self> {
-        let worker = Rc::new(Self { index, gate: WakeGate::new(), bells: RefCell::default() });
+        let worker = Rc::new(Self { index, gate: WorkerWaker::new(), wakers: RefCell::default() });
         actix_rt::spawn(worker.clone().pump());
         worker
     }
@@ -106,49 +106,49 @@ impl Worker {
         self.index
     }
 
-    /// What streams ring when they have more for this worker's sessions.
-    pub const fn gate(&self) -> &Arc<WakeGate> {
+    /// What streams wake when they have more for this worker's sessions.
+    pub const fn gate(&self) -> &Arc<WorkerWaker> {
         &self.gate
     }
 
-    /// Rings `bell` whenever the stream has more, until the returned guard is dropped.
-    pub fn listen(self: &Rc<Self>, key: StreamKey, bell: &Rc<Bell>) -> Listening {
-        self.bells.borrow_mut().entry(key).or_default().push(bell.clone());
-        Listening { worker: self.clone(), key, bell: bell.clone() }
+    /// Wakes `waker` whenever the stream has more, until the returned guard is dropped.
+    pub fn listen(self: &Rc<Self>, key: StreamKey, waker: &Rc<ReaderWaker>) -> WakerRegistration {
+        self.wakers.borrow_mut().entry(key).or_default().push(waker.clone());
+        WakerRegistration { worker: self.clone(), key, waker: waker.clone() }
     }
 
-    /// Passes what streams ring on to the sessions that read them.
+    /// Passes the wake-ups of streams on to the sessions that read them.
     async fn pump(self: Rc<Self>) {
         let mut keys = Vec::new();
         loop {
             self.gate.rung(&mut keys).await;
-            let bells = self.bells.borrow();
+            let wakers = self.wakers.borrow();
             for key in keys.drain(..) {
-                for bell in bells.get(&key).into_iter().flatten() {
-                    bell.ring();
+                for waker in wakers.get(&key).into_iter().flatten() {
+                    waker.wake();
                 }
             }
         }
     }
 }
 
-/// Keeps a bell on a stream.
+/// Keeps a waker registered on a stream.
 #[derive(Debug)]
-pub struct Listening {
+pub struct WakerRegistration {
     worker: Rc<Worker>,
     key: StreamKey,
-    bell: Rc<Bell>,
+    waker: Rc<ReaderWaker>,
 }
 
-impl Drop for Listening {
+impl Drop for WakerRegistration {
     fn drop(&mut self) {
-        let mut bells = self.worker.bells.borrow_mut();
-        if let Some(list) = bells.get_mut(&self.key) {
-            if let Some(at) = list.iter().position(|bell| Rc::ptr_eq(bell, &self.bell)) {
+        let mut wakers = self.worker.wakers.borrow_mut();
+        if let Some(list) = wakers.get_mut(&self.key) {
+            if let Some(at) = list.iter().position(|waker| Rc::ptr_eq(waker, &self.waker)) {
                 list.swap_remove(at);
             }
             if list.is_empty() {
-                bells.remove(&self.key);
+                wakers.remove(&self.key);
             }
         }
     }
@@ -163,7 +163,7 @@ mod tests {
     #[test]
     fn the_end_does_not_wait_for_a_name_that_nobody_answers_for() {
         actix_rt::System::new().block_on(async {
-            let pool = Pool::start(2);
+            let pool = WorkerPool::start(2);
             let (begun, has_begun) = mpsc::channel();
             pool.run(vec![begun.clone(), begun], |_, begun| {
                 // Names are looked up like this: on a thread that waits.

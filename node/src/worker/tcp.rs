@@ -29,14 +29,14 @@ const ANSWER_BYTES_MAX: usize = 8 << 10;
 
 /// A connection, plain or encrypted.
 #[derive(Debug)]
-pub enum Wire {
+pub enum MaybeTlsStream {
     /// Plain TCP.
     Plain(TcpStream),
     /// TLS over TCP.
     Tls(Box<TlsStream<TcpStream>>),
 }
 
-impl Wire {
+impl MaybeTlsStream {
     /// Sets what every media connection wants: no Nagle, little unsent data in the kernel.
     pub fn tune(stream: &TcpStream) -> io::Result<()> {
         stream.set_nodelay(true)?;
@@ -61,7 +61,7 @@ impl Wire {
         Ok((stream.local_addr()?, stream.peer_addr()?))
     }
 
-    /// What an [`Outbox`] is drained into.
+    /// What an [`WriteQueue`] is drained into.
     pub fn writer(&mut self) -> &mut (dyn AsyncWrite + Unpin) {
         match self {
             Self::Plain(stream) => stream,
@@ -93,7 +93,7 @@ pub fn poll_read_chunk(
 
 /// What waits to be written. Media waits in the stream's log, so this holds one batch at most.
 #[derive(Debug, Default)]
-pub struct Outbox {
+pub struct WriteQueue {
     queue: VecDeque<Bytes>,
     written: u64,
     flushing: bool,
@@ -101,7 +101,7 @@ pub struct Outbox {
     answers: usize,
 }
 
-impl Outbox {
+impl WriteQueue {
     /// Adds bytes at the end.
     pub fn push(&mut self, bytes: Bytes) {
         if !bytes.is_empty() {

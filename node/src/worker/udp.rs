@@ -19,8 +19,8 @@ use tokio::net::UdpSocket;
 use weft_cluster::Clock;
 use weft_cluster::mesh::faults::Faults;
 
-use super::failures::Failures;
-use super::faulty::Faulty;
+use super::faults::UdpFaults;
+use super::send_errors::SendErrors;
 use crate::sys;
 
 /// Datagrams that wait for a session. A publisher of 50 Mbit/s sends 4,500 a second: 2,048 are half a second.
@@ -38,7 +38,7 @@ const READS_PER_TURN: usize = 64;
 
 /// Which of the two ports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Port {
+pub enum PortKind {
     /// RTP.
     Rtp,
     /// RTCP.
@@ -47,15 +47,15 @@ pub enum Port {
 
 /// Datagrams for one session, from whichever worker's socket they came.
 #[derive(Debug, Default)]
-pub struct Inbox {
-    queue: Mutex<Queue>,
+pub struct UdpInbox {
+    queue: Mutex<DatagramQueue>,
     waker: AtomicWaker,
     /// Datagrams dropped because the session did not keep up.
     pub dropped: AtomicU64,
 }
 
 #[derive(Debug, Default)]
-struct Queue {
+struct DatagramQueue {
     datagrams: Vec<Datagram>,
     /// Where the next ones are copied to.
     room: BytesMut,
@@ -67,12 +67,12 @@ pub struct Datagram {
     /// What the session registered the sender's address under.
     pub tag: u16,
     /// RTP or RTCP.
-    pub port: Port,
+    pub port: PortKind,
     /// The payload.
     pub bytes: Bytes,
 }
 
-impl Inbox {
+impl UdpInbox {
     /// Takes all that waits, or arranges to be woken.
     pub fn poll(&self, cx: &Context<'_>, out: &mut Vec<Datagram>) -> Poll<()> {
         self.waker.register(cx.waker());
@@ -84,13 +84,13 @@ impl Inbox {
         Poll::Ready(())
     }
 
-    fn deliver(&self, tag: u16, port: Port, bytes: &[u8]) {
+    fn deliver(&self, tag: u16, port: PortKind, bytes: &[u8]) {
         let mut queue = self.queue.lock();
         if queue.datagrams.len() < INBOX_MAX {
             let bytes = match port {
-                Port::Rtp => queue.copy(bytes),
+                PortKind::Rtp => queue.copy(bytes),
                 // Reports are few and soon forgotten; readers send nothing else.
-                Port::Rtcp => Bytes::copy_from_slice(bytes),
+                PortKind::Rtcp => Bytes::copy_from_slice(bytes),
             };
             queue.datagrams.push(Datagram { tag, port, bytes });
             drop(queue);
@@ -101,7 +101,7 @@ impl Inbox {
     }
 }
 
-impl Queue {
+impl DatagramQueue {
     fn copy(&mut self, bytes: &[u8]) -> Bytes {
         if self.room.capacity() < bytes.len() {
             self.room = BytesMut::with_capacity(CHUNK_BYTES);
@@ -113,16 +113,16 @@ impl Queue {
 
 /// Who gets the datagrams of which sender.
 #[derive(Debug, Default)]
-pub struct Routes {
-    routes: RwLock<HashMap<(Port, SocketAddr), Route>>,
+pub struct UdpRoutes {
+    routes: RwLock<HashMap<(PortKind, SocketAddr), UdpRoute>>,
 }
 
 /// A session's inbox and the tag it wants on what comes from this sender.
-type Route = (Arc<Inbox>, u16);
+type UdpRoute = (Arc<UdpInbox>, u16);
 
-impl Routes {
+impl UdpRoutes {
     /// Routes a sender to a session; `false` when the address is taken by another one.
-    pub fn add(&self, port: Port, sender: SocketAddr, inbox: &Arc<Inbox>, tag: u16) -> bool {
+    pub fn add(&self, port: PortKind, sender: SocketAddr, inbox: &Arc<UdpInbox>, tag: u16) -> bool {
         let mut routes = self.routes.write();
         let key = (port, canonical(sender));
         if routes.get(&key).is_some_and(|(taken, _)| !Arc::ptr_eq(taken, inbox)) {
@@ -133,11 +133,11 @@ impl Routes {
     }
 
     /// Forgets a sender.
-    pub fn remove(&self, port: Port, sender: SocketAddr) {
+    pub fn remove(&self, port: PortKind, sender: SocketAddr) {
         self.routes.write().remove(&(port, canonical(sender)));
     }
 
-    fn find(&self, port: Port, sender: SocketAddr) -> Option<Route> {
+    fn find(&self, port: PortKind, sender: SocketAddr) -> Option<UdpRoute> {
         self.routes.read().get(&(port, canonical(sender))).cloned()
     }
 }
@@ -145,14 +145,14 @@ impl Routes {
 /// One worker's socket of a port.
 #[derive(Debug)]
 pub struct UdpPort {
-    own: Rc<Own>,
+    own: Rc<RawUdpSocket>,
     /// What experiments do to its packets.
-    faulty: Option<Rc<Faulty>>,
+    faulty: Option<Rc<UdpFaults>>,
 }
 
 /// The socket itself.
 #[derive(Debug)]
-struct Own {
+struct RawUdpSocket {
     socket: UdpSocket,
     state: UdpSocketState,
     /// Bound to an IPv6 address, so that IPv4 peers have mapped ones.
@@ -161,13 +161,13 @@ struct Own {
     is_wildcard: bool,
     /// Where the way is narrower than packets are: the kernel cuts single ones, and none of several that it is given at once.
     narrow: RefCell<HashSet<IpAddr>>,
-    failures: Failures,
+    failures: SendErrors,
 }
 
 /// Destinations behind narrow ways that are remembered; beyond that it is found out anew.
 const NARROW_MAX: usize = 1024;
 
-impl Own {
+impl RawUdpSocket {
     /// Sends a datagram, or several of `segment` bytes; says how many bytes have left or never will.
     fn try_send(
         &self,
@@ -234,14 +234,14 @@ impl UdpPort {
         let local = socket.local_addr()?;
         let (is_ipv6, is_wildcard) = (local.is_ipv6(), local.ip().is_unspecified());
         sys::socket::allow_fragments(&socket, is_ipv6)?;
-        let (socket, failures) = (UdpSocket::from_std(socket)?, Failures::of(local));
-        let own = Own { socket, state, is_ipv6, is_wildcard, narrow: RefCell::default(), failures };
+        let (socket, failures) = (UdpSocket::from_std(socket)?, SendErrors::of(local));
+        let own = RawUdpSocket { socket, state, is_ipv6, is_wildcard, narrow: RefCell::default(), failures };
         Ok(Self { own: Rc::new(own), faulty: None })
     }
 
     /// The same, with whatever these faults do to its packets.
     pub fn with_faults(socket: std::net::UdpSocket, faults: Faults, clock: Clock) -> io::Result<Self> {
-        let faulty = Some(Rc::new(Faulty::new(faults, clock)));
+        let faulty = Some(Rc::new(UdpFaults::new(faults, clock)));
         Ok(Self { faulty, ..Self::new(socket)? })
     }
 
@@ -282,7 +282,7 @@ impl UdpPort {
 
     /// Reads datagrams for ever and gives each to its session. Those of unknown senders are dropped: nobody is answered
     /// who has not set up a session.
-    pub async fn receive(&self, port: Port, routes: &Routes) {
+    pub async fn receive(&self, port: PortKind, routes: &UdpRoutes) {
         let mut buffer = vec![0; DATAGRAM_BYTES_MAX];
         loop {
             if self.own.socket.readable().await.is_err() {
@@ -421,10 +421,10 @@ mod tests {
 
     #[test]
     fn what_one_sender_sends_does_not_lie_between_that_of_another() {
-        let (kept, other) = (Inbox::default(), Inbox::default());
+        let (kept, other) = (UdpInbox::default(), UdpInbox::default());
         for _ in 0..100 {
-            kept.deliver(0, Port::Rtp, &[1; 1000]);
-            other.deliver(0, Port::Rtp, &[2; 1000]);
+            kept.deliver(0, PortKind::Rtp, &[1; 1000]);
+            other.deliver(0, PortKind::Rtp, &[2; 1000]);
         }
         let kept = kept.queue.lock();
         let (first, last) = (&kept.datagrams[0].bytes, &kept.datagrams[50].bytes);

@@ -2,15 +2,15 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use weft_proto::hls::{File, Reload, Window, WindowLimits};
+use weft_proto::hls::{BlockingReload, MediaFile, Window, WindowLimits};
 
 fuzz_target!(|text: &str| {
     let window = Window::new(WindowLimits { listed: 7 }, 1);
-    if let Some(file) = File::parse(text) {
-        assert_eq!(File::parse(&file.to_string()), Some(file));
+    if let Some(file) = MediaFile::parse(text) {
+        assert_eq!(MediaFile::parse(&file.to_string()), Some(file));
         window.find(&file, 0);
     }
-    if let Ok(reload) = Reload::parse(text) {
+    if let Ok(reload) = BlockingReload::parse(text) {
         window.verdict(reload);
     }
 });

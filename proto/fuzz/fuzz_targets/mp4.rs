@@ -5,7 +5,7 @@ use arbitrary::Arbitrary;
 use libfuzzer_sys::fuzz_target;
 use weft_proto::bitstream::aac::{build_asc, config_from_asc};
 use weft_proto::media::{Codec, OpusConfig, Track};
-use weft_proto::mp4::{Reader, init};
+use weft_proto::mp4::{Mp4Demuxer, init};
 use weft_proto::time::ClockRate;
 
 #[derive(Arbitrary, Debug)]
@@ -16,7 +16,7 @@ struct Input<'a> {
 }
 
 fuzz_target!(|input: Input<'_>| {
-    let mut reader = Reader::new();
+    let mut reader = Mp4Demuxer::new();
     if input.with_init {
         let rate = ClockRate::new(48_000).expect("not zero");
         let aac = config_from_asc(build_asc(2, 48_000, 2).expect("valid")).expect("valid");
@@ -34,7 +34,7 @@ fuzz_target!(|input: Input<'_>| {
     drain(&mut reader);
 });
 
-fn drain(reader: &mut Reader) {
+fn drain(reader: &mut Mp4Demuxer) {
     while let Some(taken) = reader.take() {
         assert!(taken.unit.dts <= taken.unit.pts);
     }

@@ -5,7 +5,9 @@ use arbitrary::Arbitrary;
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
 use weft_proto::bitstream::aac::{build_asc, config_from_asc};
-use weft_proto::hls::{Cut, Cutter, Piece, Variant, Window, WindowLimits, multivariant_playlist, renditions};
+use weft_proto::hls::{
+    Segmenter, SegmenterEvent, SegmenterInput, Variant, Window, WindowLimits, multivariant_playlist, renditions,
+};
 use weft_proto::id::Epoch;
 use weft_proto::media::marks::{Cadence, Lead, Numbers, Stamper};
 use weft_proto::media::*;
@@ -27,7 +29,7 @@ fn run(input: Input) {
     let Ok(tracks) = Tracks::new(input.codecs.into_iter().map(track).collect()) else { return };
     let variant = [Variant::Mpegts, Variant::Fmp4, Variant::LowLatency][usize::from(input.variant % 3)];
     let own = renditions(variant, &tracks);
-    let mut cutter = Cutter::new(variant, own.clone(), 1 << 20);
+    let mut segmenter = Segmenter::new(variant, own.clone(), 1 << 20);
     let mut window = Window::new(WindowLimits { listed: 7 }, own.len());
     let mut stamper = Stamper::new(Cadence::default(), Numbers::default(), false);
     let mut dts = 0;
@@ -47,12 +49,12 @@ fn run(input: Input) {
         let leads = tracks.leading().is_none_or(|leading| leading == unit.track);
         let marks = leads.then(|| stamper.stamp(Lead { dts_micros, random_access })).flatten();
         let mut cuts = Vec::new();
-        cutter.push(&Piece { epoch: Epoch(1), unit: &unit, dts_micros, marks, tracks: &tracks }, &mut cuts);
+        segmenter.push(&SegmenterInput { epoch: Epoch(1), unit: &unit, dts_micros, marks, tracks: &tracks }, &mut cuts);
         for cut in cuts {
-            if let Cut::Part { bodies, .. } = &cut {
+            if let SegmenterEvent::Part { bodies, .. } = &cut {
                 bodies.iter().flatten().for_each(|body| whole_boxes(body));
             }
-            if let Cut::End { bodies, .. } = &cut {
+            if let SegmenterEvent::End { bodies, .. } = &cut {
                 bodies.iter().flatten().for_each(|body| assert!(body.len().is_multiple_of(188)));
             }
             window.take(cut);

@@ -5,8 +5,8 @@ use arbitrary::Arbitrary;
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
 use weft_proto::media::*;
-use weft_proto::mp4::{Run, durations, fragment, init};
-use weft_proto::opaque::Assembler;
+use weft_proto::mp4::{TrackRun, durations, fragment, init};
+use weft_proto::opaque::OpaqueAssembler;
 use weft_proto::time::ClockRate;
 
 #[derive(Arbitrary, Debug)]
@@ -35,7 +35,7 @@ fn run(input: Input) {
         }),
         clock_rate: ClockRate::new(48_000).expect("not zero"),
     };
-    let Some(mut assembler) = Assembler::new(&track) else { return };
+    let Some(mut assembler) = OpaqueAssembler::new(&track) else { return };
     let (mut dts, mut whole) = (0, Vec::new());
     for (step, marker, payload) in input.units {
         dts += i64::from(step);
@@ -56,5 +56,5 @@ fn run(input: Input) {
     init([&known]);
     let units: Vec<&Unit> = whole.iter().collect();
     let lasting = durations(&known, &units, None);
-    fragment(1, &[Run { number: 1, track: &known, units: &units, durations: &lasting }]);
+    fragment(1, &[TrackRun { number: 1, track: &known, units: &units, durations: &lasting }]);
 }

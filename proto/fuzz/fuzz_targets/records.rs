@@ -13,8 +13,8 @@ fn run(bytes: &[u8]) {
     let _ = (h265::Sps::parse(bytes), h265::sps_id(bytes), h265::pps_id(bytes), h265::vps_id(bytes));
     let _ = (av1::SequenceHeader::parse(bytes), av1::split_obus(&shared).count());
     let _ = (aac::AudioSpecificConfig::parse(bytes), aac::Adts::parse(bytes));
-    let _ = (mpeg_audio::FrameHeader::parse(bytes), ac3::FrameHeader::parse(bytes));
-    let _ = (vp8::keyframe(bytes), vp9::FrameHeader::parse(bytes), opus::packet_samples(bytes));
+    let _ = (mpeg_audio::MpegAudioFrameHeader::parse(bytes), ac3::Ac3FrameHeader::parse(bytes));
+    let _ = (vp8::keyframe(bytes), vp9::Vp9FrameHeader::parse(bytes), opus::packet_samples(bytes));
     let _ = (nal::has_recovery_point(bytes), nal::split_annex_b(&shared).count());
     assert_eq!(nal::unescape(&nal::escape(bytes)), bytes);
     round_trips(&shared);

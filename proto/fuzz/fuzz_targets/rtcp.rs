@@ -4,10 +4,10 @@
 use libfuzzer_sys::fuzz_target;
 use weft_proto::rtp::{RtcpItem, rtcp};
 use weft_proto::time::Now;
-use weft_proto::webrtc::estimate::{self, Estimator};
+use weft_proto::webrtc::estimate::{self, BandwidthEstimator};
 
 fuzz_target!(|datagram: &[u8]| {
-    let mut estimator = Estimator::default();
+    let mut estimator = BandwidthEstimator::default();
     (0..300).for_each(|n| estimator.sent(n, 1200, Now::from_micros(u64::from(n) * 1000)));
     let items = rtcp::parse(datagram).inspect(|item| match item {
         RtcpItem::SenderReport { reports, .. } | RtcpItem::ReceiverReport { reports, .. } => {

@@ -5,7 +5,7 @@ use arbitrary::Arbitrary;
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
 use weft_proto::limits::UNIT_FRAMES_MAX;
-use weft_proto::rtmp::{Media, Receiver};
+use weft_proto::rtmp::{MediaMessage, Receiver};
 use weft_proto::time::Now;
 
 #[derive(Arbitrary, Debug)]
@@ -21,10 +21,10 @@ fuzz_target!(|all: Vec<Sent>| {
     for Sent { kind, timestamp, body } in all {
         let body = Bytes::from(body).into();
         let media = match kind % 8 {
-            0..3 => Media::Video(timestamp, body),
-            3..6 => Media::Audio(timestamp, body),
-            6 => Media::Data(timestamp, body),
-            _ => Media::Aggregate(timestamp, body),
+            0..3 => MediaMessage::Video(timestamp, body),
+            3..6 => MediaMessage::Audio(timestamp, body),
+            6 => MediaMessage::Data(timestamp, body),
+            _ => MediaMessage::Aggregate(timestamp, body),
         };
         let _ = receiver.media(media, now);
         now = Now::from_micros(now.micros() + 100_000);

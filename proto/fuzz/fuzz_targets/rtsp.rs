@@ -4,22 +4,22 @@
 use core::time::Duration;
 
 use libfuzzer_sys::fuzz_target;
-use weft_proto::rtsp::machine::{Action, Capabilities, ClientMachine, Outcome, RtpInfo, ServerMachine};
-use weft_proto::rtsp::{Incoming, Ports, Reader, Request, Response, Transport};
+use weft_proto::rtsp::machine::{Action, ClientMachine, Outcome, RtpInfo, ServerCapabilities, ServerMachine};
+use weft_proto::rtsp::{MessageReader, Ports, Request, Response, RtspMessage, Transport};
 
 fuzz_target!(|bytes: &[u8]| {
-    hear(bytes);
+    handle_input(bytes);
     let mut machine = ServerMachine::new("session".into(), capabilities());
-    let mut reader = Reader::new();
+    let mut reader = MessageReader::new();
     // The first byte says in what portions the rest arrives.
     let portion = usize::from(bytes.first().copied().unwrap_or(1)).max(1);
     for chunk in bytes.get(1..).unwrap_or_default().chunks(portion) {
         reader.buffer().extend_from_slice(chunk);
         loop {
             match reader.next() {
-                Ok(Some(Incoming::Request(request))) => read_back(&agree(&mut machine, &request)),
-                Ok(Some(Incoming::Interleaved { channel, .. })) => _ = machine.track_of_channel(channel),
-                Ok(Some(Incoming::Response(_))) => {}
+                Ok(Some(RtspMessage::Request(request))) => read_back(&agree(&mut machine, &request)),
+                Ok(Some(RtspMessage::Interleaved { channel, .. })) => _ = machine.track_of_channel(channel),
+                Ok(Some(RtspMessage::Response(_))) => {}
                 Ok(None) => break,
                 Err(_) => return,
             }
@@ -28,12 +28,12 @@ fuzz_target!(|bytes: &[u8]| {
 });
 
 /// What a client makes of it.
-fn hear(bytes: &[u8]) {
+fn handle_input(bytes: &[u8]) {
     const URL: &str = "rtsp://me:pw@host/cam";
-    let (mut client, mut reader) = (ClientMachine::new(URL, "nonce"), Reader::new().skipping_junk());
+    let (mut client, mut reader) = (ClientMachine::new(URL, "nonce"), MessageReader::new().skipping_junk());
     reader.buffer().extend_from_slice(bytes);
     while let Ok(Some(incoming)) = reader.next() {
-        let Incoming::Response(response) = incoming else { continue };
+        let RtspMessage::Response(response) = incoming else { continue };
         let _ = ClientMachine::moved(URL, &response);
         client.described(response.headers.get("Location"));
         client.describe();
@@ -64,18 +64,18 @@ fn agree(machine: &mut ServerMachine, request: &Request) -> Response {
 fn read_back(response: &Response) {
     let mut bytes = Vec::new();
     response.write(&mut bytes);
-    let mut reader = Reader::new();
+    let mut reader = MessageReader::new();
     reader.buffer().extend_from_slice(&bytes);
     match reader.next() {
-        Ok(Some(Incoming::Response(read))) => assert_eq!(read.status, response.status),
+        Ok(Some(RtspMessage::Response(read))) => assert_eq!(read.status, response.status),
         // A header field of the request may come back a little longer than it was.
         Err(_) => {}
         other => panic!("{other:?}"),
     }
 }
 
-fn capabilities() -> Capabilities {
-    Capabilities {
+fn capabilities() -> ServerCapabilities {
+    ServerCapabilities {
         udp: Some(Ports { rtp: 8000, rtcp: 8001 }),
         tcp: true,
         multicast: true,

@@ -2,11 +2,11 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use weft_proto::ts::{Demuxer, PACKET_BYTES, Packed};
+use weft_proto::ts::{PACKET_BYTES, PackedAudioDemuxer, TsDemuxer};
 
 fuzz_target!(|input: (u16, bool, &[u8])| {
     let (portion, tables, bytes) = input;
-    let mut demuxer = Demuxer::new();
+    let mut demuxer = TsDemuxer::new();
     // With tables that name all kinds of streams the fuzzer need not find checksums.
     if tables {
         demuxer.push(include_bytes!("../seeds/ts_tables.ts"));
@@ -20,7 +20,7 @@ fuzz_target!(|input: (u16, bool, &[u8])| {
     took += drain(&mut demuxer);
     // Parameter sets are repeated in front of each picture.
     assert!(took <= bytes.len() + 64 * 4096 * bytes.len().div_ceil(PACKET_BYTES));
-    let mut packed = Packed::new();
+    let mut packed = PackedAudioDemuxer::new();
     for portion in bytes.chunks(usize::from(portion).max(1)) {
         packed.push(portion);
     }
@@ -29,7 +29,7 @@ fuzz_target!(|input: (u16, bool, &[u8])| {
     assert!(took <= bytes.len());
 });
 
-fn drain(demuxer: &mut Demuxer) -> usize {
+fn drain(demuxer: &mut TsDemuxer) -> usize {
     let mut took = 0;
     while let Some(found) = demuxer.take() {
         assert!(found.generation <= demuxer.generation());

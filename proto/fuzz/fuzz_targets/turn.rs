@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use libfuzzer_sys::fuzz_target;
 use weft_proto::time::Now;
-use weft_proto::webrtc::turn::{Incoming, TurnClient, read, stream_length};
+use weft_proto::webrtc::turn::{TurnClient, TurnMessage, read, stream_length};
 
 fuzz_target!(|said: (Vec<(Vec<u8>, u16)>, bool)| {
     let (said, is_reliable) = said;
@@ -27,8 +27,8 @@ fuzz_target!(|said: (Vec<(Vec<u8>, u16)>, bool)| {
             name.copy_from_slice(&asked[4..20]);
         }
         let _ = stream_length(&bytes);
-        if let Some(Incoming::Message(message)) = read(&bytes) {
-            client.hear(&message, now, &mut names);
+        if let Some(TurnMessage::Message(message)) = read(&bytes) {
+            client.handle_input(&message, now, &mut names);
         }
         while client.poll_event().is_some() {}
         assert!(out.len() <= 4);

@@ -11,14 +11,14 @@ use weft_proto::media::{
     AacConfig, Ac3Config, Av1Config, Codec, H264Config, H265Config, LpcmConfig, MpegAudioConfig, OpusConfig, Vp8Config,
     Vp9Config,
 };
-use weft_proto::rtp::{Format, Packet, Reorder, Timeline, Unpacker};
+use weft_proto::rtp::{Packet, PayloadFormat, ReorderBuffer, Timeline, Unpacker};
 use weft_proto::time::{ClockRate, Now};
 
 fuzz_target!(|data: &[u8]| {
     let Some((pick, mut rest)) = data.split_first() else { return };
-    let mut unpacker = Unpacker::new(&codec(pick & 0x0f), ClockRate::VIDEO, &Format::default());
+    let mut unpacker = Unpacker::new(&codec(pick & 0x0f), ClockRate::VIDEO, &PayloadFormat::default());
     let wait = if pick & 0x10 == 0 { Duration::ZERO } else { Duration::from_millis(100) };
-    let (mut reorder, mut timeline, mut now) = (Reorder::new(wait), Timeline::new(), Now::default());
+    let (mut reorder, mut timeline, mut now) = (ReorderBuffer::new(wait), Timeline::new(), Now::default());
     while let Some((length, after)) = rest.split_first() {
         let (datagram, after) = after.split_at(after.len().min(usize::from(*length)));
         rest = after;
@@ -30,7 +30,7 @@ fuzz_target!(|data: &[u8]| {
     }
 });
 
-fn push(unpacker: &mut Unpacker, timeline: &mut Timeline, ordered: weft_proto::rtp::Ordered) {
+fn push(unpacker: &mut Unpacker, timeline: &mut Timeline, ordered: weft_proto::rtp::OrderedPacket) {
     let ticks = timeline.extend(ordered.packet.timestamp);
     let _ = unpacker.push(&ordered, ticks, &mut |unit| {
         assert!(unit.payload.frames().len() > 0 && unit.payload.frames().all(|frame| !frame.is_empty()));

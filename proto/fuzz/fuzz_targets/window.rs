@@ -18,9 +18,9 @@ fuzz_target!(|input: (bool, u8, Vec<u8>)| {
 });
 
 fn window(bytes: &[u8]) {
-    let Some((renditions, handover)) = decode_window(bytes) else { return };
-    assert_eq!(decode_window(&encode_window(&renditions, &handover)), Some((renditions.clone(), handover.clone())));
-    let mut window = Window::after(WindowLimits { listed: 7 }, renditions.len(), handover);
+    let Some((renditions, snapshot)) = decode_window(bytes) else { return };
+    assert_eq!(decode_window(&encode_window(&renditions, &snapshot)), Some((renditions.clone(), snapshot.clone())));
+    let mut window = Window::after(WindowLimits { listed: 7 }, renditions.len(), snapshot);
     for variant in [Variant::Mpegts, Variant::Fmp4, Variant::LowLatency] {
         let born = WallClock::from_unix_micros(1_795_473_000_123_456);
         for (index, skip) in (0..renditions.len()).flat_map(|index| [(index, false), (index, true)]) {

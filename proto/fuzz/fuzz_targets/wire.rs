@@ -4,39 +4,39 @@
 
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
-use weft_proto::wire::control::{Request, Response, Signal};
-use weft_proto::wire::hello::Greeting;
-use weft_proto::wire::join::{JoinAnswer, JoinAsk};
+use weft_proto::wire::control::{ControlRequest, ControlResponse, Signal};
+use weft_proto::wire::hello::HelloMessage;
+use weft_proto::wire::join::{JoinMessage, JoinResponse};
 use weft_proto::wire::relay::{ToChild, ToParent};
-use weft_proto::wire::window::WindowAsk;
-use weft_proto::wire::{BadBody, Frame};
+use weft_proto::wire::window::HlsRequest;
+use weft_proto::wire::{BadBody, WireFrame};
 
 fuzz_target!(|input: (u8, u16, Vec<u8>)| {
     let (family, kind, bytes) = input;
     let bytes = Bytes::from(bytes);
     // A frame with its head, as it comes, and a body whose head says what it should.
-    let frames = [Frame::read(bytes.clone(), 1 << 20).ok(), Some(Frame { kind: kind % 40, body: bytes })];
+    let frames = [WireFrame::read(bytes.clone(), 1 << 20).ok(), Some(WireFrame { kind: kind % 40, body: bytes })];
     for frame in frames.into_iter().flatten() {
         match family % 9 {
-            0 => read_back(&frame, Request::decode, Request::encode),
-            1 => read_back(&frame, Response::decode, Response::encode),
+            0 => read_back(&frame, ControlRequest::decode, ControlRequest::encode),
+            1 => read_back(&frame, ControlResponse::decode, ControlResponse::encode),
             2 => read_back(&frame, Signal::decode, Signal::encode),
-            3 => read_back(&frame, Greeting::decode, Greeting::encode),
-            4 => read_back(&frame, JoinAsk::decode, JoinAsk::encode),
+            3 => read_back(&frame, HelloMessage::decode, HelloMessage::encode),
+            4 => read_back(&frame, JoinMessage::decode, JoinMessage::encode),
             5 => read_back(&frame, ToParent::decode, ToParent::encode),
             6 => read_back(&frame, ToChild::decode, ToChild::encode),
-            7 => read_back(&frame, WindowAsk::decode, WindowAsk::encode),
-            _ => read_back(&frame, JoinAnswer::decode, JoinAnswer::encode),
+            7 => read_back(&frame, HlsRequest::decode, HlsRequest::encode),
+            _ => read_back(&frame, JoinResponse::decode, JoinResponse::encode),
         }
     }
 });
 
 fn read_back<M: PartialEq + core::fmt::Debug>(
-    frame: &Frame,
-    decode: impl Fn(&Frame) -> Result<Option<M>, BadBody>,
+    frame: &WireFrame,
+    decode: impl Fn(&WireFrame) -> Result<Option<M>, BadBody>,
     encode: impl Fn(&M) -> Vec<u8>,
 ) {
     let Ok(Some(message)) = decode(frame) else { return };
-    let written = Frame::read(encode(&message).into(), usize::MAX).expect("what is written is a frame");
+    let written = WireFrame::read(encode(&message).into(), usize::MAX).expect("what is written is a frame");
     assert_eq!(decode(&written), Ok(Some(message)));
 }

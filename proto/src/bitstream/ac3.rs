@@ -10,7 +10,7 @@ pub const FRAME_SAMPLES: u32 = 1536;
 /// `bsid` of plain AC-3.
 pub const BITSTREAM_ID: u32 = 8;
 
-/// Bytes of a frame that [`FrameHeader::parse`] wants to see.
+/// Bytes of a frame that [`Ac3FrameHeader::parse`] wants to see.
 pub const HEAD: usize = 8;
 
 /// Kilobits per second by half of `frmsizecod` (table 4.13).
@@ -18,7 +18,7 @@ const BITRATES: [u16; 19] = [32, 40, 48, 56, 64, 80, 96, 112, 128, 160, 192, 224
 
 /// What the head of a syncframe says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FrameHeader {
+pub struct Ac3FrameHeader {
     /// Rate and channels.
     pub config: Ac3Config,
     /// Bytes of the frame.
@@ -37,7 +37,7 @@ pub struct FrameHeader {
     pub low_frequency: bool,
 }
 
-impl FrameHeader {
+impl Ac3FrameHeader {
     /// Reads the head of a syncframe.
     pub fn parse(frame: &[u8]) -> Result<Self, BitstreamError> {
         if !frame.starts_with(&[0x0b, 0x77]) {
@@ -81,27 +81,27 @@ mod tests {
 
     #[test]
     fn surround_of_ffmpeg() {
-        let header = FrameHeader::parse(&hex("0b77b50b1e40ebf8")).unwrap();
+        let header = Ac3FrameHeader::parse(&hex("0b77b50b1e40ebf8")).unwrap();
         assert_eq!(header.config, Ac3Config { sample_rate: 48_000, channels: 6 });
         assert_eq!((header.len, header.bitstream_id, header.layout), (1792, 8, 7));
     }
 
     #[test]
     fn padded_stereo_of_ffmpeg() {
-        let header = FrameHeader::parse(&hex("0b77c2ea544043e1")).unwrap();
+        let header = Ac3FrameHeader::parse(&hex("0b77c2ea544043e1")).unwrap();
         assert_eq!(header.config, Ac3Config { sample_rate: 44_100, channels: 2 });
         assert_eq!(header.len, 834);
     }
 
     #[test]
     fn enhanced_ac3_is_refused() {
-        assert_eq!(FrameHeader::parse(&hex("0b7701ff3f86ff01")), Err(BitstreamError::Bad("bsid")));
+        assert_eq!(Ac3FrameHeader::parse(&hex("0b7701ff3f86ff01")), Err(BitstreamError::Bad("bsid")));
     }
 
     proptest! {
         #[test]
         fn any_head_is_read_or_refused(tail: [u8; 6]) {
-            let _ = FrameHeader::parse(&[&[0x0b, 0x77], &tail[..]].concat());
+            let _ = Ac3FrameHeader::parse(&[&[0x0b, 0x77], &tail[..]].concat());
         }
     }
 }

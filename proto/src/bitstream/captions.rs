@@ -1,7 +1,7 @@
 //! Closed captions that stand in the picture (ANSI/CTA-708, carried as ATSC A/53 part 4 says). Whether there are any, not what
 //! they say.
 
-use super::nal::{Unescaped, sei_number, trimmed};
+use super::nal::{RbspBytes, sei_number, trimmed};
 use super::{h264, h265};
 use crate::media::{Codec, Unit};
 
@@ -57,7 +57,7 @@ impl Captions {
     /// Reads supplemental enhancement information; `body` is what follows the NAL header.
     fn read(body: &[u8]) -> Self {
         let mut found = Self::default();
-        let mut bytes = Unescaped::new(trimmed(body));
+        let mut bytes = RbspBytes::new(trimmed(body));
         while let (Some(kind), Some(size)) = (sei_number(&mut bytes), sei_number(&mut bytes)) {
             if size > bytes.remaining() {
                 break;

@@ -5,7 +5,7 @@ use crate::bits::BitReader;
 
 /// The dynamic range of a picture, by its transfer characteristics (ITU-T H.273 table 3).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Range {
+pub enum DynamicRange {
     /// Standard, or not said.
     #[default]
     Standard,
@@ -15,7 +15,7 @@ pub enum Range {
     Hlg,
 }
 
-impl Range {
+impl DynamicRange {
     /// Of `transfer_characteristics`.
     pub const fn of_transfer(characteristics: u32) -> Self {
         match characteristics {
@@ -27,9 +27,9 @@ impl Range {
 }
 
 /// Aspect ratio, overscan, colours and chroma location (ITU-T H.264 section E.1.1, H.265 section E.2.1).
-pub(super) fn read_range(bits: &mut BitReader<'_>) -> Result<Range, BitstreamError> {
+pub(super) fn read_range(bits: &mut BitReader<'_>) -> Result<DynamicRange, BitstreamError> {
     const EXTENDED_SAR: u32 = 255;
-    let mut range = Range::default();
+    let mut range = DynamicRange::default();
     if bits.flag()? && bits.bits(8)? == EXTENDED_SAR {
         bits.skip(32)?;
     }
@@ -40,7 +40,7 @@ pub(super) fn read_range(bits: &mut BitReader<'_>) -> Result<Range, BitstreamErr
         bits.skip(4)?;
         if bits.flag()? {
             let [_primaries, transfer, _matrix] = [bits.bits(8)?, bits.bits(8)?, bits.bits(8)?];
-            range = Range::of_transfer(transfer);
+            range = DynamicRange::of_transfer(transfer);
         }
     }
     if bits.flag()? {

@@ -18,16 +18,16 @@ use crate::media::Codec;
 /// by more than ten seconds or sixteen frames (a restart), or by an order that differs from what the set announced.
 #[derive(Clone, Debug)]
 pub struct DtsEstimator {
-    depth: Depth,
+    depth: ReorderDepth,
     /// The highest presentation times so far, highest first.
     highest: SmallVec<[i64; DEPTH_MAX + 1]>,
-    last: Option<Last>,
+    last: Option<LastTimestamps>,
     /// The SPS from which the depth was read.
     sps: Bytes,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Depth {
+struct ReorderDepth {
     frames: usize,
     /// The stream says so; else it is a guess that grows.
     certain: bool,
@@ -36,7 +36,7 @@ struct Depth {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Last {
+struct LastTimestamps {
     pts: i64,
     dts: i64,
     /// From the presentation time before to this one.
@@ -59,7 +59,7 @@ impl DtsEstimator {
     /// Starts with what the codec knows already.
     pub fn new(codec: &Codec) -> Self {
         let sps = sps_of(codec).cloned().unwrap_or_default();
-        Self { depth: Depth::of(codec), highest: SmallVec::new(), last: None, sps }
+        Self { depth: ReorderDepth::of(codec), highest: SmallVec::new(), last: None, sps }
     }
 
     /// The decoding time of the next unit, in decoding order. `codec` is the codec as it is with this unit.
@@ -76,7 +76,7 @@ impl DtsEstimator {
         }
         let dts = self.next(pts).min(pts);
         let leap = self.last.map_or(0, |last| pts.saturating_sub(last.pts));
-        self.last = Some(Last { pts, dts, leap });
+        self.last = Some(LastTimestamps { pts, dts, leap });
         dts
     }
 
@@ -84,13 +84,13 @@ impl DtsEstimator {
     fn follow(&mut self, codec: &Codec) {
         if let Some(sps) = sps_of(codec).filter(|sps| **sps != self.sps) {
             self.sps = sps.clone();
-            let depth = Depth::of(codec);
-            self.depth = Depth { frames: if depth.certain { depth.frames } else { self.depth.frames }, ..depth };
+            let depth = ReorderDepth::of(codec);
+            self.depth = ReorderDepth { frames: if depth.certain { depth.frames } else { self.depth.frames }, ..depth };
         }
     }
 
     fn restart(&mut self, codec: &Codec) {
-        self.depth = Depth::of(codec);
+        self.depth = ReorderDepth::of(codec);
         self.highest.clear();
         self.last = None;
     }
@@ -121,7 +121,7 @@ impl DtsEstimator {
     }
 
     /// Whether `pts` leaves out frames that may be yet to come. Two leaps in a row have left nothing out.
-    fn leaps(&mut self, pts: i64, last: Last) -> bool {
+    fn leaps(&mut self, pts: i64, last: LastTimestamps) -> bool {
         let leap = pts.saturating_sub(last.pts);
         if leap > 0 && last.leap > 0 {
             self.depth.step = last.leap;
@@ -130,7 +130,7 @@ impl DtsEstimator {
     }
 }
 
-impl Depth {
+impl ReorderDepth {
     fn of(codec: &Codec) -> Self {
         let (frames, rate) = match codec {
             Codec::H264(config) => match config.sps.first().and_then(|sps| h264::Sps::parse(sps).ok()) {

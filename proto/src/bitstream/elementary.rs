@@ -7,7 +7,7 @@ use crate::time::ClockRate;
 
 /// Makes units of the access units of one stream, as a container stamps them.
 #[derive(Clone, Debug)]
-pub struct Elementary {
+pub struct ElementaryStream {
     inspector: Inspector,
     clock_rate: ClockRate,
     samples: Option<SampleClock>,
@@ -17,7 +17,7 @@ pub struct Elementary {
 
 /// A unit, and the codec where its parameters change with it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Taken {
+pub struct ElementaryUnit {
     /// The unit, in the time of whoever sent it.
     pub unit: Unit,
     /// The track's codec, where it is not what it was.
@@ -26,7 +26,7 @@ pub struct Taken {
     pub clock_rate: ClockRate,
 }
 
-impl Elementary {
+impl ElementaryStream {
     /// Begins with what the container says of the codec.
     pub fn new(codec: Codec) -> Self {
         let (clock_rate, samples) = rates(&codec);
@@ -57,7 +57,7 @@ impl Elementary {
         payload: Payload,
         (pts, dts): (i64, Option<i64>),
         rate: ClockRate,
-    ) -> Option<Taken> {
+    ) -> Option<ElementaryUnit> {
         let inspected = self.inspector.inspect(payload)?;
         let codec = inspected.codec_changed.then(|| self.inspector.codec().clone());
         let (pts, dts) = match &mut self.samples {
@@ -90,7 +90,7 @@ impl Elementary {
             marker: false,
             payload: inspected.payload,
         };
-        Some(Taken { unit, codec, clock_rate: self.clock_rate })
+        Some(ElementaryUnit { unit, codec, clock_rate: self.clock_rate })
     }
 }
 
@@ -105,7 +105,7 @@ mod tests {
 
     #[test]
     fn pictures_are_known_with_their_parameter_sets() {
-        let mut stream = Elementary::new(Codec::H264(H264Config::default()));
+        let mut stream = ElementaryStream::new(Codec::H264(H264Config::default()));
         assert_eq!(stream.track(), None);
         let sets = crate::bitstream::h264::parse_avcc(&hex(AVCC)).unwrap().config;
         let frames = [sets.sps[0].clone(), sets.pps[0].clone(), Bytes::from_static(&[0x65, 0x88, 0x80])];
@@ -120,7 +120,7 @@ mod tests {
     #[test]
     fn sound_keeps_to_its_samples() {
         let asc = build_asc(2, 44_100, 2).unwrap();
-        let mut stream = Elementary::new(Codec::Aac(config_from_asc(asc).unwrap()));
+        let mut stream = ElementaryStream::new(Codec::Aac(config_from_asc(asc).unwrap()));
         for frame in 0..1_000 {
             let payload = Payload::single(Bytes::from_static(&[0x21, 1]));
             let stamped = frame * 1_024 * 90_000 / 44_100;

@@ -29,11 +29,11 @@ pub mod vp8;
 pub mod vp9;
 
 pub use captions::Captions;
-pub use display::Range;
+pub use display::DynamicRange;
 pub use dts::DtsEstimator;
-pub use elementary::{Elementary, Taken};
-pub use inspect::{Inspected, Inspector};
-pub use props::{Prop, codec_props};
+pub use elementary::{ElementaryStream, ElementaryUnit};
+pub use inspect::{InspectedUnit, Inspector};
+pub use props::{CodecProp, codec_props};
 
 use crate::bits::{BitReader, EndOfBits};
 

@@ -8,7 +8,7 @@ pub const HEADER: usize = 4;
 
 /// What a frame header says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FrameHeader {
+pub struct MpegAudioFrameHeader {
     /// Rate, channels and layer.
     pub config: MpegAudioConfig,
     /// Samples in the frame and channel.
@@ -26,7 +26,7 @@ const BITRATES: [[u16; 14]; 5] = [
     [8, 16, 24, 32, 40, 48, 56, 64, 80, 96, 112, 128, 144, 160],
 ];
 
-impl FrameHeader {
+impl MpegAudioFrameHeader {
     /// Reads the header at the beginning of `frame`. MPEG-2.5 (half the rates of MPEG-2) is understood too.
     pub fn parse(frame: &[u8]) -> Result<Self, BitstreamError> {
         let head: &[u8; HEADER] = frame.first_chunk().ok_or(BitstreamError::Ended)?;
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     fn facts(head: [u8; 4]) -> (u32, u8, u8, u16, Option<usize>) {
-        let header = FrameHeader::parse(&head).unwrap();
+        let header = MpegAudioFrameHeader::parse(&head).unwrap();
         (header.config.sample_rate, header.config.channels, header.config.layer, header.samples, header.len)
     }
 
@@ -107,15 +107,15 @@ mod tests {
 
     #[test]
     fn other_bytes_are_refused() {
-        assert!(FrameHeader::parse(b"ID3\x04").is_err());
-        assert!(FrameHeader::parse(&[0xff, 0xfb, 0x5c, 0]).is_err(), "a reserved rate");
-        assert!(FrameHeader::parse(&[0xff, 0xfb]).is_err());
+        assert!(MpegAudioFrameHeader::parse(b"ID3\x04").is_err());
+        assert!(MpegAudioFrameHeader::parse(&[0xff, 0xfb, 0x5c, 0]).is_err(), "a reserved rate");
+        assert!(MpegAudioFrameHeader::parse(&[0xff, 0xfb]).is_err());
     }
 
     proptest! {
         #[test]
         fn any_header_is_read_or_refused(head: [u8; 4]) {
-            let _ = FrameHeader::parse(&head);
+            let _ = MpegAudioFrameHeader::parse(&head);
         }
     }
 }

@@ -19,7 +19,7 @@ mod start {
 
 /// What the headers before the first picture say.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Headers {
+pub struct MpegVideoHeaders {
     /// Width in pixels.
     pub width: u16,
     /// Height in pixels.
@@ -37,7 +37,7 @@ fn start_codes(bytes: &[u8]) -> impl Iterator<Item = (u8, usize)> {
 ///
 /// # Errors
 /// When there is no sequence header, or no picture in what it describes.
-pub fn mpeg12_headers(bytes: &[u8]) -> Result<Headers, BitstreamError> {
+pub fn mpeg12_headers(bytes: &[u8]) -> Result<MpegVideoHeaders, BitstreamError> {
     let bytes = bytes.get(..PARAMETER_SET_BYTES_MAX).unwrap_or(bytes);
     let find =
         |code| start_codes(bytes).find(|(found, _)| *found == code).map(|(_, at)| BitReader::new(&bytes[at + 4..]));
@@ -53,14 +53,14 @@ pub fn mpeg12_headers(bytes: &[u8]) -> Result<Headers, BitstreamError> {
         width |= (bits.bits(2)? as u16) << 12;
         height |= (bits.bits(2)? as u16) << 12;
     }
-    sized(Headers { width, height, is_mpeg2 })
+    sized(MpegVideoHeaders { width, height, is_mpeg2 })
 }
 
 /// Reads the video object layer of MPEG-4 video (section 6.2.3) of rectangular shape.
 ///
 /// # Errors
 /// When there is none, or none with a picture that we understand.
-pub fn mpeg4_headers(bytes: &[u8]) -> Result<Headers, BitstreamError> {
+pub fn mpeg4_headers(bytes: &[u8]) -> Result<MpegVideoHeaders, BitstreamError> {
     let bytes = bytes.get(..PARAMETER_SET_BYTES_MAX).unwrap_or(bytes);
     let layer = start_codes(bytes).find(|(code, _)| start::LAYERS.contains(code));
     let (_, at) = layer.ok_or(BitstreamError::Bad("video_object_layer_start_code"))?;
@@ -93,12 +93,12 @@ pub fn mpeg4_headers(bytes: &[u8]) -> Result<Headers, BitstreamError> {
     bits.skip(1)?;
     let width = bits.bits(13)? as u16;
     bits.skip(1)?;
-    sized(Headers { width, height: bits.bits(13)? as u16, is_mpeg2: false })
+    sized(MpegVideoHeaders { width, height: bits.bits(13)? as u16, is_mpeg2: false })
 }
 
-fn sized(headers: Headers) -> Result<Headers, BitstreamError> {
+fn sized(headers: MpegVideoHeaders) -> Result<MpegVideoHeaders, BitstreamError> {
     match headers {
-        Headers { width: 0, .. } | Headers { height: 0, .. } => Err(BitstreamError::Bad("size")),
+        MpegVideoHeaders { width: 0, .. } | MpegVideoHeaders { height: 0, .. } => Err(BitstreamError::Bad("size")),
         headers => Ok(headers),
     }
 }
@@ -142,11 +142,11 @@ mod tests {
     #[test]
     fn headers_of_ffmpeg_say_the_size() {
         let mpeg4 = hex("000001B001000001B58913000001000000012000C48D8800550204061443");
-        assert_eq!(mpeg4_headers(&mpeg4), Ok(Headers { width: 64, height: 48, is_mpeg2: false }));
+        assert_eq!(mpeg4_headers(&mpeg4), Ok(MpegVideoHeaders { width: 64, height: 48, is_mpeg2: false }));
         let mpeg2 = hex("000001b304003023ffffe018000001b5148a00010000");
-        assert_eq!(mpeg12_headers(&mpeg2), Ok(Headers { width: 64, height: 48, is_mpeg2: true }));
+        assert_eq!(mpeg12_headers(&mpeg2), Ok(MpegVideoHeaders { width: 64, height: 48, is_mpeg2: true }));
         let mpeg1 = mpeg12_headers(&mpeg2[..12]);
-        assert_eq!(mpeg1, Ok(Headers { width: 64, height: 48, is_mpeg2: false }));
+        assert_eq!(mpeg1, Ok(MpegVideoHeaders { width: 64, height: 48, is_mpeg2: false }));
     }
 
     #[test]

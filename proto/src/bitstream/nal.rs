@@ -65,12 +65,12 @@ pub fn trimmed(nal: &[u8]) -> &[u8] {
 
 /// The bytes without emulation prevention (`00 00 03` becomes `00 00`), one by one and without allocation.
 #[derive(Clone, Debug)]
-pub struct Unescaped<'a> {
+pub struct RbspBytes<'a> {
     bytes: core::slice::Iter<'a, u8>,
     zeros: u8,
 }
 
-impl<'a> Unescaped<'a> {
+impl<'a> RbspBytes<'a> {
     /// Starts at the first byte.
     pub fn new(escaped: &'a [u8]) -> Self {
         Self { bytes: escaped.iter(), zeros: 0 }
@@ -82,7 +82,7 @@ impl<'a> Unescaped<'a> {
     }
 }
 
-impl Iterator for Unescaped<'_> {
+impl Iterator for RbspBytes<'_> {
     type Item = u8;
 
     fn next(&mut self) -> Option<u8> {
@@ -98,13 +98,13 @@ impl Iterator for Unescaped<'_> {
 
 /// The bytes without emulation prevention.
 pub fn unescape(escaped: &[u8]) -> Vec<u8> {
-    Unescaped::new(escaped).collect()
+    RbspBytes::new(escaped).collect()
 }
 
 /// The first `N` bytes without emulation prevention, zeros behind a shorter end.
 pub fn unescape_prefix<const N: usize>(escaped: &[u8]) -> [u8; N] {
     let mut prefix = [0; N];
-    prefix.iter_mut().zip(Unescaped::new(escaped)).for_each(|(to, byte)| *to = byte);
+    prefix.iter_mut().zip(RbspBytes::new(escaped)).for_each(|(to, byte)| *to = byte);
     prefix
 }
 
@@ -129,7 +129,7 @@ pub fn has_recovery_point(body: &[u8]) -> bool {
     const RECOVERY_POINT: usize = 6;
     /// Type, size and at least one byte of payload.
     const RECOVERY_MESSAGE_BYTES: usize = 3;
-    let mut bytes = Unescaped::new(trimmed(body));
+    let mut bytes = RbspBytes::new(trimmed(body));
     while let (Some(kind), Some(size)) = (sei_number(&mut bytes), sei_number(&mut bytes)) {
         if kind == RECOVERY_POINT {
             return size > 0 && bytes.next().is_some();
@@ -144,7 +144,7 @@ pub fn has_recovery_point(body: &[u8]) -> bool {
 }
 
 /// A number coded as a row of 0xff bytes and a last byte (ITU-T H.264 section 7.3.2.3.1).
-pub(super) fn sei_number(bytes: &mut Unescaped<'_>) -> Option<usize> {
+pub(super) fn sei_number(bytes: &mut RbspBytes<'_>) -> Option<usize> {
     let mut number = 0usize;
     loop {
         let byte = bytes.next()?;

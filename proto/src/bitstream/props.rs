@@ -7,7 +7,7 @@ use crate::media::{Av1Config, Codec, G711Law, H264Config, H265Config};
 
 /// A value of `codecProps`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Prop {
+pub enum CodecProp {
     /// A JSON number.
     Number(u32),
     /// A JSON string.
@@ -18,7 +18,7 @@ pub enum Prop {
 
 /// Names and values in the API's order; none (JSON `null`) for codecs without any. What the stream has not said yet is
 /// 0 or empty.
-pub fn codec_props(codec: &Codec) -> Vec<(&'static str, Prop)> {
+pub fn codec_props(codec: &Codec) -> Vec<(&'static str, CodecProp)> {
     match codec {
         Codec::H264(config) => h264_props(config),
         Codec::H265(config) => h265_props(config),
@@ -29,7 +29,7 @@ pub fn codec_props(codec: &Codec) -> Vec<(&'static str, Prop)> {
         Codec::Ac3(config) => layout(config.sample_rate, config.channels).into(),
         Codec::G711(law, plain) => {
             let [rate, channels] = layout(plain.sample_rate, plain.channels);
-            vec![("muLaw", Prop::Flag(*law == G711Law::Mu)), rate, channels]
+            vec![("muLaw", CodecProp::Flag(*law == G711Law::Mu)), rate, channels]
         }
         Codec::Lpcm(config) => {
             let [rate, channels] = layout(config.sample_rate, config.channels);
@@ -39,7 +39,7 @@ pub fn codec_props(codec: &Codec) -> Vec<(&'static str, Prop)> {
     }
 }
 
-fn h264_props(config: &H264Config) -> Vec<(&'static str, Prop)> {
+fn h264_props(config: &H264Config) -> Vec<(&'static str, CodecProp)> {
     match config.sps.first().and_then(|sps| h264::Sps::parse(sps).ok()) {
         None => video(0, 0, Cow::Borrowed(""), String::new()),
         Some(sps) => {
@@ -49,7 +49,7 @@ fn h264_props(config: &H264Config) -> Vec<(&'static str, Prop)> {
     }
 }
 
-fn h265_props(config: &H265Config) -> Vec<(&'static str, Prop)> {
+fn h265_props(config: &H265Config) -> Vec<(&'static str, CodecProp)> {
     match config.sps.first().and_then(|sps| h265::Sps::parse(sps).ok()) {
         None => video(0, 0, Cow::Borrowed(""), String::new()),
         Some(sps) => {
@@ -59,7 +59,7 @@ fn h265_props(config: &H265Config) -> Vec<(&'static str, Prop)> {
     }
 }
 
-fn av1_props(config: &Av1Config) -> Vec<(&'static str, Prop)> {
+fn av1_props(config: &Av1Config) -> Vec<(&'static str, CodecProp)> {
     let header = av1::SequenceHeader::parse(&config.sequence_header).ok();
     let [width, height, profile, level, tier] = header.map_or([0; 5], |header| {
         [header.width, header.height, header.profile.into(), header.level_idx.into(), header.tier.into()]
@@ -73,16 +73,16 @@ fn av1_props(config: &Av1Config) -> Vec<(&'static str, Prop)> {
     ]
 }
 
-fn video(width: u32, height: u32, profile: Cow<'static, str>, level: String) -> Vec<(&'static str, Prop)> {
+fn video(width: u32, height: u32, profile: Cow<'static, str>, level: String) -> Vec<(&'static str, CodecProp)> {
     vec![
         number("width", width),
         number("height", height),
-        ("profile", Prop::Text(profile)),
-        ("level", Prop::Text(level.into())),
+        ("profile", CodecProp::Text(profile)),
+        ("level", CodecProp::Text(level.into())),
     ]
 }
 
-fn layout(sample_rate: u32, channels: u8) -> [(&'static str, Prop); 2] {
+fn layout(sample_rate: u32, channels: u8) -> [(&'static str, CodecProp); 2] {
     [number("sampleRate", sample_rate), number("channelCount", channels)]
 }
 
@@ -90,8 +90,8 @@ fn named(name: Option<&'static str>, profile_idc: u8) -> Cow<'static, str> {
     name.map_or_else(|| profile_idc.to_string().into(), Cow::Borrowed)
 }
 
-fn number(name: &'static str, value: impl Into<u32>) -> (&'static str, Prop) {
-    (name, Prop::Number(value.into()))
+fn number(name: &'static str, value: impl Into<u32>) -> (&'static str, CodecProp) {
+    (name, CodecProp::Number(value.into()))
 }
 
 #[cfg(test)]
@@ -100,16 +100,16 @@ mod tests {
     use crate::bitstream::testdata::*;
     use crate::media::{AudioLayout, Vp8Config};
 
-    fn text(text: &'static str) -> Prop {
-        Prop::Text(text.into())
+    fn text(text: &'static str) -> CodecProp {
+        CodecProp::Text(text.into())
     }
 
     #[test]
     fn video_props_name_profile_and_level() {
         let config = H264Config { sps: vec![hex(H264_SPS_BASELINE)], pps: vec![] };
         let expected = [
-            ("width", Prop::Number(1920)),
-            ("height", Prop::Number(1080)),
+            ("width", CodecProp::Number(1920)),
+            ("height", CodecProp::Number(1080)),
             ("profile", text("Baseline")),
             ("level", text("4")),
         ];
@@ -121,13 +121,13 @@ mod tests {
     #[test]
     fn what_is_unknown_is_empty() {
         let props = codec_props(&Codec::H264(H264Config::default()));
-        assert_eq!((&props[0].1, &props[3].1), (&Prop::Number(0), &text("")));
+        assert_eq!((&props[0].1, &props[3].1), (&CodecProp::Number(0), &text("")));
         assert_eq!(codec_props(&Codec::Vp8(Vp8Config::default())), []);
     }
 
     #[test]
     fn companding_law_is_a_flag() {
         let props = codec_props(&Codec::G711(G711Law::Mu, AudioLayout { sample_rate: 8000, channels: 1 }));
-        assert_eq!(props[0], ("muLaw", Prop::Flag(true)));
+        assert_eq!(props[0], ("muLaw", CodecProp::Flag(true)));
     }
 }

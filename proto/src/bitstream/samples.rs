@@ -68,7 +68,7 @@ pub fn samples_of(codec: &Codec, payload: &Payload) -> Option<u32> {
         }
         Codec::MpegAudio(_) => {
             head(&mut bytes);
-            mpeg_audio::FrameHeader::parse(&bytes).ok().map(|header| header.samples.into())
+            mpeg_audio::MpegAudioFrameHeader::parse(&bytes).ok().map(|header| header.samples.into())
         }
         Codec::Flac(_) => {
             let len = head(&mut bytes);

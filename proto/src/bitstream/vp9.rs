@@ -4,19 +4,19 @@ use super::BitstreamError;
 use crate::bits::BitReader;
 use crate::media::Vp9Config;
 
-/// Bytes of a frame that [`FrameHeader::parse`] wants to see at most.
+/// Bytes of a frame that [`Vp9FrameHeader::parse`] wants to see at most.
 pub const HEAD: usize = 20;
 
 /// What the first frame of a unit says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FrameHeader {
+pub struct Vp9FrameHeader {
     /// Size and profile, on keyframes.
     pub keyframe: Option<Vp9Config>,
     /// The frame changes no reference: no other frame can depend on it.
     pub discardable: bool,
 }
 
-impl FrameHeader {
+impl Vp9FrameHeader {
     /// Reads the head of a frame.
     pub fn parse(head: &[u8]) -> Result<Self, BitstreamError> {
         let bits = &mut BitReader::new(head);
@@ -91,18 +91,18 @@ mod tests {
 
     #[test]
     fn frames_of_libvpx() {
-        let key = FrameHeader::parse(&hex(VP9_KEY)).unwrap();
+        let key = Vp9FrameHeader::parse(&hex(VP9_KEY)).unwrap();
         assert_eq!(key.keyframe, Some(Vp9Config { width: 640, height: 360, profile: 0 }));
-        let key = FrameHeader::parse(&hex(VP9_KEY_PROFILE_2)).unwrap();
+        let key = Vp9FrameHeader::parse(&hex(VP9_KEY_PROFILE_2)).unwrap();
         assert_eq!(key.keyframe, Some(Vp9Config { width: 640, height: 360, profile: 2 }));
-        let delta = FrameHeader::parse(&hex(VP9_DELTA)).unwrap();
+        let delta = Vp9FrameHeader::parse(&hex(VP9_DELTA)).unwrap();
         assert_eq!((delta.keyframe, delta.discardable), (None, false));
     }
 
     proptest! {
         #[test]
         fn broken_headers_are_errors(bytes in prop::collection::vec(any::<u8>(), 0..30)) {
-            let _ = FrameHeader::parse(&bytes);
+            let _ = Vp9FrameHeader::parse(&bytes);
         }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
-use super::tests::{Entry, LIMITS, h264, tracks, unit};
+use super::tests::{LIMITS, TestEntry, h264, tracks, unit};
 use super::*;
 use crate::id::Epoch;
 use crate::media::marks::{Cadence, Lead, Numbers, Stamper};
@@ -13,14 +13,14 @@ use crate::time::ClockRate;
 const FRAME_MICROS: i64 = 40_000;
 
 /// What one publisher sends under one ownership, and where the next one goes on.
-struct Owned {
+struct EpochLog {
     epoch: Epoch,
-    entries: Vec<Entry>,
+    entries: Vec<TestEntry>,
     numbers: Numbers,
 }
 
 /// 25 frames a second with a keyframe after each `gop`; `next`: behind a discontinuity.
-fn owned(epoch: u64, from_micros: i64, frames: i64, gop: i64, (numbers, next): (Numbers, bool)) -> Owned {
+fn owned(epoch: u64, from_micros: i64, frames: i64, gop: i64, (numbers, next): (Numbers, bool)) -> EpochLog {
     let own = tracks([h264()]);
     let mut stamper = Stamper::new(Cadence::default(), numbers, next);
     let entry = |frame| {
@@ -28,15 +28,15 @@ fn owned(epoch: u64, from_micros: i64, frames: i64, gop: i64, (numbers, next): (
         let marks = stamper.stamp(Lead { dts_micros, random_access: key });
         let content = [if key { 0x65 } else { 0x41 }, epoch as u8, frame as u8, (dts_micros / FRAME_MICROS) as u8];
         let unit = unit(0, ClockRate::VIDEO.from_micros(dts_micros), key, &content);
-        Entry { unit, dts_micros, marks, tracks: own.clone() }
+        TestEntry { unit, dts_micros, marks, tracks: own.clone() }
     };
     let entries = (0..frames).map(entry).collect();
-    Owned { epoch: Epoch(epoch), entries, numbers: stamper.numbers() }
+    EpochLog { epoch: Epoch(epoch), entries, numbers: stamper.numbers() }
 }
 
 /// A viewer who believes nothing, at one node.
 #[derive(Default)]
-struct Strict {
+struct StrictViewer {
     /// Media sequence, discontinuity sequence, and the number after the last.
     last: Option<(u64, u64, u64)>,
     /// Name, discontinuities, begin, length, and whether it is a gap.
@@ -44,7 +44,7 @@ struct Strict {
     target: Option<u32>,
 }
 
-impl Strict {
+impl StrictViewer {
     /// Looks at what is listed, if anything is listed anew.
     fn look(&mut self, window: &Window) {
         if !window.is_ready() || window.held_back().is_some() {
@@ -77,28 +77,29 @@ impl Strict {
 }
 
 /// A node's muxer.
-struct Node {
+struct TestNode {
     window: Window,
-    cutter: Cutter,
-    viewer: Strict,
+    segmenter: Segmenter,
+    viewer: StrictViewer,
     /// Segments that begin while the others are asked for one.
     patience: u32,
     waited: u32,
 }
 
-impl Node {
+impl TestNode {
     fn new(limits: WindowLimits, patience: u32) -> Self {
-        let cutter = Cutter::new(Variant::LowLatency, vec![Rendition::Main], 1 << 20);
-        Self { window: Window::new(limits, 1), cutter, viewer: Strict::default(), patience, waited: 0 }
+        let segmenter = Segmenter::new(Variant::LowLatency, vec![Rendition::Main], 1 << 20);
+        Self { window: Window::new(limits, 1), segmenter, viewer: StrictViewer::default(), patience, waited: 0 }
     }
 
     /// Takes what comes, and what the others answer.
-    fn take(&mut self, epoch: Epoch, entries: &[Entry], others: Option<&Window>) {
-        for Entry { unit, dts_micros, marks, tracks } in entries {
+    fn take(&mut self, epoch: Epoch, entries: &[TestEntry], others: Option<&Window>) {
+        for TestEntry { unit, dts_micros, marks, tracks } in entries {
             let mut cuts = Vec::new();
-            self.cutter.push(&Piece { epoch, unit, dts_micros: *dts_micros, marks: *marks, tracks }, &mut cuts);
+            self.segmenter
+                .push(&SegmenterInput { epoch, unit, dts_micros: *dts_micros, marks: *marks, tracks }, &mut cuts);
             for cut in cuts {
-                let begins = matches!(cut, Cut::Begin { .. });
+                let begins = matches!(cut, SegmenterEvent::Begin { .. });
                 self.window.take(cut);
                 if let Some(number) = self.window.open_end() {
                     self.window
@@ -127,21 +128,21 @@ impl Node {
 }
 
 /// What the others have: an epoch that ends at this frame, and that of a standby, who has come so many frames before.
-fn takeover(cut: i64, ahead: i64, gops: [i64; 2]) -> (Owned, Owned, Window) {
+fn takeover(cut: i64, ahead: i64, gops: [i64; 2]) -> (EpochLog, EpochLog, Window) {
     let begun = Numbers::default();
     let first = owned(1, 0, cut, gops[0], (begun, false));
     // Not in step with the others.
     let from_micros = (cut - 1) * FRAME_MICROS + 207_000;
     let second = owned(2, from_micros, 400 + ahead, gops[1], (first.numbers, true));
-    let mut others = Node::new(WindowLimits { listed: 100 }, 1);
+    let mut others = TestNode::new(WindowLimits { listed: 100 }, 1);
     others.take(first.epoch, &first.entries, None);
     others.take(second.epoch, &second.entries, None);
     (first, second, others.window)
 }
 
 /// Where a stream goes on that has had units up to this time: with a group.
-fn after(owned: &Owned, micros: i64) -> usize {
-    let is_it = |entry: &Entry| entry.unit.random_access && entry.dts_micros > micros;
+fn after(owned: &EpochLog, micros: i64) -> usize {
+    let is_it = |entry: &TestEntry| entry.unit.random_access && entry.dts_micros > micros;
     owned.entries.iter().position(is_it).unwrap()
 }
 
@@ -164,7 +165,7 @@ proptest! {
         // Both at once, and in step, look like one publisher that goes on.
         let again = again.filter(|_| gops[1] <= 25);
         let (_, second, others) = takeover(cut, ahead, gops);
-        let mut node = Node::new(LIMITS, patience);
+        let mut node = TestNode::new(LIMITS, patience);
         let own = owned(1, 0, cut + alone, gops[0], (Numbers::default(), false));
         node.take(own.epoch, &own.entries, None);
         let mut last = (cut + alone - 1) * FRAME_MICROS;
@@ -179,7 +180,7 @@ proptest! {
         node.take(second.epoch, &heard[..hole.start], Some(&others));
         if !hole.is_empty() {
             let mut cuts = Vec::new();
-            node.cutter.missed(second.epoch, &mut cuts);
+            node.segmenter.missed(second.epoch, &mut cuts);
             cuts.into_iter().for_each(|cut| node.window.take(cut));
         }
         node.take(second.epoch, &heard[hole.end..], Some(&others));
@@ -191,7 +192,7 @@ proptest! {
             prop_assert!(again.is_some() || segment.place == there.place, "{:?}, there {:?}", segment.place, there.place);
         }
         // Whoever begins now is told nothing of what only this node had.
-        let told = node.window.handover().segments;
+        let told = node.window.snapshot().segments;
         let is_lone = |segment: &&Segment| segment.id == 1 && others.segment(segment.mark.number).is_none_or(|one| one.id != 1);
         prop_assert_eq!(told.iter().find(is_lone), None);
     }
@@ -201,7 +202,7 @@ proptest! {
 #[test]
 fn what_is_between_is_taken_from_the_others() {
     let (_, second, others) = takeover(75, 0, [25, 25]);
-    let mut node = Node::new(LIMITS, 9);
+    let mut node = TestNode::new(LIMITS, 9);
     let own = owned(1, 0, 80, 25, (Numbers::default(), false));
     node.take(own.epoch, &own.entries, None);
     // The first segment of the others is number 3, and so is the one here; what comes next here is number 5.
@@ -224,11 +225,11 @@ fn what_is_between_is_taken_from_the_others() {
 #[test]
 fn what_is_of_a_time_that_was_told_is_refused() {
     let (_, second, others) = takeover(75, 0, [25, 25]);
-    let mut node = Node::new(LIMITS, 9);
+    let mut node = TestNode::new(LIMITS, 9);
     // Alone it began a segment less in the same time.
     let own = owned(1, 0, 75 + 35, 40, (Numbers::default(), false));
     node.take(own.epoch, &own.entries, None);
-    let last = node.window.standing().segment;
+    let last = node.window.live_edge().segment;
     let begins = after(&second, (75 + 34) * FRAME_MICROS);
     node.take(second.epoch, &second.entries[begins..][..30], Some(&others));
     let first = second.entries[begins].marks.and_then(|marks| marks.segment).unwrap().number;
@@ -240,10 +241,10 @@ fn what_is_of_a_time_that_was_told_is_refused() {
 #[test]
 fn what_is_lost_to_its_end_has_the_name_that_the_others_give_it() {
     let (first, second, others) = takeover(75, 0, [25, 25]);
-    let mut node = Node::new(LIMITS, 9);
+    let mut node = TestNode::new(LIMITS, 9);
     node.take(first.epoch, &first.entries[..60], None);
     let mut cuts = Vec::new();
-    node.cutter.missed(first.epoch, &mut cuts);
+    node.segmenter.missed(first.epoch, &mut cuts);
     cuts.into_iter().for_each(|cut| node.window.take(cut));
     assert_eq!(node.window.held_back(), Some(2), "it is broken while it is still made");
     node.take(second.epoch, &second.entries[..30], None);

@@ -12,7 +12,7 @@ const ID_MASK: u64 = (1 << 48) - 1;
 
 /// A file below a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct File {
+pub struct MediaFile {
     /// Of the epoch, or of an initialisation segment's content.
     pub id: u64,
     /// Of which playlist.
@@ -40,7 +40,7 @@ pub fn init_id(content: &[u8]) -> u64 {
     digest.iter().take(6).fold(0, |id, byte| id << 8 | u64::from(*byte))
 }
 
-impl File {
+impl MediaFile {
     /// The digits that an epoch's files are named by.
     pub const fn epoch_id(epoch: Epoch) -> u64 {
         epoch.0 & ID_MASK
@@ -72,7 +72,7 @@ impl File {
     }
 }
 
-impl fmt::Display for File {
+impl fmt::Display for MediaFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:012x}_{}_", self.id, self.rendition)?;
         match self.kind {
@@ -92,7 +92,7 @@ fn decimal(text: &str) -> Option<u64> {
 
 /// The directives of a playlist request (section 6.2.5).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Reload {
+pub struct BlockingReload {
     /// `_HLS_msn`: wait for this segment.
     pub segment: Option<u64>,
     /// `_HLS_part`: wait for this part of it.
@@ -113,7 +113,7 @@ pub enum ReloadError {
     PartAlone,
 }
 
-impl Reload {
+impl BlockingReload {
     /// Reads the directives out of a query; other parameters are passed over.
     pub fn parse(query: &str) -> Result<Self, ReloadError> {
         let mut reload = Self::default();
@@ -155,9 +155,9 @@ mod tests {
             "0005a1b2c3d4_main_seg0.ts",
             "ffffffffffff_audio2_part18446744073709551615.mp4",
         ] {
-            assert_eq!(File::parse(name).unwrap().to_string(), name);
+            assert_eq!(MediaFile::parse(name).unwrap().to_string(), name);
         }
-        assert_eq!(File::parse("0005a1b2c3d4_main_seg1.mp"), File::parse("0005a1b2c3d4_main_seg1.mp4"));
+        assert_eq!(MediaFile::parse("0005a1b2c3d4_main_seg1.mp"), MediaFile::parse("0005a1b2c3d4_main_seg1.mp4"));
     }
 
     #[test]
@@ -175,28 +175,28 @@ mod tests {
             "0005a1b2c3d4_main_seg18446744073709551616.mp4",
             "0005a1b2c3d4_main_seg.mp4",
         ] {
-            assert_eq!(File::parse(name), None, "{name}");
+            assert_eq!(MediaFile::parse(name), None, "{name}");
         }
     }
 
     #[test]
     fn directives_are_read_among_others() {
-        let reload = Reload::parse("session=x&_HLS_msn=12&_HLS_part=3&_HLS_skip=YES").unwrap();
-        assert_eq!(reload, Reload { segment: Some(12), part: Some(3), skip: true });
-        assert_eq!(Reload::parse(""), Ok(Reload::default()));
-        assert_eq!(Reload::parse("_HLS_part=1"), Err(ReloadError::PartAlone));
+        let reload = BlockingReload::parse("session=x&_HLS_msn=12&_HLS_part=3&_HLS_skip=YES").unwrap();
+        assert_eq!(reload, BlockingReload { segment: Some(12), part: Some(3), skip: true });
+        assert_eq!(BlockingReload::parse(""), Ok(BlockingReload::default()));
+        assert_eq!(BlockingReload::parse("_HLS_part=1"), Err(ReloadError::PartAlone));
         for bad in ["_HLS_msn=", "_HLS_msn=-1", "_HLS_msn=1.5", "_HLS_msn=1&_HLS_part=4294967296", "_HLS_skip=NO"] {
-            assert!(Reload::parse(bad).is_err(), "{bad}");
+            assert!(BlockingReload::parse(bad).is_err(), "{bad}");
         }
     }
 
     proptest! {
         #[test]
         fn any_text_is_read_or_refused(text in ".{0,60}") {
-            if let Some(file) = File::parse(&text) {
-                prop_assert_eq!(File::parse(&file.to_string()), Some(file));
+            if let Some(file) = MediaFile::parse(&text) {
+                prop_assert_eq!(MediaFile::parse(&file.to_string()), Some(file));
             }
-            let _ = Reload::parse(&text);
+            let _ = BlockingReload::parse(&text);
         }
     }
 }

@@ -2,10 +2,10 @@
 
 use core::fmt;
 
-use super::file::{File, FileKind};
+use super::file::{FileKind, MediaFile};
 use super::rendition::{Rendition, Variant};
-use super::template::Template;
-use super::window::{Body, Segment, Window};
+use super::template::PlaylistTemplate;
+use super::window::{PartBody, Segment, Window};
 use crate::time::WallClock;
 
 /// What a media playlist is made of.
@@ -39,8 +39,8 @@ const SKIP_TARGETS: i64 = 6;
 const PARTS_TARGETS: i64 = 3;
 
 /// Writes the playlist.
-pub fn media_playlist(playlist: &MediaPlaylist<'_>) -> Template {
-    let mut text = Template::default();
+pub fn media_playlist(playlist: &MediaPlaylist<'_>) -> PlaylistTemplate {
+    let mut text = PlaylistTemplate::default();
     let window = playlist.window;
     let low_latency = playlist.variant == Variant::LowLatency;
     let listed: Vec<&Segment> =
@@ -82,7 +82,7 @@ fn behind(listed: &[&Segment]) -> Vec<i64> {
     behind
 }
 
-fn put_head(text: &mut Template, playlist: &MediaPlaylist<'_>, first: Option<&Segment>, target: i64) {
+fn put_head(text: &mut PlaylistTemplate, playlist: &MediaPlaylist<'_>, first: Option<&Segment>, target: i64) {
     text.line(format_args!("#EXTM3U"));
     let version = match playlist.variant {
         Variant::Mpegts => 3,
@@ -112,7 +112,7 @@ fn put_head(text: &mut Template, playlist: &MediaPlaylist<'_>, first: Option<&Se
 }
 
 fn put_segment(
-    text: &mut Template,
+    text: &mut PlaylistTemplate,
     playlist: &MediaPlaylist<'_>,
     segment: &Segment,
     map: &mut Option<u64>,
@@ -128,7 +128,7 @@ fn put_segment(
         && *map != Some(*id)
     {
         *map = Some(*id);
-        let file = File { id: *id, rendition, kind: FileKind::Init };
+        let file = MediaFile { id: *id, rendition, kind: FileKind::Init };
         text.tag(format_args!("#EXT-X-MAP:"), format_args!("{file}"), "");
     }
     let zero = segment.mark.zero.wall().unwrap_or(playlist.born);
@@ -136,9 +136,9 @@ fn put_segment(
     text.line(format_args!("#EXT-X-PROGRAM-DATE-TIME:{}", DateTime(WallClock::from_unix_micros(at))));
     if with_parts && !gap {
         for part in &segment.parts {
-            let file = File { id: segment.part_id(part), rendition, kind: FileKind::Part(part.mark.number) };
+            let file = MediaFile { id: segment.part_id(part), rendition, kind: FileKind::Part(part.mark.number) };
             let rest = match (part.bodies.get(playlist.index), part.mark.independent) {
-                (Some(Body::Nothing) | None, _) => ",GAP=YES",
+                (Some(PartBody::Nothing) | None, _) => ",GAP=YES",
                 (_, true) => ",INDEPENDENT=YES",
                 _ => "",
             };
@@ -156,14 +156,14 @@ fn put_segment(
         Variant::Mpegts => FileKind::TsSegment(number),
         _ => FileKind::Segment(number),
     };
-    text.uri(format_args!("{}", File { id: segment.whole_id(), rendition, kind }));
+    text.uri(format_args!("{}", MediaFile { id: segment.whole_id(), rendition, kind }));
 }
 
 /// What comes next, and how far the others are.
-fn put_tail(text: &mut Template, playlist: &MediaPlaylist<'_>, last: Option<&Segment>) {
+fn put_tail(text: &mut PlaylistTemplate, playlist: &MediaPlaylist<'_>, last: Option<&Segment>) {
     let (Some(last), Some(next)) = (last, playlist.window.next_part()) else { return };
     let rendition = playlist.renditions[playlist.index];
-    let file = File { id: last.id, rendition, kind: FileKind::Part(next) };
+    let file = MediaFile { id: last.id, rendition, kind: FileKind::Part(next) };
     text.tag(format_args!("#EXT-X-PRELOAD-HINT:TYPE=PART,"), format_args!("{file}"), "");
     // A segment that has begun and has no part yet is not there for anybody.
     let newest = playlist.window.listed().rev().find_map(|segment| Some((segment.mark.number, segment.parts.last()?)));

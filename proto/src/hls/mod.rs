@@ -1,8 +1,9 @@
 //! HTTP live streaming (RFC 8216bis): units with marks in, parts, segments and playlists out.
 //!
 //! - [`Rendition`] says which tracks go together, [`Variant`] in which kind of segments.
-//! - [`Cutter`] makes parts and segments; [`Window`] keeps a run of them and says what players may ask for.
-//! - [`media_playlist`] and [`multivariant_playlist`] write what players read; [`File`] and [`Reload`] read what they ask.
+//! - [`Segmenter`] makes parts and segments; [`Window`] keeps a run of them and says what players may ask for.
+//! - [`media_playlist`] and [`multivariant_playlist`] write what players read; [`MediaFile`] and [`BlockingReload`]
+//!   read what they ask.
 //! - [`RemotePlaylist`] reads the playlists of other servers.
 //!
 //! # Where streams are cut
@@ -20,26 +21,29 @@
 //! parameters there are, one name is one content. So have a segment that another epoch cut short, and its last part: nodes may
 //! have heard different amounts of its end. A name never means two things, on no node and at no time.
 
-mod cutter;
 mod file;
 mod media;
 mod multivariant;
 mod read;
 mod rendition;
+mod segmenter;
 mod template;
 mod window;
 
-pub use cutter::{Cut, Cutter, Piece};
-pub use file::{File, FileKind, Reload, ReloadError, init_id};
+pub use file::{BlockingReload, FileKind, MediaFile, ReloadError, init_id};
 pub use media::{MediaPlaylist, media_playlist};
-pub use multivariant::{RenditionFacts, multivariant_playlist};
+pub use multivariant::{RenditionInfo, multivariant_playlist};
 pub use read::{
-    AudioRendition, Follower, Key, MediaPart, MediaSegment, Method, Next, PlaylistError, RemoteMedia,
-    RemoteMultivariant, RemotePlaylist, Resource, Stream,
+    AudioRendition, EncryptionKey, EncryptionMethod, MediaPart, MediaSegment, PlaylistError, PlaylistTracker,
+    RemoteMedia, RemoteMultivariant, RemotePlaylist, RemoteVariant, Resource, TrackerAction,
 };
 pub use rendition::{Rendition, Variant, left_out, renditions};
-pub use template::Template;
-pub use window::{Body, Found, Handover, Part, Place, Segment, Standing, Verdict, Window, WindowLimits};
+pub use segmenter::{Segmenter, SegmenterEvent, SegmenterInput};
+pub use template::PlaylistTemplate;
+pub use window::{
+    DiscontinuityCount, FileLookup, Part, PartBody, PlaylistEdge, ReloadDecision, Segment, Window, WindowLimits,
+    WindowSnapshot,
+};
 
 #[cfg(test)]
 mod cut_off_tests;

@@ -1,16 +1,16 @@
 //! The multivariant playlist (section 4.4.6).
 
 use super::rendition::{Rendition, Variant};
-use super::template::Template;
+use super::template::PlaylistTemplate;
 use super::window::{Segment, Window};
-use crate::bitstream::{Captions, FrameRate, Range, av1, h264, h265};
+use crate::bitstream::{Captions, DynamicRange, FrameRate, av1, h264, h265};
 use crate::media::{Codec, Kind, Tracks};
 use crate::mp4::rfc6381;
 use crate::opaque;
 
 /// What the multivariant playlist says of a rendition.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct RenditionFacts {
+pub struct RenditionInfo {
     /// The most that a listed segment takes, bits a second.
     pub bandwidth: u64,
     /// What the listed segments take together, bits a second.
@@ -18,38 +18,38 @@ pub struct RenditionFacts {
     /// Names of its codecs.
     pub codecs: Vec<String>,
     /// What is known of its picture.
-    pub picture: Option<Picture>,
+    pub picture: Option<VideoAttributes>,
     /// Channels of the sound.
     pub channels: Option<u8>,
 }
 
 /// What is known of a picture.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Picture {
+pub struct VideoAttributes {
     /// Width and height.
     pub resolution: Option<(u32, u32)>,
     /// Frames a second, as its parameters say.
     pub frame_rate: Option<f64>,
     /// Its dynamic range.
-    pub range: Range,
+    pub range: DynamicRange,
 }
 
 /// One of several sounds.
-struct Sound<'a> {
+struct AudioAlternative<'a> {
     rendition: Rendition,
-    facts: &'a RenditionFacts,
+    info: &'a RenditionInfo,
 }
 
 /// A way to play the stream.
-struct Choice<'a> {
+struct VariantStream<'a> {
     /// The media playlist that it begins with.
     rendition: Rendition,
-    facts: &'a RenditionFacts,
+    info: &'a RenditionInfo,
     /// The group of sounds beside it, and what they take at most.
-    sounds: Option<(&'a str, Vec<&'a RenditionFacts>)>,
+    sounds: Option<(&'a str, Vec<&'a RenditionInfo>)>,
 }
 
-impl RenditionFacts {
+impl RenditionInfo {
     /// Looks at what is listed.
     fn of(window: &Window, index: usize, rendition: Rendition, variant: Variant) -> Self {
         let known: Vec<(&Segment, i64)> = window
@@ -65,16 +65,16 @@ impl RenditionFacts {
         let bytes = listed.iter().map(|(segment, _)| segment.bytes(index)).sum();
         let micros = listed.iter().map(|(_, micros)| micros).sum();
         let tracks: Option<&Tracks> = window.listed().rev().find_map(|segment| segment.tracks.as_ref());
-        let mut facts = Self { bandwidth, average_bandwidth: rate(bytes, micros), ..Self::default() };
+        let mut info = Self { bandwidth, average_bandwidth: rate(bytes, micros), ..Self::default() };
         for (_, track) in tracks.into_iter().flat_map(|tracks| rendition.tracks(variant, tracks)) {
-            facts.codecs.extend(rfc6381(&track.codec));
+            info.codecs.extend(rfc6381(&track.codec));
             match track.kind() {
-                Kind::Video => facts.picture = Some(Picture::of(&track.codec)),
-                Kind::Audio => facts.channels = channels(&track.codec),
+                Kind::Video => info.picture = Some(VideoAttributes::of(&track.codec)),
+                Kind::Audio => info.channels = channels(&track.codec),
                 Kind::Data => {}
             }
         }
-        facts
+        info
     }
 
     /// What players know or do not know as one: `mp4a` for all of AAC, `ac-3`. Nothing while the codec is not known.
@@ -96,29 +96,29 @@ const CAPTIONS: &str = "captions";
 ///
 /// A player takes the first variant of which it knows all codecs. So sounds stand in groups by their codec, each with a variant, and
 /// where none is one that every player knows there is a variant of the picture alone.
-pub fn multivariant_playlist(window: &Window, renditions: &[Rendition], variant: Variant) -> Template {
-    let facts: Vec<RenditionFacts> = renditions
+pub fn multivariant_playlist(window: &Window, renditions: &[Rendition], variant: Variant) -> PlaylistTemplate {
+    let info: Vec<RenditionInfo> = renditions
         .iter()
         .enumerate()
-        .map(|(index, rendition)| RenditionFacts::of(window, index, *rendition, variant))
+        .map(|(index, rendition)| RenditionInfo::of(window, index, *rendition, variant))
         .collect();
-    let mut text = Template::default();
+    let mut text = PlaylistTemplate::default();
     text.line(format_args!("#EXTM3U"));
     let version = if variant == Variant::Mpegts { 3 } else { 9 };
     text.line(format_args!("#EXT-X-VERSION:{version}"));
-    let all = || renditions.iter().zip(&facts).map(|(rendition, facts)| Sound { rendition: *rendition, facts });
-    let sounds: Vec<Sound<'_>> = all().filter(|one| matches!(one.rendition, Rendition::Audio(_))).collect();
+    let all = || renditions.iter().zip(&info).map(|(rendition, info)| AudioAlternative { rendition: *rendition, info });
+    let sounds: Vec<AudioAlternative<'_>> = all().filter(|one| matches!(one.rendition, Rendition::Audio(_))).collect();
     let mut groups: Vec<&str> = Vec::new();
-    for family in sounds.iter().filter_map(|sound| sound.facts.family()) {
+    for family in sounds.iter().filter_map(|sound| sound.info.family()) {
         if !groups.contains(&family) {
             groups.push(family);
         }
     }
     for group in &groups {
-        put_sounds(&mut text, group, sounds.iter().filter(|sound| sound.facts.family() == Some(group)));
+        put_sounds(&mut text, group, sounds.iter().filter(|sound| sound.info.family() == Some(group)));
     }
-    let captions = Channel::all(window.captions());
-    for Channel { id, name } in &captions {
+    let captions = CaptionChannel::all(window.captions());
+    for CaptionChannel { id, name } in &captions {
         text.line(format_args!(
             "#EXT-X-MEDIA:TYPE=CLOSED-CAPTIONS,GROUP-ID=\"{CAPTIONS}\",NAME=\"{name}\",INSTREAM-ID=\"{id}\""
         ));
@@ -126,27 +126,27 @@ pub fn multivariant_playlist(window: &Window, renditions: &[Rendition], variant:
     // The rendition that a player begins with: the picture, or else the first sound.
     let Some(first) = all().next() else { return text };
     let has_picture = matches!(first.rendition, Rendition::Video);
-    let mut choices: Vec<Choice<'_>> = Vec::new();
+    let mut choices: Vec<VariantStream<'_>> = Vec::new();
     for group in &groups {
-        let mut own = sounds.iter().filter(|sound| sound.facts.family() == Some(group)).peekable();
+        let mut own = sounds.iter().filter(|sound| sound.info.family() == Some(group)).peekable();
         let Some(begins) = (if has_picture { Some(&first) } else { own.peek().copied() }) else { continue };
-        let (rendition, facts) = (begins.rendition, begins.facts);
-        choices.push(Choice { rendition, facts, sounds: Some((group, own.map(|sound| sound.facts).collect())) });
+        let (rendition, info) = (begins.rendition, begins.info);
+        choices.push(VariantStream { rendition, info, sounds: Some((group, own.map(|sound| sound.info).collect())) });
     }
     if choices.is_empty() || has_picture && !groups.contains(&AAC) {
-        choices.push(Choice { rendition: first.rendition, facts: first.facts, sounds: None });
+        choices.push(VariantStream { rendition: first.rendition, info: first.info, sounds: None });
     }
     // No player shall leave the sound away because that takes less.
-    let most = |rate: fn(&RenditionFacts) -> u64| choices.iter().map(|choice| choice.rate(rate)).max().unwrap_or(0);
-    let silent = (most(|facts| facts.bandwidth), most(|facts| facts.average_bandwidth));
+    let most = |rate: fn(&RenditionInfo) -> u64| choices.iter().map(|choice| choice.rate(rate)).max().unwrap_or(0);
+    let silent = (most(|info| info.bandwidth), most(|info| info.average_bandwidth));
     for choice in &choices {
         let (bandwidth, average) = match choice.sounds {
-            Some(_) => (choice.rate(|facts| facts.bandwidth), choice.rate(|facts| facts.average_bandwidth)),
+            Some(_) => (choice.rate(|info| info.bandwidth), choice.rate(|info| info.average_bandwidth)),
             None => silent,
         };
         let mut line = format!("#EXT-X-STREAM-INF:BANDWIDTH={bandwidth},AVERAGE-BANDWIDTH={average}");
         line += &format!(",CODECS=\"{}\"", choice.codecs().join(","));
-        if let Some(picture) = &choice.facts.picture {
+        if let Some(picture) = &choice.info.picture {
             put_picture(&mut line, picture, measured_rate(window));
             line += &if captions.is_empty() {
                 ",CLOSED-CAPTIONS=NONE".to_owned()
@@ -163,10 +163,10 @@ pub fn multivariant_playlist(window: &Window, renditions: &[Rendition], variant:
     text
 }
 
-fn put_sounds<'a>(text: &mut Template, group: &str, sounds: impl Iterator<Item = &'a Sound<'a>>) {
-    for (index, Sound { rendition, facts }) in sounds.enumerate() {
+fn put_sounds<'a>(text: &mut PlaylistTemplate, group: &str, sounds: impl Iterator<Item = &'a AudioAlternative<'a>>) {
+    for (index, AudioAlternative { rendition, info }) in sounds.enumerate() {
         let default = if index == 0 { "YES" } else { "NO" };
-        let channels = facts.channels.map_or_else(String::new, |channels| format!("CHANNELS=\"{channels}\","));
+        let channels = info.channels.map_or_else(String::new, |channels| format!("CHANNELS=\"{channels}\","));
         text.tag(
             format_args!(
                 "#EXT-X-MEDIA:TYPE=AUDIO,GROUP-ID=\"{group}\",NAME=\"{rendition}\",DEFAULT={default},AUTOSELECT=YES,{channels}"
@@ -177,7 +177,7 @@ fn put_sounds<'a>(text: &mut Template, group: &str, sounds: impl Iterator<Item =
     }
 }
 
-fn put_picture(line: &mut String, picture: &Picture, measured: Option<f64>) {
+fn put_picture(line: &mut String, picture: &VideoAttributes, measured: Option<f64>) {
     if let Some((width, height)) = picture.resolution {
         *line += &format!(",RESOLUTION={width}x{height}");
     }
@@ -185,24 +185,24 @@ fn put_picture(line: &mut String, picture: &Picture, measured: Option<f64>) {
         *line += &format!(",FRAME-RATE={rate:.3}");
     }
     match picture.range {
-        Range::Standard => {}
-        Range::Pq => *line += ",VIDEO-RANGE=PQ",
-        Range::Hlg => *line += ",VIDEO-RANGE=HLG",
+        DynamicRange::Standard => {}
+        DynamicRange::Pq => *line += ",VIDEO-RANGE=PQ",
+        DynamicRange::Hlg => *line += ",VIDEO-RANGE=HLG",
     }
 }
 
-impl Choice<'_> {
+impl VariantStream<'_> {
     /// What the loudest sound takes beside the picture.
-    fn rate(&self, rate: fn(&RenditionFacts) -> u64) -> u64 {
+    fn rate(&self, rate: fn(&RenditionInfo) -> u64) -> u64 {
         let sounds = self.sounds.iter().flat_map(|(_, sounds)| sounds);
-        let loudest = sounds.map(|facts| rate(facts)).max().unwrap_or(0);
-        if self.facts.picture.is_some() { rate(self.facts) + loudest } else { rate(self.facts).max(loudest) }
+        let loudest = sounds.map(|info| rate(info)).max().unwrap_or(0);
+        if self.info.picture.is_some() { rate(self.info) + loudest } else { rate(self.info).max(loudest) }
     }
 
     fn codecs(&self) -> Vec<&str> {
         let mut names: Vec<&str> = Vec::new();
-        let sounds = self.sounds.iter().flat_map(|(_, sounds)| sounds).flat_map(|facts| &facts.codecs);
-        for name in self.facts.codecs.iter().chain(sounds) {
+        let sounds = self.sounds.iter().flat_map(|(_, sounds)| sounds).flat_map(|info| &info.codecs);
+        for name in self.info.codecs.iter().chain(sounds) {
             if !names.contains(&name.as_str()) {
                 names.push(name);
             }
@@ -212,12 +212,12 @@ impl Choice<'_> {
 }
 
 /// Captions as players list them.
-struct Channel {
+struct CaptionChannel {
     id: &'static str,
     name: &'static str,
 }
 
-impl Channel {
+impl CaptionChannel {
     /// Digital captions say the same as those of line 21, where there are both.
     fn all(captions: Captions) -> Vec<Self> {
         let digital = captions.digital && !captions.first && !captions.second;
@@ -236,7 +236,7 @@ fn measured_rate(window: &Window) -> Option<f64> {
     Some(f64::from(segment.units) * 1e6 / segment.duration_micros? as f64)
 }
 
-impl Picture {
+impl VideoAttributes {
     fn of(codec: &Codec) -> Self {
         let of = |width, height, frame_rate: Option<FrameRate>, range| {
             let frame_rate = frame_rate.map(|rate| f64::from(rate.num) / f64::from(rate.den));
@@ -255,7 +255,7 @@ impl Picture {
                 let sequence = av1::SequenceHeader::parse(&config.sequence_header).ok();
                 sequence.map(|sequence| of(sequence.width, sequence.height, None, sequence.range))
             }
-            Codec::Vp9(config) => Some(of(config.width, config.height, None, Range::Standard)),
+            Codec::Vp9(config) => Some(of(config.width, config.height, None, DynamicRange::Standard)),
             _ => None,
         };
         known.unwrap_or_default()

@@ -4,12 +4,12 @@ use core::fmt::{self, Write};
 
 /// A text, and where in it the session of a viewer is said.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Template {
+pub struct PlaylistTemplate {
     text: String,
     places: Vec<u32>,
 }
 
-impl Template {
+impl PlaylistTemplate {
     /// The text when nothing is to be said.
     pub fn plain(&self) -> &str {
         &self.text

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use proptest::prelude::*;
 
-use super::window::Verdict;
+use super::window::ReloadDecision;
 use super::*;
 use crate::bitstream::Inspector;
 use crate::bitstream::testdata::*;
@@ -44,7 +44,7 @@ pub(super) fn tracks(list: impl IntoIterator<Item = Track>) -> Tracks {
 }
 
 /// An entry of a log, as the owner makes it.
-pub(super) struct Entry {
+pub(super) struct TestEntry {
     pub(super) unit: Unit,
     pub(super) dts_micros: i64,
     pub(super) marks: Option<Marks>,
@@ -52,7 +52,7 @@ pub(super) struct Entry {
 }
 
 /// A log of `seconds`: 25 fps with a keyframe each second, AAC between, another publisher after each `change` seconds.
-pub(super) fn log(seconds: i64, change: i64, seed: u8) -> Vec<Entry> {
+pub(super) fn log(seconds: i64, change: i64, seed: u8) -> Vec<TestEntry> {
     let own = tracks([h264(), aac()]);
     let mut entries = Vec::new();
     let mut stamper = Stamper::new(Cadence::default(), Numbers::default(), false);
@@ -69,10 +69,10 @@ pub(super) fn log(seconds: i64, change: i64, seed: u8) -> Vec<Entry> {
         let mut unit = unit(0, dts, key, &[if key { 0x65 } else { 0x41 }, seed, frame as u8]);
         // Two frames out of order between others.
         unit.pts += if lead % 3 == 0 { 7_200 } else { 0 };
-        entries.push(Entry { unit, dts_micros, marks, tracks: own.clone() });
+        entries.push(TestEntry { unit, dts_micros, marks, tracks: own.clone() });
         while sound * 90_000 / 48_000 <= dts + 3_600 {
             let rate = ClockRate::new(48_000).unwrap();
-            let entry = Entry {
+            let entry = TestEntry {
                 unit: self::unit(1, sound, true, &[seed, sound as u8]),
                 dts_micros: rate.to_micros(sound),
                 marks: None,
@@ -98,16 +98,16 @@ pub(super) fn unit(track: u8, dts: i64, key: bool, bytes: &[u8]) -> Unit {
     }
 }
 
-/// Runs entries through a cutter into a window; `each` looks after each one.
-pub(super) fn run(variant: Variant, entries: &[Entry], mut each: impl FnMut(&Window, &[Rendition])) -> Window {
+/// Runs entries through a segmenter into a window; `each` looks after each one.
+pub(super) fn run(variant: Variant, entries: &[TestEntry], mut each: impl FnMut(&Window, &[Rendition])) -> Window {
     let own = renditions(variant, &entries[0].tracks);
-    let mut cutter = Cutter::new(variant, own.clone(), 1 << 20);
+    let mut segmenter = Segmenter::new(variant, own.clone(), 1 << 20);
     let mut window = Window::new(LIMITS, own.len());
     for entry in entries {
         let mut cuts = Vec::new();
-        let Entry { unit, dts_micros, marks, tracks } = entry;
-        let piece = Piece { epoch: Epoch(0xabc), unit, dts_micros: *dts_micros, marks: *marks, tracks };
-        cutter.push(&piece, &mut cuts);
+        let TestEntry { unit, dts_micros, marks, tracks } = entry;
+        let piece = SegmenterInput { epoch: Epoch(0xabc), unit, dts_micros: *dts_micros, marks: *marks, tracks };
+        segmenter.push(&piece, &mut cuts);
         if !cuts.is_empty() {
             cuts.into_iter().for_each(|cut| window.take(cut));
             each(&window, &own);
@@ -125,13 +125,13 @@ pub(super) fn write(window: &Window, own: &[Rendition], variant: Variant, skip: 
 /// All files that a playlist names, with their contents.
 pub(super) fn files(window: &Window, text: &str, into: &mut BTreeMap<String, Vec<Bytes>>) {
     for name in text.lines().flat_map(|line| line.split(['"', ','])).filter_map(|word| word.strip_suffix("?s")) {
-        let file = File::parse(name).unwrap();
+        let file = MediaFile::parse(name).unwrap();
         match window.find(&file, 0) {
-            Found::Here(body) => {
+            FileLookup::Here(body) => {
                 let before = into.insert(name.to_owned(), body.clone());
                 assert!(before.is_none_or(|before| before.concat() == body.concat()), "{name} has two contents");
             }
-            Found::Next => assert!(matches!(file.kind, FileKind::Part(_)), "{name}"),
+            FileLookup::Next => assert!(matches!(file.kind, FileKind::Part(_)), "{name}"),
             other => panic!("{name}: {other:?}"),
         }
     }
@@ -168,7 +168,8 @@ fn a_multivariant_playlist_names_codecs_and_sizes() {
 
 /// The multivariant playlist of a stream with these tracks, and what each variant says: its codecs, its sounds, where it is.
 fn variants(own: &Tracks) -> (String, Vec<[String; 3]>) {
-    let entries: Vec<Entry> = log(3, 9, 1).into_iter().map(|entry| Entry { tracks: own.clone(), ..entry }).collect();
+    let entries: Vec<TestEntry> =
+        log(3, 9, 1).into_iter().map(|entry| TestEntry { tracks: own.clone(), ..entry }).collect();
     let chosen = renditions(Variant::LowLatency, own);
     let text = multivariant_playlist(&run(Variant::LowLatency, &entries, |_, _| {}), &chosen, Variant::Fmp4).fill("");
     let after = |line: &str, key: &str| {
@@ -254,24 +255,24 @@ fn what_has_no_place_is_left_out_or_leaves_nothing() {
 fn reloads_wait_for_what_comes_and_not_for_what_cannot() {
     let window = run(Variant::LowLatency, &log(3, 9, 1), |_, _| {});
     // The last part of the third segment is not complete.
-    assert_eq!(window.standing(), Standing { segment: 2, parts: 4 });
-    let verdict = |segment, part| window.verdict(Reload { segment: Some(segment), part, skip: false });
-    assert_eq!(verdict(1, None), Verdict::Now);
-    assert_eq!(verdict(2, Some(3)), Verdict::Now);
-    assert_eq!(verdict(2, Some(4)), Verdict::Wait);
-    assert_eq!(verdict(2, None), Verdict::Wait);
-    assert_eq!(verdict(3, Some(0)), Verdict::Wait);
-    assert_eq!(verdict(2, Some(4 + 15)), Verdict::Wait, "parts last 200 ms, and three seconds are allowed");
-    assert_eq!(verdict(2, Some(4 + 16)), Verdict::TooFar);
-    assert_eq!(verdict(4, None), Verdict::TooFar);
-    assert_eq!(verdict(u64::MAX, Some(u32::MAX)), Verdict::TooFar);
+    assert_eq!(window.live_edge(), PlaylistEdge { segment: 2, parts: 4 });
+    let verdict = |segment, part| window.verdict(BlockingReload { segment: Some(segment), part, skip: false });
+    assert_eq!(verdict(1, None), ReloadDecision::Now);
+    assert_eq!(verdict(2, Some(3)), ReloadDecision::Now);
+    assert_eq!(verdict(2, Some(4)), ReloadDecision::Wait);
+    assert_eq!(verdict(2, None), ReloadDecision::Wait);
+    assert_eq!(verdict(3, Some(0)), ReloadDecision::Wait);
+    assert_eq!(verdict(2, Some(4 + 15)), ReloadDecision::Wait, "parts last 200 ms, and three seconds are allowed");
+    assert_eq!(verdict(2, Some(4 + 16)), ReloadDecision::TooFar);
+    assert_eq!(verdict(4, None), ReloadDecision::TooFar);
+    assert_eq!(verdict(u64::MAX, Some(u32::MAX)), ReloadDecision::TooFar);
 }
 
 #[test]
 fn a_pause_of_the_publisher_is_forgotten() {
     let mut stamper = Stamper::new(Cadence::default(), Numbers::default(), false);
     let mut entries = log(30, 99, 1);
-    for Entry { unit, dts_micros, marks, .. } in &mut entries {
+    for TestEntry { unit, dts_micros, marks, .. } in &mut entries {
         if *dts_micros >= 5_500_000 {
             let (micros, hertz) = (3_000_000, if unit.track == TrackId(0) { 90_000 } else { 48_000 });
             (unit.pts, unit.dts, *dts_micros) = (unit.pts + 3 * hertz, unit.dts + 3 * hertz, *dts_micros + micros);
@@ -298,18 +299,18 @@ fn a_pause_of_the_publisher_is_forgotten() {
 fn what_is_lost_here_is_a_gap_and_the_run_goes_on() {
     let entries = log(6, 9, 1);
     let own = vec![Rendition::Main];
-    let mut cutter = Cutter::new(Variant::LowLatency, own.clone(), 1 << 20);
+    let mut segmenter = Segmenter::new(Variant::LowLatency, own.clone(), 1 << 20);
     let mut window = Window::new(LIMITS, 1);
     for (index, entry) in entries.iter().enumerate() {
         let mut cuts = Vec::new();
         // Of the third segment some is gone, the fourth is missing altogether.
         let segment = entry.dts_micros / 1_000_000;
         if (segment == 2 && index % 5 == 0) || segment == 3 {
-            cutter.lost(&mut cuts);
+            segmenter.lost(&mut cuts);
         } else {
-            let Entry { unit, dts_micros, marks, tracks } = entry;
-            let piece = Piece { epoch: Epoch(1), unit, dts_micros: *dts_micros, marks: *marks, tracks };
-            cutter.push(&piece, &mut cuts);
+            let TestEntry { unit, dts_micros, marks, tracks } = entry;
+            let piece = SegmenterInput { epoch: Epoch(1), unit, dts_micros: *dts_micros, marks: *marks, tracks };
+            segmenter.push(&piece, &mut cuts);
         }
         cuts.into_iter().for_each(|cut| window.take(cut));
     }
@@ -339,15 +340,15 @@ fn a_window_gives_up_its_oldest_and_says_so() {
 fn a_segment_that_grows_too_large_is_given_up() {
     let entries = log(3, 9, 1);
     let own = vec![Rendition::Main];
-    let mut cutter = Cutter::new(Variant::LowLatency, own, 40);
+    let mut segmenter = Segmenter::new(Variant::LowLatency, own, 40);
     let mut cuts = Vec::new();
-    for Entry { unit, dts_micros, marks, tracks } in &entries {
-        let piece = Piece { epoch: Epoch(1), unit, dts_micros: *dts_micros, marks: *marks, tracks };
-        cutter.push(&piece, &mut cuts);
+    for TestEntry { unit, dts_micros, marks, tracks } in &entries {
+        let piece = SegmenterInput { epoch: Epoch(1), unit, dts_micros: *dts_micros, marks: *marks, tracks };
+        segmenter.push(&piece, &mut cuts);
     }
-    let count = |wanted: fn(&Cut) -> bool| cuts.iter().filter(|cut| wanted(cut)).count();
-    assert_eq!(count(|cut| matches!(cut, Cut::TooLarge)), 3);
-    assert_eq!(count(|cut| matches!(cut, Cut::End { .. })), 2);
+    let count = |wanted: fn(&SegmenterEvent) -> bool| cuts.iter().filter(|cut| wanted(cut)).count();
+    assert_eq!(count(|cut| matches!(cut, SegmenterEvent::TooLarge)), 3);
+    assert_eq!(count(|cut| matches!(cut, SegmenterEvent::End { .. })), 2);
 }
 
 proptest! {
@@ -409,7 +410,7 @@ fn latm(fmtp: &str) -> Track {
 /// The initialisation segment of a track, and how many of 50 elements, each with the bytes 7, 8 and 9 in it, are samples.
 fn cut_sound(only: Track, element: &[u8]) -> (Option<Bytes>, usize) {
     let only = tracks([only]);
-    let mut cutter = Cutter::new(Variant::Fmp4, vec![Rendition::Main], 1 << 20);
+    let mut segmenter = Segmenter::new(Variant::Fmp4, vec![Rendition::Main], 1 << 20);
     let mut stamper = Stamper::new(Cadence::default(), Numbers::default(), false);
     let mut cuts = Vec::new();
     for number in 0..50 {
@@ -419,15 +420,15 @@ fn cut_sound(only: Track, element: &[u8]) -> (Option<Bytes>, usize) {
         let payload = Payload::single(Bytes::copy_from_slice(element));
         let (random_access, discardable, marker, captured) = (true, false, true, None);
         let unit = Unit { track: TrackId(0), pts: dts, dts, captured, random_access, discardable, marker, payload };
-        cutter.push(&Piece { epoch: Epoch(1), unit: &unit, dts_micros, marks, tracks: &only }, &mut cuts);
+        segmenter.push(&SegmenterInput { epoch: Epoch(1), unit: &unit, dts_micros, marks, tracks: &only }, &mut cuts);
     }
-    cutter.finish(&mut cuts);
+    segmenter.finish(&mut cuts);
     let init = cuts.iter().find_map(|cut| match cut {
-        Cut::Begin { inits, .. } => inits[0].clone(),
+        SegmenterEvent::Begin { inits, .. } => inits[0].clone(),
         _ => None,
     });
     let bodies = cuts.iter().filter_map(|cut| match cut {
-        Cut::Part { bodies, .. } => bodies[0].clone(),
+        SegmenterEvent::Part { bodies, .. } => bodies[0].clone(),
         _ => None,
     });
     let samples = bodies.map(|body| body.windows(3).filter(|three| three == &[7, 8, 9]).count()).sum();

@@ -2,31 +2,31 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::tests::{Entry, LIMITS, files, log, run, write};
+use super::tests::{LIMITS, TestEntry, files, log, run, write};
 use super::*;
 use crate::id::Epoch;
 
 /// What a window has at another node, which fetches bodies when they are asked for.
-fn told(window: &Window) -> Handover {
-    let mut handover = window.handover();
-    for segment in &mut handover.segments {
+fn told(window: &Window) -> WindowSnapshot {
+    let mut snapshot = window.snapshot();
+    for segment in &mut snapshot.segments {
         let bodies = segment.parts.iter_mut().flat_map(|part| &mut part.bodies).chain(&mut segment.streams);
         bodies.for_each(|body| {
             if !body.is_empty() {
-                *body = Body::Away(body.len() as u32);
+                *body = PartBody::Away(body.len() as u32);
             }
         });
     }
-    handover
+    snapshot
 }
 
 /// Cuts the rest of a log into a window.
-fn go_on(window: &mut Window, variant: Variant, entries: &[Entry]) {
-    let mut cutter = Cutter::new(variant, renditions(variant, &entries[0].tracks), 1 << 20);
+fn go_on(window: &mut Window, variant: Variant, entries: &[TestEntry]) {
+    let mut segmenter = Segmenter::new(variant, renditions(variant, &entries[0].tracks), 1 << 20);
     let mut cuts = Vec::new();
-    for Entry { unit, dts_micros, marks, tracks } in entries {
-        let piece = Piece { epoch: Epoch(0xabc), unit, dts_micros: *dts_micros, marks: *marks, tracks };
-        cutter.push(&piece, &mut cuts);
+    for TestEntry { unit, dts_micros, marks, tracks } in entries {
+        let piece = SegmenterInput { epoch: Epoch(0xabc), unit, dts_micros: *dts_micros, marks: *marks, tracks };
+        segmenter.push(&piece, &mut cuts);
     }
     cuts.into_iter().for_each(|cut| window.take(cut));
 }
@@ -95,21 +95,21 @@ fn what_was_missed_is_put_in_when_another_node_has_it() {
     let entries = log(8, 9, 1);
     let whole = run(Variant::LowLatency, &entries, |_, _| {});
     let own = vec![Rendition::Main];
-    let mut cutter = Cutter::new(Variant::LowLatency, own.clone(), 1 << 20);
+    let mut segmenter = Segmenter::new(Variant::LowLatency, own.clone(), 1 << 20);
     let mut window = Window::new(LIMITS, 1);
-    for Entry { unit, dts_micros, marks, tracks } in &entries {
+    for TestEntry { unit, dts_micros, marks, tracks } in &entries {
         let mut cuts = Vec::new();
         // Segments 3 and 4 were never here: the end of the one before them was not either.
         if !(2_900_000..5_000_000).contains(dts_micros) {
-            let piece = Piece { epoch: Epoch(0xabc), unit, dts_micros: *dts_micros, marks: *marks, tracks };
-            cutter.push(&piece, &mut cuts);
+            let piece = SegmenterInput { epoch: Epoch(0xabc), unit, dts_micros: *dts_micros, marks: *marks, tracks };
+            segmenter.push(&piece, &mut cuts);
         }
         cuts.into_iter().for_each(|cut| window.take(cut));
     }
     assert_eq!(window.wanted().collect::<Vec<_>>(), [2, 3, 4]);
     let text = |window: &Window| write(window, &own, Variant::LowLatency, false);
     assert_eq!((window.held_back(), window.hole()), (Some(2), Some(2)), "nothing is listed from there on meanwhile");
-    assert_eq!(window.handover().segments.len(), 2, "nor told");
+    assert_eq!(window.snapshot().segments.len(), 2, "nor told");
     window.fill(whole.segment(4).unwrap().clone());
     window.fill(whole.segment(2).unwrap().clone());
     assert_eq!((window.held_back(), window.hole()), (Some(3), Some(3)));
@@ -126,13 +126,14 @@ fn two_epochs(missing: usize) -> Window {
     let second = log(6, 3, 1);
     let begins = second.iter().position(|entry| entry.dts_micros >= 3_200_000).unwrap();
     let own = vec![Rendition::Main];
-    let mut cutter = Cutter::new(Variant::LowLatency, own, 1 << 20);
+    let mut segmenter = Segmenter::new(Variant::LowLatency, own, 1 << 20);
     let mut cuts = Vec::new();
     let all = first.iter().take(first.len() - missing).map(|entry| (entry, 1));
-    for (Entry { unit, dts_micros, marks, tracks }, epoch) in all.chain(second[begins..].iter().map(|entry| (entry, 2)))
+    for (TestEntry { unit, dts_micros, marks, tracks }, epoch) in
+        all.chain(second[begins..].iter().map(|entry| (entry, 2)))
     {
-        let piece = Piece { epoch: Epoch(epoch), unit, dts_micros: *dts_micros, marks: *marks, tracks };
-        cutter.push(&piece, &mut cuts);
+        let piece = SegmenterInput { epoch: Epoch(epoch), unit, dts_micros: *dts_micros, marks: *marks, tracks };
+        segmenter.push(&piece, &mut cuts);
     }
     let mut window = Window::new(LIMITS, 1);
     cuts.into_iter().for_each(|cut| window.take(cut));
@@ -151,8 +152,8 @@ fn what_an_epoch_cut_short_is_named_by_its_content() {
         last_names.insert((segment.whole_id(), segment.part_id(segment.parts.last().unwrap())));
         assert_eq!(segment.part_id(&segment.parts[0]), 1, "only its end may differ");
         assert_eq!(window.segment(1).unwrap().whole_id(), 1);
-        let by_epoch = File { id: 1, rendition: Rendition::Main, kind: FileKind::Segment(2) };
-        assert_eq!(window.find(&by_epoch, 0), Found::Gone);
+        let by_epoch = MediaFile { id: 1, rendition: Rendition::Main, kind: FileKind::Segment(2) };
+        assert_eq!(window.find(&by_epoch, 0), FileLookup::Gone);
     }
     assert_eq!(last_names.len(), 3);
 }
@@ -162,13 +163,14 @@ fn what_comes_under_another_epoch_before_its_first_mark_is_in_no_segment() {
     let (first, second) = (log(2, 9, 1), log(5, 3, 1));
     let begins = second.iter().position(|entry| entry.dts_micros >= 3_200_000).unwrap();
     let cut = |early: usize| {
-        let mut cutter = Cutter::new(Variant::LowLatency, vec![Rendition::Main], 1 << 20);
+        let mut segmenter = Segmenter::new(Variant::LowLatency, vec![Rendition::Main], 1 << 20);
         let mut cuts = Vec::new();
         let next = second[begins - early..].iter().map(|entry| (entry, 2));
-        for (Entry { unit, dts_micros, marks, tracks }, epoch) in first.iter().map(|entry| (entry, 1)).chain(next) {
+        for (TestEntry { unit, dts_micros, marks, tracks }, epoch) in first.iter().map(|entry| (entry, 1)).chain(next) {
             // Only what is stamped there is left of the marks.
             let marks = marks.filter(|_| epoch == 1 || *dts_micros >= 3_200_000);
-            cutter.push(&Piece { epoch: Epoch(epoch), unit, dts_micros: *dts_micros, marks, tracks }, &mut cuts);
+            segmenter
+                .push(&SegmenterInput { epoch: Epoch(epoch), unit, dts_micros: *dts_micros, marks, tracks }, &mut cuts);
         }
         cuts
     };
@@ -180,23 +182,25 @@ fn what_comes_under_another_epoch_before_its_first_mark_is_in_no_segment() {
 fn what_is_missed_of_the_next_epoch_breaks_nothing_of_the_one_before() {
     let (first, second) = (log(3, 9, 1), log(8, 3, 1));
     let broken = |from_segment: u64, is_first: bool| {
-        let is_it =
-            |entry: &Entry| entry.marks.and_then(|marks| marks.segment).is_some_and(|mark| mark.number == from_segment);
+        let is_it = |entry: &TestEntry| {
+            entry.marks.and_then(|marks| marks.segment).is_some_and(|mark| mark.number == from_segment)
+        };
         let begins = second.iter().position(is_it).unwrap();
-        let mut cutter = Cutter::new(Variant::LowLatency, vec![Rendition::Main], 1 << 20);
+        let mut segmenter = Segmenter::new(Variant::LowLatency, vec![Rendition::Main], 1 << 20);
         let mut cuts = Vec::new();
         let all = first.iter().map(|entry| (entry, 1)).chain(second[begins..].iter().map(|entry| (entry, 2)));
-        for (number, (Entry { unit, dts_micros, marks, tracks }, epoch)) in all.enumerate() {
+        for (number, (TestEntry { unit, dts_micros, marks, tracks }, epoch)) in all.enumerate() {
             if number == first.len() {
-                cutter.missed(Epoch(2), &mut cuts);
+                segmenter.missed(Epoch(2), &mut cuts);
             }
             let mut marks = *marks;
             if let Some(segment) = marks.as_mut().and_then(|marks| marks.segment.as_mut()) {
                 segment.discontinuity |= is_first && epoch == 2 && segment.number == from_segment;
             }
-            cutter.push(&Piece { epoch: Epoch(epoch), unit, dts_micros: *dts_micros, marks, tracks }, &mut cuts);
+            segmenter
+                .push(&SegmenterInput { epoch: Epoch(epoch), unit, dts_micros: *dts_micros, marks, tracks }, &mut cuts);
         }
-        cuts.contains(&Cut::Broken)
+        cuts.contains(&SegmenterEvent::Broken)
     };
     // The open one is number 2. What is between are more of the same, or the first ones of the next epoch.
     assert!(!broken(3, true) && broken(4, true) && broken(5, true));
@@ -230,17 +234,17 @@ fn what_was_told_of_a_lost_epoch_stays_and_the_others_segments_follow() {
     }
     let begins = |number: u64| {
         let is_it =
-            |entry: &Entry| entry.marks.and_then(|marks| marks.segment).is_some_and(|mark| mark.number == number);
+            |entry: &TestEntry| entry.marks.and_then(|marks| marks.segment).is_some_and(|mark| mark.number == number);
         others.iter().position(is_it).unwrap()
     };
-    let mut cutter = Cutter::new(Variant::LowLatency, vec![Rendition::Main], 1 << 20);
+    let mut segmenter = Segmenter::new(Variant::LowLatency, vec![Rendition::Main], 1 << 20);
     let mut window = Window::new(WindowLimits { listed: 7 }, 1);
     let mut last: Option<(u64, u64)> = None;
     let all = alone.iter().map(|entry| (entry, 1)).chain(others[begins(4)..].iter().map(|entry| (entry, 2)));
-    for (Entry { unit, dts_micros, marks, tracks }, epoch) in all {
+    for (TestEntry { unit, dts_micros, marks, tracks }, epoch) in all {
         let mut cuts = Vec::new();
-        let piece = Piece { epoch: Epoch(epoch), unit, dts_micros: *dts_micros, marks: *marks, tracks };
-        cutter.push(&piece, &mut cuts);
+        let piece = SegmenterInput { epoch: Epoch(epoch), unit, dts_micros: *dts_micros, marks: *marks, tracks };
+        segmenter.push(&piece, &mut cuts);
         cuts.into_iter().for_each(|cut| window.take(cut));
         let first = window.listed().next().unwrap();
         let now = (first.mark.number, first.place.discontinuities - first.place.breaks);
@@ -259,17 +263,17 @@ fn what_was_told_of_a_lost_epoch_stays_and_the_others_segments_follow() {
 #[test]
 fn where_each_segment_loses_something_only_the_first_one_is_waited_for() {
     let own = vec![Rendition::Main];
-    let mut cutter = Cutter::new(Variant::LowLatency, own, 1 << 20);
+    let mut segmenter = Segmenter::new(Variant::LowLatency, own, 1 << 20);
     let mut window = Window::new(LIMITS, 1);
-    for (index, Entry { unit, dts_micros, marks, tracks }) in log(8, 9, 1).iter().enumerate() {
+    for (index, TestEntry { unit, dts_micros, marks, tracks }) in log(8, 9, 1).iter().enumerate() {
         let mut cuts = Vec::new();
         // The ends of segments 2 to 5 are lost.
         let (segment, within) = (dts_micros / 1_000_000, dts_micros % 1_000_000);
         if (2..6).contains(&segment) && within > 700_000 {
-            cutter.missed(Epoch(0xabc), &mut cuts);
+            segmenter.missed(Epoch(0xabc), &mut cuts);
         } else {
-            let piece = Piece { epoch: Epoch(0xabc), unit, dts_micros: *dts_micros, marks: *marks, tracks };
-            cutter.push(&piece, &mut cuts);
+            let piece = SegmenterInput { epoch: Epoch(0xabc), unit, dts_micros: *dts_micros, marks: *marks, tracks };
+            segmenter.push(&piece, &mut cuts);
         }
         cuts.into_iter().for_each(|cut| window.take(cut));
         if segment == 4 && index % 7 == 0 && window.hole() == Some(2) {

@@ -164,11 +164,11 @@ pub struct Stamper {
     divided: bool,
     /// Leading units of a part, once their duration is known.
     count: Option<u32>,
-    open: Option<Open>,
+    open: Option<SegmentProgress>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Open {
+struct SegmentProgress {
     segment_start: i64,
     part_start: i64,
     /// Leading units since the segment began.
@@ -320,7 +320,7 @@ impl Stamper {
             zero: Zero::default(),
         };
         self.next.segment += 1;
-        self.open = Some(Open {
+        self.open = Some(SegmentProgress {
             segment_start: lead.dts_micros,
             part_start: lead.dts_micros,
             segment_units: 0,

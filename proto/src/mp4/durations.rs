@@ -21,7 +21,7 @@ pub fn natural_duration(track: &Track, unit: &Unit) -> Option<i64> {
         Codec::MpegAudio(_) => {
             let mut head = [0; mpeg_audio::HEADER];
             unit.payload.frames().next()?.copy_prefix(&mut head);
-            let header = mpeg_audio::FrameHeader::parse(&head).ok()?;
+            let header = mpeg_audio::MpegAudioFrameHeader::parse(&head).ok()?;
             return samples(header.samples.into(), header.config.sample_rate);
         }
         Codec::Flac(config) => {

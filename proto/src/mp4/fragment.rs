@@ -9,7 +9,7 @@ use crate::media::{Kind, Track, Unit};
 
 /// Samples of one track.
 #[derive(Clone, Debug)]
-pub struct Run<'a> {
+pub struct TrackRun<'a> {
     /// The track's number in the initialisation segment, from 1.
     pub number: u32,
     /// The track.
@@ -32,8 +32,8 @@ const RUN_SOUND: u32 = 0x001 | 0x100 | 0x200;
 const RUN_VIDEO: u32 = RUN_SOUND | 0x400 | 0x800;
 
 /// Writes a fragment. Runs without units are left out; without any there is no fragment.
-pub fn fragment(sequence: u32, runs: &[Run<'_>]) -> Option<Bytes> {
-    let runs: Vec<&Run<'_>> = runs.iter().filter(|run| !run.units.is_empty()).collect();
+pub fn fragment(sequence: u32, runs: &[TrackRun<'_>]) -> Option<Bytes> {
+    let runs: Vec<&TrackRun<'_>> = runs.iter().filter(|run| !run.units.is_empty()).collect();
     let sizes: Vec<Vec<u32>> = runs.iter().map(|run| sizes(run)).collect();
     let bytes: usize = sizes.iter().flatten().map(|size| *size as usize).sum();
     if runs.is_empty() {
@@ -62,12 +62,12 @@ pub fn fragment(sequence: u32, runs: &[Run<'_>]) -> Option<Bytes> {
     Some(out.into())
 }
 
-fn sizes(run: &Run<'_>) -> Vec<u32> {
+fn sizes(run: &TrackRun<'_>) -> Vec<u32> {
     run.units.iter().map(|unit| sample::len(&run.track.codec, unit) as u32).collect()
 }
 
 /// Writes a track's run; says where the offset of its data stands.
-fn put_traf(out: &mut Vec<u8>, run: &Run<'_>, sizes: &[u32]) -> usize {
+fn put_traf(out: &mut Vec<u8>, run: &TrackRun<'_>, sizes: &[u32]) -> usize {
     let mut offset_at = 0;
     put_box(out, b"traf", |out| {
         put_full(out, b"tfhd", 0, DEFAULT_BASE_IS_MOOF, |out| out.put_u32(run.number));

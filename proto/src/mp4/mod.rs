@@ -1,8 +1,9 @@
 //! Fragmented MP4 (ISO/IEC 14496-12 and CMAF, 23000-19): an initialisation segment and fragments of one or more tracks.
 //!
 //! Written by hand, box by box into one buffer: a fragment is made for each part of each stream, and its boxes are few.
-//! Everything here is a pure function of tracks and units: no history, no clock. Units of opaque tracks are put together
-//! before they come here, see [`crate::opaque::Assembler`]. [`Reader`] is the way back, of whatever others write.
+//! Everything here is a pure function of tracks and units: no history, no clock. Units of opaque tracks are put
+//! together before they come here, see [`crate::opaque::OpaqueAssembler`]. [`Mp4Demuxer`] is the way back, of whatever
+//! others write.
 
 mod boxes;
 mod codecs;
@@ -16,9 +17,9 @@ mod sample;
 pub use codecs::rfc6381;
 pub use durations::{durations, natural_duration};
 pub use entry::carries;
-pub use fragment::{Run, fragment};
+pub use fragment::{TrackRun, fragment};
 pub use init::init;
-pub use read::{Mp4Error, Reader};
+pub use read::{Mp4Demuxer, Mp4Error};
 
 use crate::time::ClockRate;
 

@@ -78,8 +78,8 @@ fn a_fragment_has_the_samples_of_each_track_where_it_says() {
     assert_eq!(lasting, [3_600, 3_600]);
     assert_eq!(durations(&sound, &frames, None), [1_024]);
     let runs = [
-        Run { number: 1, track: &video, units: &pictures, durations: &lasting },
-        Run { number: 2, track: &sound, units: &frames, durations: &[1_024] },
+        TrackRun { number: 1, track: &video, units: &pictures, durations: &lasting },
+        TrackRun { number: 2, track: &sound, units: &frames, durations: &[1_024] },
     ];
     let fragment = fragment(77, &runs).unwrap();
     assert_eq!(find(&fragment, &["moof", "mfhd"])[4..], 77u32.to_be_bytes());
@@ -101,7 +101,7 @@ fn parameter_sets_stay_in_their_samples() {
     let video = video();
     let mut key = unit(0, 0, true, &[]);
     key.payload = Payload::from_frames([&[0x67, 1][..], &[0x68, 2], &[0x65, 3]].map(Bytes::from_static));
-    let whole = fragment(1, &[Run { number: 1, track: &video, units: &[&key], durations: &[1] }]).unwrap();
+    let whole = fragment(1, &[TrackRun { number: 1, track: &video, units: &[&key], durations: &[1] }]).unwrap();
     assert_eq!(find(&whole, &["mdat"]), [0, 0, 0, 2, 0x67, 1, 0, 0, 0, 2, 0x68, 2, 0, 0, 0, 2, 0x65, 3]);
 }
 
@@ -136,7 +136,7 @@ proptest! {
             sizes.iter().enumerate().map(|(n, size)| unit(0, n as i64 * 3_600, n == 0, &vec![0x41; *size])).collect();
         let units: Vec<&Unit> = units.iter().collect();
         let lasting = durations(&video, &units, None);
-        let whole = fragment(1, &[Run { number: 1, track: &video, units: &units, durations: &lasting }]).unwrap();
+        let whole = fragment(1, &[TrackRun { number: 1, track: &video, units: &units, durations: &lasting }]).unwrap();
         let data = find(&whole, &["mdat"]).len();
         prop_assert_eq!(data, sizes.iter().map(|size| size + 4).sum::<usize>());
     }

@@ -5,13 +5,13 @@ use crate::media::{Payload, Unit};
 
 /// Collects the payloads of an access unit: those of one time, up to the one with the marker.
 #[derive(Clone, Debug, Default)]
-pub struct Collector {
+pub struct PayloadCollector {
     pending: Vec<Payload>,
     bytes: usize,
     pts: i64,
 }
 
-impl Collector {
+impl PayloadCollector {
     /// Takes the next payload; hands out all of the access unit that ends with it. One whose end was lost, or that grows
     /// beyond all measure, is thrown away.
     pub fn push(&mut self, unit: &Unit) -> Option<Vec<Payload>> {

@@ -23,7 +23,7 @@ const CHROMA: [u8; 14] = [17, 18, 18, 24, 21, 24, 47, 26, 26, 47, 99, 66, 56, 66
 
 /// The headers before a fragment (section 3.1).
 #[derive(Clone, Copy, Debug)]
-struct Header {
+struct JpegHeader {
     offset: usize,
     /// Bit 6 stands for restart markers; the rest is the sampling: 0 is 4:2:2, 1 is 4:2:0.
     kind: u8,
@@ -36,20 +36,20 @@ struct Header {
 
 /// Makes images of payloads.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Painter {
+pub(super) struct JpegDepacketizer {
     /// The last quantisation tables that packets brought, one or two, and the quality that they stand for.
     tables: Option<(u8, Vec<u8>)>,
     /// The last frame header: the size stands in it.
     frame_header: Vec<u8>,
 }
 
-impl Painter {
+impl JpegDepacketizer {
     pub(super) fn new(track: &Track) -> Option<Self> {
         matches!(&track.codec, Codec::Opaque(opaque) if opaque.label == LABEL).then(Self::default)
     }
 
     /// Gives out the image, where all of it is there.
-    pub(super) fn paint(&mut self, unit: &Unit, payloads: &[Payload], mut out: impl FnMut(Unit)) {
+    pub(super) fn depacketize(&mut self, unit: &Unit, payloads: &[Payload], mut out: impl FnMut(Unit)) {
         if let Some(image) = self.image(payloads) {
             out(Unit { random_access: true, marker: false, payload: Payload::single(image.into()), ..unit.clone() });
         }
@@ -59,7 +59,7 @@ impl Painter {
         let (mut first, mut scan) = (None, Vec::with_capacity(payloads.iter().map(Payload::len).sum()));
         for frame in payloads.iter().flat_map(Payload::frames) {
             let bytes = frame.to_bytes();
-            let (header, mut rest) = Header::parse(&bytes)?;
+            let (header, mut rest) = JpegHeader::parse(&bytes)?;
             // A hole: nobody can paint the rest.
             if header.offset != scan.len() {
                 return None;
@@ -123,7 +123,7 @@ fn scaled(quality: u8) -> Vec<u8> {
     LUMA.into_iter().chain(chroma).map(|base| ((u32::from(base) * scale + 50) / 100).clamp(1, 255) as u8).collect()
 }
 
-impl Header {
+impl JpegHeader {
     fn parse(bytes: &[u8]) -> Option<(Self, &[u8])> {
         let (&[_, a, b, c, kind, quality, width, height], mut rest) = bytes.split_first_chunk()?;
         // Samplings beyond two are nobody's; pictures beyond 2,040 pixels have no size here.

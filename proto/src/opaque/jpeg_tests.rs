@@ -1,7 +1,7 @@
 use super::*;
 use crate::media::Kind;
 use crate::opaque::testing::{Capture, unit};
-use crate::opaque::{Assembler, picture};
+use crate::opaque::{OpaqueAssembler, picture};
 use crate::time::ClockRate;
 
 fn track() -> Track {
@@ -12,7 +12,7 @@ fn track() -> Track {
 
 fn images(payloads: impl IntoIterator<Item = Unit>) -> (Vec<Vec<u8>>, Track) {
     let (track, mut out) = (track(), Vec::new());
-    let mut assembler = Assembler::new(&track).unwrap();
+    let mut assembler = OpaqueAssembler::new(&track).unwrap();
     for unit in payloads {
         assembler.push(&unit, |whole| out.push(whole.payload.frames().next().unwrap().to_bytes().to_vec()));
     }

@@ -24,7 +24,7 @@ fn signalled(opaque: &OpaqueConfig) -> Option<StreamMuxConfig> {
 
 /// Takes access units out of elements.
 #[derive(Clone, Debug)]
-pub(super) struct Taker {
+pub(super) struct LatmDepacketizer {
     /// Configurations come in the elements, too (`cpresent`, which is on where nothing is said).
     in_band: bool,
     signalled: StreamMuxConfig,
@@ -33,7 +33,7 @@ pub(super) struct Taker {
     ticks: i64,
 }
 
-impl Taker {
+impl LatmDepacketizer {
     pub(super) fn new(track: &Track) -> Option<Self> {
         let Codec::Opaque(opaque) = &track.codec else { return None };
         let signalled = signalled(opaque)?;

@@ -1,6 +1,6 @@
 use super::*;
 use crate::media::{Kind, TrackId};
-use crate::opaque::Assembler;
+use crate::opaque::OpaqueAssembler;
 use crate::opaque::testing::{Capture, unit};
 use crate::time::ClockRate;
 
@@ -16,7 +16,7 @@ fn track(fmtp: &str) -> Track {
     Track { codec, clock_rate: ClockRate::new(44_100).unwrap() }
 }
 
-fn push(assembler: &mut Assembler, units: impl IntoIterator<Item = Unit>) -> Vec<Unit> {
+fn push(assembler: &mut OpaqueAssembler, units: impl IntoIterator<Item = Unit>) -> Vec<Unit> {
     let mut out = Vec::new();
     units.into_iter().for_each(|unit| assembler.push(&unit, |whole| out.push(whole)));
     out
@@ -30,7 +30,7 @@ fn bytes(units: &[Unit]) -> Vec<Bytes> {
 fn access_units_of_ffmpeg_come_out_as_they_went_in() {
     let capture = Capture::parse(include_str!("testdata/latm_ffmpeg.hex"));
     let track = track("profile-level-id=41;cpresent=0;config=400024103fc0");
-    let found = push(&mut Assembler::new(&track).unwrap(), capture.payloads);
+    let found = push(&mut OpaqueAssembler::new(&track).unwrap(), capture.payloads);
     assert_eq!(bytes(&found), capture.units);
     assert_eq!(found[1].dts - found[0].dts, 1_024);
     let Codec::Opaque(opaque) = &track.codec else { unreachable!() };
@@ -39,7 +39,7 @@ fn access_units_of_ffmpeg_come_out_as_they_went_in() {
 
 #[test]
 fn fragments_are_joined_and_what_lost_its_end_is_left_out() {
-    let mut assembler = Assembler::new(&track("cpresent=0; config=400024103fc0")).unwrap();
+    let mut assembler = OpaqueAssembler::new(&track("cpresent=0; config=400024103fc0")).unwrap();
     let found = push(
         &mut assembler,
         [unit(0, false, &[3, 1]), unit(0, true, &[2, 3]), unit(1_024, false, &[9]), unit(2_048, true, &[1, 7])],
@@ -50,7 +50,7 @@ fn fragments_are_joined_and_what_lost_its_end_is_left_out() {
 
 #[test]
 fn several_access_units_of_an_element_follow_each_other_in_time() {
-    let mut assembler = Assembler::new(&track("cpresent=0;config=410024103fc0")).unwrap();
+    let mut assembler = OpaqueAssembler::new(&track("cpresent=0;config=410024103fc0")).unwrap();
     let found = push(&mut assembler, [unit(5_000, true, &[1, 7, 2, 8, 9])]);
     assert_eq!(bytes(&found), [&[7][..], &[8, 9]]);
     assert_eq!(found.iter().map(|unit| unit.dts).collect::<Vec<_>>(), [5_000, 6_024]);
@@ -58,7 +58,7 @@ fn several_access_units_of_an_element_follow_each_other_in_time() {
 
 #[test]
 fn access_units_of_another_configuration_are_left_out() {
-    let mut assembler = Assembler::new(&track("config=400024103fc0")).unwrap();
+    let mut assembler = OpaqueAssembler::new(&track("config=400024103fc0")).unwrap();
     // useSameStreamMux; then one of 48,000 Hz, of which the signalled configuration tells nothing.
     let same = unit(0, true, &[0x80, 0x83, 0x80]);
     let other = u128::from_str_radix("400023103fc0", 16).unwrap() >> 4;
@@ -69,7 +69,7 @@ fn access_units_of_another_configuration_are_left_out() {
 
 #[test]
 fn without_a_signalled_configuration_there_is_nothing_to_put_together() {
-    assert!(Assembler::new(&track("cpresent=1")).is_none());
-    assert!(Assembler::new(&track("config=40")).is_none());
-    assert!(Assembler::new(&track("config=xyz")).is_none());
+    assert!(OpaqueAssembler::new(&track("cpresent=1")).is_none());
+    assert!(OpaqueAssembler::new(&track("config=40")).is_none());
+    assert!(OpaqueAssembler::new(&track("config=xyz")).is_none());
 }

@@ -9,44 +9,45 @@ mod jpeg;
 mod latm;
 mod video;
 
-pub use collector::Collector;
+pub use collector::PayloadCollector;
 pub use latm::codec;
 pub(crate) use video::with_config;
-pub use video::{Picture, is_picture, picture, put_frame};
+pub use video::{MpegVideoInfo, is_picture, picture, put_frame};
 
 use crate::media::{Codec, OpaqueConfig, Track, Unit};
 
 /// Puts the units of an opaque track together into those that MP4 has samples of.
 #[derive(Clone, Debug)]
-pub struct Assembler {
-    form: Form,
-    collector: Collector,
+pub struct OpaqueAssembler {
+    format: OpaqueFormat,
+    collector: PayloadCollector,
 }
 
 #[derive(Clone, Debug)]
-enum Form {
-    Latm(Box<latm::Taker>),
-    Video(Box<video::Joiner>),
-    Jpeg(Box<jpeg::Painter>),
+enum OpaqueFormat {
+    Latm(Box<latm::LatmDepacketizer>),
+    Video(Box<video::MpegVideoDepacketizer>),
+    Jpeg(Box<jpeg::JpegDepacketizer>),
 }
 
-impl Assembler {
+impl OpaqueAssembler {
     /// `None` for tracks that are not to be put together: all that are not opaque, LATM whose configuration is not
     /// known yet, and those that MP4 does not know.
     pub fn new(track: &Track) -> Option<Self> {
-        let latm = || latm::Taker::new(track).map(|taker| Form::Latm(taker.into()));
-        let video = || video::Joiner::new(track).map(|joiner| Form::Video(joiner.into()));
-        let jpeg = || jpeg::Painter::new(track).map(|painter| Form::Jpeg(painter.into()));
-        Some(Self { form: latm().or_else(video).or_else(jpeg)?, collector: Collector::default() })
+        let latm = || latm::LatmDepacketizer::new(track).map(|depacketizer| OpaqueFormat::Latm(depacketizer.into()));
+        let video =
+            || video::MpegVideoDepacketizer::new(track).map(|depacketizer| OpaqueFormat::Video(depacketizer.into()));
+        let jpeg = || jpeg::JpegDepacketizer::new(track).map(|depacketizer| OpaqueFormat::Jpeg(depacketizer.into()));
+        Some(Self { format: latm().or_else(video).or_else(jpeg)?, collector: PayloadCollector::default() })
     }
 
     /// Takes the next unit and gives out the access units that are complete with it. Broken ones are left out.
     pub fn push(&mut self, unit: &Unit, out: impl FnMut(Unit)) {
         let Some(payloads) = self.collector.push(unit) else { return };
-        match &mut self.form {
-            Form::Latm(taker) => taker.take(unit, &payloads, out),
-            Form::Video(joiner) => joiner.join(unit, &payloads, out),
-            Form::Jpeg(painter) => painter.paint(unit, &payloads, out),
+        match &mut self.format {
+            OpaqueFormat::Latm(depacketizer) => depacketizer.take(unit, &payloads, out),
+            OpaqueFormat::Video(depacketizer) => depacketizer.join(unit, &payloads, out),
+            OpaqueFormat::Jpeg(depacketizer) => depacketizer.depacketize(unit, &payloads, out),
         }
     }
 
@@ -54,10 +55,10 @@ impl Assembler {
     /// leaves out: it stands in the `config` of the format parameters then.
     pub fn track(&self, track: &Track) -> Track {
         let Codec::Opaque(opaque) = &track.codec else { return track.clone() };
-        let known = match &self.form {
-            Form::Latm(_) => opaque.clone(),
-            Form::Video(joiner) => joiner.known(opaque),
-            Form::Jpeg(painter) => painter.known(opaque),
+        let known = match &self.format {
+            OpaqueFormat::Latm(_) => opaque.clone(),
+            OpaqueFormat::Video(depacketizer) => depacketizer.known(opaque),
+            OpaqueFormat::Jpeg(depacketizer) => depacketizer.known(opaque),
         };
         Track { codec: Codec::Opaque(known), clock_rate: track.clock_rate }
     }

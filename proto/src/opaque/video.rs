@@ -4,17 +4,17 @@ use core::fmt::Write as _;
 
 use super::{config, jpeg};
 use crate::bitstream::mpeg_video::{
-    Headers, is_mpeg4_key, is_mpeg12_key, mpeg4_head, mpeg4_headers, mpeg12_head, mpeg12_headers,
+    MpegVideoHeaders, is_mpeg4_key, is_mpeg12_key, mpeg4_head, mpeg4_headers, mpeg12_head, mpeg12_headers,
 };
 use crate::media::{Codec, OpaqueConfig, Payload, Track, Unit};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standard {
+enum MpegStandard {
     Mpeg4,
     Mpeg12,
 }
 
-impl Standard {
+impl MpegStandard {
     fn of(opaque: &OpaqueConfig) -> Option<Self> {
         match opaque.label {
             "MPEG-4 Video" => Some(Self::Mpeg4),
@@ -26,7 +26,7 @@ impl Standard {
 
 /// What a container says of such a track.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Picture {
+pub struct MpegVideoInfo {
     /// Width in pixels.
     pub width: u16,
     /// Height in pixels.
@@ -39,28 +39,28 @@ pub struct Picture {
 
 /// Whether the track is one of these.
 pub fn is_picture(opaque: &OpaqueConfig) -> bool {
-    jpeg::is_jpeg(opaque) || Standard::of(opaque).is_some()
+    jpeg::is_jpeg(opaque) || MpegStandard::of(opaque).is_some()
 }
 
 /// What is known of the track; `None` where it is none of these, or its `config` is not known or makes no sense.
-pub fn picture(opaque: &OpaqueConfig) -> Option<Picture> {
+pub fn picture(opaque: &OpaqueConfig) -> Option<MpegVideoInfo> {
     let config = config(opaque)?;
     if jpeg::is_jpeg(opaque) {
         let (width, height) = jpeg::size(&config)?;
         // Images bring all that a decoder wants.
-        return Some(Picture { width, height, object_type: 0x6c, config: Vec::new() });
+        return Some(MpegVideoInfo { width, height, object_type: 0x6c, config: Vec::new() });
     }
-    let standard = Standard::of(opaque)?;
+    let standard = MpegStandard::of(opaque)?;
     let (headers, object_type) = match standard {
-        Standard::Mpeg4 => (mpeg4_headers(&config).ok()?, 0x20),
-        Standard::Mpeg12 => {
+        MpegStandard::Mpeg4 => (mpeg4_headers(&config).ok()?, 0x20),
+        MpegStandard::Mpeg12 => {
             let headers = mpeg12_headers(&config).ok()?;
             // MPEG-2 of the main profile, MPEG-1.
             (headers, if headers.is_mpeg2 { 0x61 } else { 0x6a })
         }
     };
-    let Headers { width, height, .. } = headers;
-    Some(Picture { width, height, object_type, config })
+    let MpegVideoHeaders { width, height, .. } = headers;
+    Some(MpegVideoInfo { width, height, object_type, config })
 }
 
 /// Writes payloads one behind the other, without what only packets want.
@@ -69,7 +69,7 @@ pub fn put_frame(opaque: &OpaqueConfig, payloads: &[Payload], out: &mut Vec<u8>)
         let at = out.len();
         let slices = payload.frames().flat_map(|frame| frame.slices());
         slices.for_each(|slice| out.extend_from_slice(slice));
-        if Standard::of(opaque) == Some(Standard::Mpeg12) {
+        if MpegStandard::of(opaque) == Some(MpegStandard::Mpeg12) {
             strip_rfc2250(out, at);
         }
     }
@@ -87,24 +87,24 @@ fn strip_rfc2250(out: &mut Vec<u8>, at: usize) {
 
 /// Joins frames, and keeps the last headers seen.
 #[derive(Clone, Debug)]
-pub(super) struct Joiner {
-    standard: Standard,
+pub(super) struct MpegVideoDepacketizer {
+    standard: MpegStandard,
     opaque: OpaqueConfig,
     seen: Vec<u8>,
 }
 
-impl Joiner {
+impl MpegVideoDepacketizer {
     pub(super) fn new(track: &Track) -> Option<Self> {
         let Codec::Opaque(opaque) = &track.codec else { return None };
-        Some(Self { standard: Standard::of(opaque)?, opaque: opaque.clone(), seen: Vec::new() })
+        Some(Self { standard: MpegStandard::of(opaque)?, opaque: opaque.clone(), seen: Vec::new() })
     }
 
     pub(super) fn join(&mut self, unit: &Unit, payloads: &[Payload], mut out: impl FnMut(Unit)) {
         let mut frame = Vec::with_capacity(payloads.iter().map(Payload::len).sum());
         put_frame(&self.opaque, payloads, &mut frame);
         let (head, random_access) = match self.standard {
-            Standard::Mpeg4 => (mpeg4_head(&frame), is_mpeg4_key(&frame)),
-            Standard::Mpeg12 => (mpeg12_head(&frame), is_mpeg12_key(&frame)),
+            MpegStandard::Mpeg4 => (mpeg4_head(&frame), is_mpeg4_key(&frame)),
+            MpegStandard::Mpeg12 => (mpeg12_head(&frame), is_mpeg12_key(&frame)),
         };
         if !head.is_empty() && head != self.seen {
             self.seen = head.to_vec();

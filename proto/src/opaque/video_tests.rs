@@ -2,7 +2,7 @@ use bytes::Bytes;
 
 use super::*;
 use crate::media::Kind;
-use crate::opaque::Assembler;
+use crate::opaque::OpaqueAssembler;
 use crate::opaque::testing::{Capture, unit};
 use crate::time::ClockRate;
 
@@ -22,7 +22,7 @@ fn opaque(track: &Track) -> &OpaqueConfig {
     }
 }
 
-fn push(assembler: &mut Assembler, units: impl IntoIterator<Item = Unit>) -> Vec<Unit> {
+fn push(assembler: &mut OpaqueAssembler, units: impl IntoIterator<Item = Unit>) -> Vec<Unit> {
     let mut out = Vec::new();
     units.into_iter().for_each(|unit| assembler.push(&unit, |whole| out.push(whole)));
     out
@@ -40,7 +40,7 @@ fn keys(units: &[Unit]) -> Vec<usize> {
 fn frames_of_mpeg4_of_ffmpeg_come_out_as_they_went_in() {
     let capture = Capture::parse(include_str!("testdata/mpeg4_ffmpeg.hex"));
     let track = track("MPEG-4 Video", Some(FFMPEG_MPEG4));
-    let mut assembler = Assembler::new(&track).unwrap();
+    let mut assembler = OpaqueAssembler::new(&track).unwrap();
     let found = push(&mut assembler, capture.payloads);
     assert_eq!(bytes(&found), capture.units);
     assert_eq!(keys(&found), [0, 4]);
@@ -53,7 +53,7 @@ fn frames_of_mpeg4_of_ffmpeg_come_out_as_they_went_in() {
 fn frames_of_mpeg2_of_ffmpeg_come_out_as_they_went_in_and_say_their_size() {
     let capture = Capture::parse(include_str!("testdata/mpeg2_ffmpeg.hex"));
     let track = track("MPEG-1/2 Video", None);
-    let mut assembler = Assembler::new(&track).unwrap();
+    let mut assembler = OpaqueAssembler::new(&track).unwrap();
     let found = push(&mut assembler, capture.payloads);
     assert_eq!(bytes(&found), capture.units);
     assert_eq!(keys(&found), [0, 4]);
@@ -67,7 +67,7 @@ fn frames_of_mpeg2_of_ffmpeg_come_out_as_they_went_in_and_say_their_size() {
 #[test]
 fn headers_in_the_stream_replace_those_that_were_signalled() {
     let track = track("MPEG-4 Video", Some("profile-level-id=1;config=00;other=x"));
-    let mut assembler = Assembler::new(&track).unwrap();
+    let mut assembler = OpaqueAssembler::new(&track).unwrap();
     assert_eq!(assembler.track(&track), track);
     let frame = [&[0, 0, 1, 0xb0, 1, 0, 0, 1, 0x20, 7][..], &[0, 0, 1, 0xb6, 0x10]].concat();
     let found = push(&mut assembler, [unit(0, false, &frame[..5]), unit(0, true, &frame[5..])]);
@@ -81,7 +81,7 @@ fn headers_in_the_stream_replace_those_that_were_signalled() {
 
 #[test]
 fn a_frame_that_lost_its_end_does_not_lead_the_next() {
-    let mut assembler = Assembler::new(&track("MPEG-1/2 Video", None)).unwrap();
+    let mut assembler = OpaqueAssembler::new(&track("MPEG-1/2 Video", None)).unwrap();
     let found = push(&mut assembler, [unit(0, false, &[0, 0, 0, 0, 1]), unit(3_600, true, &[0, 0, 0, 0, 2])]);
     assert_eq!(bytes(&found), [&[2][..]]);
     // A header and nothing behind it is no frame, nor is half a header.

@@ -180,7 +180,7 @@ pub fn write_all(values: &[Value]) -> bytes::Bytes {
 
 /// Reads values up to the end of `bytes`.
 pub fn read_all(bytes: &[u8]) -> Result<Vec<Value>, AmfError> {
-    let mut reader = Reader::new(bytes);
+    let mut reader = AmfReader::new(bytes);
     let mut values = Vec::new();
     while !reader.is_empty() {
         values.push(reader.value()?);
@@ -190,12 +190,12 @@ pub fn read_all(bytes: &[u8]) -> Result<Vec<Value>, AmfError> {
 
 /// Reads values one after the other.
 #[derive(Clone, Debug)]
-pub struct Reader<'a> {
+pub struct AmfReader<'a> {
     rest: &'a [u8],
     values: usize,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> AmfReader<'a> {
     /// Starts at the first byte.
     pub const fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes, values: 0 }

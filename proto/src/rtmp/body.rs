@@ -5,14 +5,14 @@ use smallvec::SmallVec;
 
 /// A message's bytes, one slice for each piece that they came in. Reading takes from the front and copies nothing.
 #[derive(Clone, Debug, Default)]
-pub struct Body {
+pub struct MessageBody {
     slices: SmallVec<[Bytes; 2]>,
     /// Slices before this one are read.
     first: usize,
     bytes: usize,
 }
 
-impl Body {
+impl MessageBody {
     /// Adds bytes at the end.
     pub fn push(&mut self, slice: Bytes) {
         if !slice.is_empty() {
@@ -70,11 +70,11 @@ impl Body {
     }
 
     /// Takes the next `count` bytes as a body of their own; nothing is taken when there are fewer.
-    pub fn split_to(&mut self, count: usize) -> Option<Body> {
+    pub fn split_to(&mut self, count: usize) -> Option<MessageBody> {
         if self.bytes < count {
             return None;
         }
-        let mut front = Body::default();
+        let mut front = MessageBody::default();
         let mut missing = count;
         while missing > 0 {
             let slice = &mut self.slices[self.first];
@@ -138,7 +138,7 @@ impl Body {
     }
 }
 
-impl From<Bytes> for Body {
+impl From<Bytes> for MessageBody {
     fn from(bytes: Bytes) -> Self {
         let mut body = Self::default();
         body.push(bytes);
@@ -150,8 +150,8 @@ impl From<Bytes> for Body {
 mod tests {
     use super::*;
 
-    fn body() -> Body {
-        let mut body = Body::default();
+    fn body() -> MessageBody {
+        let mut body = MessageBody::default();
         [&b"ab"[..], b"", b"cde", b"f"].into_iter().for_each(|slice| body.push(Bytes::from_static(slice)));
         body
     }
@@ -169,7 +169,7 @@ mod tests {
     #[test]
     fn what_is_split_shares_memory() {
         let whole = Bytes::from_static(b"0123456789");
-        let mut body = Body::from(whole.clone());
+        let mut body = MessageBody::from(whole.clone());
         let front = body.split_to(4).unwrap();
         assert_eq!(front.slices()[0].as_ptr(), whole.as_ptr());
         assert_eq!(body.to_bytes().as_ptr(), whole[4..].as_ptr());
@@ -177,7 +177,7 @@ mod tests {
 
     #[test]
     fn numbers_of_three_bytes_have_a_sign() {
-        let mut body = Body::from(Bytes::from_static(&[0xff, 0xff, 0xfe, 0, 1, 0]));
+        let mut body = MessageBody::from(Bytes::from_static(&[0xff, 0xff, 0xfe, 0, 1, 0]));
         assert_eq!((body.i24(), body.u24()), (Some(-2), Some(256)));
     }
 

@@ -5,7 +5,7 @@
 
 use bytes::{Buf, Bytes, BytesMut};
 
-use super::Body;
+use super::MessageBody;
 use super::message::{Message, kind};
 use crate::limits::{RTMP_CHUNK_STREAMS_MAX, RTMP_COMMAND_BYTES_MAX, RTMP_UNFINISHED_MAX, UNIT_BYTES_MAX};
 
@@ -64,7 +64,7 @@ struct ChunkStream {
     length: usize,
     kind: u8,
     stream_id: u32,
-    body: Body,
+    body: MessageBody,
     /// Small pieces, joined.
     tail: BytesMut,
     /// Pieces of the body since the last ones were joined.
@@ -179,7 +179,7 @@ impl ChunkReader {
                 None => None,
             },
         };
-        let header = Header {
+        let header = ChunkMessageHeader {
             format: basic.format,
             time: extended.or(three),
             length_kind: length_and_kind(fields),
@@ -280,7 +280,7 @@ impl BasicHeader {
 }
 
 /// A message header as it stands in a chunk; what it leaves out is `None`.
-struct Header {
+struct ChunkMessageHeader {
     format: u8,
     /// Timestamp in format 0, else a delta.
     time: Option<u32>,
@@ -299,7 +299,7 @@ fn stream_id(fields: &[u8]) -> Option<u32> {
 
 impl ChunkStream {
     /// Takes up a header. Says how many bytes of an unfinished message it made worthless.
-    fn begin(&mut self, header: &Header, is_extended: bool) -> usize {
+    fn begin(&mut self, header: &ChunkMessageHeader, is_extended: bool) -> usize {
         let abandoned = if self.filled() == 0 || self.goes_on(header) {
             0
         } else {
@@ -322,7 +322,7 @@ impl ChunkStream {
     }
 
     /// Whether a header inside a message continues it: one without fields, or (as some serialisers repeat it) the same.
-    fn goes_on(&self, header: &Header) -> bool {
+    fn goes_on(&self, header: &ChunkMessageHeader) -> bool {
         header.format == 3
             || header.format == 0
                 && header.time == Some(self.timestamp)
@@ -373,7 +373,7 @@ impl ChunkStream {
     /// Forgets an unfinished message; says how many bytes it had.
     fn abandon(&mut self) -> usize {
         let filled = self.filled();
-        self.body = Body::default();
+        self.body = MessageBody::default();
         self.tail = BytesMut::new();
         self.pieces = 0;
         filled

@@ -4,7 +4,7 @@ use super::*;
 
 /// A message on a chunk stream, as a careful sender writes it.
 #[derive(Clone, Debug)]
-struct Sent {
+struct TestMessage {
     id: u32,
     timestamp: u32,
     kind: u8,
@@ -12,8 +12,8 @@ struct Sent {
     payload: Vec<u8>,
 }
 
-fn sent(id: u32, timestamp: u32, payload: &[u8]) -> Sent {
-    Sent { id, timestamp, kind: 9, stream_id: 1, payload: payload.to_vec() }
+fn sent(id: u32, timestamp: u32, payload: &[u8]) -> TestMessage {
+    TestMessage { id, timestamp, kind: 9, stream_id: 1, payload: payload.to_vec() }
 }
 
 fn basic(format: u8, id: u32) -> Vec<u8> {
@@ -25,7 +25,7 @@ fn basic(format: u8, id: u32) -> Vec<u8> {
 }
 
 /// Its chunks, the first with a full header; `repeat`: the extended timestamp in the others, too.
-fn chunks(sent: &Sent, chunk_bytes: usize, repeat: bool) -> Vec<Vec<u8>> {
+fn chunks(sent: &TestMessage, chunk_bytes: usize, repeat: bool) -> Vec<Vec<u8>> {
     let extended = (sent.timestamp >= EXTENDED).then(|| sent.timestamp.to_be_bytes());
     let mut head = basic(0, sent.id);
     head.extend(&sent.timestamp.min(EXTENDED).to_be_bytes()[1..]);
@@ -41,7 +41,8 @@ fn chunks(sent: &Sent, chunk_bytes: usize, repeat: bool) -> Vec<Vec<u8>> {
 }
 
 fn control(kind: u8, value: u32) -> Vec<u8> {
-    chunks(&Sent { id: 2, timestamp: 0, kind, stream_id: 0, payload: value.to_be_bytes().to_vec() }, 128, true).concat()
+    chunks(&TestMessage { id: 2, timestamp: 0, kind, stream_id: 0, payload: value.to_be_bytes().to_vec() }, 128, true)
+        .concat()
 }
 
 /// All messages of a reader that may read media.
@@ -59,7 +60,7 @@ fn read(bytes: &[u8], portion: usize) -> Result<Vec<Message>, ChunkError> {
     Ok(messages)
 }
 
-fn same(message: &Message, sent: &Sent) -> bool {
+fn same(message: &Message, sent: &TestMessage) -> bool {
     (message.kind, message.stream_id, message.timestamp) == (sent.kind, sent.stream_id, sent.timestamp)
         && message.body.to_bytes() == sent.payload
 }
@@ -169,8 +170,8 @@ proptest! {
         portion in 1usize..2000,
         turns in prop::collection::vec(0usize..6, 0..200),
     ) {
-        let all: Vec<Sent> = all.into_iter().enumerate()
-            .map(|(n, (id, timestamp, payload))| Sent { id: id + n as u32, ..sent(0, timestamp, &payload) }).collect();
+        let all: Vec<TestMessage> = all.into_iter().enumerate()
+            .map(|(n, (id, timestamp, payload))| TestMessage { id: id + n as u32, ..sent(0, timestamp, &payload) }).collect();
         let mut unique: Vec<u32> = all.iter().map(|sent| sent.id).collect();
         unique.sort_unstable();
         unique.dedup();

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::Body;
+use super::MessageBody;
 
 /// Message type ids.
 pub mod kind {
@@ -58,12 +58,12 @@ pub struct Message {
     /// Milliseconds, wrapping at 2^32.
     pub timestamp: u32,
     /// Its bytes.
-    pub body: Body,
+    pub body: MessageBody,
 }
 
 /// A message to be sent, at timestamp 0. Media has its own way, see [`super::tag`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Outgoing {
+pub struct OutboundMessage {
     /// See [`kind`].
     pub kind: u8,
     /// The message stream it belongs to; 0 is the connection itself.
@@ -72,7 +72,7 @@ pub struct Outgoing {
     pub payload: Bytes,
 }
 
-impl Outgoing {
+impl OutboundMessage {
     /// A control message of one number: acknowledgement or window.
     pub fn number(kind: u8, value: u32) -> Self {
         Self { kind, stream_id: 0, payload: value.to_be_bytes().to_vec().into() }

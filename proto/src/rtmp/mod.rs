@@ -12,11 +12,11 @@ pub mod message;
 mod receiver;
 pub mod tag;
 
-pub use body::Body;
+pub use body::MessageBody;
 pub use chunk::{ChunkError, ChunkReader};
 pub use machine::{
-    Action, Capabilities, Client, ClientEvent, ClientMachine, LOGIN_QUESTIONS, MachineError, Media, Outcome, Pending,
-    Refusal, ServerMachine, log_in, query_value,
+    Action, ClientCapabilities, ClientEvent, ClientMachine, ConnectInfo, LOGIN_QUESTIONS, MachineError, MediaMessage,
+    Outcome, PendingRequest, RejectReason, ServerMachine, log_in, query_value,
 };
-pub use message::{Message, Outgoing};
-pub use receiver::{GATHER, Received, Receiver, ReceiverError};
+pub use message::{Message, OutboundMessage};
+pub use receiver::{GATHER, ReceivedUnit, Receiver, ReceiverError};

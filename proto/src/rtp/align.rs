@@ -37,14 +37,14 @@ const HURRY: i64 = 200;
 
 /// Offsets of all tracks of a publisher.
 #[derive(Clone, Debug)]
-pub struct Aligner {
-    lines: SmallVec<[Line; 2]>,
+pub struct TrackAligner {
+    timings: SmallVec<[TrackTiming; 2]>,
     first_at: Option<Now>,
     settled: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Line {
+struct TrackTiming {
     rate: ClockRate,
     /// First ticks and when they arrived.
     first: Option<(i64, Now)>,
@@ -58,25 +58,31 @@ struct Line {
     followed: i64,
 }
 
-impl Aligner {
+impl TrackAligner {
     /// For tracks with these clocks.
     pub fn new(rates: impl IntoIterator<Item = ClockRate>) -> Self {
-        let line =
-            |rate| Line { rate, first: None, wall_micros: None, at_micros: None, followed_nanos: 0, followed: 0 };
-        Self { lines: rates.into_iter().map(line).collect(), first_at: None, settled: false }
+        let timing = |rate| TrackTiming {
+            rate,
+            first: None,
+            wall_micros: None,
+            at_micros: None,
+            followed_nanos: 0,
+            followed: 0,
+        };
+        Self { timings: rates.into_iter().map(timing).collect(), first_at: None, settled: false }
     }
 
     /// Takes note of a unit and of what sender reports say of its time.
     pub fn saw(&mut self, track: TrackId, ticks: i64, now: Now, wall: Option<WallClock>) {
-        let Some(line) = self.lines.get_mut(usize::from(track.0)) else { return };
+        let Some(timing) = self.timings.get_mut(usize::from(track.0)) else { return };
         self.first_at.get_or_insert(now);
-        let (first, _) = *line.first.get_or_insert_with(|| {
-            line.followed = ticks;
+        let (first, _) = *timing.first.get_or_insert_with(|| {
+            timing.followed = ticks;
             (ticks, now)
         });
         let Some(wall) = wall else { return };
-        let wall_micros = wall.unix_micros().saturating_sub(line.rate.to_micros(ticks - first));
-        if line.wall_micros.replace(wall_micros).is_none() && self.settled {
+        let wall_micros = wall.unix_micros().saturating_sub(timing.rate.to_micros(ticks - first));
+        if timing.wall_micros.replace(wall_micros).is_none() && self.settled {
             self.correct();
         }
     }
@@ -87,14 +93,14 @@ impl Aligner {
             return true;
         }
         let Some(first_at) = self.first_at else { return false };
-        let alone = self.lines.len() == 1;
+        let alone = self.timings.len() == 1;
         self.settled = alone || self.is_tied() || now.since(first_at) >= if read { HOLD } else { HOLD_UNREAD };
         self.settled
     }
 
     /// Whether sender reports of all tracks tie them together: no time will be corrected any more.
     pub fn is_tied(&self) -> bool {
-        self.lines.iter().all(|line| line.wall_micros.is_some())
+        self.timings.iter().all(|timing| timing.wall_micros.is_some())
     }
 
     /// When [`Self::is_ready`] turns true by itself.
@@ -111,69 +117,69 @@ impl Aligner {
     /// The unit's time on the common axis, in ticks of its track's clock. Call when ready.
     pub fn align(&mut self, track: TrackId, ticks: i64) -> i64 {
         let index = usize::from(track.0);
-        if self.lines.get(index).is_some_and(|line| line.at_micros.is_none()) {
+        if self.timings.get(index).is_some_and(|timing| timing.at_micros.is_none()) {
             self.place(index);
         }
         self.follow(index, ticks);
-        self.lines.get(index).map_or(ticks, |line| {
-            let (first, _) = line.first.unwrap_or_default();
-            ticks - first + line.rate.from_micros(line.at().unwrap_or(0))
+        self.timings.get(index).map_or(ticks, |timing| {
+            let (first, _) = timing.first.unwrap_or_default();
+            ticks - first + timing.rate.from_micros(timing.at().unwrap_or(0))
         })
     }
 
     /// The track that keeps its times: the first with the clock of pictures, or else the first.
     fn guide(&self) -> usize {
-        self.lines.iter().position(|line| line.rate == ClockRate::VIDEO).unwrap_or(0)
+        self.timings.iter().position(|timing| timing.rate == ClockRate::VIDEO).unwrap_or(0)
     }
 
     /// Moves a track a little towards where the reports have it beside the guide.
     fn follow(&mut self, index: usize, ticks: i64) {
         let guide = self.guide();
-        let Some(lead) = self.lines.get(guide).filter(|_| guide != index).and_then(Line::lead) else { return };
-        let Some(line) = self.lines.get_mut(index) else { return };
-        let passed = line.rate.to_micros(ticks.saturating_sub(line.followed));
-        let Some(own) = line.lead().filter(|_| passed > 0) else { return };
-        line.followed = ticks;
+        let Some(lead) = self.timings.get(guide).filter(|_| guide != index).and_then(TrackTiming::lead) else { return };
+        let Some(timing) = self.timings.get_mut(index) else { return };
+        let passed = timing.rate.to_micros(ticks.saturating_sub(timing.followed));
+        let Some(own) = timing.lead().filter(|_| passed > 0) else { return };
+        timing.followed = ticks;
         let off = lead.saturating_sub(own);
         // The first of all ticks has nothing before it, and after a pause nothing is made up for at once.
         if off.abs() < NONSENSE_MICROS && passed < FOLLOW_MICROS {
             let slowly = i128::from(off) * i128::from(passed) * 1_000 / i128::from(FOLLOW_MICROS);
             let most = i128::from(passed * 1_000 / HURRY);
-            line.followed_nanos += slowly.clamp(-most, most) as i64;
+            timing.followed_nanos += slowly.clamp(-most, most) as i64;
         }
     }
 
     /// Gives a track its place beside those that have one.
     fn place(&mut self, index: usize) {
-        let line = self.lines[index];
-        let Some((_, arrived)) = line.first else { return };
-        let reference = self.lines.iter().find_map(|other| Some((other, other.at()?)));
-        let at = reference.map_or(0, |(other, at)| match (line.wall_micros, other.wall_micros) {
+        let timing = self.timings[index];
+        let Some((_, arrived)) = timing.first else { return };
+        let reference = self.timings.iter().find_map(|other| Some((other, other.at()?)));
+        let at = reference.map_or(0, |(other, at)| match (timing.wall_micros, other.wall_micros) {
             (Some(wall), Some(other_wall)) if (wall - other_wall).abs() < NONSENSE_MICROS => at + wall - other_wall,
             _ => {
                 let (_, other_arrived) = other.first.unwrap_or_default();
                 at + arrived.micros() as i64 - other_arrived.micros() as i64
             }
         });
-        self.lines[index].at_micros = Some(at);
+        self.timings[index].at_micros = Some(at);
     }
 
     /// All reports are known now: the track that is earliest in comparison to its wall clock moves forward.
     fn correct(&mut self) {
-        let leads = self.lines.iter().filter_map(Line::lead);
+        let leads = self.timings.iter().filter_map(TrackTiming::lead);
         let (Some(latest), Some(earliest)) = (leads.clone().max(), leads.min()) else { return };
         if latest - earliest > NONSENSE_MICROS {
             return;
         }
-        for line in &mut self.lines {
-            if let Some(shift) = line.lead().map(|lead| latest - lead).filter(|shift| *shift > TOLERANCE_MICROS) {
-                line.at_micros = line.at_micros.map(|at| at + shift);
+        for timing in &mut self.timings {
+            if let Some(shift) = timing.lead().map(|lead| latest - lead).filter(|shift| *shift > TOLERANCE_MICROS) {
+                timing.at_micros = timing.at_micros.map(|at| at + shift);
             }
         }
     }
 }
 
-impl Line {
+impl TrackTiming {
     /// Where the first ticks stand on the common axis now.
     fn at(&self) -> Option<i64> {
         Some(self.at_micros? + self.followed_nanos / 1_000)
@@ -200,8 +206,8 @@ mod tests {
         Some(WallClock::from_unix_micros(1_700_000_000_000_000 + millis * 1000))
     }
 
-    fn aligner() -> Aligner {
-        Aligner::new([ClockRate::VIDEO, ClockRate::new(48_000).unwrap()])
+    fn aligner() -> TrackAligner {
+        TrackAligner::new([ClockRate::VIDEO, ClockRate::new(48_000).unwrap()])
     }
 
     #[test]

@@ -62,11 +62,11 @@ impl Timeline {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SenderClock {
     /// Newest first.
-    reports: [Option<Report>; 3],
+    reports: [Option<ClockSample>; 3],
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Report {
+struct ClockSample {
     wall_micros: i64,
     ticks: i64,
 }
@@ -82,7 +82,7 @@ impl SenderClock {
         let wall_micros = ntp.to_wall().unix_micros();
         if wall_micros >= PLAUSIBLE_WALL_MICROS_MIN && ntp.0 >> 32 >= POWERED_SECONDS_MAX {
             let [newest, second, _] = self.reports;
-            self.reports = [Some(Report { wall_micros, ticks }), newest, second];
+            self.reports = [Some(ClockSample { wall_micros, ticks }), newest, second];
         }
     }
 
@@ -93,7 +93,7 @@ impl SenderClock {
     }
 
     /// The newest report that the one before it confirms; the older one while only two contradict each other.
-    fn trusted(&self, rate: ClockRate) -> Option<&Report> {
+    fn trusted(&self, rate: ClockRate) -> Option<&ClockSample> {
         match &self.reports {
             [None, ..] => None,
             [Some(only), None, _] => Some(only),
@@ -104,12 +104,12 @@ impl SenderClock {
     }
 }
 
-impl Report {
+impl ClockSample {
     fn wall_at(&self, ticks: i64, rate: ClockRate) -> i64 {
         self.wall_micros.saturating_add(rate.to_micros(ticks.saturating_sub(self.ticks)))
     }
 
-    fn agrees(&self, older: &Report, rate: ClockRate) -> bool {
+    fn agrees(&self, older: &ClockSample, rate: ClockRate) -> bool {
         older.wall_at(self.ticks, rate).abs_diff(self.wall_micros) <= DISAGREEMENT_MICROS_MAX
     }
 }

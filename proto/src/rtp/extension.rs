@@ -29,32 +29,32 @@ pub const PLAYOUT_DELAY: &str = "http://www.webrtc.org/experiments/rtp-hdrext/pl
 pub const AUDIO_LEVEL: &str = "urn:ietf:params:rtp-hdrext:ssrc-audio-level";
 
 /// The extensions of a packet with their ids, in order. None where the packet has none, or is no packet.
-pub fn extensions(datagram: &[u8]) -> Extensions<'_> {
+pub fn extensions(datagram: &[u8]) -> ExtensionIter<'_> {
     let (form, rest) = match header::extension(datagram) {
-        Some((ONE_BYTE, rest)) => (Form::OneByte, rest),
+        Some((ONE_BYTE, rest)) => (ExtensionForm::OneByte, rest),
         // The last four bits are the application's (section 4.3).
-        Some((profile, rest)) if profile & 0xfff0 == TWO_BYTES => (Form::TwoBytes, rest),
-        _ => (Form::OneByte, &[][..]),
+        Some((profile, rest)) if profile & 0xfff0 == TWO_BYTES => (ExtensionForm::TwoBytes, rest),
+        _ => (ExtensionForm::OneByte, &[][..]),
     };
-    Extensions { form, rest }
+    ExtensionIter { form, rest }
 }
 
 /// See [`extensions`].
 #[derive(Clone, Debug)]
-pub struct Extensions<'a> {
-    form: Form,
+pub struct ExtensionIter<'a> {
+    form: ExtensionForm,
     rest: &'a [u8],
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Form {
+enum ExtensionForm {
     /// Four bits of id, four of length less one (RFC 8285 section 4.2).
     OneByte,
     /// A byte of id, a byte of length (RFC 8285 section 4.3).
     TwoBytes,
 }
 
-impl<'a> Iterator for Extensions<'a> {
+impl<'a> Iterator for ExtensionIter<'a> {
     type Item = (u8, &'a [u8]);
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -66,14 +66,14 @@ impl<'a> Iterator for Extensions<'a> {
                     self.rest = rest;
                     continue;
                 }
-                Form::OneByte => (first >> 4, usize::from(first & 0x0f) + 1, rest),
-                Form::TwoBytes => {
+                ExtensionForm::OneByte => (first >> 4, usize::from(first & 0x0f) + 1, rest),
+                ExtensionForm::TwoBytes => {
                     let (length, rest) = rest.split_first()?;
                     (*first, usize::from(*length), rest)
                 }
             };
             // Number 15 ends a block of the one-byte form, 0 with a length is nobody's (section 4.2).
-            let ends = matches!(self.form, Form::OneByte) && id == 15;
+            let ends = matches!(self.form, ExtensionForm::OneByte) && id == 15;
             let Some((value, rest)) = rest.split_at_checked(length).filter(|_| !ends) else {
                 self.rest = &[];
                 return None;
@@ -111,13 +111,13 @@ pub const BLOCK_BYTES_MAX: usize = 64;
 /// A block of extensions of the one-byte form under construction. It goes behind the fixed header, whose extension bit is to be
 /// set ([`Header::set_extension`](super::Header::set_extension)).
 #[derive(Clone, Copy, Debug)]
-pub struct Block {
+pub struct ExtensionBlock {
     bytes: [u8; BLOCK_BYTES_MAX],
     /// Bytes in use, the four of the block's head included.
     length: usize,
 }
 
-impl Block {
+impl ExtensionBlock {
     /// A block without extensions.
     pub const fn new() -> Self {
         Self { bytes: [0; BLOCK_BYTES_MAX], length: BLOCK_HEAD_BYTES }
@@ -165,7 +165,7 @@ impl Block {
     }
 }
 
-impl Default for Block {
+impl Default for ExtensionBlock {
     fn default() -> Self {
         Self::new()
     }
@@ -232,7 +232,7 @@ mod tests {
 
     #[test]
     fn a_written_block_is_read_again() {
-        let mut block = Block::new();
+        let mut block = ExtensionBlock::new();
         assert!(block.transport_sequence(3, 0xfffe));
         assert!(block.playout_delay(12, Duration::from_millis(200), Duration::from_secs(3600)));
         assert!(block.mid(4, "video0"));
@@ -250,7 +250,7 @@ mod tests {
 
     #[test]
     fn what_has_no_place_in_a_block_is_not_added() {
-        let mut block = Block::new();
+        let mut block = ExtensionBlock::new();
         assert!(!block.push(0, b"a") && !block.push(15, b"a") && !block.push(1, b"") && !block.push(1, &[0; 17]));
         assert_eq!(block.finish(), b"");
         assert_eq!((1..=14).filter(|id| block.push(*id, &[0; 16])).count(), 3);
@@ -275,7 +275,7 @@ mod tests {
 
         #[test]
         fn any_block_is_read_as_written(values in prop::collection::vec((1u8..15, prop::collection::vec(any::<u8>(), 1..17)), 0..8)) {
-            let mut block = Block::new();
+            let mut block = ExtensionBlock::new();
             let added: Vec<_> = values.iter().filter(|(id, value)| block.push(*id, value)).collect();
             let written = block.finish();
             prop_assert_eq!(written.len() % 4, 0);

@@ -2,16 +2,16 @@
 
 use bytes::Bytes;
 
-use super::{Ordered, Packet, Reorder, Timeline, Unpacked, Unpacker};
+use super::{OrderedPacket, Packet, ReorderBuffer, Timeline, UnpackedUnit, Unpacker};
 use crate::time::Now;
 
 /// A capture of `testdata`.
-pub(super) struct Golden {
+pub(super) struct GoldenCapture {
     pub(super) packets: Vec<Packet>,
     units: Vec<String>,
 }
 
-impl Golden {
+impl GoldenCapture {
     pub(super) fn parse(text: &str) -> Self {
         let lines = |prefix: &'static str| text.lines().filter_map(move |line| line.strip_prefix(prefix));
         Self {
@@ -21,7 +21,7 @@ impl Golden {
     }
 
     /// Unpacks all and compares with the units of the sender's file.
-    pub(super) fn check(&self, unpacker: &mut Unpacker) -> Vec<Unpacked> {
+    pub(super) fn check(&self, unpacker: &mut Unpacker) -> Vec<UnpackedUnit> {
         let units = unpack(unpacker, &self.packets);
         let described: Vec<String> = units.iter().map(describe).collect();
         assert_eq!(described, self.units);
@@ -48,17 +48,17 @@ impl Golden {
     }
 }
 
-fn frames(unit: &Unpacked) -> Vec<Bytes> {
+fn frames(unit: &UnpackedUnit) -> Vec<Bytes> {
     unit.payload.frames().map(|frame| frame.to_bytes()).collect()
 }
 
 /// Puts packets in order and unpacks them, as a session does.
-pub(super) fn unpack(unpacker: &mut Unpacker, packets: &[Packet]) -> Vec<Unpacked> {
-    let mut reorder = Reorder::new(core::time::Duration::ZERO);
+pub(super) fn unpack(unpacker: &mut Unpacker, packets: &[Packet]) -> Vec<UnpackedUnit> {
+    let mut reorder = ReorderBuffer::new(core::time::Duration::ZERO);
     let mut timeline = Timeline::new();
     let mut units = Vec::new();
     for packet in packets {
-        reorder.push(packet.clone(), Now::default(), &mut |ordered: Ordered| {
+        reorder.push(packet.clone(), Now::default(), &mut |ordered: OrderedPacket| {
             let ticks = timeline.extend(ordered.packet.timestamp);
             let _ = unpacker.push(&ordered, ticks, &mut |unit| units.push(unit));
         });
@@ -73,7 +73,7 @@ pub(super) fn hex(text: &str) -> Bytes {
 }
 
 /// Bytes of each frame and the CRC-32 of all, as the captures have it.
-fn describe(unit: &Unpacked) -> String {
+fn describe(unit: &UnpackedUnit) -> String {
     let lengths: Vec<String> = unit.payload.frames().map(|frame| frame.len().to_string()).collect();
     let bytes: Vec<u8> = unit.payload.frames().flat_map(|frame| frame.to_bytes().to_vec()).collect();
     format!("{} {:08x}", lengths.join(","), crc32(&bytes))

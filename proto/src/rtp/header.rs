@@ -141,7 +141,7 @@ impl Header {
 }
 
 /// A packet taken apart.
-pub(super) struct Parts<'a> {
+pub(super) struct PacketParts<'a> {
     /// Fixed header, CSRC list and extension: [`HEADER_BYTES`] at least.
     pub(super) head: &'a [u8],
     /// The payload without padding.
@@ -149,11 +149,11 @@ pub(super) struct Parts<'a> {
 }
 
 /// Takes a packet apart as [`Packet::parse`] does.
-pub(super) fn parts(datagram: &[u8]) -> Option<Parts<'_>> {
+pub(super) fn parts(datagram: &[u8]) -> Option<PacketParts<'_>> {
     let first = *datagram.first().filter(|first| **first >> 6 == 2)?;
     let (head, payload) = datagram.split_at(payload_start(datagram)?);
     let padding = if first & PADDING != 0 { padding_bytes(payload) } else { 0 };
-    Some(Parts { head, payload: &payload[..payload.len() - padding] })
+    Some(PacketParts { head, payload: &payload[..payload.len() - padding] })
 }
 
 /// The extension of a packet that has one (RFC 3550 section 5.3.1): what its profile says, and its bytes.

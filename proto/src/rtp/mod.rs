@@ -20,11 +20,11 @@ pub mod unpack;
 #[cfg(test)]
 mod golden;
 
-pub use align::Aligner;
+pub use align::TrackAligner;
 pub use clock::{SenderClock, Timeline};
 pub use header::{HEADER_BYTES, Header, Packet, PacketError};
-pub use receiver::{Received, TrackReceiver, Verdict};
-pub use reorder::{Ordered, Reorder};
+pub use receiver::{PacketOutcome, ReceivedUnit, TrackReceiver};
+pub use reorder::{OrderedPacket, ReorderBuffer};
 pub use rtcp::{ReportBlock, RtcpItem};
 pub use stats::ReceiverStats;
-pub use unpack::{Format, UnpackError, Unpacked, Unpacker};
+pub use unpack::{PayloadFormat, UnpackError, UnpackedUnit, Unpacker};

@@ -4,15 +4,15 @@ use bytes::Bytes;
 use core::time::Duration;
 
 use super::rtcp::{self, ReportBlock, RtcpItem};
-use super::unpack::{Format, Unpacked, Unpacker};
-use super::{Ordered, Packet, ReceiverStats, Reorder, SenderClock, Timeline};
+use super::unpack::{PayloadFormat, UnpackedUnit, Unpacker};
+use super::{OrderedPacket, Packet, ReceiverStats, ReorderBuffer, SenderClock, Timeline};
 use crate::bitstream::Inspector;
 use crate::media::{Codec, Payload, Track};
 use crate::time::{ClockRate, Now, WallClock};
 
 /// A unit with the publisher's own time.
 #[derive(Clone, Debug)]
-pub struct Received {
+pub struct ReceivedUnit {
     /// Extended RTP timestamp, ticks of the track's clock.
     pub ticks: i64,
     /// The bytes.
@@ -29,7 +29,7 @@ pub struct Received {
 
 /// What came of a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum PacketOutcome {
     /// Taken.
     Taken,
     /// Not RTP at all.
@@ -52,35 +52,35 @@ const SOURCES_LEFT_MAX: usize = 4;
 /// Another SSRC is followed at once: Uniview cameras take a new one with each group of pictures, encoders when they restart
 /// their sender. But never back: of two that send at the same time one is received.
 #[derive(Debug, Default)]
-struct Sources {
+struct SsrcTracker {
     current: Option<(u32, Now)>,
     left: [Option<u32>; SOURCES_LEFT_MAX],
 }
 
 /// What a packet's source is to those before it.
-enum Origin {
+enum SsrcStatus {
     Known,
     /// It follows another one, whose last packet came so long ago.
     Follows(Duration),
     Left,
 }
 
-impl Sources {
-    fn saw(&mut self, ssrc: u32, now: Now) -> Origin {
+impl SsrcTracker {
+    fn saw(&mut self, ssrc: u32, now: Now) -> SsrcStatus {
         let Some((known, seen)) = self.current else {
             self.current = Some((ssrc, now));
-            return Origin::Known;
+            return SsrcStatus::Known;
         };
         let silence = now.since(seen);
         if known != ssrc {
             if silence < SOURCE_SILENCE && self.has_left(ssrc) {
-                return Origin::Left;
+                return SsrcStatus::Left;
             }
             self.left.rotate_right(1);
             self.left[0] = Some(known);
         }
         self.current = Some((ssrc, now));
-        if known == ssrc { Origin::Known } else { Origin::Follows(silence) }
+        if known == ssrc { SsrcStatus::Known } else { SsrcStatus::Follows(silence) }
     }
 
     fn ssrc(&self) -> Option<u32> {
@@ -97,8 +97,8 @@ impl Sources {
 pub struct TrackReceiver {
     payload_type: u8,
     rate: ClockRate,
-    sources: Sources,
-    reorder: Reorder,
+    sources: SsrcTracker,
+    reorder: ReorderBuffer,
     stats: ReceiverStats,
     timeline: Timeline,
     clock: SenderClock,
@@ -113,12 +113,12 @@ pub struct TrackReceiver {
 
 impl TrackReceiver {
     /// Receives `track`, whose packets bear `payload_type`. `wait`: how long to wait for packets out of order.
-    pub fn new(track: &Track, payload_type: u8, format: &Format, wait: Duration) -> Self {
+    pub fn new(track: &Track, payload_type: u8, format: &PayloadFormat, wait: Duration) -> Self {
         Self {
             payload_type,
             rate: track.clock_rate,
-            sources: Sources::default(),
-            reorder: Reorder::new(wait),
+            sources: SsrcTracker::default(),
+            reorder: ReorderBuffer::new(wait),
             stats: ReceiverStats::new(track.clock_rate),
             timeline: Timeline::new(),
             clock: SenderClock::new(),
@@ -139,7 +139,7 @@ impl TrackReceiver {
         self
     }
 
-    /// The same, holding so many packets behind one that is missing; see [`Reorder::holding`].
+    /// The same, holding so many packets behind one that is missing; see [`ReorderBuffer::holding`].
     #[must_use]
     pub fn holding(mut self, packets: usize) -> Self {
         self.reorder = self.reorder.holding(packets);
@@ -147,22 +147,22 @@ impl TrackReceiver {
     }
 
     /// Takes an RTP packet; complete units go to `out`.
-    pub fn rtp(&mut self, datagram: Bytes, now: Now, out: &mut impl FnMut(Received)) -> Verdict {
+    pub fn rtp(&mut self, datagram: Bytes, now: Now, out: &mut impl FnMut(ReceivedUnit)) -> PacketOutcome {
         let Ok(packet) = Packet::parse(datagram) else {
             self.in_error += 1;
-            return Verdict::Malformed;
+            return PacketOutcome::Malformed;
         };
         // Retransmissions and redundancy come under payload types of their own.
         if packet.payload_type != self.payload_type {
-            return Verdict::Foreign;
+            return PacketOutcome::Foreign;
         }
         let follows = match self.sources.saw(packet.ssrc, now) {
-            Origin::Left => return Verdict::Foreign,
-            Origin::Known => None,
-            Origin::Follows(silence) => Some(silence),
+            SsrcStatus::Left => return PacketOutcome::Foreign,
+            SsrcStatus::Known => None,
+            SsrcStatus::Follows(silence) => Some(silence),
         };
         self.stats.on_packet(&packet, now);
-        let mut chain = Chain {
+        let mut pipeline = UnpackPipeline {
             timeline: &mut self.timeline,
             unpacker: &mut self.unpacker,
             inspector: &mut self.inspector,
@@ -172,16 +172,16 @@ impl TrackReceiver {
         if let Some(silence) = follows {
             // Who only changes its name has lost nothing.
             if !self.reorder.awaits(packet.sequence) {
-                self.reorder.restart(&mut |ordered| chain.push(&ordered, out));
+                self.reorder.restart(&mut |ordered| pipeline.push(&ordered, out));
             }
             let ticks = |time: Duration| self.rate.from_micros(i64::try_from(time.as_micros()).unwrap_or(i64::MAX));
-            if chain.timeline.follow(packet.timestamp, ticks(silence), ticks(SAME_CLOCK)) {
+            if pipeline.timeline.follow(packet.timestamp, ticks(silence), ticks(SAME_CLOCK)) {
                 self.clock = SenderClock::new();
             }
         }
-        self.reorder.push(packet, now, &mut |ordered| chain.push(&ordered, out));
+        self.reorder.push(packet, now, &mut |ordered| pipeline.push(&ordered, out));
         self.dropped += self.unpacker.take_dropped();
-        Verdict::Taken
+        PacketOutcome::Taken
     }
 
     /// When [`Self::handle_timeout`] is due.
@@ -190,15 +190,15 @@ impl TrackReceiver {
     }
 
     /// Gives up waiting for packets that did not come in time.
-    pub fn handle_timeout(&mut self, now: Now, out: &mut impl FnMut(Received)) {
-        let mut chain = Chain {
+    pub fn handle_timeout(&mut self, now: Now, out: &mut impl FnMut(ReceivedUnit)) {
+        let mut pipeline = UnpackPipeline {
             timeline: &mut self.timeline,
             unpacker: &mut self.unpacker,
             inspector: &mut self.inspector,
             in_error: &mut self.in_error,
             lost: &mut self.lost,
         };
-        self.reorder.handle_timeout(now, &mut |ordered| chain.push(&ordered, out));
+        self.reorder.handle_timeout(now, &mut |ordered| pipeline.push(&ordered, out));
         self.dropped += self.unpacker.take_dropped();
     }
 
@@ -270,7 +270,7 @@ impl TrackReceiver {
 }
 
 /// The stages after reordering, borrowed apart from it.
-struct Chain<'a> {
+struct UnpackPipeline<'a> {
     timeline: &'a mut Timeline,
     unpacker: &'a mut Unpacker,
     inspector: &'a mut Inspector,
@@ -278,15 +278,15 @@ struct Chain<'a> {
     lost: &'a mut u32,
 }
 
-impl Chain<'_> {
-    fn push(&mut self, ordered: &Ordered, out: &mut impl FnMut(Received)) {
+impl UnpackPipeline<'_> {
+    fn push(&mut self, ordered: &OrderedPacket, out: &mut impl FnMut(ReceivedUnit)) {
         *self.lost = self.lost.saturating_add(ordered.lost_before);
         let ticks = self.timeline.extend(ordered.packet.timestamp);
         let inspector = &mut *self.inspector;
-        let pushed = self.unpacker.push(ordered, ticks, &mut |unpacked: Unpacked| {
-            let Unpacked { ticks, payload, marker } = unpacked;
+        let pushed = self.unpacker.push(ordered, ticks, &mut |unpacked: UnpackedUnit| {
+            let UnpackedUnit { ticks, payload, marker } = unpacked;
             if let Some(inspected) = inspector.inspect(payload) {
-                out(Received {
+                out(ReceivedUnit {
                     ticks,
                     payload: inspected.payload,
                     random_access: inspected.random_access,
@@ -308,15 +308,15 @@ mod tests {
 
     const FRAME: &[u8] = &[0x65, 0x88, 4];
 
-    struct Feed(TrackReceiver, Vec<i64>);
+    struct ReceiverFixture(TrackReceiver, Vec<i64>);
 
-    impl Feed {
+    impl ReceiverFixture {
         fn new() -> Self {
             let track = Track { codec: Codec::H264(H264Config::default()), clock_rate: ClockRate::VIDEO };
-            Self(TrackReceiver::new(&track, 96, &Format::default(), Duration::from_millis(100)), Vec::new())
+            Self(TrackReceiver::new(&track, 96, &PayloadFormat::default(), Duration::from_millis(100)), Vec::new())
         }
 
-        fn push(&mut self, ssrc: u32, sequence: u16, timestamp: u32, millis: u64) -> Verdict {
+        fn push(&mut self, ssrc: u32, sequence: u16, timestamp: u32, millis: u64) -> PacketOutcome {
             let mut head = [0; HEADER_BYTES];
             Header { marker: true, payload_type: 96, sequence, timestamp, ssrc }.write(&mut head);
             let packet = Bytes::from([&head[..], FRAME].concat());
@@ -326,13 +326,13 @@ mod tests {
 
     #[test]
     fn another_source_is_followed_at_once_and_loses_nothing_that_it_does_not_lack() {
-        let mut feed = Feed::new();
+        let mut feed = ReceiverFixture::new();
         for n in 0..5 {
-            assert_eq!(feed.push(7 + n, n as u16, 3600 * n, 40 * u64::from(n)), Verdict::Taken);
+            assert_eq!(feed.push(7 + n, n as u16, 3600 * n, 40 * u64::from(n)), PacketOutcome::Taken);
         }
         assert_eq!((feed.1.len(), feed.0.take_lost(), feed.0.ssrc()), (5, 0, Some(11)));
-        assert_eq!(feed.push(99, 40_000, 1_234_567_890, 200), Verdict::Taken);
-        assert_eq!(feed.push(99, 40_001, 1_234_571_490, 240), Verdict::Taken);
+        assert_eq!(feed.push(99, 40_000, 1_234_567_890, 200), PacketOutcome::Taken);
+        assert_eq!(feed.push(99, 40_001, 1_234_571_490, 240), PacketOutcome::Taken);
         assert_eq!(feed.1, [0, 3600, 7200, 10_800, 14_400, 18_000, 21_600], "times go on");
     }
 
@@ -343,7 +343,7 @@ mod tests {
         let info = rtcp::SenderInfo { ssrc: 8, ntp, rtp_timestamp: 0, packets: 1, octets: 1 };
         rtcp::write_sender_report(&mut report, &info, &[], "camera");
         for is_alone in [false, true] {
-            let mut feed = Feed::new();
+            let mut feed = ReceiverFixture::new();
             feed.0.is_alone = is_alone;
             feed.push(7, 1, 0, 0);
             feed.0.rtcp(&report, Now::from_micros(0));
@@ -353,12 +353,12 @@ mod tests {
 
     #[test]
     fn of_two_sources_at_a_time_one_is_received() {
-        let mut feed = Feed::new();
+        let mut feed = ReceiverFixture::new();
         feed.push(1, 10, 0, 0);
         for n in 0..10 {
-            assert_eq!(feed.push(2, 500 + n, 3600 * u32::from(n), 40 * u64::from(n)), Verdict::Taken);
-            assert_eq!(feed.push(1, 11 + n, 3600 * u32::from(n), 40 * u64::from(n)), Verdict::Foreign);
+            assert_eq!(feed.push(2, 500 + n, 3600 * u32::from(n), 40 * u64::from(n)), PacketOutcome::Taken);
+            assert_eq!(feed.push(1, 11 + n, 3600 * u32::from(n), 40 * u64::from(n)), PacketOutcome::Foreign);
         }
-        assert_eq!(feed.push(1, 21, 900_000, 5_000), Verdict::Taken, "the other one has ended");
+        assert_eq!(feed.push(1, 21, 900_000, 5_000), PacketOutcome::Taken, "the other one has ended");
     }
 }

@@ -1,7 +1,8 @@
 //! Puts the packets of one source in order, drops duplicates and says where packets are missing.
 //!
-//! Driving: push each packet as it comes; whenever [`Reorder::next_timeout`] is due, call [`Reorder::handle_timeout`].
-//! Call [`Reorder::restart`] when the SSRC changes. Packets in order pass straight through.
+//! Driving: push each packet as it comes; whenever [`ReorderBuffer::next_timeout`] is due, call
+//! [`ReorderBuffer::handle_timeout`]. Call [`ReorderBuffer::restart`] when the SSRC changes. Packets in order pass
+//! straight through.
 
 use core::time::Duration;
 
@@ -11,7 +12,7 @@ use crate::time::Now;
 
 /// A packet in its place.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ordered {
+pub struct OrderedPacket {
     /// The packet.
     pub packet: Packet,
     /// Packets missing just before it. After a restart of the source, where nobody can tell how many, it is 1.
@@ -23,7 +24,7 @@ pub struct Ordered {
 /// A packet that comes early is held until those before it came, but never longer than the wait and never more than
 /// [`REORDER_PACKETS_MAX`] numbers ahead, unless [`Self::holding`] says otherwise. What comes after its turn is dropped.
 #[derive(Clone, Debug)]
-pub struct Reorder {
+pub struct ReorderBuffer {
     wait: Duration,
     /// Numbers ahead that are held. They wrap at 2^16, so it divides that.
     window: u16,
@@ -32,7 +33,7 @@ pub struct Reorder {
     /// Numbers passed over since the last delivery.
     lost: u32,
     /// Early packets, each at its sequence number modulo the length. Empty until the first one comes early.
-    held: Vec<Option<Held>>,
+    held: Vec<Option<BufferedPacket>>,
     held_count: usize,
     /// When the packet held longest must go.
     deadline: Option<Now>,
@@ -41,12 +42,12 @@ pub struct Reorder {
 }
 
 #[derive(Clone, Debug)]
-struct Held {
+struct BufferedPacket {
     packet: Packet,
     due: Now,
 }
 
-impl Reorder {
+impl ReorderBuffer {
     /// Holds early packets for `wait` at most. With [`Duration::ZERO`], for transports that keep order themselves, all is
     /// delivered at once and only gaps and duplicates are found.
     pub const fn new(wait: Duration) -> Self {
@@ -72,7 +73,7 @@ impl Reorder {
     }
 
     /// Takes a packet and delivers what is in order now.
-    pub fn push(&mut self, packet: Packet, now: Now, out: &mut impl FnMut(Ordered)) {
+    pub fn push(&mut self, packet: Packet, now: Now, out: &mut impl FnMut(OrderedPacket)) {
         let next = *self.next.get_or_insert(packet.sequence);
         let ahead = packet.sequence.wrapping_sub(next);
         if ahead == 0 {
@@ -98,21 +99,21 @@ impl Reorder {
     }
 
     /// Delivers the packets whose wait is over, and those that follow them.
-    pub fn handle_timeout(&mut self, now: Now, out: &mut impl FnMut(Ordered)) {
+    pub fn handle_timeout(&mut self, now: Now, out: &mut impl FnMut(OrderedPacket)) {
         while self.deadline.is_some_and(|deadline| deadline <= now) && self.pass_over_gap() {
             self.deliver_run(out);
         }
     }
 
     /// Delivers what is held and takes the next packet for the first of a new source.
-    pub fn restart(&mut self, out: &mut impl FnMut(Ordered)) {
+    pub fn restart(&mut self, out: &mut impl FnMut(OrderedPacket)) {
         self.flush(out);
         self.suspect = None;
         self.lost = u32::from(self.next.take().is_some());
     }
 
     /// In front of its turn by `ahead` packets.
-    fn push_early(&mut self, packet: Packet, ahead: u16, now: Now, out: &mut impl FnMut(Ordered)) {
+    fn push_early(&mut self, packet: Packet, ahead: u16, now: Now, out: &mut impl FnMut(OrderedPacket)) {
         self.suspect = None;
         if self.wait.is_zero() {
             self.pass_over(ahead);
@@ -130,14 +131,14 @@ impl Reorder {
         let place = self.slot_of(packet.sequence);
         let slot = &mut self.held[place];
         if slot.is_none() {
-            *slot = Some(Held { packet, due });
+            *slot = Some(BufferedPacket { packet, due });
             self.held_count += 1;
             self.deadline.get_or_insert(due);
         }
     }
 
     /// Too far from the last packet to belong to it: a restarted source, or a stray (RFC 3550 appendix A.1).
-    fn push_jump(&mut self, packet: Packet, out: &mut impl FnMut(Ordered)) {
+    fn push_jump(&mut self, packet: Packet, out: &mut impl FnMut(OrderedPacket)) {
         // A transport that keeps order has no strays.
         if self.wait.is_zero() {
             self.resync(packet.sequence, out);
@@ -153,19 +154,19 @@ impl Reorder {
         }
     }
 
-    fn resync(&mut self, sequence: u16, out: &mut impl FnMut(Ordered)) {
+    fn resync(&mut self, sequence: u16, out: &mut impl FnMut(OrderedPacket)) {
         self.restart(out);
         self.next = Some(sequence);
     }
 
-    fn flush(&mut self, out: &mut impl FnMut(Ordered)) {
+    fn flush(&mut self, out: &mut impl FnMut(OrderedPacket)) {
         while self.held_count > 0 && self.pass_over_gap() {
             self.deliver_run(out);
         }
     }
 
     /// Moves on until `sequence` is inside the window.
-    fn make_room(&mut self, sequence: u16, out: &mut impl FnMut(Ordered)) {
+    fn make_room(&mut self, sequence: u16, out: &mut impl FnMut(OrderedPacket)) {
         loop {
             let ahead = sequence.wrapping_sub(self.next.unwrap_or(sequence));
             let excess = ahead.saturating_sub(self.window - 1);
@@ -198,13 +199,13 @@ impl Reorder {
         (0..self.window).find(|ahead| matches!(self.held.get(self.slot_of(next.wrapping_add(*ahead))), Some(Some(_))))
     }
 
-    fn deliver(&mut self, packet: Packet, out: &mut impl FnMut(Ordered)) {
+    fn deliver(&mut self, packet: Packet, out: &mut impl FnMut(OrderedPacket)) {
         self.next = Some(packet.sequence.wrapping_add(1));
-        out(Ordered { packet, lost_before: core::mem::take(&mut self.lost) });
+        out(OrderedPacket { packet, lost_before: core::mem::take(&mut self.lost) });
     }
 
     /// Delivers the held packets whose turn it is.
-    fn deliver_run(&mut self, out: &mut impl FnMut(Ordered)) {
+    fn deliver_run(&mut self, out: &mut impl FnMut(OrderedPacket)) {
         if self.held_count == 0 {
             return;
         }
@@ -244,11 +245,11 @@ mod tests {
 
     const WAIT: Duration = Duration::from_millis(100);
 
-    struct Feed(Reorder, Vec<(u16, u32)>);
+    struct ReorderFixture(ReorderBuffer, Vec<(u16, u32)>);
 
-    impl Feed {
+    impl ReorderFixture {
         fn new(wait: Duration) -> Self {
-            Self(Reorder::new(wait), Vec::new())
+            Self(ReorderBuffer::new(wait), Vec::new())
         }
 
         fn push(&mut self, sequence: u16, millis: u64) {
@@ -273,7 +274,7 @@ mod tests {
     }
 
     fn delivered(wait: Duration, sequences: &[u16]) -> Vec<(u16, u32)> {
-        let mut feed = Feed::new(wait);
+        let mut feed = ReorderFixture::new(wait);
         sequences.iter().for_each(|sequence| feed.push(*sequence, 0));
         feed.take()
     }
@@ -293,7 +294,7 @@ mod tests {
 
     #[test]
     fn a_repair_is_waited_for_however_many_packets_come_meanwhile() {
-        let mut feed = Feed(Reorder::new(WAIT).holding(1024), Vec::new());
+        let mut feed = ReorderFixture(ReorderBuffer::new(WAIT).holding(1024), Vec::new());
         feed.push(65_000, 0);
         (65_002..66_000u32).for_each(|sequence| feed.push(sequence as u16, 10));
         assert_eq!(feed.take(), [(65_000, 0)]);
@@ -314,7 +315,7 @@ mod tests {
 
     #[test]
     fn early_packets_go_when_their_wait_is_over() {
-        let mut feed = Feed::new(WAIT);
+        let mut feed = ReorderFixture::new(WAIT);
         feed.push(1, 0);
         feed.push(3, 10);
         feed.push(6, 50);
@@ -330,7 +331,7 @@ mod tests {
 
     #[test]
     fn a_full_window_moves_on_without_waiting() {
-        let mut feed = Feed::new(WAIT);
+        let mut feed = ReorderFixture::new(WAIT);
         feed.push(0, 0);
         (2..=64).for_each(|sequence| feed.push(sequence, 0));
         assert_eq!(feed.take(), [(0, 0)]);
@@ -351,9 +352,9 @@ mod tests {
 
     #[test]
     fn a_restart_gives_out_what_is_held() {
-        let mut feed = Feed::new(WAIT);
+        let mut feed = ReorderFixture::new(WAIT);
         [1, 3, 5].into_iter().for_each(|sequence| feed.push(sequence, 0));
-        let Feed(reorder, out) = &mut feed;
+        let ReorderFixture(reorder, out) = &mut feed;
         reorder.restart(&mut |o| out.push((o.packet.sequence, o.lost_before)));
         feed.push(3, 1);
         assert_eq!((feed.take(), feed.0.next_timeout()), (vec![(1, 0), (3, 1), (5, 1), (3, 1)], None));
@@ -373,7 +374,7 @@ mod tests {
 
         #[test]
         fn whatever_comes_each_number_is_accounted_for(sequences in prop::collection::vec(0u16..400, 1..200)) {
-            let mut feed = Feed::new(WAIT);
+            let mut feed = ReorderFixture::new(WAIT);
             sequences.iter().enumerate().for_each(|(n, sequence)| {
                 feed.push(*sequence, n as u64 * 7);
                 feed.timeout(n as u64 * 7);

@@ -15,7 +15,7 @@ const ORIGINAL_BYTES: usize = 2;
 
 /// The packet that a repair stands for, with the payload type and SSRC that it had. CSRC list, extensions, marker and timestamp
 /// are those of the repair; padding is left out. `None` for what is no packet, and for probes, which are padding only.
-#[expect(clippy::needless_pass_by_value, reason = "what a door has received is its own; today it is copied")]
+#[expect(clippy::needless_pass_by_value, reason = "what a server has received is its own; today it is copied")]
 pub fn restore(datagram: Bytes, payload_type: u8, ssrc: u32) -> Option<Bytes> {
     let parts = header::parts(&datagram)?;
     let (original, media) = parts.payload.split_first_chunk::<ORIGINAL_BYTES>()?;

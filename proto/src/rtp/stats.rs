@@ -7,13 +7,13 @@ use crate::time::{ClockRate, Now, NtpTime};
 #[derive(Clone, Debug)]
 pub struct ReceiverStats {
     rate: ClockRate,
-    source: Option<Source>,
+    source: Option<SourceStats>,
     /// The middle of the last sender report's NTP time, and when it came.
     sender_report: Option<(u32, Now)>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Source {
+struct SourceStats {
     ssrc: u32,
     /// First sequence number, as an extended one.
     first: u64,
@@ -42,7 +42,7 @@ impl ReceiverStats {
         match &mut self.source {
             Some(source) if source.ssrc == packet.ssrc => source.count(packet.sequence, transit),
             _ => {
-                self.source = Some(Source::new(packet, transit));
+                self.source = Some(SourceStats::new(packet, transit));
                 self.sender_report = None;
             }
         }
@@ -92,7 +92,7 @@ impl ReceiverStats {
     }
 }
 
-impl Source {
+impl SourceStats {
     fn new(packet: &Packet, transit: u32) -> Self {
         let first = u64::from(packet.sequence);
         let (ssrc, highest) = (packet.ssrc, first);

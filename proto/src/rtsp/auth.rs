@@ -15,7 +15,7 @@ use sha2::Sha256;
 use subtle::ConstantTimeEq;
 
 use super::Method;
-use parameters::Parameters;
+use parameters::AuthParams;
 
 pub use challenge::{Challenge, basic_challenge, digest_challenge};
 
@@ -47,14 +47,14 @@ pub struct Digest {
     /// Which hash.
     pub algorithm: Algorithm,
     /// Client nonce and count, where the client answers with `qop=auth`.
-    pub quality: Option<Quality>,
+    pub quality: Option<Qop>,
     /// The proof, in hexadecimal digits.
     pub response: String,
 }
 
 /// What `qop=auth` adds to a proof.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Quality {
+pub struct Qop {
     /// Random text of the client.
     pub client_nonce: String,
     /// How often the nonce was used, in hexadecimal digits.
@@ -116,19 +116,19 @@ impl Digest {
         let request = hash(format!("{}:{}", method.name(), self.uri));
         match &self.quality {
             None => hash(format!("{secret}:{nonce}:{request}")),
-            Some(Quality { client_nonce, count }) => {
+            Some(Qop { client_nonce, count }) => {
                 hash(format!("{secret}:{nonce}:{count}:{client_nonce}:auth:{request}"))
             }
         }
     }
 
     fn parse(text: &str) -> Option<Self> {
-        let parameters = Parameters::parse(text);
+        let parameters = AuthParams::parse(text);
         let get = |name| parameters.get(name).map(str::to_owned);
         let quality = match parameters.get("qop") {
             None | Some("") => None,
             Some(qop) if qop.eq_ignore_ascii_case("auth") => {
-                Some(Quality { client_nonce: get("cnonce")?, count: get("nc")? })
+                Some(Qop { client_nonce: get("cnonce")?, count: get("nc")? })
             }
             Some(_) => return None,
         };
@@ -151,7 +151,7 @@ impl Digest {
         if *algorithm != Algorithm::Md5 {
             out += &format!(", algorithm={}", algorithm.name());
         }
-        if let Some(Quality { client_nonce, count }) = quality {
+        if let Some(Qop { client_nonce, count }) = quality {
             out += &format!(", qop=auth, nc={count}, cnonce=\"{}\"", escape(client_nonce));
         }
         out

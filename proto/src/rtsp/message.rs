@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 
-use super::Status;
+use super::StatusCode;
 
 /// What a request asks for (RFC 2326 section 10).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -67,7 +67,7 @@ pub struct Request {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Response {
     /// The outcome.
-    pub status: Status,
+    pub status: StatusCode,
     /// The words after the number.
     pub reason: Cow<'static, str>,
     /// Header fields.
@@ -201,7 +201,7 @@ impl Request {
 
 impl Response {
     /// A response without header fields and body.
-    pub fn new(status: Status) -> Self {
+    pub fn new(status: StatusCode) -> Self {
         Self { status, reason: Cow::Borrowed(status.reason()), headers: Headers::new(), body: Bytes::new() }
     }
 
@@ -287,7 +287,7 @@ mod tests {
     #[test]
     fn values_cannot_smuggle_header_fields() {
         let mut out = Vec::new();
-        Response::new(Status::OK).with("CSeq", "1\r\nLocation: rtsp://evil").write(&mut out);
+        Response::new(StatusCode::OK).with("CSeq", "1\r\nLocation: rtsp://evil").write(&mut out);
         assert_eq!(String::from_utf8(out).unwrap(), "RTSP/1.0 200 OK\r\nCSeq: 1  Location: rtsp://evil\r\n\r\n");
     }
 

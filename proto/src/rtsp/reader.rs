@@ -3,32 +3,32 @@
 //! Lenient, because encoders and cameras are: bare line feeds, folded and misspaced fields, blank lines between
 //! messages. Interleaved frames are slices of the buffer, never copied.
 //!
-//! A client may also skip what is neither ([`Reader::skipping_junk`]): Tapo cameras and Hikvision doorbells put stray bytes
-//! between packets, and a camera that cannot keep up cuts packets short.
+//! A client may also skip what is neither ([`MessageReader::skipping_junk`]): Tapo cameras and Hikvision doorbells put
+//! stray bytes between packets, and a camera that cannot keep up cuts packets short.
 
-mod junk;
+mod resync;
 
 use bytes::{Buf, Bytes, BytesMut};
 
 use super::message::{Headers, Method, Request, Response, Version};
-use super::status::Status;
+use super::status::StatusCode;
 use crate::limits::{RTSP_BODY_BYTES_MAX, RTSP_HEAD_BYTES_MAX, RTSP_HEADERS_MAX};
-use junk::Junk;
+use resync::ResyncState;
 
-/// Cuts a byte stream into [`Incoming`]s.
+/// Cuts a byte stream into [`RtspMessage`]s.
 #[derive(Debug, Default)]
-pub struct Reader {
+pub struct MessageReader {
     buffer: BytesMut,
     /// Bytes at the front of the buffer where no head ends, so that none is looked at twice.
     scanned: usize,
     /// A message whose head is complete and whose body is not.
-    open: Option<(Incoming, usize)>,
-    junk: Junk,
+    open: Option<(RtspMessage, usize)>,
+    junk: ResyncState,
 }
 
 /// What arrives on an RTSP connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Incoming {
+pub enum RtspMessage {
     /// The peer asks.
     Request(Request),
     /// The peer answers.
@@ -65,16 +65,16 @@ pub enum ReadError {
 
 impl ReadError {
     /// The status to answer before closing.
-    pub const fn status(self) -> Status {
+    pub const fn status(self) -> StatusCode {
         match self {
-            Self::Syntax | Self::HeadTooLarge | Self::TooManyHeaders => Status::BAD_REQUEST,
-            Self::UriTooLarge => Status::REQUEST_URI_TOO_LARGE,
-            Self::BodyTooLarge => Status::REQUEST_ENTITY_TOO_LARGE,
+            Self::Syntax | Self::HeadTooLarge | Self::TooManyHeaders => StatusCode::BAD_REQUEST,
+            Self::UriTooLarge => StatusCode::REQUEST_URI_TOO_LARGE,
+            Self::BodyTooLarge => StatusCode::REQUEST_ENTITY_TOO_LARGE,
         }
     }
 }
 
-impl Reader {
+impl MessageReader {
     /// A reader at the beginning of a connection.
     pub fn new() -> Self {
         Self::default()
@@ -83,19 +83,20 @@ impl Reader {
     /// The same for a client: once the server has said something, bytes that begin no message and no frame are skipped.
     #[must_use]
     pub fn skipping_junk(mut self) -> Self {
-        self.junk = Junk::Unheard;
+        self.junk = ResyncState::Unheard;
         self
     }
 
     /// Where arriving bytes are appended. The caller reserves room and reads the socket into it, nothing else; it holds
-    /// at most one incomplete item once [`Reader::next`] has said `None`: 64 KiB of frame or body, or 16 KiB of head.
+    /// at most one incomplete item once [`MessageReader::next`] has said `None`: 64 KiB of frame or body, or 16 KiB of
+    /// head.
     pub const fn buffer(&mut self) -> &mut BytesMut {
         &mut self.buffer
     }
 
     /// The next complete item; `None` when more bytes are needed. After an error the connection is of no more use.
     #[expect(clippy::should_implement_trait, reason = "fallible and not final: None means not yet")]
-    pub fn next(&mut self) -> Result<Option<Incoming>, ReadError> {
+    pub fn next(&mut self) -> Result<Option<RtspMessage>, ReadError> {
         if self.open.is_none() {
             self.skip_blank();
             if !self.junk.skip(&mut self.buffer)? {
@@ -126,7 +127,7 @@ impl Reader {
         }
     }
 
-    fn frame(&mut self) -> Option<Incoming> {
+    fn frame(&mut self) -> Option<RtspMessage> {
         let &[_, channel, high, low] = self.buffer.first_chunk()?;
         let end = FRAME_HEADER_BYTES + usize::from(u16::from_be_bytes([high, low]));
         if self.buffer.len() < end {
@@ -134,10 +135,10 @@ impl Reader {
         }
         let mut data = self.buffer.split_to(end).freeze();
         data.advance(FRAME_HEADER_BYTES);
-        Some(Incoming::Interleaved { channel, data })
+        Some(RtspMessage::Interleaved { channel, data })
     }
 
-    fn head(&mut self) -> Result<Option<(Incoming, usize)>, ReadError> {
+    fn head(&mut self) -> Result<Option<(RtspMessage, usize)>, ReadError> {
         let bounded = &self.buffer[..self.buffer.len().min(RTSP_HEAD_BYTES_MAX)];
         let Some(end) = head_end(bounded, &mut self.scanned) else {
             return match (bounded.len() < RTSP_HEAD_BYTES_MAX, bounded.contains(&b'\n')) {
@@ -152,7 +153,7 @@ impl Reader {
         Ok(Some(parsed))
     }
 
-    fn body(&mut self) -> Option<Incoming> {
+    fn body(&mut self) -> Option<RtspMessage> {
         let (mut message, length) = self.open.take()?;
         if self.buffer.len() < length {
             self.open = Some((message, length));
@@ -163,9 +164,9 @@ impl Reader {
             let bytes = Bytes::copy_from_slice(&self.buffer[..length]);
             self.buffer.advance(length);
             match &mut message {
-                Incoming::Request(request) => request.body = bytes,
-                Incoming::Response(response) => response.body = bytes,
-                Incoming::Interleaved { .. } => {}
+                RtspMessage::Request(request) => request.body = bytes,
+                RtspMessage::Response(response) => response.body = bytes,
+                RtspMessage::Interleaved { .. } => {}
             }
         }
         Some(message)
@@ -194,33 +195,33 @@ fn head_end(bytes: &[u8], scanned: &mut usize) -> Option<usize> {
     None
 }
 
-fn parse_head(head: &str) -> Result<(Incoming, usize), ReadError> {
+fn parse_head(head: &str) -> Result<(RtspMessage, usize), ReadError> {
     let mut lines = head.split('\n').map(|line| line.trim_end_matches('\r'));
     let first = lines.next().unwrap_or_default().trim();
     let mut message = parse_first_line(first).ok_or(ReadError::Syntax)?;
     let headers = parse_fields(lines)?;
     let length = body_length(&headers)?;
     match &mut message {
-        Incoming::Request(request) => request.headers = headers,
-        Incoming::Response(response) => response.headers = headers,
-        Incoming::Interleaved { .. } => {}
+        RtspMessage::Request(request) => request.headers = headers,
+        RtspMessage::Response(response) => response.headers = headers,
+        RtspMessage::Interleaved { .. } => {}
     }
     Ok((message, length))
 }
 
-fn parse_first_line(line: &str) -> Option<Incoming> {
+fn parse_first_line(line: &str) -> Option<RtspMessage> {
     let (first, rest) = line.split_once(|c: char| c.is_ascii_whitespace())?;
     if parse_version(first).is_some() {
         let (code, reason) = rest.trim_start().split_once(' ').unwrap_or((rest.trim(), ""));
-        let mut response = Response::new(Status::new(code.parse().ok()?)?);
+        let mut response = Response::new(StatusCode::new(code.parse().ok()?)?);
         response.reason = reason.trim().to_owned().into();
-        return Some(Incoming::Response(response));
+        return Some(RtspMessage::Response(response));
     }
     // Cameras and people put spaces into URIs: all between method and version is the URI.
     let (uri, version) = rest.trim().rsplit_once(|c: char| c.is_ascii_whitespace())?;
     let mut request = Request::new(Method::from_name(first), uri.trim());
     request.version = parse_version(version)?;
-    Some(Incoming::Request(request))
+    Some(RtspMessage::Request(request))
 }
 
 fn parse_version(text: &str) -> Option<Version> {

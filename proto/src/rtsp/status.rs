@@ -4,12 +4,12 @@ use core::fmt;
 
 /// A three-digit status code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Status(u16);
+pub struct StatusCode(u16);
 
 macro_rules! statuses {
     ($($code:literal $name:ident $reason:literal;)*) => {
-        impl Status {
-            $(#[doc = concat!($code, " ", $reason, ".")] pub const $name: Status = Status($code);)*
+        impl StatusCode {
+            $(#[doc = concat!($code, " ", $reason, ".")] pub const $name: StatusCode = StatusCode($code);)*
 
             /// The phrase that goes with the code; that of its class when the code is unknown.
             pub const fn reason(self) -> &'static str {
@@ -25,7 +25,7 @@ macro_rules! statuses {
         }
 
         #[cfg(test)]
-        const ALL: &[Status] = &[$(Status::$name,)*];
+        const ALL: &[StatusCode] = &[$(StatusCode::$name,)*];
     };
 }
 
@@ -76,7 +76,7 @@ statuses! {
     551 OPTION_NOT_SUPPORTED "Option Not Supported";
 }
 
-impl Status {
+impl StatusCode {
     /// The status with this code; `None` when it has not three digits.
     pub const fn new(code: u16) -> Option<Self> {
         match code {
@@ -101,7 +101,7 @@ impl Status {
     }
 }
 
-impl fmt::Display for Status {
+impl fmt::Display for StatusCode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.0, self.reason())
     }
@@ -114,8 +114,8 @@ mod tests {
     #[test]
     fn codes_are_of_three_digits_and_ascend() {
         assert!(ALL.windows(2).all(|pair| pair[0] < pair[1]));
-        assert_eq!(Status::new(99), None);
-        assert_eq!(Status::new(454), Some(Status::SESSION_NOT_FOUND));
-        assert_eq!(Status::new(499).unwrap().reason(), "Client Error");
+        assert_eq!(StatusCode::new(99), None);
+        assert_eq!(StatusCode::new(454), Some(StatusCode::SESSION_NOT_FOUND));
+        assert_eq!(StatusCode::new(499).unwrap().reason(), "Client Error");
     }
 }

@@ -12,7 +12,7 @@ use super::names;
 
 /// One format as the description has it.
 #[derive(Clone, Copy)]
-pub(super) struct Format<'a> {
+pub(super) struct MediaFormat<'a> {
     /// The word of `m=`: `video`, `audio`, `application`.
     pub(super) media: &'a str,
     pub(super) payload_type: u8,
@@ -28,7 +28,7 @@ struct RtpMap<'a> {
     channels: Option<u8>,
 }
 
-impl<'a> Format<'a> {
+impl<'a> MediaFormat<'a> {
     /// The track it makes.
     pub(super) fn track(&self) -> (Track, AuHeaderLengths) {
         let map = self.map();

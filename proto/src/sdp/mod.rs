@@ -18,7 +18,7 @@ use crate::media::{Kind, Track};
 
 /// What an SDP says, as far as we use it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Session {
+pub struct SessionDescription {
     /// The session's name (`s=`), may be empty.
     pub title: String,
     /// The aggregate control URI (`a=control` of the session, RFC 2326 appendix C.1.1), often `*`.
@@ -27,7 +27,7 @@ pub struct Session {
     pub media: Vec<MediaDescription>,
 }
 
-impl Session {
+impl SessionDescription {
     /// The sections that the server sends: all but back channels, which ONVIF marks `sendonly`.
     ///
     /// Some cameras (IDS uEye) say so of what they send themselves. A server that would take everything and send nothing is no
@@ -48,7 +48,7 @@ pub(crate) fn track_of(kind: Kind, payload_type: u8, rtpmap: &str, fmtp: Option<
         Kind::Audio => "audio",
         Kind::Data => "application",
     };
-    media::Format { media, payload_type, rtpmap: Some(rtpmap), fmtp }.track().0
+    media::MediaFormat { media, payload_type, rtpmap: Some(rtpmap), fmtp }.track().0
 }
 
 /// One media section.

@@ -2,9 +2,9 @@
 
 use sdp_types::{Attribute, Media};
 
-use super::media::Format;
+use super::media::MediaFormat;
 use super::repair::repair;
-use super::{Direction, MediaDescription, Session, names};
+use super::{Direction, MediaDescription, SessionDescription, names};
 
 /// Why a description is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -25,14 +25,14 @@ pub enum SdpError {
 }
 
 /// Reads a description. Bad lines are passed over; a section whose codec we do not know becomes an opaque track.
-pub fn parse(sdp: &[u8]) -> Result<Session, SdpError> {
+pub fn parse(sdp: &[u8]) -> Result<SessionDescription, SdpError> {
     let repaired = repair(sdp)?;
     let parsed = sdp_types::Session::parse(repaired.as_bytes()).map_err(|error| SdpError::Syntax(error.to_string()))?;
     let address = parsed.connection.as_ref().map(|connection| connection.connection_address.as_str());
     let session_direction = direction(&parsed.attributes).unwrap_or_default();
     let media = parsed.medias.iter().map(|media| section(media, address, session_direction)).collect();
     let title = if parsed.session_name == "-" { String::new() } else { parsed.session_name };
-    Ok(Session { title, control: value(&parsed.attributes, "control").map(str::to_owned), media })
+    Ok(SessionDescription { title, control: value(&parsed.attributes, "control").map(str::to_owned), media })
 }
 
 fn section(media: &Media, session_address: Option<&str>, session_direction: Direction) -> MediaDescription {
@@ -51,7 +51,7 @@ fn section(media: &Media, session_address: Option<&str>, session_direction: Dire
 }
 
 /// The format that a section's packets will have: the first that does not merely help another.
-fn choose(media: &Media) -> Format<'_> {
+fn choose(media: &Media) -> MediaFormat<'_> {
     let mut formats =
         media.fmt.split_ascii_whitespace().filter_map(payload_type).map(|payload_type| format(media, payload_type));
     let first = formats.next();
@@ -63,8 +63,8 @@ fn choose(media: &Media) -> Format<'_> {
         .unwrap_or_else(|| format(media, described_payload_type(media)))
 }
 
-fn format(media: &Media, payload_type: u8) -> Format<'_> {
-    Format {
+fn format(media: &Media, payload_type: u8) -> MediaFormat<'_> {
+    MediaFormat {
         media: &media.media,
         payload_type,
         rtpmap: of_payload_type(media, "rtpmap", payload_type),

@@ -16,7 +16,7 @@ pub(super) fn repair(sdp: &[u8]) -> Result<String, SdpError> {
         return Err(SdpError::TooLarge);
     }
     let text = String::from_utf8_lossy(sdp);
-    let mut sections = Sections::default();
+    let mut sections = RawSdp::default();
     for line in text.split(['\r', '\n']).map(str::trim).filter(|line| !line.contains('\0')) {
         // "a = x" is seen, too; the key is one letter.
         let Some((key, value)) = line.split_once('=') else { continue };
@@ -30,26 +30,26 @@ pub(super) fn repair(sdp: &[u8]) -> Result<String, SdpError> {
 }
 
 #[derive(Default)]
-struct Sections {
+struct RawSdp {
     title: String,
-    session: Section,
-    media: Vec<Section>,
+    session: RawMediaSection,
+    media: Vec<RawMediaSection>,
 }
 
 #[derive(Default)]
-struct Section {
+struct RawMediaSection {
     head: String,
     address: Option<String>,
     attributes: String,
 }
 
-impl Sections {
+impl RawSdp {
     fn line(&mut self, key: &str, value: &str) {
         match key {
             "s" | "S" if self.media.is_empty() => value.clone_into(&mut self.title),
             // One above the bound is kept to be noticed, no more.
             "m" | "M" if self.media.len() <= TRACKS_MAX => {
-                self.media.push(Section { head: media_line(value), ..Section::default() });
+                self.media.push(RawMediaSection { head: media_line(value), ..RawMediaSection::default() });
             }
             "c" | "C" => {
                 let section = self.open();
@@ -62,7 +62,7 @@ impl Sections {
         }
     }
 
-    fn open(&mut self) -> &mut Section {
+    fn open(&mut self) -> &mut RawMediaSection {
         self.media.last_mut().unwrap_or(&mut self.session)
     }
 

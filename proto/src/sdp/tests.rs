@@ -17,7 +17,7 @@ macro_rules! golden {
 }
 
 /// Label, clock, payload type, control of each section.
-fn summary(session: &Session) -> Vec<(&'static str, u32, u8, Option<&str>)> {
+fn summary(session: &SessionDescription) -> Vec<(&'static str, u32, u8, Option<&str>)> {
     let one = |m: &MediaDescription| (m.track.codec.label(), m.track.clock_rate.hertz(), m.payload_type);
     session.media.iter().map(|m| (one(m).0, one(m).1, one(m).2, m.control.as_deref())).collect()
 }
@@ -112,7 +112,7 @@ fn broken_lines_do_not_spoil_good_ones() {
 }
 
 /// A description with a video section of these lines.
-fn video(lines: &str) -> Session {
+fn video(lines: &str) -> SessionDescription {
     parse(format!("m=video 0 RTP/AVP 96\na=rtpmap:96 H264/90000\n{lines}").as_bytes()).unwrap()
 }
 

@@ -7,11 +7,11 @@ use super::tables::registration;
 use crate::bitstream::aac::{Adts, AudioSpecificConfig};
 use crate::bitstream::latm::LABEL;
 use crate::media::{Codec, OpaqueConfig, Payload, Track, Unit};
-use crate::opaque::{self, Collector, config, put_frame};
+use crate::opaque::{self, PayloadCollector, config, put_frame};
 
 /// How a track stands in the program map and in its PES packets.
 #[derive(Clone, Debug)]
-pub(super) struct Kind {
+pub(super) struct StreamMapping {
     pub(super) stream_type: u8,
     pub(super) stream_id: u8,
     pub(super) descriptors: Vec<u8>,
@@ -22,25 +22,25 @@ const AUDIO: u8 = 0xc0;
 const PRIVATE: u8 = 0xbd;
 
 /// What a codec is in a transport stream; `None` when it is nothing there.
-pub(super) fn kind(codec: &Codec) -> Option<Kind> {
-    let plain = |stream_type, stream_id| Kind { stream_type, stream_id, descriptors: Vec::new() };
+pub(super) fn kind(codec: &Codec) -> Option<StreamMapping> {
+    let plain = |stream_type, stream_id| StreamMapping { stream_type, stream_id, descriptors: Vec::new() };
     Some(match codec {
         Codec::H264(_) => plain(0x1b, VIDEO),
-        Codec::H265(_) => Kind { descriptors: registration(b"HEVC"), ..plain(0x24, VIDEO) },
+        Codec::H265(_) => StreamMapping { descriptors: registration(b"HEVC"), ..plain(0x24, VIDEO) },
         Codec::Aac(aac) if fits_adts(&aac.asc) => plain(0x0f, AUDIO),
         Codec::Aac(_) => plain(0x11, AUDIO),
         // MPEG-2 halves the rates of MPEG-1 (ISO/IEC 13818-3).
         Codec::MpegAudio(audio) => plain(if matches!(audio.sample_rate, 1..=31_999) { 0x04 } else { 0x03 }, AUDIO),
         // ATSC A/52 Annex A; HLS wants it so, too.
-        Codec::Ac3(_) => Kind { descriptors: registration(b"AC-3"), ..plain(0x81, PRIVATE) },
+        Codec::Ac3(_) => StreamMapping { descriptors: registration(b"AC-3"), ..plain(0x81, PRIVATE) },
         // Opus in transport streams (ETSI TS 103 591): the extension descriptor 0x80 says the channels.
         Codec::Opus(opus) => {
             let descriptors = [registration(b"Opus"), vec![0x7f, 2, 0x80, opus.channels]].concat();
-            Kind { descriptors, ..plain(0x06, PRIVATE) }
+            StreamMapping { descriptors, ..plain(0x06, PRIVATE) }
         }
         Codec::Opaque(opaque) => match opaque.label {
             // MISB ST 1402: asynchronous metadata.
-            "KLV" => Kind { descriptors: registration(b"KLVA"), ..plain(0x06, PRIVATE) },
+            "KLV" => StreamMapping { descriptors: registration(b"KLVA"), ..plain(0x06, PRIVATE) },
             "MPEG-4 Video" => plain(0x10, VIDEO),
             "MPEG-1/2 Video" => plain(0x02, VIDEO),
             // Once its configuration is known: each element is to bring it.
@@ -58,20 +58,20 @@ fn fits_adts(asc: &[u8]) -> bool {
 
 /// Puts together what comes in RTP payloads and writes access units into a buffer.
 #[derive(Clone, Debug)]
-pub(super) struct Assembler {
-    collector: Collector,
+pub(super) struct AccessUnitWriter {
+    collector: PayloadCollector,
     /// AAC inside LATM, and its configuration.
-    latm: Option<(opaque::Assembler, Bytes)>,
+    latm: Option<(opaque::OpaqueAssembler, Bytes)>,
 }
 
-impl Assembler {
+impl AccessUnitWriter {
     pub(super) fn new(track: &Track) -> Self {
         let latm = || {
             let Codec::Opaque(config) = &track.codec else { return None };
             let Codec::Aac(aac) = opaque::codec(config)? else { return None };
-            Some((opaque::Assembler::new(track)?, aac.asc))
+            Some((opaque::OpaqueAssembler::new(track)?, aac.asc))
         };
-        Self { collector: Collector::default(), latm: latm() }
+        Self { collector: PayloadCollector::default(), latm: latm() }
     }
 
     /// Writes the access unit that ends with `unit` into `out`; says whether there is one.

@@ -2,12 +2,12 @@
 
 /// Writes bits, highest first.
 #[derive(Default)]
-struct Bits {
+struct BitWriter {
     bytes: Vec<u8>,
     used: u32,
 }
 
-impl Bits {
+impl BitWriter {
     fn put(&mut self, value: u32, count: u32) {
         for bit in (0..count).rev() {
             if self.used.is_multiple_of(8) {
@@ -26,7 +26,7 @@ const ELEMENT_BYTES_MAX: usize = (1 << 13) - 1;
 
 /// Writes an `AudioSyncStream` element with its configuration; `None` when the access unit is too long for one.
 pub(super) fn element(asc: &[u8], unit: &[u8]) -> Option<Vec<u8>> {
-    let mut bits = Bits::default();
+    let mut bits = BitWriter::default();
     // useSameStreamMux, then StreamMuxConfig of version 1: it says how long the configuration is.
     bits.put(0, 1);
     bits.put(1, 1);
@@ -59,7 +59,7 @@ pub(super) fn element(asc: &[u8], unit: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// `LatmGetValue`: how many bytes follow less one, then the bytes.
-fn latm_value(bits: &mut Bits, value: u32) {
+fn latm_value(bits: &mut BitWriter, value: u32) {
     let bytes = (32 - value.leading_zeros()).div_ceil(8).max(1);
     bits.put(bytes - 1, 2);
     bits.put(value, bytes * 8);

@@ -8,7 +8,7 @@ const BODY: usize = PACKET_BYTES - 4;
 
 /// What the first packet of a payload says beside it.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Opening {
+pub(super) struct AdaptationField {
     /// Program clock reference in ticks of 90 kHz, modulo 2^33.
     pub(super) pcr: Option<u64>,
     /// Decoding may start here.
@@ -17,7 +17,7 @@ pub(super) struct Opening {
     pub(super) discontinuity: bool,
 }
 
-impl Opening {
+impl AdaptationField {
     /// The adaptation field without stuffing, its length not included; empty when there is nothing to say.
     fn field(self) -> ([u8; 7], usize) {
         let mut field = [0; 7];
@@ -33,29 +33,29 @@ impl Opening {
 
 /// One packet identifier and its counter.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Lane {
+pub(super) struct PidWriter {
     pub(super) pid: u16,
     /// The next packet's continuity counter.
     counter: u8,
 }
 
-impl Lane {
+impl PidWriter {
     pub(super) const fn new(pid: u16) -> Self {
         Self { pid, counter: 0 }
     }
 
     /// Cuts `payload` into packets. With `to_wrap` it takes as many as bring the counter back to 0.
-    pub(super) fn write(&mut self, payload: &[u8], opening: Opening, to_wrap: bool, out: &mut Vec<u8>) {
-        let (field, field_len) = opening.field();
+    pub(super) fn write(&mut self, payload: &[u8], adaptation: AdaptationField, to_wrap: bool, out: &mut Vec<u8>) {
+        let (field, field_len) = adaptation.field();
         let first_room = BODY - if field_len == 0 { 0 } else { 1 + field_len };
         let least = 1 + payload.len().saturating_sub(first_room).div_ceil(BODY);
         let wanted = if to_wrap { least + (16 - (usize::from(self.counter) + least) % 16) % 16 } else { least };
         // Each packet must carry a byte.
         let mut packets = wanted.min(payload.len().max(1)).max(least);
         let mut rest = payload;
-        let mut opening = Some((field, field_len));
+        let mut adaptation = Some((field, field_len));
         while packets > 0 {
-            let (field, field_len) = opening.take().unwrap_or_default();
+            let (field, field_len) = adaptation.take().unwrap_or_default();
             let first = rest.len() == payload.len();
             let room = BODY - if field_len == 0 { 0 } else { 1 + field_len };
             let share = rest.len().saturating_sub(packets - 1).min(room).min(rest.len());

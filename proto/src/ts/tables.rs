@@ -1,6 +1,6 @@
 //! The two tables of a program: PAT and PMT (sections 2.4.4.3 and 2.4.4.8).
 
-use super::packet::{Lane, Opening};
+use super::packet::{AdaptationField, PidWriter};
 
 /// Where the program map is.
 pub(super) const PMT_PID: u16 = 0x1000;
@@ -12,7 +12,7 @@ const PROGRAM: u16 = 1;
 
 /// What the program map says of a track.
 #[derive(Clone, Debug)]
-pub(super) struct Elementary {
+pub(super) struct PmtStream {
     pub(super) pid: u16,
     pub(super) stream_type: u8,
     pub(super) descriptors: Vec<u8>,
@@ -25,15 +25,15 @@ pub(super) fn registration(identifier: &[u8; 4]) -> Vec<u8> {
 
 /// The tables with their counters.
 #[derive(Clone, Debug)]
-pub(super) struct Tables {
-    association: Lane,
-    map: Lane,
+pub(super) struct PsiTables {
+    association: PidWriter,
+    map: PidWriter,
     pat: Vec<u8>,
     pmt: Vec<u8>,
 }
 
-impl Tables {
-    pub(super) fn new(tracks: &[Elementary], pcr_pid: u16) -> Self {
+impl PsiTables {
+    pub(super) fn new(tracks: &[PmtStream], pcr_pid: u16) -> Self {
         let mut body = Vec::new();
         body.extend_from_slice(&PROGRAM.to_be_bytes());
         body.extend_from_slice(&(0xe000 | PMT_PID).to_be_bytes());
@@ -48,14 +48,14 @@ impl Tables {
             body.extend_from_slice(&track.descriptors);
         }
         let pmt = section(2, PROGRAM, &body);
-        Self { association: Lane::new(0), map: Lane::new(PMT_PID), pat, pmt }
+        Self { association: PidWriter::new(0), map: PidWriter::new(PMT_PID), pat, pmt }
     }
 
     /// Writes both. With `discontinuity` their counters need not continue those before.
     pub(super) fn write(&mut self, discontinuity: bool, out: &mut Vec<u8>) {
-        let opening = Opening { discontinuity, ..Opening::default() };
-        self.association.write(&self.pat, opening, false, out);
-        self.map.write(&self.pmt, opening, false, out);
+        let adaptation = AdaptationField { discontinuity, ..AdaptationField::default() };
+        self.association.write(&self.pat, adaptation, false, out);
+        self.map.write(&self.pmt, adaptation, false, out);
     }
 }
 

@@ -35,12 +35,12 @@ fn unit(track: u8, time: i64, bytes: &[u8]) -> Unit {
 
 /// What a demultiplexer finds: PES packets by identifier, and errors of continuity.
 #[derive(Default)]
-struct Found {
+struct DemuxResult {
     pes: Vec<(u16, Vec<u8>)>,
     counters: std::collections::BTreeMap<u16, u8>,
 }
 
-impl Found {
+impl DemuxResult {
     fn read(&mut self, stream: &[u8]) {
         let mut open: std::collections::BTreeMap<u16, Vec<u8>> = Default::default();
         for packet in stream.chunks(PACKET_BYTES) {
@@ -75,9 +75,9 @@ impl Found {
 #[test]
 fn a_program_names_its_tracks() {
     let mut out = Vec::new();
-    Writer::new(&tracks(aac(2))).unwrap().tables(&mut out);
+    TsMuxer::new(&tracks(aac(2))).unwrap().tables(&mut out);
     assert_eq!(out.len(), 2 * PACKET_BYTES);
-    let mut found = Found::default();
+    let mut found = DemuxResult::default();
     found.read(&out);
     let (pat, pmt) = (found.of(0)[0], found.of(0x1000)[0]);
     for section in [pat, pmt] {
@@ -90,13 +90,13 @@ fn a_program_names_its_tracks() {
 
 #[test]
 fn units_come_back_with_their_times() {
-    let mut writer = Writer::new(&tracks(aac(2))).unwrap();
+    let mut writer = TsMuxer::new(&tracks(aac(2))).unwrap();
     let mut out = Vec::new();
     let mut video = unit(0, 0, &[0x65; 500]);
     video.pts = 7_200;
     writer.unit(&video, &mut out);
     writer.unit(&unit(1, 1_024, &[7; 100]), &mut out);
-    let mut found = Found::default();
+    let mut found = DemuxResult::default();
     found.read(&out);
     let pes = found.of(0x100)[0];
     assert_eq!(pes[..9], [0, 0, 1, 0xe0, 0, 0, 0x84, 0xc0, 10]);
@@ -115,11 +115,11 @@ fn units_come_back_with_their_times() {
 
 #[test]
 fn aac_that_adts_cannot_say_goes_as_latm() {
-    let mut writer = Writer::new(&tracks(aac(23))).unwrap();
+    let mut writer = TsMuxer::new(&tracks(aac(23))).unwrap();
     let mut out = Vec::new();
     writer.tables(&mut out);
     writer.unit(&unit(1, 0, &[0xab; 300]), &mut out);
-    let mut found = Found::default();
+    let mut found = DemuxResult::default();
     found.read(&out);
     assert_eq!(found.of(0x1000)[0][18], 0x11);
     let sound = &found.of(0x101)[0][14..];
@@ -131,11 +131,11 @@ fn aac_that_adts_cannot_say_goes_as_latm() {
 fn latm_of_rtp_has_its_configuration_in_each_element() {
     let (label, fmtp) = ("MPEG-4 Audio LATM", Some("cpresent=0;config=400024103fc0".to_owned()));
     let latm = OpaqueConfig { kind: Kind::Audio, label, payload_type: 97, rtpmap: None, fmtp, in_band: None };
-    let mut writer = Writer::new(&tracks(Codec::Opaque(latm.clone()))).unwrap();
+    let mut writer = TsMuxer::new(&tracks(Codec::Opaque(latm.clone()))).unwrap();
     let mut out = Vec::new();
     writer.tables(&mut out);
     writer.unit(&unit(1, 0, &[3, 7, 8, 9]), &mut out);
-    let mut found = Found::default();
+    let mut found = DemuxResult::default();
     found.read(&out);
     assert_eq!(found.of(0x1000)[0][18], 0x11);
     let sound = Bytes::copy_from_slice(&found.of(0x101)[0][14..]);
@@ -149,21 +149,21 @@ fn latm_of_rtp_has_its_configuration_in_each_element() {
 
 #[test]
 fn opus_has_its_control_header_and_metadata_its_registration() {
-    let mut writer = Writer::new(&tracks(Codec::Opus(OpusConfig { channels: 2 }))).unwrap();
+    let mut writer = TsMuxer::new(&tracks(Codec::Opus(OpusConfig { channels: 2 }))).unwrap();
     let mut out = Vec::new();
     writer.unit(&unit(1, 0, &[9; 300]), &mut out);
-    let mut found = Found::default();
+    let mut found = DemuxResult::default();
     found.read(&out);
     assert_eq!(found.of(0x101)[0][14..19], [0x7f, 0xe0, 255, 45, 9]);
     let klv =
         OpaqueConfig { kind: Kind::Data, label: "KLV", payload_type: 96, rtpmap: None, fmtp: None, in_band: None };
-    let mut writer = Writer::new(&tracks(Codec::Opaque(klv))).unwrap();
+    let mut writer = TsMuxer::new(&tracks(Codec::Opaque(klv))).unwrap();
     let (mut out, mut half) = (Vec::new(), unit(1, 0, b"half "));
     half.marker = false;
     writer.tables(&mut out);
     writer.unit(&half, &mut out);
     writer.unit(&unit(1, 0, b"whole"), &mut out);
-    let mut found = Found::default();
+    let mut found = DemuxResult::default();
     found.read(&out);
     assert!(found.of(0x1000)[0].windows(4).any(|four| four == b"KLVA"));
     assert!(found.of(0x101)[0].ends_with(b"half whole"));
@@ -174,7 +174,7 @@ fn codecs_without_a_place_are_left_out() {
     let vp9 = Codec::Vp9(Default::default());
     assert!(!carries(&vp9));
     let only = Tracks::new(vec![Track { codec: vp9, clock_rate: ClockRate::VIDEO }]).unwrap();
-    assert!(Writer::new(&only).is_none());
+    assert!(TsMuxer::new(&only).is_none());
 }
 
 proptest! {
@@ -183,7 +183,7 @@ proptest! {
     fn segments_continue_each_other(
         sizes in prop::collection::vec(prop::collection::vec((0u8..2, 1usize..3000), 1..12), 1..5)
     ) {
-        let (mut found, mut time, mut sent) = (Found::default(), 0, 0);
+        let (mut found, mut time, mut sent) = (DemuxResult::default(), 0, 0);
         for segment_sizes in sizes {
             let units: Vec<Unit> = segment_sizes
                 .iter()

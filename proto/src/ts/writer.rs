@@ -1,8 +1,8 @@
 //! One program: tables, tracks, times.
 
-use super::access::{self, Assembler};
-use super::packet::{Lane, Opening, PACKET_BYTES};
-use super::tables::{Elementary, FIRST_PID, Tables};
+use super::access::{self, AccessUnitWriter};
+use super::packet::{AdaptationField, PACKET_BYTES, PidWriter};
+use super::tables::{FIRST_PID, PmtStream, PsiTables};
 use crate::media::{Codec, Track, TrackId, Unit};
 use crate::time::ClockRate;
 
@@ -22,44 +22,44 @@ pub fn carries(codec: &Codec) -> bool {
 
 /// Writes a program of some tracks.
 #[derive(Clone, Debug)]
-pub struct Writer {
-    tables: Tables,
-    lines: Vec<Line>,
+pub struct TsMuxer {
+    tables: PsiTables,
+    streams: Vec<MuxerStream>,
     /// Whose packets bear the clock.
     clock: TrackId,
     scratch: Vec<u8>,
 }
 
 #[derive(Clone, Debug)]
-struct Line {
+struct MuxerStream {
     id: TrackId,
-    lane: Lane,
+    packets: PidWriter,
     codec: Codec,
     rate: ClockRate,
     stream_id: u8,
-    assembler: Assembler,
+    assembler: AccessUnitWriter,
 }
 
-impl Writer {
+impl TsMuxer {
     /// A program of those of `wanted` that can be carried; `None` when there is none.
     pub fn new<'a>(wanted: impl IntoIterator<Item = (TrackId, &'a Track)>) -> Option<Self> {
-        let (mut lines, mut map) = (Vec::new(), Vec::new());
+        let (mut streams, mut map) = (Vec::new(), Vec::new());
         for (id, track) in wanted {
             let Some(kind) = access::kind(&track.codec) else { continue };
-            let pid = FIRST_PID + lines.len() as u16;
-            map.push(Elementary { pid, stream_type: kind.stream_type, descriptors: kind.descriptors });
-            lines.push(Line {
+            let pid = FIRST_PID + streams.len() as u16;
+            map.push(PmtStream { pid, stream_type: kind.stream_type, descriptors: kind.descriptors });
+            streams.push(MuxerStream {
                 id,
-                lane: Lane::new(pid),
+                packets: PidWriter::new(pid),
                 codec: track.codec.clone(),
                 rate: track.clock_rate,
                 stream_id: kind.stream_id,
-                assembler: Assembler::new(track),
+                assembler: AccessUnitWriter::new(track),
             });
         }
-        let clock = lines.iter().find(|line| line.codec.has_dependent_units()).or(lines.first())?;
-        let (clock, pid) = (clock.id, clock.lane.pid);
-        Some(Self { tables: Tables::new(&map, pid), lines, clock, scratch: Vec::new() })
+        let clock = streams.iter().find(|stream| stream.codec.has_dependent_units()).or(streams.first())?;
+        let (clock, pid) = (clock.id, clock.packets.pid);
+        Some(Self { tables: PsiTables::new(&map, pid), streams, clock, scratch: Vec::new() })
     }
 
     /// Writes the tables: at the beginning, and about every 100 ms where readers may come in at any time.
@@ -74,18 +74,18 @@ impl Writer {
 
     /// The next unit of each track continues a counter of 0: with `to_wrap` the packets of this one are so many.
     fn put(&mut self, unit: &Unit, to_wrap: bool, out: &mut Vec<u8>) {
-        let Some(line) = self.lines.iter_mut().find(|line| line.id == unit.track) else { return };
-        let ticks = |time: i64| ninety(line.rate, time) + HEAD_START;
+        let Some(stream) = self.streams.iter_mut().find(|stream| stream.id == unit.track) else { return };
+        let ticks = |time: i64| ninety(stream.rate, time) + HEAD_START;
         let (pts, dts) = (ticks(unit.pts), ticks(unit.dts));
         self.scratch.clear();
-        pes_header(line.stream_id, pts, dts, &mut self.scratch);
-        if !line.assembler.write(&line.codec, unit, &mut self.scratch) {
+        pes_header(stream.stream_id, pts, dts, &mut self.scratch);
+        if !stream.assembler.write(&stream.codec, unit, &mut self.scratch) {
             return;
         }
-        set_length(line.stream_id, &mut self.scratch);
+        set_length(stream.stream_id, &mut self.scratch);
         let pcr = (unit.track == self.clock).then_some(((dts - CLOCK_LEAD) & TIME_MASK) as u64);
-        let opening = Opening { pcr, random_access: unit.random_access, discontinuity: false };
-        line.lane.write(&self.scratch, opening, to_wrap, out);
+        let adaptation = AdaptationField { pcr, random_access: unit.random_access, discontinuity: false };
+        stream.packets.write(&self.scratch, adaptation, to_wrap, out);
     }
 }
 
@@ -93,12 +93,12 @@ impl Writer {
 /// and each track's last unit is cut into as many packets as bring its counter back there, so that the next piece
 /// continues this one. Only the tables' counters do not, and say so.
 pub fn segment<'a>(tracks: impl IntoIterator<Item = (TrackId, &'a Track)>, units: &[Unit]) -> Option<Vec<u8>> {
-    let mut writer = Writer::new(tracks)?;
+    let mut writer = TsMuxer::new(tracks)?;
     let bytes: usize = units.iter().map(|unit| unit.payload.len()).sum();
     let mut out = Vec::with_capacity(bytes + bytes / 16 + units.len() * PACKET_BYTES + 32 * PACKET_BYTES);
     writer.tables.write(true, &mut out);
     let last = |id: TrackId| units.iter().rposition(|unit| unit.track == id);
-    let lasts: Vec<Option<usize>> = writer.lines.iter().map(|line| last(line.id)).collect();
+    let lasts: Vec<Option<usize>> = writer.streams.iter().map(|stream| last(stream.id)).collect();
     for (index, unit) in units.iter().enumerate() {
         writer.put(unit, lasts.contains(&Some(index)), &mut out);
     }

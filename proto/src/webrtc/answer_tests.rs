@@ -1,8 +1,8 @@
 use super::super::description::{self, SectionKind};
 use super::*;
 
-fn h264() -> Payload {
-    Payload {
+fn h264() -> PayloadParams {
+    PayloadParams {
         payload_type: 103,
         encoding: "H264".into(),
         clock_rate: 90_000,
@@ -12,8 +12,8 @@ fn h264() -> Payload {
     }
 }
 
-fn opus() -> Payload {
-    Payload {
+fn opus() -> PayloadParams {
+    PayloadParams {
         payload_type: 111,
         encoding: "opus".into(),
         clock_rate: 48_000,
@@ -23,44 +23,45 @@ fn opus() -> Payload {
     }
 }
 
-fn sections() -> Vec<WrittenSection> {
-    let source = Source { ssrc: 7, repeat: Some(8), cname: "cam".into(), track: "video".into() };
-    let rtx = Payload { payload_type: 104, encoding: "rtx".into(), fmtp: "apt=103".into(), feedback: vec![], ..h264() };
-    let extension = Extension { id: 3, uri: "urn:ietf:params:rtp-hdrext:sdes:mid".into() };
-    let video = WrittenMedia {
+fn sections() -> Vec<LocalSection> {
+    let source = SsrcAttributes { ssrc: 7, repeat: Some(8), cname: "cam".into(), track: "video".into() };
+    let rtx =
+        PayloadParams { payload_type: 104, encoding: "rtx".into(), fmtp: "apt=103".into(), feedback: vec![], ..h264() };
+    let extension = ExtMap { id: 3, uri: "urn:ietf:params:rtp-hdrext:sdes:mid".into() };
+    let video = LocalMedia {
         sends: true,
         payloads: vec![h264(), rtx],
         extensions: vec![extension],
         source: Some(source),
-        ..WrittenMedia::default()
+        ..LocalMedia::default()
     };
-    let layered = WrittenMedia {
+    let layered = LocalMedia {
         receives: true,
         payloads: vec![opus()],
         layers: vec!["h".into(), "l".into()],
-        ..WrittenMedia::default()
+        ..LocalMedia::default()
     };
     [("g", SectionKind::Audio, None), ("v", SectionKind::Video, Some(video)), ("a", SectionKind::Audio, Some(layered))]
         .into_iter()
-        .chain([("d", SectionKind::Data, Some(WrittenMedia::default()))])
-        .map(|(mid, kind, media)| WrittenSection { mid: mid.into(), kind, media, offered: Some(opus()) })
+        .chain([("d", SectionKind::Data, Some(LocalMedia::default()))])
+        .map(|(mid, kind, media)| LocalSection { mid: mid.into(), kind, media, offered: Some(opus()) })
         .collect()
 }
 
-fn written(sections: &[WrittenSection]) -> String {
-    let credentials = Credentials { ufrag: "abcd".into(), password: "0123456789012345678901".into() };
+fn written(sections: &[LocalSection]) -> String {
+    let credentials = IceCredentials { ufrag: "abcd".into(), password: "0123456789012345678901".into() };
     let candidates = [
         Candidate::udp("192.0.2.1:8189".parse().unwrap()),
         Candidate::reflexive("198.51.100.1:9000".parse().unwrap(), "192.0.2.1:8189".parse().unwrap()),
         Candidate::tcp("[2001:db8::1]:8189".parse().unwrap()),
         Candidate::relayed("203.0.113.5:49152".parse().unwrap(), "198.51.100.1:9001".parse().unwrap()),
     ];
-    let description = Written {
+    let description = LocalDescription {
         session: 42,
         credentials: &credentials,
         is_lite: true,
         fingerprint: Fingerprint([0xab; 32]),
-        setup: Setup::Passive,
+        setup: DtlsSetup::Passive,
         candidates: &candidates,
         sections,
     };
@@ -72,7 +73,10 @@ fn what_is_written_is_read() {
     let text = written(&sections());
     let read = description::parse(text.as_bytes()).unwrap();
     let transport = &read.transport;
-    assert!(transport.is_lite && transport.setup == Setup::Passive && transport.fingerprint.0 == [0xab; 32], "{text}");
+    assert!(
+        transport.is_lite && transport.setup == DtlsSetup::Passive && transport.fingerprint.0 == [0xab; 32],
+        "{text}"
+    );
     assert_eq!(transport.credentials.ufrag, "abcd");
     let [refused, video, audio, data] = &read.sections[..] else { panic!("{text}") };
     assert_eq!(refused.payloads, [opus()], "{text}");
@@ -90,8 +94,8 @@ fn what_is_written_is_read() {
 
 #[test]
 fn candidates_stand_where_something_goes_too() {
-    let kept = WrittenMedia { payloads: vec![h264()], ..WrittenMedia::default() };
-    let kept = WrittenSection { mid: "k".into(), kind: SectionKind::Video, media: Some(kept), offered: None };
+    let kept = LocalMedia { payloads: vec![h264()], ..LocalMedia::default() };
+    let kept = LocalSection { mid: "k".into(), kind: SectionKind::Video, media: Some(kept), offered: None };
     let text = written(&[&[kept], &sections()[1..]].concat());
     let with: Vec<bool> = text.split("m=").skip(1).map(|section| section.contains("a=candidate:")).collect();
     assert_eq!(with, [true, true, false, false], "{text}");

@@ -6,8 +6,8 @@ use core::time::Duration;
 
 use crate::time::Now;
 
-use super::retransmission::{Due, Retransmission};
-use super::stun::{Class, Message, Method, TransactionId, Writer};
+use super::retransmission::{RetransmitAction, RetransmitTimer};
+use super::stun::{Class, StunMessage, StunMethod, StunWriter, TransactionId};
 
 /// How often it is asked (RFC 8445 section 11: Tr).
 const INTERVAL: Duration = Duration::from_secs(15);
@@ -15,7 +15,7 @@ const INTERVAL: Duration = Duration::from_secs(15);
 /// One server at one of its addresses. What comes from elsewhere must not get here.
 #[derive(Clone, Debug)]
 pub struct BindingClient {
-    pending: Option<(TransactionId, Retransmission)>,
+    pending: Option<(TransactionId, RetransmitTimer)>,
     ask_at: Now,
     mapped: Option<SocketAddr>,
     is_settled: bool,
@@ -45,13 +45,13 @@ impl BindingClient {
     /// What is to be sent now. `transaction` is random, for the next question.
     pub fn handle_timeout(&mut self, now: Now, transaction: TransactionId) -> Option<Vec<u8>> {
         if self.pending.is_none() && self.ask_at <= now {
-            self.pending = Some((transaction, Retransmission::new(now, false)));
+            self.pending = Some((transaction, RetransmitTimer::new(now, false)));
         }
         let (transaction, times) = self.pending.as_mut()?;
         match times.due(now) {
-            Due::Wait => None,
-            Due::Send => Some(Writer::binding(transaction).unsigned()),
-            Due::GiveUp => {
+            RetransmitAction::Wait => None,
+            RetransmitAction::Send => Some(StunWriter::binding(transaction).unsigned()),
+            RetransmitAction::GiveUp => {
                 self.settle(None, now);
                 None
             }
@@ -59,8 +59,8 @@ impl BindingClient {
     }
 
     /// The server has sent this. Whether it is an answer to what was asked.
-    pub fn hear(&mut self, message: &Message<'_>, now: Now) -> bool {
-        let is_ours = message.method() == Method::Binding
+    pub fn handle_input(&mut self, message: &StunMessage<'_>, now: Now) -> bool {
+        let is_ours = message.method() == StunMethod::Binding
             && self.pending.is_some_and(|(transaction, _)| transaction == message.transaction());
         match message.class() {
             Class::Success if is_ours => self.settle(message.mapped_address(), now),
@@ -87,13 +87,13 @@ mod tests {
     }
 
     fn answer(question: &[u8], seen: &str) -> Vec<u8> {
-        let question = Message::parse(question).unwrap();
+        let question = StunMessage::parse(question).unwrap();
         assert_eq!((question.class(), question.username()), (Class::Request, None));
-        Writer::success(&question.transaction(), seen.parse().unwrap()).unsigned()
+        StunWriter::success(&question.transaction(), seen.parse().unwrap()).unsigned()
     }
 
-    fn hear(client: &mut BindingClient, bytes: &[u8], now: Now) -> bool {
-        client.hear(&Message::parse(bytes).unwrap(), now)
+    fn handle_input(client: &mut BindingClient, bytes: &[u8], now: Now) -> bool {
+        client.handle_input(&StunMessage::parse(bytes).unwrap(), now)
     }
 
     #[test]
@@ -101,11 +101,11 @@ mod tests {
         let mut client = BindingClient::new(at(0));
         let question = client.handle_timeout(at(0), [1; 12]).unwrap();
         assert!(!client.is_settled());
-        assert!(hear(&mut client, &answer(&question, SEEN), at(0)));
+        assert!(handle_input(&mut client, &answer(&question, SEEN), at(0)));
         assert_eq!((client.mapped(), client.is_settled(), client.next_timeout()), (SEEN.parse().ok(), true, at(15)));
         assert_eq!(client.handle_timeout(at(14), [2; 12]), None);
         let question = client.handle_timeout(at(15), [2; 12]).unwrap();
-        assert!(hear(&mut client, &answer(&question, "192.0.2.7:40001"), at(15)));
+        assert!(handle_input(&mut client, &answer(&question, "192.0.2.7:40001"), at(15)));
         assert_eq!(client.mapped(), "192.0.2.7:40001".parse().ok());
     }
 
@@ -114,17 +114,20 @@ mod tests {
         let mut client = BindingClient::new(at(0));
         let question = client.handle_timeout(at(0), [1; 12]).unwrap();
         let seen = SEEN.parse().unwrap();
-        assert!(!hear(&mut client, &Writer::success(&[2; 12], seen).unsigned(), at(0)), "another transaction");
-        assert!(!hear(&mut client, &question, at(0)), "a question");
+        assert!(
+            !handle_input(&mut client, &StunWriter::success(&[2; 12], seen).unsigned(), at(0)),
+            "another transaction"
+        );
+        assert!(!handle_input(&mut client, &question, at(0)), "a question");
         let answer = answer(&question, SEEN);
-        assert!(hear(&mut client, &answer, at(0)) && !hear(&mut client, &answer, at(1)), "once");
+        assert!(handle_input(&mut client, &answer, at(0)) && !handle_input(&mut client, &answer, at(1)), "once");
     }
 
     #[test]
     fn the_address_goes_when_the_server_answers_no_more() {
         let mut client = BindingClient::new(at(0));
         let question = client.handle_timeout(at(0), [1; 12]).unwrap();
-        hear(&mut client, &answer(&question, SEEN), at(0));
+        handle_input(&mut client, &answer(&question, SEEN), at(0));
         let (mut now, mut said) = (at(15), 0);
         while client.mapped().is_some() {
             said += u32::from(client.handle_timeout(now, [2; 12]).is_some());
@@ -139,7 +142,7 @@ mod tests {
     fn an_error_settles_it_too() {
         let mut client = BindingClient::new(at(0));
         client.handle_timeout(at(0), [1; 12]).unwrap();
-        assert!(hear(&mut client, &Writer::error(&[1; 12], 400, &[]).unsigned(), at(0)));
+        assert!(handle_input(&mut client, &StunWriter::error(&[1; 12], 400, &[]).unsigned(), at(0)));
         assert!(client.is_settled() && client.mapped().is_none());
     }
 }

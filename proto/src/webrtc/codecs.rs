@@ -1,12 +1,12 @@
 //! Which of the codecs that a section offers fits a track, and what track a codec makes.
 
-use super::description::{Payload, Section, SectionKind};
+use super::description::{MediaSection, PayloadParams, SectionKind};
 use crate::media::{AudioLayout, Codec, G711Law, H264Config, Kind, LpcmConfig, OpaqueConfig, OpusConfig, Track};
 use crate::sdp;
 use crate::time::ClockRate;
 
 /// The offered format in which a track can be sent, as the answer has it.
-pub(super) fn chosen_for(codec: &Codec, rate: ClockRate, offered: &[Payload]) -> Option<Payload> {
+pub(super) fn chosen_for(codec: &Codec, rate: ClockRate, offered: &[PayloadParams]) -> Option<PayloadParams> {
     let named = |name: &str| {
         let name = name.to_owned();
         offered.iter().filter(move |payload| payload.encoding.eq_ignore_ascii_case(&name))
@@ -34,13 +34,13 @@ pub(super) fn chosen_for(codec: &Codec, rate: ClockRate, offered: &[Payload]) ->
 /// Packets of any size go under packetization mode 1 only (RFC 6184 section 6.2). Decoders take what comes, whatever profile was
 /// agreed; one that says the stream's own profile is preferred. Who names no mode means 0 by the letter (section 8.1), but GStreamer's
 /// `whepsrc` says nothing where its user has written short caps, and takes mode 1: that is the last choice, and better than no picture.
-fn h264<'a>(config: &H264Config, offered: impl Iterator<Item = &'a Payload>) -> Option<Payload> {
+fn h264<'a>(config: &H264Config, offered: impl Iterator<Item = &'a PayloadParams>) -> Option<PayloadParams> {
     let profile = config.sps.first().and_then(|sps| sps.get(1)).copied();
-    let of = |payload: &Payload| {
+    let of = |payload: &PayloadParams| {
         let text = payload.parameter("profile-level-id")?.get(..2)?;
         u8::from_str_radix(text, 16).ok()
     };
-    let offered: Vec<&Payload> = offered.collect();
+    let offered: Vec<&PayloadParams> = offered.collect();
     let best_of = |mode: Option<&str>| {
         let usable = || offered.iter().filter(|payload| payload.parameter("packetization-mode") == mode);
         let same = usable().find(|payload| of(payload) == profile && profile.is_some());
@@ -50,12 +50,12 @@ fn h264<'a>(config: &H264Config, offered: impl Iterator<Item = &'a Payload>) -> 
 }
 
 /// RFC 9628 section 7: 0 where nothing is said.
-fn profile(payload: &Payload) -> u8 {
+fn profile(payload: &PayloadParams) -> u8 {
     payload.parameter("profile-id").and_then(|profile| profile.parse().ok()).unwrap_or(0)
 }
 
 /// Two channels are told on both ends, or browsers play one (RFC 7587 section 7.1).
-fn opus(payload: &Payload, config: OpusConfig) -> Payload {
+fn opus(payload: &PayloadParams, config: OpusConfig) -> PayloadParams {
     let mut payload = payload.clone();
     if config.channels == 2 {
         for word in ["stereo", "sprop-stereo"] {
@@ -69,13 +69,13 @@ fn opus(payload: &Payload, config: OpusConfig) -> Payload {
 }
 
 /// G.722, and Opus of more channels than two: offered under the same name with the same parameters.
-fn unopened(opaque: &OpaqueConfig, offered: &[Payload]) -> Option<Payload> {
+fn unopened(opaque: &OpaqueConfig, offered: &[PayloadParams]) -> Option<PayloadParams> {
     let map = opaque.rtpmap.as_deref().or(if opaque.label == "G722" { Some("G722/8000") } else { None })?;
     let mut parts = map.split('/');
     let (encoding, rate) = (parts.next()?, parts.next()?.parse().ok()?);
     let channels = parts.next().and_then(|channels| channels.parse().ok()).unwrap_or(1);
     let is_carried = ["G722", "multiopus"].iter().any(|name| encoding.eq_ignore_ascii_case(name));
-    let fits = |payload: &&Payload| {
+    let fits = |payload: &&PayloadParams| {
         payload.encoding.eq_ignore_ascii_case(encoding)
             && (payload.clock_rate, payload.channels) == (rate, channels)
             && CHANNELS.iter().all(|name| payload.parameter(name) == opaque.parameter(name))
@@ -87,11 +87,11 @@ fn unopened(opaque: &OpaqueConfig, offered: &[Payload]) -> Option<Payload> {
 const CHANNELS: [&str; 3] = ["num_streams", "coupled_streams", "channel_mapping"];
 
 /// The first offered format that this end can take, and the track that it makes.
-pub(super) fn taken_as(section: &Section) -> Option<(Track, Payload)> {
+pub(super) fn taken_as(section: &MediaSection) -> Option<(Track, PayloadParams)> {
     section.payloads.iter().find_map(|payload| Some((track_of(section.kind, payload)?, payload.clone())))
 }
 
-fn track_of(kind: SectionKind, payload: &Payload) -> Option<Track> {
+fn track_of(kind: SectionKind, payload: &PayloadParams) -> Option<Track> {
     let name = payload.encoding.to_ascii_uppercase();
     let is_taken = match (kind, name.as_str()) {
         // What comes in mode 0 is a part of what comes in mode 1.

@@ -1,7 +1,7 @@
 //! What the other end of a WebRTC session offers or answers (RFC 8829; the syntax is RFC 8866).
 //!
-//! Everything goes over one way (BUNDLE, RFC 9143, and RTCP beside RTP, RFC 8834): a description without that, or without the
-//! fingerprint and the ICE credentials which make it safe, is refused with words that a person understands.
+//! Everything goes over one transport (BUNDLE, RFC 9143, and RTCP beside RTP, RFC 8834): a description without that, or
+//! without the fingerprint and the ICE credentials which make it safe, is refused with words that a person understands.
 
 use core::net::IpAddr;
 
@@ -28,31 +28,31 @@ pub(super) const UFRAG_MAX: usize = 256;
 
 /// A description.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Description {
-    /// The way that all of it takes.
-    pub transport: Transport,
+pub struct RemoteDescription {
+    /// The transport that all of it takes.
+    pub transport: TransportParams,
     /// Its media, in order, those that are refused as well.
-    pub sections: Vec<Section>,
+    pub sections: Vec<MediaSection>,
 }
 
 /// How the other end is reached and recognised.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Transport {
+pub struct TransportParams {
     /// For connectivity checks.
-    pub credentials: Credentials,
+    pub credentials: IceCredentials,
     /// It answers checks and makes none (RFC 8445 section 2.5).
     pub is_lite: bool,
     /// The hash of the certificate that its DTLS has.
     pub fingerprint: Fingerprint,
     /// Who begins with DTLS.
-    pub setup: Setup,
+    pub setup: DtlsSetup,
     /// Addresses of its candidates by UDP, each once; names (`….local`) are left out.
     pub addresses: Vec<IpAddr>,
 }
 
 /// Name fragment and password of ICE (RFC 8839 section 5.4).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Credentials {
+pub struct IceCredentials {
     /// The name fragment.
     pub ufrag: String,
     /// The password.
@@ -65,7 +65,7 @@ pub struct Fingerprint(pub [u8; 32]);
 
 /// Who begins with DTLS (RFC 8842 section 5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Setup {
+pub enum DtlsSetup {
     /// The one who says it.
     Active,
     /// The other one.
@@ -76,7 +76,7 @@ pub enum Setup {
 
 /// One media section.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Section {
+pub struct MediaSection {
     /// Its name (RFC 9143 section 8.5).
     pub mid: String,
     /// What it is.
@@ -88,9 +88,9 @@ pub struct Section {
     /// See [`Self::sends`].
     pub receives: bool,
     /// Codecs, the most wanted one first.
-    pub payloads: Vec<Payload>,
+    pub payloads: Vec<PayloadParams>,
     /// Header extensions by their numbers (RFC 8285).
-    pub extensions: Vec<Extension>,
+    pub extensions: Vec<ExtMap>,
     /// Names of the layers that are sent (RFC 8853), the most wanted one first.
     pub layers: Vec<String>,
     /// Sources that are named (RFC 5576), in order.
@@ -114,7 +114,7 @@ pub enum SectionKind {
 
 /// A codec under a payload type.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Payload {
+pub struct PayloadParams {
     /// The payload type, below 128.
     pub payload_type: u8,
     /// As `rtpmap` has it: `H264`, `opus`, `rtx`.
@@ -129,7 +129,7 @@ pub struct Payload {
     pub feedback: Vec<String>,
 }
 
-impl Payload {
+impl PayloadParams {
     /// A parameter; names compare without case.
     pub fn parameter(&self, name: &str) -> Option<&str> {
         self.fmtp.split(';').find_map(|part| {
@@ -152,7 +152,7 @@ impl Payload {
 
 /// A header extension.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Extension {
+pub struct ExtMap {
     /// Its number in packets, 1 to 14 where they are short (RFC 8285 section 4.2).
     pub id: u8,
     /// What it is.
@@ -178,7 +178,7 @@ pub enum DescriptionError {
     /// No DTLS, or one by a hash that nobody should believe.
     #[error("the SDP has no SHA-256 certificate fingerprint (a=fingerprint)")]
     NoFingerprint,
-    /// More than one way would be needed.
+    /// More than one transport would be needed.
     #[error("section {0} is not bundled with the first one (a=group:BUNDLE)")]
     NotBundled(String),
     /// RTCP on a port of its own.
@@ -187,7 +187,7 @@ pub enum DescriptionError {
 }
 
 /// Reads a description.
-pub fn parse(sdp: &[u8]) -> Result<Description, DescriptionError> {
+pub fn parse(sdp: &[u8]) -> Result<RemoteDescription, DescriptionError> {
     if sdp.len() > DESCRIPTION_BYTES_MAX {
         return Err(DescriptionError::TooLarge);
     }
@@ -195,14 +195,15 @@ pub fn parse(sdp: &[u8]) -> Result<Description, DescriptionError> {
     if !(1..=SECTIONS_MAX).contains(&session.medias.len()) {
         return Err(DescriptionError::Sections(session.medias.len()));
     }
-    let sections: Vec<Section> = session.medias.iter().enumerate().map(section).collect();
+    let sections: Vec<MediaSection> = session.medias.iter().enumerate().map(section).collect();
     check_bundle(&session, &sections)?;
-    Ok(Description { transport: transport(&session)?, sections })
+    Ok(RemoteDescription { transport: transport(&session)?, sections })
 }
 
-/// All that is wanted goes one way. What belongs to it is asked of the section that the bundle is tagged by: those that are there for
-/// the bundle only need not say it again (RFC 9143 section 7.1.3), and do not in the example of RFC 9725 section 4.2.
-fn check_bundle(session: &Session, sections: &[Section]) -> Result<(), DescriptionError> {
+/// All that is wanted shares one transport. What belongs to it is asked of the section that the bundle is tagged by:
+/// those that are there for the bundle only need not say it again (RFC 9143 section 7.1.3), and do not in the example
+/// of RFC 9725 section 4.2.
+fn check_bundle(session: &Session, sections: &[MediaSection]) -> Result<(), DescriptionError> {
     let group = values(&session.attributes, "group").find_map(|group| group.strip_prefix("BUNDLE"));
     let bundled: Vec<&str> = group.unwrap_or_default().split_ascii_whitespace().collect();
     let wanted = || sections.iter().zip(&session.medias).filter(|(section, _)| !section.is_refused);
@@ -211,7 +212,7 @@ fn check_bundle(session: &Session, sections: &[Section]) -> Result<(), Descripti
         return Err(DescriptionError::NotBundled(section.mid.clone()));
     }
     let tagged = bundled.iter().find_map(|mid| wanted().find(|(section, _)| section.mid == *mid));
-    let lacks_mux = |(section, media): &(&Section, &Media)| {
+    let lacks_mux = |(section, media): &(&MediaSection, &Media)| {
         section.kind != SectionKind::Data && !has(&media.attributes, "rtcp-mux")
     };
     let apart = tagged.or_else(|| wanted().next()).filter(lacks_mux);
@@ -219,7 +220,7 @@ fn check_bundle(session: &Session, sections: &[Section]) -> Result<(), Descripti
 }
 
 /// What the session says, or the first section: with BUNDLE the others say the same (RFC 9143 section 7.1.3).
-fn transport(session: &Session) -> Result<Transport, DescriptionError> {
+fn transport(session: &Session) -> Result<TransportParams, DescriptionError> {
     let places: Vec<&[Attribute]> = core::iter::once(&session.attributes)
         .chain(session.medias.iter().map(|media| &media.attributes))
         .map(Vec::as_slice)
@@ -231,12 +232,12 @@ fn transport(session: &Session) -> Result<Transport, DescriptionError> {
     let fingerprint =
         places.iter().flat_map(|attributes| values(attributes, "fingerprint")).find_map(Fingerprint::parse);
     let setup = match find("setup") {
-        Some("active") => Setup::Active,
-        Some("passive") => Setup::Passive,
-        _ => Setup::Either,
+        Some("active") => DtlsSetup::Active,
+        Some("passive") => DtlsSetup::Passive,
+        _ => DtlsSetup::Either,
     };
-    Ok(Transport {
-        credentials: Credentials { ufrag: ufrag.to_owned(), password: password.to_owned() },
+    Ok(TransportParams {
+        credentials: IceCredentials { ufrag: ufrag.to_owned(), password: password.to_owned() },
         is_lite: has(&session.attributes, "ice-lite"),
         fingerprint: fingerprint.ok_or(DescriptionError::NoFingerprint)?,
         setup,
@@ -285,7 +286,7 @@ impl core::fmt::Display for Fingerprint {
     }
 }
 
-fn section((number, media): (usize, &Media)) -> Section {
+fn section((number, media): (usize, &Media)) -> MediaSection {
     let attributes = &media.attributes;
     let kind = match media.media.as_str() {
         "audio" => SectionKind::Audio,
@@ -310,7 +311,7 @@ fn section((number, media): (usize, &Media)) -> Section {
         [media, repeat] => Some((media, repeat)),
         _ => None,
     });
-    Section {
+    MediaSection {
         mid,
         kind,
         is_refused: media.port == 0 && !has(attributes, "bundle-only"),
@@ -341,13 +342,13 @@ fn layer(value: &str) -> Option<String> {
 }
 
 /// `a=extmap:<id>[/<direction>] <uri>` (RFC 8285 section 5).
-fn extension(value: &str) -> Option<Extension> {
+fn extension(value: &str) -> Option<ExtMap> {
     let (id, rest) = value.split_once(' ')?;
     let id = id.split('/').next()?.parse().ok().filter(|id| *id > 0)?;
-    Some(Extension { id, uri: rest.split_ascii_whitespace().next()?.to_owned() })
+    Some(ExtMap { id, uri: rest.split_ascii_whitespace().next()?.to_owned() })
 }
 
-fn payloads(media: &Media) -> Vec<Payload> {
+fn payloads(media: &Media) -> Vec<PayloadParams> {
     let mut types: Vec<u8> = Vec::new();
     for number in media.fmt.split_ascii_whitespace().filter_map(|word| word.parse().ok()) {
         if number < 128 && !types.contains(&number) {
@@ -357,7 +358,7 @@ fn payloads(media: &Media) -> Vec<Payload> {
     types.into_iter().filter_map(|number| payload(media, number)).collect()
 }
 
-fn payload(media: &Media, payload_type: u8) -> Option<Payload> {
+fn payload(media: &Media, payload_type: u8) -> Option<PayloadParams> {
     let of = |name| {
         values(&media.attributes, name).filter_map(move |value| {
             let (number, rest) = value.split_once(' ')?;
@@ -371,7 +372,7 @@ fn payload(media: &Media, payload_type: u8) -> Option<Payload> {
         _ => None,
     })?;
     let mut parts = map.split('/');
-    Some(Payload {
+    Some(PayloadParams {
         payload_type,
         encoding: parts.next()?.to_owned(),
         clock_rate: parts.next()?.parse().ok()?,

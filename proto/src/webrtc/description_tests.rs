@@ -36,9 +36,9 @@ m=audio 0 UDP/TLS/RTP/SAVPF 0\r\na=mid:gone\r\n";
 #[test]
 fn the_offer_of_a_browser_is_read() {
     let offer = parse(PUBLISHER.as_bytes()).unwrap();
-    let Transport { credentials, is_lite, fingerprint, setup, addresses } = &offer.transport;
+    let TransportParams { credentials, is_lite, fingerprint, setup, addresses } = &offer.transport;
     assert_eq!((credentials.ufrag.as_str(), credentials.password.as_str()), ("Wm+/", "t8Th5p2AVp+uRDYYWGbWN1Hj"));
-    assert_eq!((*is_lite, *setup, addresses.len()), (false, Setup::Either, 0));
+    assert_eq!((*is_lite, *setup, addresses.len()), (false, DtlsSetup::Either, 0));
     assert!(PUBLISHER.contains(&fingerprint.to_string()), "{fingerprint}");
     let [audio, video] = &offer.sections[..] else { panic!("{offer:?}") };
     assert_eq!((audio.kind, audio.mid.as_str(), audio.sends, audio.receives), (SectionKind::Audio, "0", true, false));
@@ -49,7 +49,7 @@ fn the_offer_of_a_browser_is_read() {
     let opus = &audio.payloads[0];
     assert_eq!((opus.clock_rate, opus.channels, opus.parameter("useinbandfec")), (48_000, 2, Some("1")));
     assert_eq!(audio.sources, [3_570_614_608]);
-    assert_eq!(audio.extensions[1], Extension { id: 4, uri: "urn:ietf:params:rtp-hdrext:sdes:mid".into() });
+    assert_eq!(audio.extensions[1], ExtMap { id: 4, uri: "urn:ietf:params:rtp-hdrext:sdes:mid".into() });
     assert_eq!(video.repeats, [(2_231_627_014, 632_943_048)]);
     assert_eq!(video.payloads[1].repeats(), Some(96));
     assert_eq!(video.payloads[0].repeats(), None);
@@ -60,8 +60,8 @@ fn the_offer_of_a_browser_is_read() {
 #[test]
 fn layers_data_channels_and_refused_sections_are_read() {
     let offer = parse(OTHERS.as_bytes()).unwrap();
-    let Transport { is_lite, fingerprint, setup, .. } = offer.transport;
-    assert_eq!((is_lite, setup, fingerprint.0[31]), (true, Setup::Active, 0x1f));
+    let TransportParams { is_lite, fingerprint, setup, .. } = offer.transport;
+    assert_eq!((is_lite, setup, fingerprint.0[31]), (true, DtlsSetup::Active, 0x1f));
     let [video, data, gone] = &offer.sections[..] else { panic!("{:?}", offer.sections) };
     assert_eq!((video.layers.join(","), video.is_refused, video.sends), ("h,l".to_owned(), false, true));
     assert!(video.payloads[0].has_feedback("nack"), "for all of them");
@@ -89,7 +89,7 @@ fn what_cannot_be_answered_is_refused_with_a_reason() {
 
 /// As in the example of RFC 9725 section 4.2.
 #[test]
-fn sections_that_are_for_the_bundle_only_leave_the_way_to_the_tagged_one() {
+fn sections_that_are_for_the_bundle_only_leave_the_transport_to_the_tagged_one() {
     let (first, second) = PUBLISHER.split_at(PUBLISHER.find("m=video 9").unwrap());
     let of_the_way = ["a=ice-", "a=fingerprint", "a=setup", "a=rtcp-mux"];
     let kept = second.split_inclusive("\r\n").filter(|line| !of_the_way.iter().any(|name| line.starts_with(name)));

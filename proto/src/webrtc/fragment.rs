@@ -6,16 +6,16 @@
 
 use core::net::IpAddr;
 
-use super::description::{CANDIDATES_MAX, Credentials, UFRAG_MAX, candidate_address};
+use super::description::{CANDIDATES_MAX, IceCredentials, UFRAG_MAX, candidate_address};
 
 /// Bytes of a fragment. A browser with ten addresses sends 2 KB at once.
 pub const FRAGMENT_BYTES_MAX: usize = 16 << 10;
 
 /// A fragment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Fragment {
+pub struct SdpFragment {
     /// The sender's credentials: others than before mean that ICE begins anew (RFC 9725 section 4.3.3).
-    pub credentials: Option<Credentials>,
+    pub credentials: Option<IceCredentials>,
     /// How many candidates it has.
     pub candidates: usize,
     /// Their addresses, where they are by UDP and no names, the first ones of many.
@@ -25,10 +25,10 @@ pub struct Fragment {
 }
 
 /// Reads a fragment; `None` where it is too long, or no text. Lines that are not known are passed over.
-pub fn parse(fragment: &[u8]) -> Option<Fragment> {
+pub fn parse(fragment: &[u8]) -> Option<SdpFragment> {
     let text = core::str::from_utf8(fragment).ok().filter(|text| text.len() <= FRAGMENT_BYTES_MAX)?;
     let (mut ufrag, mut password) = (None, None);
-    let mut read = Fragment::default();
+    let mut read = SdpFragment::default();
     for line in text.lines().filter_map(|line| line.trim().strip_prefix("a=")) {
         match line.split_once(':').unwrap_or((line, "")) {
             ("ice-ufrag", value) => ufrag = ufrag.or(Some(value)),
@@ -43,7 +43,7 @@ pub fn parse(fragment: &[u8]) -> Option<Fragment> {
     }
     let is_name = |value: &&str| (1..=UFRAG_MAX).contains(&value.len());
     if let (Some(ufrag), Some(password)) = (ufrag.filter(is_name), password.filter(is_name)) {
-        read.credentials = Some(Credentials { ufrag: ufrag.to_owned(), password: password.to_owned() });
+        read.credentials = Some(IceCredentials { ufrag: ufrag.to_owned(), password: password.to_owned() });
     }
     Some(read)
 }
@@ -69,8 +69,8 @@ a=end-of-candidates\r\n";
 
     #[test]
     fn what_is_no_fragment_says_nothing() {
-        assert_eq!(parse(b""), Some(Fragment::default()));
-        assert_eq!(parse(b"a=ice-ufrag:x"), Some(Fragment::default()), "half of the credentials");
+        assert_eq!(parse(b""), Some(SdpFragment::default()));
+        assert_eq!(parse(b"a=ice-ufrag:x"), Some(SdpFragment::default()), "half of the credentials");
         assert_eq!(parse(&[0xff; 10]), None);
         assert_eq!(parse(&vec![b'a'; FRAGMENT_BYTES_MAX + 1]), None);
     }

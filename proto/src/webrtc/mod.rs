@@ -1,7 +1,6 @@
 //! WebRTC's own words: what browsers say before and beside media, and what both ends make of it.
 
 pub mod answer;
-pub mod arrivals;
 pub mod binding;
 mod codecs;
 pub mod description;
@@ -9,9 +8,10 @@ pub mod estimate;
 pub mod fragment;
 pub mod ice;
 pub mod link;
-pub mod missing;
+pub mod nack;
 pub mod negotiate;
 mod retransmission;
 pub mod server_url;
 pub mod stun;
 pub mod turn;
+pub mod twcc;

@@ -3,9 +3,9 @@
 //! One codec is agreed for each section, the most wanted one that fits, and with it its repetition format. So it is known
 //! before the first packet what comes.
 
-use super::answer::{WrittenMedia, WrittenSection};
+use super::answer::{LocalMedia, LocalSection};
 use super::codecs::{chosen_for, taken_as};
-use super::description::{Description, Extension, Payload, Section, SectionKind};
+use super::description::{ExtMap, MediaSection, PayloadParams, RemoteDescription, SectionKind};
 use crate::media::{Kind, Track, TrackId, Tracks};
 use crate::rtp::extension::{MID, PLAYOUT_DELAY, REPAIRED_RID, RID, TRANSPORT_SEQUENCE};
 
@@ -17,11 +17,11 @@ const LAYERS_MAX: usize = 4;
 
 /// What is agreed with a reader.
 #[derive(Clone, Debug)]
-pub struct Reading {
+pub struct ReadNegotiation {
     /// The sections of the answer; what this end sends in them has no source yet.
-    pub sections: Vec<WrittenSection>,
+    pub sections: Vec<LocalSection>,
     /// The tracks that are sent.
-    pub lines: Vec<ReadLine>,
+    pub negotiated: Vec<ReadTrack>,
     /// Tracks for which the offer has no section, or no codec.
     pub left_out: Vec<TrackId>,
     /// Tracks that are sent over data channels, where those are offered: metadata.
@@ -30,33 +30,33 @@ pub struct Reading {
 
 /// A track that a reader gets.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ReadLine {
+pub struct ReadTrack {
     /// The track.
     pub track: TrackId,
     /// Its section.
     pub section: usize,
     /// How it is sent.
-    pub format: Format,
+    pub format: RtpParams,
 }
 
 /// What is agreed with a publisher.
 #[derive(Clone, Debug)]
-pub struct Publishing {
+pub struct PublishNegotiation {
     /// The sections of the answer.
-    pub sections: Vec<WrittenSection>,
+    pub sections: Vec<LocalSection>,
     /// The tracks that come, the layers of a picture each as its own.
-    pub lines: Vec<PublishLine>,
+    pub negotiated: Vec<PublishTrack>,
 }
 
 /// A track that a publisher sends.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PublishLine {
+pub struct PublishTrack {
     /// The track, as far as the offer tells.
     pub track: Track,
     /// Its section.
     pub section: usize,
     /// How it is sent.
-    pub format: Format,
+    pub format: RtpParams,
     /// The name of the layer, where a picture comes in several.
     pub layer: Option<String>,
     /// Its source, where the offer names it.
@@ -67,26 +67,26 @@ pub struct PublishLine {
 
 /// Numbers under which a track is sent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Format {
+pub struct RtpParams {
     /// The payload type.
     pub payload_type: u8,
     /// The payload type of repeated packets (RFC 4588).
-    pub repeat_type: Option<u8>,
+    pub rtx_payload_type: Option<u8>,
     /// The receiver asks for packets again (RFC 4585 section 6.2.1).
     pub nack: bool,
     /// The receiver asks for keyframes.
     pub pli: bool,
-    /// The receiver reports on the whole way.
+    /// The receiver reports on the whole transport.
     pub transport_cc: bool,
     /// Header extensions.
-    pub extensions: Extensions,
+    pub extensions: ExtensionIds,
     /// The name of the section.
     pub mid: String,
 }
 
 /// Numbers of header extensions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Extensions {
+pub struct ExtensionIds {
     /// [`TRANSPORT_SEQUENCE`].
     pub transport_sequence: Option<u8>,
     /// [`MID`].
@@ -100,9 +100,10 @@ pub struct Extensions {
 }
 
 /// Agrees with a reader who is to get these tracks.
-pub fn reading(offer: &Description, tracks: &Tracks) -> Reading {
+pub fn reading(offer: &RemoteDescription, tracks: &Tracks) -> ReadNegotiation {
     let mut left: Vec<TrackId> = tracks.iter().map(|(id, _)| id).collect();
-    let mut agreed = Reading { sections: Vec::new(), lines: Vec::new(), left_out: Vec::new(), data: Vec::new() };
+    let mut agreed =
+        ReadNegotiation { sections: Vec::new(), negotiated: Vec::new(), left_out: Vec::new(), data: Vec::new() };
     for (place, section) in offer.sections.iter().enumerate() {
         let found = is_wanted(section, section.receives).then(|| {
             left.iter().enumerate().find_map(|(at, id)| {
@@ -113,15 +114,15 @@ pub fn reading(offer: &Description, tracks: &Tracks) -> Reading {
         let mut media = found.flatten().map(|(at, track, payload)| {
             left.remove(at);
             let (media, format) = agree(section, payload, &[TRANSPORT_SEQUENCE, MID, PLAYOUT_DELAY]);
-            agreed.lines.push(ReadLine { track, section: place, format });
-            WrittenMedia { sends: true, ..media }
+            agreed.negotiated.push(ReadTrack { track, section: place, format });
+            LocalMedia { sends: true, ..media }
         });
         media = media.or_else(|| kept(section, place));
         if section.kind == SectionKind::Data && !section.is_refused {
             let (data, others) = left.into_iter().partition(|id| tracks.get(*id).is_some_and(is_metadata));
             left = others;
             agreed.data.extend::<Vec<TrackId>>(data);
-            media = (!agreed.data.is_empty()).then(WrittenMedia::default);
+            media = (!agreed.data.is_empty()).then(LocalMedia::default);
         }
         agreed.sections.push(written(section, media));
     }
@@ -130,24 +131,24 @@ pub fn reading(offer: &Description, tracks: &Tracks) -> Reading {
 }
 
 /// Agrees with a publisher.
-pub fn publishing(offer: &Description) -> Publishing {
-    let mut agreed = Publishing { sections: Vec::new(), lines: Vec::new() };
+pub fn publishing(offer: &RemoteDescription) -> PublishNegotiation {
+    let mut agreed = PublishNegotiation { sections: Vec::new(), negotiated: Vec::new() };
     for (place, section) in offer.sections.iter().enumerate() {
         let found = is_wanted(section, section.sends).then(|| taken_as(section)).flatten();
         let media = found.map(|(track, payload)| {
             let (media, format) = agree(section, payload, &[TRANSPORT_SEQUENCE, MID, RID, REPAIRED_RID]);
             let layers: Vec<String> = section.layers.iter().take(LAYERS_MAX).cloned().collect();
-            let line = PublishLine { track, section: place, format, layer: None, source: None, repeat: None };
+            let mapping = PublishTrack { track, section: place, format, layer: None, source: None, repeat: None };
             if layers.is_empty() {
                 let source = section.sources.first().copied();
                 let repeat = section.repeats.iter().find(|(media, _)| Some(*media) == source);
-                agreed.lines.push(PublishLine { source, repeat: repeat.map(|(_, repeat)| *repeat), ..line });
+                agreed.negotiated.push(PublishTrack { source, repeat: repeat.map(|(_, repeat)| *repeat), ..mapping });
             } else {
                 agreed
-                    .lines
-                    .extend(layers.iter().map(|layer| PublishLine { layer: Some(layer.clone()), ..line.clone() }));
+                    .negotiated
+                    .extend(layers.iter().map(|layer| PublishTrack { layer: Some(layer.clone()), ..mapping.clone() }));
             }
-            WrittenMedia { receives: true, layers, ..media }
+            LocalMedia { receives: true, layers, ..media }
         });
         let media = media.or_else(|| kept(section, place));
         agreed.sections.push(written(section, media));
@@ -157,7 +158,7 @@ pub fn publishing(offer: &Description) -> Publishing {
 
 /// What comes by an answer of which packets of these payload types have come: an answer may name several codecs, and sections in
 /// which nothing is sent.
-pub fn receiving(answer: &Description, heard: &[u8]) -> Vec<PublishLine> {
+pub fn receiving(answer: &RemoteDescription, heard: &[u8]) -> Vec<PublishTrack> {
     let mut answer = answer.clone();
     for section in &mut answer.sections {
         match section.payloads.iter().position(|payload| heard.contains(&payload.payload_type)) {
@@ -165,11 +166,11 @@ pub fn receiving(answer: &Description, heard: &[u8]) -> Vec<PublishLine> {
             None => section.sends = false,
         }
     }
-    publishing(&answer).lines
+    publishing(&answer).negotiated
 }
 
-fn is_wanted(section: &Section, goes_that_way: bool) -> bool {
-    !section.is_refused && goes_that_way && matches!(section.kind, SectionKind::Audio | SectionKind::Video)
+fn is_wanted(section: &MediaSection, has_direction: bool) -> bool {
+    !section.is_refused && has_direction && matches!(section.kind, SectionKind::Audio | SectionKind::Video)
 }
 
 /// KLV and its like: each unit means something by itself.
@@ -177,19 +178,19 @@ fn is_metadata(track: &Track) -> bool {
     track.kind() == Kind::Data && track.codec.label() == "KLV"
 }
 
-/// The answer of a first section with which nothing can be done. All sections go the way of the first (RFC 8843 section 7.2.1):
-/// it is kept idle, for Chromium takes no answer that refuses it and wants another one.
-fn kept(section: &Section, place: usize) -> Option<WrittenMedia> {
+/// The answer of a first section with which nothing can be done. All sections share the transport of the first (RFC
+/// 8843 section 7.2.1): it is kept idle, for Chromium takes no answer that refuses it and wants another one.
+fn kept(section: &MediaSection, place: usize) -> Option<LocalMedia> {
     let is_media = matches!(section.kind, SectionKind::Audio | SectionKind::Video);
     let payload = section.payloads.first().filter(|_| place == 0 && is_media && !section.is_refused)?;
     Some(agree(section, payload.clone(), &[]).0)
 }
 
-fn written(section: &Section, media: Option<WrittenMedia>) -> WrittenSection {
-    WrittenSection { mid: section.mid.clone(), kind: section.kind, media, offered: section.payloads.first().cloned() }
+fn written(section: &MediaSection, media: Option<LocalMedia>) -> LocalSection {
+    LocalSection { mid: section.mid.clone(), kind: section.kind, media, offered: section.payloads.first().cloned() }
 }
 
-fn is_of(section: &Section, track: &Track) -> bool {
+fn is_of(section: &MediaSection, track: &Track) -> bool {
     match section.kind {
         SectionKind::Audio => track.kind() == Kind::Audio,
         SectionKind::Video => track.kind() == Kind::Video,
@@ -198,19 +199,19 @@ fn is_of(section: &Section, track: &Track) -> bool {
 }
 
 /// The answer of a section with this codec.
-fn agree(section: &Section, mut payload: Payload, wanted: &[&str]) -> (WrittenMedia, Format) {
+fn agree(section: &MediaSection, mut payload: PayloadParams, wanted: &[&str]) -> (LocalMedia, RtpParams) {
     payload.feedback.retain(|words| FEEDBACK.iter().any(|known| known.eq_ignore_ascii_case(words)));
-    let extensions: Vec<Extension> =
+    let extensions: Vec<ExtMap> =
         section.extensions.iter().filter(|extension| wanted.contains(&extension.uri.as_str())).cloned().collect();
     let numbered = |uri: &str| extensions.iter().find(|extension| extension.uri == uri).map(|extension| extension.id);
     let again = section.payloads.iter().find(|other| other.repeats() == Some(payload.payload_type)).cloned();
-    let format = Format {
+    let format = RtpParams {
         payload_type: payload.payload_type,
-        repeat_type: again.as_ref().map(|again| again.payload_type),
+        rtx_payload_type: again.as_ref().map(|again| again.payload_type),
         nack: payload.has_feedback("nack"),
         pli: payload.has_feedback("nack pli") || payload.has_feedback("ccm fir"),
         transport_cc: payload.has_feedback("transport-cc"),
-        extensions: Extensions {
+        extensions: ExtensionIds {
             transport_sequence: numbered(TRANSPORT_SEQUENCE),
             mid: numbered(MID),
             rid: numbered(RID),
@@ -220,7 +221,7 @@ fn agree(section: &Section, mut payload: Payload, wanted: &[&str]) -> (WrittenMe
         mid: section.mid.clone(),
     };
     let payloads = core::iter::once(payload).chain(again).collect();
-    (WrittenMedia { payloads, extensions, ..WrittenMedia::default() }, format)
+    (LocalMedia { payloads, extensions, ..LocalMedia::default() }, format)
 }
 
 #[cfg(test)]

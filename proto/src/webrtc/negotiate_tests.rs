@@ -1,4 +1,4 @@
-use super::super::description::{self, Description};
+use super::super::description::{self, RemoteDescription};
 use super::*;
 use crate::media::{AacConfig, Codec, H264Config, OpusConfig, Vp9Config};
 use crate::time::ClockRate;
@@ -17,7 +17,7 @@ const AUDIO: &str = "m=audio 9 UDP/TLS/RTP/SAVPF 111 9 8 120\r\na=mid:1\r\na=rtc
 a=rtpmap:111 opus/48000/2\r\na=fmtp:111 minptime=10\r\na=rtpmap:8 PCMA/8000\r\na=rtpmap:120 multiopus/48000/6\r\n\
 a=fmtp:120 channel_mapping=0,4,1,2,3,5;coupled_streams=2;num_streams=4\r\n";
 
-fn offer(sections: &[&str]) -> Description {
+fn offer(sections: &[&str]) -> RemoteDescription {
     description::parse([&[HEAD], sections].concat().concat().as_bytes()).unwrap()
 }
 
@@ -38,16 +38,20 @@ fn aac() -> Track {
     sound(Codec::Aac(AacConfig { asc: bytes::Bytes::new(), sample_rate: 48_000, channels: 2 }))
 }
 
-fn read(sections: &[&str], tracks: Vec<Track>) -> Reading {
+fn read(sections: &[&str], tracks: Vec<Track>) -> ReadNegotiation {
     reading(&offer(sections), &Tracks::new(tracks).unwrap())
 }
 
 #[test]
 fn a_reader_gets_each_track_under_its_own_numbers() {
     let agreed = read(&[VIDEO, AUDIO], vec![opus(2), h264(0x64)]);
-    let [video, audio] = &agreed.lines[..] else { panic!("{agreed:?}") };
+    let [video, audio] = &agreed.negotiated[..] else { panic!("{agreed:?}") };
     assert_eq!((video.track, video.section, audio.track, audio.section), (TrackId(1), 0, TrackId(0), 1));
-    assert_eq!((video.format.payload_type, video.format.repeat_type), (102, Some(103)), "the stream's own profile");
+    assert_eq!(
+        (video.format.payload_type, video.format.rtx_payload_type),
+        (102, Some(103)),
+        "the stream's own profile"
+    );
     assert_eq!(video.format.extensions.transport_sequence, Some(3));
     let media = agreed.sections[1].media.as_ref().unwrap();
     assert_eq!(media.payloads[0].fmtp, "minptime=10;stereo=1;sprop-stereo=1");
@@ -58,9 +62,9 @@ fn a_reader_gets_each_track_under_its_own_numbers() {
 #[test]
 fn any_profile_is_better_than_none_but_not_another_mode() {
     let agreed = read(&[VIDEO], vec![h264(0x4d)]);
-    assert_eq!(agreed.lines[0].format.payload_type, 99);
+    assert_eq!(agreed.negotiated[0].format.payload_type, 99);
     let single = VIDEO.replace("packetization-mode=1", "packetization-mode=0");
-    assert!(read(&[&single], vec![h264(0x4d)]).lines.is_empty());
+    assert!(read(&[&single], vec![h264(0x4d)]).negotiated.is_empty());
 }
 
 #[test]
@@ -69,7 +73,7 @@ fn h264_without_a_mode_is_the_last_choice() {
 a=rtpmap:105 H264/90000\r\na=fmtp:105 packetization-mode=1;profile-level-id=42e01f\r\n";
     let agreed = |section: &str| {
         let agreed = read(&[section], vec![h264(0x64)]);
-        agreed.lines.first().map(|line| line.format.payload_type)
+        agreed.negotiated.first().map(|mapping| mapping.format.payload_type)
     };
     assert_eq!(agreed(short), Some(105), "who names the mode is believed first");
     assert_eq!(agreed(&short.replace("packetization-mode=1", "packetization-mode=0")), Some(104));
@@ -79,17 +83,17 @@ a=rtpmap:105 H264/90000\r\na=fmtp:105 packetization-mode=1;profile-level-id=42e0
 #[test]
 fn what_the_other_end_cannot_play_is_left_out() {
     let agreed = read(&[VIDEO, AUDIO], vec![h264(0x42), aac()]);
-    assert_eq!((agreed.lines.len(), agreed.left_out), (1, vec![TrackId(1)]));
+    assert_eq!((agreed.negotiated.len(), agreed.left_out), (1, vec![TrackId(1)]));
     assert_eq!(agreed.sections[1].media, None);
     let vp9 =
         Track { codec: Codec::Vp9(Vp9Config { profile: 2, ..Vp9Config::default() }), clock_rate: ClockRate::VIDEO };
-    assert!(read(&[VIDEO], vec![vp9]).lines.is_empty());
+    assert!(read(&[VIDEO], vec![vp9]).negotiated.is_empty());
 }
 
 #[test]
 fn the_section_whose_way_all_others_go_is_kept_idle() {
     let agreed = read(&[VIDEO, AUDIO], vec![opus(2)]);
-    assert_eq!(agreed.lines.iter().map(|line| line.section).collect::<Vec<_>>(), [1]);
+    assert_eq!(agreed.negotiated.iter().map(|mapping| mapping.section).collect::<Vec<_>>(), [1]);
     let media = agreed.sections[0].media.as_ref().unwrap();
     assert!(!media.sends && !media.receives, "{media:?}");
     assert_eq!(media.payloads[0].payload_type, 96, "what is named must have been offered");
@@ -101,7 +105,7 @@ fn the_section_whose_way_all_others_go_is_kept_idle() {
 fn two_pictures_need_two_sections() {
     let second = VIDEO.replace("mid:0", "mid:2");
     let agreed = read(&[VIDEO, AUDIO, &second], vec![h264(0x42), h264(0x64)]);
-    let places: Vec<_> = agreed.lines.iter().map(|line| (line.track.0, line.section)).collect();
+    let places: Vec<_> = agreed.negotiated.iter().map(|mapping| (mapping.track.0, mapping.section)).collect();
     assert_eq!(places, [(0, 0), (1, 2)]);
 }
 
@@ -109,7 +113,7 @@ fn two_pictures_need_two_sections() {
 fn more_channels_are_matched_by_how_they_are_laid_out() {
     let carried = |fmtp: &str| {
         let track = crate::sdp::track_of(Kind::Audio, 96, "multiopus/48000/6", Some(fmtp));
-        read(&[AUDIO], vec![track]).lines.first().map(|line| line.format.payload_type)
+        read(&[AUDIO], vec![track]).negotiated.first().map(|mapping| mapping.format.payload_type)
     };
     assert_eq!(carried("num_streams=4;coupled_streams=2;channel_mapping=0,4,1,2,3,5"), Some(120));
     assert_eq!(carried("num_streams=6;coupled_streams=0;channel_mapping=0,1,2,3,4,5"), None);
@@ -118,7 +122,7 @@ fn more_channels_are_matched_by_how_they_are_laid_out() {
 #[test]
 fn a_publisher_sends_the_codec_that_it_wants_most() {
     let agreed = publishing(&description::parse(description::tests::PUBLISHER.as_bytes()).unwrap());
-    let [audio, video] = &agreed.lines[..] else { panic!("{agreed:?}") };
+    let [audio, video] = &agreed.negotiated[..] else { panic!("{agreed:?}") };
     assert_eq!((audio.track.codec.label(), video.track.codec.label()), ("Opus", "VP8"));
     assert_eq!((video.source, video.repeat), (Some(2_231_627_014), Some(632_943_048)));
     assert!(video.format.nack && video.format.pli && video.format.transport_cc);
@@ -129,7 +133,7 @@ fn a_publisher_sends_the_codec_that_it_wants_most() {
 #[test]
 fn layers_are_tracks_of_their_own() {
     let agreed = publishing(&description::parse(description::tests::OTHERS.as_bytes()).unwrap());
-    let layers: Vec<_> = agreed.lines.iter().map(|line| line.layer.as_deref()).collect();
+    let layers: Vec<_> = agreed.negotiated.iter().map(|mapping| mapping.layer.as_deref()).collect();
     assert_eq!(layers, [Some("h"), Some("l")]);
     assert_eq!(agreed.sections[0].media.as_ref().unwrap().layers, ["h", "l"]);
     assert!(agreed.sections[1].media.is_none() && agreed.sections[2].media.is_none());
@@ -151,10 +155,10 @@ fn metadata_goes_over_data_channels() {
 fn of_an_answer_counts_what_was_heard() {
     let answer = offer(&[&VIDEO.replace("recvonly", "sendonly"), &AUDIO.replace("recvonly", "sendonly")]);
     let came = |heard: &[u8]| -> Vec<(usize, u8)> {
-        receiving(&answer, heard).iter().map(|line| (line.section, line.format.payload_type)).collect()
+        receiving(&answer, heard).iter().map(|mapping| (mapping.section, mapping.format.payload_type)).collect()
     };
     assert_eq!(came(&[8, 102]), [(0, 102), (1, 8)]);
     assert_eq!(came(&[99]), [(0, 99)], "no sound comes");
     assert_eq!(came(&[77]), []);
-    assert_eq!(receiving(&answer, &[102])[0].format.repeat_type, Some(103));
+    assert_eq!(receiving(&answer, &[102])[0].format.rtx_payload_type, Some(103));
 }

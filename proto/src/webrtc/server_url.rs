@@ -39,30 +39,30 @@ pub struct ServerUrl {
     "invalid STUN or TURN server URL: write stun:host[:port], turn:host[:port][?transport=udp|tcp] or \
      turns:host[:port]"
 )]
-pub struct NoServerUrl;
+pub struct InvalidServerUrl;
 
 /// Letters of a name in the DNS.
 const HOST_MAX: usize = 255;
 
 impl ServerUrl {
     /// Takes a URL apart. DTLS (`turns:` with `transport=udp`, RFC 7350) is not known here.
-    pub fn parse(url: &str) -> Result<Self, NoServerUrl> {
-        let (scheme, rest) = url.split_once(':').ok_or(NoServerUrl)?;
+    pub fn parse(url: &str) -> Result<Self, InvalidServerUrl> {
+        let (scheme, rest) = url.split_once(':').ok_or(InvalidServerUrl)?;
         let (place, query) = rest.split_once('?').map_or((rest, None), |(place, query)| (place, Some(query)));
-        let transport = match query.map(|query| query.strip_prefix("transport=").ok_or(NoServerUrl)).transpose()? {
+        let transport = match query.map(|query| query.strip_prefix("transport=").ok_or(InvalidServerUrl)).transpose()? {
             None => None,
             Some("udp") => Some(ServerTransport::Udp),
             Some("tcp") => Some(ServerTransport::Tcp),
-            Some(_) => return Err(NoServerUrl),
+            Some(_) => return Err(InvalidServerUrl),
         };
         let (kind, transport) = match (scheme.to_ascii_lowercase().as_str(), transport) {
             ("stun", None) => (ServerKind::Stun, ServerTransport::Udp),
             ("stuns", None) => (ServerKind::Stun, ServerTransport::Tls),
             ("turn", transport) => (ServerKind::Turn, transport.unwrap_or(ServerTransport::Udp)),
             ("turns", None | Some(ServerTransport::Tcp)) => (ServerKind::Turn, ServerTransport::Tls),
-            _ => return Err(NoServerUrl),
+            _ => return Err(InvalidServerUrl),
         };
-        let (host, port) = place_of(place).ok_or(NoServerUrl)?;
+        let (host, port) = place_of(place).ok_or(InvalidServerUrl)?;
         let port = port.unwrap_or(if transport == ServerTransport::Tls { 5349 } else { 3478 });
         Ok(Self { kind, transport, host: host.to_owned(), port })
     }

@@ -2,7 +2,7 @@
 //! asked ([`super::binding`], [`super::turn`]).
 //!
 //! Reading borrows from the datagram and allocates nothing. What a message claims counts only after
-//! [`Message::is_authentic`].
+//! [`StunMessage::is_authentic`].
 
 mod attribute;
 mod writer;
@@ -13,8 +13,8 @@ use hmac::{Hmac, KeyInit, Mac};
 use sha1::Sha1;
 
 pub(super) use attribute::Attribute;
-pub use attribute::Method;
-pub use writer::Writer;
+pub use attribute::StunMethod;
+pub use writer::StunWriter;
 
 /// Bytes of the header (RFC 8489 section 5).
 const HEADER: usize = 20;
@@ -44,9 +44,9 @@ pub enum Class {
     Error,
 }
 
-/// Which end decides about the way (RFC 8445 section 6.1.1), with its tie-breaker.
+/// Which end decides about the candidate pair (RFC 8445 section 6.1.1), with its tie-breaker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
+pub enum IceRole {
     /// It does.
     Controlling(u64),
     /// The other one does.
@@ -55,9 +55,9 @@ pub enum Role {
 
 /// A message.
 #[derive(Clone, Copy, Debug)]
-pub struct Message<'a> {
+pub struct StunMessage<'a> {
     bytes: &'a [u8],
-    method: Method,
+    method: StunMethod,
     class: Class,
 }
 
@@ -68,14 +68,14 @@ pub fn is_stun(datagram: &[u8]) -> bool {
 
 /// Whether a datagram is a keep-alive of ICE (RFC 8445 section 11), which names nobody and wants no answer.
 pub fn is_indication(datagram: &[u8]) -> bool {
-    Message::parse(datagram).is_some_and(|message| message.class() == Class::Indication)
+    StunMessage::parse(datagram).is_some_and(|message| message.class() == Class::Indication)
 }
 
-impl<'a> Message<'a> {
+impl<'a> StunMessage<'a> {
     /// Reads a datagram; `None` where it is no binding message, as ICE's are, or [`Self::read`] does not take it.
     pub fn parse(bytes: &'a [u8]) -> Option<Self> {
         let is_short = bytes.len() <= STUN_BYTES_MAX;
-        is_short.then(|| Self::read(bytes)).flatten().filter(|message| message.method == Method::Binding)
+        is_short.then(|| Self::read(bytes)).flatten().filter(|message| message.method == StunMethod::Binding)
     }
 
     /// Reads a message about anything; `None` where it is none, or its lengths contradict each other. With a fingerprint it must
@@ -101,7 +101,7 @@ impl<'a> Message<'a> {
     }
 
     /// What it is about.
-    pub const fn method(&self) -> Method {
+    pub const fn method(&self) -> StunMethod {
         self.method
     }
 
@@ -150,7 +150,7 @@ impl<'a> Message<'a> {
         core::str::from_utf8(self.value(Attribute::USERNAME)?).ok()?.split_once(':')
     }
 
-    /// The sender wants this way to be the one (RFC 8445 section 7.1.2).
+    /// The sender wants this candidate pair to be the one (RFC 8445 section 7.1.2).
     pub fn nominates(&self) -> bool {
         self.value(Attribute::USE_CANDIDATE).is_some()
     }
@@ -161,9 +161,9 @@ impl<'a> Message<'a> {
     }
 
     /// What the sender takes itself for.
-    pub fn role(&self) -> Option<Role> {
-        let controlling = self.number(Attribute::ICE_CONTROLLING).map(Role::Controlling);
-        controlling.or_else(|| self.number(Attribute::ICE_CONTROLLED).map(Role::Controlled))
+    pub fn role(&self) -> Option<IceRole> {
+        let controlling = self.number(Attribute::ICE_CONTROLLING).map(IceRole::Controlling);
+        controlling.or_else(|| self.number(Attribute::ICE_CONTROLLED).map(IceRole::Controlled))
     }
 
     /// The code of an error, 300 to 699.
@@ -210,7 +210,7 @@ impl<'a> Message<'a> {
 }
 
 /// The two parts of a message's type (RFC 8489 section 5). No method here has more than four bits.
-fn kind(word: u16) -> Option<(Method, Class)> {
+fn kind(word: u16) -> Option<(StunMethod, Class)> {
     let class = match word & 0xfff0 {
         0x0000 => Class::Request,
         0x0010 => Class::Indication,
@@ -218,7 +218,7 @@ fn kind(word: u16) -> Option<(Method, Class)> {
         0x0110 => Class::Error,
         _ => return None,
     };
-    Some((Method::of(word & 0x000f)?, class))
+    Some((StunMethod::of(word & 0x000f)?, class))
 }
 
 /// The HMAC of a message up to its integrity check, with the length that it has with it.

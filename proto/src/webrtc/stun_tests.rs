@@ -25,11 +25,11 @@ const ID: TransactionId = *b"\xb7\xe7\xa7\x01\xbc\x34\xd6\x86\xfa\x87\xdf\xae";
 
 #[test]
 fn the_request_of_rfc_5769_is_read() {
-    let message = Message::parse(REQUEST).unwrap();
+    let message = StunMessage::parse(REQUEST).unwrap();
     assert_eq!((message.class(), message.transaction()), (Class::Request, ID));
     assert_eq!(message.username(), Some(("evtj", "h6vY")));
     assert_eq!(message.priority(), Some(0x6e00_01ff));
-    assert_eq!(message.role(), Some(Role::Controlled(0x932f_f9b1_5126_3b36)));
+    assert_eq!(message.role(), Some(IceRole::Controlled(0x932f_f9b1_5126_3b36)));
     assert!(!message.nominates());
     assert!(message.is_authentic(PASSWORD));
     assert!(!message.is_authentic("another"));
@@ -39,7 +39,7 @@ fn the_request_of_rfc_5769_is_read() {
 #[test]
 fn the_answers_of_rfc_5769_are_read() {
     for (bytes, address) in [(ANSWER, "192.0.2.1:32853"), (ANSWER_V6, "[2001:db8:1234:5678:11:2233:4455:6677]:32853")] {
-        let message = Message::parse(bytes).unwrap();
+        let message = StunMessage::parse(bytes).unwrap();
         assert_eq!(message.class(), Class::Success);
         assert_eq!(message.mapped_address(), Some(address.parse().unwrap()));
         assert!(message.is_authentic(PASSWORD));
@@ -50,23 +50,24 @@ fn the_answers_of_rfc_5769_are_read() {
 fn what_is_written_is_read() {
     for from in ["192.0.2.1:5000", "[2001:db8::1]:6000"] {
         let from: SocketAddr = from.parse().unwrap();
-        let bytes = Writer::success(&ID, from).signed(PASSWORD);
-        let message = Message::parse(&bytes).unwrap();
+        let bytes = StunWriter::success(&ID, from).signed(PASSWORD);
+        let message = StunMessage::parse(&bytes).unwrap();
         assert_eq!((message.class(), message.mapped_address()), (Class::Success, Some(from)));
         assert!(message.is_authentic(PASSWORD));
     }
     let mapped: SocketAddr = "[::ffff:192.0.2.1]:5000".parse().unwrap();
-    let bytes = Writer::success(&ID, mapped).signed(PASSWORD);
-    assert_eq!(Message::parse(&bytes).unwrap().mapped_address(), Some("192.0.2.1:5000".parse().unwrap()));
+    let bytes = StunWriter::success(&ID, mapped).signed(PASSWORD);
+    assert_eq!(StunMessage::parse(&bytes).unwrap().mapped_address(), Some("192.0.2.1:5000".parse().unwrap()));
 
-    let bytes = Writer::request(&ID, ("server", "browser"), 7, Role::Controlling(9)).nominating().signed(PASSWORD);
-    let message = Message::parse(&bytes).unwrap();
+    let bytes =
+        StunWriter::request(&ID, ("server", "browser"), 7, IceRole::Controlling(9)).nominating().signed(PASSWORD);
+    let message = StunMessage::parse(&bytes).unwrap();
     assert_eq!((message.username(), message.priority()), (Some(("server", "browser")), Some(7)));
-    assert_eq!(message.role(), Some(Role::Controlling(9)));
+    assert_eq!(message.role(), Some(IceRole::Controlling(9)));
     assert!(message.nominates() && message.is_authentic(PASSWORD));
 
-    let bytes = Writer::error(&ID, 420, &[0x0077]).unsigned();
-    let message = Message::parse(&bytes).unwrap();
+    let bytes = StunWriter::error(&ID, 420, &[0x0077]).unsigned();
+    let message = StunMessage::parse(&bytes).unwrap();
     assert_eq!((message.class(), message.error()), (Class::Error, Some(420)));
     assert!(!message.is_authentic(PASSWORD));
 }
@@ -77,32 +78,32 @@ fn a_changed_message_is_not_believed() {
     for at in 0..REQUEST.len() - 8 {
         let mut bytes = REQUEST.to_vec();
         bytes[at] ^= 1;
-        assert!(Message::parse(&bytes).is_none_or(|message| !message.is_authentic(PASSWORD)), "byte {at}");
+        assert!(StunMessage::parse(&bytes).is_none_or(|message| !message.is_authentic(PASSWORD)), "byte {at}");
     }
     for length in 0..REQUEST.len() {
-        assert!(Message::parse(&REQUEST[..length]).is_none(), "cut off after {length} bytes");
+        assert!(StunMessage::parse(&REQUEST[..length]).is_none(), "cut off after {length} bytes");
     }
 }
 
 #[test]
 fn what_follows_the_integrity_check_does_not_count() {
-    let mut writer = Writer::binding(&ID);
+    let mut writer = StunWriter::binding(&ID);
     writer.attribute(Attribute::USERNAME, b"server:browser");
     let mac = integrity(&writer.bytes, PASSWORD.as_bytes()).finalize().into_bytes();
     writer.attribute(Attribute::MESSAGE_INTEGRITY, &mac);
     writer.attribute(Attribute::USE_CANDIDATE, &[]);
     let bytes = writer.unsigned();
-    let message = Message::parse(&bytes).unwrap();
+    let message = StunMessage::parse(&bytes).unwrap();
     assert!(message.is_authentic(PASSWORD) && !message.nominates());
 }
 
 #[test]
 fn attributes_that_must_be_known_are_named() {
-    let mut writer = Writer::binding(&ID);
+    let mut writer = StunWriter::binding(&ID);
     writer.attribute(Attribute(0x0077), b"what");
     writer.attribute(Attribute(0x8077), b"ever");
     let bytes = writer.signed(PASSWORD);
-    assert_eq!(Message::parse(&bytes).unwrap().unknown().collect::<Vec<_>>(), [0x0077]);
+    assert_eq!(StunMessage::parse(&bytes).unwrap().unknown().collect::<Vec<_>>(), [0x0077]);
 }
 
 #[test]
@@ -112,7 +113,7 @@ fn messages_of_other_protocols_are_none() {
     assert!(!is_stun(&REQUEST[..19]));
     let mut allocate = REQUEST.to_vec();
     allocate[1] = 3;
-    assert!(is_stun(&allocate) && Message::parse(&allocate).is_none(), "TURN");
+    assert!(is_stun(&allocate) && StunMessage::parse(&allocate).is_none(), "TURN");
 }
 
 proptest! {
@@ -124,7 +125,7 @@ proptest! {
             bytes[2..4].copy_from_slice(&length.to_be_bytes());
             bytes[4..8].copy_from_slice(&COOKIE.to_be_bytes());
         }
-        if let Some(message) = Message::parse(&bytes) {
+        if let Some(message) = StunMessage::parse(&bytes) {
             let _ = (message.username(), message.priority(), message.role(), message.error(), message.mapped_address());
             prop_assert!(!message.is_authentic(PASSWORD));
             prop_assert!(message.unknown().count() <= ATTRIBUTES_MAX);

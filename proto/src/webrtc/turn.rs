@@ -7,9 +7,9 @@ mod client;
 
 use core::net::SocketAddr;
 
-pub use client::{Event, Failed, PEERS_MAX, TurnClient};
+pub use client::{AllocationError, Event, PEERS_MAX, TurnClient};
 
-use super::stun::{Attribute, Class, Message, Method, TransactionId, Writer, is_stun};
+use super::stun::{Attribute, Class, StunMessage, StunMethod, StunWriter, TransactionId, is_stun};
 
 /// Bytes in front of what goes over a channel: its number and a length (RFC 8656 section 12.4).
 const CHANNEL_HEADER: usize = 4;
@@ -23,26 +23,26 @@ const CHANNEL_LAST: u16 = 0x4fff;
 
 /// What a server has sent.
 #[derive(Clone, Copy, Debug)]
-pub enum Incoming<'a> {
+pub enum TurnMessage<'a> {
     /// Data from the peer that this channel is bound to.
     Channel(u16, &'a [u8]),
     /// Data from this peer.
     Data(SocketAddr, &'a [u8]),
-    /// Something for [`TurnClient::hear`].
-    Message(Message<'a>),
+    /// Something for [`TurnClient::handle_input`].
+    Message(StunMessage<'a>),
 }
 
 /// Takes what a server has sent apart; `None` where it is nothing that a client is sent.
-pub fn read(bytes: &[u8]) -> Option<Incoming<'_>> {
+pub fn read(bytes: &[u8]) -> Option<TurnMessage<'_>> {
     if !is_stun(bytes) {
         let (number, length) = channel_head(bytes)?;
-        return Some(Incoming::Channel(number, bytes.get(CHANNEL_HEADER..CHANNEL_HEADER + length)?));
+        return Some(TurnMessage::Channel(number, bytes.get(CHANNEL_HEADER..CHANNEL_HEADER + length)?));
     }
-    let message = Message::read(bytes)?;
-    if (message.method(), message.class()) != (Method::Data, Class::Indication) {
-        return Some(Incoming::Message(message));
+    let message = StunMessage::read(bytes)?;
+    if (message.method(), message.class()) != (StunMethod::Data, Class::Indication) {
+        return Some(TurnMessage::Message(message));
     }
-    Some(Incoming::Data(message.address(Attribute::XOR_PEER_ADDRESS)?, message.value(Attribute::DATA)?))
+    Some(TurnMessage::Data(message.address(Attribute::XOR_PEER_ADDRESS)?, message.value(Attribute::DATA)?))
 }
 
 fn channel_head(bytes: &[u8]) -> Option<(u16, usize)> {
@@ -54,20 +54,20 @@ fn channel_head(bytes: &[u8]) -> Option<(u16, usize)> {
 
 /// Bytes of the message with which a stream begins, with the padding that follows it (RFC 8656 section 12.5): `Ok(None)` where the
 /// next bytes must be waited for. An error says that this is no stream of a TURN server.
-pub fn stream_length(bytes: &[u8]) -> Result<Option<usize>, NoMessage> {
+pub fn stream_length(bytes: &[u8]) -> Result<Option<usize>, InvalidTurnMessage> {
     let Some(head) = bytes.first_chunk::<CHANNEL_HEADER>() else { return Ok(None) };
     let length = usize::from(u16::from_be_bytes([head[2], head[3]]));
     match head[0] >> 6 {
         0 => Ok(Some(MESSAGE_HEADER + length)),
         1 => Ok(Some((CHANNEL_HEADER + length).next_multiple_of(4))),
-        _ => Err(NoMessage),
+        _ => Err(InvalidTurnMessage),
     }
 }
 
 /// Neither a message nor a channel's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("malformed TURN message")]
-pub struct NoMessage;
+pub struct InvalidTurnMessage;
 
 /// Puts a packet behind the head of its channel. `is_stream`: with padding, as over TCP (RFC 8656 section 12.5). A packet that is too
 /// long for a length is none.
@@ -85,7 +85,7 @@ pub fn write_channel(out: &mut Vec<u8>, channel: u16, packet: &[u8], is_stream: 
 
 /// A packet for a peer without a channel.
 pub fn send_indication(transaction: &TransactionId, peer: SocketAddr, packet: &[u8]) -> Vec<u8> {
-    let mut writer = Writer::new(Method::Send, Class::Indication, transaction);
+    let mut writer = StunWriter::new(StunMethod::Send, Class::Indication, transaction);
     writer.address(Attribute::XOR_PEER_ADDRESS, peer);
     writer.attribute(Attribute::DATA, packet);
     writer.plain()

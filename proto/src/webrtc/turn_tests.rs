@@ -23,18 +23,18 @@ fn ip(last: u16) -> IpAddr {
 }
 
 /// A client with its server, as far as that goes.
-struct Both {
+struct TurnFixture {
     client: TurnClient,
     names: u64,
     nonce: &'static str,
     password: &'static str,
     lifetime: u32,
     /// Errors instead of answers.
-    errors: Vec<(Method, u16)>,
-    asked: Vec<Method>,
+    errors: Vec<(StunMethod, u16)>,
+    asked: Vec<StunMethod>,
 }
 
-impl Both {
+impl TurnFixture {
     fn new() -> Self {
         let client = TurnClient::new("joe".into(), "secret".into(), false);
         let (errors, asked) = (Vec::new(), Vec::new());
@@ -47,11 +47,11 @@ impl Both {
 
     /// What the server says to a request.
     fn answer(&mut self, request: &[u8]) -> Vec<u8> {
-        let message = Message::read(request).unwrap();
+        let message = StunMessage::read(request).unwrap();
         let (method, transaction) = (message.method(), message.transaction());
         self.asked.push(method);
         let challenge = |code: u8| {
-            let mut writer = Writer::new(method, Class::Error, &transaction);
+            let mut writer = StunWriter::new(method, Class::Error, &transaction);
             writer.attribute(Attribute::ERROR_CODE, &[0, 0, 4, code]);
             writer.attribute(Attribute::REALM, b"realm");
             writer.attribute(Attribute::NONCE, self.nonce.as_bytes());
@@ -65,12 +65,12 @@ impl Both {
             return challenge(38);
         }
         if let Some((_, code)) = self.errors.iter().find(|(wrong, _)| *wrong == method) {
-            let mut writer = Writer::new(method, Class::Error, &transaction);
+            let mut writer = StunWriter::new(method, Class::Error, &transaction);
             writer.attribute(Attribute::ERROR_CODE, &[0, 0, (code / 100) as u8, (code % 100) as u8]);
             return writer.keyed(&self.key());
         }
-        let mut writer = Writer::new(method, Class::Success, &transaction);
-        if method == Method::Allocate {
+        let mut writer = StunWriter::new(method, Class::Success, &transaction);
+        if method == StunMethod::Allocate {
             writer.address(Attribute::XOR_RELAYED_ADDRESS, address(RELAYED));
             writer.address(Attribute::XOR_MAPPED_ADDRESS, address(MAPPED));
         }
@@ -85,9 +85,9 @@ impl Both {
         out
     }
 
-    fn hear(&mut self, bytes: &[u8], now: Now) {
+    fn handle_input(&mut self, bytes: &[u8], now: Now) {
         let names = &mut self.names;
-        self.client.hear(&Message::read(bytes).unwrap(), now, &mut || next(names));
+        self.client.handle_input(&StunMessage::read(bytes).unwrap(), now, &mut || next(names));
     }
 
     /// Lets both talk until nothing is left to say now.
@@ -99,17 +99,17 @@ impl Both {
             }
             for request in said {
                 let answer = self.answer(&request);
-                self.hear(&answer, now);
+                self.handle_input(&answer, now);
             }
         }
     }
 
     fn allocated() -> Self {
-        let mut both = Self::new();
+        let mut fixture = Self::new();
         let allocated = Event::Allocated { relayed: address(RELAYED), mapped: address(MAPPED) };
-        assert_eq!(both.talk(at(0)), [allocated]);
-        both.asked.clear();
-        both
+        assert_eq!(fixture.talk(at(0)), [allocated]);
+        fixture.asked.clear();
+        fixture
     }
 }
 
@@ -122,119 +122,120 @@ fn next(names: &mut u64) -> TransactionId {
 
 #[test]
 fn an_allocation_is_asked_for_and_kept() {
-    let mut both = Both::allocated();
-    assert_eq!(both.client.next_timeout(), Some(at(15)));
-    assert_eq!(both.talk(at(14)), []);
-    both.talk(at(15));
-    assert_eq!((&both.asked[..], both.client.next_timeout()), (&[Method::Refresh][..], Some(at(30))));
-    both.lifetime = 0;
-    both.talk(at(30));
-    assert_eq!(both.client.next_timeout(), Some(at(31)), "no server makes it ask without end");
-    let end = both.client.release(&[9; 12]).unwrap();
-    let end = Message::read(&end).unwrap();
-    assert_eq!((end.method(), end.value(Attribute::LIFETIME)), (Method::Refresh, Some(&[0; 4][..])));
+    let mut fixture = TurnFixture::allocated();
+    assert_eq!(fixture.client.next_timeout(), Some(at(15)));
+    assert_eq!(fixture.talk(at(14)), []);
+    fixture.talk(at(15));
+    assert_eq!((&fixture.asked[..], fixture.client.next_timeout()), (&[StunMethod::Refresh][..], Some(at(30))));
+    fixture.lifetime = 0;
+    fixture.talk(at(30));
+    assert_eq!(fixture.client.next_timeout(), Some(at(31)), "no server makes it ask without end");
+    let end = fixture.client.release(&[9; 12]).unwrap();
+    let end = StunMessage::read(&end).unwrap();
+    assert_eq!((end.method(), end.value(Attribute::LIFETIME)), (StunMethod::Refresh, Some(&[0; 4][..])));
 }
 
 #[test]
 fn another_nonce_is_taken_but_not_for_ever() {
-    let mut both = Both::allocated();
-    both.nonce = "second";
-    assert_eq!(both.talk(at(15)), []);
-    assert_eq!(both.asked, [Method::Refresh, Method::Refresh]);
-    let mut stale = Both::new();
+    let mut fixture = TurnFixture::allocated();
+    fixture.nonce = "second";
+    assert_eq!(fixture.talk(at(15)), []);
+    assert_eq!(fixture.asked, [StunMethod::Refresh, StunMethod::Refresh]);
+    let mut stale = TurnFixture::new();
     let mut events = Vec::new();
     for nonce in ["a", "b", "c", "d", "e", "f"] {
         let Some(request) = stale.look(at(0)).pop() else { break };
         stale.nonce = nonce;
         let answer = stale.answer(&request);
-        stale.hear(&answer, at(0));
+        stale.handle_input(&answer, at(0));
         events.extend(stale.client.poll_event());
     }
-    assert_eq!(events, [Event::Failed(Failed::Code(438))]);
+    assert_eq!(events, [Event::Failed(AllocationError::Code(438))]);
 }
 
 #[test]
 fn a_wrong_password_is_said_to_be_wrong() {
-    let mut both = Both::new();
-    both.password = "another";
-    assert_eq!(both.talk(at(0)), [Event::Failed(Failed::Credentials)]);
-    assert_eq!((both.client.next_timeout(), both.look(at(100)).len()), (None, 0));
+    let mut fixture = TurnFixture::new();
+    fixture.password = "another";
+    assert_eq!(fixture.talk(at(0)), [Event::Failed(AllocationError::Credentials)]);
+    assert_eq!((fixture.client.next_timeout(), fixture.look(at(100)).len()), (None, 0));
 }
 
 #[test]
 fn a_server_that_has_forgotten_it_or_is_silent_is_given_up() {
-    let mut forgotten = Both::allocated();
-    forgotten.errors.push((Method::Refresh, 437));
-    assert_eq!(forgotten.talk(at(15)), [Event::Failed(Failed::Code(437))]);
-    let mut silent = Both::allocated();
+    let mut forgotten = TurnFixture::allocated();
+    forgotten.errors.push((StunMethod::Refresh, 437));
+    assert_eq!(forgotten.talk(at(15)), [Event::Failed(AllocationError::Code(437))]);
+    let mut silent = TurnFixture::allocated();
     let mut said = 0;
     while let Some(now) = silent.client.next_timeout() {
         said += silent.look(now).len();
     }
-    assert_eq!((said, silent.client.poll_event()), (7, Some(Event::Failed(Failed::Silent))));
+    assert_eq!((said, silent.client.poll_event()), (7, Some(Event::Failed(AllocationError::Silent))));
 }
 
 #[test]
 fn nobody_is_believed_who_does_not_know_the_password() {
-    let mut both = Both::new();
-    let first = both.look(at(0)).pop().unwrap();
-    let challenge = both.answer(&first);
-    both.hear(&challenge, at(0));
-    let request = both.look(at(0)).pop().unwrap();
-    let transaction = Message::read(&request).unwrap().transaction();
+    let mut fixture = TurnFixture::new();
+    let first = fixture.look(at(0)).pop().unwrap();
+    let challenge = fixture.answer(&first);
+    fixture.handle_input(&challenge, at(0));
+    let request = fixture.look(at(0)).pop().unwrap();
+    let transaction = StunMessage::read(&request).unwrap().transaction();
     let forged = |key: &[u8], transaction: &TransactionId| {
-        let mut writer = Writer::new(Method::Allocate, Class::Success, transaction);
+        let mut writer = StunWriter::new(StunMethod::Allocate, Class::Success, transaction);
         writer.address(Attribute::XOR_RELAYED_ADDRESS, address(RELAYED));
         writer.address(Attribute::XOR_MAPPED_ADDRESS, address(MAPPED));
         writer.keyed(key)
     };
-    both.hear(&forged(b"a guess", &transaction), at(0));
-    both.hear(&forged(&both.key(), &[7; 12]), at(0));
-    assert_eq!(both.client.poll_event(), None);
-    let right = forged(&both.key(), &transaction);
-    both.hear(&right, at(0));
-    assert!(matches!(both.client.poll_event(), Some(Event::Allocated { .. })));
+    fixture.handle_input(&forged(b"a guess", &transaction), at(0));
+    fixture.handle_input(&forged(&fixture.key(), &[7; 12]), at(0));
+    assert_eq!(fixture.client.poll_event(), None);
+    let right = forged(&fixture.key(), &transaction);
+    fixture.handle_input(&right, at(0));
+    assert!(matches!(fixture.client.poll_event(), Some(Event::Allocated { .. })));
 }
 
 #[test]
 fn peers_are_let_through_as_long_as_they_are_wanted() {
-    let mut both = Both::allocated();
-    both.client.permit([ip(1), ip(2), "2001:db8::1".parse().unwrap()], at(0));
-    both.talk(at(0));
-    assert_eq!(both.asked, [Method::CreatePermission; 2], "the relayed address is of the other family");
-    both.asked.clear();
-    both.client.permit([ip(2)], at(1));
-    both.talk(at(240));
-    assert_eq!(both.asked, [Method::Refresh, Method::CreatePermission]);
-    both.errors.push((Method::CreatePermission, 403));
-    both.client.permit([ip(2), ip(3)], at(241));
-    assert_eq!(both.talk(at(241)), [Event::Refused(ip(3), 403)]);
-    assert_eq!(both.talk(at(242)), [], "it is not asked for again at once");
-    both.client.permit((0..5_000).map(ip), at(250));
-    assert_eq!(both.look(at(250)).len(), PEERS_MAX - 2);
+    let mut fixture = TurnFixture::allocated();
+    fixture.client.permit([ip(1), ip(2), "2001:db8::1".parse().unwrap()], at(0));
+    fixture.talk(at(0));
+    assert_eq!(fixture.asked, [StunMethod::CreatePermission; 2], "the relayed address is of the other family");
+    fixture.asked.clear();
+    fixture.client.permit([ip(2)], at(1));
+    fixture.talk(at(240));
+    assert_eq!(fixture.asked, [StunMethod::Refresh, StunMethod::CreatePermission]);
+    fixture.errors.push((StunMethod::CreatePermission, 403));
+    fixture.client.permit([ip(2), ip(3)], at(241));
+    assert_eq!(fixture.talk(at(241)), [Event::Refused(ip(3), 403)]);
+    assert_eq!(fixture.talk(at(242)), [], "it is not asked for again at once");
+    fixture.client.permit((0..5_000).map(ip), at(250));
+    assert_eq!(fixture.look(at(250)).len(), PEERS_MAX - 2);
 }
 
 #[test]
 fn peers_get_channels_of_their_own() {
-    let mut both = Both::allocated();
+    let mut fixture = TurnFixture::allocated();
     let (one, two) = (address("192.0.2.1:5000"), address("192.0.2.2:5000"));
-    both.client.bind(one, at(0));
-    both.client.bind(one, at(0));
-    both.client.bind(two, at(0));
-    both.client.bind(address("[2001:db8::1]:5000"), at(0));
-    assert_eq!(both.talk(at(0)), [Event::Bound(one, 0x4000), Event::Bound(two, 0x4001)]);
-    both.client.unbind(one);
-    both.asked.clear();
-    assert_eq!(both.talk(at(300)), [], "the other one is renewed, and nobody needs to know");
-    assert_eq!(both.asked, [Method::Refresh, Method::ChannelBind]);
-    both.errors.push((Method::ChannelBind, 400));
-    assert_eq!(both.talk(at(600)), [Event::Unbound(two)]);
-    both.errors.clear();
-    assert_eq!(both.talk(at(900)), [Event::Bound(two, 0x4001)]);
-    let bind_many =
-        |both: &mut Both, now| (0..5_000).for_each(|port| both.client.bind(SocketAddr::new(ip(9), port), now));
-    bind_many(&mut both, at(901));
-    let bound = both.talk(at(901));
+    fixture.client.bind(one, at(0));
+    fixture.client.bind(one, at(0));
+    fixture.client.bind(two, at(0));
+    fixture.client.bind(address("[2001:db8::1]:5000"), at(0));
+    assert_eq!(fixture.talk(at(0)), [Event::Bound(one, 0x4000), Event::Bound(two, 0x4001)]);
+    fixture.client.unbind(one);
+    fixture.asked.clear();
+    assert_eq!(fixture.talk(at(300)), [], "the other one is renewed, and nobody needs to know");
+    assert_eq!(fixture.asked, [StunMethod::Refresh, StunMethod::ChannelBind]);
+    fixture.errors.push((StunMethod::ChannelBind, 400));
+    assert_eq!(fixture.talk(at(600)), [Event::Unbound(two)]);
+    fixture.errors.clear();
+    assert_eq!(fixture.talk(at(900)), [Event::Bound(two, 0x4001)]);
+    let bind_many = |fixture: &mut TurnFixture, now| {
+        (0..5_000).for_each(|port| fixture.client.bind(SocketAddr::new(ip(9), port), now));
+    };
+    bind_many(&mut fixture, at(901));
+    let bound = fixture.talk(at(901));
     assert_eq!(bound.len(), PEERS_MAX - 1);
     let numbers = bound.iter().map(|event| if let Event::Bound(_, number) = event { *number } else { 0 });
     let numbers: std::collections::BTreeSet<u16> = numbers.collect();
@@ -245,20 +246,20 @@ fn peers_get_channels_of_their_own() {
 fn data_is_wrapped_and_found_again() {
     let peer = address("192.0.2.1:5000");
     let sent = send_indication(&[1; 12], peer, b"hello");
-    let message = Message::read(&sent).unwrap();
+    let message = StunMessage::read(&sent).unwrap();
     assert_eq!(
         (message.address(Attribute::XOR_PEER_ADDRESS), message.value(Attribute::DATA)),
         (Some(peer), Some(&b"hello"[..]))
     );
-    let mut data = Writer::new(Method::Data, Class::Indication, &[1; 12]);
+    let mut data = StunWriter::new(StunMethod::Data, Class::Indication, &[1; 12]);
     data.address(Attribute::XOR_PEER_ADDRESS, peer);
     data.attribute(Attribute::DATA, b"hello");
     let data = data.plain();
-    assert!(matches!(read(&data), Some(Incoming::Data(from, b"hello")) if from == peer));
+    assert!(matches!(read(&data), Some(TurnMessage::Data(from, b"hello")) if from == peer));
     for is_stream in [false, true] {
         let mut out = Vec::new();
         write_channel(&mut out, 0x4001, b"hello", is_stream);
-        assert!(matches!(read(&out), Some(Incoming::Channel(0x4001, b"hello"))));
+        assert!(matches!(read(&out), Some(TurnMessage::Channel(0x4001, b"hello"))));
         assert_eq!(out.len(), if is_stream { 12 } else { 9 });
         assert_eq!(stream_length(&out), Ok(Some(12)));
     }
@@ -268,7 +269,7 @@ fn data_is_wrapped_and_found_again() {
         Ok(Some((4 + 0x5450_usize).next_multiple_of(4))),
         "told by its first bits only"
     );
-    assert_eq!(stream_length(&[0x80; 8]), Err(NoMessage));
+    assert_eq!(stream_length(&[0x80; 8]), Err(InvalidTurnMessage));
 }
 
 #[test]
@@ -288,13 +289,13 @@ proptest! {
     fn nothing_that_a_server_says_makes_it_panic_or_grow(
         says in proptest::collection::vec((proptest::collection::vec(any::<u8>(), 0..120), 0..1_500_u16, any::<bool>()), 0..20),
     ) {
-        let mut both = Both::allocated();
-        both.client.permit([ip(1)], at(0));
-        both.client.bind(address("192.0.2.1:5000"), at(0));
+        let mut fixture = TurnFixture::allocated();
+        fixture.client.permit([ip(1)], at(0));
+        fixture.client.bind(address("192.0.2.1:5000"), at(0));
         let (mut now, mut kinds) = (Now::default(), [0x0103_u16, 0x0113, 0x0104, 0x0114, 0x0108, 0x0118, 0x0109, 0x0119, 0x0017].into_iter().cycle());
         for (mut bytes, step, is_asked) in says {
             now = now.after(Duration::from_secs(step.into()));
-            let asked = both.look(now);
+            let asked = fixture.look(now);
             bytes.resize(bytes.len().next_multiple_of(4).max(20), 0);
             let length = (bytes.len() - 20) as u16;
             bytes[..2].copy_from_slice(&kinds.next().unwrap_or_default().to_be_bytes());
@@ -304,11 +305,11 @@ proptest! {
                 bytes[8..20].copy_from_slice(&asked[8..20]);
             }
             let _ = stream_length(&bytes);
-            if let Some(Incoming::Message(message)) = read(&bytes) {
-                let names = &mut both.names;
-                both.client.hear(&message, now, &mut || next(names));
+            if let Some(TurnMessage::Message(message)) = read(&bytes) {
+                let names = &mut fixture.names;
+                fixture.client.handle_input(&message, now, &mut || next(names));
             }
-            prop_assert!(both.look(now).len() <= 3);
+            prop_assert!(fixture.look(now).len() <= 3);
         }
     }
 }

@@ -2,18 +2,18 @@
 
 use bincode::{Decode, Encode};
 
-use super::entry::{Answer, Entry, NodeId};
+use super::entry::{Entry, EntryResponse, NodeId};
 use super::messages;
-use super::raft::{Append, Appended, SnapshotPart, Transfer, Vote, VoteRequest, VoteResponse};
+use super::raft::{AppendRequest, AppendResponse, SnapshotPart, TransferRequest, Vote, VoteRequest, VoteResponse};
 use super::rekey::Rekey;
-use super::relay::Reached;
+use super::relay::PathProgress;
 use crate::id::PathName;
 
 messages! {
     /// Something that one node asks of another.
-    Request {
+    ControlRequest {
         /// Raft's AppendEntries.
-        1 => Append(Append),
+        1 => Append(AppendRequest),
         /// Raft's RequestVote.
         2 => Vote(VoteRequest),
         /// Would you vote so?
@@ -21,7 +21,7 @@ messages! {
         /// A part of a snapshot; the next one is sent when this one is answered.
         4 => Snapshot(SnapshotPart),
         /// Take over as leader.
-        5 => Transfer(Transfer),
+        5 => Transfer(TransferRequest),
         /// Put this into the log.
         16 => Propose(Entry),
         /// Up to which entry must I have read to know all that is agreed now?
@@ -37,15 +37,15 @@ messages! {
         /// I have become the owner of this path: how far has it come where you are?
         24 => Reached(PathName),
         /// What do you have? Asked by those above, in words that only they know.
-        25 => Inquire(Vec<u8>),
+        25 => Query(Vec<u8>),
     }
 }
 
 messages! {
-    /// The answer to a [`Request`].
-    Response {
+    /// The answer to a [`ControlRequest`].
+    ControlResponse {
         /// To `Append`.
-        1 => Appended(Appended),
+        1 => Appended(AppendResponse),
         /// To `Vote` and `PreVote`.
         2 => Voted(VoteResponse),
         /// To `Snapshot`: the follower's vote, when the part was taken.
@@ -53,7 +53,7 @@ messages! {
         /// To `Transfer`.
         5 => Transferred(bool),
         /// To `Propose`.
-        16 => Proposed(Proposed),
+        16 => Proposed(ProposeResponse),
         /// To `ReadIndex`.
         17 => ReadIndex(ReadIndex),
         /// To `AuthorityKey`, as PEM.
@@ -65,9 +65,9 @@ messages! {
         /// To `IsMember`.
         21 => IsMember(bool),
         /// To `Reached`; nothing where the path is not known.
-        24 => Reached(Option<Reached>),
-        /// To `Inquire`, in words of those above.
-        25 => Inquired(Vec<u8>),
+        24 => Reached(Option<PathProgress>),
+        /// To `Query`, in words of those above.
+        25 => QueryResult(Vec<u8>),
         /// The node cannot answer: it is shutting down, or has lost its disk.
         32 => Unable(()),
         /// The node does not know this kind of request.
@@ -89,13 +89,13 @@ messages! {
 
 /// What came of a proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum Proposed {
+pub enum ProposeResponse {
     /// It is in the log at this index, and this came of it.
     Done {
         /// Its place.
         index: u64,
         /// What came of it.
-        answer: Answer,
+        answer: EntryResponse,
     },
     /// Another node leads, or nobody.
     NotLeader(Option<NodeId>),
@@ -125,7 +125,7 @@ pub struct Heartbeat {
     /// how long ago it came, in microseconds: so the receiver learns round trip and clock offset.
     pub echo: Option<Echo>,
     /// What the sender thinks of others that are not well. Whom it does not name it sees alive.
-    pub sights: Vec<Sighting>,
+    pub reports: Vec<HealthReport>,
 }
 
 /// A heartbeat of the receiver that the sender has seen.
@@ -141,7 +141,7 @@ pub struct Echo {
 
 /// What an observer thinks of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Sighting {
+pub struct HealthReport {
     /// About whom.
     pub node: NodeId,
     /// About which of its processes.

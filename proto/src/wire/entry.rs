@@ -25,7 +25,7 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// Names one wish of one process to own a path.
+/// Names one request of one process to own a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct ClaimId {
     /// Whose.
@@ -43,7 +43,7 @@ impl ClaimId {
 
 /// What a node says of itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct MemberFacts {
+pub struct MemberInfo {
     /// A label for people; need not be unique.
     pub name: String,
     /// What other nodes dial.
@@ -62,7 +62,7 @@ pub struct MemberFacts {
 
 /// What feeds a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum Kind {
+pub enum PublisherKind {
     /// A client that publishes: only it can come back.
     Pushed,
     /// A source that any node can pull.
@@ -75,7 +75,7 @@ pub struct TokenHash(pub [u8; 32]);
 
 /// A token that is shown, by whom and when.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Invitation {
+pub struct PresentedToken {
     /// Of the token.
     pub hash: TokenHash,
     /// The SHA-256 of the request for a certificate that came with it: whoever has lost the answer asks again with the same,
@@ -104,9 +104,9 @@ pub enum Entry {
         /// Drawn by the node, never used before.
         node: NodeId,
         /// What it says of itself.
-        facts: MemberFacts,
+        facts: MemberInfo,
         /// What lets it in; none for the nodes of a formation.
-        token: Option<Invitation>,
+        token: Option<PresentedToken>,
     },
     /// A node does not belong to the cluster any more.
     Remove {
@@ -120,7 +120,7 @@ pub enum Entry {
         /// Counts its starts.
         incarnation: u64,
         /// What it says of itself now.
-        facts: MemberFacts,
+        facts: MemberInfo,
     },
     /// A majority has seen nothing of a member for too long. Void if it has started again meanwhile.
     NodeDown {
@@ -129,7 +129,7 @@ pub enum Entry {
         /// The process that was not seen.
         incarnation: u64,
         /// Where its paths go. Part of the entry, so that it holds even when the proposer dies with it.
-        plan: Vec<Move>,
+        plan: Vec<PathMove>,
     },
     /// A member takes no new publishers, or does again.
     Drain {
@@ -147,7 +147,7 @@ pub enum Entry {
         /// Which path.
         path: PathName,
         /// What feeds it.
-        kind: Kind,
+        kind: PublisherKind,
         /// By the claimant's clock, microseconds since 1970: the path's birth, if it is new.
         now_micros: i64,
         /// Take it from another owner, if it has one.
@@ -209,7 +209,7 @@ pub enum Entry {
     /// A key for what any node signs for clients and any other has to check. The first one stays.
     Seal {
         /// Random.
-        key: SealKey,
+        key: TokenSigningKey,
     },
     /// Changes nothing. Stands for what the next release will bring, in tests of rolling upgrades.
     #[cfg(debug_assertions)]
@@ -218,17 +218,17 @@ pub enum Entry {
 
 /// A secret that all nodes share. It signs; it does not let anybody into the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Encode, Decode)]
-pub struct SealKey(pub [u8; 32]);
+pub struct TokenSigningKey(pub [u8; 32]);
 
-impl fmt::Debug for SealKey {
+impl fmt::Debug for TokenSigningKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("SealKey(<redacted>)")
+        f.write_str("TokenSigningKey(<redacted>)")
     }
 }
 
 /// A path of a dead node and the node that goes on with it.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Move {
+pub struct PathMove {
     /// Which path.
     pub path: PathName,
     /// The epoch that the planner saw. Another one: the path stays without owner.
@@ -241,7 +241,7 @@ pub struct Move {
 
 /// What came of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum Answer {
+pub enum EntryResponse {
     /// It was done.
     Done,
     /// The path is owned under this epoch.
@@ -249,13 +249,13 @@ pub enum Answer {
     /// The configuration has this revision.
     Revision(u64),
     /// It changed nothing.
-    Refused(Refusal),
+    Refused(EntryRefusal),
 }
 
 /// Why an entry changed nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error, Encode, Decode)]
 #[non_exhaustive]
-pub enum Refusal {
+pub enum EntryRefusal {
     /// No such member.
     #[error("the node is not a member of the cluster")]
     NotAMember,
@@ -331,7 +331,7 @@ impl fmt::Display for ClaimId {
 }
 
 /// For log lines.
-impl fmt::Display for Answer {
+impl fmt::Display for EntryResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Done => f.write_str("done"),

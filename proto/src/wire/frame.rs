@@ -12,7 +12,7 @@ pub const FRAME_HEAD_BYTES: usize = 7;
 
 /// What stands before a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FrameHead {
+pub struct WireFrameHead {
     /// The kind of message.
     pub kind: u16,
     /// Bytes of the body.
@@ -21,7 +21,7 @@ pub struct FrameHead {
 
 /// A message that has arrived, not yet looked into.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Frame {
+pub struct WireFrame {
     /// The kind of message.
     pub kind: u16,
     /// The body.
@@ -31,7 +31,7 @@ pub struct Frame {
 /// Why bytes are no frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum FrameError {
+pub enum WireFrameError {
     /// Another framing.
     #[error("unsupported frame version {0}")]
     Version(u8),
@@ -43,22 +43,22 @@ pub enum FrameError {
     Length,
 }
 
-impl FrameHead {
+impl WireFrameHead {
     /// Reads a head, and refuses bodies longer than `longest`.
-    pub fn read(bytes: [u8; FRAME_HEAD_BYTES], longest: usize) -> Result<Self, FrameError> {
+    pub fn read(bytes: [u8; FRAME_HEAD_BYTES], longest: usize) -> Result<Self, WireFrameError> {
         let [version, kind_high, kind_low, length @ ..] = bytes;
         if version != VERSION {
-            return Err(FrameError::Version(version));
+            return Err(WireFrameError::Version(version));
         }
         let length = usize::try_from(u32::from_be_bytes(length)).unwrap_or(usize::MAX);
         if length > longest {
-            return Err(FrameError::TooLong(length));
+            return Err(WireFrameError::TooLong(length));
         }
         Ok(Self { kind: u16::from_be_bytes([kind_high, kind_low]), length })
     }
 }
 
-impl Frame {
+impl WireFrame {
     /// A whole frame with this body.
     pub fn write(kind: u16, body: &impl bincode::Encode) -> Vec<u8> {
         let body = to_bytes(body);
@@ -72,12 +72,12 @@ impl Frame {
     }
 
     /// Reads exactly one frame, as a datagram or a whole stream holds it.
-    pub fn read(mut bytes: Bytes, longest: usize) -> Result<Self, FrameError> {
-        let head = bytes.first_chunk::<FRAME_HEAD_BYTES>().ok_or(FrameError::Length)?;
-        let FrameHead { kind, length } = FrameHead::read(*head, longest)?;
+    pub fn read(mut bytes: Bytes, longest: usize) -> Result<Self, WireFrameError> {
+        let head = bytes.first_chunk::<FRAME_HEAD_BYTES>().ok_or(WireFrameError::Length)?;
+        let WireFrameHead { kind, length } = WireFrameHead::read(*head, longest)?;
         let body = bytes.split_off(FRAME_HEAD_BYTES);
         if body.len() != length {
-            return Err(FrameError::Length);
+            return Err(WireFrameError::Length);
         }
         Ok(Self { kind, body })
     }

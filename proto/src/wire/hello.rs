@@ -1,4 +1,4 @@
-//! The first words on a connection of two nodes, after TLS has told each who the other is.
+//! The first messages on a connection of two nodes, after TLS has told each who the other is.
 
 use bincode::{Decode, Encode};
 
@@ -7,7 +7,7 @@ use super::messages;
 
 messages! {
     /// What is said before anything else, both ways.
-    Greeting {
+    HelloMessage {
         /// Who I am, and what I want of you.
         1 => Hello(Hello),
     }
@@ -26,7 +26,7 @@ impl ClusterId {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Hello {
     /// What the connection is for.
-    pub purpose: Purpose,
+    pub purpose: ConnectionPurpose,
     /// Of which cluster the sender is.
     pub cluster: ClusterId,
     /// Who sends it. Must be what its certificate says.
@@ -45,7 +45,7 @@ pub struct Hello {
 
 /// What a connection is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum Purpose {
+pub enum ConnectionPurpose {
     /// Requests and signals: the one connection of the pair.
     Control,
     /// Nothing is ever sent: its end is the message.
@@ -68,7 +68,7 @@ mod tests {
 
     fn hello(level_min: u32, level_max: u32) -> Hello {
         Hello {
-            purpose: Purpose::Control,
+            purpose: ConnectionPurpose::Control,
             cluster: ClusterId([1; 16]),
             node: NodeId(1),
             incarnation: 1,
@@ -88,7 +88,7 @@ mod tests {
 
     #[test]
     fn a_hello_is_short() {
-        let hello = Greeting::Hello(Hello { incarnation: u64::MAX, process: u64::MAX, ..hello(1, u32::MAX) });
+        let hello = HelloMessage::Hello(Hello { incarnation: u64::MAX, process: u64::MAX, ..hello(1, u32::MAX) });
         assert!(hello.encode().len() < 100);
     }
 }

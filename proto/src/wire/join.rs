@@ -2,31 +2,31 @@
 
 use bincode::{Decode, Encode};
 
-use super::entry::{MemberFacts, NodeId};
+use super::entry::{MemberInfo, NodeId};
 use super::hello::ClusterId;
 use super::messages;
 
 messages! {
     /// From the node that wants to join, or to come back: one message, and no other.
-    JoinAsk {
+    JoinMessage {
         /// Let me in.
         1 => Join(JoinRequest),
         /// I am a member whose certificate has run out.
-        2 => Renew(Renewal),
+        2 => Renew(RenewalRequest),
     }
 }
 
 messages! {
     /// To it.
-    JoinAnswer {
+    JoinResponse {
         /// You are in.
-        1 => Joined(Joined),
+        1 => Joined(JoinAccepted),
         /// You are not.
         2 => Refused(JoinRefusal),
     }
 }
 
-/// A wish to join.
+/// A join request.
 #[derive(Clone, PartialEq, Eq, Encode, Decode)]
 pub struct JoinRequest {
     /// The secret of its token.
@@ -36,7 +36,7 @@ pub struct JoinRequest {
     /// A request for a certificate (PKCS #10, DER).
     pub csr: Vec<u8>,
     /// What it says of itself.
-    pub facts: MemberFacts,
+    pub facts: MemberInfo,
 }
 
 impl core::fmt::Debug for JoinRequest {
@@ -45,9 +45,9 @@ impl core::fmt::Debug for JoinRequest {
     }
 }
 
-/// A wish for another certificate.
+/// A request for another certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Renewal {
+pub struct RenewalRequest {
     /// The one that has run out, DER.
     pub certificate: Vec<u8>,
     /// A request for the next one (PKCS #10, DER), signed with the key of the old one.
@@ -56,7 +56,7 @@ pub struct Renewal {
 
 /// All that a new member needs.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Joined {
+pub struct JoinAccepted {
     /// Which cluster it is in.
     pub cluster: ClusterId,
     /// Its certificate, DER.

@@ -14,9 +14,9 @@
 
 pub mod control;
 pub mod entry;
-#[cfg(test)]
-mod first_words_test;
 mod frame;
+#[cfg(test)]
+mod handshake_test;
 pub mod hello;
 pub mod join;
 #[cfg(debug_assertions)]
@@ -29,7 +29,7 @@ mod tests;
 pub mod token;
 pub mod window;
 
-pub use frame::{FRAME_HEAD_BYTES, Frame, FrameError, FrameHead, VERSION};
+pub use frame::{FRAME_HEAD_BYTES, VERSION, WireFrame, WireFrameError, WireFrameHead};
 
 use bincode::config::{Configuration, Limit, LittleEndian, Varint};
 
@@ -91,11 +91,11 @@ macro_rules! messages {
 
             /// As a whole frame.
             pub fn encode(&self) -> Vec<u8> {
-                match self { $(Self::$variant(body) => $crate::wire::Frame::write($number, body),)* }
+                match self { $(Self::$variant(body) => $crate::wire::WireFrame::write($number, body),)* }
             }
 
             /// From a frame; `None` when the kind is not known.
-            pub fn decode(frame: &$crate::wire::Frame) -> Result<Option<Self>, $crate::wire::BadBody> {
+            pub fn decode(frame: &$crate::wire::WireFrame) -> Result<Option<Self>, $crate::wire::BadBody> {
                 match frame.kind {
                     $($number => {
                         let body = $crate::wire::from_bytes(&frame.body);

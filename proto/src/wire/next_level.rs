@@ -9,7 +9,7 @@ use bincode::de::Decoder;
 use bincode::error::DecodeError;
 use bincode::{Decode, Encode};
 
-use super::Frame;
+use super::WireFrame;
 
 static ENABLED: AtomicBool = AtomicBool::new(false);
 
@@ -25,7 +25,7 @@ pub fn is_enabled() -> bool {
 
 /// If enabled, a frame of a kind that no release knows. It is sent wherever a newer node may say more.
 pub fn unknown_message() -> Option<Vec<u8>> {
-    is_enabled().then(|| Frame::write(0x7fff, &"said by the next release".to_owned()))
+    is_enabled().then(|| WireFrame::write(0x7fff, &"said by the next release".to_owned()))
 }
 
 /// The body of a log entry that only the next release can decode.

@@ -38,8 +38,8 @@ pub struct Membership {
 
 /// What stands at a place of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum Payload {
-    /// A new leader's first word.
+pub enum LogPayload {
+    /// A new leader's first entry.
     Blank,
     /// Something that is agreed on.
     Entry(Entry),
@@ -53,12 +53,12 @@ pub struct LogEntry {
     /// Its name.
     pub id: LogId,
     /// What stands there.
-    pub payload: Payload,
+    pub payload: LogPayload,
 }
 
 /// AppendEntries: the leader's log goes on so. Without entries it is a heartbeat.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Append {
+pub struct AppendRequest {
     /// The leader's.
     pub vote: Vote,
     /// The entry before the first of these.
@@ -69,9 +69,9 @@ pub struct Append {
     pub committed: Option<LogId>,
 }
 
-/// The follower's answer to [`Append`].
+/// The follower's answer to [`AppendRequest`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum Appended {
+pub enum AppendResponse {
     /// All of it is durable.
     All,
     /// It is durable up to here.
@@ -123,7 +123,7 @@ pub struct SnapshotPart {
 
 /// The leader asks a follower to take over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Transfer {
+pub struct TransferRequest {
     /// The leader's vote.
     pub from: Vote,
     /// Who is to lead.

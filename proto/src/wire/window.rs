@@ -8,7 +8,7 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 
 use super::relay::{decode_tracks, encode_tracks};
 use super::{from_bytes, from_bytes_with_rest, messages, to_bytes};
-use crate::hls::{Body, File, Handover, Part, Place, Rendition, Segment, Variant};
+use crate::hls::{DiscontinuityCount, MediaFile, Part, PartBody, Rendition, Segment, Variant, WindowSnapshot};
 use crate::id::PathName;
 use crate::limits::HLS_PARTS_MAX;
 use crate::media::marks::Zero;
@@ -17,19 +17,19 @@ use crate::time::WallClock;
 
 messages! {
     /// What one node asks another.
-    WindowAsk {
+    HlsRequest {
         /// Which complete segments there are, without their bodies.
-        1 => Window(WindowWish),
+        1 => Window(WindowRequest),
         /// One segment, whole.
-        2 => Segment(SegmentWish),
+        2 => Segment(SegmentRequest),
         /// One file's bytes.
-        3 => File(FileWish),
+        3 => File(FileRequest),
     }
 }
 
-/// A wish for a window.
+/// A request for a window.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct WindowWish {
+pub struct WindowRequest {
     /// Of which path.
     pub path: PathName,
     /// Of which kind of segments: [`variant_number`].
@@ -38,9 +38,9 @@ pub struct WindowWish {
     pub begin: bool,
 }
 
-/// A wish for a segment.
+/// A request for a segment.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct SegmentWish {
+pub struct SegmentRequest {
     /// Of which path.
     pub path: PathName,
     /// Of which kind.
@@ -49,9 +49,9 @@ pub struct SegmentWish {
     pub number: u64,
 }
 
-/// A wish for a file.
+/// A request for a file.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct FileWish {
+pub struct FileRequest {
     /// Of which path.
     pub path: PathName,
     /// Its name, as playlists write it.
@@ -69,25 +69,25 @@ pub const fn variant_number(variant: Variant) -> u8 {
 
 /// A window, as it is told.
 #[derive(Encode, Decode)]
-struct WindowWords {
+struct WireWindow {
     renditions: Vec<String>,
     target_seconds: u32,
     part_target_micros: i64,
-    heads: Heads,
+    heads: WireSegments,
 }
 
 /// Segments, and what several of them share.
 #[derive(Default, Encode, Decode)]
-struct Heads {
+struct WireSegments {
     /// Initialisation segments, by their digits.
     inits: Vec<(u64, Vec<u8>)>,
     /// As [`encode_tracks`] writes them.
     tracks: Vec<Vec<u8>>,
-    segments: Vec<SegmentWords>,
+    segments: Vec<WireSegment>,
 }
 
 #[derive(Encode, Decode)]
-struct SegmentWords {
+struct WireSegment {
     id: u64,
     tail: Option<u64>,
     mark: SegmentMark,
@@ -97,14 +97,14 @@ struct SegmentWords {
     tracks: Option<u16>,
     /// Digits of the initialisation segment in each rendition.
     inits: Vec<Option<u64>>,
-    parts: Vec<PartWords>,
+    parts: Vec<WirePart>,
     streams: Vec<Option<u32>>,
     units: u32,
     broken: bool,
 }
 
 #[derive(Encode, Decode)]
-struct PartWords {
+struct WirePart {
     mark: PartMark,
     duration_micros: i64,
     /// Length in each rendition.
@@ -124,16 +124,16 @@ const TIME_MICROS_MAX: i64 = 10 * 366 * 86_400 * 1_000_000;
 const LENGTH_BYTES: usize = 4;
 
 /// Tells a window, without bodies.
-pub fn encode_window(renditions: &[Rendition], handover: &Handover) -> Vec<u8> {
-    let mut heads = Heads::default();
-    handover.segments.iter().for_each(|segment| heads.put(segment));
-    let mut bytes = to_bytes(&WindowWords {
+pub fn encode_window(renditions: &[Rendition], snapshot: &WindowSnapshot) -> Vec<u8> {
+    let mut heads = WireSegments::default();
+    snapshot.segments.iter().for_each(|segment| heads.put(segment));
+    let mut bytes = to_bytes(&WireWindow {
         renditions: renditions.iter().map(Rendition::to_string).collect(),
-        target_seconds: handover.target_seconds,
-        part_target_micros: handover.part_target_micros,
+        target_seconds: snapshot.target_seconds,
+        part_target_micros: snapshot.part_target_micros,
         heads,
     });
-    bytes.extend(encode_dates(&handover.segments));
+    bytes.extend(encode_dates(&snapshot.segments));
     bytes
 }
 
@@ -154,23 +154,23 @@ fn decode_dates(bytes: &[u8], segments: &mut [Segment]) {
 
 /// The renditions and the window that were told: bodies are away, and segments follow each other without a hole. `None` for
 /// anything else.
-pub fn decode_window(bytes: &[u8]) -> Option<(Vec<Rendition>, Handover)> {
-    let (words, rest): (WindowWords, _) = from_bytes_with_rest(bytes)?;
-    let renditions: Option<Vec<Rendition>> = words.renditions.iter().map(|name| name.parse().ok()).collect();
+pub fn decode_window(bytes: &[u8]) -> Option<(Vec<Rendition>, WindowSnapshot)> {
+    let (wire, rest): (WireWindow, _) = from_bytes_with_rest(bytes)?;
+    let renditions: Option<Vec<Rendition>> = wire.renditions.iter().map(|name| name.parse().ok()).collect();
     let renditions = renditions.filter(|list| !list.is_empty() && list.len() <= RENDITIONS_MAX)?;
-    let mut segments = words.heads.take(renditions.len())?;
+    let mut segments = wire.heads.take(renditions.len())?;
     decode_dates(rest, &mut segments);
     let follow = |pair: &[Segment]| pair[0].mark.number.checked_add(1) == Some(pair[1].mark.number);
     if !segments.windows(2).all(follow) {
         return None;
     }
-    let WindowWords { target_seconds, part_target_micros, .. } = words;
-    Some((renditions, Handover { segments, target_seconds, part_target_micros: part_target_micros.max(0) }))
+    let WireWindow { target_seconds, part_target_micros, .. } = wire;
+    Some((renditions, WindowSnapshot { segments, target_seconds, part_target_micros: part_target_micros.max(0) }))
 }
 
 /// Tells a segment with its bodies; `None` when some of it is not here.
 pub fn encode_segment(segment: &Segment) -> Option<Vec<Bytes>> {
-    let mut heads = Heads::default();
+    let mut heads = WireSegments::default();
     heads.put(segment);
     let mut head = to_bytes(&heads);
     head.extend(encode_dates(core::slice::from_ref(segment)));
@@ -180,9 +180,9 @@ pub fn encode_segment(segment: &Segment) -> Option<Vec<Bytes>> {
     let mut pieces = vec![start.freeze()];
     for body in bodies(segment) {
         match body {
-            Body::Nothing => {}
-            Body::Here(bytes) => pieces.push(bytes.clone()),
-            Body::Away(_) => return None,
+            PartBody::Nothing => {}
+            PartBody::Here(bytes) => pieces.push(bytes.clone()),
+            PartBody::Away(_) => return None,
         }
     }
     Some(pieces)
@@ -193,14 +193,14 @@ pub fn decode_segment(mut bytes: Bytes, renditions: usize) -> Option<Segment> {
     let length = bytes.split_to_checked(LENGTH_BYTES)?;
     let length = u32::from_be_bytes(length.as_ref().try_into().ok()?) as usize;
     let head = bytes.split_to_checked(length)?;
-    let (heads, rest): (Heads, _) = from_bytes_with_rest(&head)?;
+    let (heads, rest): (WireSegments, _) = from_bytes_with_rest(&head)?;
     let mut segments = heads.take(renditions)?;
     decode_dates(rest, &mut segments);
     let mut segment = segments.pop().filter(|_| segments.is_empty())?;
     let own = segment.parts.iter_mut().flat_map(|part| &mut part.bodies).chain(&mut segment.streams);
     for body in own {
-        if let Body::Away(length) = *body {
-            *body = Body::Here(bytes.split_to_checked(length as usize)?);
+        if let PartBody::Away(length) = *body {
+            *body = PartBody::Here(bytes.split_to_checked(length as usize)?);
         }
     }
     bytes.is_empty().then_some(segment)
@@ -217,19 +217,19 @@ impl SplitChecked for Bytes {
 }
 
 /// In the order in which they are told.
-fn bodies(segment: &Segment) -> impl Iterator<Item = &Body> {
+fn bodies(segment: &Segment) -> impl Iterator<Item = &PartBody> {
     segment.parts.iter().flat_map(|part| &part.bodies).chain(&segment.streams)
 }
 
-fn length(body: &Body) -> Option<u32> {
+fn length(body: &PartBody) -> Option<u32> {
     (!body.is_empty()).then(|| u32::try_from(body.len()).unwrap_or(u32::MAX))
 }
 
-fn away(length: Option<u32>) -> Body {
-    length.map_or(Body::Nothing, Body::Away)
+fn away(length: Option<u32>) -> PartBody {
+    length.map_or(PartBody::Nothing, PartBody::Away)
 }
 
-impl Heads {
+impl WireSegments {
     fn put(&mut self, segment: &Segment) {
         let Some(duration_micros) = segment.duration_micros else { return };
         for (id, init) in segment.inits.iter().flatten() {
@@ -238,12 +238,12 @@ impl Heads {
             }
         }
         let tracks = segment.tracks.as_ref().map(|tracks| self.tracks_index(&encode_tracks(tracks)));
-        let part = |part: &Part| PartWords {
+        let part = |part: &Part| WirePart {
             mark: part.mark,
             duration_micros: part.duration_micros,
             bodies: part.bodies.iter().map(length).collect(),
         };
-        self.segments.push(SegmentWords {
+        self.segments.push(WireSegment {
             id: segment.id,
             tail: segment.tail,
             mark: segment.mark,
@@ -275,11 +275,11 @@ impl Heads {
             self.inits.iter().map(|(id, init)| (*id, Bytes::copy_from_slice(init))).collect();
         let tracks: Option<Vec<Tracks>> = self.tracks.iter().map(|tracks| decode_tracks(tracks)).collect();
         let tracks = tracks?;
-        self.segments.iter().map(|words| words.segment(renditions, &inits, &tracks)).collect()
+        self.segments.iter().map(|wire| wire.segment(renditions, &inits, &tracks)).collect()
     }
 }
 
-impl SegmentWords {
+impl WireSegment {
     /// Whether its numbers are so small that nothing made of them overflows.
     fn is_credible(&self) -> bool {
         let is_time = |micros: i64| (0..TIME_MICROS_MAX).contains(&micros);
@@ -303,7 +303,7 @@ impl SegmentWords {
             None => Some(None),
             Some(id) => inits.iter().find(|(known, _)| known == id).cloned().map(Some),
         };
-        let part = |part: &PartWords| Part {
+        let part = |part: &WirePart| Part {
             mark: part.mark,
             duration_micros: part.duration_micros,
             bodies: part.bodies.iter().copied().map(away).collect(),
@@ -312,7 +312,7 @@ impl SegmentWords {
             id: self.id,
             tail: self.tail,
             mark: self.mark,
-            place: Place::default(),
+            place: DiscontinuityCount::default(),
             start_micros: self.start_micros,
             duration_micros: Some(self.duration_micros),
             tracks: match self.tracks {
@@ -332,8 +332,8 @@ impl SegmentWords {
 }
 
 /// A file's name, as it is asked for.
-pub fn file_wish(path: PathName, file: &File) -> WindowAsk {
-    WindowAsk::File(FileWish { path, name: file.to_string() })
+pub fn file_request(path: PathName, file: &MediaFile) -> HlsRequest {
+    HlsRequest::File(FileRequest { path, name: file.to_string() })
 }
 
 #[cfg(test)]

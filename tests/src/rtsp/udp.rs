@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use weft_proto::media::Kind;
-use weft_proto::rtp::{Format, Received, TrackReceiver};
+use weft_proto::rtp::{PayloadFormat, ReceivedUnit, TrackReceiver};
 use weft_proto::rtsp::machine::ClientMachine;
 use weft_proto::rtsp::{LowerTransport, Ports, Transport};
 use weft_proto::sdp;
@@ -60,7 +60,7 @@ impl UdpPlayer {
         let ports = transport.server_port.expect("ports of the server");
         media.connect((server.ip(), ports.rtp)).expect("connect UDP");
         reports.connect((server.ip(), ports.rtcp)).expect("connect UDP");
-        let receiver = TrackReceiver::new(&track.track, track.payload_type, &Format::default(), Duration::ZERO);
+        let receiver = TrackReceiver::new(&track.track, track.payload_type, &PayloadFormat::default(), Duration::ZERO);
         let playing = connection.ask(ClientMachine::play).expect("a response to PLAY");
         assert!(playing.status.is_success(), "PLAY: {:?}", playing.status);
         let kind = track.track.kind();
@@ -93,7 +93,7 @@ impl UdpPlayer {
         let at = Instant::now();
         let now = Now::from_micros(at.duration_since(self.begun).as_micros() as u64);
         let (kind, rate, ready) = (self.kind, self.receiver.rate(), &mut self.ready);
-        let mut take = |unit: Received| ready.push_back(Arrival::of(&unit, kind, rate, at));
+        let mut take = |unit: ReceivedUnit| ready.push_back(Arrival::of(&unit, kind, rate, at));
         self.receiver.rtp(Bytes::copy_from_slice(packet), now, &mut take);
     }
 

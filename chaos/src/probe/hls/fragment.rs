@@ -36,9 +36,9 @@ fn boxes<'a>(mut bytes: &'a [u8], kind: &'static [u8]) -> impl Iterator<Item = &
     })
 }
 
-struct Numbers<'a>(&'a [u8]);
+struct FieldReader<'a>(&'a [u8]);
 
-impl Numbers<'_> {
+impl FieldReader<'_> {
     fn next(&mut self) -> Option<u32> {
         let (number, rest) = self.0.split_first_chunk()?;
         self.0 = rest;
@@ -54,7 +54,7 @@ fn run(moof: &[u8], traf: &[u8], each: &mut impl FnMut(&[u8], u32)) -> Option<()
         _ => u32::from_be_bytes(*time.get(4..)?.first_chunk()?),
     };
     for trun in boxes(traf, b"trun") {
-        let mut numbers = Numbers(trun);
+        let mut numbers = FieldReader(trun);
         let flags = numbers.next()? & 0xff_ffff;
         let count = numbers.next()?;
         // Without an offset and with sizes by default we would have to know the track.

@@ -2,18 +2,18 @@
 //! part, then for the part, over one connection. Parts are looked into for stamps, and thrown away.
 
 mod fragment;
-mod viewing;
+mod viewer;
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-pub(super) use viewing::Head;
-pub use viewing::Viewing;
+pub use viewer::HlsViewer;
+pub(super) use viewer::ResponseHead;
 
 use super::ProbeError;
 use super::clock::now_ns;
-use super::door::{Media, Seat, Url};
+use super::protocol::{MediaTransport, ReaderSession, Url};
 
 /// A server may hold an answer until there is something to play.
 const TIMEOUT: Duration = Duration::from_secs(40);
@@ -22,7 +22,7 @@ const HOPS_MAX: u32 = 5;
 const ANSWER_MAX: usize = 1 << 20;
 
 /// Becomes a viewer of `url`.
-pub fn watch(url: &Url) -> Result<Seat, ProbeError> {
+pub fn watch(url: &Url) -> Result<ReaderSession, ProbeError> {
     let connect = |source| ProbeError::Connect { addr: url.authority.clone(), source };
     let mut stream = TcpStream::connect(&url.authority).map_err(connect)?;
     let peer = stream.peer_addr().map_err(connect)?;
@@ -38,9 +38,15 @@ pub fn watch(url: &Url) -> Result<Seat, ProbeError> {
                 let text = String::from_utf8_lossy(&answer.body);
                 let playlist = text.lines().find(|line| !line.starts_with('#') && !line.is_empty());
                 let playlist = playlist.ok_or_else(|| wrong("no media playlist found"))?;
-                let viewing = Viewing::new(&url.authority, &folder, playlist);
-                let media = Media::Parts(Box::new(viewing));
-                return Ok(Seat { asked_ns, joined_ns: now_ns(), control: Some(stream), keepalive: None, media });
+                let viewer = HlsViewer::new(&url.authority, &folder, playlist);
+                let media = MediaTransport::Parts(Box::new(viewer));
+                return Ok(ReaderSession {
+                    asked_ns,
+                    joined_ns: now_ns(),
+                    control: Some(stream),
+                    keepalive: None,
+                    media,
+                });
             }
             301 | 302 | 307 | 308 => {
                 let to = answer.location.ok_or_else(|| wrong("redirect without a valid Location"))?;
@@ -55,7 +61,7 @@ pub fn watch(url: &Url) -> Result<Seat, ProbeError> {
     Err(wrong("too many redirects"))
 }
 
-struct Answer {
+struct HttpResponse {
     status: u16,
     location: Option<String>,
     body: Vec<u8>,
@@ -66,14 +72,14 @@ fn ask(
     host: &str,
     path: &str,
     wrong: &impl Fn(&'static str) -> ProbeError,
-) -> Result<Answer, ProbeError> {
-    stream.write_all(viewing::request(host, path).as_bytes()).map_err(ProbeError::io("ask"))?;
+) -> Result<HttpResponse, ProbeError> {
+    stream.write_all(viewer::request(host, path).as_bytes()).map_err(ProbeError::io("ask"))?;
     let (mut bytes, mut chunk) = (Vec::new(), [0; 16 << 10]);
     loop {
-        if let Some(head) = Head::parse(&bytes)
+        if let Some(head) = ResponseHead::parse(&bytes)
             && let Some(body) = head.body(&bytes).map(|body| body.into_owned())
         {
-            return Ok(Answer { status: head.status, location: head.location, body });
+            return Ok(HttpResponse { status: head.status, location: head.location, body });
         }
         let count = stream.read(&mut chunk).map_err(ProbeError::io("wait for response"))?;
         if count == 0 || bytes.len() > ANSWER_MAX {

@@ -1,13 +1,13 @@
 //! Threads that read many connections at once and look at little of what they read, so that a reader costs a small
 //! part of what it costs the server.
 
-mod gauge;
-mod order;
-mod seat;
-mod wire;
+mod connection;
+mod interleaved;
+mod sequence;
+mod stats;
 
-pub use gauge::{Gauge, Meter, Stall};
-pub use order::{Arrival, Order};
+pub use sequence::{SequenceStatus, SequenceTracker};
+pub use stats::{EndpointMeter, ReaderStats, Stall};
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -17,9 +17,9 @@ use std::time::Duration;
 
 use super::ProbeError;
 use super::clock::{cpu_of, now_ns};
-use super::door::Seat;
+use super::protocol::ReaderSession;
 use crate::sys::{self, Epoll, EventFd};
-use seat::{Connection, Scratch};
+use connection::{Connection, ReadBuffers};
 
 /// Token of the event descriptor; all others are a connection's index and a lane.
 const WAKE: u64 = u64::MAX;
@@ -29,36 +29,36 @@ const CATCH_UP_MS: i32 = 5;
 const IDLE_MS: i32 = 250;
 /// A reader in so many compares every byte of padding.
 const VERIFY_ONE_IN: usize = 32;
-const TEND_NS: u64 = 1_000_000_000;
+const MAINTAIN_NS: u64 = 1_000_000_000;
 
 /// A thread with its readers.
 #[derive(Debug)]
 pub struct ReaderThread {
-    shared: Arc<Shared>,
-    thread: JoinHandle<Harvest>,
+    shared: Arc<ReaderThreadState>,
+    thread: JoinHandle<Measurements>,
 }
 
 /// Which reader it is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Ticket {
+pub struct ReaderId {
     /// Where it reads, by its number.
-    pub place: u16,
+    pub endpoint: u16,
     /// Which publisher's stream it should get.
     pub path: u16,
-    /// How many came to that place before it.
+    /// How many came to that endpoint before it.
     pub turn: usize,
 }
 
 /// The way into a [`ReaderThread`].
 #[derive(Clone, Debug)]
-pub struct Entrance {
-    shared: Arc<Shared>,
+pub struct ReaderThreadHandle {
+    shared: Arc<ReaderThreadState>,
 }
 
-impl Entrance {
+impl ReaderThreadHandle {
     /// Brings a reader.
-    pub fn add(&self, seat: Seat, ticket: Ticket) {
-        let connection = Connection::new(seat, ticket, ticket.turn.is_multiple_of(VERIFY_ONE_IN));
+    pub fn add(&self, session: ReaderSession, reader_id: ReaderId) {
+        let connection = Connection::new(session, reader_id, reader_id.turn.is_multiple_of(VERIFY_ONE_IN));
         if let Ok(mut inbox) = self.shared.inbox.lock() {
             inbox.push(connection);
         }
@@ -68,7 +68,7 @@ impl Entrance {
 
 /// What a thread tells while it runs.
 #[derive(Debug)]
-struct Shared {
+struct ReaderThreadState {
     inbox: Mutex<Vec<Connection>>,
     event: EventFd,
     measuring: AtomicBool,
@@ -81,7 +81,7 @@ struct Shared {
 
 /// Counts of a running thread.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counts {
+pub struct ReaderCounts {
     /// Bytes out of the sockets.
     pub bytes: u64,
     /// Complete video units.
@@ -92,7 +92,7 @@ pub struct Counts {
     pub ended: u64,
 }
 
-impl std::ops::Add for Counts {
+impl std::ops::Add for ReaderCounts {
     type Output = Self;
 
     fn add(self, other: Self) -> Self {
@@ -107,19 +107,19 @@ impl std::ops::Add for Counts {
 
 /// What a thread has measured in the end.
 #[derive(Debug)]
-pub struct Harvest {
+pub struct Measurements {
     /// Each reader's own.
-    pub gauges: Vec<Gauge>,
-    /// What those of a place share.
-    pub meters: Vec<Meter>,
+    pub reader_stats: Vec<ReaderStats>,
+    /// What those of an endpoint share.
+    pub meters: Vec<EndpointMeter>,
 }
 
 impl ReaderThread {
-    /// Starts a thread without readers, who may come from so many places. A live unit that needs more than `late` counts as
-    /// late.
-    pub fn start(late: Duration, places: usize) -> Result<Self, ProbeError> {
+    /// Starts a thread without readers, who may come from so many endpoints. A live unit that needs more than `late`
+    /// counts as late.
+    pub fn start(late: Duration, endpoints: usize) -> Result<Self, ProbeError> {
         sys::raise_descriptor_limit();
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(ReaderThreadState {
             inbox: Mutex::default(),
             event: sys::event_fd().map_err(ProbeError::io("create event"))?,
             measuring: AtomicBool::new(false),
@@ -132,13 +132,13 @@ impl ReaderThread {
         let epoll = Epoll::new().map_err(ProbeError::io("create epoll"))?;
         epoll.add(&shared.event, WAKE).map_err(ProbeError::io("watch event"))?;
         let (inner, late_ns) = (Arc::clone(&shared), late.as_nanos() as u64);
-        let thread = thread::Builder::new().name("read".into()).spawn(move || run(&inner, &epoll, late_ns, places));
+        let thread = thread::Builder::new().name("read".into()).spawn(move || run(&inner, &epoll, late_ns, endpoints));
         Ok(Self { shared, thread: thread.map_err(ProbeError::io("start thread"))? })
     }
 
     /// By which other threads bring readers.
-    pub fn entrance(&self) -> Entrance {
-        Entrance { shared: Arc::clone(&self.shared) }
+    pub fn handle(&self) -> ReaderThreadHandle {
+        ReaderThreadHandle { shared: Arc::clone(&self.shared) }
     }
 
     /// Begins or ends the measured window.
@@ -147,10 +147,10 @@ impl ReaderThread {
     }
 
     /// What has been counted so far.
-    pub fn counts(&self) -> Counts {
+    pub fn counts(&self) -> ReaderCounts {
         let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        let Shared { bytes, units, lost, ended, .. } = &*self.shared;
-        Counts { bytes: load(bytes), units: load(units), lost: load(lost), ended: load(ended) }
+        let ReaderThreadState { bytes, units, lost, ended, .. } = &*self.shared;
+        ReaderCounts { bytes: load(bytes), units: load(units), lost: load(lost), ended: load(ended) }
     }
 
     /// CPU time it has used so far.
@@ -159,17 +159,17 @@ impl ReaderThread {
     }
 
     /// Ends it. A thread that panicked gives nothing.
-    pub fn stop(self) -> Option<Harvest> {
+    pub fn stop(self) -> Option<Measurements> {
         self.shared.stop.store(true, Ordering::Relaxed);
         sys::wake(&self.shared.event);
         self.thread.join().ok()
     }
 }
 
-fn run(shared: &Shared, epoll: &Epoll, late_ns: u64, places: usize) -> Harvest {
+fn run(shared: &ReaderThreadState, epoll: &Epoll, late_ns: u64, endpoints: usize) -> Measurements {
     let (mut connections, mut tokens) = (Vec::<Connection>::new(), Vec::new());
-    let mut scratch = Scratch::new();
-    let mut meters: Vec<Meter> = (0..places.max(1)).map(|_| Meter::new(late_ns)).collect();
+    let mut scratch = ReadBuffers::new();
+    let mut meters: Vec<EndpointMeter> = (0..endpoints.max(1)).map(|_| EndpointMeter::new(late_ns)).collect();
     let mut was_measuring = false;
     let (mut bytes, mut ended, mut tended_ns) = (0, 0, now_ns());
     // Those that must be looked after soon, whatever comes.
@@ -180,7 +180,7 @@ fn run(shared: &Shared, epoll: &Epoll, late_ns: u64, places: usize) -> Harvest {
         }
         let measuring = shared.measuring.load(Ordering::Relaxed);
         if was_measuring && !measuring {
-            connections.iter_mut().for_each(|connection| connection.gauge.end_window(now_ns()));
+            connections.iter_mut().for_each(|connection| connection.stats.end_window(now_ns()));
         }
         was_measuring = measuring;
         meters.iter_mut().for_each(|meter| meter.measuring = measuring);
@@ -189,20 +189,20 @@ fn run(shared: &Shared, epoll: &Epoll, late_ns: u64, places: usize) -> Harvest {
                 sys::quiet(&shared.event);
                 let arrived = shared.inbox.lock().map(|mut inbox| std::mem::take(&mut *inbox)).unwrap_or_default();
                 for mut connection in arrived {
-                    let meter = &mut meters[usize::from(connection.gauge.place)];
+                    let meter = &mut meters[usize::from(connection.stats.endpoint)];
                     bytes += connection.enter(epoll, connections.len() as u64, meter);
                     connections.push(connection);
                 }
                 continue;
             }
-            let index = (token >> seat::LANE_BITS) as usize;
+            let index = (token >> connection::LANE_BITS) as usize;
             let connection = &mut connections[index];
-            let was_ended = connection.gauge.ended;
-            let meter = &mut meters[usize::from(connection.gauge.place)];
+            let was_ended = connection.stats.ended;
+            let meter = &mut meters[usize::from(connection.stats.endpoint)];
             let got = connection.read(token, &mut scratch, meter);
             bytes += got;
             meter.bytes += if measuring { got } else { 0 };
-            ended += u64::from(!was_ended && connection.gauge.ended);
+            ended += u64::from(!was_ended && connection.stats.ended);
             if connection.catch_up(now_ns(), meter) {
                 behind.insert(index);
             }
@@ -210,17 +210,17 @@ fn run(shared: &Shared, epoll: &Epoll, late_ns: u64, places: usize) -> Harvest {
         let now = now_ns();
         behind.retain(|index| {
             let connection: &mut Connection = &mut connections[*index];
-            let meter = &mut meters[usize::from(connection.gauge.place)];
+            let meter = &mut meters[usize::from(connection.stats.endpoint)];
             connection.catch_up(now, meter)
         });
-        if now > tended_ns + TEND_NS {
+        if now > tended_ns + MAINTAIN_NS {
             tended_ns = now;
-            connections.iter_mut().for_each(|connection| connection.tend(now));
+            connections.iter_mut().for_each(|connection| connection.maintain(now));
         }
         shared.bytes.store(bytes, Ordering::Relaxed);
         shared.units.store(meters.iter().map(|meter| meter.units).sum(), Ordering::Relaxed);
         shared.lost.store(meters.iter().map(|meter| meter.lost).sum(), Ordering::Relaxed);
         shared.ended.store(ended, Ordering::Relaxed);
     }
-    Harvest { gauges: connections.into_iter().map(|connection| connection.gauge).collect(), meters }
+    Measurements { reader_stats: connections.into_iter().map(|connection| connection.stats).collect(), meters }
 }

@@ -5,11 +5,11 @@ use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
 use weft_proto::rtmp::message::kind;
-use weft_proto::rtmp::{self, ClientEvent, ClientMachine, Outgoing};
+use weft_proto::rtmp::{self, ClientEvent, ClientMachine, OutboundMessage};
 
 use super::super::ProbeError;
-use super::super::door::Url;
-use super::{CHUNK_BYTES, Wire, put_message};
+use super::super::protocol::Url;
+use super::{CHUNK_BYTES, ChunkParser, put_message};
 
 /// Bytes of C1, S1, C2 and S2 (RTMP 1.0 section 5.2).
 const HANDSHAKE_BYTES: usize = 1536;
@@ -18,9 +18,9 @@ const HANDSHAKE_BYTES: usize = 1536;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A connection that has begun to publish or play.
-pub(super) struct Begun {
+pub(super) struct RtmpConnection {
     pub(super) socket: TcpStream,
-    pub(super) wire: Wire,
+    pub(super) parser: ChunkParser,
     pub(super) stream_id: u32,
     /// Bytes of media that came with the answer.
     pub(super) early: Vec<u8>,
@@ -29,13 +29,13 @@ pub(super) struct Begun {
 }
 
 /// Begins.
-pub(super) fn begin(url: &Url, publish: bool) -> Result<Begun, ProbeError> {
+pub(super) fn begin(url: &Url, publish: bool) -> Result<RtmpConnection, ProbeError> {
     let mut socket = dial(url)?;
     shake_hands(&mut socket).map_err(ProbeError::io("RTMP handshake"))?;
     let (app, key) = url.path.rsplit_once('/').unwrap_or(("", &url.path));
     let key = format!("{key}{}", url.query);
     let mut machine = ClientMachine::new(app, &format!("rtmp://{}/{app}", url.authority), &key, publish, true);
-    let mut wire = Wire::new();
+    let mut parser = ChunkParser::new();
     let mut chunks = Vec::new();
     put_message(kind::SET_CHUNK_SIZE, 0, 0, &[&CHUNK_BYTES.to_be_bytes()], &mut chunks);
     put(&machine.connect(), &mut chunks);
@@ -53,7 +53,7 @@ pub(super) fn begin(url: &Url, publish: bool) -> Result<Begun, ProbeError> {
         for (at, byte) in chunk[..count].iter().enumerate() {
             let mut events = Vec::new();
             let mut failed = None;
-            let walked = wire.feed(std::slice::from_ref(byte), |message| {
+            let walked = parser.feed(std::slice::from_ref(byte), |message| {
                 let body = bytes::Bytes::copy_from_slice(message.bytes).into();
                 let (kind, stream_id, timestamp) = (message.kind, message.stream_id, message.timestamp);
                 let message = rtmp::Message { kind, stream_id, timestamp, body };
@@ -78,10 +78,10 @@ pub(super) fn begin(url: &Url, publish: bool) -> Result<Begun, ProbeError> {
             }
         }
     }
-    Ok(Begun { socket, wire, stream_id: begun.unwrap_or(1), early, received })
+    Ok(RtmpConnection { socket, parser, stream_id: begun.unwrap_or(1), early, received })
 }
 
-fn put(message: &Outgoing, out: &mut Vec<u8>) {
+fn put(message: &OutboundMessage, out: &mut Vec<u8>) {
     put_message(message.kind, message.stream_id, 0, &[&message.payload], out);
 }
 

@@ -1,16 +1,16 @@
 //! An RTMP client as small as the probes need: proto's machine understands the server, a walker of our own keeps of a
 //! message only its beginning.
 
+mod chunks;
 mod client;
 mod play;
 mod record;
-mod wire;
 
+pub use chunks::{ChunkError, ChunkParser, Message};
 pub use play::play;
-pub use record::{RecordSink, record};
-pub use wire::{Message, OutOfStep, Wire};
+pub use record::{RtmpSink, record};
 
-use weft_proto::rtmp::Outgoing;
+use weft_proto::rtmp::OutboundMessage;
 use weft_proto::rtmp::message::kind;
 
 /// Bytes of our chunks: larger than any frame that we make.
@@ -38,7 +38,7 @@ fn put_message(kind: u8, stream_id: u32, timestamp: u32, parts: &[&[u8]], out: &
 
 /// The acknowledgement of all that arrived so far.
 pub fn acknowledgement(bytes: u64) -> Vec<u8> {
-    let Outgoing { kind, stream_id, payload } = Outgoing::number(kind::ACKNOWLEDGEMENT, bytes as u32);
+    let OutboundMessage { kind, stream_id, payload } = OutboundMessage::number(kind::ACKNOWLEDGEMENT, bytes as u32);
     let mut out = Vec::new();
     put_message(kind, stream_id, 0, &[&payload], &mut out);
     out

@@ -9,13 +9,13 @@ use weft_proto::rtmp::message::kind;
 
 use super::super::ProbeError;
 use super::super::aac;
-use super::super::door::{Offer, Sink, Url};
 use super::super::h264::Unit;
-use super::client::{Begun, begin};
+use super::super::protocol::{Sink, StreamParams, Url};
+use super::client::{RtmpConnection, begin};
 use super::put_message;
 
 /// A publisher's connection.
-pub struct RecordSink {
+pub struct RtmpSink {
     socket: TcpStream,
     stream_id: u32,
     out: Vec<u8>,
@@ -23,8 +23,8 @@ pub struct RecordSink {
 }
 
 /// Becomes the publisher of `url`.
-pub fn record(url: &Url, offer: Offer<'_>) -> Result<RecordSink, ProbeError> {
-    let Begun { mut socket, stream_id, .. } = begin(url, true)?;
+pub fn record(url: &Url, offer: StreamParams<'_>) -> Result<RtmpSink, ProbeError> {
+    let RtmpConnection { mut socket, stream_id, .. } = begin(url, true)?;
     let copy = |set: &[u8]| vec![bytes::Bytes::copy_from_slice(set)];
     let config = H264Config { sps: copy(offer.sps), pps: copy(offer.pps) };
     let avcc = build_avcc(&config).unwrap_or_default();
@@ -35,7 +35,7 @@ pub fn record(url: &Url, offer: Offer<'_>) -> Result<RecordSink, ProbeError> {
         put_message(kind::AUDIO, stream_id, 0, &[&[0xaf, 0], &aac::CONFIG], &mut out);
     }
     socket.write_all(&out).map_err(ProbeError::io("send"))?;
-    Ok(RecordSink { socket, stream_id, out: Vec::new(), audio: offer.audio })
+    Ok(RtmpSink { socket, stream_id, out: Vec::new(), audio: offer.audio })
 }
 
 /// `onMetaData` with the codecs, so that the server need not wait for a track that will not come.
@@ -50,7 +50,7 @@ fn metadata(audio: bool) -> Vec<u8> {
     write_all(&[text("@setDataFrame"), text("onMetaData"), Value::EcmaArray(Object(properties))]).to_vec()
 }
 
-impl Sink for RecordSink {
+impl Sink for RtmpSink {
     fn video(&mut self, unit: &Unit<'_>, pts: u64) -> io::Result<()> {
         let first = if unit.stamp.key { 0x17 } else { 0x27 };
         let head = [first, 1, 0, 0, 0];
@@ -73,7 +73,7 @@ impl Sink for RecordSink {
     }
 
     /// Takes what the server said out of the socket, so that it never waits for us.
-    fn tend(&mut self, _: u64) -> io::Result<()> {
+    fn maintain(&mut self, _: u64) -> io::Result<()> {
         let mut scratch = [0; 4096];
         self.socket.set_nonblocking(true)?;
         let ended = loop {

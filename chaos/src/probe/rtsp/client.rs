@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpStream, ToSocketAddrs, UdpSocket};
 use std::time::Duration;
 
 use super::super::ProbeError;
-use super::super::door::{Keepalive, Url};
+use super::super::protocol::{Keepalive, Url};
 use super::sdp;
 
 /// No answer of a healthy server takes longer; the largest waits for a publisher to appear.
@@ -31,12 +31,12 @@ pub(super) struct Client {
 }
 
 /// An answer of the server.
-pub(super) struct Answer {
+pub(super) struct RtspResponse {
     headers: Vec<(String, String)>,
     pub(super) body: String,
 }
 
-impl Answer {
+impl RtspResponse {
     pub(super) fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
     }
@@ -96,7 +96,7 @@ impl Client {
         url: &str,
         headers: &str,
         body: &str,
-    ) -> Result<Answer, ProbeError> {
+    ) -> Result<RtspResponse, ProbeError> {
         self.cseq += 1;
         let session = self.session.as_ref().map(|id| format!("Session: {id}\r\n")).unwrap_or_default();
         let length = if body.is_empty() { String::new() } else { format!("Content-Length: {}\r\n", body.len()) };
@@ -118,7 +118,7 @@ impl Client {
         Ok(answer)
     }
 
-    fn answer(&mut self) -> Result<(u16, String, Answer), ProbeError> {
+    fn answer(&mut self) -> Result<(u16, String, RtspResponse), ProbeError> {
         loop {
             while let [b'$', _, high, low, ..] = self.buffer[..] {
                 let end = 4 + usize::from(u16::from_be_bytes([high, low]));
@@ -137,7 +137,7 @@ impl Client {
         }
     }
 
-    fn parse(&mut self, head: usize) -> Result<(u16, String, Answer), ProbeError> {
+    fn parse(&mut self, head: usize) -> Result<(u16, String, RtspResponse), ProbeError> {
         let text = String::from_utf8_lossy(&self.buffer[..head]).into_owned();
         let mut lines = text.split("\r\n");
         let mut first = lines.next().unwrap_or_default().splitn(3, ' ');
@@ -146,7 +146,7 @@ impl Client {
         let reason = first.next().unwrap_or_default().to_owned();
         let headers = lines.filter_map(|line| line.split_once(':'));
         let headers = headers.map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned())).collect();
-        let mut answer = Answer { headers, body: String::new() };
+        let mut answer = RtspResponse { headers, body: String::new() };
         let length = answer.header("content-length").and_then(|text| text.parse().ok()).unwrap_or(0usize);
         while self.buffer.len() < head + length.min(ANSWER_MAX) {
             self.fill()?;

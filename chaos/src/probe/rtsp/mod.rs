@@ -6,5 +6,5 @@ mod record;
 mod sdp;
 
 pub use play::play;
-pub use record::{RecordSink, record};
+pub use record::{RtspSink, record};
 pub(super) use sdp::base64;

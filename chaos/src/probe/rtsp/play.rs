@@ -4,15 +4,15 @@ use std::net::UdpSocket;
 
 use super::super::ProbeError;
 use super::super::clock::now_ns;
-use super::super::door::{Media, Seat, Transport, Url};
-use super::client::{Answer, Client};
+use super::super::protocol::{MediaTransport, ReaderSession, Transport, Url};
+use super::client::{Client, RtspResponse};
 use super::sdp;
 
 /// An empty receiver report (RFC 3550 section 6.4.2): opens the way through address translation, as players do.
 pub(crate) const EMPTY_REPORT: [u8; 8] = [0x80, 201, 0, 1, 0, 0, 0, 0];
 
 /// Becomes a reader of `url`.
-pub fn play(url: &Url, transport: Transport) -> Result<Seat, ProbeError> {
+pub fn play(url: &Url, transport: Transport) -> Result<ReaderSession, ProbeError> {
     let mut client = Client::connect(url)?;
     let url = client.url().to_owned();
     let asked_ns = now_ns();
@@ -24,22 +24,22 @@ pub fn play(url: &Url, transport: Transport) -> Result<Seat, ProbeError> {
         Transport::Tcp => {
             let video = channel(&mut client, &tracks.video, 0)?;
             let audio = tracks.audio.map(|track| channel(&mut client, &track, 2)).transpose()?;
-            Media::Interleaved { video, audio, early: Vec::new() }
+            MediaTransport::Interleaved { video, audio, early: Vec::new() }
         }
         Transport::Udp => {
             let video = sockets(&mut client, &tracks.video)?;
             let audio = tracks.audio.map(|track| sockets(&mut client, &track)).transpose()?;
-            Media::Datagrams { video, audio }
+            MediaTransport::Datagrams { video, audio }
         }
     };
     client.request("PLAY", &base, "Range: npt=0-\r\n", "")?;
     let joined_ns = now_ns();
     let (control, keepalive, rest) = client.into_parts();
     let media = match media {
-        Media::Interleaved { video, audio, .. } => Media::Interleaved { video, audio, early: rest },
+        MediaTransport::Interleaved { video, audio, .. } => MediaTransport::Interleaved { video, audio, early: rest },
         other => other,
     };
-    Ok(Seat { asked_ns, joined_ns, control: Some(control), keepalive: Some(keepalive), media })
+    Ok(ReaderSession { asked_ns, joined_ns, control: Some(control), keepalive: Some(keepalive), media })
 }
 
 fn channel(client: &mut Client, track: &str, wanted: u8) -> Result<u8, ProbeError> {
@@ -62,7 +62,7 @@ fn sockets(client: &mut Client, track: &str) -> Result<(UdpSocket, UdpSocket), P
 /// Ties both sockets to the ports the server named.
 pub(super) fn connect(
     client: &Client,
-    answer: &Answer,
+    answer: &RtspResponse,
     (media, reports): &(UdpSocket, UdpSocket),
 ) -> Result<(), ProbeError> {
     let ports = answer.transport("server_port").ok_or_else(|| client.wrong("the SETUP response has no server port"))?;

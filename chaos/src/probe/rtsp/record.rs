@@ -7,8 +7,8 @@ use std::time::{Duration, SystemTime};
 use weft_proto::time::{NtpTime, WallClock};
 
 use super::super::ProbeError;
-use super::super::door::{Keepalive, Offer, Sink, Transport, Url};
 use super::super::h264::Unit;
+use super::super::protocol::{Keepalive, Sink, StreamParams, Transport, Url};
 use super::super::rtp::{Packer, PacketBuf};
 use super::client::Client;
 use super::{play, sdp};
@@ -17,15 +17,15 @@ use super::{play, sdp};
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A publisher's connection.
-pub struct RecordSink {
+pub struct RtspSink {
     control: TcpStream,
     keepalive: Keepalive,
     keepalive_ns: u64,
-    video: Track,
-    audio: Option<Track>,
+    video: RtspTrack,
+    audio: Option<RtspTrack>,
 }
 
-struct Track {
+struct RtspTrack {
     packer: Packer,
     packets: PacketBuf,
     sockets: Option<(UdpSocket, UdpSocket)>,
@@ -34,7 +34,7 @@ struct Track {
 }
 
 /// Becomes the publisher of `url`.
-pub fn record(url: &Url, transport: Transport, offer: Offer<'_>) -> Result<RecordSink, ProbeError> {
+pub fn record(url: &Url, transport: Transport, offer: StreamParams<'_>) -> Result<RtspSink, ProbeError> {
     let mut client = Client::connect(url)?;
     let url = client.url().to_owned();
     client.request("OPTIONS", &url, "", "")?;
@@ -47,10 +47,10 @@ pub fn record(url: &Url, transport: Transport, offer: Offer<'_>) -> Result<Recor
     client.request("RECORD", &url, "Range: npt=0-\r\n", "")?;
     let (control, keepalive, _) = client.into_parts();
     control.set_write_timeout(Some(WRITE_TIMEOUT)).map_err(ProbeError::io("set timeout"))?;
-    Ok(RecordSink { control, keepalive, keepalive_ns: super::super::clock::now_ns(), video, audio })
+    Ok(RtspSink { control, keepalive, keepalive_ns: super::super::clock::now_ns(), video, audio })
 }
 
-fn setup(client: &mut Client, track: &str, transport: Transport, channel: u8) -> Result<Track, ProbeError> {
+fn setup(client: &mut Client, track: &str, transport: Transport, channel: u8) -> Result<RtspTrack, ProbeError> {
     let sockets = match transport {
         Transport::Tcp => {
             let header =
@@ -68,7 +68,7 @@ fn setup(client: &mut Client, track: &str, transport: Transport, channel: u8) ->
         }
     };
     let payload_type = if channel == 0 { 96 } else { 97 };
-    Ok(Track {
+    Ok(RtspTrack {
         packer: Packer::new(payload_type, 0x7765_6600 + u32::from(channel), 1_000),
         packets: PacketBuf::new(sockets.is_none().then_some(channel)),
         sockets,
@@ -77,7 +77,7 @@ fn setup(client: &mut Client, track: &str, transport: Transport, channel: u8) ->
     })
 }
 
-impl Track {
+impl RtspTrack {
     fn send(&mut self, control: &mut TcpStream) -> io::Result<()> {
         match &self.sockets {
             None => control.write_all(self.packets.as_bytes())?,
@@ -105,7 +105,7 @@ impl Track {
     }
 }
 
-impl Sink for RecordSink {
+impl Sink for RtspSink {
     fn video(&mut self, unit: &Unit<'_>, pts: u64) -> io::Result<()> {
         self.video.last_pts = pts;
         self.video.packer.video(unit.nals(), pts as u32, &mut self.video.packets);
@@ -119,7 +119,7 @@ impl Sink for RecordSink {
         track.send(&mut self.control)
     }
 
-    fn tend(&mut self, now_ns: u64) -> io::Result<()> {
+    fn maintain(&mut self, now_ns: u64) -> io::Result<()> {
         let wall = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let wall = WallClock::from_unix_micros(wall.as_micros() as i64);
         for track in std::iter::once(&self.video).chain(&self.audio) {
@@ -133,7 +133,7 @@ impl Sink for RecordSink {
     }
 }
 
-impl RecordSink {
+impl RtspSink {
     /// Takes what the server said out of the socket, so that it never waits for us.
     fn drain(&mut self) -> io::Result<()> {
         let mut scratch = [0; 4096];

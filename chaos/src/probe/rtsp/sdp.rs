@@ -1,18 +1,18 @@
 //! Session descriptions (RFC 4566): ours in full, of a server's only what a reader needs.
 
 use super::super::aac;
-use super::super::door::Offer;
+use super::super::protocol::StreamParams;
 
 /// The control URLs of the tracks we read.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Tracks {
+pub(super) struct ControlUrls {
     pub(super) video: String,
     pub(super) audio: Option<String>,
 }
 
 /// Describes a synthetic stream.
-pub(super) fn describe(offer: Offer<'_>) -> String {
-    let Offer { sps, pps, audio } = offer;
+pub(super) fn describe(offer: StreamParams<'_>) -> String {
+    let StreamParams { sps, pps, audio } = offer;
     let mut text = format!(
         "v=0\r\no=- 0 0 IN IP4 127.0.0.1\r\ns=weft-chaos\r\nc=IN IP4 0.0.0.0\r\nt=0 0\r\n\
          m=video 0 RTP/AVP 96\r\na=rtpmap:96 H264/90000\r\n\
@@ -37,7 +37,7 @@ pub(super) fn describe(offer: Offer<'_>) -> String {
 }
 
 /// Finds the first H.264 and the first AAC track. `base` is what relative control attributes hang on.
-pub(super) fn tracks(text: &str, base: &str) -> Option<Tracks> {
+pub(super) fn tracks(text: &str, base: &str) -> Option<ControlUrls> {
     let (mut video, mut audio) = (None, None);
     for media in text.split("\nm=").skip(1) {
         let attribute = |name: &str| media.lines().find_map(|line| line.trim().strip_prefix(name));
@@ -51,7 +51,7 @@ pub(super) fn tracks(text: &str, base: &str) -> Option<Tracks> {
         let control = attribute("a=control:").unwrap_or_default();
         slot.get_or_insert_with(|| resolve(control, base));
     }
-    Some(Tracks { video: video?, audio })
+    Some(ControlUrls { video: video?, audio })
 }
 
 fn resolve(control: &str, base: &str) -> String {
@@ -90,7 +90,7 @@ mod tests {
 
     #[test]
     fn our_own_description_is_understood() {
-        let text = describe(Offer { sps: &[0x67, 66, 192, 31], pps: &[0x68], audio: true });
+        let text = describe(StreamParams { sps: &[0x67, 66, 192, 31], pps: &[0x68], audio: true });
         let tracks = tracks(&text, "rtsp://a:1/b/").unwrap();
         assert_eq!(tracks.video, "rtsp://a:1/b/trackID=0");
         assert_eq!(tracks.audio.as_deref(), Some("rtsp://a:1/b/trackID=1"));
@@ -100,7 +100,7 @@ mod tests {
     fn other_tracks_are_passed_over() {
         let text = "v=0\r\nm=application 0 RTP/AVP 98\r\na=control:x\r\nm=video 0 RTP/AVP 96\r\na=rtpmap:96 H264/90000\r\n\
                     a=control:rtsp://a/b/1\r\n";
-        assert_eq!(tracks(text, "rtsp://a/b"), Some(Tracks { video: "rtsp://a/b/1".into(), audio: None }));
+        assert_eq!(tracks(text, "rtsp://a/b"), Some(ControlUrls { video: "rtsp://a/b/1".into(), audio: None }));
         assert_eq!(tracks("v=0\r\n", "rtsp://a/b"), None);
     }
 }

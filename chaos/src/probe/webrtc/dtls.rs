@@ -23,7 +23,7 @@ const FLIGHT_INTERVAL: Duration = Duration::from_millis(300);
 type Result<T> = std::result::Result<T, String>;
 
 /// The certificate, and what follows from it.
-pub(super) struct Identity {
+pub(super) struct DtlsIdentity {
     provider: Arc<dyn RTCCryptoProvider>,
     client: Arc<HandshakeConfig>,
     server: Arc<HandshakeConfig>,
@@ -31,10 +31,10 @@ pub(super) struct Identity {
     pub(super) fingerprint: Fingerprint,
 }
 
-impl Identity {
+impl DtlsIdentity {
     /// This process's.
     pub(super) fn get() -> Result<&'static Self> {
-        static IDENTITY: OnceLock<Result<Identity>> = OnceLock::new();
+        static IDENTITY: OnceLock<Result<DtlsIdentity>> = OnceLock::new();
         IDENTITY.get_or_init(Self::new).as_ref().map_err(Clone::clone)
     }
 
@@ -74,7 +74,7 @@ fn hash(certificate: &[u8]) -> Fingerprint {
 
 /// What came of a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Progress {
+pub(super) enum HandshakeProgress {
     /// More is to come.
     Waiting,
     /// Keys are agreed on.
@@ -84,7 +84,7 @@ pub(super) enum Progress {
 }
 
 /// Keys of one direction each.
-pub(super) struct Keys {
+pub(super) struct SrtpContexts {
     /// For what comes.
     pub(super) inbound: Context,
     /// For what is sent.
@@ -92,16 +92,16 @@ pub(super) struct Keys {
 }
 
 /// One session's association.
-pub(super) struct Association {
+pub(super) struct DtlsAssociation {
     endpoint: Endpoint,
-    identity: &'static Identity,
+    identity: &'static DtlsIdentity,
     peer: SocketAddr,
 }
 
-impl Association {
+impl DtlsAssociation {
     /// Begins, where it is on this end to begin.
     pub(super) fn new(local: SocketAddr, peer: SocketAddr, is_client: bool) -> Result<Self> {
-        let identity = Identity::get()?;
+        let identity = DtlsIdentity::get()?;
         let server = (!is_client).then(|| Arc::clone(&identity.server));
         let mut endpoint = Endpoint::new(local, TransportProtocol::UDP, server);
         if is_client {
@@ -112,12 +112,12 @@ impl Association {
     }
 
     /// A datagram has come.
-    pub(super) fn read(&mut self, datagram: &[u8]) -> Result<Progress> {
+    pub(super) fn read(&mut self, datagram: &[u8]) -> Result<HandshakeProgress> {
         let read = self.endpoint.read(Instant::now(), self.peer, None, BytesMut::from(datagram));
         let events = read.map_err(|error| error.to_string())?;
-        Ok(events.iter().fold(Progress::Waiting, |progress, event| match event {
-            EndpointEvent::HandshakeComplete => Progress::Done,
-            EndpointEvent::PeerClosed => Progress::Closed,
+        Ok(events.iter().fold(HandshakeProgress::Waiting, |progress, event| match event {
+            EndpointEvent::HandshakeComplete => HandshakeProgress::Done,
+            EndpointEvent::PeerClosed => HandshakeProgress::Closed,
             _ => progress,
         }))
     }
@@ -142,7 +142,7 @@ impl Association {
     }
 
     /// The keys, if the other end is the one that it said.
-    pub(super) fn keys(&self, expected: Fingerprint) -> Result<Keys> {
+    pub(super) fn keys(&self, expected: Fingerprint) -> Result<SrtpContexts> {
         let state = self.endpoint.get_connection_state(self.peer).ok_or("no association")?;
         let certificate = state.peer_certificates.first().ok_or("the server presented no certificate")?;
         if hash(certificate) != expected {
@@ -152,7 +152,10 @@ impl Association {
     }
 }
 
-fn keys(state: &State, provider: &dyn RTCCryptoProvider) -> std::result::Result<Keys, rtc::shared::error::Error> {
+fn keys(
+    state: &State,
+    provider: &dyn RTCCryptoProvider,
+) -> std::result::Result<SrtpContexts, rtc::shared::error::Error> {
     let profile = match state.srtp_protection_profile() {
         SrtpProtectionProfile::Srtp_Aead_Aes_128_Gcm => ProtectionProfile::AeadAes128Gcm,
         _ => ProtectionProfile::Aes128CmHmacSha1_80,
@@ -162,7 +165,7 @@ fn keys(state: &State, provider: &dyn RTCCryptoProvider) -> std::result::Result<
     config.set_session_keys_from_keying_material(material.as_ref(), state.is_client())?;
     let context = |key: &[u8], salt: &[u8]| Context::new(key, salt, profile, None, None, provider.crypto());
     let keys = &config.keys;
-    Ok(Keys {
+    Ok(SrtpContexts {
         inbound: context(&keys.remote_master_key, &keys.remote_master_salt)?,
         outbound: context(&keys.local_master_key, &keys.local_master_salt)?,
     })

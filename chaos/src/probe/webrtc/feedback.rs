@@ -10,8 +10,8 @@ use std::time::Duration;
 use weft_proto::rtp::extension::{extensions, transport_sequence};
 use weft_proto::rtp::{rtcp, rtx};
 use weft_proto::time::Now;
-use weft_proto::webrtc::arrivals::Arrivals;
-use weft_proto::webrtc::missing::{Missing, WAIT};
+use weft_proto::webrtc::nack::{NackGenerator, WAIT};
+use weft_proto::webrtc::twcc::TwccRecorder;
 
 /// Of feedback, as Chromium begins with; it has 50 to 250 ms, by the bitrate.
 const INTERVAL_NS: u64 = 100_000_000;
@@ -23,7 +23,7 @@ const fn at(now_ns: u64) -> Now {
 
 /// What the server's answer says of it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Agreed {
+pub(super) struct FeedbackParams {
     /// The extension with a packet's number among all of the transport.
     pub(super) transport_sequence: Option<u8>,
     /// Lost pictures are sent again.
@@ -34,78 +34,78 @@ pub(super) struct Agreed {
 
 /// One reader's.
 #[derive(Debug)]
-pub(super) struct Feedback {
-    agreed: Agreed,
+pub(super) struct FeedbackGenerator {
+    params: FeedbackParams,
     /// Who we are.
     ssrc: u32,
     /// Any source of the transport, and the one of pictures.
     media: u32,
     video: Option<u32>,
     /// What came; all of it may be told at any time.
-    arrivals: Arrivals,
+    twcc: TwccRecorder,
     /// When to tell.
     tell_ns: u64,
-    missing: Missing,
-    turn: Turn,
+    nacks: NackGenerator,
+    reorder: ReorderBuffer,
     /// Packets that were missing and came again.
     pub(super) repaired: u64,
 }
 
-impl Feedback {
+impl FeedbackGenerator {
     /// For a reader that calls itself `ssrc` in reports.
-    pub(super) const fn new(agreed: Agreed, ssrc: u32) -> Self {
+    pub(super) const fn new(params: FeedbackParams, ssrc: u32) -> Self {
         Self {
-            agreed,
+            params,
             ssrc,
             media: 0,
             video: None,
-            arrivals: Arrivals::every(Duration::ZERO),
+            twcc: TwccRecorder::every(Duration::ZERO),
             tell_ns: 0,
-            missing: Missing::new(WAIT),
-            turn: Turn::new(),
+            nacks: NackGenerator::new(WAIT),
+            reorder: ReorderBuffer::new(),
             repaired: 0,
         }
     }
 
     /// A packet of media has come, of whichever track; its payload may be encrypted.
-    pub(super) fn saw(&mut self, packet: &[u8], ssrc: u32, now_ns: u64) {
-        let Some(wanted) = self.agreed.transport_sequence else { return };
+    pub(super) fn on_packet(&mut self, packet: &[u8], ssrc: u32, now_ns: u64) {
+        let Some(wanted) = self.params.transport_sequence else { return };
         let number = extensions(packet).find(|(id, _)| *id == wanted).and_then(|(_, value)| transport_sequence(value));
         if let Some(number) = number {
             self.media = ssrc;
-            self.arrivals.saw(number, at(now_ns));
+            self.twcc.on_packet(number, at(now_ns));
         }
     }
 
     /// It is one of pictures. Whether it is its turn; otherwise it is kept, see [`Self::next`].
     pub(super) fn picture(&mut self, packet: &[u8], (ssrc, sequence): (u32, u16), now_ns: u64) -> bool {
-        if !self.agreed.nack {
+        if !self.params.nack {
             return true;
         }
         self.video = Some(ssrc);
-        self.missing.saw(sequence, at(now_ns));
-        self.turn.take(sequence, false, packet, now_ns)
+        self.nacks.on_packet(sequence, at(now_ns));
+        self.reorder.take(sequence, false, packet, now_ns)
     }
 
     /// Whether packets of this type are repairs.
     pub(super) fn is_repair(&self, payload_type: u8) -> bool {
-        self.agreed.repair.is_some_and(|(repair, _)| repair == payload_type)
+        self.params.repair.is_some_and(|(repair, _)| repair == payload_type)
     }
 
     /// A repair has come, decrypted. The packet that it stands for, if it is its turn; otherwise it is kept.
     pub(super) fn repair(&mut self, repair: &[u8], now_ns: u64) -> Option<Vec<u8>> {
-        let (_, payload_type) = self.agreed.repair?;
+        let (_, payload_type) = self.params.repair?;
         // Probes are repairs without a packet.
         let packet = rtx::restore(repair.to_vec().into(), payload_type, self.video?)?;
         let sequence = u16::from_be_bytes([packet[2], packet[3]]);
-        self.missing.restored(sequence, at(now_ns));
+        self.nacks.restored(sequence, at(now_ns));
         self.repaired += 1;
-        self.turn.take(sequence, true, &packet, now_ns).then(|| packet.to_vec())
+        self.reorder.take(sequence, true, &packet, now_ns).then(|| packet.to_vec())
     }
 
     /// The next of the packets that were kept whose turn it is, and whether it is decrypted.
     pub(super) fn next(&mut self, now_ns: u64) -> Option<(bool, Vec<u8>)> {
-        self.turn.next(now_ns)
+        self.reorder.next(now_ns)
     }
 
     /// What is to be said now, each a packet of RTCP.
@@ -113,20 +113,20 @@ impl Feedback {
         let now = at(now_ns);
         let mut said = Vec::new();
         if now_ns >= self.tell_ns {
-            said = self.arrivals.feedback(now, self.media, self.ssrc);
+            said = self.twcc.feedback(now, self.media, self.ssrc);
             // What is told late, because nothing came before, does not make the next ones later.
             let was_silent = now_ns > self.tell_ns + INTERVAL_NS;
             self.tell_ns = if was_silent { now_ns } else { self.tell_ns } + INTERVAL_NS;
         }
-        let Some(video) = self.video.filter(|_| !self.missing.is_empty() || self.turn.is_waiting()) else {
+        let Some(video) = self.video.filter(|_| !self.nacks.is_empty() || self.reorder.is_waiting()) else {
             return said;
         };
-        let lost = self.missing.due(now);
+        let lost = self.nacks.due(now);
         let mut packet = Vec::new();
         if !lost.is_empty() {
             rtcp::write_nack(&mut packet, self.ssrc, video, &lost);
         }
-        if self.missing.take_given_up() > 0 {
+        if self.nacks.take_given_up() > 0 {
             rtcp::write_picture_loss(&mut packet, self.ssrc, video);
         }
         said.extend((!packet.is_empty()).then_some(packet));
@@ -135,20 +135,20 @@ impl Feedback {
 
     /// Whether it is to be asked again within some milliseconds, whatever comes.
     pub(super) fn is_waiting(&self) -> bool {
-        !self.missing.is_empty() || self.turn.is_waiting()
+        !self.nacks.is_empty() || self.reorder.is_waiting()
     }
 }
 
 /// Packets in the order of their numbers.
 #[derive(Debug)]
-struct Turn {
+struct ReorderBuffer {
     /// Whose turn it is, unwrapped.
     next: Option<i64>,
     /// Those that wait for one before them, since when, and whether they are decrypted.
     held: BTreeMap<i64, (u64, bool, Vec<u8>)>,
 }
 
-impl Turn {
+impl ReorderBuffer {
     const fn new() -> Self {
         Self { next: None, held: BTreeMap::new() }
     }
@@ -185,33 +185,33 @@ impl Turn {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weft_proto::rtp::extension::Block;
+    use weft_proto::rtp::extension::ExtensionBlock;
     use weft_proto::rtp::rtcp::RtcpItem;
     use weft_proto::rtp::{HEADER_BYTES, Header};
 
     const MILLI: u64 = 1_000_000;
-    const AGREED: Agreed = Agreed { transport_sequence: Some(5), nack: true, repair: Some((97, 96)) };
+    const PARAMS: FeedbackParams = FeedbackParams { transport_sequence: Some(5), nack: true, repair: Some((97, 96)) };
 
     fn packet(sequence: u16) -> Vec<u8> {
         let mut head = [0; HEADER_BYTES];
         Header { marker: false, payload_type: 96, sequence, timestamp: 0, ssrc: 7 }.write(&mut head);
         Header::set_extension(&mut head);
-        let mut block = Block::new();
+        let mut block = ExtensionBlock::new();
         block.transport_sequence(5, sequence.wrapping_add(1_000));
         [&head[..], block.finish(), b"media"].concat()
     }
 
     /// A packet comes; those whose turn it is then, in order.
-    fn take(feedback: &mut Feedback, sequence: u16, now_ns: u64) -> Vec<u16> {
+    fn take(feedback: &mut FeedbackGenerator, sequence: u16, now_ns: u64) -> Vec<u16> {
         let packet = packet(sequence);
-        feedback.saw(&packet, 7, now_ns);
+        feedback.on_packet(&packet, 7, now_ns);
         let mut out: Vec<u16> =
             feedback.picture(&packet, (7, sequence), now_ns).then_some(sequence).into_iter().collect();
         out.extend(rest(feedback, now_ns));
         out
     }
 
-    fn rest(feedback: &mut Feedback, now_ns: u64) -> Vec<u16> {
+    fn rest(feedback: &mut FeedbackGenerator, now_ns: u64) -> Vec<u16> {
         std::iter::from_fn(|| feedback.next(now_ns))
             .map(|(_, packet)| u16::from_be_bytes([packet[2], packet[3]]))
             .collect()
@@ -219,7 +219,7 @@ mod tests {
 
     #[test]
     fn what_came_is_told_ten_times_a_second() {
-        let mut feedback = Feedback::new(AGREED, 9);
+        let mut feedback = FeedbackGenerator::new(PARAMS, 9);
         let mut told = Vec::new();
         // Frames of two packets, thirty a second for three seconds, after the first second.
         for n in 0..90_u16 {
@@ -239,7 +239,7 @@ mod tests {
 
     #[test]
     fn what_is_missing_is_asked_for_and_waited_for() {
-        let mut feedback = Feedback::new(Agreed { transport_sequence: None, ..AGREED }, 9);
+        let mut feedback = FeedbackGenerator::new(FeedbackParams { transport_sequence: None, ..PARAMS }, 9);
         assert_eq!(take(&mut feedback, 65_534, 0), [65_534]);
         for sequence in [0, 1, 2] {
             assert_eq!(take(&mut feedback, sequence, MILLI), [0_u16; 0]);
@@ -259,7 +259,7 @@ mod tests {
 
     #[test]
     fn what_never_comes_is_given_up_and_a_picture_is_asked_for() {
-        let mut feedback = Feedback::new(AGREED, 9);
+        let mut feedback = FeedbackGenerator::new(PARAMS, 9);
         take(&mut feedback, 1, 0);
         take(&mut feedback, 3, 0);
         assert_eq!(rest(&mut feedback, 299 * MILLI), [0_u16; 0]);
@@ -273,12 +273,12 @@ mod tests {
 
     #[test]
     fn probes_and_what_was_not_agreed_change_nothing() {
-        let mut feedback = Feedback::new(Agreed::default(), 9);
+        let mut feedback = FeedbackGenerator::new(FeedbackParams::default(), 9);
         for sequence in [1, 5, 3] {
             assert_eq!(take(&mut feedback, sequence, 0), [sequence]);
         }
         assert!(!feedback.is_repair(97) && feedback.due(1_000 * MILLI).is_empty() && !feedback.is_waiting());
-        let mut feedback = Feedback::new(AGREED, 9);
+        let mut feedback = FeedbackGenerator::new(PARAMS, 9);
         take(&mut feedback, 1, 0);
         assert_eq!(feedback.repair(&packet(2)[..HEADER_BYTES + 8], 0), None);
         assert_eq!(feedback.repaired, 0);

@@ -5,8 +5,8 @@ use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
 use super::super::ProbeError;
-use super::super::door::Url;
-use super::super::hls::Head;
+use super::super::hls::ResponseHead;
+use super::super::protocol::Url;
 use super::super::rtsp::base64;
 
 /// A server may hold an answer until there is something to play.
@@ -18,7 +18,7 @@ const ANSWER_MAX: usize = 128 << 10;
 
 /// A session as the server knows it.
 #[derive(Clone, Debug)]
-pub(super) struct Resource {
+pub(super) struct SessionResource {
     peer: SocketAddr,
     authority: String,
     authorization: String,
@@ -27,23 +27,23 @@ pub(super) struct Resource {
 
 /// What the server said.
 #[derive(Debug)]
-pub(super) struct Answer {
+pub(super) struct OfferResponse {
     /// Its description.
     pub(super) sdp: Vec<u8>,
     /// What ends the session, where it has told that.
-    pub(super) resource: Option<Resource>,
+    pub(super) resource: Option<SessionResource>,
     /// Where it is.
     pub(super) peer: SocketAddr,
 }
 
 /// A connection over which an offer is going to be sent: from it one learns by which address the server is reached.
-pub(super) struct Asking {
+pub(super) struct SignalingClient {
     stream: TcpStream,
     peer: SocketAddr,
     local: SocketAddr,
 }
 
-impl Asking {
+impl SignalingClient {
     pub(super) fn connect(url: &Url) -> Result<Self, ProbeError> {
         let failed = |source| ProbeError::Connect { addr: url.authority.clone(), source };
         let peer = url.authority.to_socket_addrs().map_err(failed)?.next();
@@ -59,7 +59,7 @@ impl Asking {
     }
 
     /// Sends the offer to `endpoint`, `whep` or `whip`, of the URL's path, and waits for the answer.
-    pub(super) fn post(mut self, url: &Url, endpoint: &str, offer: &str) -> Result<Answer, ProbeError> {
+    pub(super) fn post(mut self, url: &Url, endpoint: &str, offer: &str) -> Result<OfferResponse, ProbeError> {
         let authorization =
             url.user.as_ref().map(|user| format!("Authorization: Basic {}\r\n", base64(user.as_bytes())));
         let authorization = authorization.unwrap_or_default();
@@ -77,19 +77,19 @@ impl Asking {
             let reason = String::from_utf8_lossy(&body).trim().chars().take(200).collect();
             return Err(ProbeError::Refused { method: "POST", url: url.to_string(), status: head.status, reason });
         }
-        let resource = head.location.as_deref().map(|location| Resource {
+        let resource = head.location.as_deref().map(|location| SessionResource {
             peer: self.peer,
             authority: url.authority.clone(),
             authorization,
             path: path_of(location, &format!("/{}/", url.path)),
         });
-        Ok(Answer { sdp: body, resource, peer: self.peer })
+        Ok(OfferResponse { sdp: body, resource, peer: self.peer })
     }
 
-    fn answer(&mut self) -> Result<(Head, Vec<u8>), ProbeError> {
+    fn answer(&mut self) -> Result<(ResponseHead, Vec<u8>), ProbeError> {
         let (mut bytes, mut chunk) = (Vec::new(), [0; 16 << 10]);
         loop {
-            if let Some(head) = Head::parse(&bytes)
+            if let Some(head) = ResponseHead::parse(&bytes)
                 && let Some(body) = head.body(&bytes).map(|body| body.into_owned())
             {
                 return Ok((head, body));
@@ -103,7 +103,7 @@ impl Asking {
     }
 }
 
-impl Resource {
+impl SessionResource {
     /// Tells the server that the session is over, and does not wait for what it says.
     pub(super) fn delete(&self) {
         let Self { peer, authority, authorization, path } = self;

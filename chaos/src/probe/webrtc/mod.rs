@@ -1,20 +1,22 @@
-//! WebRTC by WHEP and WHIP (RFC 9725), as much as the probes need: one video and one audio track, one way, no trickling.
+//! WebRTC by WHEP and WHIP (RFC 9725), as much as the probes need: one video and one audio track, one candidate pair,
+//! no trickling.
 //!
-//! A [`session`] asks a server over HTTP, finds the way to it as the controlling end of ICE, and agrees on keys by DTLS; all that
-//! blocks, and is done before a reader enters its thread. From then on a [`Reading`] takes datagrams. RTP headers are not encrypted:
-//! losses are counted without decrypting anything, and decrypted are only the packets in which a unit's stamp can be.
+//! A [`session`] asks a server over HTTP, connects to it as the controlling end of ICE, and agrees on keys by DTLS; all
+//! that blocks, and is done before a reader enters its thread. From then on a [`WhepReader`] takes datagrams. RTP
+//! headers are not encrypted: losses are counted without decrypting anything, and decrypted are only the packets in
+//! which a unit's stamp can be.
 
 mod dtls;
 mod feedback;
-mod history;
 mod http;
 mod ice;
 mod offer;
 mod play;
 mod record;
+mod retransmit;
 mod session;
 
-pub use play::{Reading, play};
+pub use play::{WhepReader, play};
 pub use record::{WhipSink, record};
 
 /// Opus at 48 kHz, silence: one frame of 20 ms, for ever the same (RFC 6716 section 3.1: CELT, full band, stereo).
@@ -25,7 +27,7 @@ pub const OPUS_SAMPLES: u32 = 960;
 
 /// What a datagram on the one socket of a session is, by its first bytes (RFC 7983 section 7, RFC 5761 section 4).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+enum DatagramKind {
     Stun,
     Dtls,
     Rtp,
@@ -33,7 +35,7 @@ enum Kind {
     Other,
 }
 
-impl Kind {
+impl DatagramKind {
     fn of(datagram: &[u8]) -> Self {
         match datagram {
             [0..=3, ..] => Self::Stun,
@@ -46,6 +48,6 @@ impl Kind {
 }
 
 #[cfg(test)]
-mod stand_in;
+mod mock_server;
 #[cfg(test)]
 mod tests;

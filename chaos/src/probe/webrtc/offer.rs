@@ -3,13 +3,13 @@
 use std::net::{IpAddr, SocketAddr};
 
 use weft_proto::rtp::extension::TRANSPORT_SEQUENCE;
-use weft_proto::webrtc::answer::{Candidate, Source, Written, WrittenMedia, WrittenSection};
+use weft_proto::webrtc::answer::{Candidate, LocalDescription, LocalMedia, LocalSection, SsrcAttributes};
 use weft_proto::webrtc::description::{
-    self, Credentials, Description, Extension, Fingerprint, Payload, Section, SectionKind, Setup,
+    self, DtlsSetup, ExtMap, Fingerprint, IceCredentials, MediaSection, PayloadParams, RemoteDescription, SectionKind,
 };
 
-use super::super::door::Rtcp;
-use super::feedback::Agreed;
+use super::super::protocol::RtcpMode;
+use super::feedback::FeedbackParams;
 
 /// Payload type of H.264 in our offers.
 pub(super) const VIDEO_TYPE: u8 = 96;
@@ -25,7 +25,7 @@ pub(super) const TRANSPORT_ID: u8 = 3;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Direction {
     /// To us: H.264, and Opus where there is some; and what we say of it.
-    Receive(Rtcp),
+    Receive(RtcpMode),
     /// From us: H.264 by this source, and Opus by that one.
     Send {
         /// Of the pictures.
@@ -38,7 +38,7 @@ pub(super) enum Direction {
 /// Writes the offer. The server may choose who begins with DTLS, as browsers let it.
 pub(super) fn write(
     direction: Direction,
-    credentials: &Credentials,
+    credentials: &IceCredentials,
     fingerprint: Fingerprint,
     local: SocketAddr,
 ) -> String {
@@ -46,12 +46,13 @@ pub(super) fn write(
         Direction::Receive(_) => (false, None, Some(None)),
         Direction::Send { video, audio } => (true, Some(video), audio.map(Some)),
     };
-    let speaks = direction == Direction::Receive(Rtcp::AsBrowsers);
+    let speaks = direction == Direction::Receive(RtcpMode::AsBrowsers);
     let section = |mid: &str, kind, payloads, ssrc: Option<u32>| {
-        let source = ssrc.map(|ssrc| Source { ssrc, repeat: None, cname: "weft-chaos".into(), track: mid.into() });
+        let source =
+            ssrc.map(|ssrc| SsrcAttributes { ssrc, repeat: None, cname: "weft-chaos".into(), track: mid.into() });
         let extensions = if speaks { vec![transport_sequence()] } else { Vec::new() };
-        let media = WrittenMedia { sends, receives: !sends, payloads, extensions, source, ..WrittenMedia::default() };
-        WrittenSection { mid: mid.into(), kind, media: Some(media), offered: None }
+        let media = LocalMedia { sends, receives: !sends, payloads, extensions, source, ..LocalMedia::default() };
+        LocalSection { mid: mid.into(), kind, media: Some(media), offered: None }
     };
     let pictures = if speaks { vec![told(h264()), h264_again()] } else { vec![h264()] };
     let mut sections = vec![section("video", SectionKind::Video, pictures, video)];
@@ -62,20 +63,20 @@ pub(super) fn write(
         (false, false) => vec![opus(), pcmu()],
     };
     sections.extend(audio.map(|ssrc| section("audio", SectionKind::Audio, sounds, ssrc)));
-    let written = Written {
+    let written = LocalDescription {
         session: u64::from(rand::random::<u32>()),
         credentials,
         is_lite: false,
         fingerprint,
-        setup: Setup::Either,
+        setup: DtlsSetup::Either,
         candidates: &[Candidate::udp(local)],
         sections: &sections,
     };
     written.to_string()
 }
 
-fn h264() -> Payload {
-    Payload {
+fn h264() -> PayloadParams {
+    PayloadParams {
         payload_type: VIDEO_TYPE,
         encoding: "H264".into(),
         clock_rate: 90_000,
@@ -85,8 +86,8 @@ fn h264() -> Payload {
     }
 }
 
-fn h264_again() -> Payload {
-    Payload {
+fn h264_again() -> PayloadParams {
+    PayloadParams {
         payload_type: REPAIR_TYPE,
         encoding: "rtx".into(),
         clock_rate: 90_000,
@@ -97,17 +98,17 @@ fn h264_again() -> Payload {
 }
 
 /// The same with feedback about all its packets.
-fn told(mut payload: Payload) -> Payload {
+fn told(mut payload: PayloadParams) -> PayloadParams {
     payload.feedback.push("transport-cc".into());
     payload
 }
 
-fn transport_sequence() -> Extension {
-    Extension { id: TRANSPORT_ID, uri: TRANSPORT_SEQUENCE.into() }
+fn transport_sequence() -> ExtMap {
+    ExtMap { id: TRANSPORT_ID, uri: TRANSPORT_SEQUENCE.into() }
 }
 
-fn opus() -> Payload {
-    Payload {
+fn opus() -> PayloadParams {
+    PayloadParams {
         payload_type: AUDIO_TYPE,
         encoding: "opus".into(),
         clock_rate: 48_000,
@@ -117,8 +118,8 @@ fn opus() -> Payload {
     }
 }
 
-fn pcmu() -> Payload {
-    Payload {
+fn pcmu() -> PayloadParams {
+    PayloadParams {
         payload_type: 0,
         encoding: "PCMU".into(),
         clock_rate: 8_000,
@@ -130,15 +131,15 @@ fn pcmu() -> Payload {
 
 /// The server's answer.
 #[derive(Debug)]
-pub(super) struct Answered {
+pub(super) struct SdpAnswer {
     /// All of it.
-    pub(super) description: Description,
+    pub(super) description: RemoteDescription,
     /// Where it is reached by UDP, the most promising first.
     pub(super) candidates: Vec<SocketAddr>,
 }
 
 /// Reads an answer. `peer` is where the server is over HTTP: the same machine, if it is among the candidates, is asked first.
-pub(super) fn read(sdp: &[u8], peer: IpAddr) -> Result<Answered, String> {
+pub(super) fn read(sdp: &[u8], peer: IpAddr) -> Result<SdpAnswer, String> {
     let description = description::parse(sdp).map_err(|error| error.to_string())?;
     let text = String::from_utf8_lossy(sdp);
     let lines = text.lines().filter_map(|line| line.trim().strip_prefix("a=candidate:"));
@@ -150,7 +151,7 @@ pub(super) fn read(sdp: &[u8], peer: IpAddr) -> Result<Answered, String> {
     if candidates.is_empty() {
         return Err("the SDP answer has no reachable UDP candidate".into());
     }
-    Ok(Answered { description, candidates })
+    Ok(SdpAnswer { description, candidates })
 }
 
 /// `1 1 udp 2130706431 192.0.2.1 8189 typ host` (RFC 8839 section 5.1).
@@ -161,28 +162,28 @@ fn candidate(value: &str) -> Option<SocketAddr> {
     (component == "1" && transport.eq_ignore_ascii_case("udp")).then(|| SocketAddr::new(ip, port))
 }
 
-impl Answered {
+impl SdpAnswer {
     /// Payload types of a kind that the server has taken, the most wanted first.
     pub(super) fn types(&self, kind: SectionKind) -> Vec<u8> {
         let media = self.live(kind).flat_map(|section| &section.payloads).filter(|payload| payload.repeats().is_none());
         media.map(|payload| payload.payload_type).collect()
     }
 
-    fn live(&self, kind: SectionKind) -> impl Iterator<Item = &Section> {
+    fn live(&self, kind: SectionKind) -> impl Iterator<Item = &MediaSection> {
         let sections = self.description.sections.iter();
         let sections = sections.filter(move |section| section.kind == kind && !section.is_refused);
         sections.filter(|section| section.sends || section.receives)
     }
 
     /// What the server wants to hear of its packets.
-    pub(super) fn feedback(&self) -> Agreed {
+    pub(super) fn feedback(&self) -> FeedbackParams {
         let all = || self.live(SectionKind::Video).chain(self.live(SectionKind::Audio));
         let transport_cc =
             all().flat_map(|section| &section.payloads).any(|payload| payload.has_feedback("transport-cc"));
         let number = all().flat_map(|section| &section.extensions).find(|one| one.uri == TRANSPORT_SEQUENCE);
         let pictures = || self.live(SectionKind::Video).flat_map(|section| &section.payloads);
-        let repair = |payload: &Payload| Some((payload.payload_type, payload.repeats()?));
-        Agreed {
+        let repair = |payload: &PayloadParams| Some((payload.payload_type, payload.repeats()?));
+        FeedbackParams {
             transport_sequence: number.map(|extension| extension.id).filter(|_| transport_cc),
             nack: pictures().any(|payload| payload.has_feedback("nack")),
             repair: pictures().find_map(repair),
@@ -191,7 +192,7 @@ impl Answered {
 
     /// Whether it is on us to begin with DTLS.
     pub(super) fn is_client(&self) -> bool {
-        self.description.transport.setup != Setup::Active
+        self.description.transport.setup != DtlsSetup::Active
     }
 }
 
@@ -206,7 +207,7 @@ mod tests {
 
     #[test]
     fn our_own_offers_are_understood() {
-        let read = description::parse(offer(Direction::Receive(Rtcp::Plain)).as_bytes()).unwrap();
+        let read = description::parse(offer(Direction::Receive(RtcpMode::Plain)).as_bytes()).unwrap();
         assert_eq!(read.transport.fingerprint, Fingerprint([7; 32]));
         assert!(read.sections.len() == 2 && read.sections.iter().all(|section| section.receives && !section.sends));
         let read = description::parse(offer(Direction::Send { video: 5, audio: None }).as_bytes()).unwrap();
@@ -218,19 +219,22 @@ mod tests {
     fn what_a_server_takes_of_what_we_offer_to_say_is_agreed() {
         let here = "192.0.2.9".parse().unwrap();
         let answered = |rtcp| read(offer(Direction::Receive(rtcp)).as_bytes(), here).unwrap();
-        let all =
-            Agreed { transport_sequence: Some(TRANSPORT_ID), nack: true, repair: Some((REPAIR_TYPE, VIDEO_TYPE)) };
-        assert_eq!(answered(Rtcp::AsBrowsers).feedback(), all);
-        let plain = answered(Rtcp::Plain);
-        assert_eq!(plain.feedback(), Agreed { nack: true, ..Agreed::default() });
+        let all = FeedbackParams {
+            transport_sequence: Some(TRANSPORT_ID),
+            nack: true,
+            repair: Some((REPAIR_TYPE, VIDEO_TYPE)),
+        };
+        assert_eq!(answered(RtcpMode::AsBrowsers).feedback(), all);
+        let plain = answered(RtcpMode::Plain);
+        assert_eq!(plain.feedback(), FeedbackParams { nack: true, ..FeedbackParams::default() });
         assert_eq!(plain.types(SectionKind::Video), [VIDEO_TYPE]);
-        let numbers_only = offer(Direction::Receive(Rtcp::AsBrowsers)).replace("transport-cc", "x");
+        let numbers_only = offer(Direction::Receive(RtcpMode::AsBrowsers)).replace("transport-cc", "x");
         assert_eq!(read(numbers_only.as_bytes(), here).unwrap().feedback().transport_sequence, None);
     }
 
     #[test]
     fn the_servers_own_machine_is_tried_first() {
-        let answer = offer(Direction::Receive(Rtcp::AsBrowsers)).replace(
+        let answer = offer(Direction::Receive(RtcpMode::AsBrowsers)).replace(
             "a=end-of-candidates",
             "a=candidate:2 1 udp 1 127.0.0.1 8189 typ host\r\na=candidate:2 2 udp 1 127.0.0.1 8189 typ host\r\n\
              a=candidate:3 1 tcp 1 127.0.0.1 8190 typ host tcptype passive\r\na=candidate:4 1 UDP 1 ::1 8189 typ host",

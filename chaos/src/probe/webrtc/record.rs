@@ -8,12 +8,12 @@ use weft_proto::time::{NtpTime, WallClock};
 
 use super::super::ProbeError;
 use super::super::clock::now_ns;
-use super::super::door::{Offer, Sink, Sound, Url};
 use super::super::h264::Unit;
+use super::super::protocol::{SilentAudio, Sink, StreamParams, Url};
 use super::super::rtp::{Packer, PacketBuf};
-use super::history::History;
 use super::offer::{AUDIO_TYPE, Direction, VIDEO_TYPE};
-use super::session::{self, Came, Session};
+use super::retransmit::RetransmitBuffer;
+use super::session::{self, Session, SessionEvent};
 use super::{OPUS_SAMPLES, OPUS_SILENCE};
 
 /// As large as browsers make a packet: what fits the smallest path MTU of IPv6 with DTLS and TURN around it.
@@ -23,20 +23,20 @@ const DATAGRAM_MAX: usize = 2_048;
 /// A publisher's session.
 pub struct WhipSink {
     session: Session,
-    video: Track,
-    audio: Option<Track>,
+    video: WhipTrack,
+    audio: Option<WhipTrack>,
     wants_key: bool,
 }
 
-struct Track {
+struct WhipTrack {
     packer: Packer,
     packets: PacketBuf,
-    history: History,
+    history: RetransmitBuffer,
     last_pts: u64,
 }
 
 /// Becomes the publisher of `url`.
-pub fn record(url: &Url, offer: Offer<'_>) -> Result<WhipSink, ProbeError> {
+pub fn record(url: &Url, offer: StreamParams<'_>) -> Result<WhipSink, ProbeError> {
     let ssrc: u32 = rand::random::<u32>() & !1;
     let audio = offer.audio.then_some(ssrc | 1);
     let (session, answered, _) = session::open(url, Direction::Send { video: ssrc, audio })?;
@@ -49,22 +49,22 @@ pub fn record(url: &Url, offer: Offer<'_>) -> Result<WhipSink, ProbeError> {
         let what = "the server does not accept H.264".into();
         return Err(ProbeError::Session { peer: session.peer(), what });
     }
-    let track = |payload_type, ssrc| Track {
+    let track = |payload_type, ssrc| WhipTrack {
         packer: Packer::new(payload_type, ssrc, 1_000).with_packets_of(PACKET_MAX),
         packets: PacketBuf::new(None),
-        history: History::new(),
+        history: RetransmitBuffer::new(),
         last_pts: 0,
     };
     let audio = audio.filter(|_| takes(AUDIO_TYPE)).map(|ssrc| track(AUDIO_TYPE, ssrc));
     Ok(WhipSink { session, video: track(VIDEO_TYPE, ssrc), audio, wants_key: false })
 }
 
-impl Track {
+impl WhipTrack {
     fn send(&mut self, session: &mut Session) -> io::Result<()> {
         for packet in self.packets.packets() {
-            let sealed = session.encrypt(packet)?;
-            session.send(&sealed)?;
-            self.history.push(u16::from_be_bytes([packet[2], packet[3]]), sealed);
+            let encrypted = session.encrypt(packet)?;
+            session.send(&encrypted)?;
+            self.history.push(u16::from_be_bytes([packet[2], packet[3]]), encrypted);
         }
         self.packets.clear();
         Ok(())
@@ -93,7 +93,7 @@ impl Sink for WhipSink {
         track.send(&mut self.session)
     }
 
-    fn tend(&mut self, now_ns: u64) -> io::Result<()> {
+    fn maintain(&mut self, now_ns: u64) -> io::Result<()> {
         let wall = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let wall = WallClock::from_unix_micros(wall.as_micros() as i64);
         let mut reports = Vec::new();
@@ -102,11 +102,11 @@ impl Sink for WhipSink {
         }
         self.session.send_reports(&reports)?;
         self.listen(now_ns)?;
-        if self.session.tend(now_ns) { Ok(()) } else { Err(io::ErrorKind::TimedOut.into()) }
+        if self.session.maintain(now_ns) { Ok(()) } else { Err(io::ErrorKind::TimedOut.into()) }
     }
 
-    fn sound(&self) -> Sound {
-        Sound { frame: &OPUS_SILENCE, samples: OPUS_SAMPLES }
+    fn sound(&self) -> SilentAudio {
+        SilentAudio { frame: &OPUS_SILENCE, samples: OPUS_SAMPLES }
     }
 
     fn wants_key(&mut self) -> bool {
@@ -119,10 +119,10 @@ impl WhipSink {
     fn listen(&mut self, now_ns: u64) -> io::Result<()> {
         let mut buffer = [0; DATAGRAM_MAX];
         while let Some(length) = self.session.try_receive(&mut buffer)? {
-            match self.session.hear(&buffer[..length], now_ns) {
-                Came::Reports(reports) => self.feedback(&reports)?,
-                Came::End => return Err(io::ErrorKind::ConnectionAborted.into()),
-                Came::Media | Came::Done => {}
+            match self.session.handle_input(&buffer[..length], now_ns) {
+                SessionEvent::Reports(reports) => self.feedback(&reports)?,
+                SessionEvent::End => return Err(io::ErrorKind::ConnectionAborted.into()),
+                SessionEvent::Media | SessionEvent::Done => {}
             }
         }
         Ok(())

@@ -9,19 +9,21 @@ use rtc::srtp::context::Context;
 
 use super::super::ProbeError;
 use super::super::clock::now_ns;
-use super::super::door::Url;
-use super::Kind;
-use super::dtls::{Association, Identity, Keys, Progress};
-use super::http::{Asking, Resource};
-use super::ice::{Agent, Heard, credentials};
-use super::offer::{self, Answered, Direction};
+use super::super::protocol::Url;
+use super::DatagramKind;
+use super::dtls::{DtlsAssociation, DtlsIdentity, HandshakeProgress, SrtpContexts};
+use super::http::{SessionResource, SignalingClient};
+use super::ice::{IceAgent, IceEvent, credentials};
+use super::offer::{self, Direction, SdpAnswer};
 use crate::sys;
 
-/// From the answer to the keys, and from there to the first packet: a way is found at once or never, a publisher may be slow.
+/// From the answer to the keys, and from there to the first packet: a candidate pair is found at once or never, a
+/// publisher may be slow.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Between two checks while nobody answers (RFC 8445 section 14.2: not below 5 ms).
 const PACE: Duration = Duration::from_millis(50);
-/// Between two checks once somebody has, and without an answer for how long the way is lost (RFC 7675 section 5.1).
+/// Between two checks once somebody has, and without an answer for how long the candidate pair is lost (RFC 7675
+/// section 5.1).
 const CONSENT_NS: u64 = 5_000_000_000;
 const CONSENT_LOST_NS: u64 = 30_000_000_000;
 /// Datagrams of one group at once, with the kernel's overhead.
@@ -34,9 +36,9 @@ pub(super) struct Session {
     pub(super) socket: UdpSocket,
     inbound: Context,
     outbound: Context,
-    agent: Agent,
-    dtls: Association,
-    resource: Option<Resource>,
+    agent: IceAgent,
+    dtls: DtlsAssociation,
+    resource: Option<SessionResource>,
     peer: SocketAddr,
     checked_ns: u64,
     proven_ns: u64,
@@ -45,7 +47,7 @@ pub(super) struct Session {
 
 /// What a datagram was, beside what the session deals with by itself.
 #[derive(Debug)]
-pub(super) enum Came {
+pub(super) enum SessionEvent {
     /// Nothing more is to be done.
     Done,
     /// A packet of media, still encrypted.
@@ -63,32 +65,33 @@ impl std::fmt::Debug for Session {
 }
 
 /// Asks for a session at `url`. Beside it: what the server has answered, and when it was asked.
-pub(super) fn open(url: &Url, direction: Direction) -> Result<(Session, Answered, u64), ProbeError> {
-    let asking = Asking::connect(url)?;
-    let (local_http, ours) = (asking.local(), credentials());
+pub(super) fn open(url: &Url, direction: Direction) -> Result<(Session, SdpAnswer, u64), ProbeError> {
+    let signaling = SignalingClient::connect(url)?;
+    let (local_http, ours) = (signaling.local(), credentials());
     let socket = UdpSocket::bind((local_http.ip(), 0)).map_err(ProbeError::io("bind UDP"))?;
     let local = socket.local_addr().map_err(ProbeError::io("bind UDP"))?;
     // The kernel caps it at net.core.rmem_max; what it grants must do.
     let _ = socket2::SockRef::from(&socket).set_recv_buffer_size(RECV_BUFFER);
-    let identity = Identity::get().map_err(|what| ProbeError::Session { peer: local_http, what })?;
+    let identity = DtlsIdentity::get().map_err(|what| ProbeError::Session { peer: local_http, what })?;
     let offer = offer::write(direction, &ours, identity.fingerprint, local);
     let endpoint = if matches!(direction, Direction::Receive(_)) { "whep" } else { "whip" };
     let asked_ns = now_ns();
-    let answer = asking.post(url, endpoint, &offer)?;
+    let answer = signaling.post(url, endpoint, &offer)?;
     let wrong = |what| ProbeError::Session { peer: answer.peer, what };
     let answered = offer::read(&answer.sdp, answer.peer.ip()).map_err(wrong)?;
-    let agent = Agent::new(ours, answered.description.transport.credentials.clone());
-    let mut joining = Joining { socket, agent, end: Instant::now() + JOIN_TIMEOUT };
-    let joined = joining.find_way(&answered.candidates).and_then(|peer| Ok((peer, joining.shake(peer, &answered)?)));
+    let agent = IceAgent::new(ours, answered.description.transport.credentials.clone());
+    let mut handshake = Handshake { socket, agent, end: Instant::now() + JOIN_TIMEOUT };
+    let joined =
+        handshake.connect_ice(&answered.candidates).and_then(|peer| Ok((peer, handshake.shake(peer, &answered)?)));
     let (peer, (dtls, keys)) = match joined {
         Ok(joined) => joined,
         Err(what) => {
-            answer.resource.iter().for_each(Resource::delete);
+            answer.resource.iter().for_each(SessionResource::delete);
             return Err(wrong(what));
         }
     };
-    let Joining { socket, agent, .. } = joining;
-    let (Keys { inbound, outbound }, resource, now) = (keys, answer.resource, now_ns());
+    let Handshake { socket, agent, .. } = handshake;
+    let (SrtpContexts { inbound, outbound }, resource, now) = (keys, answer.resource, now_ns());
     let session = Session {
         socket,
         inbound,
@@ -105,15 +108,15 @@ pub(super) fn open(url: &Url, direction: Direction) -> Result<(Session, Answered
 }
 
 /// The part that blocks.
-struct Joining {
+struct Handshake {
     socket: UdpSocket,
-    agent: Agent,
+    agent: IceAgent,
     end: Instant,
 }
 
-impl Joining {
+impl Handshake {
     /// Checks all candidates until one answers, and ties the socket to that.
-    fn find_way(&mut self, candidates: &[SocketAddr]) -> Result<SocketAddr, String> {
+    fn connect_ice(&mut self, candidates: &[SocketAddr]) -> Result<SocketAddr, String> {
         let mut buffer = [0; DATAGRAM_MAX];
         let mut refusal = None;
         while Instant::now() < self.end {
@@ -123,14 +126,14 @@ impl Joining {
             }
             let next = Instant::now() + PACE;
             while let Some((length, from)) = receive(&self.socket, &mut buffer, next)? {
-                match self.agent.hear(&buffer[..length], from) {
-                    Heard::Proof => {
+                match self.agent.handle_input(&buffer[..length], from) {
+                    IceEvent::Proof => {
                         self.socket.connect(from).map_err(|error| format!("connect UDP: {error}"))?;
                         return Ok(from);
                     }
-                    Heard::Check(answer) => drop(self.socket.send_to(&answer, from)),
-                    Heard::Refusal(code) => refusal = Some(code),
-                    Heard::Nothing => {}
+                    IceEvent::Check(answer) => drop(self.socket.send_to(&answer, from)),
+                    IceEvent::Refusal(code) => refusal = Some(code),
+                    IceEvent::Nothing => {}
                 }
             }
         }
@@ -141,19 +144,19 @@ impl Joining {
     }
 
     /// DTLS, up to the keys.
-    fn shake(&mut self, peer: SocketAddr, answered: &Answered) -> Result<(Association, Keys), String> {
+    fn shake(&mut self, peer: SocketAddr, answered: &SdpAnswer) -> Result<(DtlsAssociation, SrtpContexts), String> {
         let local = self.socket.local_addr().map_err(|error| error.to_string())?;
-        let mut dtls = Association::new(local, peer, answered.is_client())?;
+        let mut dtls = DtlsAssociation::new(local, peer, answered.is_client())?;
         let mut buffer = [0; DATAGRAM_MAX];
         while Instant::now() < self.end {
             dtls.tick()?;
             flush(&mut dtls, &self.socket);
             let Some((length, from)) = receive(&self.socket, &mut buffer, Instant::now() + PACE)? else { continue };
             let datagram = &buffer[..length];
-            let progress = match Kind::of(datagram) {
-                Kind::Dtls => dtls.read(datagram)?,
-                Kind::Stun => {
-                    if let Heard::Check(answer) = self.agent.hear(datagram, from) {
+            let progress = match DatagramKind::of(datagram) {
+                DatagramKind::Dtls => dtls.read(datagram)?,
+                DatagramKind::Stun => {
+                    if let IceEvent::Check(answer) = self.agent.handle_input(datagram, from) {
                         let _ = self.socket.send(&answer);
                     }
                     continue;
@@ -163,9 +166,9 @@ impl Joining {
             };
             flush(&mut dtls, &self.socket);
             match progress {
-                Progress::Waiting => {}
-                Progress::Closed => return Err("the server closed the DTLS connection".into()),
-                Progress::Done => {
+                HandshakeProgress::Waiting => {}
+                HandshakeProgress::Closed => return Err("the server closed the DTLS connection".into()),
+                HandshakeProgress::Done => {
                     let keys = dtls.keys(answered.description.transport.fingerprint)?;
                     return Ok((dtls, keys));
                 }
@@ -175,7 +178,7 @@ impl Joining {
     }
 }
 
-fn flush(dtls: &mut Association, socket: &UdpSocket) {
+fn flush(dtls: &mut DtlsAssociation, socket: &UdpSocket) {
     while let Some(datagram) = dtls.next_out() {
         let _ = socket.send(&datagram);
     }
@@ -212,10 +215,10 @@ impl Session {
         }
         while Instant::now() < end && !self.ended {
             match self.socket.peek(&mut buffer) {
-                Ok(length) if Kind::of(&buffer[..length]) == Kind::Rtp => return Ok(()),
+                Ok(length) if DatagramKind::of(&buffer[..length]) == DatagramKind::Rtp => return Ok(()),
                 Ok(_) => {
                     let length = self.socket.recv(&mut buffer).unwrap_or(0);
-                    let _ = self.hear(&buffer[..length], now_ns());
+                    let _ = self.handle_input(&buffer[..length], now_ns());
                 }
                 Err(_) => {}
             }
@@ -226,26 +229,28 @@ impl Session {
     }
 
     /// A datagram has come.
-    pub(super) fn hear(&mut self, datagram: &[u8], now_ns: u64) -> Came {
-        match Kind::of(datagram) {
-            Kind::Rtp => return Came::Media,
-            Kind::Rtcp => return self.inbound.decrypt_rtcp(datagram).map_or(Came::Done, Came::Reports),
-            Kind::Stun => match self.agent.hear(datagram, self.peer) {
-                Heard::Proof => self.proven_ns = now_ns,
-                Heard::Check(answer) => drop(self.socket.send(&answer)),
-                Heard::Refusal(_) | Heard::Nothing => {}
+    pub(super) fn handle_input(&mut self, datagram: &[u8], now_ns: u64) -> SessionEvent {
+        match DatagramKind::of(datagram) {
+            DatagramKind::Rtp => return SessionEvent::Media,
+            DatagramKind::Rtcp => {
+                return self.inbound.decrypt_rtcp(datagram).map_or(SessionEvent::Done, SessionEvent::Reports);
+            }
+            DatagramKind::Stun => match self.agent.handle_input(datagram, self.peer) {
+                IceEvent::Proof => self.proven_ns = now_ns,
+                IceEvent::Check(answer) => drop(self.socket.send(&answer)),
+                IceEvent::Refusal(_) | IceEvent::Nothing => {}
             },
-            Kind::Dtls => {
+            DatagramKind::Dtls => {
                 let progress = self.dtls.read(datagram);
                 flush(&mut self.dtls, &self.socket);
-                if !matches!(progress, Ok(Progress::Waiting | Progress::Done)) {
+                if !matches!(progress, Ok(HandshakeProgress::Waiting | HandshakeProgress::Done)) {
                     self.ended = true;
-                    return Came::End;
+                    return SessionEvent::End;
                 }
             }
-            Kind::Other => {}
+            DatagramKind::Other => {}
         }
-        Came::Done
+        SessionEvent::Done
     }
 
     /// What a packet of media holds, header and all; `None` if somebody else has written it.
@@ -282,12 +287,12 @@ impl Session {
 
     /// Sends reports.
     pub(super) fn send_reports(&mut self, reports: &[u8]) -> io::Result<()> {
-        let sealed = self.outbound.encrypt_rtcp(reports).map_err(io::Error::other)?;
-        self.send(&sealed)
+        let encrypted = self.outbound.encrypt_rtcp(reports).map_err(io::Error::other)?;
+        self.send(&encrypted)
     }
 
-    /// About once a second: keeps the way open. False when nobody is at its other end any more.
-    pub(super) fn tend(&mut self, now_ns: u64) -> bool {
+    /// About once a second: keeps the candidate pair open. False when nobody is at its other end any more.
+    pub(super) fn maintain(&mut self, now_ns: u64) -> bool {
         if now_ns >= self.checked_ns + CONSENT_NS {
             self.checked_ns = now_ns;
             let _ = self.socket.send(&self.agent.check());
@@ -305,6 +310,6 @@ impl Drop for Session {
         }
         self.dtls.close();
         flush(&mut self.dtls, &self.socket);
-        self.resource.iter().for_each(Resource::delete);
+        self.resource.iter().for_each(SessionResource::delete);
     }
 }

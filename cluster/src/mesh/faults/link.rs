@@ -1,5 +1,5 @@
-//! What a bad network does to packets that go one way. Pure: time and seed come from outside, and the same seed gives the same
-//! fates.
+//! What a bad network does to packets that go one way. Pure: time and seed come from outside, and the same seed gives
+//! the same outcomes.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ pub struct Fault {
     /// How much a packet's luck is that of the one before: 0 to 1. The part that is lost stays the same.
     pub loss_correlation: f64,
     /// Loss that comes in bursts.
-    pub bursts: Option<Bursts>,
+    pub bursts: Option<BurstLoss>,
     /// The part of packets that comes twice.
     pub duplicate: f64,
     /// The part of packets that is held back, so that others overtake it.
@@ -37,10 +37,10 @@ pub struct Fault {
 
 /// Loss after Gilbert and Elliott: a good state and a bad one.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Bursts {
-    /// The chance, at each packet, that a bad time begins.
+pub struct BurstLoss {
+    /// The probability, at each packet, that a bad time begins.
     pub begin: f64,
-    /// The chance, at each packet, that it ends: its mean length is one divided by this.
+    /// The probability, at each packet, that it ends: its mean length is one divided by this.
     pub end: f64,
     /// The part of packets that is lost in bad times.
     pub loss: f64,
@@ -59,7 +59,7 @@ pub struct Bandwidth {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum BadFault {
-    /// A part or chance that is not from 0 to 1.
+    /// A part or probability that is not from 0 to 1.
     #[error("{0} must be from 0 to 1")]
     Chance(&'static str),
     /// A time that is too long.
@@ -73,8 +73,8 @@ pub enum BadFault {
 impl Fault {
     /// Whether it can be.
     pub fn check(&self) -> Result<(), BadFault> {
-        let bursts = self.bursts.unwrap_or(Bursts { begin: 0.0, end: 1.0, loss: 0.0 });
-        let chances = [
+        let bursts = self.bursts.unwrap_or(BurstLoss { begin: 0.0, end: 1.0, loss: 0.0 });
+        let probabilities = [
             ("loss", self.loss),
             ("lossCorrelation", self.loss_correlation),
             ("jitterCorrelation", self.jitter_correlation),
@@ -85,7 +85,7 @@ impl Fault {
             ("bursts.end", bursts.end),
             ("bursts.loss", bursts.loss),
         ];
-        if let Some((name, _)) = chances.into_iter().find(|(_, chance)| !(0.0..=1.0).contains(chance)) {
+        if let Some((name, _)) = probabilities.into_iter().find(|(_, probability)| !(0.0..=1.0).contains(probability)) {
             return Err(BadFault::Chance(name));
         }
         let delays = [("delay", self.delay), ("jitter", self.jitter), ("reorderBy", self.reorder_by)];
@@ -100,7 +100,7 @@ impl Fault {
 }
 
 /// What becomes of a packet: each time that it arrives. Never: it is lost.
-pub type Fate = SmallVec<[Arrival; 2]>;
+pub type PacketArrivals = SmallVec<[Arrival; 2]>;
 
 /// A packet that arrives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -113,10 +113,10 @@ pub struct Arrival {
 
 /// The state of one direction to or from one peer.
 #[derive(Clone, Debug)]
-pub struct Link {
-    chance: Chance,
+pub struct LinkEmulator {
+    rng: SplitMix64,
     /// The last values of what is correlated.
-    luck: f64,
+    loss_draw: f64,
     shift: f64,
     is_bad: bool,
     /// When the slow link has sent all that waits.
@@ -125,28 +125,28 @@ pub struct Link {
     last: Now,
 }
 
-impl Link {
-    /// A link whose fates follow from the seed.
+impl LinkEmulator {
+    /// A link whose outcomes follow from the seed.
     pub fn new(seed: u64) -> Self {
-        let mut chance = Chance(seed);
-        let (luck, shift) = (chance.next(), chance.next());
-        Self { chance, luck, shift, is_bad: false, free_at: Now::default(), last: Now::default() }
+        let mut rng = SplitMix64(seed);
+        let (loss_draw, shift) = (rng.next(), rng.next());
+        Self { rng, loss_draw, shift, is_bad: false, free_at: Now::default(), last: Now::default() }
     }
 
     /// Decides about a packet of so many bytes.
-    pub fn pass(&mut self, fault: &Fault, now: Now, bytes: usize) -> Fate {
+    pub fn pass(&mut self, fault: &Fault, now: Now, bytes: usize) -> PacketArrivals {
         // Every packet takes the same draws, so that a seed means the same whatever is switched on.
         let is_lost = self.loses(fault);
-        let [duplicate, reorder, hold, corrupt, bit] = [(); 5].map(|()| self.chance.next());
-        if self.chance.next() >= fault.jitter_correlation {
-            self.shift = self.chance.next();
+        let [duplicate, reorder, hold, corrupt, bit] = [(); 5].map(|()| self.rng.next());
+        if self.rng.next() >= fault.jitter_correlation {
+            self.shift = self.rng.next();
         } else {
-            self.chance.next();
+            self.rng.next();
         }
         if fault.partition || is_lost {
-            return Fate::new();
+            return PacketArrivals::new();
         }
-        let Some(sent) = self.send(fault.bandwidth, now, bytes) else { return Fate::new() };
+        let Some(sent) = self.send(fault.bandwidth, now, bytes) else { return PacketArrivals::new() };
         let turned = (corrupt < fault.corrupt && bytes > 0).then(|| scale(bit, bytes * 8));
         let late = micros(fault.delay) + (self.shift * 2.0 - 1.0) * micros(fault.jitter);
         let at = sent.after(Duration::from_micros(whole(late)));
@@ -157,25 +157,24 @@ impl Link {
             self.last = at.max(self.last);
             Arrival { at: self.last, turned }
         };
-        let mut fate = Fate::from_slice(&[arrival]);
+        let mut arrivals = PacketArrivals::from_slice(&[arrival]);
         if duplicate < fault.duplicate {
-            fate.push(arrival);
+            arrivals.push(arrival);
         }
-        fate
+        arrivals
     }
 
     fn loses(&mut self, fault: &Fault) -> bool {
-        let (again, fresh, turn, burst) =
-            (self.chance.next(), self.chance.next(), self.chance.next(), self.chance.next());
+        let (again, fresh, turn, burst) = (self.rng.next(), self.rng.next(), self.rng.next(), self.rng.next());
         // The last value again, or a new one: so that values stay spread evenly and as many are lost as are to be.
         if again >= fault.loss_correlation {
-            self.luck = fresh;
+            self.loss_draw = fresh;
         }
         let in_burst = fault.bursts.is_some_and(|bursts| {
             self.is_bad = if self.is_bad { turn >= bursts.end } else { turn < bursts.begin };
             self.is_bad && burst < bursts.loss
         });
-        self.luck < fault.loss || in_burst
+        self.loss_draw < fault.loss || in_burst
     }
 
     /// When a packet has left the slow link; `None` if there is no place for it.
@@ -193,9 +192,9 @@ impl Link {
 
 /// SplitMix64 (Steele, Lea, Flood 2014). Our own, for a seed must mean the same in every release.
 #[derive(Clone, Debug)]
-struct Chance(u64);
+struct SplitMix64(u64);
 
-impl Chance {
+impl SplitMix64 {
     /// From 0 up to, but not, 1.
     fn next(&mut self) -> f64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -216,8 +215,8 @@ fn whole(micros: f64) -> u64 {
     micros.max(0.0) as u64
 }
 
-fn scale(chance: f64, count: usize) -> usize {
-    ((chance * count as f64) as usize).min(count.saturating_sub(1))
+fn scale(probability: f64, count: usize) -> usize {
+    ((probability * count as f64) as usize).min(count.saturating_sub(1))
 }
 
 /// Longer delays are partitions that cost memory.

@@ -1,8 +1,9 @@
 //! Faults, injected where a node meets its sockets: for kernels that cannot do it, for one peer at a time, and with seeds.
 //!
-//! A [`Fault`] says what happens to packets, a [`Link`] decides about each (both pure), and [`Faults`] is the table of those
-//! in force, which all sockets of a node ask. A fault is a lease: it ends by itself, so that nobody is left with a broken
-//! cluster by an experiment whose author has gone home. Where faults are not enabled, none of it is in the path.
+//! A [`Fault`] says what happens to packets, a [`LinkEmulator`] decides about each (both pure), and [`Faults`] is the
+//! table of those in force, which all sockets of a node ask. A fault is a lease: it ends by itself, so that nobody is
+//! left with a broken cluster by an experiment whose author has gone home. Where faults are not enabled, none of it is
+//! in the path.
 //!
 //! Sockets of QUIC are wrapped ([`wrap`]). Lifelines are TCP, where packets cannot be touched: a partition keeps them from
 //! being made, and keeps their end from being told until it is lifted; other faults do not concern them.
@@ -28,12 +29,12 @@ use super::sockets::canonical;
 use crate::clock::Clock;
 use crate::limits::{FAULT_LINKS_MAX, FAULTS_MAX};
 
-pub use self::link::{Arrival, BadFault, Bandwidth, Bursts, Fate, Fault, Link};
+pub use self::link::{Arrival, BadFault, Bandwidth, BurstLoss, Fault, LinkEmulator, PacketArrivals};
 pub use self::socket::wrap;
 
 /// Whose packets are concerned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Target {
+pub enum FaultTarget {
     /// Everybody's.
     Everyone,
     /// A node's, wherever it was found.
@@ -46,7 +47,7 @@ pub enum Target {
 
 /// Which way packets go.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Way {
+pub enum FaultDirection {
     /// To this node.
     In,
     /// From this node.
@@ -57,12 +58,12 @@ pub enum Way {
 #[derive(Clone, Debug, PartialEq)]
 pub struct FaultLease {
     /// Whose packets.
-    pub target: Target,
+    pub target: FaultTarget,
     /// Those of one way, or of both.
-    pub way: Option<Way>,
+    pub direction: Option<FaultDirection>,
     /// What happens to them.
     pub fault: Fault,
-    /// Decides about each, with the peer and the way.
+    /// Decides about each, with the peer and the direction.
     pub seed: u64,
     /// When it ends by itself.
     pub until: Now,
@@ -95,22 +96,22 @@ struct Shared {
     clock: Clock,
     /// So that packets need not look into the table when there is nothing in it.
     is_any: AtomicBool,
-    table: Mutex<Table>,
+    table: Mutex<FaultTable>,
     changed: Notify,
 }
 
 #[derive(Debug, Default)]
-struct Table {
+struct FaultTable {
     last: u64,
-    leases: BTreeMap<u64, Active>,
+    leases: BTreeMap<u64, ActiveFault>,
     /// Where nodes were found.
     nodes: BTreeMap<NodeId, Vec<SocketAddr>>,
 }
 
 #[derive(Debug)]
-struct Active {
+struct ActiveFault {
     lease: FaultLease,
-    links: BTreeMap<(SocketAddr, Way), Link>,
+    links: BTreeMap<(SocketAddr, FaultDirection), LinkEmulator>,
 }
 
 impl Faults {
@@ -123,13 +124,13 @@ impl Faults {
     /// Puts a fault in force, and gives its number.
     pub fn add(
         &self,
-        target: Target,
-        way: Option<Way>,
+        target: FaultTarget,
+        direction: Option<FaultDirection>,
         fault: Fault,
         seed: u64,
         lasts: Duration,
     ) -> Result<u64, FaultRefused> {
-        let lease = self.lease(target, way, fault, seed, lasts)?;
+        let lease = self.lease(target, direction, fault, seed, lasts)?;
         let mut table = self.0.table.lock();
         table.expire(self.0.clock.now());
         if table.leases.len() >= FAULTS_MAX {
@@ -137,8 +138,8 @@ impl Faults {
         }
         table.last += 1;
         let number = table.last;
-        tracing::warn!(number, target = ?lease.target, way = ?lease.way, fault = ?lease.fault, seed, ?lasts, "network fault injected");
-        table.leases.insert(number, Active { lease, links: BTreeMap::new() });
+        tracing::warn!(number, target = ?lease.target, way = ?lease.direction, fault = ?lease.fault, seed, ?lasts, "network fault injected");
+        table.leases.insert(number, ActiveFault { lease, links: BTreeMap::new() });
         drop(table);
         self.has_changed();
         Ok(number)
@@ -148,17 +149,17 @@ impl Faults {
     pub fn replace(
         &self,
         number: u64,
-        target: Target,
-        way: Option<Way>,
+        target: FaultTarget,
+        direction: Option<FaultDirection>,
         fault: Fault,
         seed: u64,
         lasts: Duration,
     ) -> Result<(), FaultRefused> {
-        let lease = self.lease(target, way, fault, seed, lasts)?;
+        let lease = self.lease(target, direction, fault, seed, lasts)?;
         let mut table = self.0.table.lock();
         table.expire(self.0.clock.now());
         let active = table.leases.get_mut(&number).ok_or(FaultRefused::Unknown)?;
-        *active = Active { lease, links: BTreeMap::new() };
+        *active = ActiveFault { lease, links: BTreeMap::new() };
         drop(table);
         self.has_changed();
         Ok(())
@@ -201,17 +202,17 @@ impl Faults {
     }
 
     /// Decides about a packet.
-    pub fn pass(&self, peer: SocketAddr, way: Way, bytes: usize) -> Fate {
+    pub fn pass(&self, peer: SocketAddr, direction: FaultDirection, bytes: usize) -> PacketArrivals {
         let now = self.0.clock.now();
         let mut table = self.0.table.lock();
         table.expire(now);
         self.0.is_any.store(!table.leases.is_empty(), Ordering::Relaxed);
-        table.pass(canonical(peer), way, bytes, now)
+        table.pass(canonical(peer), direction, bytes, now)
     }
 
     /// Waits until no partition keeps a node's packets from going this way.
-    pub(super) async fn passable(&self, node: NodeId, way: Way) {
-        while let Some(until) = self.partitioned_until(node, way) {
+    pub(super) async fn passable(&self, node: NodeId, direction: FaultDirection) {
+        while let Some(until) = self.partitioned_until(node, direction) {
             let left = until.since(self.0.clock.now());
             tokio::select! {
                 () = tokio::time::sleep(left.min(LOOK_AGAIN)) => {}
@@ -220,15 +221,15 @@ impl Faults {
         }
     }
 
-    fn partitioned_until(&self, node: NodeId, way: Way) -> Option<Now> {
+    fn partitioned_until(&self, node: NodeId, direction: FaultDirection) -> Option<Now> {
         let mut table = self.0.table.lock();
         table.expire(self.0.clock.now());
         let addresses = table.nodes.get(&node).cloned().unwrap_or_default();
         let concerns = |lease: &FaultLease| {
             let is_there = addresses.iter().any(|address| table.concerns(lease.target, *address));
             lease.fault.partition
-                && lease.way.is_none_or(|one| one == way)
-                && (is_there || lease.target == Target::Node(node))
+                && lease.direction.is_none_or(|one| one == direction)
+                && (is_there || lease.target == FaultTarget::Node(node))
         };
         table.leases.values().map(|active| &active.lease).filter(|lease| concerns(lease)).map(|lease| lease.until).max()
     }
@@ -239,8 +240,8 @@ impl Faults {
 
     fn lease(
         &self,
-        target: Target,
-        way: Option<Way>,
+        target: FaultTarget,
+        direction: Option<FaultDirection>,
         fault: Fault,
         seed: u64,
         lasts: Duration,
@@ -250,11 +251,11 @@ impl Faults {
             return Err(FaultRefused::TooLong);
         }
         let target = match target {
-            Target::Host(host) => Target::Host(host.to_canonical()),
-            Target::Socket(address) => Target::Socket(canonical(address)),
+            FaultTarget::Host(host) => FaultTarget::Host(host.to_canonical()),
+            FaultTarget::Socket(address) => FaultTarget::Socket(canonical(address)),
             other => other,
         };
-        Ok(FaultLease { target, way, fault, seed, until: self.0.clock.now().after(lasts) })
+        Ok(FaultLease { target, direction, fault, seed, until: self.0.clock.now().after(lasts) })
     }
 
     fn has_changed(&self) {
@@ -263,50 +264,52 @@ impl Faults {
     }
 }
 
-impl Table {
+impl FaultTable {
     fn expire(&mut self, now: Now) {
         self.leases.retain(|_, active| now < active.lease.until);
     }
 
-    fn concerns(&self, target: Target, peer: SocketAddr) -> bool {
+    fn concerns(&self, target: FaultTarget, peer: SocketAddr) -> bool {
         match target {
-            Target::Everyone => true,
-            Target::Node(node) => self.nodes.get(&node).is_some_and(|known| known.contains(&peer)),
-            Target::Host(host) => peer.ip() == host,
-            Target::Socket(address) => peer == address,
+            FaultTarget::Everyone => true,
+            FaultTarget::Node(node) => self.nodes.get(&node).is_some_and(|known| known.contains(&peer)),
+            FaultTarget::Host(host) => peer.ip() == host,
+            FaultTarget::Socket(address) => peer == address,
         }
     }
 
     /// Each fault does its part, one after the other.
-    fn pass(&mut self, peer: SocketAddr, way: Way, bytes: usize, now: Now) -> Fate {
-        let mut fate = Fate::from_slice(&[Arrival { at: now, turned: None }]);
+    fn pass(&mut self, peer: SocketAddr, direction: FaultDirection, bytes: usize, now: Now) -> PacketArrivals {
+        let mut arrivals = PacketArrivals::from_slice(&[Arrival { at: now, turned: None }]);
         let concerned: Vec<u64> = self
             .leases
             .iter()
-            .filter(|(_, active)| active.lease.way.is_none_or(|one| one == way))
+            .filter(|(_, active)| active.lease.direction.is_none_or(|one| one == direction))
             .filter(|(_, active)| self.concerns(active.lease.target, peer))
             .map(|(number, _)| *number)
             .collect();
         for number in concerned {
-            let Some(Active { lease, links }) = self.leases.get_mut(&number) else { continue };
-            if !links.contains_key(&(peer, way)) && links.len() >= FAULT_LINKS_MAX {
+            let Some(ActiveFault { lease, links }) = self.leases.get_mut(&number) else { continue };
+            if !links.contains_key(&(peer, direction)) && links.len() >= FAULT_LINKS_MAX {
                 // Nothing is done to peers beyond the bound, rather than to the memory of the node.
                 continue;
             }
-            let link = links.entry((peer, way)).or_insert_with(|| Link::new(lease.seed ^ mixed(peer, way)));
-            let before = std::mem::take(&mut fate);
+            let link = links
+                .entry((peer, direction))
+                .or_insert_with(|| LinkEmulator::new(lease.seed ^ mixed(peer, direction)));
+            let before = std::mem::take(&mut arrivals);
             for one in before.into_iter().take(COPIES_MAX) {
                 let passed = link.pass(&lease.fault, one.at, bytes);
-                fate.extend(passed.into_iter().map(|next| Arrival { turned: next.turned.or(one.turned), ..next }));
+                arrivals.extend(passed.into_iter().map(|next| Arrival { turned: next.turned.or(one.turned), ..next }));
             }
         }
-        fate
+        arrivals
     }
 }
 
 /// Different for each peer and way, and the same in every release (FNV-1a).
-fn mixed(peer: SocketAddr, way: Way) -> u64 {
-    let text = format!("{peer}{way:?}");
+fn mixed(peer: SocketAddr, direction: FaultDirection) -> u64 {
+    let text = format!("{peer}{direction:?}");
     text.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
 }
 

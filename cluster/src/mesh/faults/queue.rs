@@ -21,20 +21,20 @@ pub(super) struct Packet {
 
 /// Holds back packets; bounded in bytes, beyond which they are lost.
 #[derive(Debug, Default)]
-pub(super) struct Queue {
-    waiting: BinaryHeap<Waiting>,
+pub(super) struct DelayQueue {
+    waiting: BinaryHeap<DelayedPacket>,
     bytes: usize,
     number: u64,
 }
 
 #[derive(Debug)]
-struct Waiting {
+struct DelayedPacket {
     at: Now,
     number: u64,
     packet: Packet,
 }
 
-impl Queue {
+impl DelayQueue {
     pub(super) fn push(&mut self, arrival: Arrival, mut packet: Packet) {
         if self.bytes + packet.bytes.len() > FAULT_QUEUE_BYTES_MAX {
             return;
@@ -46,7 +46,7 @@ impl Queue {
         }
         self.bytes += packet.bytes.len();
         self.number += 1;
-        self.waiting.push(Waiting { at: arrival.at, number: self.number, packet });
+        self.waiting.push(DelayedPacket { at: arrival.at, number: self.number, packet });
     }
 
     /// When the next one arrives.
@@ -65,26 +65,26 @@ impl Queue {
     }
 }
 
-impl Ord for Waiting {
+impl Ord for DelayedPacket {
     fn cmp(&self, other: &Self) -> std::cmp::Ordering {
         // The heap gives the greatest first: that is the earliest.
         (other.at, other.number).cmp(&(self.at, self.number))
     }
 }
 
-impl PartialOrd for Waiting {
+impl PartialOrd for DelayedPacket {
     fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for Waiting {
+impl PartialEq for DelayedPacket {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for Waiting {}
+impl Eq for DelayedPacket {}
 
 #[cfg(test)]
 mod tests {
@@ -96,7 +96,7 @@ mod tests {
 
     #[test]
     fn packets_come_out_at_their_time_and_those_of_one_time_in_their_order() {
-        let mut queue = Queue::default();
+        let mut queue = DelayQueue::default();
         for (at, byte) in [(30, 3), (10, 1), (20, 2), (10, 4)] {
             queue.push(Arrival { at: Now::from_micros(at), turned: None }, packet(byte, 1));
         }
@@ -110,7 +110,7 @@ mod tests {
 
     #[test]
     fn no_more_waits_than_may() {
-        let mut queue = Queue::default();
+        let mut queue = DelayQueue::default();
         for _ in 0..20_000 {
             queue.push(Arrival { at: Now::from_micros(1), turned: None }, packet(0, 1200));
         }

@@ -14,13 +14,13 @@ use quinn::{AsyncUdpSocket, UdpPoller};
 use tokio::sync::Notify;
 use tokio::time::{Sleep, sleep_until};
 
-use super::queue::{Packet, Queue};
-use super::{Faults, Way};
+use super::queue::{DelayQueue, Packet};
+use super::{FaultDirection, Faults};
 
 /// Puts faults between a socket and the endpoint that uses it. To be called on the endpoint's runtime, where a task is
 /// started that sends what is late; it ends with the socket.
 pub fn wrap(inner: Arc<dyn AsyncUdpSocket>, faults: Faults) -> Arc<dyn AsyncUdpSocket> {
-    let late = Arc::new(Late {
+    let late = Arc::new(DelayedSends {
         inner: inner.clone(),
         faults: faults.clone(),
         queue: Mutex::default(),
@@ -28,29 +28,29 @@ pub fn wrap(inner: Arc<dyn AsyncUdpSocket>, faults: Faults) -> Arc<dyn AsyncUdpS
         is_over: AtomicBool::new(false),
     });
     tokio::spawn(send_late(late.clone()));
-    let received = Mutex::new(Received { queue: Queue::default(), timer: None });
+    let received = Mutex::new(DelayedReceives { queue: DelayQueue::default(), timer: None });
     Arc::new(FaultySocket { inner, faults, late, received })
 }
 
 struct FaultySocket {
     inner: Arc<dyn AsyncUdpSocket>,
     faults: Faults,
-    late: Arc<Late>,
-    received: Mutex<Received>,
+    late: Arc<DelayedSends>,
+    received: Mutex<DelayedReceives>,
 }
 
 /// What is to be sent later.
-struct Late {
+struct DelayedSends {
     inner: Arc<dyn AsyncUdpSocket>,
     faults: Faults,
-    queue: Mutex<Queue>,
+    queue: Mutex<DelayQueue>,
     wake: Notify,
     is_over: AtomicBool,
 }
 
 /// What has come and is to be seen later.
-struct Received {
-    queue: Queue,
+struct DelayedReceives {
+    queue: DelayQueue,
     timer: Option<Pin<Box<Sleep>>>,
 }
 
@@ -79,7 +79,7 @@ impl AsyncUdpSocket for FaultySocket {
         let size = transmit.segment_size.unwrap_or(transmit.contents.len()).max(1);
         let mut queue = self.late.queue.lock();
         for bytes in transmit.contents.chunks(size) {
-            for arrival in self.faults.pass(transmit.destination, Way::Out, bytes.len()) {
+            for arrival in self.faults.pass(transmit.destination, FaultDirection::Out, bytes.len()) {
                 let (peer, local, ecn) = (transmit.destination, transmit.src_ip, transmit.ecn);
                 queue.push(arrival, Packet { peer, local, ecn, bytes: bytes.to_vec() });
             }
@@ -122,7 +122,7 @@ impl AsyncUdpSocket for FaultySocket {
     }
 
     fn max_transmit_segments(&self) -> usize {
-        // Or one fate would befall a whole batch; asked anew for each.
+        // Or one outcome would befall a whole batch; asked anew for each.
         if self.faults.is_any() { 1 } else { self.inner.max_transmit_segments() }
     }
 
@@ -132,13 +132,13 @@ impl AsyncUdpSocket for FaultySocket {
     }
 }
 
-impl Received {
+impl DelayedReceives {
     /// Decides about packets that have just come.
     fn take(&mut self, faults: &Faults, buffers: &[IoSliceMut<'_>], meta: &[RecvMeta]) {
         for (buffer, meta) in buffers.iter().zip(meta) {
             let batch = buffer.get(..meta.len).unwrap_or_default();
             for bytes in batch.chunks(meta.stride.max(1)) {
-                for arrival in faults.pass(meta.addr, Way::In, bytes.len()) {
+                for arrival in faults.pass(meta.addr, FaultDirection::In, bytes.len()) {
                     let packet = Packet { peer: meta.addr, local: meta.dst_ip, ecn: meta.ecn, bytes: bytes.to_vec() };
                     self.queue.push(arrival, packet);
                 }
@@ -176,7 +176,7 @@ impl Received {
 }
 
 /// Sends what is late, when its time has come.
-async fn send_late(late: Arc<Late>) {
+async fn send_late(late: Arc<DelayedSends>) {
     let clock = late.faults.clock();
     while !late.is_over.load(Ordering::Relaxed) {
         let packet = late.queue.lock().pop(clock.now());
@@ -198,7 +198,7 @@ async fn send_late(late: Arc<Late>) {
     }
 }
 
-impl Late {
+impl DelayedSends {
     async fn send(&self, packet: &Packet) {
         let transmit = Transmit {
             destination: packet.peer,

@@ -4,14 +4,14 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
+use weft_proto::wire::control::{ControlRequest, ControlResponse, ProposeResponse, Signal};
 use weft_proto::wire::control::{Goodbye, Heartbeat};
-use weft_proto::wire::control::{Proposed, Request, Response, Signal};
 use weft_proto::wire::entry::Entry;
 
-use super::{LONGEST, Node, authority, introduce, until};
+use super::{LONGEST, MeshNode, authority, introduce, until};
 use crate::clock::Clock;
 use crate::identity::Authority;
-use crate::mesh::faults::{Bandwidth, Fault, Faults, Target, Way};
+use crate::mesh::faults::{Bandwidth, Fault, FaultDirection, FaultTarget, Faults};
 use crate::mesh::{CallError, Incoming, Transport as _};
 
 const PARTITION: Fault = Fault {
@@ -30,21 +30,24 @@ const PARTITION: Fault = Fault {
 };
 
 /// A pair, of which the first has the faults.
-async fn pair(authority: &Authority) -> (Node, Node, Faults) {
+async fn pair(authority: &Authority) -> (MeshNode, MeshNode, Faults) {
     let faults = Faults::new(Clock::start());
     let any = SocketAddr::from(([127, 0, 0, 1], 0));
-    let a = Node::start_with(authority, 1, 1, any, Some(faults.clone()));
-    let b = Node::start(authority, 2);
+    let a = MeshNode::start_with(authority, 1, 1, any, Some(faults.clone()));
+    let b = MeshNode::start(authority, 2);
     introduce([&a, &b]);
     until("connected", || a.is_connected_with(1) && b.is_connected_with(1)).await;
     (a, b, faults)
 }
 
-async fn send_documents(a: &Node, b: &Node, count: usize) {
+async fn send_documents(a: &MeshNode, b: &MeshNode, count: usize) {
     let document = "x".repeat(1 << 20);
-    let propose = || Request::Propose(Entry::Configure { expected: 0, document: document.clone() });
+    let propose = || ControlRequest::Propose(Entry::Configure { expected: 0, document: document.clone() });
     let answers = join_all((0..count).map(|_| a.mesh.call(b.id, propose(), LONGEST))).await;
-    assert!(answers.iter().all(|one| *one == Ok(Response::Proposed(Proposed::NotLeader(None)))), "{answers:?}");
+    assert!(
+        answers.iter().all(|one| *one == Ok(ControlResponse::Proposed(ProposeResponse::NotLeader(None)))),
+        "{answers:?}"
+    );
 }
 
 #[tokio::test]
@@ -62,7 +65,7 @@ async fn streams_arrive_whole_over_a_network_that_loses_doubles_turns_and_mixes(
         jitter: ms(2),
         ..Fault::default()
     };
-    faults.add(Target::Node(b.id), None, bad, 1, LONGEST).unwrap();
+    faults.add(FaultTarget::Node(b.id), None, bad, 1, LONGEST).unwrap();
     let start = Instant::now();
     send_documents(&a, &b, 1).await;
     assert!(start.elapsed() > ms(12), "two ways of 3 ms, twice at least: {:?}", start.elapsed());
@@ -76,21 +79,23 @@ async fn a_slow_link_takes_its_time() {
     let (a, b, faults) = pair(&authority()).await;
     let b = super::traffic::echoing(b);
     let bandwidth = Some(Bandwidth { bits_per_second: 16_000_000, queue_bytes: 100_000 });
-    faults.add(Target::Everyone, Some(Way::Out), Fault { bandwidth, ..Fault::default() }, 1, LONGEST).unwrap();
+    faults
+        .add(FaultTarget::Everyone, Some(FaultDirection::Out), Fault { bandwidth, ..Fault::default() }, 1, LONGEST)
+        .unwrap();
     let start = Instant::now();
     send_documents(&a, &b, 1).await;
     assert!(start.elapsed() > Duration::from_millis(450), "1 MB at 2 MB/s took {:?}", start.elapsed());
 }
 
 fn heartbeat(number: u64) -> Signal {
-    Signal::Heartbeat(Heartbeat { incarnation: 1, number, wall_micros: 0, echo: None, sights: vec![] })
+    Signal::Heartbeat(Heartbeat { incarnation: 1, number, wall_micros: 0, echo: None, reports: vec![] })
 }
 
 #[tokio::test]
 async fn a_one_way_partition_is_silence_and_ends_with_its_lease() {
     let (mut a, mut b, faults) = pair(&authority()).await;
     // Long enough for all that is seen of it, on a busy machine too.
-    faults.add(Target::Node(b.id), Some(Way::Out), PARTITION, 1, Duration::from_secs(15)).unwrap();
+    faults.add(FaultTarget::Node(b.id), Some(FaultDirection::Out), PARTITION, 1, Duration::from_secs(15)).unwrap();
     a.mesh.signal(b.id, heartbeat(1));
     b.mesh.signal(a.id, heartbeat(2));
     let heard = a.next(|incoming| match incoming {
@@ -98,7 +103,7 @@ async fn a_one_way_partition_is_silence_and_ends_with_its_lease() {
         _ => None,
     });
     assert_eq!(heard.await, heartbeat(2), "the other way is open");
-    let answer = a.mesh.call(b.id, Request::ReadIndex(()), Duration::from_millis(300)).await;
+    let answer = a.mesh.call(b.id, ControlRequest::ReadIndex(()), Duration::from_millis(300)).await;
     assert_eq!(answer, Err(CallError::TimedOut));
     assert!(b.output.incoming.try_recv().is_err(), "nothing came");
     // The other end still hears something, and may not notice before it is over.
@@ -115,7 +120,7 @@ async fn a_one_way_partition_is_silence_and_ends_with_its_lease() {
 #[tokio::test]
 async fn a_death_behind_a_partition_is_told_when_it_is_lifted() {
     let (mut a, b, faults) = pair(&authority()).await;
-    let number = faults.add(Target::Node(b.id), None, PARTITION, 1, LONGEST).unwrap();
+    let number = faults.add(FaultTarget::Node(b.id), None, PARTITION, 1, LONGEST).unwrap();
     b.kill();
     until("the kernel has seen it", || !a.mesh.peers()[0].lifeline).await;
     tokio::time::sleep(Duration::from_millis(300)).await;
@@ -132,10 +137,10 @@ async fn a_death_behind_a_partition_is_told_when_it_is_lifted() {
 async fn a_node_that_is_partitioned_does_not_hinder_the_others() {
     let ours = authority();
     let (a, b, faults) = pair(&ours).await;
-    let c = Node::start(&ours, 3);
+    let c = MeshNode::start(&ours, 3);
     introduce([&a, &b, &c]);
     until("connected", || [&a, &b, &c].into_iter().all(|node| node.is_connected_with(2))).await;
-    faults.add(Target::Socket(b.mesh.address()), None, PARTITION, 1, LONGEST).unwrap();
+    faults.add(FaultTarget::Socket(b.mesh.address()), None, PARTITION, 1, LONGEST).unwrap();
     until("noticed", || !a.is_linked_with(&b) && !b.is_linked_with(&a) || a.mesh.peers()[0].link.is_none()).await;
     a.mesh.signal(c.id, Signal::Goodbye(Goodbye { incarnation: 1 }));
     let mut c = c;

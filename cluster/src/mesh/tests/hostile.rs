@@ -9,17 +9,17 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UdpSocket};
 use weft_proto::time::WallClock;
 use weft_proto::wire::entry::NodeId;
-use weft_proto::wire::hello::{ClusterId, Greeting, Hello, Purpose};
+use weft_proto::wire::hello::{ClusterId, ConnectionPurpose, Hello, HelloMessage};
 
-use super::{Node, authority, now, pair, until};
-use crate::identity::{Authority, Current, server_name};
-use crate::mesh::tls::{self, CONTROL_PROTOCOLS, LIFELINE_PROTOCOL, Servers};
-use crate::mesh::{Refusal, Transport as _};
+use super::{MeshNode, authority, now, pair, until};
+use crate::identity::{Authority, TlsIdentity, server_name};
+use crate::mesh::tls::{self, CONTROL_PROTOCOLS, LIFELINE_PROTOCOL, ServerAuth};
+use crate::mesh::{ConnectionRefusal, Transport as _};
 
-fn identity(authority: &Authority, trusted: &Authority, node: u64, at: WallClock) -> Current {
+fn identity(authority: &Authority, trusted: &Authority, node: u64, at: WallClock) -> TlsIdentity {
     let leaf = authority.issue(NodeId(node), at).unwrap();
     // What a stranger shows is its own, whom it trusts is its own affair.
-    let shown = Current::new(&leaf, authority.certificate().clone()).unwrap();
+    let shown = TlsIdentity::new(&leaf, authority.certificate().clone()).unwrap();
     shown.trusting(trusted.certificate().clone())
 }
 
@@ -27,13 +27,13 @@ fn endpoint() -> Endpoint {
     Endpoint::client(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap()
 }
 
-pub(super) async fn connect(to: &Node, config: rustls::ClientConfig) -> Result<Connection, ConnectionError> {
+pub(super) async fn connect(to: &MeshNode, config: rustls::ClientConfig) -> Result<Connection, ConnectionError> {
     let config = ClientConfig::new(tls::quic_client(config).unwrap());
     endpoint().connect_with(config, to.mesh.address(), &server_name(to.id)).unwrap().await
 }
 
-async fn with_identity(to: &Node, identity: &Current) -> Result<Connection, ConnectionError> {
-    connect(to, tls::client(identity, Servers::Dialed, CONTROL_PROTOCOLS).unwrap()).await
+async fn with_identity(to: &MeshNode, identity: &TlsIdentity) -> Result<Connection, ConnectionError> {
+    connect(to, tls::client(identity, ServerAuth::Dialed, CONTROL_PROTOCOLS).unwrap()).await
 }
 
 /// Waits until a node has closed a connection: this is its reason.
@@ -43,7 +43,7 @@ pub(super) async fn closed(connection: &Connection) -> String {
 
 fn hello(node: u64) -> Hello {
     Hello {
-        purpose: Purpose::Control,
+        purpose: ConnectionPurpose::Control,
         cluster: ClusterId([1; 16]),
         node: NodeId(node),
         incarnation: 1,
@@ -71,10 +71,10 @@ async fn certificates_of_others_and_of_the_past_are_refused_and_the_peers_do_not
         if let Ok(connection) = with_identity(&a, &bad).await {
             closed(&connection).await;
         }
-        until("refused", || a.mesh.refusals()[&Refusal::Certificate] == count).await;
+        until("refused", || a.mesh.refusals()[&ConnectionRefusal::Certificate] == count).await;
     }
     // A client refuses a server just so.
-    let stranger = Node::start(&other, 3);
+    let stranger = MeshNode::start(&other, 3);
     let fine = identity(&ours, &ours, 2, now());
     assert!(with_identity(&stranger, &fine).await.is_err());
     assert!(a.is_linked_with(&b) && b.is_linked_with(&a));
@@ -88,7 +88,7 @@ async fn without_a_certificate_nothing_is_read() {
     config.alpn_protocols = vec![CONTROL_PROTOCOLS[0].as_bytes().to_vec()];
     let connection = connect(&a, config).await.unwrap();
     assert!(closed(&connection).await.contains("presented no certificate"));
-    assert_eq!(a.mesh.refusals()[&Refusal::NoCertificate], 1);
+    assert_eq!(a.mesh.refusals()[&ConnectionRefusal::NoCertificate], 1);
     // Nor with another protocol.
     let mut config = tls::newcomer(a.identity.authority().hash()).unwrap();
     config.alpn_protocols = vec![b"h3".to_vec()];
@@ -106,11 +106,11 @@ async fn hellos_that_are_wrong_are_refused_with_the_reason() {
         (Hello { level_min: 5, level_max: 6, ..hello(2) }, "no common protocol level"),
         (Hello { incarnation: 0, ..hello(2) }, "old process"),
         (hello(2), "second process"),
-        (Hello { purpose: Purpose::Lifeline, ..hello(2) }, "does not speak Weft's cluster protocol"),
+        (Hello { purpose: ConnectionPurpose::Lifeline, ..hello(2) }, "does not speak Weft's cluster protocol"),
     ];
     for (hello, reason) in cases {
         let connection = with_identity(&a, &mine).await.unwrap();
-        say(&connection, &Greeting::Hello(hello).encode()).await;
+        say(&connection, &HelloMessage::Hello(hello).encode()).await;
         let said = closed(&connection).await;
         assert!(said.contains(reason), "{said}");
     }
@@ -121,10 +121,10 @@ async fn hellos_that_are_wrong_are_refused_with_the_reason() {
         assert!(said.contains("does not speak Weft's cluster protocol"), "{said}");
     }
     let connection = with_identity(&a, &identity(&ours, &ours, 1, now())).await.unwrap();
-    say(&connection, &Greeting::Hello(hello(1)).encode()).await;
+    say(&connection, &HelloMessage::Hello(hello(1)).encode()).await;
     assert!(closed(&connection).await.contains("own id"));
     let notice = a.output.notices.recv().await.unwrap();
-    assert!(matches!(notice, crate::mesh::Notice::Twin { incarnation: 1, .. }), "{notice:?}");
+    assert!(matches!(notice, crate::mesh::MeshAlert::Twin { incarnation: 1, .. }), "{notice:?}");
     assert_eq!(a.mesh.counts().links, 1);
 }
 
@@ -133,7 +133,7 @@ async fn a_hello_that_never_comes_is_not_waited_for() {
     let ours = authority();
     let (a, _b) = pair(&ours).await;
     let connection = with_identity(&a, &identity(&ours, &ours, 2, now())).await.unwrap();
-    let half = Greeting::Hello(hello(2)).encode();
+    let half = HelloMessage::Hello(hello(2)).encode();
     let _stream = say(&connection, &half[..20]).await;
     // Something must come, or the connection would end of itself.
     let alive = async {
@@ -145,7 +145,7 @@ async fn a_hello_that_never_comes_is_not_waited_for() {
     let said = tokio::select! { said = closed(&connection) => said, () = alive => unreachable!() };
     assert!(said.contains("did not respond in time"), "{said}");
     let silent = TcpStream::connect(a.mesh.address()).await.unwrap();
-    until("refused", || a.mesh.refusals()[&Refusal::Deadline] == 2).await;
+    until("refused", || a.mesh.refusals()[&ConnectionRefusal::Deadline] == 2).await;
     drop(silent);
 }
 
@@ -169,7 +169,7 @@ async fn plain_bytes_are_thrown_away() {
         let _ = tcp.read_to_end(&mut answer).await;
         assert!(answer.len() < 100, "an alert at most");
     }
-    until("refused", || a.mesh.refusals()[&Refusal::Handshake] >= 3).await;
+    until("refused", || a.mesh.refusals()[&ConnectionRefusal::Handshake] >= 3).await;
     assert!(a.is_linked_with(&b) && b.is_linked_with(&a));
     assert_eq!((a.mesh.counts().links, b.mesh.counts().links), (1, 1));
 }
@@ -178,25 +178,26 @@ async fn plain_bytes_are_thrown_away() {
 async fn lifelines_are_held_only_with_the_process_that_is_connected() {
     let ours = authority();
     let (a, b) = pair(&ours).await;
-    let dial = async |identity: &Current, hello: Hello| {
-        let config = tls::client(identity, Servers::Dialed, &[LIFELINE_PROTOCOL]).unwrap();
+    let dial = async |identity: &TlsIdentity, hello: Hello| {
+        let config = tls::client(identity, ServerAuth::Dialed, &[LIFELINE_PROTOCOL]).unwrap();
         let tcp = TcpStream::connect(a.mesh.address()).await.unwrap();
         let name = server_name(a.id).try_into().unwrap();
         let mut stream = tokio_rustls::TlsConnector::from(Arc::new(config)).connect(name, tcp).await.unwrap();
-        let _ = stream.write_all(&Greeting::Hello(hello).encode()).await;
+        let _ = stream.write_all(&HelloMessage::Hello(hello).encode()).await;
         let mut answer = Vec::new();
         let _ = stream.read_to_end(&mut answer).await;
         assert!(answer.is_empty(), "{answer:?}");
     };
-    let lifeline = Hello { purpose: Purpose::Lifeline, ..hello(2) };
+    let lifeline = Hello { purpose: ConnectionPurpose::Lifeline, ..hello(2) };
     let mine = identity(&ours, &ours, 2, now());
     dial(&mine, lifeline.clone()).await;
     dial(&mine, hello(2)).await;
     dial(&mine, Hello { node: NodeId(3), ..lifeline.clone() }).await;
     dial(&identity(&authority(), &ours, 2, now()), lifeline).await;
     // The last one is refused after its client has seen the server's part.
-    until("refused", || a.mesh.refusals()[&Refusal::Certificate] == 2).await;
-    let refused = [Refusal::SecondProcess, Refusal::BadHello, Refusal::Certificate].map(|one| a.mesh.refusals()[&one]);
+    until("refused", || a.mesh.refusals()[&ConnectionRefusal::Certificate] == 2).await;
+    let refused = [ConnectionRefusal::SecondProcess, ConnectionRefusal::BadHello, ConnectionRefusal::Certificate]
+        .map(|one| a.mesh.refusals()[&one]);
     assert_eq!(refused, [1, 1, 2]);
     assert!(a.is_linked_with(&b));
 }
@@ -204,10 +205,10 @@ async fn lifelines_are_held_only_with_the_process_that_is_connected() {
 #[tokio::test]
 async fn a_crowd_of_strangers_does_not_keep_members_out() {
     let ours = authority();
-    let a = Node::start(&ours, 1);
+    let a = MeshNode::start(&ours, 1);
     let other = authority();
     let stranger = identity(&other, &ours, 2, now());
-    let b = Node::start(&ours, 2);
+    let b = MeshNode::start(&ours, 2);
     let crowd = async {
         loop {
             let many = (0..100).map(|_| with_identity(&a, &stranger));
@@ -219,7 +220,7 @@ async fn a_crowd_of_strangers_does_not_keep_members_out() {
         a.mesh.set_peers([b.peer()].into());
         b.mesh.set_peers([a.peer()].into());
         until("connected", || a.is_linked_with(&b) && b.is_linked_with(&a)).await;
-        until("refused", || a.mesh.refusals()[&Refusal::Certificate] > 100).await;
+        until("refused", || a.mesh.refusals()[&ConnectionRefusal::Certificate] > 100).await;
     };
     tokio::select! { () = crowd => unreachable!(), () = members => {} }
     assert_eq!(a.mesh.counts().links, 1);
@@ -242,8 +243,8 @@ async fn old_keys_count_for_nothing_once_there_are_new_ones() {
     // Who is not there yet with a new certificate is talked to.
     let early = with_identity(&a, &thief).await.unwrap();
     let (mut send, mut receive) = early.open_bi().await.unwrap();
-    let ask = Hello { purpose: Purpose::Acquaintance, ..hello(2) };
-    send.write_all(&Greeting::Hello(ask).encode()).await.unwrap();
+    let ask = Hello { purpose: ConnectionPurpose::Acquaintance, ..hello(2) };
+    send.write_all(&HelloMessage::Hello(ask).encode()).await.unwrap();
     assert_eq!(receive.read(&mut [0]).await, Ok(Some(1)));
     for node in [&a, &b] {
         node.identity.trust(after.clone(), &[]).unwrap();
@@ -251,7 +252,7 @@ async fn old_keys_count_for_nothing_once_there_are_new_ones() {
     if let Ok(connection) = with_identity(&a, &thief).await {
         closed(&connection).await;
     }
-    until("refused", || a.mesh.refusals()[&Refusal::Certificate] == 1).await;
+    until("refused", || a.mesh.refusals()[&ConnectionRefusal::Certificate] == 1).await;
     assert!(with_identity(&a, &identity(&new, &new, 2, now())).await.is_ok());
     assert!(a.is_linked_with(&b) && b.is_linked_with(&a), "connections that stand are not touched");
     assert_eq!((a.mesh.counts().links, b.mesh.counts().links), (1, 1));

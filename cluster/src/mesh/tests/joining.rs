@@ -6,38 +6,38 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
-use weft_proto::wire::Frame;
-use weft_proto::wire::entry::{MemberFacts, NodeId};
+use weft_proto::wire::WireFrame;
+use weft_proto::wire::entry::{MemberInfo, NodeId};
 use weft_proto::wire::hello::ClusterId;
-use weft_proto::wire::join::{JoinAnswer, JoinAsk, JoinRefusal, Joined};
+use weft_proto::wire::join::{JoinAccepted, JoinMessage, JoinRefusal, JoinResponse};
 use weft_proto::wire::token::{Token, TokenSecret};
 
 use super::hostile::{closed, connect};
-use super::{Node, authority, introduce, now, pair, until};
-use crate::identity::{Authority, Current, LeafKey, draw_token};
+use super::{MeshNode, authority, introduce, now, pair, until};
+use crate::identity::{Authority, LeafKey, TlsIdentity, draw_token};
 use crate::limits::{JOINS_PER_ADDRESS_BURST, JOINS_PER_SECOND};
 use crate::mesh::tls;
-use crate::mesh::{JoinAsked, JoinError, JoinedCluster, Mesh, Refusal, Transport as _};
+use crate::mesh::{ConnectionRefusal, IncomingJoin, JoinError, JoinedCluster, Mesh, Transport as _};
 
-struct Porter {
+struct MockJoinServer {
     asked: Arc<AtomicU64>,
     task: JoinHandle<()>,
 }
 
-impl Porter {
+impl MockJoinServer {
     fn asked(&self) -> u64 {
         self.asked.load(Ordering::Relaxed)
     }
 }
 
-impl Drop for Porter {
+impl Drop for MockJoinServer {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
 /// Lets in who has the right secret, once.
-fn porter(node: &mut Node, authority: Authority, mut secret: Option<TokenSecret>) -> Porter {
+fn join_server(node: &mut MeshNode, authority: Authority, mut secret: Option<TokenSecret>) -> MockJoinServer {
     let (_, nothing) = mpsc::channel(1);
     let mut joins = std::mem::replace(&mut node.output.joins, nothing);
     let (id, address) = (node.id, node.mesh.address().to_string());
@@ -46,33 +46,33 @@ fn porter(node: &mut Node, authority: Authority, mut secret: Option<TokenSecret>
     let task = tokio::spawn(async move {
         while let Some(one) = joins.recv().await {
             count.fetch_add(1, Ordering::Relaxed);
-            let JoinAsked { ask: JoinAsk::Join(request), reply, .. } = one else { continue };
+            let IncomingJoin { ask: JoinMessage::Join(request), reply, .. } = one else { continue };
             let is_right = secret.take_if(|secret| secret.0 == request.secret).is_some();
             let answer = match authority.issue_for(request.node, &request.csr, now()) {
-                Ok(certificate) if is_right => JoinAnswer::Joined(Joined {
+                Ok(certificate) if is_right => JoinResponse::Joined(JoinAccepted {
                     cluster: ClusterId([1; 16]),
                     certificate: certificate.to_vec(),
                     authority: authority.certificate().der().to_vec(),
                     members: vec![(id, address.clone())],
                 }),
-                Ok(_) => JoinAnswer::Refused(JoinRefusal::BadToken),
-                Err(_) => JoinAnswer::Refused(JoinRefusal::BadRequest),
+                Ok(_) => JoinResponse::Refused(JoinRefusal::BadToken),
+                Err(_) => JoinResponse::Refused(JoinRefusal::BadRequest),
             };
             let _ = reply.send(answer);
         }
     });
-    Porter { asked, task }
+    MockJoinServer { asked, task }
 }
 
-async fn join(token: &Token, node: NodeId, facts: MemberFacts) -> Result<JoinedCluster, JoinError> {
+async fn join(token: &Token, node: NodeId, facts: MemberInfo) -> Result<JoinedCluster, JoinError> {
     crate::mesh::join(token, node, &LeafKey::draw()?, facts).await
 }
 
-fn facts() -> MemberFacts {
-    MemberFacts { name: "c".into(), ..MemberFacts::default() }
+fn facts() -> MemberInfo {
+    MemberInfo { name: "c".into(), ..MemberInfo::default() }
 }
 
-fn token_of(node: &Node) -> Token {
+fn token_of(node: &MeshNode) -> Token {
     // The first address leads nowhere, as that of a node that is down.
     draw_token(&node.identity.authority(), vec!["127.0.0.1:1".into(), node.mesh.address().to_string()])
 }
@@ -82,11 +82,11 @@ async fn a_token_lets_one_node_in_which_then_belongs_to_all() {
     let ours = authority();
     let (mut a, b) = pair(&ours).await;
     let token = token_of(&a);
-    let porter = porter(&mut a, ours, Some(token.secret.clone()));
+    let join_server = join_server(&mut a, ours, Some(token.secret.clone()));
     let joined = join(&token, NodeId(3), facts()).await.unwrap();
     assert_eq!((joined.leaf.node(), joined.cluster, joined.members.len()), (NodeId(3), ClusterId([1; 16]), 1));
 
-    let identity = Current::new(&joined.leaf, joined.authority).unwrap();
+    let identity = TlsIdentity::new(&joined.leaf, joined.authority).unwrap();
     let (c, _output) = Mesh::start(super::config(1, &identity)).unwrap();
     let mut all: std::collections::BTreeMap<_, _> = [a.peer(), b.peer()].into();
     let address = c.address().to_string();
@@ -98,7 +98,7 @@ async fn a_token_lets_one_node_in_which_then_belongs_to_all() {
 
     let again = join(&token, NodeId(4), facts()).await;
     assert_eq!(again.unwrap_err(), JoinError::Refused(JoinRefusal::BadToken));
-    assert_eq!(porter.asked(), 2);
+    assert_eq!(join_server.asked(), 2);
 }
 
 #[tokio::test]
@@ -121,7 +121,7 @@ async fn nobody_who_decides_is_said_so() {
 }
 
 #[tokio::test]
-async fn what_is_no_wish_to_join_is_cut_and_counted() {
+async fn what_is_no_join_request_is_cut_and_counted() {
     let ours = authority();
     let (a, _b) = pair(&ours).await;
     let newcomer = || tls::newcomer(a.identity.authority().hash()).unwrap();
@@ -132,7 +132,7 @@ async fn what_is_no_wish_to_join_is_cut_and_counted() {
         whole(1, 4097, &[0; 4097]),
         whole(1, u32::MAX, &[0; 5000]),
         whole(1, 10, &[0xff; 10]),
-        Frame::write(77, &1_u8),
+        WireFrame::write(77, &1_u8),
     ];
     for (number, bytes) in cases.into_iter().enumerate() {
         let connection = connect(&a, newcomer()).await.unwrap();
@@ -140,14 +140,14 @@ async fn what_is_no_wish_to_join_is_cut_and_counted() {
         let _ = send.write_all(&bytes).await;
         let _ = send.finish();
         assert!(closed(&connection).await.contains("malformed request"));
-        assert_eq!(a.mesh.refusals()[&Refusal::BadRequest], number as u64 + 1);
+        assert_eq!(a.mesh.refusals()[&ConnectionRefusal::BadRequest], number as u64 + 1);
         // It may not open a second stream, nor send what is not asked for.
         assert!(connection.open_uni().await.is_err());
     }
 }
 
 #[tokio::test]
-async fn a_thousand_wishes_a_second_are_refused_and_members_do_not_notice() {
+async fn a_thousand_join_requests_a_second_are_refused_and_members_do_not_notice() {
     const CALL_MAX: Duration = Duration::from_secs(2);
     // The crowd is on this machine, too, and may take all of it for a while: then once more.
     let mut slowest = Duration::MAX;
@@ -164,7 +164,7 @@ async fn slowest_call_in_a_crowd() -> Duration {
     let ours = authority();
     let (mut a, b) = pair(&ours).await;
     let token = Token { addresses: vec![a.mesh.address().to_string()], ..token_of(&a) };
-    let porter = porter(&mut a, ours, None);
+    let join_server = join_server(&mut a, ours, None);
     let b = super::traffic::echoing(b);
     let start = Instant::now();
     let crowd = futures_util::future::join_all((0..1000).map(|n| {
@@ -188,8 +188,8 @@ async fn slowest_call_in_a_crowd() -> Duration {
     let heard_max = JOINS_PER_ADDRESS_BURST + JOINS_PER_SECOND * start.elapsed().as_secs_f64() + 2.0;
     let heard = errors.iter().filter(|error| **error == JoinError::Refused(JoinRefusal::BadToken)).count();
     assert!(heard as f64 <= heard_max, "{heard} were heard, not {heard_max}");
-    assert_eq!(porter.asked(), heard as u64);
-    assert!(a.mesh.refusals()[&Refusal::TooMany] > 100, "{:?}", a.mesh.refusals());
+    assert_eq!(join_server.asked(), heard as u64);
+    assert!(a.mesh.refusals()[&ConnectionRefusal::TooMany] > 100, "{:?}", a.mesh.refusals());
     assert!(a.is_linked_with(&b) && b.is_linked_with(&a));
     assert_eq!((a.mesh.counts().links, b.mesh.counts().links), (1, 1));
     introduce([&a, &*b]);

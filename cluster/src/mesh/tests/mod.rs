@@ -18,20 +18,20 @@ use weft_proto::wire::hello::ClusterId;
 
 use super::faults::Faults;
 use super::{Incoming, Mesh, MeshConfig, MeshOutput, PeerAddress, Transport as _};
-use crate::identity::{Authority, AuthoritySeed, Current};
+use crate::identity::{Authority, AuthoritySeed, TlsIdentity};
 
 /// A node's mesh and the thread that runs it.
-struct Node {
+struct MeshNode {
     id: NodeId,
     incarnation: u64,
     mesh: Mesh,
     output: MeshOutput,
-    identity: Current,
+    identity: TlsIdentity,
     stop: Option<oneshot::Sender<()>>,
     thread: Option<thread::JoinHandle<()>>,
 }
 
-impl Node {
+impl MeshNode {
     fn start(authority: &Authority, id: u64) -> Self {
         Self::start_at(authority, id, 1, SocketAddr::from(([127, 0, 0, 1], 0)))
     }
@@ -42,7 +42,7 @@ impl Node {
 
     fn start_with(authority: &Authority, id: u64, incarnation: u64, bind: SocketAddr, faults: Option<Faults>) -> Self {
         let leaf = authority.issue(NodeId(id), now()).unwrap();
-        let identity = Current::new(&leaf, authority.certificate().clone()).unwrap();
+        let identity = TlsIdentity::new(&leaf, authority.certificate().clone()).unwrap();
         let config = MeshConfig { bind, faults, ..config(incarnation, &identity) };
         let (made, made_out) = std::sync::mpsc::channel();
         let (stop, stopped) = oneshot::channel();
@@ -92,7 +92,7 @@ impl Node {
     }
 }
 
-impl Drop for Node {
+impl Drop for MeshNode {
     fn drop(&mut self) {
         drop(self.stop.take());
         if let Some(thread) = self.thread.take() {
@@ -101,7 +101,7 @@ impl Drop for Node {
     }
 }
 
-fn config(incarnation: u64, identity: &Current) -> MeshConfig {
+fn config(incarnation: u64, identity: &TlsIdentity) -> MeshConfig {
     MeshConfig {
         bind: SocketAddr::from(([127, 0, 0, 1], 0)),
         identity: identity.clone(),
@@ -123,8 +123,8 @@ fn now() -> WallClock {
 }
 
 /// Tells every node of all others.
-fn introduce<'a>(nodes: impl IntoIterator<Item = &'a Node> + Clone) {
-    let all: BTreeMap<NodeId, PeerAddress> = nodes.clone().into_iter().map(Node::peer).collect();
+fn introduce<'a>(nodes: impl IntoIterator<Item = &'a MeshNode> + Clone) {
+    let all: BTreeMap<NodeId, PeerAddress> = nodes.clone().into_iter().map(MeshNode::peer).collect();
     nodes.into_iter().for_each(|node| node.mesh.set_peers(all.clone()));
 }
 
@@ -138,8 +138,8 @@ async fn until(what: &str, is_so: impl Fn() -> bool) {
 }
 
 /// A pair that is connected.
-async fn pair(authority: &Authority) -> (Node, Node) {
-    let (a, b) = (Node::start(authority, 1), Node::start(authority, 2));
+async fn pair(authority: &Authority) -> (MeshNode, MeshNode) {
+    let (a, b) = (MeshNode::start(authority, 1), MeshNode::start(authority, 2));
     introduce([&a, &b]);
     until("connected", || a.is_connected_with(1) && b.is_connected_with(1)).await;
     (a, b)

@@ -6,35 +6,35 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
-use weft_proto::wire::control::{Echo, Heartbeat, Proposed, ReadIndex, Request, Response, Signal};
+use weft_proto::wire::control::{ControlRequest, ControlResponse, Echo, Heartbeat, ProposeResponse, ReadIndex, Signal};
 use weft_proto::wire::entry::Entry;
-use weft_proto::wire::{Frame, FrameHead};
+use weft_proto::wire::{WireFrame, WireFrameHead};
 
-use super::{LONGEST, Node, authority, pair, until};
-use crate::limits::{INCOMING_FOR_SIGNALS, INCOMING_MAX, INQUIRIES_WAITING_MAX, INQUIRY_ANSWER_BYTES_MAX};
-use crate::mesh::{CallError, Incoming, Refusal, Transport as _};
+use super::{LONGEST, MeshNode, authority, pair, until};
+use crate::limits::{INCOMING_FOR_SIGNALS, INCOMING_MAX, QUERIES_WAITING_MAX, QUERY_RESPONSE_BYTES_MAX};
+use crate::mesh::{CallError, ConnectionRefusal, Incoming, Transport as _};
 
 /// A node that answers each question for the read index with a running number, and takes proposals.
-pub(super) struct Echoing {
-    node: Node,
+pub(super) struct EchoNode {
+    node: MeshNode,
     task: JoinHandle<()>,
 }
 
-impl Deref for Echoing {
-    type Target = Node;
+impl Deref for EchoNode {
+    type Target = MeshNode;
 
-    fn deref(&self) -> &Node {
+    fn deref(&self) -> &MeshNode {
         &self.node
     }
 }
 
-impl Drop for Echoing {
+impl Drop for EchoNode {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
-pub(super) fn echoing(mut node: Node) -> Echoing {
+pub(super) fn echoing(mut node: MeshNode) -> EchoNode {
     let (_, nothing) = mpsc::channel(1);
     let mut incoming = std::mem::replace(&mut node.output.incoming, nothing);
     let task = tokio::spawn(async move {
@@ -43,23 +43,23 @@ pub(super) fn echoing(mut node: Node) -> Echoing {
             let Incoming::Call { request, reply, .. } = one else { continue };
             number += 1;
             let _ = reply.send(match request {
-                Request::Propose(_) => Response::Proposed(Proposed::NotLeader(None)),
-                _ => Response::ReadIndex(ReadIndex::At(Some(number))),
+                ControlRequest::Propose(_) => ControlResponse::Proposed(ProposeResponse::NotLeader(None)),
+                _ => ControlResponse::ReadIndex(ReadIndex::At(Some(number))),
             });
         }
     });
-    Echoing { node, task }
+    EchoNode { node, task }
 }
 
-fn question() -> Request {
-    Request::ReadIndex(())
+fn question() -> ControlRequest {
+    ControlRequest::ReadIndex(())
 }
 
-pub(super) async fn call_many(from: &Node, count: usize) {
+pub(super) async fn call_many(from: &MeshNode, count: usize) {
     let peer = from.mesh.peers()[0].node;
     let calls = (0..count).map(|_| from.mesh.call(peer, question(), LONGEST));
     for answer in join_all(calls).await {
-        assert!(matches!(answer, Ok(Response::ReadIndex(_))), "{answer:?}");
+        assert!(matches!(answer, Ok(ControlResponse::ReadIndex(_))), "{answer:?}");
     }
 }
 
@@ -70,7 +70,7 @@ async fn many_calls_are_answered_at_once_and_none_is_mixed_up() {
     let calls = (0..2000).map(|_| a.mesh.call(b.id, question(), LONGEST));
     let mut numbers: Vec<u64> = Vec::new();
     for answer in join_all(calls).await {
-        let Ok(Response::ReadIndex(ReadIndex::At(Some(number)))) = answer else { panic!("{answer:?}") };
+        let Ok(ControlResponse::ReadIndex(ReadIndex::At(Some(number)))) = answer else { panic!("{answer:?}") };
         numbers.push(number);
     }
     numbers.sort_unstable();
@@ -82,11 +82,14 @@ async fn large_requests_arrive_whole_and_small_ones_do_not_wait_for_them() {
     let (a, b) = pair(&authority()).await;
     let b = echoing(b);
     let document = "x".repeat(8 << 20);
-    let propose = || Request::Propose(Entry::Configure { expected: 0, document: document.clone() });
+    let propose = || ControlRequest::Propose(Entry::Configure { expected: 0, document: document.clone() });
     // Twelve of 8 MB are more than may be held at once.
     let large = join_all((0..12).map(|_| a.mesh.call(b.id, propose(), LONGEST)));
     let (large, ()) = tokio::join!(large, call_many(&a, 50));
-    assert!(large.iter().all(|one| *one == Ok(Response::Proposed(Proposed::NotLeader(None)))), "{large:?}");
+    assert!(
+        large.iter().all(|one| *one == Ok(ControlResponse::Proposed(ProposeResponse::NotLeader(None)))),
+        "{large:?}"
+    );
 }
 
 #[tokio::test]
@@ -100,7 +103,7 @@ async fn what_comes_of_a_call_is_told() {
     // The one that was given up is still there; the next one is answered by nobody.
     let calls: Vec<Incoming> = vec![b.next(Some).await];
     let (answer, ()) = tokio::join!(a.mesh.call(b.id, question(), LONGEST), async { drop(b.next(Some).await) });
-    assert_eq!(answer, Ok(Response::Unable(())));
+    assert_eq!(answer, Ok(ControlResponse::Unable(())));
     drop(calls);
     b.kill();
     let answer = a.mesh.call(super::NodeId(2), question(), short).await;
@@ -119,7 +122,7 @@ async fn a_node_that_is_too_slow_is_busy_and_signals_get_through() {
         let one = Incoming::Call { from: super::NodeId(from as u64), request: question(), reply };
         b.mesh.0.incoming.try_send(one).unwrap();
     }
-    assert_eq!(a.mesh.call(b.id, question(), LONGEST).await, Ok(Response::Busy(())));
+    assert_eq!(a.mesh.call(b.id, question(), LONGEST).await, Ok(ControlResponse::Busy(())));
     let signal = heartbeat(1);
     a.mesh.signal(b.id, signal.clone());
     let found = b.next(|incoming| match incoming {
@@ -131,7 +134,7 @@ async fn a_node_that_is_too_slow_is_busy_and_signals_get_through() {
 
 fn heartbeat(number: u64) -> Signal {
     let echo = Some(Echo { number, wall_micros: 5, held_micros: 6 });
-    Signal::Heartbeat(Heartbeat { incarnation: 1, number, wall_micros: 7, echo, sights: vec![] })
+    Signal::Heartbeat(Heartbeat { incarnation: 1, number, wall_micros: 7, echo, reports: vec![] })
 }
 
 #[tokio::test]
@@ -147,59 +150,59 @@ async fn what_a_newer_node_says_is_answered_or_skipped_and_what_is_no_message_is
             answer.read_to_end(1 << 20).await
         }
     };
-    assert_eq!(ask(Frame::write(999, &5_u8)).await.unwrap(), Response::Unsupported(()).encode());
+    assert_eq!(ask(WireFrame::write(999, &5_u8)).await.unwrap(), ControlResponse::Unsupported(()).encode());
     let head = |kind: u16, length: u32| [&[1][..], &kind.to_be_bytes(), &length.to_be_bytes(), &[0xff; 64]].concat();
-    assert!(FrameHead::read(*head(1, 64).first_chunk().unwrap(), 64).is_ok());
+    assert!(WireFrameHead::read(*head(1, 64).first_chunk().unwrap(), 64).is_ok());
     for bad in [head(1, 64), head(17, 1 << 20), head(1, u32::MAX), head(1, 1000), vec![2; 100], vec![1], vec![]] {
         assert!(ask(bad.clone()).await.is_err(), "{bad:?}");
     }
-    assert_eq!(b.mesh.refusals()[&Refusal::BadRequest], 7);
-    for datagram in [Frame::write(999, &5_u8), vec![0; 100], heartbeat(3).encode()] {
+    assert_eq!(b.mesh.refusals()[&ConnectionRefusal::BadRequest], 7);
+    for datagram in [WireFrame::write(999, &5_u8), vec![0; 100], heartbeat(3).encode()] {
         connection.send_datagram(datagram.into()).unwrap();
     }
     b.next(|incoming| matches!(incoming, Incoming::Signal { .. }).then_some(())).await;
-    assert_eq!(b.mesh.refusals()[&Refusal::BadRequest], 8);
+    assert_eq!(b.mesh.refusals()[&ConnectionRefusal::BadRequest], 8);
     assert_eq!(b.mesh.counts().signals_unknown, 1);
     assert_eq!(b.mesh.counts().calls_unknown, 1);
     assert_eq!(a.mesh.counts().links, 1, "the connection stands");
 }
 
 #[tokio::test]
-async fn inquiries_go_to_who_takes_them_and_long_answers_come_back() {
+async fn queries_go_to_who_takes_them_and_long_answers_come_back() {
     let (a, b) = pair(&authority()).await;
-    let ask = |bytes: &[u8]| a.mesh.call(b.id, Request::Inquire(bytes.to_vec()), LONGEST);
-    assert_eq!(ask(b"?").await, Ok(Response::Unable(())), "nobody answers yet");
-    let mut inquiries = b.mesh.inquiries();
+    let ask = |bytes: &[u8]| a.mesh.call(b.id, ControlRequest::Query(bytes.to_vec()), LONGEST);
+    assert_eq!(ask(b"?").await, Ok(ControlResponse::Unable(())), "nobody answers yet");
+    let mut queries = b.mesh.queries();
     let from = a.id;
     let answering = tokio::spawn(async move {
-        while let Some(inquiry) = inquiries.recv().await {
-            assert!(inquiry.from == from && inquiry.is_wanted());
-            match inquiry.question.as_ref() {
-                b"long" => inquiry.answer(vec![7; INQUIRY_ANSWER_BYTES_MAX]),
-                b"too long" => inquiry.answer(vec![7; INQUIRY_ANSWER_BYTES_MAX + 1]),
+        while let Some(query) = queries.recv().await {
+            assert!(query.from == from && query.is_wanted());
+            match query.question.as_ref() {
+                b"long" => query.answer(vec![7; QUERY_RESPONSE_BYTES_MAX]),
+                b"too long" => query.answer(vec![7; QUERY_RESPONSE_BYTES_MAX + 1]),
                 b"not understood" => {}
                 b"the last" => return,
                 other => {
                     let other = other.to_vec();
-                    inquiry.answer(other);
+                    query.answer(other);
                 }
             }
         }
     });
-    assert_eq!(ask(b"echo").await, Ok(Response::Inquired(b"echo".to_vec())));
+    assert_eq!(ask(b"echo").await, Ok(ControlResponse::QueryResult(b"echo".to_vec())));
     let long = ask(b"long").await;
-    assert!(matches!(long, Ok(Response::Inquired(bytes)) if bytes.len() == INQUIRY_ANSWER_BYTES_MAX));
+    assert!(matches!(long, Ok(ControlResponse::QueryResult(bytes)) if bytes.len() == QUERY_RESPONSE_BYTES_MAX));
     for question in [&b"too long"[..], b"not understood", b"the last", b"anything"] {
-        assert_eq!(ask(question).await, Ok(Response::Unable(())), "{question:?}");
+        assert_eq!(ask(question).await, Ok(ControlResponse::Unable(())), "{question:?}");
     }
     answering.await.unwrap();
-    let _ignored = b.mesh.inquiries();
+    let _ignored = b.mesh.queries();
     let (mesh, to) = (a.mesh.clone(), b.id);
     let waiting = tokio::spawn(async move {
-        let call = |_| mesh.call(to, Request::Inquire(vec![]), LONGEST);
-        join_all((0..INQUIRIES_WAITING_MAX).map(call)).await
+        let call = |_| mesh.call(to, ControlRequest::Query(vec![]), LONGEST);
+        join_all((0..QUERIES_WAITING_MAX).map(call)).await
     });
-    until("the queue to be full", || b.mesh.0.inquiries.lock().as_ref().is_some_and(|to| to.capacity() == 0)).await;
-    assert_eq!(ask(b"one more").await, Ok(Response::Busy(())));
+    until("the queue to be full", || b.mesh.0.queries.lock().as_ref().is_some_and(|to| to.capacity() == 0)).await;
+    assert_eq!(ask(b"one more").await, Ok(ControlResponse::Busy(())));
     waiting.abort();
 }

@@ -7,30 +7,30 @@ use proptest::prelude::*;
 use super::*;
 
 /// Entries that mostly make sense: few nodes, few paths, incarnations and epochs near those in force.
-fn entry() -> impl Strategy<Value = Draft> {
+fn entry() -> impl Strategy<Value = EntryTemplate> {
     let node = 1..=3u64;
     prop_oneof![
-        (node.clone(), 0..3u64).prop_map(|(node, ahead)| Draft::Up { node, ahead }),
+        (node.clone(), 0..3u64).prop_map(|(node, ahead)| EntryTemplate::Up { node, ahead }),
         (node.clone(), 0..2u64, prop::collection::vec((0..3u8, 1..=3u64, any::<bool>()), 0..4))
-            .prop_map(|(node, behind, plan)| Draft::Down { node, behind, plan }),
-        (node.clone(), any::<bool>()).prop_map(|(node, drained)| Draft::Drain { node, drained }),
+            .prop_map(|(node, behind, plan)| EntryTemplate::Down { node, behind, plan }),
+        (node.clone(), any::<bool>()).prop_map(|(node, drained)| EntryTemplate::Drain { node, drained }),
         (node.clone(), 0..2u64, 0..40u64, 0..3u8, any::<bool>())
-            .prop_map(|(node, behind, number, path, over)| Draft::Claim { node, behind, number, path, over }),
-        (0..3u8, any::<bool>()).prop_map(|(path, stale)| Draft::Release { path, stale }),
-        (0..3u8).prop_map(|path| Draft::Forget { path }),
-        (node, 40..60u64, 0..3u8, 0..3u8).prop_map(|(node, number, path, rank)| Draft::Wait {
+            .prop_map(|(node, behind, number, path, over)| EntryTemplate::Claim { node, behind, number, path, over }),
+        (0..3u8, any::<bool>()).prop_map(|(path, stale)| EntryTemplate::Release { path, stale }),
+        (0..3u8).prop_map(|path| EntryTemplate::Forget { path }),
+        (node, 40..60u64, 0..3u8, 0..3u8).prop_map(|(node, number, path, rank)| EntryTemplate::Wait {
             node,
             number,
             path,
             rank
         }),
-        (0..3u8, any::<bool>()).prop_map(|(path, stale)| Draft::Promote { path, stale }),
-        (0..3u8).prop_map(|path| Draft::Leave { path }),
+        (0..3u8, any::<bool>()).prop_map(|(path, stale)| EntryTemplate::Promote { path, stale }),
+        (0..3u8).prop_map(|path| EntryTemplate::Leave { path }),
     ]
 }
 
 #[derive(Clone, Debug)]
-enum Draft {
+enum EntryTemplate {
     Up { node: u64, ahead: u64 },
     Down { node: u64, behind: u64, plan: Vec<(u8, u64, bool)> },
     Drain { node: u64, drained: bool },
@@ -46,7 +46,7 @@ fn name(path: u8) -> PathName {
     PathName::new(&format!("p{path}")).unwrap()
 }
 
-impl Draft {
+impl EntryTemplate {
     /// What it means to the state as it is.
     fn entry(&self, state: &State, index: u64) -> Option<Entry> {
         let incarnation = |node| state.members().get(NodeId(node)).map_or(0, |member| member.incarnation);
@@ -58,7 +58,7 @@ impl Draft {
                 let plan = plan.into_iter().enumerate().filter_map(|(n, (path, to, stale))| {
                     let number = ClaimId::PLANNED + index * 8 + n as u64;
                     let claim = ClaimId { node: NodeId(to), incarnation: incarnation(to), number };
-                    Some(Move { path: name(path), epoch: epoch(path, stale)?, to: NodeId(to), claim })
+                    Some(PathMove { path: name(path), epoch: epoch(path, stale)?, to: NodeId(to), claim })
                 });
                 let plan = plan.collect();
                 Entry::NodeDown { node: NodeId(node), incarnation: incarnation(node).saturating_sub(behind), plan }
@@ -69,7 +69,7 @@ impl Draft {
             Self::Claim { node, behind, number, path, over } => {
                 let incarnation = incarnation(node).saturating_sub(behind);
                 let id = ClaimId { node: NodeId(node), incarnation, number };
-                Entry::Claim { id, path: name(path), kind: Kind::Pushed, now_micros: 0, take_over: over }
+                Entry::Claim { id, path: name(path), kind: PublisherKind::Pushed, now_micros: 0, take_over: over }
             }
             Self::Release { path, stale } => Entry::Release { path: name(path), epoch: epoch(path, stale)? },
             Self::Forget { path } => Entry::Forget { path: name(path), epoch: epoch(path, false)? },
@@ -91,12 +91,12 @@ impl Draft {
 
 /// What has ever been granted, looked at from outside.
 #[derive(Default)]
-struct Witness {
+struct GrantHistory {
     highest: BTreeMap<PathName, Epoch>,
     granted: BTreeSet<ClaimId>,
 }
 
-impl Witness {
+impl GrantHistory {
     fn look(&mut self, before: &State, after: &State) -> Result<(), TestCaseError> {
         for (path, ownership) in after.paths().iter() {
             let known = before.paths().get(path);
@@ -134,14 +134,14 @@ proptest! {
 
     #[test]
     fn the_rules_hold_under_entries_in_any_order(drafts in prop::collection::vec(entry(), 1..120)) {
-        let mut log = Log::of_three();
-        let mut witness = Witness::default();
+        let mut log = TestLog::of_three();
+        let mut witness = GrantHistory::default();
         for draft in drafts {
             let Some(entry) = draft.entry(&log.state, log.index) else { continue };
             let before = log.state.clone();
             let answer = log.apply(&entry);
             witness.look(&before, &log.state)?;
-            if let Answer::Refused(refusal) = answer
+            if let EntryResponse::Refused(refusal) = answer
                 && !matches!(entry, Entry::Claim { .. } | Entry::Promote { .. })
             {
                 prop_assert!(before == log.state, "refused ({refusal}) and changed all the same");
@@ -154,7 +154,7 @@ proptest! {
 
     #[test]
     fn the_same_entries_make_the_same_state(drafts in prop::collection::vec(entry(), 1..60)) {
-        let (mut one, mut other) = (Log::of_three(), Log::of_three());
+        let (mut one, mut other) = (TestLog::of_three(), TestLog::of_three());
         for draft in drafts {
             let Some(entry) = draft.entry(&one.state, one.index) else { continue };
             prop_assert_eq!(one.apply(&entry), other.apply(&entry));

@@ -8,12 +8,12 @@ const ROUNDS: u64 = 10;
 
 /// The greatest of the last [`ROUNDS`] round trips.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Greatest {
+pub(super) struct MaxRateFilter {
     /// By round trip; each one is greater than all after it.
     kept: VecDeque<(u64, f64)>,
 }
 
-impl Greatest {
+impl MaxRateFilter {
     pub(super) fn get(&self) -> f64 {
         self.kept.front().map_or(0.0, |(_, value)| *value)
     }
@@ -28,7 +28,7 @@ impl Greatest {
         }
     }
 
-    /// Forgets all but what came last: the way has changed.
+    /// Forgets all but what came last: the link has changed.
     pub(super) fn forget_older(&mut self) {
         self.kept = self.kept.pop_back().into_iter().collect();
     }
@@ -42,14 +42,14 @@ const UNKNOWN: Duration = Duration::from_millis(50);
 
 /// The least of the last [`SECONDS`].
 #[derive(Clone, Debug)]
-pub(super) struct Least {
+pub(super) struct MinRttFilter {
     /// Of each of the past seconds.
     past: VecDeque<Duration>,
     present: Option<Duration>,
     since: Instant,
 }
 
-impl Least {
+impl MinRttFilter {
     pub(super) const fn new(now: Instant) -> Self {
         Self { past: VecDeque::new(), present: None, since: now }
     }

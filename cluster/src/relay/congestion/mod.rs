@@ -1,15 +1,16 @@
 //! How much may be on its way to a child: congestion control for live media.
 //!
-//! A model of the way, as BBR has it (draft-ietf-ccwg-bbr): the rate at which it delivers, and its round trip while nothing
-//! queues. Twice their product may be on its way, so that a way which becomes wider is found out in a round trip, and a loss that
-//! is not congestion costs nothing. What several round trips long is lost in heaps is taken for the end of a queue.
+//! A model of the link, as BBR has it (draft-ietf-ccwg-bbr): the rate at which it delivers, and its round trip while
+//! nothing queues. Twice their product may be on its way, so that a link which becomes wider is found out in a round
+//! trip, and a loss that is not congestion costs nothing. What several round trips long is lost in heaps is taken for
+//! the end of a queue.
 //!
 //! Why not quinn's: its Cubic stands still where a packet in fifty is lost. Its BBR takes the shortest time between two
 //! acknowledgements that it has ever seen for the rate, and the shortest round trip for that of today; so it bounds nothing,
 //! until the round trip grows, and then too much. Nor are the bytes that it is told of packets that leave together those of each
 //! one; so nothing here is made of them.
 
-mod deliveries;
+mod delivery_rate;
 mod filter;
 #[cfg(test)]
 mod tests;
@@ -21,43 +22,43 @@ use std::time::{Duration, Instant};
 use quinn::congestion::{Controller, ControllerFactory};
 use quinn_proto::RttEstimator;
 
-use deliveries::{Deliveries, Sample};
-use filter::{Greatest, Least};
+use delivery_rate::{DeliveryRateEstimator, RateSample};
+use filter::{MaxRateFilter, MinRttFilter};
 
 /// Makes a controller for each connection.
 #[derive(Debug, Default)]
-pub(super) struct LiveConfig;
+pub(super) struct LiveControllerFactory;
 
-impl ControllerFactory for LiveConfig {
+impl ControllerFactory for LiveControllerFactory {
     fn build(self: Arc<Self>, now: Instant, current_mtu: u16) -> Box<dyn Controller> {
-        Box::new(Live::new(now, current_mtu))
+        Box::new(LiveController::new(now, current_mtu))
     }
 }
 
 /// What may be on its way before anything is known: 50 Mbit/s over 40 ms. A path's newest group is wanted at once, and
-/// what is too much for a way comes back as lost within a round trip.
+/// what is too much for a link comes back as lost within a round trip.
 const INITIAL_BYTES: u64 = 240_000;
 
 /// What may be on its way in any case, in packets; and after nothing came through for long.
 const PACKETS_MIN: u64 = 4;
 const PACKETS_AFRESH: u64 = 16;
 
-/// And while the round trip is measured: more would queue behind each other where packets are large and the way narrow, and
-/// one alone is acknowledged late.
+/// And while the round trip is measured: more would queue behind each other where packets are large and the link
+/// narrow, and one alone is acknowledged late.
 const PACKETS_PROBE: u64 = 2;
 
 /// More than the product, that a burst of acknowledgements does not stop what is sent.
 const PACKETS_MORE: u64 = 3;
 
-/// For so long a busy machine may keep the other end from acknowledging what has come. Where the way is short, the product is a
-/// few packets, and a picture would go in as many pieces.
+/// For so long a busy machine may keep the other end from acknowledging what has come. Where the link is short, the
+/// product is a few packets, and a picture would go in as many pieces.
 const HELD_BACK: Duration = Duration::from_millis(5);
 
 /// Gains over the product of rate and round trip: while the rate is still found to grow (2 / ln 2), and then.
 const GAIN_STARTUP: f64 = 2.885;
 const GAIN: f64 = 2.0;
 
-/// The way is full when so many round trips have not made it this much quicker.
+/// The link is full when so many round trips have not made it this much quicker.
 const FULL_ROUNDS: u32 = 3;
 const GROWTH: f64 = 1.25;
 
@@ -74,36 +75,37 @@ const PROBE: Duration = Duration::from_millis(50);
 /// After so many seconds in which they never did by themselves.
 const PROBE_SECONDS: u32 = 10;
 
-/// Or after so long in which the round trip was longer than its own queue makes it: this many times, and by this much. A way that
-/// has become longer is not filled before that is known; if it has become narrow too, players stand still meanwhile.
+/// Or after so long in which the round trip was longer than its own queue makes it: this many times, and by this much.
+/// A link that has become longer is not filled before that is known; if it has become narrow too, players stand still
+/// meanwhile.
 const SOON: Duration = Duration::from_millis(50);
 const GROWN: f64 = 2.5;
 const GROWN_BY: Duration = Duration::from_millis(2);
 
-/// But not sooner after the last time: less goes over the way meanwhile.
+/// But not sooner after the last time: less goes over the link meanwhile.
 const PROBE_EVERY: Duration = Duration::from_secs(1);
 
 /// The controller of one connection.
 #[derive(Clone, Debug)]
-struct Live {
+struct LiveController {
     packet: u64,
     window: u64,
     startup: Option<Startup>,
-    deliveries: Deliveries,
+    deliveries: DeliveryRateEstimator,
     /// Bytes a second.
-    rate: Greatest,
-    round_trip: Least,
+    rate: MaxRateFilter,
+    round_trip: MinRttFilter,
     /// Little was on its way at some time in the present second, so that its least round trip is true.
     drained: bool,
     /// Seconds in which it never was.
     full_seconds: u32,
-    probe: Option<Probe>,
+    probe: Option<ProbeRtt>,
     /// When the last one was over.
     probed: Option<Instant>,
-    moment: Moment,
+    moment: RttInterval,
     /// Above this packets were lost in heaps.
     ceiling: Option<u64>,
-    round: Round,
+    round: RoundStats,
 }
 
 #[derive(Clone, Debug)]
@@ -117,7 +119,7 @@ struct Startup {
 
 /// Little is sent, to see the round trip.
 #[derive(Clone, Copy, Debug)]
-struct Probe {
+struct ProbeRtt {
     until: Instant,
     least: Option<Duration>,
 }
@@ -125,7 +127,7 @@ struct Probe {
 /// The least round trip of a moment of [`SOON`], which begins with an acknowledgement: nothing is known of the time before, in
 /// which nothing was sent or somebody was kept from saying anything.
 #[derive(Clone, Copy, Debug)]
-struct Moment {
+struct RttInterval {
     since: Instant,
     least: Option<Duration>,
     /// Little was on its way at some time in it.
@@ -134,27 +136,27 @@ struct Moment {
 
 /// What happened in a round trip.
 #[derive(Clone, Copy, Debug, Default)]
-struct Round {
+struct RoundStats {
     delivered: u64,
     lost: u64,
 }
 
-impl Live {
+impl LiveController {
     fn new(now: Instant, mtu: u16) -> Self {
         Self {
             packet: u64::from(mtu),
             window: INITIAL_BYTES,
             startup: Some(Startup { floor: INITIAL_BYTES, rate: 0.0, rounds: 0 }),
-            deliveries: Deliveries::new(now),
-            rate: Greatest::default(),
-            round_trip: Least::new(now),
+            deliveries: DeliveryRateEstimator::new(now),
+            rate: MaxRateFilter::default(),
+            round_trip: MinRttFilter::new(now),
             drained: true,
             full_seconds: 0,
             probe: None,
             probed: None,
-            moment: Moment { since: now, least: None, drained: true },
+            moment: RttInterval { since: now, least: None, drained: true },
             ceiling: None,
-            round: Round::default(),
+            round: RoundStats::default(),
         }
     }
 
@@ -175,7 +177,7 @@ impl Live {
 
     /// `limited`: there was not always something to send.
     fn acknowledged_all(&mut self, now: Instant, in_flight: u64, limited: bool) {
-        // Nor is it the way that bounds what is sent while the window is not nearly full.
+        // Nor is it the link that bounds what is sent while the window is not nearly full.
         let limited = limited || in_flight + self.deliveries.newly() < self.in_flight_max() / 4 * 3;
         let Some(sample) = self.deliveries.sample(now, in_flight, limited) else { return };
         let is_drained = in_flight <= self.product(0.75);
@@ -188,13 +190,13 @@ impl Live {
         self.fit(sample.bytes, limited);
     }
 
-    fn learn(&mut self, now: Instant, sample: &Sample) {
+    fn learn(&mut self, now: Instant, sample: &RateSample) {
         let is_free = !sample.limited && self.probe.is_none();
-        // What was not sent as quickly as it could be says what the way carries at least.
+        // What was not sent as quickly as it could be says what the link carries at least.
         if sample.interval >= self.round_trip.get() && (is_free || sample.rate() > self.rate.get()) {
             self.rate.note(sample.round, sample.rate());
         }
-        if let Some(Probe { until, least: Some(least) }) = self.probe
+        if let Some(ProbeRtt { until, least: Some(least) }) = self.probe
             && now >= until
         {
             self.probe = None;
@@ -214,8 +216,8 @@ impl Live {
     }
 
     fn end_moment(&mut self, now: Instant) {
-        let Moment { least, drained, .. } =
-            core::mem::replace(&mut self.moment, Moment { since: now, least: None, drained: false });
+        let RttInterval { least, drained, .. } =
+            core::mem::replace(&mut self.moment, RttInterval { since: now, least: None, drained: false });
         let is_soon = self.probed.is_some_and(|at| now.saturating_duration_since(at) < PROBE_EVERY);
         if let Some(past) = least.filter(|_| !drained && !is_soon)
             && past > self.round_trip.get().mul_f64(GROWN) + GROWN_BY
@@ -228,12 +230,12 @@ impl Live {
     fn probe(&mut self, now: Instant, past: Duration) {
         if self.probe.is_none() {
             self.full_seconds = 0;
-            self.probe = Some(Probe { until: now + PROBE.max(past * 2), least: None });
+            self.probe = Some(ProbeRtt { until: now + PROBE.max(past * 2), least: None });
         }
     }
 
     fn end_round(&mut self, limited: bool) {
-        let Round { delivered, lost } = core::mem::take(&mut self.round);
+        let RoundStats { delivered, lost } = core::mem::take(&mut self.round);
         let is_heavy = lost >= HEAVY_LOSS_PACKETS * self.packet && lost as f64 > HEAVY_LOSS * (lost + delivered) as f64;
         if is_heavy {
             self.startup = None;
@@ -271,7 +273,7 @@ impl Live {
         (self.rate.get() * HELD_BACK.as_secs_f64()) as u64
     }
 
-    /// This much of what the way holds, bytes.
+    /// This much of what the link holds, bytes.
     fn product(&self, gain: f64) -> u64 {
         (self.rate.get() * self.round_trip.get().as_secs_f64() * gain) as u64
     }
@@ -283,7 +285,7 @@ impl Live {
             let floor = PACKETS_AFRESH * self.packet;
             self.window = floor;
             self.startup = Some(Startup { floor, rate: 0.0, rounds: 0 });
-            self.rate = Greatest::default();
+            self.rate = MaxRateFilter::default();
             self.ceiling = None;
         }
     }
@@ -297,7 +299,7 @@ impl Live {
     }
 }
 
-impl Controller for Live {
+impl Controller for LiveController {
     fn on_sent(&mut self, now: Instant, _: u64, _: u64) {
         self.deliveries.sent(now);
     }

@@ -1,9 +1,9 @@
 use super::*;
 use std::collections::VecDeque;
 
-/// A way, and a queue before it.
+/// A link, and a queue before it.
 #[derive(Clone, Copy)]
-struct Way {
+struct Bottleneck {
     bytes_per_ms: u64,
     queue: u64,
     /// Each way.
@@ -15,9 +15,9 @@ struct Way {
 const PACKET: u64 = 1200;
 
 /// 10.5 Mbit/s with 49 ms of queue, 10 ms away.
-const NARROW: Way = Way { bytes_per_ms: 1312, queue: 64_000, delay_ms: 10, loses_every: 0 };
+const NARROW: Bottleneck = Bottleneck { bytes_per_ms: 1312, queue: 64_000, delay_ms: 10, loses_every: 0 };
 
-struct Packet {
+struct SentPacket {
     sent_ms: u64,
     /// When its acknowledgement is back.
     arrives_ms: u64,
@@ -28,14 +28,14 @@ struct Packet {
 /// For so long the other end may keep an acknowledgement back.
 const KEPT_BACK_MS: u64 = 25;
 
-/// Sends over a way as quinn does: as much as the window allows, spread over the round trip.
-struct World {
+/// Sends over a link as quinn does: as much as the window allows, spread over the round trip.
+struct LinkSimulation {
     begin: Instant,
     packet: u64,
     ms: u64,
-    way: Way,
-    live: Live,
-    on_way: VecDeque<Packet>,
+    link: Bottleneck,
+    live: LiveController,
+    in_flight: VecDeque<SentPacket>,
     /// When what is queued has left.
     free_at: f64,
     count: u64,
@@ -46,20 +46,20 @@ struct World {
     lost: u64,
 }
 
-impl World {
-    fn new(way: Way) -> Self {
-        Self::with_packets(way, PACKET)
+impl LinkSimulation {
+    fn new(link: Bottleneck) -> Self {
+        Self::with_packets(link, PACKET)
     }
 
-    fn with_packets(way: Way, packet: u64) -> Self {
+    fn with_packets(link: Bottleneck, packet: u64) -> Self {
         let begin = Instant::now();
         Self {
             begin,
             packet,
             ms: 0,
-            way,
-            live: Live::new(begin, packet as u16),
-            on_way: VecDeque::new(),
+            link,
+            live: LiveController::new(begin, packet as u16),
+            in_flight: VecDeque::new(),
             free_at: 0.0,
             count: 0,
             tokens: 0.0,
@@ -81,7 +81,7 @@ impl World {
         let window = self.live.window();
         self.tokens = (self.tokens + window as f64 * 1.25 / self.smoothed_ms).min(10.0 * self.packet as f64);
         for _ in 0..offered {
-            let in_flight = self.on_way.len() as u64 * self.packet;
+            let in_flight = self.in_flight.len() as u64 * self.packet;
             if in_flight + self.packet >= window || self.tokens < self.packet as f64 {
                 break;
             }
@@ -95,8 +95,8 @@ impl World {
         let now = self.ms as f64;
         let begins = self.free_at.max(now);
         let queued_ms = begins - now;
-        let is_full = queued_ms * self.way.bytes_per_ms as f64 > self.way.queue as f64;
-        let is_lost = self.count.is_multiple_of(self.way.loses_every);
+        let is_full = queued_ms * self.link.bytes_per_ms as f64 > self.link.queue as f64;
+        let is_lost = self.count.is_multiple_of(self.link.loses_every);
         self.live.on_sent(self.at(self.ms), self.packet, self.count);
         if is_full || is_lost {
             self.lost += 1;
@@ -104,19 +104,19 @@ impl World {
             return;
         }
         self.queued_max_ms = self.queued_max_ms.max(queued_ms);
-        self.free_at = begins + self.packet as f64 / self.way.bytes_per_ms as f64;
-        let arrives_ms = self.free_at as u64 + 2 * self.way.delay_ms;
-        let mut packet = Packet { sent_ms: self.ms, arrives_ms: arrives_ms + KEPT_BACK_MS, alone: true };
-        if let Some(before) = self.on_way.back_mut().filter(|before| before.alone) {
+        self.free_at = begins + self.packet as f64 / self.link.bytes_per_ms as f64;
+        let arrives_ms = self.free_at as u64 + 2 * self.link.delay_ms;
+        let mut packet = SentPacket { sent_ms: self.ms, arrives_ms: arrives_ms + KEPT_BACK_MS, alone: true };
+        if let Some(before) = self.in_flight.back_mut().filter(|before| before.alone) {
             (packet.arrives_ms, packet.alone) = (arrives_ms, false);
             (before.arrives_ms, before.alone) = (before.arrives_ms.min(arrives_ms), false);
         }
-        self.on_way.push_back(packet);
+        self.in_flight.push_back(packet);
     }
 
     fn take_acknowledgements(&mut self, offered: u64) {
         let mut any = false;
-        while let Some(packet) = self.on_way.pop_front_if(|packet| packet.arrives_ms <= self.ms) {
+        while let Some(packet) = self.in_flight.pop_front_if(|packet| packet.arrives_ms <= self.ms) {
             any = true;
             self.arrived += self.packet;
             let sample = (self.ms - packet.sent_ms) as f64;
@@ -125,26 +125,26 @@ impl World {
             self.live.acknowledged(now, sent, self.packet);
         }
         if any {
-            let in_flight = self.on_way.len() as u64 * self.packet;
+            let in_flight = self.in_flight.len() as u64 * self.packet;
             let now = self.at(self.ms);
             self.live.acknowledged_all(now, in_flight, offered == 0);
         }
     }
 
-    /// As much as goes for so long; the share of the way that was used.
+    /// As much as goes for so long; the share of the link that was used.
     fn fill(&mut self, ms: u64) -> f64 {
         let before = self.arrived;
         (self.queued_max_ms, self.lost) = (0.0, 0);
         for _ in 0..ms {
             self.step(100);
         }
-        (self.arrived - before) as f64 / (self.way.bytes_per_ms * ms) as f64
+        (self.arrived - before) as f64 / (self.link.bytes_per_ms * ms) as f64
     }
 }
 
 #[test]
-fn a_way_is_used_whole_and_its_queue_is_not_filled() {
-    let mut world = World::new(NARROW);
+fn a_link_is_used_whole_and_its_queue_is_not_filled() {
+    let mut world = LinkSimulation::new(NARROW);
     world.fill(2_000);
     let used = world.fill(10_000);
     assert!(used > 0.97, "{used}");
@@ -153,11 +153,11 @@ fn a_way_is_used_whole_and_its_queue_is_not_filled() {
 }
 
 #[test]
-fn large_packets_do_not_make_a_way_look_longer() {
-    let near = Way { delay_ms: 0, ..NARROW };
-    let mut world = World::with_packets(near, 6400);
+fn large_packets_do_not_make_a_link_look_longer() {
+    let near = Bottleneck { delay_ms: 0, ..NARROW };
+    let mut world = LinkSimulation::with_packets(near, 6400);
     world.fill(2_000);
-    world.way.delay_ms = 5;
+    world.link.delay_ms = 5;
     world.fill(2_000);
     let used = world.fill(10_000);
     assert!(used > 0.95, "{used}");
@@ -167,31 +167,31 @@ fn large_packets_do_not_make_a_way_look_longer() {
 }
 
 #[test]
-fn a_way_that_loses_a_packet_in_fifty_is_used_whole() {
-    let far = Way { delay_ms: 30, loses_every: 50, ..NARROW };
-    let mut world = World::new(far);
+fn a_link_that_loses_a_packet_in_fifty_is_used_whole() {
+    let far = Bottleneck { delay_ms: 30, loses_every: 50, ..NARROW };
+    let mut world = LinkSimulation::new(far);
     world.fill(2_000);
     let used = world.fill(10_000);
     assert!(used > 0.95, "{used}");
 }
 
 #[test]
-fn a_way_that_becomes_longer_is_used_whole_again() {
-    let near = Way { delay_ms: 0, ..NARROW };
-    let mut world = World::new(near);
+fn a_link_that_becomes_longer_is_used_whole_again() {
+    let near = Bottleneck { delay_ms: 0, ..NARROW };
+    let mut world = LinkSimulation::new(near);
     world.fill(5_000);
-    world.way.delay_ms = 20;
+    world.link.delay_ms = 20;
     world.fill(2_500);
     let used = world.fill(20_000);
     assert!(used > 0.95, "{used}");
 }
 
 #[test]
-fn a_way_that_becomes_narrow_and_longer_is_used_soon() {
+fn a_link_that_becomes_narrow_and_longer_is_used_soon() {
     for delay_ms in [5, 15] {
-        let mut world = World::new(Way { bytes_per_ms: 12_000, delay_ms: 0, ..NARROW });
+        let mut world = LinkSimulation::new(Bottleneck { bytes_per_ms: 12_000, delay_ms: 0, ..NARROW });
         world.fill(3_000);
-        (world.way.bytes_per_ms, world.way.delay_ms) = (1312, delay_ms);
+        (world.link.bytes_per_ms, world.link.delay_ms) = (1312, delay_ms);
         let first = world.fill(500);
         let then = world.fill(500);
         let after = world.fill(5_000);
@@ -200,10 +200,10 @@ fn a_way_that_becomes_narrow_and_longer_is_used_soon() {
 }
 
 #[test]
-fn a_way_that_becomes_narrow_loses_little_and_not_for_long() {
-    let mut world = World::new(Way { bytes_per_ms: 12_000, ..NARROW });
+fn a_link_that_becomes_narrow_loses_little_and_not_for_long() {
+    let mut world = LinkSimulation::new(Bottleneck { bytes_per_ms: 12_000, ..NARROW });
     world.fill(3_000);
-    world.way.bytes_per_ms = 1312;
+    world.link.bytes_per_ms = 1312;
     world.fill(600);
     let sent = world.arrived / PACKET;
     let used = world.fill(5_000);
@@ -212,10 +212,10 @@ fn a_way_that_becomes_narrow_loses_little_and_not_for_long() {
 }
 
 #[test]
-fn a_way_that_becomes_wide_is_used_within_a_second() {
-    let mut world = World::new(NARROW);
+fn a_link_that_becomes_wide_is_used_within_a_second() {
+    let mut world = LinkSimulation::new(NARROW);
     world.fill(5_000);
-    world.way.bytes_per_ms *= 8;
+    world.link.bytes_per_ms *= 8;
     world.fill(1_000);
     let used = world.fill(1_000);
     assert!(used > 0.9, "{used}");
@@ -223,7 +223,7 @@ fn a_way_that_becomes_wide_is_used_within_a_second() {
 
 #[test]
 fn who_sends_little_may_still_send_much_at_once() {
-    let mut world = World::new(Way { bytes_per_ms: 12_000, ..NARROW });
+    let mut world = LinkSimulation::new(Bottleneck { bytes_per_ms: 12_000, ..NARROW });
     for frame in 0..1000u64 {
         // Eight packets a picture, 80 a keyframe, for 40 s.
         let packets = if frame % 50 == 0 { 80 } else { 8 };
@@ -234,7 +234,7 @@ fn who_sends_little_may_still_send_much_at_once() {
 
 #[test]
 fn an_acknowledgement_that_is_kept_back_after_a_pause_is_no_longer_way() {
-    let mut world = World::new(Way { bytes_per_ms: 12_000, delay_ms: 0, ..NARROW });
+    let mut world = LinkSimulation::new(Bottleneck { bytes_per_ms: 12_000, delay_ms: 0, ..NARROW });
     world.fill(3_000);
     for _ in 0..20 {
         (0..100).for_each(|_| world.step(0));
@@ -250,7 +250,7 @@ fn an_acknowledgement_that_is_kept_back_after_a_pause_is_no_longer_way() {
 
 #[test]
 fn after_a_long_silence_it_begins_small() {
-    let mut world = World::new(NARROW);
+    let mut world = LinkSimulation::new(NARROW);
     world.fill(2_000);
     world.live.lost(true, 10 * PACKET);
     assert_eq!(world.live.window(), PACKETS_AFRESH * PACKET);

@@ -9,10 +9,10 @@ const C: NodeId = NodeId(3);
 
 /// What the owner says to a child that asks for the path.
 async fn ask(connection: &Connection, child: NodeId) -> ToChild {
-    let wish = Subscribe { path: cam(), from: From::NewestGroup, epoch: EPOCH, hops: vec![child] };
+    let request = Subscribe { path: cam(), from: SubscribeFrom::NewestGroup, epoch: EPOCH, hops: vec![child] };
     let (mut send, mut recv) = connection.open_bi().await.unwrap();
-    words::write(&mut send, ToParent::Subscribe(wish).encode()).await.unwrap();
-    let answer = words::read(&mut recv, LONGEST).await.unwrap();
+    framing::write(&mut send, ToParent::Subscribe(request).encode()).await.unwrap();
+    let answer = framing::read(&mut recv, LONGEST).await.unwrap();
     // The subscription lasts for as long as its stream.
     std::mem::forget((send, recv));
     ToChild::decode(&answer).unwrap().unwrap()
@@ -45,7 +45,7 @@ async fn an_owner_with_enough_children_names_them_and_serves_who_comes_back() {
 }
 
 /// A child B of two parents, A and C, which answer like this; each says who it is by the number of the unit that it sends.
-fn child_of(answer: impl Fn(usize) -> ToChild + 'static, other: impl Fn(usize) -> ToChild + 'static) -> Node {
+fn child_of(answer: impl Fn(usize) -> ToChild + 'static, other: impl Fn(usize) -> ToChild + 'static) -> RelayNode {
     let (clock, authority, own) = (Clock::start(), authority(), socket());
     let sockets = [(); 2].map(|()| UdpSocket::bind("127.0.0.1:0").unwrap());
     let [at_a, at_c] = sockets.each_ref().map(|socket| socket.local_addr().unwrap());
@@ -55,7 +55,7 @@ fn child_of(answer: impl Fn(usize) -> ToChild + 'static, other: impl Fn(usize) -
             let mut send = connection.open_uni().await.unwrap();
             send.write_chunk(head(subscription, EPOCH, parent.0).encode()).await.unwrap();
             let frame = unit(0, 0, true, 10);
-            let placed = Placed { seq: parent.0, group_start: true, ..Placed::default() };
+            let placed = UnitMeta { seq: parent.0, group_start: true, ..UnitMeta::default() };
             send.write_chunk(UnitWriter::new(parent.0).write(placed, &frame, &tracks(), [])).await.unwrap();
             send.write_all(&[0; 10]).await.unwrap();
             let _ = send.finish();
@@ -68,7 +68,7 @@ fn child_of(answer: impl Fn(usize) -> ToChild + 'static, other: impl Fn(usize) -
     node(B, own, &authority, &state, clock)
 }
 
-async fn from_whom(child: &Node) -> NodeId {
+async fn from_whom(child: &RelayNode) -> NodeId {
     let mut reader = subscribe(child).await;
     NodeId(read(&mut reader, 1).await[0].entry.position.seq)
 }

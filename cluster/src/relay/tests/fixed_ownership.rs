@@ -3,7 +3,7 @@
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::WallClock;
 
-use crate::ownership::{Claimant, Claiming, NodeId, Standing};
+use crate::ownership::{ClaimFuture, NodeId, OwnershipClient, PathOwnership};
 use crate::raft::SharedState;
 
 pub(super) struct FixedOwnership {
@@ -11,15 +11,15 @@ pub(super) struct FixedOwnership {
     pub(super) state: SharedState,
 }
 
-impl Claimant for FixedOwnership {
-    fn claim(&self, _: &PathName, _: bool) -> Claiming {
+impl OwnershipClient for FixedOwnership {
+    fn claim(&self, _: &PathName, _: bool) -> ClaimFuture {
         Box::pin(std::future::ready(Ok(super::EPOCH)))
     }
 
     fn let_go(&self, _: &PathName) {}
 
-    fn standing(&self, path: &PathName) -> Standing {
-        Standing::of(&self.state.read(), self.node, path)
+    fn standing(&self, path: &PathName) -> PathOwnership {
+        PathOwnership::of(&self.state.read(), self.node, path)
     }
 
     fn birth_time(&self, path: &PathName) -> Option<WallClock> {

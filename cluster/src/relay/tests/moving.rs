@@ -4,14 +4,14 @@ use std::net::UdpSocket;
 
 use super::*;
 use crate::path::RelayControl;
-use crate::relay::spread::Spread;
+use crate::relay::shard_assignment::ShardAssignment;
 
 /// Two owners whose paths belong to different shards of two.
 fn owners() -> [NodeId; 2] {
     let shard = |node| {
-        let mut spread = Spread::default();
-        let _ = (spread.open(), spread.open());
-        spread.want(&cam(), node)
+        let mut assignment = ShardAssignment::default();
+        let _ = (assignment.open(), assignment.open());
+        assignment.want(&cam(), node)
     };
     let other = (3..).map(NodeId).find(|node| shard(*node) != shard(A));
     [A, other.unwrap()]
@@ -31,14 +31,14 @@ async fn a_path_goes_on_where_those_of_its_new_parent_are() {
     for ((owner, socket), epoch) in owners.into_iter().zip(sockets).zip(epochs) {
         let tracks_of = move |_| {
             let tracks = encode_tracks(&tracks());
-            ToChild::Accepted(Accepted { epoch, tracks, above: vec![owner], newest: None })
+            ToChild::Accepted(SubscribeOk { epoch, tracks, above: vec![owner], newest: None })
         };
         let send = move |connection: Connection, subscription: u64| async move {
             let mut send = connection.open_uni().await.unwrap();
             send.write_chunk(head(subscription, epoch, owner.0).encode()).await.unwrap();
             // Of the second owner it comes later.
             let frame = unit(0, (epoch.0 - EPOCH.0) as i64 * 3600, true, 10);
-            let placed = Placed { seq: owner.0, group_start: true, ..Placed::default() };
+            let placed = UnitMeta { seq: owner.0, group_start: true, ..UnitMeta::default() };
             let bytes = UnitWriter::new(owner.0).write(placed, &frame, &tracks(), []);
             send.write_chunk(bytes).await.unwrap();
             send.write_all(&[0; 10]).await.unwrap();
@@ -55,7 +55,7 @@ async fn a_path_goes_on_where_those_of_its_new_parent_are() {
     let before = relays.shard_of(&cam());
 
     let id = ClaimId { node: owners[1], incarnation: 1, number: 1 };
-    let claim = Entry::Claim { id, path: cam(), kind: Kind::Pushed, now_micros: 7, take_over: true };
+    let claim = Entry::Claim { id, path: cam(), kind: PublisherKind::Pushed, now_micros: 7, take_over: true };
     state.apply(epochs[1].0, &claim);
     assert_eq!(read(&mut reader, 1).await.iter().map(from).collect::<Vec<_>>(), [(epochs[1], owners[1].0)]);
     assert!(before.is_some() && relays.shard_of(&cam()).is_some() && relays.shard_of(&cam()) != before);

@@ -11,7 +11,7 @@ use weft_proto::time::Now;
 
 use super::super::entry::Entry;
 use super::super::log::Log;
-use super::super::start::{BURST, Replayed};
+use super::super::start::{BURST, ReplayOptions};
 use super::{Cursor, bit, dependent_tracks, is_dependent};
 
 /// How far a reader that gets pictures ahead of their time begins in the past: so it has some left when the next group comes, and does
@@ -64,14 +64,14 @@ impl Replay {
 
 impl Cursor {
     /// Begins to show what is kept from here on again.
-    pub(super) fn begin_replay(&mut self, log: &Log, how: Replayed, now: Now) {
+    pub(super) fn begin_replay(&mut self, log: &Log, how: ReplayOptions, now: Now) {
         self.replay = None;
         let (Some(first), Some(live)) = (log.get(self.next), log.live_micros(now)) else { return };
         let age = live - first.dts_micros;
         // A group that is given whole has sound from the live edge on: players whose clock that is are there at once.
         let is_young = Duration::from_micros(u64::try_from(age).unwrap_or(0)) <= how.whole;
         if dependent_tracks(first) == 0 || is_young && !how.whole.is_zero() {
-            self.sound_from = live - BURST.as_micros() as i64;
+            self.audio_from = live - BURST.as_micros() as i64;
             return;
         }
         let ahead = how.ahead.as_micros() as i64;
@@ -92,7 +92,7 @@ impl Cursor {
         (self.next, self.burst_end, self.joined_at) = (point.index, point.index, now);
         (self.waiting, self.generation) = (dependent_tracks(first) & !bit(first.unit.track), first.generation);
         // Sound goes on where it was left: it may come before or behind the pictures of its time.
-        self.sound_from = self.sound_given.saturating_sub(shift);
+        self.audio_from = self.audio_given.saturating_sub(shift);
         let (group, began) = (point.index, (point.dts_micros, now));
         self.replay = (shift > 0).then_some(Replay { group, shift, began, ahead: shift, given: replay.given });
     }
@@ -108,7 +108,7 @@ impl Cursor {
         if is_dependent(entry) {
             self.replay.iter_mut().for_each(|replay| replay.gave(entry.dts_micros));
         } else {
-            self.sound_given = self.sound_given.max(entry.dts_micros + shift + 1);
+            self.audio_given = self.audio_given.max(entry.dts_micros + shift + 1);
         }
         shift
     }

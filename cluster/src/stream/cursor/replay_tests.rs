@@ -1,16 +1,16 @@
 use super::super::super::log::LogLimits;
-use super::super::super::start::{Beginning, Join, Start, StartLimits, Times};
+use super::super::super::start::{Join, Start, StartLimits, StartMode, Times};
 use super::super::super::testing::{at, entry_on};
 use super::super::Delivery;
 use super::*;
 use weft_proto::time::ClockRate;
 
 /// As GStreamer is served: nothing ahead of its time.
-const PACED: Replayed = Replayed { ahead: Duration::ZERO, whole: Duration::ZERO };
+const PACED: ReplayOptions = ReplayOptions { ahead: Duration::ZERO, whole: Duration::ZERO };
 /// As what is made with libavformat is.
-const AHEAD: Replayed = Replayed { ahead: Duration::from_millis(1_240), whole: Duration::ZERO };
+const AHEAD: ReplayOptions = ReplayOptions { ahead: Duration::from_millis(1_240), whole: Duration::ZERO };
 
-const fn join(how: Replayed) -> Join {
+const fn join(how: ReplayOptions) -> Join {
     Join { from: Start::NewestGroup, times: Times::Replayed(how), pace: None }
 }
 
@@ -85,7 +85,7 @@ fn a_group_that_begins_early_or_late_makes_no_time_go_back() {
 
 #[test]
 fn a_young_group_can_be_given_whole() {
-    let whole = Replayed { whole: Duration::from_secs(2), ..AHEAD };
+    let whole = ReplayOptions { whole: Duration::from_secs(2), ..AHEAD };
     let given = watched(join(whole), StartLimits::default(), &[0, 50, 100], 80, 120);
     let pictures = track(&given, 0);
     assert_eq!(pictures, (50..120).map(|n| (n, n as i64 * 40)).collect::<Vec<_>>(), "nothing is missing");
@@ -109,9 +109,9 @@ fn a_path_can_say_how_readers_begin_that_do_not() {
         let given = watched(join, limits(beginning), &[0, 50, 100], 80, 120);
         track(&given, 0)[0]
     };
-    assert_eq!(first(join(PACED), Beginning::Automatic), (50, 3200));
-    assert_eq!(first(join(PACED), Beginning::Whole), (50, 2000));
-    assert_eq!(first(join(PACED), Beginning::Quick), (50, 3100));
-    assert_eq!(first(join(PACED), Beginning::Live), (100, 4000));
-    assert_eq!(first(join(PACED).beginning(Beginning::Whole), Beginning::Quick), (50, 2000), "who says it, has it");
+    assert_eq!(first(join(PACED), StartMode::Automatic), (50, 3200));
+    assert_eq!(first(join(PACED), StartMode::Whole), (50, 2000));
+    assert_eq!(first(join(PACED), StartMode::Quick), (50, 3100));
+    assert_eq!(first(join(PACED), StartMode::Live), (100, 4000));
+    assert_eq!(first(join(PACED).beginning(StartMode::Whole), StartMode::Quick), (50, 2000), "who says it, has it");
 }

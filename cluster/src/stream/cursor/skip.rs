@@ -7,22 +7,23 @@ use weft_proto::time::Now;
 
 use super::super::entry::Entry;
 use super::super::log::{EntryPoint, Log};
-use super::super::start::{BURST, Squeeze, Times};
+use super::super::start::{BURST, TimeCompression, Times};
 use super::{Cursor, Delivery, is_dependent};
 
-/// A waiting unit older than this is skipped or its times squeezed: a player must not fall behind for ever.
+/// A waiting unit older than this is skipped or its times compressed: a player must not fall behind for ever.
 const LAG_MAX: Duration = Duration::from_secs(1);
 
-/// The same where the way has no room, and there is nothing newer to skip to. Streams mostly have a random access point every two
-/// seconds, and a way that was silent for a moment is to lose nothing; beyond that, nothing is better than what is long over.
+/// The same where the link has no room, and there is nothing newer to skip to. Streams mostly have a random access
+/// point every two seconds, and a link that was silent for a moment is to lose nothing; beyond that, nothing is better
+/// than what is long over.
 const MEASURED_LAG_MAX: Duration = Duration::from_secs(3);
 
 impl Cursor {
-    /// Looks whether the reader has fallen behind: what comes next is gone, or has waited too long. Then it goes on at a newer entry
-    /// point if there is one; else from here, with its times squeezed, while that is kept; else live. Where it `is_measured` what the
-    /// way carries, what waits has no room there, and the reader does not catch up by itself: so it is looked at what waits in a burst
-    /// too, pictures that wait far too long are left out, and sound is given up to where the reader goes on. Says whether a random
-    /// access point is wanted.
+    /// Looks whether the reader has fallen behind: what comes next is gone, or has waited too long. Then it goes on at
+    /// a newer entry point if there is one; else from here, with its times compressed, while that is kept; else live.
+    /// Where it `is_measured` what the link carries, what waits has no room there, and the reader does not catch up by
+    /// itself: so it is looked at what waits in a burst too, pictures that wait far too long are left out, and sound is
+    /// given up to where the reader goes on. Says whether a random access point is wanted.
     pub(super) fn skip(&mut self, log: &Log, now: Now, is_measured: bool, out: &mut Vec<Delivery>) -> bool {
         let (from, waited) = (self.next, self.waited(log, now, is_measured));
         let is_gone = from < log.first();
@@ -77,7 +78,7 @@ impl Cursor {
         self.ahead = self.ahead.max(from);
         self.start_at(log, point.index, now);
         if point.index < from {
-            self.squeeze = log.live_micros(now).and_then(|live| Squeeze::new(point.dts_micros, live, room));
+            self.squeeze = log.live_micros(now).and_then(|live| TimeCompression::new(point.dts_micros, live, room));
         } else {
             self.skipped += self.count_skipped(log, from);
         }
@@ -87,7 +88,7 @@ impl Cursor {
     /// Path time between what was given and the live edge.
     fn room_for_burst(&self, log: &Log, now: Now) -> Duration {
         let next = log.from(self.next).find(|entry| is_dependent(entry));
-        // Within a burst what was given has squeezed times.
+        // Within a burst what was given has compressed times.
         let given = |micros| self.squeeze.map_or(micros, |squeeze| squeeze.micros(micros));
         let room = next.zip(log.live_micros(now)).map_or(0, |(next, live)| live - given(next.dts_micros));
         Duration::from_micros(u64::try_from(room).unwrap_or(0))

@@ -1,4 +1,4 @@
-use super::super::log::{Expected, LogLimits};
+use super::super::log::{ExpectedLiveEdge, LogLimits};
 use super::super::testing::{at, entry, entry_on};
 use weft_proto::id::{Epoch, Position};
 
@@ -20,7 +20,7 @@ fn read(cursor: &mut Cursor, log: &Log, now: Now) -> Vec<u64> {
 }
 
 #[test]
-fn a_player_gets_the_newest_group_squeezed_to_the_live_edge() {
+fn a_player_gets_the_newest_group_compressed_to_the_live_edge() {
     let log = log(240, 100);
     let mut cursor = Cursor::new(PLAYER, StartLimits::default());
     let mut out = Vec::new();
@@ -193,7 +193,7 @@ fn a_picture_that_is_lost_is_repaired_by_the_group_given_again() {
 }
 
 #[test]
-fn a_repair_within_a_burst_goes_on_after_the_squeezed_times() {
+fn a_repair_within_a_burst_goes_on_after_the_compressed_times() {
     let mut log = Log::new(LogLimits::default());
     both(&mut log, 0..200, 1000);
     let mut cursor = Cursor::new(Join { pace: Some(50_000), ..PLAYER }, StartLimits::default());
@@ -284,7 +284,7 @@ fn a_position_that_is_known_is_where_a_relay_goes_on() {
 fn arriving(frames: u64, newest: u64) -> Log {
     let mut log = log(frames, 250);
     let position = Position { epoch: Epoch(1), seq: newest };
-    log.expect(Expected { live_micros: newest as i64 * 40_000, at: at(newest), newest: position });
+    log.expect(ExpectedLiveEdge { live_micros: newest as i64 * 40_000, at: at(newest), newest: position });
     log
 }
 
@@ -344,7 +344,7 @@ fn narrow(cursor: &mut Cursor, log: &mut Log, units: std::ops::Range<u64>, gop: 
 }
 
 #[test]
-fn a_reader_on_a_narrow_way_gets_pictures_as_there_is_room() {
+fn a_reader_on_a_narrow_link_gets_pictures_as_there_is_room() {
     let mut log = Log::new(LogLimits::default());
     both(&mut log, 0..10, 1000);
     let mut cursor = Cursor::new(PLAYER, StartLimits::default());

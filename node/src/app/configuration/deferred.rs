@@ -5,29 +5,29 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use weft_cluster::membership::Host;
+use weft_cluster::membership::OwnershipEvents;
 use weft_cluster::ownership::NodeId;
 use weft_proto::id::{Epoch, PathName};
-use weft_proto::wire::relay::Reached;
+use weft_proto::wire::relay::PathProgress;
 
 /// Who serves what the node owns. The fabric is there a moment later than the cluster, and nothing is owned before.
 ///
 /// A path may be given to the node by an entry that comes right behind the one that configures it, before that is in force
 /// here. Such a path is taken, and looked at again when it is.
-pub(in crate::app) struct LateHost {
-    host: OnceLock<Arc<dyn Host>>,
+pub(in crate::app) struct DeferredOwnershipEvents {
+    host: OnceLock<Arc<dyn OwnershipEvents>>,
     agreed: watch::Receiver<u64>,
     in_force: watch::Receiver<u64>,
     deferred: Mutex<Vec<(PathName, Epoch)>>,
 }
 
-impl LateHost {
+impl DeferredOwnershipEvents {
     /// With the revision that is agreed, and the one that is in force.
     pub(in crate::app) fn new(agreed: watch::Receiver<u64>, in_force: watch::Receiver<u64>) -> Self {
         Self { host: OnceLock::new(), agreed, in_force, deferred: Mutex::default() }
     }
 
-    pub(in crate::app) fn set(&self, host: Arc<dyn Host>) {
+    pub(in crate::app) fn set(&self, host: Arc<dyn OwnershipEvents>) {
         // Set once, at the start.
         let _ = self.host.set(host);
     }
@@ -49,7 +49,7 @@ impl LateHost {
     }
 }
 
-impl Host for LateHost {
+impl OwnershipEvents for DeferredOwnershipEvents {
     fn lost(&self, path: &PathName, epoch: Epoch, owner: Option<NodeId>) {
         self.forget(path);
         if let Some(host) = self.host.get() {
@@ -98,7 +98,7 @@ impl Host for LateHost {
         }
     }
 
-    fn reached(&self, path: &PathName) -> Option<Reached> {
+    fn reached(&self, path: &PathName) -> Option<PathProgress> {
         self.host.get()?.reached(path)
     }
 }
@@ -108,9 +108,9 @@ mod tests {
     use super::*;
 
     /// Serves one path.
-    struct Serves(PathName, Mutex<Vec<PathName>>);
+    struct SinglePathEvents(PathName, Mutex<Vec<PathName>>);
 
-    impl Host for Serves {
+    impl OwnershipEvents for SinglePathEvents {
         fn lost(&self, _: &PathName, _: Epoch, _: Option<NodeId>) {}
         fn passed(&self, _: &PathName) {}
         fn renewed(&self, _: &PathName, _: Epoch) {}
@@ -122,7 +122,7 @@ mod tests {
             Arc::default()
         }
         fn quorum(&self, _: bool) {}
-        fn reached(&self, _: &PathName) -> Option<Reached> {
+        fn reached(&self, _: &PathName) -> Option<PathProgress> {
             None
         }
     }
@@ -131,8 +131,8 @@ mod tests {
     fn a_path_waits_for_the_configuration_that_it_is_in() {
         let [(agreed, agrees), (in_force, is_in_force)] = [watch::channel(4), watch::channel(3)];
         let [new, gone, lost] = ["new", "gone", "lost"].map(|name| PathName::new(name).unwrap());
-        let serves = Arc::new(Serves(new.clone(), Mutex::default()));
-        let host = LateHost::new(agrees, is_in_force);
+        let serves = Arc::new(SinglePathEvents(new.clone(), Mutex::default()));
+        let host = DeferredOwnershipEvents::new(agrees, is_in_force);
         host.set(serves.clone());
         assert!([&new, &gone, &lost].into_iter().all(|path| host.assigned(path, Epoch(9))));
         host.lost(&lost, Epoch(10), None);

@@ -8,10 +8,10 @@ use weft_cluster::membership::Cluster;
 
 use super::agreed;
 use crate::app::Node;
-use crate::config::{Document, Effective, Loaded, Local, Problem};
+use crate::config::{Document, EffectiveConfig, LoadedConfig, LocalConfig, Problem};
 
 /// What is in force when the node starts: the newest revision that it knows, over what was loaded.
-pub(in crate::app) fn begin(loaded: &Loaded, cluster: &Cluster, agrees: &watch::Sender<u64>) -> Effective {
+pub(in crate::app) fn begin(loaded: &LoadedConfig, cluster: &Cluster, agrees: &watch::Sender<u64>) -> EffectiveConfig {
     let agreed = agreed(&cluster.state().read());
     let newest = agreed.as_ref().map_or(0, |(revision, _)| *revision);
     // What came with a snapshot was not seen.
@@ -26,7 +26,7 @@ pub(in crate::app) fn begin(loaded: &Loaded, cluster: &Cluster, agrees: &watch::
         }
         None => (0, Document::default()),
     };
-    let effective = Effective::of(Arc::new(Local::of(loaded)), revision, document);
+    let effective = EffectiveConfig::of(Arc::new(LocalConfig::of(loaded)), revision, document);
     let is_new = |warning: &&Problem| !loaded.warnings.iter().any(|known| known.message == warning.message);
     effective.warnings.iter().filter(is_new).for_each(|warning| warn!("{warning}"));
     if !effective.document.edits.is_empty() {
@@ -37,9 +37,9 @@ pub(in crate::app) fn begin(loaded: &Loaded, cluster: &Cluster, agrees: &watch::
 
 impl Node {
     /// What is in force with what was loaded.
-    pub(in crate::app) fn over(&self, loaded: &Loaded) -> Effective {
-        let Effective { revision, document, .. } = &self.effective;
-        Effective::of(Arc::new(Local::of(loaded)), *revision, document.clone())
+    pub(in crate::app) fn over(&self, loaded: &LoadedConfig) -> EffectiveConfig {
+        let EffectiveConfig { revision, document, .. } = &self.effective;
+        EffectiveConfig::of(Arc::new(LocalConfig::of(loaded)), *revision, document.clone())
     }
 
     /// Goes on with the newest revision, if that is not in force.
@@ -48,7 +48,7 @@ impl Node {
         let Some((revision, text)) = agreed.filter(|(revision, _)| *revision > self.effective.revision) else { return };
         let local = self.effective.local.clone();
         let made = tokio::task::spawn_blocking(move || {
-            Document::parse(&text).map(|document| Effective::of(local, revision, document))
+            Document::parse(&text).map(|document| EffectiveConfig::of(local, revision, document))
         });
         match made.await {
             Ok(Some(effective)) => self.take_agreed(effective),
@@ -57,7 +57,7 @@ impl Node {
         }
     }
 
-    fn take_agreed(&mut self, effective: Effective) {
+    fn take_agreed(&mut self, effective: EffectiveConfig) {
         let write = effective.document.write.clone();
         let had_none = self.effective.document.whole.is_none() && effective.document.whole.is_some();
         let changed = effective.settings.changed(&self.effective.settings);

@@ -7,8 +7,8 @@ use tracing::{debug, info};
 use weft_cluster::membership::MemberStatus;
 use weft_cluster::ownership::{MemberState, NodeId};
 
-use super::Configuration;
-use crate::api::{Asked, ConfigSource};
+use super::ConfigManager;
+use crate::api::{ConfigSource, WriteRequest};
 use crate::config::Edit;
 
 /// How often it is looked who is to do it, until somebody has.
@@ -16,7 +16,7 @@ const LOOK: Duration = Duration::from_millis(100);
 
 /// Brings what this node's file says of what is shared into the log of a cluster that has no configuration yet, if this node
 /// is the one to do so. To be run until it ends, which it does when there is one.
-pub(in crate::app) async fn import(configuration: Arc<Configuration>) {
+pub(in crate::app) async fn import(configuration: Arc<ConfigManager>) {
     if !configuration.is_whole() {
         return;
     }
@@ -30,9 +30,9 @@ pub(in crate::app) async fn import(configuration: Arc<Configuration>) {
         if status.is_some_and(|status| status.quorum && importer(&status) == Some(me)) {
             let file = in_force.local.file.as_ref();
             let name = file.map_or_else(|| "the defaults".to_owned(), |file| file.display().to_string());
-            let asked = Asked { expected: Some(in_force.revision), ..Asked::default() };
+            let write_request = WriteRequest { expected: Some(in_force.revision), ..WriteRequest::default() };
             let edit = Edit::Import(format!("{name} at formation"), in_force.shared.clone());
-            match ConfigSource::write(&*configuration, edit, asked).await {
+            match ConfigSource::write(&*configuration, edit, write_request).await {
                 Ok(written) => info!(revision = written.revision, "cluster configuration imported from {name}"),
                 Err(error) => debug!(%error, "the configuration could not be imported"),
             }
@@ -45,7 +45,7 @@ pub(in crate::app) async fn import(configuration: Arc<Configuration>) {
 fn importer(status: &MemberStatus) -> Option<NodeId> {
     let can = |node: &&weft_cluster::membership::NodeStatus| node.state == MemberState::Up && !node.facts.witness;
     let mut able = status.nodes.iter().filter(can);
-    let leader = status.standing.leader?;
+    let leader = status.raft_status.leader?;
     if able.clone().any(|node| node.id == leader) {
         return Some(leader);
     }

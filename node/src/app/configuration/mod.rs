@@ -19,42 +19,42 @@ use tracing::warn;
 use uuid::Uuid;
 use weft_cluster::Clock;
 use weft_cluster::limits::DOCUMENT_BYTES_MAX;
-use weft_cluster::membership::{Cluster, History};
-use weft_cluster::ownership::{Answer, Entry, Refusal, State};
+use weft_cluster::membership::{Cluster, OwnershipHistory};
+use weft_cluster::ownership::{Entry, EntryRefusal, EntryResponse, State};
 use weft_cluster::raft::{Observer, ProposeError};
 
-use crate::api::{Asked, ConfigError, ConfigFuture, ConfigSource, Revision, Tried, Written};
-use crate::config::{Difference, Document, Edit, EditError, Effective, KeyValues, Write};
+use crate::api::{ConfigError, ConfigFuture, ConfigSource, DryRunResponse, Revision, WriteRequest, WriteResponse};
+use crate::config::{Difference, Document, Edit, EditError, EffectiveConfig, KeyValues, RevisionInfo};
 
-pub(super) use deferred::LateHost;
+pub(super) use deferred::DeferredOwnershipEvents;
 pub(super) use follow::begin;
 pub(super) use forming::import;
 pub(super) use own::read;
 
 /// The way of the API to the configuration.
-pub(super) struct Configuration {
+pub(super) struct ConfigManager {
     cluster: Cluster,
     clock: Clock,
     /// This node's label.
     node: String,
-    in_force: ArcSwap<Effective>,
+    in_force: ArcSwap<EffectiveConfig>,
     /// The revision of that, for those who wait for one.
     revision: watch::Sender<u64>,
     /// To the node's loop.
-    wishes: mpsc::Sender<Wish>,
+    edit_requests: mpsc::Sender<LocalEditRequest>,
     /// One change at a time: those of one node need not be made twice because of each other.
     writing: Mutex<()>,
 }
 
 /// Other values for this node's own keys.
-pub(super) struct Wish {
+pub(super) struct LocalEditRequest {
     set: KeyValues,
     unset: Vec<String>,
     reply: oneshot::Sender<Result<(), ConfigError>>,
 }
 
 /// Changes of this node's own keys that wait. Each is answered in some milliseconds.
-const WISHES_MAX: usize = 16;
+const EDIT_REQUESTS_MAX: usize = 16;
 
 /// How long it may take until what is agreed is in force here: a large configuration takes tens of milliseconds.
 const IN_FORCE_WITHIN: Duration = Duration::from_secs(5);
@@ -65,22 +65,22 @@ const LOOK_AGAIN: Duration = Duration::from_millis(20);
 /// How long who reads waits for the newest word; after that this node's own is given.
 const FRESH_WITHIN: Duration = Duration::from_millis(200);
 
-impl Configuration {
+impl ConfigManager {
     /// The way, and its end in the node's loop.
     pub(super) fn new(
         (cluster, clock): (Cluster, Clock),
         node: String,
-        in_force: Effective,
+        in_force: EffectiveConfig,
         revision: watch::Sender<u64>,
-    ) -> (Arc<Self>, mpsc::Receiver<Wish>) {
-        let (wishes, wished) = mpsc::channel(WISHES_MAX);
+    ) -> (Arc<Self>, mpsc::Receiver<LocalEditRequest>) {
+        let (edit_requests, edit_rx) = mpsc::channel(EDIT_REQUESTS_MAX);
         revision.send_replace(in_force.revision);
         let in_force = ArcSwap::from_pointee(in_force);
-        (Arc::new(Self { cluster, clock, node, in_force, revision, wishes, writing: Mutex::new(()) }), wished)
+        (Arc::new(Self { cluster, clock, node, in_force, revision, edit_requests, writing: Mutex::new(()) }), edit_rx)
     }
 
     /// This is in force from now on.
-    pub(super) fn set(&self, effective: Effective) {
+    pub(super) fn set(&self, effective: EffectiveConfig) {
         let revision = effective.revision;
         self.in_force.store(Arc::new(effective));
         self.revision.send_replace(revision);
@@ -92,12 +92,12 @@ impl Configuration {
     }
 
     /// What is agreed, over what this node says: newer than what is in force, if the node's loop has not come to it.
-    async fn newest(&self) -> Result<Effective, ConfigError> {
+    async fn newest(&self) -> Result<EffectiveConfig, ConfigError> {
         let in_force = self.in_force.load_full();
         let agreed = agreed(&self.cluster.state().read()).filter(|(revision, _)| *revision != in_force.revision);
         let Some((revision, text)) = agreed else { return Ok(in_force.as_ref().clone()) };
         let local = in_force.local.clone();
-        let newest = move || Document::parse(&text).map(|document| Effective::of(local, revision, document));
+        let newest = move || Document::parse(&text).map(|document| EffectiveConfig::of(local, revision, document));
         let made = tokio::task::spawn_blocking(newest).await;
         // What cannot be read is not nothing: a change of it would do away with all the rest.
         made.map_err(|error| ConfigError::Internal(error.to_string()))?.ok_or_else(|| {
@@ -108,9 +108,14 @@ impl Configuration {
     }
 
     /// Tries until it is agreed, or refused, or the time is over.
-    async fn agree(&self, edit: Edit, asked: Asked, deadline: Instant) -> Result<Written, ConfigError> {
+    async fn agree(
+        &self,
+        edit: Edit,
+        write_request: WriteRequest,
+        deadline: Instant,
+    ) -> Result<WriteResponse, ConfigError> {
         let left = || deadline.saturating_duration_since(Instant::now());
-        let id = asked.id.unwrap_or_else(|| Uuid::new_v4().simple().to_string());
+        let id = write_request.id.unwrap_or_else(|| Uuid::new_v4().simple().to_string());
         let edit = Arc::new(edit);
         loop {
             self.cluster.catch_up(left()).await.map_err(|error| unavailable(error, false))?;
@@ -124,19 +129,19 @@ impl Configuration {
                 continue;
             }
             if is_made(&now.document, &id, &edit)? {
-                return Ok(Written { revision: now.revision, warnings: Vec::new() });
+                return Ok(WriteResponse { revision: now.revision, warnings: Vec::new() });
             }
-            if asked.expected.is_some_and(|expected| expected != now.revision) {
+            if write_request.expected.is_some_and(|expected| expected != now.revision) {
                 return Err(ConfigError::OtherRevision(now.revision));
             }
-            let write = self.write_of(asked.user.clone());
+            let write = self.write_of(write_request.user.clone());
             let (edit, whole, its) = (edit.clone(), self.is_whole(), id.clone());
             let (revision, was_whole) = (now.revision, now.document.whole.is_some());
             let made = tokio::task::spawn_blocking(move || now.edited(&edit, whole, &its, write)).await;
             let (document, warnings) = made.map_err(|error| ConfigError::Internal(error.to_string()))??;
             let warnings: Vec<String> = warnings.into_iter().map(|warning| warning.message).collect();
             if document.write.changed.is_empty() && was_whole == document.whole.is_some() {
-                return Ok(Written { revision, warnings });
+                return Ok(WriteResponse { revision, warnings });
             }
             let text = document.text();
             if text.len() > DOCUMENT_BYTES_MAX {
@@ -147,9 +152,9 @@ impl Configuration {
             }
             let entry = Entry::Configure { expected: revision, document: text };
             match self.cluster.propose(entry, left()).await {
-                Ok((_, Answer::Revision(revision))) => return Ok(Written { revision, warnings }),
+                Ok((_, EntryResponse::Revision(revision))) => return Ok(WriteResponse { revision, warnings }),
                 // Somebody else was first, or this was agreed already and the answer lost: the next round tells.
-                Ok((_, Answer::Refused(Refusal::OtherRevision(_)))) => {}
+                Ok((_, EntryResponse::Refused(EntryRefusal::OtherRevision(_)))) => {}
                 Ok((_, answer)) => {
                     return Err(ConfigError::Internal(format!("the configuration change was not committed: {answer}")));
                 }
@@ -158,16 +163,21 @@ impl Configuration {
         }
     }
 
-    fn write_of(&self, user: Option<String>) -> Write {
-        Write { at_micros: self.clock.wall().unix_micros(), node: self.node.clone(), user, ..Write::default() }
+    fn write_of(&self, user: Option<String>) -> RevisionInfo {
+        RevisionInfo {
+            at_micros: self.clock.wall().unix_micros(),
+            node: self.node.clone(),
+            user,
+            ..RevisionInfo::default()
+        }
     }
 
-    async fn write(&self, edit: Edit, asked: Asked) -> Result<Written, ConfigError> {
+    async fn write(&self, edit: Edit, write_request: WriteRequest) -> Result<WriteResponse, ConfigError> {
         let claim_timeout = self.in_force.load().config.cluster.timings.claim_timeout;
         let deadline = Instant::now() + claim_timeout;
         let turn = timeout_at(deadline, self.writing.lock()).await;
         let turn = turn.map_err(|_| ConfigError::Unavailable("too many changes at a time: try again".into()))?;
-        let written = self.agree(edit, asked, deadline).await?;
+        let written = self.agree(edit, write_request, deadline).await?;
         drop(turn);
         let mut revision = self.revision.subscribe();
         let in_force = revision.wait_for(|revision| *revision >= written.revision);
@@ -203,44 +213,47 @@ fn too_large(bytes: usize) -> ConfigError {
     ConfigError::Edit(EditError::Invalid(format!("the configuration would have {bytes} bytes; the limit is {most} MB")))
 }
 
-fn unavailable(error: ProposeError, asked: bool) -> ConfigError {
-    let after =
-        if asked { "; the change may still be applied when the quorum returns" } else { ": nothing is changed" };
+fn unavailable(error: ProposeError, write_request: bool) -> ConfigError {
+    let after = if write_request {
+        "; the change may still be applied when the quorum returns"
+    } else {
+        ": nothing is changed"
+    };
     match error {
         ProposeError::NoQuorum => ConfigError::Unavailable(format!("no quorum{after}")),
         error => ConfigError::Unavailable(error.to_string()),
     }
 }
 
-impl ConfigSource for Configuration {
-    fn in_force(&self) -> Arc<Effective> {
+impl ConfigSource for ConfigManager {
+    fn in_force(&self) -> Arc<EffectiveConfig> {
         self.in_force.load_full()
     }
 
-    fn write(&self, edit: Edit, asked: Asked) -> ConfigFuture<'_, Written> {
-        self.write(edit, asked).boxed()
+    fn write(&self, edit: Edit, write_request: WriteRequest) -> ConfigFuture<'_, WriteResponse> {
+        self.write(edit, write_request).boxed()
     }
 
     fn write_own(&self, set: KeyValues, unset: Vec<String>) -> ConfigFuture<'_, ()> {
         async move {
             let gone = || ConfigError::Unavailable("the node is stopping".into());
             let (reply, answer) = oneshot::channel();
-            self.wishes.send(Wish { set, unset, reply }).await.map_err(|_| gone())?;
+            self.edit_requests.send(LocalEditRequest { set, unset, reply }).await.map_err(|_| gone())?;
             answer.await.map_err(|_| gone())?
         }
         .boxed()
     }
 
-    fn try_out(&self, edit: Edit) -> ConfigFuture<'_, Tried> {
+    fn try_out(&self, edit: Edit) -> ConfigFuture<'_, DryRunResponse> {
         async move {
             // What is agreed may be old where there is no quorum; it is the best that is known.
             let _ = self.cluster.catch_up(FRESH_WITHIN).await;
             let now = self.newest().await?;
-            let (whole, write) = (self.is_whole(), Write::default());
+            let (whole, write) = (self.is_whole(), RevisionInfo::default());
             let tried = move || {
                 let (document, warnings) = now.edited(&edit, whole, "", write)?;
                 let differences: Vec<Difference> = now.shared.differences(&document.over(&now.local.shared));
-                Ok(Tried {
+                Ok(DryRunResponse {
                     revision: now.revision,
                     differences,
                     warnings: warnings.into_iter().map(|warning| warning.message).collect(),
@@ -268,7 +281,8 @@ impl ConfigSource for Configuration {
             let mut revisions: Vec<Revision> = parsed.map_err(|error| ConfigError::Internal(error.to_string()))?;
             if !self.is_whole() && self.in_force.load().document.whole.is_none() {
                 // Before the first change the file alone counts, and one can always go back to that.
-                let write = Write { node: self.node.clone(), what: "the file alone".into(), ..Write::default() };
+                let write =
+                    RevisionInfo { node: self.node.clone(), what: "the file alone".into(), ..RevisionInfo::default() };
                 revisions.insert(0, Revision { number: 0, document: Document { write, ..Document::default() } });
             }
             Ok(revisions)
@@ -278,15 +292,15 @@ impl ConfigSource for Configuration {
 }
 
 /// Sees what is agreed on the cluster thread: for the history of paths, and that the configuration has changed.
-pub(super) struct Agreed {
-    pub(super) history: Arc<History>,
+pub(super) struct CommitObserver {
+    pub(super) history: Arc<OwnershipHistory>,
     pub(super) revision: watch::Sender<u64>,
 }
 
-impl Observer for Agreed {
-    fn applied(&self, index: u64, entry: &Entry, answer: Answer, state: &State) {
+impl Observer for CommitObserver {
+    fn applied(&self, index: u64, entry: &Entry, answer: EntryResponse, state: &State) {
         self.history.applied(index, entry, answer, state);
-        if let Answer::Revision(revision) = answer {
+        if let EntryResponse::Revision(revision) = answer {
             self.revision.send_replace(revision);
         }
     }
@@ -305,7 +319,7 @@ mod tests {
 
     #[test]
     fn a_change_is_made_once_under_its_id_and_no_other_one_is() {
-        let add = |name: &str| Edit::AddPath(name.into(), crate::config::Fields::default());
+        let add = |name: &str| Edit::AddPath(name.into(), crate::config::EditFields::default());
         let document = Document {
             recent: ["a".to_owned(), "old".to_owned()].into(),
             fingerprints: [("a".to_owned(), add("cam").fingerprint())].into(),

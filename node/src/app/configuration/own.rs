@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 
 use tracing::{error, warn};
 
-use super::Wish;
+use super::LocalEditRequest;
 use crate::api::ConfigError;
 use crate::app::Node;
-use crate::config::{Config, ConfigErrors, EditError, KeyValues, LoadSource, Loaded};
+use crate::config::{Config, ConfigErrors, EditError, KeyValues, LoadSource, LoadedConfig};
 use crate::sys;
 
 /// The file, in the data folder.
@@ -17,11 +17,11 @@ const FILE: &str = "edits.json";
 
 /// Where edits are kept.
 #[derive(Clone, Debug)]
-pub(in crate::app) struct Edits {
+pub(in crate::app) struct LocalEditStore {
     folder: PathBuf,
 }
 
-impl Edits {
+impl LocalEditStore {
     /// In a data folder.
     pub(in crate::app) fn in_folder(folder: &Path) -> Self {
         Self { folder: folder.to_owned() }
@@ -58,8 +58,8 @@ impl Edits {
 
 /// Loads again with the edits that are kept, if there are any. Edits that cannot be used, because the file is another one by
 /// now, are put aside: the node starts without them and says so.
-pub(in crate::app) fn read(loaded: Loaded, source: &mut LoadSource) -> Loaded {
-    let kept = Edits::in_folder(&loaded.config.data_dir);
+pub(in crate::app) fn read(loaded: LoadedConfig, source: &mut LoadSource) -> LoadedConfig {
+    let kept = LocalEditStore::in_folder(&loaded.config.data_dir);
     let edits = match kept.read() {
         Ok(edits) if edits.is_empty() => return loaded,
         Ok(edits) => edits,
@@ -86,8 +86,8 @@ pub(in crate::app) fn read(loaded: Loaded, source: &mut LoadSource) -> Loaded {
 
 impl Node {
     /// Takes other values for this node's own keys.
-    pub(in crate::app) async fn take_wish(&mut self, wish: Wish) {
-        let Wish { set, unset, reply } = wish;
+    pub(in crate::app) async fn take_edit_request(&mut self, request: LocalEditRequest) {
+        let LocalEditRequest { set, unset, reply } = request;
         let mut edits = self.source.edits.clone();
         edits.extend(set);
         unset.iter().for_each(|key| drop(edits.remove(key)));
@@ -106,7 +106,7 @@ impl Node {
         let prepared = self
             .prepare(&effective.config)
             .map_err(|failure| ConfigError::Edit(EditError::Invalid(failure.to_string())))?;
-        let (kept, edits) = (Edits::in_folder(&self.effective.config.data_dir), source.edits.clone());
+        let (kept, edits) = (LocalEditStore::in_folder(&self.effective.config.data_dir), source.edits.clone());
         match tokio::task::spawn_blocking(move || kept.keep(&edits)).await.map_err(internal)? {
             Ok(()) => {}
             Err(error) if super::super::start::is_read_only(&error) || error.kind() == io::ErrorKind::NotFound => {
@@ -131,7 +131,7 @@ mod tests {
 
     use super::*;
 
-    fn loaded(folder: &Path, text: &str) -> (Loaded, LoadSource) {
+    fn loaded(folder: &Path, text: &str) -> (LoadedConfig, LoadSource) {
         let file = folder.join("weft.yml");
         std::fs::write(&file, format!("dataDir: {}\n{text}", folder.display())).unwrap();
         let source = LoadSource::file(file);
@@ -141,7 +141,7 @@ mod tests {
     #[test]
     fn edits_lie_over_the_file_after_a_restart() {
         let folder = tempfile::tempdir().unwrap();
-        let edits = Edits::in_folder(folder.path());
+        let edits = LocalEditStore::in_folder(folder.path());
         assert_eq!(edits.read().unwrap(), KeyValues::new());
         edits.keep(&KeyValues::from([("readTimeout".to_owned(), json!("7s"))])).unwrap();
         let (first, mut source) = loaded(folder.path(), "readTimeout: 3s\n");
@@ -153,7 +153,9 @@ mod tests {
     #[test]
     fn edits_that_do_not_fit_the_file_stop_no_node() {
         let folder = tempfile::tempdir().unwrap();
-        Edits::in_folder(folder.path()).keep(&KeyValues::from([("rtpAddress".to_owned(), json!(":9001"))])).unwrap();
+        LocalEditStore::in_folder(folder.path())
+            .keep(&KeyValues::from([("rtpAddress".to_owned(), json!(":9001"))]))
+            .unwrap();
         let (first, mut source) = loaded(folder.path(), "");
         assert_eq!(read(first, &mut source).config.protocol_keys.address("rtpAddress").port, 8000);
         assert!(source.edits.is_empty());

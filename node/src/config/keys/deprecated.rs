@@ -2,16 +2,16 @@
 
 /// A key of an older version.
 #[derive(Debug)]
-pub struct Deprecated {
+pub struct DeprecatedKey {
     /// As it was written.
     pub name: &'static str,
     /// What became of it.
-    pub now: Now,
+    pub now: Replacement,
 }
 
 /// What became of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Now {
+pub enum Replacement {
     /// Another name, same meaning.
     Is(&'static str),
     /// Another name, opposite meaning.
@@ -28,86 +28,88 @@ pub enum Now {
     Gone,
 }
 
-impl Deprecated {
+impl DeprecatedKey {
     /// What to tell whoever still writes it.
     pub fn advice(&self) -> String {
         let name = self.name;
         match self.now {
-            Now::Is(new) | Now::OneOf(new) | Now::IceServers(new) => format!("`{name}` is deprecated; write `{new}`"),
-            Now::IsNot(new) => format!("`{name}` is deprecated; write `{new}` with the opposite value"),
-            Now::PathDefault(new) => format!("`{name}` is deprecated here; write `{new}` under `pathDefaults`"),
-            Now::See("authInternalUsers") => {
+            Replacement::Is(new) | Replacement::OneOf(new) | Replacement::IceServers(new) => {
+                format!("`{name}` is deprecated; write `{new}`")
+            }
+            Replacement::IsNot(new) => format!("`{name}` is deprecated; write `{new}` with the opposite value"),
+            Replacement::PathDefault(new) => format!("`{name}` is deprecated here; write `{new}` under `pathDefaults`"),
+            Replacement::See("authInternalUsers") => {
                 format!("`{name}` has no effect any more and protects nothing; write `authInternalUsers`")
             }
-            Now::See(new) => format!("`{name}` has no effect any more; see `{new}`"),
-            Now::Gone => format!("`{name}` has no effect any more"),
+            Replacement::See(new) => format!("`{name}` has no effect any more; see `{new}`"),
+            Replacement::Gone => format!("`{name}` has no effect any more"),
         }
     }
 }
 
-const fn old(name: &'static str, now: Now) -> Deprecated {
-    Deprecated { name, now }
+const fn old(name: &'static str, now: Replacement) -> DeprecatedKey {
+    DeprecatedKey { name, now }
 }
 
 /// Of the top level.
-pub(super) static GLOBAL: &[Deprecated] = &[
-    old("apiAllowOrigin", Now::OneOf("apiAllowOrigins")),
-    old("metricsAllowOrigin", Now::OneOf("metricsAllowOrigins")),
-    old("pprofAllowOrigin", Now::OneOf("pprofAllowOrigins")),
-    old("playbackAllowOrigin", Now::OneOf("playbackAllowOrigins")),
-    old("hlsAllowOrigin", Now::OneOf("hlsAllowOrigins")),
-    old("webrtcAllowOrigin", Now::OneOf("webrtcAllowOrigins")),
-    old("authJWTInHTTPQuery", Now::Gone),
-    old("authMethods", Now::Is("rtspAuthMethods")),
-    old("encryption", Now::Is("rtspEncryption")),
-    old("serverKey", Now::Is("rtspServerKey")),
-    old("serverCert", Now::Is("rtspServerCert")),
-    old("protocols", Now::Is("rtspTransports")),
-    old("externalAuthenticationURL", Now::Is("authHTTPAddress")),
-    old("readBufferCount", Now::Is("writeQueueSize")),
-    old("rtspDisable", Now::IsNot("rtsp")),
-    old("rtmpDisable", Now::IsNot("rtmp")),
-    old("hlsDisable", Now::IsNot("hls")),
-    old("webrtcDisable", Now::IsNot("webrtc")),
-    old("rtspUDPReadBufferSize", Now::Is("udpReadBufferSize")),
-    old("webrtcICEUDPMuxAddress", Now::Is("webrtcLocalUDPAddress")),
-    old("webrtcICETCPMuxAddress", Now::Is("webrtcLocalTCPAddress")),
-    old("webrtcICEHostNAT1To1IPs", Now::Is("webrtcAdditionalHosts")),
-    old("webrtcICEServers", Now::IceServers("webrtcICEServers2")),
-    old("moqHTTPS2Address", Now::Is("moqHTTP2Address")),
-    old("moqHTTPS3Address", Now::Is("moqHTTP3Address")),
-    old("record", Now::PathDefault("record")),
-    old("recordPath", Now::PathDefault("recordPath")),
-    old("recordFormat", Now::PathDefault("recordFormat")),
-    old("recordPartDuration", Now::PathDefault("recordPartDuration")),
-    old("recordSegmentDuration", Now::PathDefault("recordSegmentDuration")),
-    old("recordDeleteAfter", Now::PathDefault("recordDeleteAfter")),
+pub(super) static GLOBAL: &[DeprecatedKey] = &[
+    old("apiAllowOrigin", Replacement::OneOf("apiAllowOrigins")),
+    old("metricsAllowOrigin", Replacement::OneOf("metricsAllowOrigins")),
+    old("pprofAllowOrigin", Replacement::OneOf("pprofAllowOrigins")),
+    old("playbackAllowOrigin", Replacement::OneOf("playbackAllowOrigins")),
+    old("hlsAllowOrigin", Replacement::OneOf("hlsAllowOrigins")),
+    old("webrtcAllowOrigin", Replacement::OneOf("webrtcAllowOrigins")),
+    old("authJWTInHTTPQuery", Replacement::Gone),
+    old("authMethods", Replacement::Is("rtspAuthMethods")),
+    old("encryption", Replacement::Is("rtspEncryption")),
+    old("serverKey", Replacement::Is("rtspServerKey")),
+    old("serverCert", Replacement::Is("rtspServerCert")),
+    old("protocols", Replacement::Is("rtspTransports")),
+    old("externalAuthenticationURL", Replacement::Is("authHTTPAddress")),
+    old("readBufferCount", Replacement::Is("writeQueueSize")),
+    old("rtspDisable", Replacement::IsNot("rtsp")),
+    old("rtmpDisable", Replacement::IsNot("rtmp")),
+    old("hlsDisable", Replacement::IsNot("hls")),
+    old("webrtcDisable", Replacement::IsNot("webrtc")),
+    old("rtspUDPReadBufferSize", Replacement::Is("udpReadBufferSize")),
+    old("webrtcICEUDPMuxAddress", Replacement::Is("webrtcLocalUDPAddress")),
+    old("webrtcICETCPMuxAddress", Replacement::Is("webrtcLocalTCPAddress")),
+    old("webrtcICEHostNAT1To1IPs", Replacement::Is("webrtcAdditionalHosts")),
+    old("webrtcICEServers", Replacement::IceServers("webrtcICEServers2")),
+    old("moqHTTPS2Address", Replacement::Is("moqHTTP2Address")),
+    old("moqHTTPS3Address", Replacement::Is("moqHTTP3Address")),
+    old("record", Replacement::PathDefault("record")),
+    old("recordPath", Replacement::PathDefault("recordPath")),
+    old("recordFormat", Replacement::PathDefault("recordFormat")),
+    old("recordPartDuration", Replacement::PathDefault("recordPartDuration")),
+    old("recordSegmentDuration", Replacement::PathDefault("recordSegmentDuration")),
+    old("recordDeleteAfter", Replacement::PathDefault("recordDeleteAfter")),
 ];
 
 /// Of paths.
-pub(super) static PATH: &[Deprecated] = &[
-    old("publishUser", Now::See("authInternalUsers")),
-    old("publishPass", Now::See("authInternalUsers")),
-    old("publishIPs", Now::See("authInternalUsers")),
-    old("readUser", Now::See("authInternalUsers")),
-    old("readPass", Now::See("authInternalUsers")),
-    old("readIPs", Now::See("authInternalUsers")),
-    old("disablePublisherOverride", Now::IsNot("overridePublisher")),
-    old("fallback", Now::Gone),
-    old("playback", Now::Gone),
-    old("sourceProtocol", Now::Is("rtspTransport")),
-    old("sourceAnyPortEnable", Now::Is("rtspAnyPort")),
-    old("rtspUDPReadBufferSize", Now::See("udpReadBufferSize")),
-    old("mpegtsUDPReadBufferSize", Now::See("udpReadBufferSize")),
-    old("rtpUDPReadBufferSize", Now::See("udpReadBufferSize")),
-    old("runOnReady", Now::Is("runOnAvailable")),
-    old("runOnReadyRestart", Now::Is("runOnAvailableRestart")),
-    old("runOnNotReady", Now::Is("runOnUnavailable")),
-    old("rpiCameraProfile", Now::Is("rpiCameraH264Profile")),
-    old("rpiCameraLevel", Now::Is("rpiCameraH264Level")),
-    old("rpiCameraJPEGQuality", Now::Is("rpiCameraMJPEGQuality")),
-    old("rpiCameraHardwareH264Profile", Now::Is("rpiCameraH264Profile")),
-    old("rpiCameraHardwareH264Level", Now::Is("rpiCameraH264Level")),
-    old("rpiCameraSoftwareH264Profile", Now::Is("rpiCameraH264Profile")),
-    old("rpiCameraSoftwareH264Level", Now::Is("rpiCameraH264Level")),
+pub(super) static PATH: &[DeprecatedKey] = &[
+    old("publishUser", Replacement::See("authInternalUsers")),
+    old("publishPass", Replacement::See("authInternalUsers")),
+    old("publishIPs", Replacement::See("authInternalUsers")),
+    old("readUser", Replacement::See("authInternalUsers")),
+    old("readPass", Replacement::See("authInternalUsers")),
+    old("readIPs", Replacement::See("authInternalUsers")),
+    old("disablePublisherOverride", Replacement::IsNot("overridePublisher")),
+    old("fallback", Replacement::Gone),
+    old("playback", Replacement::Gone),
+    old("sourceProtocol", Replacement::Is("rtspTransport")),
+    old("sourceAnyPortEnable", Replacement::Is("rtspAnyPort")),
+    old("rtspUDPReadBufferSize", Replacement::See("udpReadBufferSize")),
+    old("mpegtsUDPReadBufferSize", Replacement::See("udpReadBufferSize")),
+    old("rtpUDPReadBufferSize", Replacement::See("udpReadBufferSize")),
+    old("runOnReady", Replacement::Is("runOnAvailable")),
+    old("runOnReadyRestart", Replacement::Is("runOnAvailableRestart")),
+    old("runOnNotReady", Replacement::Is("runOnUnavailable")),
+    old("rpiCameraProfile", Replacement::Is("rpiCameraH264Profile")),
+    old("rpiCameraLevel", Replacement::Is("rpiCameraH264Level")),
+    old("rpiCameraJPEGQuality", Replacement::Is("rpiCameraMJPEGQuality")),
+    old("rpiCameraHardwareH264Profile", Replacement::Is("rpiCameraH264Profile")),
+    old("rpiCameraHardwareH264Level", Replacement::Is("rpiCameraH264Level")),
+    old("rpiCameraSoftwareH264Profile", Replacement::Is("rpiCameraH264Profile")),
+    old("rpiCameraSoftwareH264Level", Replacement::Is("rpiCameraH264Level")),
 ];

@@ -13,7 +13,7 @@ use std::sync::LazyLock;
 
 use super::section::sections;
 
-pub use deprecated::{Deprecated, Now};
+pub use deprecated::{DeprecatedKey, Replacement};
 pub use global::{BOOTSTRAP, CLUSTER};
 
 /// A key of the file.
@@ -108,7 +108,7 @@ pub enum Reload {
 
 /// Keys that belong together.
 #[derive(Debug)]
-pub struct Group {
+pub struct KeyGroup {
     /// A heading.
     pub title: &'static str,
     /// Its keys.
@@ -117,21 +117,21 @@ pub struct Group {
 
 /// All that one level of the file takes.
 #[derive(Debug)]
-pub struct Table {
+pub struct KeyTable {
     /// The keys.
-    pub groups: &'static [Group],
+    pub groups: &'static [KeyGroup],
     /// What older versions wrote.
-    pub deprecated: &'static [Deprecated],
+    pub deprecated: &'static [DeprecatedKey],
 }
 
-impl Table {
+impl KeyTable {
     /// Finds a key.
     pub fn find(&self, name: &str) -> Option<&'static Key> {
         self.keys().find(|key| key.name == name)
     }
 
     /// Finds a key of an older version.
-    pub fn find_deprecated(&self, name: &str) -> Option<&'static Deprecated> {
+    pub fn find_deprecated(&self, name: &str) -> Option<&'static DeprecatedKey> {
         self.deprecated.iter().find(|old| old.name == name)
     }
 
@@ -142,14 +142,14 @@ impl Table {
 }
 
 /// The top level of the file.
-pub static GLOBAL: LazyLock<Table> = LazyLock::new(|| {
+pub static GLOBAL: LazyLock<KeyTable> = LazyLock::new(|| {
     let first = [group("General", global::GENERAL), group("Weft", global::WEFT), group("Authentication", global::AUTH)];
     let groups = first.into_iter().chain(server_groups()).chain([group("Paths", global::PATHS)]);
-    Table { groups: groups.collect::<Vec<_>>().leak(), deprecated: deprecated::GLOBAL }
+    KeyTable { groups: groups.collect::<Vec<_>>().leak(), deprecated: deprecated::GLOBAL }
 });
 
 /// What `pathDefaults` and each path take.
-pub static PATH: LazyLock<Table> = LazyLock::new(|| {
+pub static PATH: LazyLock<KeyTable> = LazyLock::new(|| {
     let first = [group("Source", path::SOURCE), group("Weft", path::WEFT), group("Recording", path::RECORD)];
     let protocols = sections().map(|section| group(section.title, section.path_keys));
     let last = [
@@ -158,11 +158,11 @@ pub static PATH: LazyLock<Table> = LazyLock::new(|| {
         group("Hooks", path::HOOKS),
     ];
     let groups = first.into_iter().chain(protocols).chain(last).filter(|group| !group.keys.is_empty());
-    Table { groups: groups.collect::<Vec<_>>().leak(), deprecated: deprecated::PATH }
+    KeyTable { groups: groups.collect::<Vec<_>>().leak(), deprecated: deprecated::PATH }
 });
 
 /// Groups whose first key switches a server on and off.
-fn server_groups() -> impl Iterator<Item = Group> {
+fn server_groups() -> impl Iterator<Item = KeyGroup> {
     let http = [
         group("API", servers::API),
         group("Metrics", servers::METRICS),
@@ -173,8 +173,8 @@ fn server_groups() -> impl Iterator<Item = Group> {
     http.into_iter().chain(protocols).chain([group("SRT", servers::SRT), group("MoQ", servers::MOQ)])
 }
 
-const fn group(title: &'static str, keys: &'static [Key]) -> Group {
-    Group { title, keys }
+const fn group(title: &'static str, keys: &'static [Key]) -> KeyGroup {
+    KeyGroup { title, keys }
 }
 
 /// A day in milliseconds, for [`Kind::Duration`].
@@ -185,7 +185,7 @@ pub const CENTURY: u64 = 36_525 * DAY;
 
 /// What has to be so for a key to mean anything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Concern {
+pub(crate) enum Precondition {
     /// The server that this key switches on is on.
     Server(&'static str),
     /// The path has this `source`.
@@ -199,13 +199,13 @@ pub const fn key(name: &'static str, kind: Kind, default: &'static str, doc: &'s
 
 impl Key {
     /// What has to be so for the key to mean anything: `None` for keys that always do.
-    pub(crate) fn concerns(&'static self) -> Option<Concern> {
+    pub(crate) fn concerns(&'static self) -> Option<Precondition> {
         if self.name.starts_with(camera::SOURCE) {
-            return Some(Concern::Source(camera::SOURCE));
+            return Some(Precondition::Source(camera::SOURCE));
         }
         let group =
             server_groups().map(|group| group.keys).find(|keys| keys.iter().any(|key| key.name == self.name))?;
-        group.first().filter(|switch| switch.name != self.name).map(|switch| Concern::Server(switch.name))
+        group.first().filter(|switch| switch.name != self.name).map(|switch| Precondition::Server(switch.name))
     }
 
     /// Served since the first version.
@@ -294,12 +294,13 @@ mod tests {
             [&GLOBAL, &PATH].iter().flat_map(|table| table.deprecated.iter().map(move |old| (table, old)))
         {
             let exists = match old.now {
-                Now::Is(name) | Now::IsNot(name) | Now::OneOf(name) | Now::IceServers(name) => {
-                    table.find(name).is_some()
-                }
-                Now::PathDefault(name) => PATH.find(name).is_some(),
-                Now::See(name) => GLOBAL.find(name).is_some(),
-                Now::Gone => true,
+                Replacement::Is(name)
+                | Replacement::IsNot(name)
+                | Replacement::OneOf(name)
+                | Replacement::IceServers(name) => table.find(name).is_some(),
+                Replacement::PathDefault(name) => PATH.find(name).is_some(),
+                Replacement::See(name) => GLOBAL.find(name).is_some(),
+                Replacement::Gone => true,
             };
             assert!(exists, "what replaces {} does not exist", old.name);
         }

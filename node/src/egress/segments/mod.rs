@@ -5,12 +5,12 @@
 //! together when it is there.
 //!
 //! Every node lists the same. A muxer that begins takes over what another node lists, fetches the bodies, and puts its own
-//! segments behind them; what is lost on the way here is fetched as well (`neighbours`, `fetched`, `answers`).
+//! segments behind them; what is lost on the way here is fetched as well (`peers`, `fetched`, `answers`).
 
-mod answers;
-mod fetched;
+mod fetch;
 mod muxer;
-mod neighbours;
+mod peers;
+mod responder;
 mod task;
 
 use std::collections::HashMap;
@@ -27,10 +27,10 @@ use weft_proto::hls::{Variant, WindowLimits, left_out, renditions};
 use weft_proto::id::PathName;
 use weft_proto::media::Tracks;
 
-pub use answers::Windows;
-pub use muxer::{Answer, Muxer};
+pub use muxer::{Muxer, MuxerResponse};
+pub use responder::WindowResponder;
 
-use self::neighbours::{Neighbours, Told};
+use self::peers::{PeerClient, PeerWindow};
 use crate::worker::Worker;
 
 /// What is configured.
@@ -124,9 +124,9 @@ impl Muxers {
         let tracks = subscription.stream().tracks().unwrap_or_else(|| subscription.tracks().clone());
         let config = self.config.load_full();
         let variant = config.variant;
-        let neighbours = Neighbours::new(fabric.clone(), path.clone(), variant, config.segment_bytes_max);
-        let (chosen, before) = match neighbours.window().await {
-            Some(Told { renditions, handover }) => (renditions, Some(handover)),
+        let peers = PeerClient::new(fabric.clone(), path.clone(), variant, config.segment_bytes_max);
+        let (chosen, before) = match peers.window().await {
+            Some(PeerWindow { renditions, snapshot }) => (renditions, Some(snapshot)),
             None => (renditions(variant, &tracks), None),
         };
         if chosen.is_empty() {
@@ -138,8 +138,7 @@ impl Muxers {
             if let Some(muxer) = running.get(path).filter(|muxer| !muxer.has_ended()) {
                 return Ok(muxer.clone());
             }
-            let muxer =
-                Muxer::new(subscription.stream().clone(), &config, (chosen, before), neighbours, fabric.clock());
+            let muxer = Muxer::new(subscription.stream().clone(), &config, (chosen, before), peers, fabric.clock());
             running.insert(path.clone(), muxer.clone());
             muxer
         };

@@ -11,20 +11,20 @@ use tokio::time::timeout;
 use weft_cluster::Clock;
 use weft_cluster::stream::{Holder, Stream};
 use weft_proto::hls::{
-    Cut, File, Found, Handover, MediaPlaylist, Reload, Rendition, Standing, Template, Variant, Verdict, Window,
-    media_playlist, multivariant_playlist,
+    BlockingReload, FileLookup, MediaFile, MediaPlaylist, PlaylistEdge, PlaylistTemplate, ReloadDecision, Rendition,
+    SegmenterEvent, Variant, Window, WindowSnapshot, media_playlist, multivariant_playlist,
 };
 use weft_proto::id::PathName;
 use weft_proto::time::Now;
 
 use super::MuxerConfig;
-use super::fetched::Strays;
-use super::neighbours::Neighbours;
+use super::fetch::RemoteFileCache;
+use super::peers::PeerClient;
 use crate::limits::{HLS_RELOAD_WAIT_MAX, HLS_WAIT_MIN, HLS_WAITING_MAX};
 
 /// What a request comes to.
 #[derive(Clone, Debug)]
-pub enum Answer<T> {
+pub enum MuxerResponse<T> {
     /// Here it is.
     Here(T),
     /// There is no such thing, and will not be.
@@ -54,9 +54,9 @@ pub struct Muxer {
     /// Bytes as the node's budget knows them.
     held: AtomicUsize,
     /// The other nodes, which may have what is missing here.
-    pub(super) neighbours: Neighbours,
+    pub(super) peers: PeerClient,
     /// Files of other nodes that were asked for here.
-    pub(super) strays: Strays,
+    pub(super) remote_files: RemoteFileCache,
 }
 
 #[derive(Debug)]
@@ -67,10 +67,10 @@ pub(super) struct State {
     /// There are playlists.
     pub(super) is_ready: bool,
     /// How far they reach.
-    told: Standing,
+    told: PlaylistEdge,
     /// Of each rendition: the whole playlist, and the one without what players have.
-    playlists: Vec<[Arc<Template>; 2]>,
-    multivariant: Arc<Template>,
+    playlists: Vec<[Arc<PlaylistTemplate>; 2]>,
+    multivariant: Arc<PlaylistTemplate>,
 }
 
 impl Muxer {
@@ -78,8 +78,8 @@ impl Muxer {
     pub(super) fn new(
         stream: Arc<Stream>,
         config: &MuxerConfig,
-        (renditions, before): (Vec<Rendition>, Option<Handover>),
-        neighbours: Neighbours,
+        (renditions, before): (Vec<Rendition>, Option<WindowSnapshot>),
+        peers: PeerClient,
         clock: Clock,
     ) -> Arc<Self> {
         let settling = before.is_some();
@@ -101,7 +101,7 @@ impl Muxer {
                 window,
                 settling,
                 is_ready: false,
-                told: Standing::default(),
+                told: PlaylistEdge::default(),
                 playlists,
                 multivariant: Arc::default(),
             }),
@@ -110,8 +110,8 @@ impl Muxer {
             waiting: AtomicUsize::new(0),
             ended: AtomicBool::new(false),
             held: AtomicUsize::new(0),
-            neighbours,
-            strays: Strays::default(),
+            peers,
+            remote_files: RemoteFileCache::default(),
         });
         let holder: Weak<Self> = Arc::downgrade(&this);
         this.stream.budget().register(holder);
@@ -184,9 +184,9 @@ impl Muxer {
     }
 
     /// The multivariant playlist, once there is a segment.
-    pub async fn multivariant(&self) -> Answer<Arc<Template>> {
+    pub async fn multivariant(&self) -> MuxerResponse<Arc<PlaylistTemplate>> {
         self.wait(|state| match state.is_ready {
-            true => Some(Answer::Here(state.multivariant.clone())),
+            true => Some(MuxerResponse::Here(state.multivariant.clone())),
             false => None,
         })
         .await
@@ -194,22 +194,27 @@ impl Muxer {
 
     /// A media playlist, once it has what is waited for. While nothing comes it is given as it is: hls.js gives a request up after 0.8
     /// target durations, and after a few of those comes back late. `exact`: only with what was asked for, as the standard wants.
-    pub async fn playlist(&self, rendition: Rendition, reload: Reload, exact: bool) -> Answer<Arc<Template>> {
-        let Some(index) = self.index(rendition) else { return Answer::NotFound };
+    pub async fn playlist(
+        &self,
+        rendition: Rendition,
+        reload: BlockingReload,
+        exact: bool,
+    ) -> MuxerResponse<Arc<PlaylistTemplate>> {
+        let Some(index) = self.index(rendition) else { return MuxerResponse::NotFound };
         let newest = Box::pin(self.newest_playlist(index, reload));
         let target = self.look(|state| state.is_ready.then(|| state.window.target_seconds()));
         let Some(target) = target.filter(|_| !exact) else { return newest.await };
         let answer = match timeout(AS_IT_IS_AFTER * target, newest).await {
-            Ok(Answer::NotFound) if self.has_ended() => {
+            Ok(MuxerResponse::NotFound) if self.has_ended() => {
                 // Nothing wakes who waits here, and whoever asks again may find the publisher back.
-                let Some(_place) = Waiting::enter(&self.waiting) else { return Answer::Later };
+                let Some(_place) = WaiterGuard::enter(&self.waiting) else { return MuxerResponse::Later };
                 tokio::time::sleep(AS_IT_IS_AFTER).await;
                 None
             }
             Ok(answer) => Some(answer),
             Err(_) => None,
         };
-        answer.unwrap_or_else(|| Answer::Here(self.state.read().playlists[index][0].clone()))
+        answer.unwrap_or_else(|| MuxerResponse::Here(self.state.read().playlists[index][0].clone()))
     }
 
     /// Whether there is anything to list.
@@ -217,29 +222,31 @@ impl Muxer {
         self.state.read().is_ready
     }
 
-    async fn newest_playlist(&self, index: usize, reload: Reload) -> Answer<Arc<Template>> {
-        let reload = if self.variant == Variant::LowLatency { reload } else { Reload::default() };
+    async fn newest_playlist(&self, index: usize, reload: BlockingReload) -> MuxerResponse<Arc<PlaylistTemplate>> {
+        let reload = if self.variant == Variant::LowLatency { reload } else { BlockingReload::default() };
         self.wait(|state| match state.window.verdict(reload) {
             _ if !state.is_ready || state.holds_back(reload) => None,
-            Verdict::Now => Some(Answer::Here(state.playlists[index][usize::from(reload.skip)].clone())),
-            Verdict::TooFar => Some(Answer::TooFar),
-            Verdict::Wait => None,
+            ReloadDecision::Now => Some(MuxerResponse::Here(state.playlists[index][usize::from(reload.skip)].clone())),
+            ReloadDecision::TooFar => Some(MuxerResponse::TooFar),
+            ReloadDecision::Wait => None,
         })
         .await
     }
 
     /// A segment, part or initialisation segment, in pieces; the next part, once it is there.
-    pub async fn file(&self, file: &File) -> Answer<Vec<Bytes>> {
-        let Some(index) = self.index(file.rendition) else { return Answer::NotFound };
+    pub async fn file(&self, file: &MediaFile) -> MuxerResponse<Vec<Bytes>> {
+        let Some(index) = self.index(file.rendition) else { return MuxerResponse::NotFound };
         let found = self.wait(|state| match state.window.find(file, index) {
-            Found::Here(body) => Some(Answer::Here(body)),
-            Found::Next | Found::Away => None,
-            Found::Gone => Some(Answer::NotFound),
-            Found::Unknown => Some(Answer::Later),
+            FileLookup::Here(body) => Some(MuxerResponse::Here(body)),
+            FileLookup::Next | FileLookup::Away => None,
+            FileLookup::Gone => Some(MuxerResponse::NotFound),
+            FileLookup::Unknown => Some(MuxerResponse::Later),
         });
         match found.await {
-            Answer::Here(body) => Answer::Here(body),
-            otherwise => Box::pin(self.stray(file)).await.map_or(otherwise, |body| Answer::Here(vec![body])),
+            MuxerResponse::Here(body) => MuxerResponse::Here(body),
+            otherwise => {
+                Box::pin(self.remote_file(file)).await.map_or(otherwise, |body| MuxerResponse::Here(vec![body]))
+            }
         }
     }
 
@@ -248,7 +255,7 @@ impl Muxer {
     }
 
     /// Looks until `look` finds something, each time something is new; not for ever, and not for too many at once.
-    pub(super) async fn wait<T>(&self, look: impl Fn(&State) -> Option<Answer<T>>) -> Answer<T> {
+    pub(super) async fn wait<T>(&self, look: impl Fn(&State) -> Option<MuxerResponse<T>>) -> MuxerResponse<T> {
         let at_once = {
             let state = self.state.read();
             look(&state).ok_or_else(|| longest_wait(&state))
@@ -257,7 +264,7 @@ impl Muxer {
             Ok(found) => return found,
             Err(longest) => longest,
         };
-        let Some(_place) = Waiting::enter(&self.waiting) else { return Answer::Later };
+        let Some(_place) = WaiterGuard::enter(&self.waiting) else { return MuxerResponse::Later };
         let found = timeout(longest, async {
             loop {
                 let changed = self.changed.notified();
@@ -265,7 +272,7 @@ impl Muxer {
                 // From here on nothing is missed.
                 changed.as_mut().enable();
                 if self.has_ended() {
-                    return Answer::NotFound;
+                    return MuxerResponse::NotFound;
                 }
                 if let Some(found) = look(&self.state.read()) {
                     return found;
@@ -273,11 +280,12 @@ impl Muxer {
                 changed.await;
             }
         });
-        found.await.unwrap_or(Answer::Later)
+        found.await.unwrap_or(MuxerResponse::Later)
     }
 
-    /// Takes what the cutter made, and wakes those who wait for it. `cutting`: bytes that the cutter holds itself.
-    pub(super) fn take(&self, cuts: Vec<Cut>, cutting: usize) {
+    /// Takes what the segmenter made, and wakes those who wait for it. `cutting`: bytes that the segmenter holds
+    /// itself.
+    pub(super) fn take(&self, cuts: Vec<SegmenterEvent>, cutting: usize) {
         if cuts.is_empty() {
             return;
         }
@@ -289,7 +297,7 @@ impl Muxer {
         let overdrawn = {
             let mut state = self.state.write();
             change(&mut state);
-            if state.window.held_back().is_some() && self.neighbours.others().is_empty() {
+            if state.window.held_back().is_some() && self.peers.others().is_empty() {
                 state.hold_nothing_back();
             }
             state.hold_less();
@@ -316,14 +324,14 @@ impl Muxer {
     fn rewrite(&self, state: &mut State) {
         if state.window.is_ready() && !state.settling && state.window.held_back().is_none() {
             state.is_ready = true;
-            state.told = state.window.standing();
+            state.told = state.window.live_edge();
             state.multivariant = Arc::new(multivariant_playlist(&state.window, &self.renditions, self.variant));
             state.playlists = (0..self.renditions.len()).map(|index| self.write(&state.window, index)).collect();
         }
     }
 
-    fn write(&self, window: &Window, index: usize) -> [Arc<Template>; 2] {
-        let (renditions, variant, born) = (&self.renditions[..], self.variant, self.stream.birth().wall());
+    fn write(&self, window: &Window, index: usize) -> [Arc<PlaylistTemplate>; 2] {
+        let (renditions, variant, born) = (&self.renditions[..], self.variant, self.stream.origin().wall());
         let whole = MediaPlaylist { window, renditions, index, variant, born, skip: false };
         let full = Arc::new(media_playlist(&whole));
         let short = match variant {
@@ -346,8 +354,8 @@ impl Muxer {
 impl State {
     /// Whether a reload waits because something is held back: for that, for what comes after it, or for what came before and
     /// stands in no playlist yet.
-    fn holds_back(&self, reload: Reload) -> bool {
-        let Standing { segment, parts } = self.told;
+    fn holds_back(&self, reload: BlockingReload) -> bool {
+        let PlaylistEdge { segment, parts } = self.told;
         let is_told =
             |wanted: u64| wanted < segment || wanted == segment && reload.part.is_some_and(|part| part < parts);
         self.window.held_back().is_some() && reload.segment.is_some_and(|wanted| !is_told(wanted))
@@ -411,16 +419,16 @@ fn longest_wait(state: &State) -> Duration {
 const AS_IT_IS_AFTER: Duration = Duration::from_millis(700);
 
 /// A place among those who wait.
-struct Waiting<'a>(&'a AtomicUsize);
+struct WaiterGuard<'a>(&'a AtomicUsize);
 
-impl<'a> Waiting<'a> {
+impl<'a> WaiterGuard<'a> {
     fn enter(count: &'a AtomicUsize) -> Option<Self> {
         let place = Self(count);
         (count.fetch_add(1, Ordering::Relaxed) < HLS_WAITING_MAX).then_some(place)
     }
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for WaiterGuard<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }

@@ -1,4 +1,4 @@
-//! The hidden reader of one path: units out of the log, through the cutter, into the muxer.
+//! The hidden reader of one path: units out of the log, through the segmenter, into the muxer.
 
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -10,10 +10,10 @@ use std::time::Duration;
 use tracing::{info, warn};
 use weft_cluster::path::EndReason;
 use weft_cluster::{Clock, Subscription};
-use weft_proto::hls::{Cutter, Piece};
+use weft_proto::hls::{Segmenter, SegmenterInput};
 
 use super::{Muxer, MuxerConfig, Muxers};
-use crate::worker::{Bell, Worker};
+use crate::worker::{ReaderWaker, Worker};
 
 /// How often a muxer looks whether anybody still asks, and whether the stream has ended.
 const ROUND: Duration = Duration::from_secs(1);
@@ -30,13 +30,13 @@ pub(super) async fn run(
     worker: Rc<Worker>,
     clock: Clock,
 ) {
-    let mut cutter = Cutter::new(config.variant, muxer.renditions().to_vec(), config.segment_bytes_max);
-    let bell = Bell::new();
-    let _listening = worker.listen(subscription.key(), &bell);
+    let mut segmenter = Segmenter::new(config.variant, muxer.renditions().to_vec(), config.segment_bytes_max);
+    let waker = ReaderWaker::new();
+    let _waker_registration = worker.listen(subscription.key(), &waker);
     let (agreeing, fetching) = (Rc::new(Cell::new(false)), Rc::new(Cell::new(false)));
     let begun = clock.now();
     let (why, rests) = loop {
-        feed(&muxer, &mut subscription, &mut cutter).await;
+        feed(&muxer, &mut subscription, &mut segmenter).await;
         if muxer.is_settling() && clock.now().since(begun) > SETTLED_WITHIN {
             muxer.settle();
         }
@@ -53,11 +53,11 @@ pub(super) async fn run(
         if !muxers.runs_always() && config.close_after.is_some_and(idle) {
             break ("no more requests", false);
         }
-        let _ = tokio::time::timeout(ROUND, poll_fn(|cx| if bell.poll(cx) { Poll::Ready(()) } else { Poll::Pending }))
+        let _ = tokio::time::timeout(ROUND, poll_fn(|cx| if waker.poll(cx) { Poll::Ready(()) } else { Poll::Pending }))
             .await;
     };
     let mut cuts = Vec::new();
-    cutter.finish(&mut cuts);
+    segmenter.finish(&mut cuts);
     muxer.take(cuts, 0);
     muxer.end();
     muxers.forget(&muxer, rests);
@@ -80,7 +80,7 @@ fn once<F: Future<Output = ()> + 'static>(
 }
 
 /// Takes all that the log has, a batch at a time: the worker's other sessions get their turns in between.
-async fn feed(muxer: &Muxer, subscription: &mut Subscription, cutter: &mut Cutter) {
+async fn feed(muxer: &Muxer, subscription: &mut Subscription, segmenter: &mut Segmenter) {
     let (mut batch, mut cuts) = (Vec::new(), Vec::new());
     loop {
         let state = subscription.read(&mut batch);
@@ -88,23 +88,23 @@ async fn feed(muxer: &Muxer, subscription: &mut Subscription, cutter: &mut Cutte
         if skipped > 0 {
             warn!(path = %muxer.path(), units = skipped, "HLS muxer was too slow, a segment becomes a gap");
             muxer.lose(skipped);
-            cutter.lost(&mut cuts);
+            segmenter.lost(&mut cuts);
         }
         for delivery in batch.drain(..) {
             let entry = &*delivery.entry;
             if entry.missed {
-                cutter.missed(entry.position.epoch, &mut cuts);
+                segmenter.missed(entry.position.epoch, &mut cuts);
             }
-            let piece = Piece {
+            let piece = SegmenterInput {
                 epoch: entry.position.epoch,
                 unit: &entry.unit,
                 dts_micros: entry.dts_micros,
                 marks: entry.marks,
                 tracks: &entry.tracks,
             };
-            cutter.push(&piece, &mut cuts);
+            segmenter.push(&piece, &mut cuts);
         }
-        muxer.take(std::mem::take(&mut cuts), cutter.held());
+        muxer.take(std::mem::take(&mut cuts), segmenter.held());
         if !state.more {
             return;
         }

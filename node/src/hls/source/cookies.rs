@@ -13,7 +13,7 @@ const COOKIES_MAX: usize = 32;
 const COOKIE_BYTES_MAX: usize = 4096;
 
 #[derive(Debug, Default)]
-pub(super) struct Cookies(RefCell<VecDeque<Cookie>>);
+pub(super) struct CookieJar(RefCell<VecDeque<Cookie>>);
 
 #[derive(Debug)]
 struct Cookie {
@@ -25,7 +25,7 @@ struct Cookie {
     value: String,
 }
 
-impl Cookies {
+impl CookieJar {
     /// Takes a `Set-Cookie` of an answer.
     pub(super) fn set(&self, url: &Url, header: &str) {
         let mut parts = header.split(';');
@@ -84,7 +84,7 @@ mod tests {
     #[test]
     fn cookies_go_back_to_where_they_come_from() {
         let url = |text: &str| Url::parse(text).unwrap();
-        let cookies = Cookies::default();
+        let cookies = CookieJar::default();
         cookies.set(&url("http://a/x"), "session=1; Path=/; HttpOnly");
         cookies.set(&url("https://a/x"), "other = 2; Secure");
         cookies.set(&url("http://b/x"), "session=3");
@@ -100,7 +100,7 @@ mod tests {
     #[test]
     fn cookies_of_a_domain_go_to_all_of_its_hosts() {
         let url = |text: &str| Url::parse(text).unwrap();
-        let cookies = Cookies::default();
+        let cookies = CookieJar::default();
         cookies.set(&url("http://a.example.test/x"), "pass=1; Domain=.Example.test; Path=/");
         for (host, cookie) in [
             ("http://a.example.test/", Some("pass=1")),

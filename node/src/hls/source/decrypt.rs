@@ -11,27 +11,27 @@ pub(super) struct Decryptor(StreamingDecryptingKey);
 
 /// It cannot be decrypted.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Undecryptable;
+pub(super) struct DecryptError;
 
 impl Decryptor {
-    pub(super) fn new(key: &[u8], vector: [u8; 16]) -> Result<Self, Undecryptable> {
-        let key = UnboundCipherKey::new(&AES_128, key).map_err(|_| Undecryptable)?;
+    pub(super) fn new(key: &[u8], vector: [u8; 16]) -> Result<Self, DecryptError> {
+        let key = UnboundCipherKey::new(&AES_128, key).map_err(|_| DecryptError)?;
         let vector = DecryptionContext::Iv128(FixedLength::from(vector));
-        StreamingDecryptingKey::cbc_pkcs7(key, vector).map(Self).map_err(|_| Undecryptable)
+        StreamingDecryptingKey::cbc_pkcs7(key, vector).map(Self).map_err(|_| DecryptError)
     }
 
     /// The next bytes.
-    pub(super) fn update(&mut self, bytes: &[u8]) -> Result<Vec<u8>, Undecryptable> {
+    pub(super) fn update(&mut self, bytes: &[u8]) -> Result<Vec<u8>, DecryptError> {
         let mut plain = vec![0; bytes.len() + BLOCK];
-        let written = self.0.update(bytes, &mut plain).map_err(|_| Undecryptable)?.written().len();
+        let written = self.0.update(bytes, &mut plain).map_err(|_| DecryptError)?.written().len();
         plain.truncate(written);
         Ok(plain)
     }
 
     /// The last ones, without the padding.
-    pub(super) fn finish(self) -> Result<Vec<u8>, Undecryptable> {
+    pub(super) fn finish(self) -> Result<Vec<u8>, DecryptError> {
         let mut plain = vec![0; BLOCK];
-        let written = self.0.finish(&mut plain).map_err(|_| Undecryptable)?.written().len();
+        let written = self.0.finish(&mut plain).map_err(|_| DecryptError)?.written().len();
         plain.truncate(written);
         Ok(plain)
     }

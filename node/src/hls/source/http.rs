@@ -1,4 +1,4 @@
-//! An HTTP client over the way that all sources have to their servers: one kept connection a client.
+//! An HTTP client over the connection that all sources have to their servers: one kept connection a client.
 
 use std::pin::Pin;
 use std::rc::Rc;
@@ -11,62 +11,62 @@ use hyper::{Request, Response, StatusCode};
 use tracing::debug;
 use url::{Origin, Url};
 
-use super::cookies::Cookies;
-use crate::source::line::{AGENT, Line, basic, broken, host};
-use crate::source::{Pull, SourceEnd};
+use super::cookies::CookieJar;
+use crate::source::http::{AGENT, HttpClientConnection, basic, broken, host};
+use crate::source::{PullContext, SourceEnd};
 
 /// Redirects that are followed for one resource, as Go's client of MediaMTX does it.
 const REDIRECTS_MAX: usize = 10;
 
 /// What all requests of a source have in common.
 #[derive(Debug)]
-pub(super) struct Session {
+pub(super) struct HttpContext {
     /// For whom user and password are, and both as a header says them.
     login: Option<(Origin, HeaderValue)>,
-    cookies: Cookies,
+    cookies: CookieJar,
 }
 
-impl Session {
+impl HttpContext {
     /// The session of a source with this URL.
     pub(super) fn of(url: &Url) -> Self {
         let login = basic(url).map(|value| (url.origin(), value));
-        Self { login, cookies: Cookies::default() }
+        Self { login, cookies: CookieJar::default() }
     }
 }
 
 /// Asks for one resource after the other.
 pub(super) struct Client {
-    session: Rc<Session>,
-    line: Option<Line>,
+    session: Rc<HttpContext>,
+    connection: Option<HttpClientConnection>,
 }
 
 /// An answer whose body is still to be read.
-pub(super) struct Answer {
+pub(super) struct StreamingResponse {
     body: Incoming,
     /// Where it was found in the end.
     pub(super) url: Url,
 }
 
 /// Which bytes of a resource: where they begin, and how many.
-pub(super) type Range = (u64, u64);
+pub(super) type ByteRange = (u64, u64);
 
 impl Client {
-    pub(super) const fn new(session: Rc<Session>) -> Self {
-        Self { session, line: None }
+    pub(super) const fn new(session: Rc<HttpContext>) -> Self {
+        Self { session, connection: None }
     }
 
     /// What its requests have in common with those of others.
-    pub(super) fn session(&self) -> Rc<Session> {
+    pub(super) fn session(&self) -> Rc<HttpContext> {
         self.session.clone()
     }
 
     /// All bytes of something small, and where it was found.
     pub(super) async fn small(
         &mut self,
-        pull: &Pull,
+        pull: &PullContext,
         what: &'static str,
         url: &Url,
-        range: Option<Range>,
+        range: Option<ByteRange>,
         bytes_max: usize,
     ) -> Result<(Bytes, Url), SourceEnd> {
         let mut answer = self.get(pull, what, url, range).await?;
@@ -74,7 +74,7 @@ impl Client {
         while let Some(bytes) = answer.next(pull).await? {
             if all.len() + bytes.len() > bytes_max {
                 // What follows would have to be read before the next answer.
-                self.line = None;
+                self.connection = None;
                 return Err(SourceEnd::Server(format!("{what} has more than {bytes_max} bytes")));
             }
             all.extend_from_slice(&bytes);
@@ -85,11 +85,11 @@ impl Client {
     /// Asks for a resource, and follows it where it has gone.
     pub(super) async fn get(
         &mut self,
-        pull: &Pull,
+        pull: &PullContext,
         what: &'static str,
         url: &Url,
-        range: Option<Range>,
-    ) -> Result<Answer, SourceEnd> {
+        range: Option<ByteRange>,
+    ) -> Result<StreamingResponse, SourceEnd> {
         let mut url = url.clone();
         for _ in 0..=REDIRECTS_MAX {
             let response = pull.step("no answer from the server", self.ask(pull, &url, range)).await?;
@@ -98,21 +98,21 @@ impl Client {
             let status = response.status();
             match (status, response.headers().get(LOCATION)) {
                 (StatusCode::OK, _) if range.is_some_and(|(start, _)| start > 0) => {
-                    self.line = None;
+                    self.connection = None;
                     return Err(SourceEnd::Server(format!("the server ignored the byte range of {what}")));
                 }
                 (StatusCode::OK | StatusCode::PARTIAL_CONTENT, _) => {
-                    return Ok(Answer { body: response.into_body(), url });
+                    return Ok(StreamingResponse { body: response.into_body(), url });
                 }
                 (status, Some(location)) if status.is_redirection() => {
                     let next = location.to_str().ok().and_then(|location| url.join(location).ok());
                     let next = next.filter(|next| matches!(next.scheme(), "http" | "https"));
                     url = next.ok_or_else(|| SourceEnd::Server(format!("invalid redirect for {what}")))?;
                     // An answer with a body that nobody reads is in the way.
-                    self.line = None;
+                    self.connection = None;
                 }
                 (status, _) => {
-                    self.line = None;
+                    self.connection = None;
                     return Err(refused(what, status));
                 }
             }
@@ -120,26 +120,33 @@ impl Client {
         Err(SourceEnd::Server(format!("too many redirects for {what}")))
     }
 
-    async fn ask(&mut self, pull: &Pull, url: &Url, range: Option<Range>) -> Result<Response<Incoming>, SourceEnd> {
+    async fn ask(
+        &mut self,
+        pull: &PullContext,
+        url: &Url,
+        range: Option<ByteRange>,
+    ) -> Result<Response<Incoming>, SourceEnd> {
         let origin = url.origin();
-        if let Some(line) = self.line.as_mut().filter(|line| line.origin == origin && !line.sender.is_closed()) {
+        if let Some(connection) =
+            self.connection.as_mut().filter(|connection| connection.origin == origin && !connection.sender.is_closed())
+        {
             // A kept connection may have been closed meanwhile, and nobody knows before asking.
-            if line.sender.ready().await.is_ok()
-                && let Ok(response) = line.sender.send_request(self.session.request(url, range)?).await
+            if connection.sender.ready().await.is_ok()
+                && let Ok(response) = connection.sender.send_request(self.session.request(url, range)?).await
             {
                 return Ok(response);
             }
             debug!(path = %pull.path, "keep-alive connection was closed");
         }
-        self.line = None;
-        let line = self.line.insert(Line::to(pull, url).await?);
+        self.connection = None;
+        let connection = self.connection.insert(HttpClientConnection::to(pull, url).await?);
         let request = self.session.request(url, range)?;
-        line.sender.send_request(request).await.map_err(broken)
+        connection.sender.send_request(request).await.map_err(broken)
     }
 }
 
-impl Session {
-    fn request(&self, url: &Url, range: Option<Range>) -> Result<Request<String>, SourceEnd> {
+impl HttpContext {
+    fn request(&self, url: &Url, range: Option<ByteRange>) -> Result<Request<String>, SourceEnd> {
         let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
         let mut builder = Request::get(format!("{}{query}", url.path())).header(HOST, host(url));
         builder = builder.header(USER_AGENT, AGENT);
@@ -157,9 +164,9 @@ impl Session {
     }
 }
 
-impl Answer {
+impl StreamingResponse {
     /// The next bytes of the body.
-    pub(super) async fn next(&mut self, pull: &Pull) -> Result<Option<Bytes>, SourceEnd> {
+    pub(super) async fn next(&mut self, pull: &PullContext) -> Result<Option<Bytes>, SourceEnd> {
         let body = &mut self.body;
         let next = async {
             loop {

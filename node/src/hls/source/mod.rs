@@ -1,20 +1,20 @@
 //! HLS sources: streams that this node pulls from another server's playlists.
 //!
-//! [`http`] asks for bytes, [`hint`] for those that are not there yet; [`rendition`] follows one playlist and makes units of
-//! its segments; [`shelf`] holds these until their time has come; [`publisher`] publishes them at the rate of their times, for
-//! segments come as bursts. What a playlist says and which segment comes next is decided in `proto::hls`. All of it is one
-//! task.
+//! [`http`] asks for bytes, [`preload`] for those that are not there yet; [`rendition`] follows one playlist and makes
+//! units of its segments; [`buffer`] holds these until their time has come; [`playout`] publishes them at the rate of
+//! their times, for segments come as bursts. What a playlist says and which segment comes next is decided in
+//! `proto::hls`. All of it is one task.
 
-mod axis;
+mod buffer;
+mod clock;
 mod cookies;
 mod decrypt;
-mod hint;
+mod demux;
 mod http;
-mod media;
-mod pace;
-mod publisher;
+mod playout;
+mod preload;
 mod rendition;
-mod shelf;
+mod timeline;
 
 use std::rc::Rc;
 
@@ -26,14 +26,14 @@ use weft_proto::media::Tracks;
 use weft_proto::time::Now;
 
 use crate::limits::HLS_PLAYLIST_BYTES_MAX;
-use crate::source::{Pull, SourceEnd};
-use http::{Client, Session};
-use publisher::Publisher;
-use rendition::Rendition;
-use shelf::{Shared, Shelf};
+use crate::source::{PullContext, SourceEnd};
+use buffer::{PlayoutBuffer, PlayoutState};
+use http::{Client, HttpContext};
+use playout::Playout;
+use rendition::RenditionLoader;
 
 /// Pulls until it ends; says why it did.
-pub(super) async fn pull(pull: &Pull) -> SourceEnd {
+pub(super) async fn pull(pull: &PullContext) -> SourceEnd {
     match run(pull).await {
         Err(end) => end,
         Ok(()) => SourceEnd::Server("the playlist has ended".into()),
@@ -41,7 +41,7 @@ pub(super) async fn pull(pull: &Pull) -> SourceEnd {
 }
 
 /// A media playlist as it was read first.
-struct Found {
+struct InitialPlaylist {
     url: Url,
     /// What URIs in it stand in relation to.
     base: Url,
@@ -49,17 +49,17 @@ struct Found {
     playlist: Option<(RemoteMedia, Now)>,
 }
 
-async fn run(pull: &Pull) -> Result<(), SourceEnd> {
+async fn run(pull: &PullContext) -> Result<(), SourceEnd> {
     let url = Url::parse(&pull.url).map_err(|error| SourceEnd::Server(format!("invalid URL: {error}")))?;
     let found = find(pull, url).await?;
-    let shared = Rc::new(Shared::default());
-    let shelves: Vec<Rc<Shelf>> = found.iter().map(|_| Rc::new(Shelf::new(shared.clone()))).collect();
+    let shared = Rc::new(PlayoutState::default());
+    let buffers: Vec<Rc<PlayoutBuffer>> = found.iter().map(|_| Rc::new(PlayoutBuffer::new(shared.clone()))).collect();
     let renditions: FuturesUnordered<_> = found
         .into_iter()
-        .zip(&shelves)
+        .zip(&buffers)
         .enumerate()
-        .map(|(place, (Found { url, base, client, playlist }, shelf))| {
-            let mut rendition = Rendition::new(pull, client, (url, base), shelf.clone());
+        .map(|(place, (InitialPlaylist { url, base, client, playlist }, buffer))| {
+            let mut rendition = RenditionLoader::new(pull, client, (url, base), buffer.clone());
             async move {
                 match rendition.follow(playlist).await {
                     Err(end) if place > 0 => rendition.leave_out(end),
@@ -68,14 +68,14 @@ async fn run(pull: &Pull) -> Result<(), SourceEnd> {
             }
         })
         .collect();
-    let mut publisher = Publisher::new(pull, shared, shelves);
+    let mut publisher = Playout::new(pull, shared, buffers);
     play(pull, &mut publisher, renditions).await
 }
 
 /// Reads and publishes until there is nothing more. What was read before something failed is still published.
 async fn play(
-    pull: &Pull,
-    publisher: &mut Publisher<'_>,
+    pull: &PullContext,
+    publisher: &mut Playout<'_>,
     mut renditions: FuturesUnordered<impl Future<Output = Result<(), SourceEnd>>>,
 ) -> Result<(), SourceEnd> {
     let mut failed = None;
@@ -95,8 +95,8 @@ async fn play(
 }
 
 /// The media playlists that make the stream: the URL's own, or the best variant's and those of its sounds.
-async fn find(pull: &Pull, url: Url) -> Result<Vec<Found>, SourceEnd> {
-    let session = Rc::new(Session::of(&url));
+async fn find(pull: &PullContext, url: Url) -> Result<Vec<InitialPlaylist>, SourceEnd> {
+    let session = Rc::new(HttpContext::of(&url));
     let mut client = Client::new(session.clone());
     let asked = pull.fabric.clock().now();
     debug!(path = %pull.path, "downloading the primary playlist");
@@ -104,7 +104,7 @@ async fn find(pull: &Pull, url: Url) -> Result<Vec<Found>, SourceEnd> {
     let playlist = RemotePlaylist::parse(&bytes).map_err(|error| SourceEnd::Server(error.to_string()))?;
     let multivariant = match playlist {
         RemotePlaylist::Media(media) => {
-            return Ok(vec![Found { url, base, client, playlist: Some((media, asked)) }]);
+            return Ok(vec![InitialPlaylist { url, base, client, playlist: Some((media, asked)) }]);
         }
         RemotePlaylist::Multivariant(multivariant) => multivariant,
     };
@@ -112,7 +112,7 @@ async fn find(pull: &Pull, url: Url) -> Result<Vec<Found>, SourceEnd> {
     let best = best.ok_or_else(|| SourceEnd::Server("the playlist has no variant with supported codecs".into()))?;
     info!(path = %pull.path, source = "hlsSource", bandwidth = best.bandwidth, codecs = best.codecs.join(","), "variant chosen");
     let join = |uri: &str| base.join(uri).map_err(|_| SourceEnd::Server("invalid URI in the playlist".into()));
-    let of = |url: Url, client| Found { base: url.clone(), url, client, playlist: None };
+    let of = |url: Url, client| InitialPlaylist { base: url.clone(), url, client, playlist: None };
     let mut found = vec![of(join(&best.uri)?, client)];
     for audio in multivariant.audio_of(best) {
         found.push(of(join(&audio.uri)?, Client::new(session.clone())));

@@ -1,8 +1,8 @@
 //! Follows one playlist: reads segment after segment, or part after part, as far ahead as there is room, and makes units of
 //! them.
 
-mod needs;
 mod playlist;
+mod prerequisites;
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -11,16 +11,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use tracing::warn;
 use url::Url;
-use weft_proto::bitstream::Taken;
-use weft_proto::hls::{Follower, Key, MediaSegment, Next, RemoteMedia, Resource};
+use weft_proto::bitstream::ElementaryUnit;
+use weft_proto::hls::{EncryptionKey, MediaSegment, PlaylistTracker, RemoteMedia, Resource, TrackerAction};
 use weft_proto::time::{ClockRate, Now, WallClock};
 
-use super::decrypt::Undecryptable;
-use super::hint::Hints;
+use super::buffer::{BufferedUnit, PlayoutBuffer};
+use super::decrypt::DecryptError;
+use super::demux::SegmentDemuxer;
 use super::http::Client;
-use super::media::Media;
-use super::shelf::{Shelf, Stored};
-use crate::source::{Pull, SourceEnd};
+use super::preload::PreloadHints;
+use crate::source::{PullContext, SourceEnd};
 
 /// After what failed it is tried again.
 const AGAIN: Duration = Duration::from_millis(500);
@@ -42,31 +42,31 @@ const LOOKS: u32 = 2;
 const BEHIND: Duration = Duration::from_millis(700);
 
 /// One playlist and what comes of it.
-pub(super) struct Rendition<'a> {
-    pull: &'a Pull,
+pub(super) struct RenditionLoader<'a> {
+    pull: &'a PullContext,
     client: Client,
-    hints: Hints,
+    hints: PreloadHints,
     /// Where the playlist is.
     url: Url,
     /// Where it was said to be: servers send from there to another address, which may not be good for ever.
     first_url: Url,
     /// What URIs in the playlist stand in relation to.
     base: Url,
-    shelf: Rc<Shelf>,
-    media: Media,
+    buffer: Rc<PlayoutBuffer>,
+    media: SegmentDemuxer,
     /// How many tracks were told.
     told: Option<usize>,
     /// What was read last is a part, and a unit may go on in the next one.
     is_divided: bool,
     /// Units of tracks that are not told yet.
-    held: Vec<Stored>,
+    held: Vec<BufferedUnit>,
     generation: u32,
     discontinuity: Option<u64>,
     /// The number of the segment that was read last.
     number: Option<u64>,
     jumped: bool,
-    date: Option<Date>,
-    key: Option<(Arc<Key>, Bytes)>,
+    date: Option<ProgramDateTime>,
+    key: Option<(Arc<EncryptionKey>, Bytes)>,
     /// The initialisation segment of the last segments.
     map: Option<(Arc<Resource>, Bytes)>,
     /// That of the segments that are being read.
@@ -80,14 +80,14 @@ pub(super) struct Rendition<'a> {
 
 /// What the playlist says of the time at which pictures were taken.
 #[derive(Clone, Copy, Debug)]
-struct Date {
+struct ProgramDateTime {
     wall: WallClock,
     /// Of which unit: its time in microseconds, once there is one.
     micros: Option<i64>,
 }
 
 /// What came of a segment.
-enum Came {
+enum LoadOutcome {
     /// All of it; or it is left out.
     Whole,
     /// It was a part, and cannot be read; or not all of it.
@@ -95,23 +95,28 @@ enum Came {
 }
 
 /// A segment could not be read, and whether something of it was.
-struct Failed {
+struct SegmentError {
     end: SourceEnd,
     partly: bool,
 }
 
-impl<'a> Rendition<'a> {
-    pub(super) fn new(pull: &'a Pull, client: Client, (url, base): (Url, Url), shelf: Rc<Shelf>) -> Self {
+impl<'a> RenditionLoader<'a> {
+    pub(super) fn new(
+        pull: &'a PullContext,
+        client: Client,
+        (url, base): (Url, Url),
+        buffer: Rc<PlayoutBuffer>,
+    ) -> Self {
         Self {
             pull,
-            hints: Hints::new(client.session()),
+            hints: PreloadHints::new(client.session()),
             client,
             // Who was sent elsewhere stays there: it may be a session.
             url: base.clone(),
             first_url: url,
             base,
-            shelf,
-            media: Media::default(),
+            buffer,
+            media: SegmentDemuxer::default(),
             told: None,
             is_divided: false,
             held: Vec::new(),
@@ -132,50 +137,50 @@ impl<'a> Rendition<'a> {
     /// Follows the playlist to its end.
     pub(super) async fn follow(&mut self, first: Option<(RemoteMedia, Now)>) -> Result<(), SourceEnd> {
         let clock = self.pull.fabric.clock();
-        let mut follower = Follower::default();
+        let mut tracker = PlaylistTracker::default();
         match first {
-            Some((playlist, asked)) => follower.take(playlist, asked, clock.now()),
-            None => self.load(&mut follower, None).await?,
+            Some((playlist, asked)) => tracker.take(playlist, asked, clock.now()),
+            None => self.load(&mut tracker, None).await?,
         }
         let mut looks = LOOKS;
         loop {
-            let distance = follower.distance();
-            if follower.is_outdated(clock.now()) {
-                self.reload(&mut follower).await?;
+            let distance = tracker.distance();
+            if tracker.is_outdated(clock.now()) {
+                self.reload(&mut tracker).await?;
             }
-            let next = follower.step();
-            if !matches!(next, Next::Segment { .. })
-                && let Some(part) = follower.part_target()
+            let next = tracker.step();
+            if !matches!(next, TrackerAction::Segment { .. })
+                && let Some(part) = tracker.part_target()
             {
                 self.at_edge(part, looks > 0);
                 looks = looks.saturating_sub(1);
             }
             match next {
-                Next::End => return Ok(()),
-                Next::Reload(at) => {
-                    self.pause(&follower, at).await?;
-                    self.reload(&mut follower).await?;
+                TrackerAction::End => return Ok(()),
+                TrackerAction::Reload(at) => {
+                    self.pause(&tracker, at).await?;
+                    self.reload(&mut tracker).await?;
                 }
-                Next::Await { at, sequence, part, hint } => {
-                    self.pause(&follower, at).await?;
-                    if let Some(hint) = hint.as_ref().filter(|_| self.shelf.has_room()) {
-                        self.wait_with_hint(&mut follower, (sequence, part), hint).await?;
+                TrackerAction::Await { at, sequence, part, hint } => {
+                    self.pause(&tracker, at).await?;
+                    if let Some(hint) = hint.as_ref().filter(|_| self.buffer.has_room()) {
+                        self.wait_with_hint(&mut tracker, (sequence, part), hint).await?;
                     } else {
-                        self.wait_for(&mut follower, (sequence, part)).await?;
+                        self.wait_for(&mut tracker, (sequence, part)).await?;
                     }
                 }
-                Next::Segment { segment, is_part, jumped } => {
-                    self.shelf.room().await;
+                TrackerAction::Segment { segment, is_part, jumped } => {
+                    self.buffer.room().await;
                     self.jumped |= jumped;
                     if jumped {
                         looks = LOOKS;
                     }
-                    if let Came::NoPart { partly } = self.segment(&segment, is_part).await? {
-                        follower.leave_parts(partly);
+                    if let LoadOutcome::NoPart { partly } = self.segment(&segment, is_part).await? {
+                        tracker.leave_parts(partly);
                     }
-                    if follower.part_target().is_none() {
-                        let is_behind = follower.is_live() && follower.ahead() > distance;
-                        self.shelf.shared().is_behind.set(is_behind);
+                    if tracker.part_target().is_none() {
+                        let is_behind = tracker.is_live() && tracker.ahead() > distance;
+                        self.buffer.shared().is_behind.set(is_behind);
                     }
                 }
             }
@@ -190,14 +195,14 @@ impl<'a> Rendition<'a> {
         }
         let (path, url) = (&self.pull.path, self.first_url.path());
         warn!(%path, source = "hlsSource", playlist = url, "skipping an audio rendition: {end}");
-        self.shelf.begin(Vec::new(), false);
+        self.buffer.begin(Vec::new(), false);
         Ok(())
     }
 
     /// Waits until the playlist may be asked for again.
-    async fn pause(&self, follower: &Follower, until: Now) -> Result<(), SourceEnd> {
+    async fn pause(&self, tracker: &PlaylistTracker, until: Now) -> Result<(), SourceEnd> {
         let clock = self.pull.fabric.clock();
-        if follower.is_stalled(clock.now(), self.pull.read_timeout) {
+        if tracker.is_stalled(clock.now(), self.pull.read_timeout) {
             return Err(SourceEnd::TimedOut("no new segments in the playlist"));
         }
         tokio::time::sleep_until(tokio::time::Instant::from_std(clock.instant(until))).await;
@@ -207,22 +212,22 @@ impl<'a> Rendition<'a> {
     /// All that there is was read, and parts follow: from here on units are given out one part behind.
     fn at_edge(&self, part: Duration, is_new: bool) {
         if is_new {
-            self.shelf.shared().edge.set(Some(part));
+            self.buffer.shared().edge.set(Some(part));
         }
-        self.shelf.shared().is_behind.set(self.shelf.ahead() > part + BEHIND);
+        self.buffer.shared().is_behind.set(self.buffer.ahead() > part + BEHIND);
     }
 
     /// Reads a segment. One that cannot be read is left out; several in a row are the end.
-    async fn segment(&mut self, segment: &MediaSegment, is_part: bool) -> Result<Came, SourceEnd> {
+    async fn segment(&mut self, segment: &MediaSegment, is_part: bool) -> Result<LoadOutcome, SourceEnd> {
         if segment.is_gap {
             self.jumped = true;
             self.note_untold();
             // There may be thousands of them.
             tokio::task::yield_now().await;
-            return Ok(Came::Whole);
+            return Ok(LoadOutcome::Whole);
         }
         let mut read = self.read(segment, is_part).await;
-        if let Err(Failed { end, partly: false }) = &read
+        if let Err(SegmentError { end, partly: false }) = &read
             && !is_final(end)
         {
             tokio::time::sleep(AGAIN).await;
@@ -232,25 +237,25 @@ impl<'a> Rendition<'a> {
         match read {
             Ok(()) => {
                 self.failures = 0;
-                Ok(Came::Whole)
+                Ok(LoadOutcome::Whole)
             }
-            Err(Failed { end, .. }) if is_final(&end) || self.failures == FAILURES_MAX => Err(end),
-            Err(Failed { end, partly }) if is_part => {
+            Err(SegmentError { end, .. }) if is_final(&end) || self.failures == FAILURES_MAX => Err(end),
+            Err(SegmentError { end, partly }) if is_part => {
                 warn!(%path, source = "hlsSource", number, "falling back from low-latency parts to whole segments: {end}");
                 self.jumped = true;
-                Ok(Came::NoPart { partly })
+                Ok(LoadOutcome::NoPart { partly })
             }
-            Err(Failed { end, .. }) => {
+            Err(SegmentError { end, .. }) => {
                 warn!(%path, source = "hlsSource", number, "skipping a segment: {end}");
                 self.failures += 1;
                 self.jumped = true;
-                Ok(Came::Whole)
+                Ok(LoadOutcome::Whole)
             }
         }
     }
 
-    async fn read(&mut self, segment: &MediaSegment, is_part: bool) -> Result<(), Failed> {
-        let whole = |end| Failed { end, partly: false };
+    async fn read(&mut self, segment: &MediaSegment, is_part: bool) -> Result<(), SegmentError> {
+        let whole = |end| SegmentError { end, partly: false };
         let url = self.join(&segment.resource.uri).map_err(whole)?;
         let mut decryptor = match &segment.key {
             Some(key) => Some(self.decryptor(key, segment.sequence).await.map_err(whole)?),
@@ -269,7 +274,7 @@ impl<'a> Rendition<'a> {
             self.map = None;
             return Err(whole(end));
         }
-        let partly = |end| Failed { end, partly: true };
+        let partly = |end| SegmentError { end, partly: true };
         if let Some(bytes) = hinted {
             self.push(&bytes).map_err(partly)?;
         }
@@ -281,7 +286,7 @@ impl<'a> Rendition<'a> {
                 None => self.push(&bytes),
             }
             .map_err(partly)?;
-            self.shelf.room().await;
+            self.buffer.room().await;
         }
         if let Some(decryptor) = decryptor {
             self.push(&decryptor.finish().map_err(undecryptable)?).map_err(partly)?;
@@ -303,8 +308,8 @@ impl<'a> Rendition<'a> {
         let is_continued = self.discontinuity.replace(segment.discontinuity) == Some(segment.discontinuity);
         if !is_continued || self.jumped || map.as_ref().is_some_and(|(is_new, _)| *is_new) {
             self.media = match map {
-                Some((_, init)) => Media::after(&init).map_err(SourceEnd::Server)?,
-                None => Media::default(),
+                Some((_, init)) => SegmentDemuxer::after(&init).map_err(SourceEnd::Server)?,
+                None => SegmentDemuxer::default(),
             };
             self.told = None;
             self.held.clear();
@@ -315,13 +320,13 @@ impl<'a> Rendition<'a> {
         }
         self.in_force = segment.map.clone();
         if let Some(wall) = segment.date {
-            self.date = Some(Date { wall, micros: None });
+            self.date = Some(ProgramDateTime { wall, micros: None });
         }
         Ok(())
     }
 
     fn push(&mut self, bytes: &[u8]) -> Result<(), SourceEnd> {
-        let near = self.shelf.shared().near.get();
+        let near = self.buffer.shared().near.get();
         self.media.push(bytes, near).map_err(SourceEnd::Server)?;
         self.drain(false);
         Ok(())
@@ -344,7 +349,7 @@ impl<'a> Rendition<'a> {
         }
     }
 
-    /// Puts on the shelf what has come.
+    /// Puts in the buffer what has come.
     fn drain(&mut self, is_over: bool) {
         while let Some((generation, taken)) = self.media.take() {
             if generation != self.generation {
@@ -352,15 +357,15 @@ impl<'a> Rendition<'a> {
                 self.held.clear();
                 (self.generation, self.told) = (generation, None);
             }
-            let stored = self.store(taken);
+            let buffered = self.store(taken);
             if self.told.is_some() {
-                self.shelf.put(stored);
+                self.buffer.put(buffered);
             } else {
-                self.held.push(stored);
+                self.held.push(buffered);
             }
         }
         // Who is silent for so long is not waited for.
-        let held = self.held.iter().map(Stored::bytes).sum::<usize>();
+        let held = self.held.iter().map(BufferedUnit::bytes).sum::<usize>();
         self.tell(is_over || held > HELD_BYTES_MAX);
     }
 
@@ -369,7 +374,7 @@ impl<'a> Rendition<'a> {
         self.untold += 1;
         if self.told.is_none() && self.untold == UNTOLD_MAX {
             warn!(path = %self.pull.path, source = "hlsSource", "no tracks found in a playlist");
-            self.shelf.begin(Vec::new(), false);
+            self.buffer.begin(Vec::new(), false);
         }
     }
 
@@ -381,13 +386,13 @@ impl<'a> Rendition<'a> {
         if is_told || known == 0 || known < tracks.len() && !is_over {
             return;
         }
-        self.shelf.begin(tracks, core::mem::take(&mut self.jumped));
+        self.buffer.begin(tracks, core::mem::take(&mut self.jumped));
         self.told = Some(known);
         self.has_given = true;
-        self.held.drain(..).for_each(|stored| self.shelf.put(stored));
+        self.held.drain(..).for_each(|buffered| self.buffer.put(buffered));
     }
 
-    fn store(&mut self, mut taken: Taken) -> Stored {
+    fn store(&mut self, mut taken: ElementaryUnit) -> BufferedUnit {
         let rate = taken.clock_rate;
         let (micros, shown) = (rate.to_micros(taken.unit.dts), rate.to_micros(taken.unit.pts));
         if let Some(date) = &mut self.date {
@@ -395,9 +400,9 @@ impl<'a> Rendition<'a> {
             taken.unit.captured = Some(WallClock::from_unix_micros(date.wall.unix_micros() + shown - from));
         }
         if self.media.wraps() {
-            self.shelf.shared().near.set(Some(ClockRate::VIDEO.from_micros(micros)));
+            self.buffer.shared().near.set(Some(ClockRate::VIDEO.from_micros(micros)));
         }
-        Stored { taken, micros, discontinuity: self.discontinuity.unwrap_or_default() }
+        BufferedUnit { taken, micros, discontinuity: self.discontinuity.unwrap_or_default() }
     }
 
     fn join(&self, uri: &str) -> Result<Url, SourceEnd> {
@@ -411,6 +416,6 @@ const fn is_final(end: &SourceEnd) -> bool {
     matches!(end, SourceEnd::Stopped)
 }
 
-fn undecryptable(_: Undecryptable) -> Failed {
-    Failed { end: SourceEnd::Server("a segment cannot be decrypted".into()), partly: true }
+fn undecryptable(_: DecryptError) -> SegmentError {
+    SegmentError { end: SourceEnd::Server("a segment cannot be decrypted".into()), partly: true }
 }

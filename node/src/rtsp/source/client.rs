@@ -9,18 +9,18 @@ use tokio::time::Instant;
 use tracing::debug;
 use url::Url;
 use weft_proto::rtsp::machine::{ClientEvent, ClientMachine};
-use weft_proto::rtsp::{Channels, Incoming, Method, Reader, Request, Response, Status};
-use weft_proto::sdp::Session;
+use weft_proto::rtsp::{Channels, MessageReader, Method, Request, Response, RtspMessage, StatusCode};
+use weft_proto::sdp::SessionDescription;
 
 use super::config::Settings;
-use super::datagrams::Datagrams;
-use super::intake::{self, Heard, Tracks};
-use super::playing::Playing;
-use super::{Failed, Over, Pulled, setup};
+use super::ingest::{self, InboundPacket, SessionTracks};
+use super::play::PlaySession;
+use super::udp::UdpReceiver;
+use super::{AttemptError, AttemptResult, RtpTransport, setup};
 use crate::limits::PUBLISHER_CHUNK_BYTES;
-use crate::source::line::AGENT;
-use crate::source::{Pull, SourceEnd, connect, login};
-use crate::worker::tcp::{Outbox, Wire};
+use crate::source::http::AGENT;
+use crate::source::{PullContext, SourceEnd, connect, login};
+use crate::worker::tcp::{MaybeTlsStream, WriteQueue};
 
 /// Packets that come between two requests while a session is set up; more is dropped.
 const EARLY_MAX: usize = 1024;
@@ -35,28 +35,29 @@ const KEEP_ALIVE_EVERY_MAX: Duration = Duration::from_secs(30);
 pub(super) const NO_CONNECTION: &str = "no connection";
 
 /// Pulls until it ends.
-pub(super) async fn pull(pull: &Pull, url: &Url, over: Over) -> Pulled {
+pub(super) async fn pull(pull: &PullContext, url: &Url, rtp_transport: RtpTransport) -> AttemptResult {
     let encrypted = url.scheme() == "rtsps";
     let port = if encrypted { 322 } else { 554 };
-    let wire = pull.step(NO_CONNECTION, connect(pull, url, port, encrypted)).await?;
-    let mut client = Client::new(url, wire);
+    let socket = pull.step(NO_CONNECTION, connect(pull, url, port, encrypted)).await?;
+    let mut client = Client::new(url, socket);
     client.greet(pull).await?;
     let describe = client.machine.describe();
     let answer = pull.step("no answer to DESCRIBE", client.ask(describe)).await?;
     let session = described(&answer.body)?;
     client.machine.described(session.control.as_deref());
-    let mut datagrams = (over != Over::Connection).then(|| Datagrams::new(Settings::of(pull).any_port));
-    let sections = setup::all(pull, &mut client, &session, over, &mut datagrams).await?;
+    let mut datagrams =
+        (rtp_transport != RtpTransport::Connection).then(|| UdpReceiver::new(Settings::of(pull).any_port));
+    let sections = setup::all(pull, &mut client, &session, rtp_transport, &mut datagrams).await?;
     client.play(pull).await?;
     if let Some(datagrams) = &datagrams {
-        datagrams.open_ways().await;
+        datagrams.punch_holes().await;
     }
-    let tracks = Tracks { media: &session.media, sections: &sections, ordered: datagrams.is_none() };
-    Err(intake::receive(pull, tracks, &mut Playing::new(client, datagrams)).await)
+    let tracks = SessionTracks { media: &session.media, sections: &sections, ordered: datagrams.is_none() };
+    Err(ingest::receive(pull, tracks, &mut PlaySession::new(client, datagrams)).await)
 }
 
 /// The description; one track of it at least is the server's to send.
-pub(super) fn described(sdp: &[u8]) -> Result<Session, SourceEnd> {
+pub(super) fn described(sdp: &[u8]) -> Result<SessionDescription, SourceEnd> {
     let session = weft_proto::sdp::parse(sdp).map_err(|error| SourceEnd::Server(error.to_string()))?;
     if session.sent().is_empty() {
         return Err(SourceEnd::Server("the server's SDP has no track to receive".into()));
@@ -67,35 +68,35 @@ pub(super) fn described(sdp: &[u8]) -> Result<Session, SourceEnd> {
 /// One connection with its session.
 pub(super) struct Client {
     pub(super) machine: ClientMachine,
-    pub(super) wire: Wire,
-    pub(super) outbox: Outbox,
+    pub(super) socket: MaybeTlsStream,
+    pub(super) write_queue: WriteQueue,
     /// The section of each pair of channels.
     pub(super) channels: Vec<(Channels, usize)>,
-    pub(super) early: VecDeque<Heard>,
+    pub(super) early: VecDeque<InboundPacket>,
     pub(super) keeps_alive_by_parameter: bool,
     url: String,
     has_login: bool,
-    reader: Reader,
+    reader: MessageReader,
 }
 
 impl Client {
-    fn new(url: &Url, wire: Wire) -> Self {
+    fn new(url: &Url, socket: MaybeTlsStream) -> Self {
         let nonce = uuid::Uuid::new_v4().simple().to_string();
         Self {
             machine: ClientMachine::new(url.as_str(), nonce).with_agent(AGENT),
-            wire,
-            outbox: Outbox::default(),
+            socket,
+            write_queue: WriteQueue::default(),
             channels: Vec::new(),
             early: VecDeque::new(),
             keeps_alive_by_parameter: false,
             url: url.to_string(),
             has_login: login(url).is_some(),
-            reader: Reader::new().skipping_junk(),
+            reader: MessageReader::new().skipping_junk(),
         }
     }
 
     /// Asks what the server can do. Some cannot even say that.
-    async fn greet(&mut self, pull: &Pull) -> Result<(), Failed> {
+    async fn greet(&mut self, pull: &PullContext) -> Result<(), AttemptError> {
         let options = self.machine.options();
         let asked = async {
             let answer = tokio::time::timeout(OPTIONS_WAIT, self.ask(options)).await;
@@ -109,7 +110,7 @@ impl Client {
                 Ok(())
             }
             // Asking on with a wrong password locks some cameras.
-            Err(failed) if failed.status == Some(Status::UNAUTHORIZED) && self.has_login => Err(failed),
+            Err(failed) if failed.status == Some(StatusCode::UNAUTHORIZED) && self.has_login => Err(failed),
             Err(failed) if failed.status.is_some() && failed.moved.is_none() => {
                 debug!(path = %pull.path, "{}", failed.end);
                 Ok(())
@@ -118,7 +119,7 @@ impl Client {
         }
     }
 
-    async fn play(&mut self, pull: &Pull) -> Result<(), Failed> {
+    async fn play(&mut self, pull: &PullContext) -> Result<(), AttemptError> {
         loop {
             let Settings { range, scale, .. } = Settings::of(pull);
             let play = self.machine.play_from(range.as_deref(), scale.as_deref());
@@ -138,27 +139,27 @@ impl Client {
     pub(super) fn send(&mut self, request: &Request) {
         let mut bytes = Vec::new();
         request.write(&mut bytes);
-        self.outbox.push(bytes.into());
+        self.write_queue.push(bytes.into());
     }
 
     /// Asks, with credentials where the server wants them. Anything but success is an error.
-    pub(super) async fn ask(&mut self, request: Request) -> Result<Response, Failed> {
+    pub(super) async fn ask(&mut self, request: Request) -> Result<Response, AttemptError> {
         self.send(&request);
         loop {
             while let Some(incoming) = self.next()? {
                 match incoming {
-                    Incoming::Interleaved { channel, data } => {
-                        let heard = self.heard(channel, data);
-                        self.early.extend(heard.filter(|_| self.early.len() < EARLY_MAX));
+                    RtspMessage::Interleaved { channel, data } => {
+                        let inbound = self.inbound(channel, data);
+                        self.early.extend(inbound.filter(|_| self.early.len() < EARLY_MAX));
                     }
-                    Incoming::Request(request) => self.answer(&request),
-                    Incoming::Response(response) => match self.machine.response(response) {
+                    RtspMessage::Request(request) => self.answer(&request),
+                    RtspMessage::Response(response) => match self.machine.response(response) {
                         ClientEvent::Retry(again) => self.send(&again),
                         ClientEvent::Stray => {}
                         ClientEvent::Done(_, response) if response.status.is_success() => return Ok(response),
                         ClientEvent::Done(method, response) => {
                             let moved = ClientMachine::moved(&self.url, &response);
-                            return Err(Failed::refused(method.name(), &response, moved, self.has_login));
+                            return Err(AttemptError::refused(method.name(), &response, moved, self.has_login));
                         }
                     },
                 }
@@ -167,18 +168,18 @@ impl Client {
         }
     }
 
-    pub(super) fn next(&mut self) -> Result<Option<Incoming>, SourceEnd> {
+    pub(super) fn next(&mut self) -> Result<Option<RtspMessage>, SourceEnd> {
         self.reader.next().map_err(|error| SourceEnd::Server(format!("the server does not speak RTSP: {error}")))
     }
 
     /// Writes what waits and reads what is there, until something was read.
     pub(super) async fn exchange(&mut self) -> Result<(), SourceEnd> {
-        let (outbox, wire, reader) = (&mut self.outbox, &mut self.wire, &mut self.reader);
+        let (write_queue, socket, reader) = (&mut self.write_queue, &mut self.socket, &mut self.reader);
         let read = poll_fn(|cx| {
-            if let std::task::Poll::Ready(Err(error)) = outbox.poll_drain(wire.writer(), cx) {
+            if let std::task::Poll::Ready(Err(error)) = write_queue.poll_drain(socket.writer(), cx) {
                 return std::task::Poll::Ready(Err(error));
             }
-            wire.poll_read(cx, reader.buffer(), PUBLISHER_CHUNK_BYTES)
+            socket.poll_read(cx, reader.buffer(), PUBLISHER_CHUNK_BYTES)
         });
         if read.await? == 0 { Err(SourceEnd::Closed) } else { Ok(()) }
     }
@@ -186,8 +187,8 @@ impl Client {
     /// Servers may ask as well, and hang up when they hear nothing (RFC 2326 section 10).
     pub(super) fn answer(&mut self, request: &Request) {
         let status = match request.method {
-            Method::Other(_) => Status::NOT_IMPLEMENTED,
-            _ => Status::OK,
+            Method::Other(_) => StatusCode::NOT_IMPLEMENTED,
+            _ => StatusCode::OK,
         };
         let mut response = Response::new(status);
         for name in ["CSeq", "Session"] {
@@ -200,12 +201,12 @@ impl Client {
         }
         let mut bytes = Vec::new();
         response.write(&mut bytes);
-        self.outbox.push(bytes.into());
+        self.write_queue.push(bytes.into());
     }
 
-    pub(super) fn heard(&self, channel: u8, bytes: Bytes) -> Option<Heard> {
+    pub(super) fn inbound(&self, channel: u8, bytes: Bytes) -> Option<InboundPacket> {
         let is_its = |(channels, _): &&(Channels, usize)| channels.rtp == channel || channels.rtcp == channel;
         let (channels, section) = self.channels.iter().find(is_its)?;
-        Some(Heard { section: *section, is_rtcp: channels.rtcp == channel, bytes })
+        Some(InboundPacket { section: *section, is_rtcp: channels.rtcp == channel, bytes })
     }
 }

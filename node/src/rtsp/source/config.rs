@@ -5,7 +5,7 @@ use crate::config::keys::Kind::{Bool, Choice, Numbers, Text};
 use crate::config::keys::{Key, key};
 use crate::config::section::{SourceKind, Violation};
 use crate::config::value::parse_duration;
-use crate::source::Pull;
+use crate::source::PullContext;
 
 pub(in crate::rtsp) const KIND: SourceKind =
     SourceKind { name: "rtspSource", schemes: &["rtsp", "rtsps"], has_cuts: false, check };
@@ -54,7 +54,7 @@ pub(super) enum RtspSourceTransport {
 }
 
 impl Settings {
-    pub(super) fn of(pull: &Pull) -> Self {
+    pub(super) fn of(pull: &PullContext) -> Self {
         let keys = &pull.config.protocol_keys;
         Self {
             transport: match keys.text("rtspTransport").as_str() {

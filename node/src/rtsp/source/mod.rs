@@ -1,32 +1,32 @@
 //! RTSP and RTSPS sources: cameras that this node reads from.
 //!
-//! [`client`] drives our own machine, over TCP, TLS, UDP and multicast. What it cannot get out of a server because of how that
-//! speaks is tried at once with the crate `retina` ([`retina_session`]), which knows other cameras' mistakes: plain RTSP over
-//! TCP only. What worked is remembered for the source. Both give packets to [`intake`], which makes units of them as of a
-//! publisher's.
+//! [`client`] drives our own machine, over TCP, TLS, UDP and multicast. What it cannot get out of a server because of
+//! how that speaks is tried at once with the crate `retina` ([`retina_session`]), which knows other cameras' mistakes:
+//! plain RTSP over TCP only. What worked is remembered for the source. Both give packets to [`ingest`], which makes
+//! units of them as of a publisher's.
 
 mod client;
 pub(super) mod config;
-mod datagrams;
-mod failed;
-mod group;
-mod intake;
-mod playing;
+mod error;
+mod ingest;
+mod multicast;
+mod play;
 mod retina_session;
 mod setup;
+mod udp;
 
 use std::fmt;
 
 use tracing::{debug, info};
 use url::Url;
 
-use crate::source::{Pull, SourceEnd};
+use crate::source::{PullContext, SourceEnd};
 use config::{RtspSourceTransport, Settings};
-use failed::Failed;
+use error::AttemptError;
 
 /// What RTP comes over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Over {
+enum RtpTransport {
     Connection,
     /// To ports of ours.
     Datagrams,
@@ -36,37 +36,42 @@ enum Over {
 
 /// How a server is spoken to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
-    Own(Over),
+enum ClientBackend {
+    Own(RtpTransport),
     Retina,
 }
 
-impl fmt::Display for Way {
+impl fmt::Display for ClientBackend {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Own(Over::Connection) => "over TCP",
-            Self::Own(Over::Datagrams) => "over UDP",
-            Self::Own(Over::Group) => "over multicast",
+            Self::Own(RtpTransport::Connection) => "over TCP",
+            Self::Own(RtpTransport::Datagrams) => "over UDP",
+            Self::Own(RtpTransport::Group) => "over multicast",
             Self::Retina => "with the fallback RTSP client",
         })
     }
 }
 
-/// All ways, as a source's record numbers them from 1 on.
-const WAYS: [Way; 4] = [Way::Own(Over::Connection), Way::Own(Over::Datagrams), Way::Own(Over::Group), Way::Retina];
+/// All backends, as a source's record numbers them from 1 on.
+const BACKENDS: [ClientBackend; 4] = [
+    ClientBackend::Own(RtpTransport::Connection),
+    ClientBackend::Own(RtpTransport::Datagrams),
+    ClientBackend::Own(RtpTransport::Group),
+    ClientBackend::Retina,
+];
 
 /// Servers that a source is sent to one after the other: platforms have one that knows the camera and one that has it.
 const REDIRECTS_MAX: usize = 5;
 
 /// Pulls until it ends; says why it did.
-pub(super) async fn pull(pull: &Pull) -> SourceEnd {
+pub(super) async fn pull(pull: &PullContext) -> SourceEnd {
     let mut url = pull.url.clone();
     for _ in 0..=REDIRECTS_MAX {
         let parsed = match Url::parse(&url) {
             Ok(parsed) => parsed,
             Err(error) => return SourceEnd::Server(format!("invalid URL: {error}")),
         };
-        let failed = any_way(pull, &parsed).await;
+        let failed = any_backend(pull, &parsed).await;
         let Some(to) = failed.moved else { return failed.end };
         if let Err(end) = may_follow(&parsed, &to) {
             return end;
@@ -87,45 +92,46 @@ fn may_follow(from: &Url, to: &str) -> Result<(), SourceEnd> {
     Err(SourceEnd::Server(problem.into()))
 }
 
-/// The ways that the configuration allows, in the order in which they are tried.
-fn ways(pull: &Pull, url: &Url) -> Vec<Way> {
+/// The backends that the configuration allows, in the order in which they are tried.
+fn backends(pull: &PullContext, url: &Url) -> Vec<ClientBackend> {
     let settings = Settings::of(pull);
     let retina = settings.range.is_none() && settings.scale.is_none();
-    let retina = retina.then_some(Way::Retina);
+    let retina = retina.then_some(ClientBackend::Retina);
     match settings.transport {
         // Media over UDP would leave TLS: SRTP is not offered yet.
-        _ if url.scheme() == "rtsps" => vec![Way::Own(Over::Connection)],
-        RtspSourceTransport::Udp => vec![Way::Own(Over::Datagrams)],
-        RtspSourceTransport::Multicast => vec![Way::Own(Over::Group)],
+        _ if url.scheme() == "rtsps" => vec![ClientBackend::Own(RtpTransport::Connection)],
+        RtspSourceTransport::Udp => vec![ClientBackend::Own(RtpTransport::Datagrams)],
+        RtspSourceTransport::Multicast => vec![ClientBackend::Own(RtpTransport::Group)],
         RtspSourceTransport::Automatic => {
-            let own = [Over::Connection, Over::Datagrams, Over::Group].map(Way::Own);
+            let own = [RtpTransport::Connection, RtpTransport::Datagrams, RtpTransport::Group].map(ClientBackend::Own);
             own.into_iter().chain(retina).collect()
         }
-        RtspSourceTransport::Tcp => [Way::Own(Over::Connection)].into_iter().chain(retina).collect(),
+        RtspSourceTransport::Tcp => [ClientBackend::Own(RtpTransport::Connection)].into_iter().chain(retina).collect(),
     }
 }
 
-/// Pulls by the way that worked last, or else by the first that does.
-async fn any_way(pull: &Pull, url: &Url) -> Failed {
-    let ways = ways(pull, url);
-    let known = WAYS.get(usize::from(pull.record.way()).wrapping_sub(1)).filter(|way| ways.contains(way));
-    if let Some(way) = known {
-        let failed = by(pull, url, *way).await;
+/// Pulls by the backend that worked last, or else by the first that does.
+async fn any_backend(pull: &PullContext, url: &Url) -> AttemptError {
+    let backends = backends(pull, url);
+    let known =
+        BACKENDS.get(usize::from(pull.record.backend()).wrapping_sub(1)).filter(|backend| backends.contains(backend));
+    if let Some(backend) = known {
+        let failed = by(pull, url, *backend).await;
         if !failed.is_of_protocol() {
             return failed;
         }
         pull.record.remember(0);
     }
-    let mut first: Option<Failed> = None;
-    for way in ways {
-        if first.as_ref().is_some_and(|failed| !failed.wants(way)) {
+    let mut first: Option<AttemptError> = None;
+    for backend in backends {
+        if first.as_ref().is_some_and(|failed| !failed.wants(backend)) {
             continue;
         }
         if let Some(failed) = &first {
-            debug!(path = %pull.path, "{}; retrying {way}", failed.end);
+            debug!(path = %pull.path, "{}; retrying {backend}", failed.end);
         }
-        let failed = by(pull, url, way).await;
-        // What is said is what the first way met, unless another one got further.
+        let failed = by(pull, url, backend).await;
+        // What is said is what the first backend met, unless another one got further.
         let is_better = first.as_ref().is_none_or(|first| first.is_transport() || !failed.is_of_protocol());
         if is_better {
             first = Some(failed);
@@ -137,23 +143,23 @@ async fn any_way(pull: &Pull, url: &Url) -> Failed {
     first.unwrap_or_else(|| SourceEnd::Closed.into())
 }
 
-async fn by(pull: &Pull, url: &Url, way: Way) -> Failed {
-    let Err(failed) = match way {
-        Way::Own(over) => client::pull(pull, url, over).await,
-        Way::Retina => retina_session::pull(pull, url).await,
+async fn by(pull: &PullContext, url: &Url, backend: ClientBackend) -> AttemptError {
+    let Err(failed) = match backend {
+        ClientBackend::Own(rtp_transport) => client::pull(pull, url, rtp_transport).await,
+        ClientBackend::Retina => retina_session::pull(pull, url).await,
     };
-    let number = WAYS.iter().position(|known| *known == way).map_or(0, |index| index as u8 + 1);
-    if failed.has_played && pull.record.way() != number {
-        if way != WAYS[0] {
-            info!(path = %pull.path, "the source is tried {way} first from now on");
+    let number = BACKENDS.iter().position(|known| *known == backend).map_or(0, |index| index as u8 + 1);
+    if failed.has_played && pull.record.backend() != number {
+        if backend != BACKENDS[0] {
+            info!(path = %pull.path, "the source is tried {backend} first from now on");
         }
         pull.record.remember(number);
     }
     failed
 }
 
-/// What a way to a server comes to: it ends only by failing.
-type Pulled = Result<std::convert::Infallible, Failed>;
+/// What an attempt comes to: it ends only by failing.
+type AttemptResult = Result<std::convert::Infallible, AttemptError>;
 
 #[cfg(test)]
 mod tests {

@@ -10,19 +10,19 @@ use retina::client::{
     SessionOptions, SetupOptions, TcpTransportOptions, Transport, UnknownRtcpSsrcPolicy,
 };
 use url::Url;
-use weft_proto::rtsp::{Response, Status};
+use weft_proto::rtsp::{Response, StatusCode};
 
 use super::client::described;
-use super::intake::{self, Feed, Heard, Tracks};
-use super::{Failed, Pulled};
-use crate::source::line::AGENT;
-use crate::source::{Pull, SourceEnd, login};
+use super::ingest::{self, InboundPacket, PacketSource, SessionTracks};
+use super::{AttemptError, AttemptResult};
+use crate::source::http::AGENT;
+use crate::source::{PullContext, SourceEnd, login};
 
 /// Packets that are taken at once at most: a keyframe of 8 Mbit/s at 25 pictures is 200.
-const HEARD_MAX: usize = 256;
+const BATCH_MAX: usize = 256;
 
 /// Pulls until it ends.
-pub(super) async fn pull(pull: &Pull, url: &Url) -> Pulled {
+pub(super) async fn pull(pull: &PullContext, url: &Url) -> AttemptResult {
     let (url, credentials) = apart(url);
     let options = SessionOptions::default().creds(credentials).user_agent(AGENT.to_owned());
     let asked = async { Session::describe(url, options).await.map_err(|error| failed("DESCRIBE", &error)) };
@@ -41,8 +41,8 @@ pub(super) async fn pull(pull: &Pull, url: &Url) -> Pulled {
         .unknown_rtcp_ssrc(UnknownRtcpSsrcPolicy::ProcessPackets);
     let played = async { session.play(play).await.map_err(|error| failed("PLAY", &error)) };
     let session = pull.step("no answer to PLAY", played).await?;
-    let tracks = Tracks { media: &description.media, sections: &sections, ordered: true };
-    Err(intake::receive(pull, tracks, &mut Packets(session)).await)
+    let tracks = SessionTracks { media: &description.media, sections: &sections, ordered: true };
+    Err(ingest::receive(pull, tracks, &mut RetinaSession(session)).await)
 }
 
 /// The URL without user and password, for those are never said but in answer to a challenge.
@@ -55,9 +55,9 @@ fn apart(url: &Url) -> (Url, Option<Credentials>) {
     (bare, credentials)
 }
 
-fn failed(method: &str, error: &retina::Error) -> Failed {
-    match error.status_code().filter(|status| *status >= 300).and_then(Status::new) {
-        Some(status) => Failed::refused(method, &Response::new(status), None, true),
+fn failed(method: &str, error: &retina::Error) -> AttemptError {
+    match error.status_code().filter(|status| *status >= 300).and_then(StatusCode::new) {
+        Some(status) => AttemptError::refused(method, &Response::new(status), None, true),
         None => broken(error).into(),
     }
 }
@@ -67,17 +67,17 @@ fn broken(error: &retina::Error) -> SourceEnd {
     SourceEnd::Server(error.to_string().lines().next().unwrap_or_default().to_owned())
 }
 
-struct Packets(Session<Playing>);
+struct RetinaSession(Session<Playing>);
 
-impl Feed for Packets {
-    async fn hear(&mut self, heard: &mut Vec<Heard>) -> Result<(), SourceEnd> {
+impl PacketSource for RetinaSession {
+    async fn receive(&mut self, inbound: &mut Vec<InboundPacket>) -> Result<(), SourceEnd> {
         let mut next = self.0.next().await;
         loop {
             match next.ok_or(SourceEnd::Closed)? {
-                Ok(item) => heard.extend(packet(&item)),
+                Ok(item) => inbound.extend(packet(&item)),
                 Err(error) => return Err(broken(&error)),
             }
-            let more = if heard.len() < HEARD_MAX { self.0.next().now_or_never() } else { None };
+            let more = if inbound.len() < BATCH_MAX { self.0.next().now_or_never() } else { None };
             match more {
                 Some(more) => next = more,
                 None => return Ok(()),
@@ -94,13 +94,13 @@ impl Feed for Packets {
     }
 }
 
-fn packet(item: &PacketItem) -> Option<Heard> {
+fn packet(item: &PacketItem) -> Option<InboundPacket> {
     let (section, is_rtcp, bytes) = match item {
         PacketItem::Rtp(packet) => (packet.stream_id(), false, packet.raw()),
         PacketItem::Rtcp(packet) => (packet.stream_id(), true, packet.raw()),
         _ => return None,
     };
-    Some(Heard { section, is_rtcp, bytes: Bytes::copy_from_slice(bytes) })
+    Some(InboundPacket { section, is_rtcp, bytes: Bytes::copy_from_slice(bytes) })
 }
 
 #[cfg(test)]

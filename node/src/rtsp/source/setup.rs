@@ -4,30 +4,30 @@ use std::net::{IpAddr, SocketAddr};
 
 use tracing::warn;
 use weft_proto::media::Kind;
-use weft_proto::rtsp::{Channels, Delivery, LowerTransport, Response, Status, Transport};
-use weft_proto::sdp::Session;
+use weft_proto::rtsp::{Channels, Delivery, LowerTransport, Response, StatusCode, Transport};
+use weft_proto::sdp::SessionDescription;
 
 use super::client::Client;
 use super::config::Settings;
-use super::datagrams::Datagrams;
-use super::group::Group;
-use super::{Failed, Over};
-use crate::source::{Pull, SourceEnd};
+use super::multicast::MulticastTarget;
+use super::udp::UdpReceiver;
+use super::{AttemptError, RtpTransport};
+use crate::source::{PullContext, SourceEnd};
 
 /// Sets up all that the server sends; gives the sections that it really does. A picture must be had; a microphone that is
 /// described and switched off, or a channel of data, costs only itself.
 pub(super) async fn all(
-    pull: &Pull,
+    pull: &PullContext,
     client: &mut Client,
-    session: &Session,
-    over: Over,
-    datagrams: &mut Option<Datagrams>,
-) -> Result<Vec<usize>, Failed> {
+    session: &SessionDescription,
+    rtp_transport: RtpTransport,
+    datagrams: &mut Option<UdpReceiver>,
+) -> Result<Vec<usize>, AttemptError> {
     let (mut taken, mut refused) = (Vec::new(), None);
     for section in session.sent() {
         let media = &session.media[section];
         let control = media.control.as_deref().unwrap_or_default();
-        let set_up = one(pull, client, (section, control), over, datagrams);
+        let set_up = one(pull, client, (section, control), rtp_transport, datagrams);
         match pull.step("no answer to SETUP", set_up).await {
             Ok(()) => taken.push(section),
             Err(failed) if failed.is_refusal() && media.track.kind() != Kind::Video => {
@@ -47,19 +47,19 @@ pub(super) async fn all(
 }
 
 async fn one(
-    pull: &Pull,
+    pull: &PullContext,
     client: &mut Client,
     (section, control): (usize, &str),
-    over: Over,
-    datagrams: &mut Option<Datagrams>,
-) -> Result<(), Failed> {
+    rtp_transport: RtpTransport,
+    datagrams: &mut Option<UdpReceiver>,
+) -> Result<(), AttemptError> {
     let Some(datagrams) = datagrams else { return inside(client, section, control).await };
-    let (local, server) = client.wire.addresses().map_err(SourceEnd::Broken)?;
+    let (local, server) = client.socket.addresses().map_err(SourceEnd::Broken)?;
     let mut offer = Transport { lower: LowerTransport::Udp, ..Transport::default() };
-    if over == Over::Group {
+    if rtp_transport == RtpTransport::Group {
         offer.delivery = Delivery::Multicast;
         let given = ask(client, control, &offer).await?.unwrap_or_default();
-        return Ok(datagrams.join(section, Group::of(&given, local.ip())?, senders(&given, server))?);
+        return Ok(datagrams.join(section, MulticastTarget::of(&given, local.ip())?, senders(&given, server))?);
     }
     // An even port and the next, for this track alone.
     offer.client_port = Some(datagrams.bind(section, local.ip(), Settings::of(pull).udp_ports)?);
@@ -68,14 +68,14 @@ async fn one(
 }
 
 /// A track inside the connection.
-async fn inside(client: &mut Client, section: usize, control: &str) -> Result<(), Failed> {
+async fn inside(client: &mut Client, section: usize, control: &str) -> Result<(), AttemptError> {
     let first = u8::try_from(client.channels.len() * 2).unwrap_or(u8::MAX - 1);
     let wanted = Channels { rtp: first, rtcp: first + 1 };
     let offer = Transport { lower: LowerTransport::Tcp, interleaved: Some(wanted), ..Transport::default() };
     let given = ask(client, control, &offer).await?;
     if given.as_ref().is_some_and(|given| given.lower == LowerTransport::Udp && given.server_port.is_some()) {
         // It says yes and means UDP.
-        return Err(Failed::refused("SETUP", &Response::new(Status::UNSUPPORTED_TRANSPORT), None, true));
+        return Err(AttemptError::refused("SETUP", &Response::new(StatusCode::UNSUPPORTED_TRANSPORT), None, true));
     }
     // RFC 2326 section 12.39 lets the server choose others. Who says nothing, or those of another track, uses what was asked for.
     let is_free = |said: &Channels| client.channels.iter().all(|(taken, _)| taken.rtp != said.rtp);
@@ -85,7 +85,7 @@ async fn inside(client: &mut Client, section: usize, control: &str) -> Result<()
 }
 
 /// Asks for a track by each URL that it may have; gives the transport that the server says, if it does.
-async fn ask(client: &mut Client, control: &str, offer: &Transport) -> Result<Option<Transport>, Failed> {
+async fn ask(client: &mut Client, control: &str, offer: &Transport) -> Result<Option<Transport>, AttemptError> {
     let mut first = None;
     for url in client.machine.track_urls(control) {
         let setup = client.machine.setup_at(&url, offer);

@@ -23,7 +23,7 @@ pub use self::counters::SessionCounters;
 pub use self::table::{Registration, SessionRecords, SessionTable};
 use super::permit::{Permit, Role};
 use crate::limits::USER_AGENT_CHARS_MAX;
-use crate::telemetry::refusals::Refused;
+use crate::telemetry::refusals::RefusedClient;
 
 /// What kind of session it is. Both are texts, so that nobody needs a list of protocols.
 #[derive(Debug, PartialEq, Eq)]
@@ -172,7 +172,7 @@ impl<D: ?Sized> SessionRecord<D> {
 
     /// Logs that the client is refused; repeats are folded.
     pub fn log_refusal(&self, who: &'static str, path: &str, why: impl Display) {
-        Refused { who, protocol: self.kind.protocol, path, peer: self.peer }.because(why);
+        RefusedClient { who, protocol: self.kind.protocol, path, peer: self.peer }.because(why);
     }
 
     /// Logs that the client stops reading or publishing, or that an idle one has gone.

@@ -9,7 +9,7 @@ use weft_proto::time::Now;
 
 use crate::session::record::SessionRecord;
 use crate::session::{Services, SessionEnd};
-use crate::worker::tcp::Outbox;
+use crate::worker::tcp::WriteQueue;
 
 /// A connection that is past its PROXY header and TLS handshake.
 #[derive(Clone, Copy, Debug)]
@@ -31,8 +31,8 @@ pub struct Connection<S> {
     pub services: Arc<Services>,
     /// Who has connected, and how.
     pub accepted: Accepted,
-    /// What waits to be written. Replies go in by [`Outbox::answer`], which bounds them.
-    pub outbox: Outbox,
+    /// What waits to be written. Replies go in by [`WriteQueue::answer`], which bounds them.
+    pub write_queue: WriteQueue,
     pub(in crate::session) record: Arc<SessionRecord>,
     pub(super) deferred: Option<LocalBoxFuture<'static, Continuation<S>>>,
     pub(super) read_bytes: u64,
@@ -47,11 +47,11 @@ impl<S: 'static> Connection<S> {
     /// A connection from which nothing was read yet.
     pub fn new(services: Arc<Services>, record: Arc<SessionRecord>, accepted: Accepted) -> Self {
         let read_at = services.fabric.clock().now();
-        let outbox = Outbox::default();
+        let write_queue = WriteQueue::default();
         Self {
             services,
             accepted,
-            outbox,
+            write_queue,
             record,
             deferred: None,
             read_bytes: 0,

@@ -14,7 +14,7 @@ use super::StreamSession;
 use crate::limits::{HANDSHAKE_TIMEOUT, PUBLISHER_CHUNK_BYTES, READ_AHEAD_BYTES_MAX, REQUEST_CHUNK_BYTES, ROOM_AGAIN};
 use crate::session::permit::Role;
 use crate::session::{SessionEnd, SessionTimer};
-use crate::worker::admission::Admitted;
+use crate::worker::admission::AdmissionGuard;
 use crate::worker::tcp::poll_read_chunk;
 
 /// Time for the last bytes to leave.
@@ -28,7 +28,7 @@ pub struct StreamLoop<S, R, W> {
     session: Box<S>,
     reader: R,
     writer: W,
-    admitted: Admitted,
+    admitted: AdmissionGuard,
     timer: SessionTimer,
     opened_at: Now,
     /// When the client hung up while a request waited.
@@ -44,7 +44,7 @@ type StepPoll = Poll<Result<(), SessionEnd>>;
 
 impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S, R, W> {
     /// A loop for a session that has just begun.
-    pub fn new(mut session: S, admitted: Admitted, reader: R, writer: W) -> Self {
+    pub fn new(mut session: S, admitted: AdmissionGuard, reader: R, writer: W) -> Self {
         let connection = session.connection();
         debug!(peer = %connection.record.peer, "{} connection opened", connection.record.kind.protocol);
         let (timer, opened_at) = (SessionTimer::new(connection.services.fabric.clock()), connection.now());
@@ -64,10 +64,10 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
             self.session.say_goodbye();
         }
         // The path is free at once, however slowly the client takes the last bytes.
-        let mut outbox = std::mem::take(&mut self.session.connection().outbox);
+        let mut write_queue = std::mem::take(&mut self.session.connection().write_queue);
         drop(self.session);
         if !matches!(end, SessionEnd::Closed | SessionEnd::Broken(_)) {
-            let _ = tokio::time::timeout(LINGER, poll_fn(|cx| outbox.poll_drain(&mut self.writer, cx))).await;
+            let _ = tokio::time::timeout(LINGER, poll_fn(|cx| write_queue.poll_drain(&mut self.writer, cx))).await;
         }
         end
     }
@@ -93,12 +93,12 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
     fn poll_write(&mut self, cx: &mut Context<'_>) -> StepPoll {
         let datagrams = self.session.poll_send_datagrams(cx)?;
         let connection = self.session.connection();
-        let before = connection.outbox.written();
-        if connection.outbox.poll_drain(&mut self.writer, cx)?.is_ready() && datagrams.is_ready() {
+        let before = connection.write_queue.written();
+        if connection.write_queue.poll_drain(&mut self.writer, cx)?.is_ready() && datagrams.is_ready() {
             connection.blocked_since = None;
             return Poll::Ready(Ok(()));
         }
-        if connection.blocked_since.is_none() || connection.outbox.written() > before {
+        if connection.blocked_since.is_none() || connection.write_queue.written() > before {
             connection.blocked_since = Some(connection.now());
         }
         Poll::Pending
@@ -167,7 +167,7 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
 
     fn poll_input(&mut self, cx: &mut Context<'_>) -> StepPoll {
         let connection = self.session.connection();
-        if connection.outbox.is_owed() || connection.is_throttled {
+        if connection.write_queue.is_owed() || connection.is_throttled {
             return Poll::Pending;
         }
         if connection.is_waiting() {
@@ -176,7 +176,7 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
         if !self.has_input {
             ready!(self.poll_read(cx))?;
         }
-        while self.has_input && !self.session.connection().outbox.is_owed() {
+        while self.has_input && !self.session.connection().write_queue.is_owed() {
             self.has_input = self.session.on_message()?;
             if self.session.connection().is_waiting() {
                 break;
@@ -250,7 +250,8 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
     /// Brings the record's counters up to date.
     fn count(&mut self) {
         let connection = self.session.connection();
-        let (record, read, written) = (connection.record.clone(), connection.read_bytes, connection.outbox.written());
+        let (record, read, written) =
+            (connection.record.clone(), connection.read_bytes, connection.write_queue.written());
         record.counters.inbound_bytes.fetch_add(read - self.counted.0, Ordering::Relaxed);
         record.counters.outbound_bytes.fetch_add(written - self.counted.1, Ordering::Relaxed);
         self.counted = (read, written);

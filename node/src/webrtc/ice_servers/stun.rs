@@ -15,12 +15,12 @@ use weft_cluster::Clock;
 use weft_proto::webrtc::answer::Candidate;
 use weft_proto::webrtc::binding::BindingClient;
 use weft_proto::webrtc::server_url::{ServerKind, ServerUrl};
-use weft_proto::webrtc::stun::Message;
+use weft_proto::webrtc::stun::StunMessage;
 
-use super::Wanted;
-use crate::webrtc::mux::{Answered, Asked};
+use super::IceServerTarget;
+use crate::webrtc::candidate_pairs::new_transaction;
+use crate::webrtc::mux::{StunResponse, StunSubscription};
 use crate::webrtc::server::WebrtcServer;
-use crate::webrtc::ways::new_transaction;
 use crate::worker::udp::UdpPort;
 
 /// When a server that does not answer is looked up and asked again.
@@ -31,47 +31,47 @@ const ANSWERS_MAX: usize = 16;
 
 /// Asks all STUN servers that are configured, for ever.
 pub(crate) async fn ask(webrtc: Arc<WebrtcServer>, port: Rc<UdpPort>) {
-    let mut wanted = webrtc.ice_servers.subscribe();
+    let mut target = webrtc.ice_servers.subscribe();
     loop {
-        let servers: Vec<Wanted> = wanted.borrow_and_update().iter().filter(is_stun).cloned().collect();
-        let asking = async {
+        let servers: Vec<IceServerTarget> = target.borrow_and_update().iter().filter(is_stun).cloned().collect();
+        let gatherer = async {
             join_all(servers.iter().map(|server| ask_one(&webrtc, &port, server))).await;
             pending::<()>().await;
         };
         tokio::select! {
-            () = asking => {}
-            changed = wanted.changed() => if changed.is_err() {
+            () = gatherer => {}
+            changed = target.changed() => if changed.is_err() {
                 return;
             },
         }
     }
 }
 
-fn is_stun(wanted: &&Wanted) -> bool {
-    wanted.url.kind == ServerKind::Stun
+fn is_stun(target: &&IceServerTarget) -> bool {
+    target.url.kind == ServerKind::Stun
 }
 
 /// What operators have been told of a server.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Told {
+enum LoggedStatus {
     Nothing,
     Answers,
     Fails,
 }
 
-async fn ask_one(webrtc: &WebrtcServer, port: &UdpPort, wanted: &Wanted) {
-    let (url, mut told) = (&wanted.server.url, Told::Nothing);
+async fn ask_one(webrtc: &WebrtcServer, port: &UdpPort, target: &IceServerTarget) {
+    let (url, mut logged) = (&target.server.url, LoggedStatus::Nothing);
     loop {
-        let failed = match addresses(&wanted.url, port).await {
-            Ok(addresses) => Asking::new(webrtc, port, wanted, &addresses).run(&mut told).await,
+        let failed = match addresses(&target.url, port).await {
+            Ok(addresses) => StunGatherer::new(webrtc, port, target, &addresses).run(&mut logged).await,
             Err(error) => error.to_string(),
         };
-        webrtc.ice_servers.settle(&wanted.server, Vec::new());
-        match told {
-            Told::Fails => debug!("STUN server {url}: {failed}"),
+        webrtc.ice_servers.settle(&target.server, Vec::new());
+        match logged {
+            LoggedStatus::Fails => debug!("STUN server {url}: {failed}"),
             _ => warn!("STUN server {url}: {failed}; will retry"),
         }
-        told = Told::Fails;
+        logged = LoggedStatus::Fails;
         sleep(AGAIN).await;
     }
 }
@@ -90,40 +90,40 @@ async fn addresses(url: &ServerUrl, port: &UdpPort) -> io::Result<Vec<SocketAddr
 }
 
 /// One server being asked.
-struct Asking<'a> {
+struct StunGatherer<'a> {
     webrtc: &'a WebrtcServer,
     port: &'a UdpPort,
-    wanted: &'a Wanted,
+    target: &'a IceServerTarget,
     clock: Clock,
-    clients: Vec<Client<'a>>,
-    answers: mpsc::Receiver<Answered>,
+    clients: Vec<StunBinding<'a>>,
+    answers: mpsc::Receiver<StunResponse>,
 }
 
 /// One of its addresses.
-struct Client<'a> {
+struct StunBinding<'a> {
     address: SocketAddr,
     binding: BindingClient,
     /// To which of this machine's addresses it has answered.
     base: Option<IpAddr>,
-    _asked: Asked<'a>,
+    _asked: StunSubscription<'a>,
 }
 
-impl<'a> Asking<'a> {
-    fn new(webrtc: &'a WebrtcServer, port: &'a UdpPort, wanted: &'a Wanted, addresses: &[SocketAddr]) -> Self {
+impl<'a> StunGatherer<'a> {
+    fn new(webrtc: &'a WebrtcServer, port: &'a UdpPort, target: &'a IceServerTarget, addresses: &[SocketAddr]) -> Self {
         let (sender, answers) = mpsc::channel(ANSWERS_MAX);
         let clock = webrtc.services.fabric.clock();
-        let client = |address: &SocketAddr| Client {
+        let client = |address: &SocketAddr| StunBinding {
             address: *address,
             binding: BindingClient::new(clock.now()),
             base: None,
             _asked: webrtc.mux.ask(*address, sender.clone()),
         };
         let clients = addresses.iter().map(client).collect();
-        Self { webrtc, port, wanted, clock, clients, answers }
+        Self { webrtc, port, target, clock, clients, answers }
     }
 
     /// Asks until nobody answers; says why not.
-    async fn run(mut self, told: &mut Told) -> String {
+    async fn run(mut self, logged: &mut LoggedStatus) -> String {
         loop {
             let now = self.clock.now();
             for client in &mut self.clients {
@@ -132,43 +132,43 @@ impl<'a> Asking<'a> {
                     let _ = self.port.try_send(client.address, &question, None);
                 }
             }
-            self.report(told);
+            self.report(logged);
             if self.clients.iter().all(|client| client.binding.is_settled() && client.binding.mapped().is_none()) {
                 return "it does not answer".into();
             }
             let at = self.clients.iter().map(|client| client.binding.next_timeout()).min().unwrap_or(now);
             tokio::select! {
-                Some(answered) = self.answers.recv() => self.hear(&answered),
+                Some(answered) = self.answers.recv() => self.handle_input(&answered),
                 () = sleep_until(self.clock.instant(at).into()) => {}
             }
         }
     }
 
-    fn hear(&mut self, answered: &Answered) {
-        let (now, Some(message)) = (self.clock.now(), Message::parse(&answered.bytes)) else { return };
+    fn handle_input(&mut self, answered: &StunResponse) {
+        let (now, Some(message)) = (self.clock.now(), StunMessage::parse(&answered.bytes)) else { return };
         let client = self.clients.iter_mut().find(|client| client.address == answered.from);
         if let Some(client) = client
-            && client.binding.hear(&message, now)
+            && client.binding.handle_input(&message, now)
         {
             client.base = answered.to;
         }
     }
 
     /// Says what is known now.
-    fn report(&self, told: &mut Told) {
+    fn report(&self, logged: &mut LoggedStatus) {
         let Ok(local) = self.port.local_addr() else { return };
-        let candidate = |client: &Client<'_>| {
+        let candidate = |client: &StunBinding<'_>| {
             let seen = client.binding.mapped().filter(|seen| is_reached(*seen))?;
             Some(Candidate::reflexive(seen, SocketAddr::new(client.base.unwrap_or(local.ip()), local.port())))
         };
         let candidates: Vec<Candidate> = self.clients.iter().filter_map(candidate).collect();
         if !candidates.is_empty() {
-            if *told != Told::Answers {
+            if *logged != LoggedStatus::Answers {
                 let seen: Vec<String> = candidates.iter().map(|one| one.address.to_string()).collect();
-                info!("STUN server {}: the public media address is {}", self.wanted.server.url, seen.join(", "));
-                *told = Told::Answers;
+                info!("STUN server {}: the public media address is {}", self.target.server.url, seen.join(", "));
+                *logged = LoggedStatus::Answers;
             }
-            self.webrtc.ice_servers.settle(&self.wanted.server, candidates);
+            self.webrtc.ice_servers.settle(&self.target.server, candidates);
         }
     }
 }

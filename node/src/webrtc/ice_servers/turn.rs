@@ -1,5 +1,5 @@
 //! Gets an allocation at each TURN server, and keeps it: one a server and node, for all sessions. What it relays is
-//! [`Relay`]'s; all tasks of this kind run on one worker.
+//! [`TurnRelay`]'s; all tasks of this kind run on one worker.
 
 use std::io;
 use std::net::SocketAddr;
@@ -17,15 +17,15 @@ use tracing::{debug, info, warn};
 use weft_cluster::Clock;
 use weft_proto::webrtc::answer::Candidate;
 use weft_proto::webrtc::server_url::{ServerKind, ServerTransport};
-use weft_proto::webrtc::turn::{self, Event, Failed, Incoming, TurnClient};
+use weft_proto::webrtc::turn::{self, AllocationError, Event, TurnClient, TurnMessage};
 
-use super::Wanted;
+use super::IceServerTarget;
 use crate::source::tls;
-use crate::webrtc::mux::Batch;
-use crate::webrtc::relay::{Relay, Wire, Wish};
+use crate::webrtc::candidate_pairs::new_transaction;
+use crate::webrtc::mux::DatagramBatch;
 use crate::webrtc::respond::credentials;
 use crate::webrtc::server::WebrtcServer;
-use crate::webrtc::ways::new_transaction;
+use crate::webrtc::turn_relay::{TurnCommand, TurnRelay, TurnTransport};
 
 /// When a server is asked again that did not answer, or has lost what it had.
 const AGAIN: Duration = Duration::from_secs(5);
@@ -51,61 +51,62 @@ const READS_PER_TURN: usize = 64;
 
 /// Keeps an allocation at each TURN server that is configured, for ever.
 pub(crate) async fn serve(webrtc: Arc<WebrtcServer>) {
-    let mut wanted = webrtc.ice_servers.subscribe();
-    let mut running: Vec<(Wanted, Keeper)> = Vec::new();
+    let mut target = webrtc.ice_servers.subscribe();
+    let mut running: Vec<(IceServerTarget, AbortOnDrop)> = Vec::new();
     loop {
-        let now = wanted.borrow_and_update().clone();
+        let now = target.borrow_and_update().clone();
         running.retain(|(server, _)| now.contains(server));
         for server in now.iter().filter(|server| server.url.kind == ServerKind::Turn) {
             if !running.iter().any(|(known, _)| known == server) {
                 let task = actix_rt::spawn(keep(webrtc.clone(), server.clone()));
-                running.push((server.clone(), Keeper(task)));
+                running.push((server.clone(), AbortOnDrop(task)));
             }
         }
-        if wanted.changed().await.is_err() {
+        if target.changed().await.is_err() {
             return;
         }
     }
 }
 
 /// A task that ends when this is dropped.
-struct Keeper(JoinHandle<()>);
+struct AbortOnDrop(JoinHandle<()>);
 
-impl Drop for Keeper {
+impl Drop for AbortOnDrop {
     fn drop(&mut self) {
         self.0.abort();
     }
 }
 
 /// Why an allocation is no more.
-struct Ended {
+struct AllocationEnd {
     why: String,
     again: Duration,
 }
 
-impl From<io::Error> for Ended {
+impl From<io::Error> for AllocationEnd {
     fn from(error: io::Error) -> Self {
         Self { why: error.to_string(), again: AGAIN }
     }
 }
 
-impl From<Failed> for Ended {
-    fn from(failed: Failed) -> Self {
-        let again = if matches!(failed, Failed::Silent | Failed::Code(437)) { AGAIN } else { AGAIN_REFUSED };
+impl From<AllocationError> for AllocationEnd {
+    fn from(failed: AllocationError) -> Self {
+        let again =
+            if matches!(failed, AllocationError::Silent | AllocationError::Code(437)) { AGAIN } else { AGAIN_REFUSED };
         Self { why: failed.to_string(), again }
     }
 }
 
-async fn keep(webrtc: Arc<WebrtcServer>, wanted: Wanted) {
+async fn keep(webrtc: Arc<WebrtcServer>, target: IceServerTarget) {
     let mut is_told = false;
     loop {
         let mut had = false;
-        let Ended { why, again } = match connect(&webrtc, &wanted, &mut had).await {
+        let AllocationEnd { why, again } = match connect(&webrtc, &target, &mut had).await {
             Ok(never) => match never {},
             Err(ended) => ended,
         };
-        webrtc.ice_servers.settle(&wanted.server, Vec::new());
-        let url = &wanted.server.url;
+        webrtc.ice_servers.settle(&target.server, Vec::new());
+        let url = &target.server.url;
         // Each new failure is said once, and not each time that it is tried again.
         if had || !is_told {
             warn!("TURN server {url}: {why}; will retry");
@@ -117,24 +118,28 @@ async fn keep(webrtc: Arc<WebrtcServer>, wanted: Wanted) {
     }
 }
 
-async fn connect(webrtc: &WebrtcServer, wanted: &Wanted, had: &mut bool) -> Result<std::convert::Infallible, Ended> {
-    let place = (wanted.url.host.as_str(), wanted.url.port);
+async fn connect(
+    webrtc: &WebrtcServer,
+    target: &IceServerTarget,
+    had: &mut bool,
+) -> Result<std::convert::Infallible, AllocationEnd> {
+    let place = (target.url.host.as_str(), target.url.port);
     let address = lookup_host(place).await?.next().ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))?;
-    match wanted.url.transport {
+    match target.url.transport {
         ServerTransport::Udp => {
             let socket = Arc::new(udp(address)?);
-            let allocation = Allocation::new(webrtc, wanted, Wire::Udp(socket.clone()), had);
-            allocation.run(Source::Datagrams(socket)).await
+            let allocation = Allocation::new(webrtc, target, TurnTransport::Udp(socket.clone()), had);
+            allocation.run(TurnReadHalf::Datagrams(socket)).await
         }
         ServerTransport::Tcp => {
             let stream = timeout(CONNECT, tcp(address)).await.map_err(io::Error::from)??;
-            over(webrtc, wanted, stream, had).await
+            over(webrtc, target, stream, had).await
         }
         ServerTransport::Tls => {
-            let (connector, name) = tls::connector(&wanted.url.host, None).await.map_err(io::Error::other)?;
+            let (connector, name) = tls::connector(&target.url.host, None).await.map_err(io::Error::other)?;
             let connected = async { connector.connect(name, tcp(address).await?).await };
             let stream = timeout(CONNECT, connected).await.map_err(io::Error::from)??;
-            over(webrtc, wanted, stream, had).await
+            over(webrtc, target, stream, had).await
         }
     }
 }
@@ -158,20 +163,20 @@ async fn tcp(server: SocketAddr) -> io::Result<TcpStream> {
 /// An allocation over a connection.
 async fn over<S>(
     webrtc: &WebrtcServer,
-    wanted: &Wanted,
+    target: &IceServerTarget,
     stream: S,
     had: &mut bool,
-) -> Result<std::convert::Infallible, Ended>
+) -> Result<std::convert::Infallible, AllocationEnd>
 where
     S: AsyncRead + AsyncWrite + Unpin + 'static,
 {
     let (reading, writing) = tokio::io::split(stream);
     let (queue, queued) = mpsc::channel(QUEUE_MAX);
     let limit = webrtc.services.config.load().write_timeout;
-    let allocation = Allocation::new(webrtc, wanted, Wire::Stream(queue), had);
+    let allocation = Allocation::new(webrtc, target, TurnTransport::Stream(queue), had);
     // Both go on while the other one waits.
     tokio::select! {
-        ended = allocation.run(Source::Stream(Box::new(reading))) => ended,
+        ended = allocation.run(TurnReadHalf::Stream(Box::new(reading))) => ended,
         failed = write(writing, queued, limit) => Err(failed.into()),
     }
 }
@@ -190,7 +195,7 @@ async fn write(mut stream: impl AsyncWrite + Unpin, mut queued: mpsc::Receiver<B
 }
 
 /// Where the server's words come from.
-enum Source {
+enum TurnReadHalf {
     Datagrams(Arc<UdpSocket>),
     Stream(Box<dyn AsyncRead + Unpin>),
 }
@@ -198,33 +203,43 @@ enum Source {
 /// One allocation, from asking for it to its end.
 struct Allocation<'a> {
     webrtc: &'a WebrtcServer,
-    wanted: &'a Wanted,
+    target: &'a IceServerTarget,
     clock: Clock,
     client: TurnClient,
-    wire: Wire,
-    wishes: mpsc::UnboundedSender<Wish>,
-    wished: mpsc::UnboundedReceiver<Wish>,
-    relay: Option<Arc<Relay>>,
+    transport: TurnTransport,
+    commands: mpsc::UnboundedSender<TurnCommand>,
+    command_rx: mpsc::UnboundedReceiver<TurnCommand>,
+    relay: Option<Arc<TurnRelay>>,
     had: &'a mut bool,
 }
 
 impl<'a> Allocation<'a> {
-    fn new(webrtc: &'a WebrtcServer, wanted: &'a Wanted, wire: Wire, had: &'a mut bool) -> Self {
-        let (user, password) = credentials(&wanted.server);
-        let client = TurnClient::new(user, password, matches!(wire, Wire::Stream(_)));
-        let (wishes, wished) = mpsc::unbounded_channel();
-        Self { webrtc, wanted, clock: webrtc.services.fabric.clock(), client, wire, wishes, wished, relay: None, had }
+    fn new(webrtc: &'a WebrtcServer, target: &'a IceServerTarget, transport: TurnTransport, had: &'a mut bool) -> Self {
+        let (user, password) = credentials(&target.server);
+        let client = TurnClient::new(user, password, matches!(transport, TurnTransport::Stream(_)));
+        let (commands, command_rx) = mpsc::unbounded_channel();
+        Self {
+            webrtc,
+            target,
+            clock: webrtc.services.fabric.clock(),
+            client,
+            transport,
+            commands,
+            command_rx,
+            relay: None,
+            had,
+        }
     }
 
-    async fn run(mut self, source: Source) -> Result<std::convert::Infallible, Ended> {
-        let mut incoming = Reading { source, buffer: BytesMut::new(), batch: Batch::default() };
+    async fn run(mut self, source: TurnReadHalf) -> Result<std::convert::Infallible, AllocationEnd> {
+        let mut incoming = TurnReader { source, buffer: BytesMut::new(), batch: DatagramBatch::default() };
         let mut peers = self.webrtc.ice_servers.peers();
         let mut messages = Vec::new();
         peers.mark_changed();
         loop {
             let now = self.clock.now();
             self.client.handle_timeout(now, &mut new_transaction, &mut messages);
-            if !messages.drain(..).all(|message| self.wire.send(&message)) {
+            if !messages.drain(..).all(|message| self.transport.send(&message)) {
                 return Err(io::Error::from(io::ErrorKind::ConnectionRefused).into());
             }
             while let Some(event) = self.client.poll_event() {
@@ -233,48 +248,48 @@ impl<'a> Allocation<'a> {
             let relay = self.relay.clone();
             let at = self.clock.instant(self.client.next_timeout().unwrap_or(now));
             tokio::select! {
-                message = incoming.next(self.webrtc, relay.as_deref()) => self.hear(&message?),
-                Some(wish) = self.wished.recv() => self.on_wish(wish)?,
+                message = incoming.next(self.webrtc, relay.as_deref()) => self.handle_input(&message?),
+                Some(command) = self.command_rx.recv() => self.on_command(command)?,
                 Ok(()) = peers.changed() => {
-                    let wanted: Vec<_> = peers.borrow_and_update().keys().copied().collect();
-                    self.client.permit(wanted, self.clock.now());
+                    let target: Vec<_> = peers.borrow_and_update().keys().copied().collect();
+                    self.client.permit(target, self.clock.now());
                 }
                 () = pin!(sleep_until(at.into())) => {}
             }
         }
     }
 
-    fn hear(&mut self, message: &[u8]) {
-        if let Some(Incoming::Message(message)) = turn::read(message) {
-            self.client.hear(&message, self.clock.now(), &mut new_transaction);
+    fn handle_input(&mut self, message: &[u8]) {
+        if let Some(TurnMessage::Message(message)) = turn::read(message) {
+            self.client.handle_input(&message, self.clock.now(), &mut new_transaction);
         }
     }
 
-    fn on_wish(&mut self, wish: Wish) -> io::Result<()> {
-        match wish {
-            Wish::Bind(peer) => self.client.bind(peer, self.clock.now()),
-            Wish::Unbind(peer) => {
+    fn on_command(&mut self, command: TurnCommand) -> io::Result<()> {
+        match command {
+            TurnCommand::Bind(peer) => self.client.bind(peer, self.clock.now()),
+            TurnCommand::Unbind(peer) => {
                 self.client.unbind(peer);
                 self.relay.iter().for_each(|relay| relay.unbound(peer));
             }
-            Wish::Ended => return Err(io::ErrorKind::ConnectionRefused.into()),
+            TurnCommand::Ended => return Err(io::ErrorKind::ConnectionRefused.into()),
         }
         Ok(())
     }
 
-    fn on_event(&mut self, event: &Event) -> Result<(), Ended> {
+    fn on_event(&mut self, event: &Event) -> Result<(), AllocationEnd> {
         match *event {
             Event::Allocated { relayed, mapped } => {
-                info!("TURN server {}: media is relayed at {relayed}", self.wanted.server.url);
-                let make = |number| Relay::new(number, relayed, self.wire.clone(), self.wishes.clone());
+                info!("TURN server {}: media is relayed at {relayed}", self.target.server.url);
+                let make = |number| TurnRelay::new(number, relayed, self.transport.clone(), self.commands.clone());
                 self.relay = Some(self.webrtc.mux.add_relay(make));
                 *self.had = true;
-                self.webrtc.ice_servers.settle(&self.wanted.server, vec![Candidate::relayed(relayed, mapped)]);
+                self.webrtc.ice_servers.settle(&self.target.server, vec![Candidate::relayed(relayed, mapped)]);
             }
             Event::Bound(peer, channel) => self.relay.iter().for_each(|relay| relay.bound(peer, channel)),
             Event::Unbound(peer) => self.relay.iter().for_each(|relay| relay.unbound(peer)),
             Event::Refused(peer, code) => {
-                debug!("TURN server {}: permission for {peer} refused (error {code})", self.wanted.server.url);
+                debug!("TURN server {}: permission for {peer} refused (error {code})", self.target.server.url);
             }
             Event::Failed(failed) => return Err(failed.into()),
         }
@@ -287,21 +302,21 @@ impl Drop for Allocation<'_> {
         self.relay.iter().for_each(|relay| self.webrtc.mux.remove_relay(relay.number()));
         // If the server still hears it, its port is free at once.
         if let Some(message) = self.client.release(&new_transaction()) {
-            self.wire.send(&message);
+            self.transport.send(&message);
         }
     }
 }
 
 /// What comes from the server.
-struct Reading {
-    source: Source,
+struct TurnReader {
+    source: TurnReadHalf,
     buffer: BytesMut,
-    batch: Batch,
+    batch: DatagramBatch,
 }
 
-impl Reading {
+impl TurnReader {
     /// Gives data to its sessions until something comes for the allocation itself.
-    async fn next(&mut self, webrtc: &WebrtcServer, relay: Option<&Relay>) -> io::Result<Bytes> {
+    async fn next(&mut self, webrtc: &WebrtcServer, relay: Option<&TurnRelay>) -> io::Result<Bytes> {
         loop {
             let mut is_empty = false;
             for _ in 0..READS_PER_TURN {
@@ -329,7 +344,7 @@ impl Reading {
     /// What can be had without waiting.
     fn ready(&mut self) -> io::Result<Option<Bytes>> {
         match &self.source {
-            Source::Datagrams(socket) => {
+            TurnReadHalf::Datagrams(socket) => {
                 if self.buffer.capacity() < DATAGRAM_BYTES_MAX {
                     self.buffer = BytesMut::with_capacity(CHUNK_BYTES);
                 }
@@ -340,7 +355,7 @@ impl Reading {
                     Err(error) => Err(error),
                 }
             }
-            Source::Stream(_) => match turn::stream_length(&self.buffer).map_err(io::Error::other)? {
+            TurnReadHalf::Stream(_) => match turn::stream_length(&self.buffer).map_err(io::Error::other)? {
                 Some(length) if self.buffer.len() >= length => Ok(Some(self.buffer.split_to(length).freeze())),
                 _ => Ok(None),
             },
@@ -350,8 +365,8 @@ impl Reading {
     /// Waits for more. Nothing is lost where this is given up.
     async fn more(&mut self) -> io::Result<()> {
         match &mut self.source {
-            Source::Datagrams(socket) => socket.readable().await,
-            Source::Stream(stream) => {
+            TurnReadHalf::Datagrams(socket) => socket.readable().await,
+            TurnReadHalf::Stream(stream) => {
                 self.buffer.reserve(CHUNK_BYTES);
                 match stream.read_buf(&mut self.buffer).await? {
                     0 => Err(io::ErrorKind::UnexpectedEof.into()),

@@ -13,8 +13,8 @@ use tracing::debug;
 use url::{Origin, Url};
 use weft_proto::webrtc::description::DESCRIPTION_BYTES_MAX;
 
-use crate::source::line::{AGENT, Line, basic, broken, host, secret};
-use crate::source::{Pull, SourceEnd};
+use crate::source::http::{AGENT, HttpClientConnection, basic, broken, host, secret};
+use crate::source::{PullContext, SourceEnd};
 use crate::webrtc::TAKES_REORDERED;
 use weft_proto::webrtc::link::{self, IceServer};
 
@@ -25,32 +25,32 @@ const REDIRECTS_MAX: usize = 10;
 const ICE_SERVERS_MAX: usize = 8;
 
 /// The server of one source.
-pub(super) struct Server<'a> {
-    pull: &'a Pull,
+pub(super) struct SignalingClient<'a> {
+    pull: &'a PullContext,
     /// For whom the credentials are, and how they are said.
     login: Option<(Origin, HeaderValue)>,
-    line: Option<Line>,
+    connection: Option<HttpClientConnection>,
 }
 
 /// What the server has made of an offer.
-pub(super) struct Answered {
+pub(super) struct OfferResponse {
     /// Its description.
     pub(super) sdp: Bytes,
     /// Where the session is ended.
     pub(super) resource: Option<Url>,
 }
 
-impl<'a> Server<'a> {
+impl<'a> SignalingClient<'a> {
     /// The server of a source with this URL.
-    pub(super) fn of(pull: &'a Pull, url: &Url) -> Self {
+    pub(super) fn of(pull: &'a PullContext, url: &Url) -> Self {
         let token = &pull.config.protocol_keys.text("whepBearerToken");
         let login = if token.is_empty() { basic(url) } else { secret(&format!("Bearer {token}")) };
-        Self { pull, login: login.map(|login| (url.origin(), login)), line: None }
+        Self { pull, login: login.map(|login| (url.origin(), login)), connection: None }
     }
 
     /// This node's address on the connection to the server.
     pub(super) fn local(&self) -> Option<IpAddr> {
-        self.line.as_ref().map(|line| line.local)
+        self.connection.as_ref().map(|connection| connection.local)
     }
 
     /// The ICE servers that the server wants to be used (RFC 9725 section 4.6). One that does not answer has none.
@@ -63,7 +63,7 @@ impl<'a> Server<'a> {
     }
 
     /// Offers a session.
-    pub(super) async fn offer(&mut self, url: &Url, sdp: &str) -> Result<Answered, SourceEnd> {
+    pub(super) async fn offer(&mut self, url: &Url, sdp: &str) -> Result<OfferResponse, SourceEnd> {
         let (response, url) = self.follow(&Method::POST, url, sdp).await?;
         if !response.status().is_success() {
             return Err(self.refused(response).await);
@@ -71,7 +71,7 @@ impl<'a> Server<'a> {
         let location = response.headers().get(LOCATION).and_then(|location| location.to_str().ok());
         let resource = location.and_then(|location| url.join(location).ok()).filter(is_http);
         let sdp = self.read(response.into_body()).await?;
-        Ok(Answered { sdp, resource })
+        Ok(OfferResponse { sdp, resource })
     }
 
     /// Ends a session.
@@ -94,28 +94,31 @@ impl<'a> Server<'a> {
             let next = location.to_str().ok().and_then(|location| url.join(location).ok()).filter(is_http);
             url = next.ok_or_else(|| SourceEnd::Server("invalid redirect from the server".into()))?;
             // An answer with a body that nobody reads is in the way.
-            self.line = None;
+            self.connection = None;
         }
         Err(SourceEnd::Server("too many redirects".into()))
     }
 
     /// Asks over the connection that is there, or another one.
     async fn ask(&mut self, method: &Method, url: &Url, body: &str) -> Result<Response<Incoming>, SourceEnd> {
-        let kept = self.line.take().filter(|line| line.origin == url.origin() && !line.sender.is_closed());
-        if let Some(mut line) = kept {
+        let kept = self
+            .connection
+            .take()
+            .filter(|connection| connection.origin == url.origin() && !connection.sender.is_closed());
+        if let Some(mut connection) = kept {
             // It may have been closed meanwhile, and nobody knows before asking.
-            let asked = match line.sender.ready().await {
-                Ok(()) => line.sender.send_request(self.request(method, url, body)?).await,
+            let asked = match connection.sender.ready().await {
+                Ok(()) => connection.sender.send_request(self.request(method, url, body)?).await,
                 Err(error) => Err(error),
             };
             if let Ok(response) = asked {
-                self.line = Some(line);
+                self.connection = Some(connection);
                 return Ok(response);
             }
         }
         let request = self.request(method, url, body)?;
-        let line = self.line.insert(Line::to(self.pull, url).await?);
-        line.sender.send_request(request).await.map_err(broken)
+        let connection = self.connection.insert(HttpClientConnection::to(self.pull, url).await?);
+        connection.sender.send_request(request).await.map_err(broken)
     }
 
     fn request(&self, method: &Method, url: &Url, body: &str) -> Result<Request<String>, SourceEnd> {

@@ -1,12 +1,12 @@
 //! WHEP sources: streams that this node plays from another server by WebRTC.
 //!
-//! [`http`] offers a session and ends it; [`peer`] is the connection, of the crate `webrtc`; [`codecs`] is what is offered;
-//! [`intake`] publishes what comes, as a publisher's. All of it runs on one worker; the connection has a task of its own there,
-//! and its packets come over a bounded channel.
+//! [`http`] offers a session and ends it; [`peer`] is the connection, of the crate `webrtc`; [`codecs`] is what is
+//! offered; [`ingest`] publishes what comes, as a publisher's. All of it runs on one worker; the connection has a task
+//! of its own there, and its packets come over a bounded channel.
 
 mod codecs;
 mod http;
-mod intake;
+mod ingest;
 mod peer;
 
 use std::convert::Infallible;
@@ -16,33 +16,33 @@ use tracing::debug;
 use url::Url;
 use weft_proto::webrtc::description;
 
-use self::http::{Answered, Server};
-use self::peer::Peer;
-use crate::source::{Pull, SourceEnd};
+use self::http::{OfferResponse, SignalingClient};
+use self::peer::WhepPeer;
+use crate::source::{PullContext, SourceEnd};
 
 /// Time for the last request.
 const LAST_WORDS: Duration = Duration::from_millis(300);
 
 /// Pulls until it ends; says why it did.
-pub(super) async fn pull(pull: &Pull) -> SourceEnd {
+pub(super) async fn pull(pull: &PullContext) -> SourceEnd {
     match run(pull).await {
         Err(end) => end,
         Ok(never) => match never {},
     }
 }
 
-async fn run(pull: &Pull) -> Result<Infallible, SourceEnd> {
+async fn run(pull: &PullContext) -> Result<Infallible, SourceEnd> {
     let url = over_http(&pull.url)?;
-    let mut server = Server::of(pull, &url);
+    let mut server = SignalingClient::of(pull, &url);
     let ice_servers = server.ice_servers(&url).await?;
-    let mut peer = Peer::new(server.local(), ice_servers).await.map_err(failed)?;
+    let mut peer = WhepPeer::new(server.local(), ice_servers).await.map_err(failed)?;
     let gather_timeout = pull.config.protocol_keys.duration("whepSTUNGatherTimeout");
     let offer = tokio::select! {
         biased;
         () = pull.stop.stopped() => return Err(SourceEnd::Stopped),
         offer = peer.offer(gather_timeout) => offer.map_err(failed)?,
     };
-    let Answered { sdp, resource } = server.offer(&url, &offer).await?;
+    let OfferResponse { sdp, resource } = server.offer(&url, &offer).await?;
     let ended = session(pull, &mut peer, &sdp).await;
     // First by HTTP, as RFC 9725 section 4.2 has it: once keys are given up the server does not know whether it was meant so.
     if let Some(resource) = &resource {
@@ -53,7 +53,7 @@ async fn run(pull: &Pull) -> Result<Infallible, SourceEnd> {
 }
 
 /// From the answer on.
-async fn session(pull: &Pull, peer: &mut Peer, sdp: &[u8]) -> Result<Infallible, SourceEnd> {
+async fn session(pull: &PullContext, peer: &mut WhepPeer, sdp: &[u8]) -> Result<Infallible, SourceEnd> {
     let answer = description::parse(sdp).map_err(|error| SourceEnd::Server(format!("the server's answer: {error}")))?;
     let text = String::from_utf8_lossy(sdp).into_owned();
     peer.answer(text).await.map_err(|error| SourceEnd::Server(format!("the server's answer: {error}")))?;
@@ -68,8 +68,8 @@ async fn session(pull: &Pull, peer: &mut Peer, sdp: &[u8]) -> Result<Infallible,
         Err(_) => return Err(SourceEnd::TimedOut("ICE did not reach the server's UDP port")),
     }
     debug!(path = %pull.path, "WebRTC source connected");
-    let gathered = intake::gather(pull, peer, &answer).await?;
-    intake::publish(pull, peer, gathered).await
+    let gathered = ingest::gather(pull, peer, &answer).await?;
+    ingest::publish(pull, peer, gathered).await
 }
 
 /// `whep://` and `wheps://` are names for what is asked for by `http://` and `https://`.

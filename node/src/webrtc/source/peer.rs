@@ -1,7 +1,9 @@
-//! One peer connection of the crate `webrtc`, as far as a source needs it: a way to the server, keys, and packets both ways.
+//! One peer connection of the crate `webrtc`, as far as a source needs it: a candidate pair to the server, keys, and
+//! packets both ways.
 //!
-//! The crate's own interceptors are not used. What comes is taken as it comes, RTP and RTCP, by a [`Tap`] in their place, so that
-//! losses, repetitions, clocks and reports are dealt with as those of a publisher, by [`Publishing`](super::super::publishing).
+//! The crate's own interceptors are not used. What comes is taken as it comes, RTP and RTCP, by a [`PacketTap`] in
+//! their place, so that losses, repetitions, clocks and reports are dealt with as those of a publisher, by
+//! [`Publishing`](super::super::publish).
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
@@ -40,11 +42,11 @@ const ADDRESSES_MAX: usize = 16;
 /// picture has not).
 const SILENT: Duration = Duration::from_secs(5);
 
-/// Between two checks of a way that is found.
+/// Between two checks of a candidate pair that is found.
 const CHECK_EVERY: Duration = Duration::from_secs(2);
 
 /// One connection. Dropped, it ends without a word.
-pub(super) struct Peer {
+pub(super) struct WhepPeer {
     connection: Arc<dyn PeerConnection>,
     /// A track that has begun to come: reports on all of them are sent as its.
     track: watch::Receiver<Option<Arc<dyn TrackRemote>>>,
@@ -53,7 +55,7 @@ pub(super) struct Peer {
     came: mpsc::Receiver<Bytes>,
 }
 
-impl Peer {
+impl WhepPeer {
     /// A connection that is to receive a track of pictures and one of sound. `local`: the address that the server was asked from.
     pub(super) async fn new(local: Option<IpAddr>, servers: Vec<IceServer>) -> Result<Self, Error> {
         let (state_told, state) = watch::channel(RTCPeerConnectionState::New);
@@ -73,8 +75,8 @@ impl Peer {
             .with_configuration(RTCConfigurationBuilder::new().with_ice_servers(servers.collect()).build())
             .with_media_engine(codecs::offered()?)
             .with_setting_engine(settings)
-            .with_interceptor_registry(Registry::new().with(Slot::SenderReport, Tap::new(tap)))
-            .with_handler(Arc::new(Handler { state: state_told, gathered, begun }))
+            .with_interceptor_registry(Registry::new().with(Slot::SenderReport, PacketTap::new(tap)))
+            .with_handler(Arc::new(PeerEventHandler { state: state_told, gathered, begun }))
             .with_udp_addrs(addresses(local))
             .build()
             .await?;
@@ -119,7 +121,7 @@ impl Peer {
     }
 
     /// Waits for packets, RTP and RTCP, and adds all that are there; false when none will come. May be given up at any point.
-    pub(super) async fn hear(&mut self, heard: &mut Vec<Bytes>) -> bool {
+    pub(super) async fn receive(&mut self, heard: &mut Vec<Bytes>) -> bool {
         tokio::select! {
             biased;
             taken = self.came.recv_many(heard, TAKEN_MAX) => taken > 0,
@@ -162,14 +164,14 @@ fn addresses(local: Option<IpAddr>) -> Vec<SocketAddr> {
 }
 
 /// Passes on what the connection's own task notices.
-struct Handler {
+struct PeerEventHandler {
     state: watch::Sender<RTCPeerConnectionState>,
     gathered: watch::Sender<bool>,
     begun: watch::Sender<Option<Arc<dyn TrackRemote>>>,
 }
 
 #[async_trait::async_trait]
-impl PeerConnectionEventHandler for Handler {
+impl PeerConnectionEventHandler for PeerEventHandler {
     async fn on_ice_gathering_state_change(&self, state: RTCIceGatheringState) {
         if state == RTCIceGatheringState::Complete {
             self.gathered.send_replace(true);
@@ -186,12 +188,12 @@ impl PeerConnectionEventHandler for Handler {
 }
 
 /// Takes all packets that come out of the connection; lets through what goes in.
-struct Tap {
+struct PacketTap {
     came: mpsc::Sender<Bytes>,
     going: VecDeque<TaggedPacket>,
 }
 
-impl Tap {
+impl PacketTap {
     const fn new(came: mpsc::Sender<Bytes>) -> Self {
         Self { came, going: VecDeque::new() }
     }
@@ -210,7 +212,7 @@ fn written(packet: Packet) -> Option<Bytes> {
     }
 }
 
-impl Protocol<TaggedPacket, TaggedPacket, ()> for Tap {
+impl Protocol<TaggedPacket, TaggedPacket, ()> for PacketTap {
     type Rout = TaggedPacket;
     type Wout = TaggedPacket;
     type Eout = ();
@@ -239,7 +241,7 @@ impl Protocol<TaggedPacket, TaggedPacket, ()> for Tap {
     }
 }
 
-impl Interceptor for Tap {
+impl Interceptor for PacketTap {
     fn bind_local_stream(&mut self, _: &StreamInfo) {}
     fn unbind_local_stream(&mut self, _: &StreamInfo) {}
     fn bind_remote_stream(&mut self, _: &StreamInfo) {}

@@ -2,7 +2,7 @@
 
 use super::{has_size, header_len, read_leb128};
 use crate::bits::BitReader;
-use crate::bitstream::{BitstreamError, Range};
+use crate::bitstream::{BitstreamError, DynamicRange};
 use crate::limits::PARAMETER_SET_BYTES_MAX;
 
 /// What we need of a sequence header.
@@ -31,7 +31,7 @@ pub struct SequenceHeader {
     /// `chroma_sample_position`.
     pub chroma_position: u8,
     /// Standard or high dynamic range.
-    pub range: Range,
+    pub range: DynamicRange,
 }
 
 impl SequenceHeader {
@@ -72,7 +72,7 @@ impl SequenceHeader {
             subsampling_x: true,
             subsampling_y: true,
             chroma_position: 0,
-            range: Range::Standard,
+            range: DynamicRange::Standard,
         };
         header.read_colors(bits)?;
         Ok(header)
@@ -91,7 +91,7 @@ impl SequenceHeader {
         self.monochrome = self.profile != 1 && bits.flag()?;
         let described = bits.flag()?;
         let colors = if described { [bits.bits(8)?, bits.bits(8)?, bits.bits(8)?] } else { [2; 3] };
-        self.range = Range::of_transfer(colors[1]);
+        self.range = DynamicRange::of_transfer(colors[1]);
         if self.monochrome {
             return Ok(bits.skip(1)?);
         }

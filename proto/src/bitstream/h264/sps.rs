@@ -2,7 +2,7 @@
 
 use crate::bits::BitReader;
 use crate::bitstream::nal::unescape;
-use crate::bitstream::{BitstreamError, FrameRate, Range, display, skip_ue};
+use crate::bitstream::{BitstreamError, DynamicRange, FrameRate, display, skip_ue};
 use crate::limits::PARAMETER_SET_BYTES_MAX;
 
 /// What we need of a sequence parameter set.
@@ -29,7 +29,7 @@ pub struct Sps {
     /// Frame rate, where the VUI has it.
     pub frame_rate: Option<FrameRate>,
     /// Standard or high dynamic range, as the VUI has it.
-    pub range: Range,
+    pub range: DynamicRange,
     /// Frames that may precede a frame in decoding and follow it in output; `None` where the stream does not say.
     pub reorder_frames: Option<u8>,
 }
@@ -193,7 +193,7 @@ fn read_size(bits: &mut BitReader<'_>, chroma: &Chroma) -> Result<(u32, u32), Bi
 #[derive(Default)]
 struct Vui {
     frame_rate: Option<FrameRate>,
-    range: Range,
+    range: DynamicRange,
     reorder_frames: Option<u8>,
 }
 

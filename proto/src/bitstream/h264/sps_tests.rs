@@ -18,8 +18,8 @@ fn high_profile_with_pyramid() {
 
 #[test]
 fn the_range_is_what_the_colours_say() {
-    assert_eq!(sps(H264_SPS_HLG).range, Range::Hlg);
-    assert_eq!(sps(H264_SPS_HIGH).range, Range::Standard);
+    assert_eq!(sps(H264_SPS_HLG).range, DynamicRange::Hlg);
+    assert_eq!(sps(H264_SPS_HIGH).range, DynamicRange::Standard);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use crate::bits::{BitReader, EndOfBits};
 use crate::bitstream::nal::unescape;
-use crate::bitstream::{BitstreamError, FrameRate, Range, display, skip_ue};
+use crate::bitstream::{BitstreamError, DynamicRange, FrameRate, display, skip_ue};
 use crate::limits::PARAMETER_SET_BYTES_MAX;
 
 /// What we need of a sequence parameter set.
@@ -31,7 +31,7 @@ pub struct Sps {
     /// Frame rate, where the VUI has it.
     pub frame_rate: Option<FrameRate>,
     /// Standard or high dynamic range, as the VUI has it.
-    pub range: Range,
+    pub range: DynamicRange,
 }
 
 /// The general part of `profile_tier_level` (section 7.3.3).
@@ -174,7 +174,7 @@ fn read_reorder(bits: &mut BitReader<'_>, sub_layers_minus1: u32) -> Result<u8, 
 #[derive(Default)]
 struct Vui {
     frame_rate: Option<FrameRate>,
-    range: Range,
+    range: DynamicRange,
 }
 
 impl Vui {
@@ -295,7 +295,7 @@ mod tests {
     #[test]
     fn high_dynamic_range() {
         let sps = Sps::parse(&hex(H265_SPS_PQ)).unwrap();
-        assert_eq!((sps.range, sps.frame_rate), (Range::Pq, FrameRate::new(25, 1)));
+        assert_eq!((sps.range, sps.frame_rate), (DynamicRange::Pq, FrameRate::new(25, 1)));
     }
 
     proptest! {

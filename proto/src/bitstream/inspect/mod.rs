@@ -24,7 +24,7 @@ pub struct Inspector {
 
 /// What is left of a unit, and what it is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Inspected {
+pub struct InspectedUnit {
     /// The unit without what nobody needs.
     pub payload: Payload,
     /// Decoding may start here: keyframe or recovery point, with its parameter sets in front.
@@ -37,13 +37,13 @@ pub struct Inspected {
 
 /// What a codec's own look found.
 #[derive(Debug)]
-struct Look {
+struct CodecInspection {
     payload: Payload,
     random_access: bool,
     discardable: bool,
 }
 
-impl Look {
+impl CodecInspection {
     /// A unit that stands alone.
     const fn alone(payload: Payload) -> Self {
         Self { payload, random_access: true, discardable: false }
@@ -67,7 +67,7 @@ impl Inspector {
     }
 
     /// Looks at the next unit. `None`: nothing is left (only delimiters or parameter sets), or it is unusable.
-    pub fn inspect(&mut self, payload: Payload) -> Option<Inspected> {
+    pub fn inspect(&mut self, payload: Payload) -> Option<InspectedUnit> {
         if payload.is_empty() {
             return None;
         }
@@ -79,29 +79,29 @@ impl Inspector {
             Codec::MpegAudio(config) => {
                 let mut head = [0; mpeg_audio::HEADER];
                 head_of(&payload, &mut head);
-                let seen = mpeg_audio::FrameHeader::parse(&head).ok().map(|header| header.config);
+                let seen = mpeg_audio::MpegAudioFrameHeader::parse(&head).ok().map(|header| header.config);
                 replace(config, seen, &mut self.changed);
-                Some(Look::alone(payload))
+                Some(CodecInspection::alone(payload))
             }
             Codec::Ac3(config) => {
                 let mut head = [0; ac3::HEAD];
                 head_of(&payload, &mut head);
-                let seen = ac3::FrameHeader::parse(&head).ok().map(|header| header.config);
+                let seen = ac3::Ac3FrameHeader::parse(&head).ok().map(|header| header.config);
                 replace(config, seen, &mut self.changed);
-                Some(Look::alone(payload))
+                Some(CodecInspection::alone(payload))
             }
             Codec::Opaque(config) => {
                 let seen = latm_configuration(config, &payload);
                 replace(&mut config.in_band, seen.map(Some), &mut self.changed);
-                Some(Look::alone(payload))
+                Some(CodecInspection::alone(payload))
             }
             Codec::Aac(_) | Codec::Opus(_) | Codec::Flac(_) | Codec::G711(..) | Codec::Lpcm(_) => {
-                Some(Look::alone(payload))
+                Some(CodecInspection::alone(payload))
             }
         }?;
         let codec_changed = core::mem::take(&mut self.changed);
-        let Look { payload, random_access, discardable } = look;
-        Some(Inspected { payload, random_access, discardable, codec_changed })
+        let CodecInspection { payload, random_access, discardable } = look;
+        Some(InspectedUnit { payload, random_access, discardable, codec_changed })
     }
 }
 
@@ -112,7 +112,7 @@ fn latm_configuration(config: &OpaqueConfig, payload: &Payload) -> Option<Bytes>
     slices.next().is_none().then(|| latm::in_band(only)).flatten()
 }
 
-fn inspect_vp8(config: &mut Vp8Config, payload: Payload, changed: &mut bool) -> Option<Look> {
+fn inspect_vp8(config: &mut Vp8Config, payload: Payload, changed: &mut bool) -> Option<CodecInspection> {
     let mut head = [0; vp8::HEAD];
     let head = head_of(&payload, &mut head);
     let seen = vp8::keyframe(head);
@@ -121,17 +121,17 @@ fn inspect_vp8(config: &mut Vp8Config, payload: Payload, changed: &mut bool) -> 
         return None;
     }
     replace(config, seen, changed);
-    Some(Look { payload, random_access: seen.is_some(), discardable: false })
+    Some(CodecInspection { payload, random_access: seen.is_some(), discardable: false })
 }
 
-fn inspect_vp9(config: &mut Vp9Config, payload: Payload, changed: &mut bool) -> Option<Look> {
+fn inspect_vp9(config: &mut Vp9Config, payload: Payload, changed: &mut bool) -> Option<CodecInspection> {
     let mut head = [0; vp9::HEAD];
-    let header = vp9::FrameHeader::parse(head_of(&payload, &mut head)).ok()?;
+    let header = vp9::Vp9FrameHeader::parse(head_of(&payload, &mut head)).ok()?;
     let last_byte = payload.frames().last().and_then(|frame| frame.slices().last()?.last().copied())?;
     replace(config, header.keyframe, changed);
     // Other frames of a superframe may change references that the first one leaves alone.
     let discardable = header.discardable && payload.frames().len() == 1 && !vp9::is_superframe(last_byte);
-    Some(Look { payload, random_access: header.keyframe.is_some(), discardable })
+    Some(CodecInspection { payload, random_access: header.keyframe.is_some(), discardable })
 }
 
 /// The beginning of the first frame, as much as there is of it.

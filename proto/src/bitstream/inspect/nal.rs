@@ -3,19 +3,19 @@
 use bytes::Bytes;
 use smallvec::SmallVec;
 
-use super::Look;
-use super::sets::{Update, update};
+use super::CodecInspection;
+use super::sets::{ParameterSetUpdate, update};
 use crate::bitstream::{h264, h265, nal as wire};
 use crate::limits::UNIT_FRAMES_MAX;
 use crate::media::{Codec, Frame, H264Config, H265Config, Payload, PayloadBuilder};
 
 /// What a NAL unit is to us.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Role {
+enum NalRole {
     /// Nobody needs it.
     Drop,
     /// A parameter set.
-    Set(Set),
+    Set(ParameterSetKind),
     /// Part of a picture.
     Slice { random: bool, referenced: bool },
     /// May hold a recovery point.
@@ -26,7 +26,7 @@ enum Role {
 
 /// Kinds of parameter sets, in the order in which they are needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Set {
+enum ParameterSetKind {
     Video,
     Sequence,
     Picture,
@@ -41,7 +41,7 @@ pub(super) struct NalInspector {
 
 /// What one pass over a unit found.
 #[derive(Default)]
-struct Scan {
+struct NalScan {
     slices: bool,
     random: bool,
     recovery: bool,
@@ -55,10 +55,15 @@ struct Scan {
 }
 
 impl NalInspector {
-    pub(super) fn inspect(&mut self, codec: &mut Codec, payload: Payload, changed: &mut bool) -> Option<Look> {
+    pub(super) fn inspect(
+        &mut self,
+        codec: &mut Codec,
+        payload: Payload,
+        changed: &mut bool,
+    ) -> Option<CodecInspection> {
         let payload =
             if payload.frames().any(|frame| hides_start_code(codec, frame)) { split(codec, &payload) } else { payload };
-        let scan = Scan::of(codec, &payload);
+        let scan = NalScan::of(codec, &payload);
         *changed |= !scan.fresh.is_empty();
         self.recovery |= scan.recovery;
         if !scan.slices {
@@ -67,33 +72,33 @@ impl NalInspector {
         let recovery = core::mem::take(&mut self.recovery);
         let random_access = (scan.random || recovery) && is_complete(codec);
         let payload = if random_access { lead_with_sets(codec, payload, &scan) } else { tidy(codec, payload, &scan) };
-        Some(Look { payload, random_access, discardable: !random_access && !scan.referenced })
+        Some(CodecInspection { payload, random_access, discardable: !random_access && !scan.referenced })
     }
 }
 
-impl Scan {
+impl NalScan {
     fn of(codec: &mut Codec, payload: &Payload) -> Self {
         let mut scan = Self::default();
         let highest_tid = highest_temporal_id(codec);
         for (index, frame) in payload.frames().enumerate() {
             match role(codec, header(frame), highest_tid) {
-                Role::Drop => scan.drops += 1,
-                Role::Keep => {}
-                Role::Sei => {
+                NalRole::Drop => scan.drops += 1,
+                NalRole::Keep => {}
+                NalRole::Sei => {
                     // Only a picture that is no keyframe needs it, but the order within a unit is not ours to trust.
                     let message = frame.to_bytes();
                     scan.recovery |= message.get(header_len(codec)..).is_some_and(wire::has_recovery_point);
                 }
-                Role::Slice { random, referenced } => {
+                NalRole::Slice { random, referenced } => {
                     scan.slices = true;
                     scan.random |= random;
                     scan.referenced |= referenced;
                 }
-                Role::Set(kind) => {
+                NalRole::Set(kind) => {
                     scan.sets += 1;
                     match keep_set(codec, kind, &frame.to_bytes()) {
-                        Update::Changed => scan.fresh.push(index),
-                        Update::Known | Update::Refused => {}
+                        ParameterSetUpdate::Changed => scan.fresh.push(index),
+                        ParameterSetUpdate::Known | ParameterSetUpdate::Refused => {}
                     }
                 }
             }
@@ -103,7 +108,7 @@ impl Scan {
 }
 
 /// The unit with all parameter sets in force in front, once, and without what nobody needs.
-fn lead_with_sets(codec: &Codec, payload: Payload, scan: &Scan) -> Payload {
+fn lead_with_sets(codec: &Codec, payload: Payload, scan: &NalScan) -> Payload {
     let in_force = lists(codec).into_iter().flatten();
     let count = in_force.clone().count();
     let leads =
@@ -114,7 +119,7 @@ fn lead_with_sets(codec: &Codec, payload: Payload, scan: &Scan) -> Payload {
     let mut builder = PayloadBuilder::default();
     in_force.for_each(|set| builder.push_frame(set.clone()));
     for frame in payload.frames() {
-        if !matches!(role(codec, header(frame), 0), Role::Drop | Role::Set(_)) {
+        if !matches!(role(codec, header(frame), 0), NalRole::Drop | NalRole::Set(_)) {
             push(&mut builder, frame);
         }
     }
@@ -122,15 +127,15 @@ fn lead_with_sets(codec: &Codec, payload: Payload, scan: &Scan) -> Payload {
 }
 
 /// The unit without what nobody needs: of its parameter sets only those that are new.
-fn tidy(codec: &Codec, payload: Payload, scan: &Scan) -> Payload {
+fn tidy(codec: &Codec, payload: Payload, scan: &NalScan) -> Payload {
     if scan.drops == 0 && scan.sets == scan.fresh.len() {
         return payload;
     }
     let mut builder = PayloadBuilder::default();
     for (index, frame) in payload.frames().enumerate() {
         match role(codec, header(frame), 0) {
-            Role::Drop => {}
-            Role::Set(_) if !scan.fresh.contains(&index) => {}
+            NalRole::Drop => {}
+            NalRole::Set(_) if !scan.fresh.contains(&index) => {}
             _ => push(&mut builder, frame),
         }
     }
@@ -182,22 +187,22 @@ pub(super) fn cleaned(codec: Codec) -> Codec {
     };
     for nal in signalled.iter().flatten().flat_map(wire::split_annex_b) {
         let header = [nal[0], nal.get(1).copied().unwrap_or_default()];
-        if let Role::Set(kind) = role(&clean, header, 0) {
+        if let NalRole::Set(kind) = role(&clean, header, 0) {
             keep_set(&mut clean, kind, &nal);
         }
     }
     clean
 }
 
-fn keep_set(codec: &mut Codec, kind: Set, set: &Bytes) -> Update {
+fn keep_set(codec: &mut Codec, kind: ParameterSetKind, set: &Bytes) -> ParameterSetUpdate {
     let set = wire::trimmed(set);
     match (codec, kind) {
-        (Codec::H264(config), Set::Sequence) => update(&mut config.sps, set, h264::sps_id),
-        (Codec::H264(config), Set::Picture) => update(&mut config.pps, set, h264::pps_id),
-        (Codec::H265(config), Set::Video) => update(&mut config.vps, set, h265::vps_id),
-        (Codec::H265(config), Set::Sequence) => update(&mut config.sps, set, h265::sps_id),
-        (Codec::H265(config), Set::Picture) => update(&mut config.pps, set, h265::pps_id),
-        _ => Update::Refused,
+        (Codec::H264(config), ParameterSetKind::Sequence) => update(&mut config.sps, set, h264::sps_id),
+        (Codec::H264(config), ParameterSetKind::Picture) => update(&mut config.pps, set, h264::pps_id),
+        (Codec::H265(config), ParameterSetKind::Video) => update(&mut config.vps, set, h265::vps_id),
+        (Codec::H265(config), ParameterSetKind::Sequence) => update(&mut config.sps, set, h265::sps_id),
+        (Codec::H265(config), ParameterSetKind::Picture) => update(&mut config.pps, set, h265::pps_id),
+        _ => ParameterSetUpdate::Refused,
     }
 }
 
@@ -231,44 +236,44 @@ fn highest_temporal_id(codec: &Codec) -> Option<u8> {
     }
 }
 
-fn role(codec: &Codec, header: [u8; 2], highest_tid: impl Into<Option<u8>>) -> Role {
+fn role(codec: &Codec, header: [u8; 2], highest_tid: impl Into<Option<u8>>) -> NalRole {
     match codec {
         Codec::H265(_) => h265_role(header, highest_tid.into()),
         _ => h264_role(header[0]),
     }
 }
 
-fn h264_role(header: u8) -> Role {
+fn h264_role(header: u8) -> NalRole {
     use h264::nal;
     match h264::nal_type(header) {
-        nal::IDR => Role::Slice { random: true, referenced: true },
-        nal::SLICE..=nal::PARTITION_C => Role::Slice { random: false, referenced: h264::is_referenced(header) },
-        nal::SEI => Role::Sei,
-        nal::SPS => Role::Set(Set::Sequence),
-        nal::PPS => Role::Set(Set::Picture),
-        0 | nal::RTP.. | nal::AUD | nal::END_OF_SEQUENCE | nal::END_OF_STREAM | nal::FILLER => Role::Drop,
-        _ => Role::Keep,
+        nal::IDR => NalRole::Slice { random: true, referenced: true },
+        nal::SLICE..=nal::PARTITION_C => NalRole::Slice { random: false, referenced: h264::is_referenced(header) },
+        nal::SEI => NalRole::Sei,
+        nal::SPS => NalRole::Set(ParameterSetKind::Sequence),
+        nal::PPS => NalRole::Set(ParameterSetKind::Picture),
+        0 | nal::RTP.. | nal::AUD | nal::END_OF_SEQUENCE | nal::END_OF_STREAM | nal::FILLER => NalRole::Drop,
+        _ => NalRole::Keep,
     }
 }
 
-fn h265_role(header: [u8; 2], highest_tid: Option<u8>) -> Role {
+fn h265_role(header: [u8; 2], highest_tid: Option<u8>) -> NalRole {
     use h265::nal;
     // Layers above the base (multiview, scalability) are carried, not understood.
     let base = h265::layer_id(header) == 0;
     match h265::nal_type(header[0]) {
-        nal::IRAP_FIRST..=nal::IRAP_LAST if base => Role::Slice { random: true, referenced: true },
+        nal::IRAP_FIRST..=nal::IRAP_LAST if base => NalRole::Slice { random: true, referenced: true },
         kind @ 0..=nal::SLICE_LAST if base => {
             // A sub-layer non-reference picture may still be referred to by pictures of higher sub-layers.
             let unreferenced = kind <= nal::SUB_LAYER_NON_REFERENCE_LAST
                 && kind % 2 == 0
                 && highest_tid.is_some_and(|highest| h265::temporal_id(header) >= highest);
-            Role::Slice { random: false, referenced: !unreferenced }
+            NalRole::Slice { random: false, referenced: !unreferenced }
         }
-        nal::VPS if base => Role::Set(Set::Video),
-        nal::SPS if base => Role::Set(Set::Sequence),
-        nal::PPS if base => Role::Set(Set::Picture),
-        nal::PREFIX_SEI if base => Role::Sei,
-        nal::AUD..=nal::FILLER | nal::RTP.. => Role::Drop,
-        _ => Role::Keep,
+        nal::VPS if base => NalRole::Set(ParameterSetKind::Video),
+        nal::SPS if base => NalRole::Set(ParameterSetKind::Sequence),
+        nal::PPS if base => NalRole::Set(ParameterSetKind::Picture),
+        nal::PREFIX_SEI if base => NalRole::Sei,
+        nal::AUD..=nal::FILLER | nal::RTP.. => NalRole::Drop,
+        _ => NalRole::Keep,
     }
 }

@@ -2,15 +2,15 @@
 
 use bytes::Bytes;
 
-use super::Look;
-use super::sets::{Update, update};
+use super::CodecInspection;
+use super::sets::{ParameterSetUpdate, update};
 use crate::bitstream::av1::{self, SequenceHeader, obu};
 use crate::limits::UNIT_FRAMES_MAX;
 use crate::media::{Av1Config, Frame, Payload, PayloadBuilder};
 
 /// What one pass over a unit found.
 #[derive(Default)]
-struct Scan {
+struct ObuScan {
     /// An OBU of a frame was there.
     picture: bool,
     /// The first frame is a keyframe that is shown.
@@ -21,30 +21,30 @@ struct Scan {
     fresh: Option<usize>,
 }
 
-pub(super) fn inspect(config: &mut Av1Config, payload: Payload, changed: &mut bool) -> Option<Look> {
+pub(super) fn inspect(config: &mut Av1Config, payload: Payload, changed: &mut bool) -> Option<CodecInspection> {
     let payload = if payload.frames().any(|frame| frame.get(0).is_some_and(av1::has_size)) {
         without_sizes(&payload)
     } else {
         payload
     };
-    let scan = Scan::of(config, &payload);
+    let scan = ObuScan::of(config, &payload);
     *changed |= scan.fresh.is_some();
     if !scan.picture {
         return None;
     }
     let random_access = scan.keyframe && !config.sequence_header.is_empty();
     let payload = if random_access { lead_with_header(config, payload, &scan) } else { tidy(payload, &scan) };
-    Some(Look { payload, random_access, discardable: false })
+    Some(CodecInspection { payload, random_access, discardable: false })
 }
 
-impl Scan {
+impl ObuScan {
     fn of(config: &mut Av1Config, payload: &Payload) -> Self {
         let mut scan = Self::default();
         for (index, frame) in payload.frames().enumerate() {
             match kind(frame) {
                 obu::SEQUENCE_HEADER => {
                     scan.headers += 1;
-                    if keep(config, &frame.to_bytes()) == Update::Changed {
+                    if keep(config, &frame.to_bytes()) == ParameterSetUpdate::Changed {
                         scan.fresh = Some(index);
                     }
                 }
@@ -63,7 +63,7 @@ impl Scan {
     }
 }
 
-fn lead_with_header(config: &Av1Config, payload: Payload, scan: &Scan) -> Payload {
+fn lead_with_header(config: &Av1Config, payload: Payload, scan: &ObuScan) -> Payload {
     let header = &config.sequence_header;
     let leads = payload.frames().next().is_some_and(|frame| matches!(frame.slices(), [only] if only == header));
     if scan.drops == 0 && scan.headers == 1 && leads {
@@ -77,7 +77,7 @@ fn lead_with_header(config: &Av1Config, payload: Payload, scan: &Scan) -> Payloa
     builder.finish()
 }
 
-fn tidy(payload: Payload, scan: &Scan) -> Payload {
+fn tidy(payload: Payload, scan: &ObuScan) -> Payload {
     if scan.drops == 0 && scan.headers == usize::from(scan.fresh.is_some()) {
         return payload;
     }
@@ -120,10 +120,10 @@ pub(super) fn cleaned(config: Av1Config) -> Av1Config {
 }
 
 /// One sequence header is in force: the last.
-fn keep(config: &mut Av1Config, header: &Bytes) -> Update {
+fn keep(config: &mut Av1Config, header: &Bytes) -> ParameterSetUpdate {
     let mut kept: Vec<Bytes> = Vec::new();
     if *header == config.sequence_header {
-        return Update::Known;
+        return ParameterSetUpdate::Known;
     }
     let outcome = update(&mut kept, header, |header| SequenceHeader::parse(header).ok().map(|_| 0));
     if let Some(header) = kept.pop() {

@@ -6,7 +6,7 @@ use crate::limits::{PARAMETER_SET_BYTES_MAX, PARAMETER_SETS_MAX};
 
 /// What a parameter set that arrived is to those that are kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Update {
+pub(super) enum ParameterSetUpdate {
     /// It is kept already.
     Known,
     /// It is new, or replaces the one with its id.
@@ -17,19 +17,19 @@ pub(super) enum Update {
 
 /// Takes a parameter set into `kept`. What is kept is a copy: a set lives for hours, and must not keep alive the large
 /// buffer in which it arrived.
-pub(super) fn update(kept: &mut Vec<Bytes>, set: &[u8], id_of: impl Fn(&[u8]) -> Option<u32>) -> Update {
+pub(super) fn update(kept: &mut Vec<Bytes>, set: &[u8], id_of: impl Fn(&[u8]) -> Option<u32>) -> ParameterSetUpdate {
     if kept.iter().any(|kept| kept == set) {
-        return Update::Known;
+        return ParameterSetUpdate::Known;
     }
     let Some(id) = id_of(set).filter(|_| set.len() <= PARAMETER_SET_BYTES_MAX) else {
-        return Update::Refused;
+        return ParameterSetUpdate::Refused;
     };
     match kept.iter().position(|kept| id_of(kept) == Some(id)) {
         Some(old) => kept[old] = Bytes::copy_from_slice(set),
         None if kept.len() < PARAMETER_SETS_MAX => kept.push(Bytes::copy_from_slice(set)),
-        None => return Update::Refused,
+        None => return ParameterSetUpdate::Refused,
     }
-    Update::Changed
+    ParameterSetUpdate::Changed
 }
 
 #[cfg(test)]
@@ -44,21 +44,21 @@ mod tests {
     #[test]
     fn sets_replace_each_other_by_id() {
         let mut kept = Vec::new();
-        assert_eq!(update(&mut kept, &[1, 1], id), Update::Changed);
-        assert_eq!(update(&mut kept, &[2, 1], id), Update::Changed);
-        assert_eq!(update(&mut kept, &[1, 1], id), Update::Known);
-        assert_eq!(update(&mut kept, &[1, 2], id), Update::Changed);
+        assert_eq!(update(&mut kept, &[1, 1], id), ParameterSetUpdate::Changed);
+        assert_eq!(update(&mut kept, &[2, 1], id), ParameterSetUpdate::Changed);
+        assert_eq!(update(&mut kept, &[1, 1], id), ParameterSetUpdate::Known);
+        assert_eq!(update(&mut kept, &[1, 2], id), ParameterSetUpdate::Changed);
         assert_eq!(kept, [&[1, 2][..], &[2, 1]]);
     }
 
     #[test]
     fn sets_without_id_or_beyond_the_limits_are_refused() {
         let mut kept = Vec::new();
-        assert_eq!(update(&mut kept, &[0, 1], id), Update::Refused);
-        assert_eq!(update(&mut kept, &[1; PARAMETER_SET_BYTES_MAX + 1], id), Update::Refused);
+        assert_eq!(update(&mut kept, &[0, 1], id), ParameterSetUpdate::Refused);
+        assert_eq!(update(&mut kept, &[1; PARAMETER_SET_BYTES_MAX + 1], id), ParameterSetUpdate::Refused);
         for first in 1..=PARAMETER_SETS_MAX as u8 {
-            assert_eq!(update(&mut kept, &[first], id), Update::Changed);
+            assert_eq!(update(&mut kept, &[first], id), ParameterSetUpdate::Changed);
         }
-        assert_eq!(update(&mut kept, &[200], id), Update::Refused);
+        assert_eq!(update(&mut kept, &[200], id), ParameterSetUpdate::Refused);
     }
 }

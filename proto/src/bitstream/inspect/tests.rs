@@ -15,7 +15,7 @@ fn payload(frames: &[&[u8]]) -> Payload {
     Payload::from_frames(frames.iter().map(|frame| Bytes::copy_from_slice(frame)))
 }
 
-fn frames(inspected: &Inspected) -> Vec<Bytes> {
+fn frames(inspected: &InspectedUnit) -> Vec<Bytes> {
     inspected.payload.frames().map(|frame| frame.to_bytes()).collect()
 }
 
@@ -39,7 +39,10 @@ fn keyframes_begin_with_parameter_sets_known_from_signalling() {
 fn a_clean_keyframe_comes_back_as_it_was() {
     let clean = payload(&[&hex(H264_SPS_HIGH), &hex(H264_PPS_HIGH), IDR]);
     let inspected = empty_h264().inspect(clean.clone()).unwrap();
-    assert_eq!(inspected, Inspected { payload: clean, random_access: true, discardable: false, codec_changed: true });
+    assert_eq!(
+        inspected,
+        InspectedUnit { payload: clean, random_access: true, discardable: false, codec_changed: true }
+    );
 }
 
 #[test]

@@ -2,9 +2,9 @@
 
 /// A list of attributes.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Attributes<'a>(&'a str);
+pub(super) struct AttributeList<'a>(&'a str);
 
-impl<'a> Attributes<'a> {
+impl<'a> AttributeList<'a> {
     pub(super) const fn new(text: &'a str) -> Self {
         Self(text)
     }
@@ -15,19 +15,19 @@ impl<'a> Attributes<'a> {
     }
 }
 
-impl<'a> IntoIterator for Attributes<'a> {
+impl<'a> IntoIterator for AttributeList<'a> {
     type Item = (&'a str, &'a str);
-    type IntoIter = Pairs<'a>;
+    type IntoIter = AttributePairs<'a>;
 
-    fn into_iter(self) -> Pairs<'a> {
-        Pairs(self.0)
+    fn into_iter(self) -> AttributePairs<'a> {
+        AttributePairs(self.0)
     }
 }
 
 /// Names and values; ends where it makes no sense any more.
-pub(super) struct Pairs<'a>(&'a str);
+pub(super) struct AttributePairs<'a>(&'a str);
 
-impl<'a> Iterator for Pairs<'a> {
+impl<'a> Iterator for AttributePairs<'a> {
     type Item = (&'a str, &'a str);
 
     fn next(&mut self) -> Option<Self::Item> {

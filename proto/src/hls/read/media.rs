@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::sync::Arc;
 
-use super::attributes::Attributes;
+use super::attributes::AttributeList;
 use super::{PlaylistError, date, tag};
 use crate::limits::{HLS_PLAYLIST_LINES_MAX, HLS_PLAYLIST_URI_BYTES_MAX};
 use crate::time::WallClock;
@@ -43,9 +43,9 @@ pub struct MediaSegment {
     /// What must be read before it, for fragmented MP4 (`EXT-X-MAP`).
     pub map: Option<Arc<Resource>>,
     /// How it is encrypted.
-    pub key: Option<Arc<Key>>,
+    pub key: Option<Arc<EncryptionKey>>,
     /// How its map is encrypted.
-    pub map_key: Option<Arc<Key>>,
+    pub map_key: Option<Arc<EncryptionKey>>,
     /// When its first picture was taken.
     pub date: Option<WallClock>,
     /// It is missing (`EXT-X-GAP`).
@@ -78,9 +78,9 @@ pub struct Resource {
 
 /// How segments are encrypted (`EXT-X-KEY`).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Key {
+pub struct EncryptionKey {
     /// In which way.
-    pub method: Method,
+    pub method: EncryptionMethod,
     /// Where the key is.
     pub uri: String,
     /// The initialisation vector; the segment's number where none is said.
@@ -89,14 +89,14 @@ pub struct Key {
 
 /// Ways of encryption.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Method {
+pub enum EncryptionMethod {
     /// The whole segment with AES-128 in CBC mode.
     Aes128,
     /// Another one, by its name.
     Other(String),
 }
 
-impl Key {
+impl EncryptionKey {
     /// The initialisation vector of a segment (section 5.2).
     pub fn vector_of(&self, sequence: u64) -> [u8; 16] {
         self.vector.unwrap_or_else(|| u128::from(sequence).to_be_bytes())
@@ -105,12 +105,12 @@ impl Key {
 
 /// What holds for segments that follow.
 #[derive(Debug, Default)]
-struct Standing {
+struct MediaPlaylistParser {
     playlist: RemoteMedia,
     sequence: u64,
     discontinuity: u64,
-    map: Option<(Arc<Resource>, Option<Arc<Key>>)>,
-    key: Option<Arc<Key>>,
+    map: Option<(Arc<Resource>, Option<Arc<EncryptionKey>>)>,
+    key: Option<Arc<EncryptionKey>>,
     /// Of the next segment alone.
     duration: Option<Duration>,
     range: Option<(u64, Option<u64>)>,
@@ -125,18 +125,18 @@ struct Standing {
 }
 
 pub(super) fn parse<'a>(lines: impl Iterator<Item = &'a str>) -> Result<RemoteMedia, PlaylistError> {
-    let mut standing = Standing::default();
+    let mut parser = MediaPlaylistParser::default();
     for line in lines {
         match tag(line) {
-            Some((name, value)) => standing.tag(name, value)?,
+            Some((name, value)) => parser.tag(name, value)?,
             None if line.starts_with('#') => {}
-            None => standing.segment(line)?,
+            None => parser.segment(line)?,
         }
     }
-    standing.finish()
+    parser.finish()
 }
 
-impl Standing {
+impl MediaPlaylistParser {
     fn tag(&mut self, name: &str, value: &str) -> Result<(), PlaylistError> {
         let number = |name| value.trim().parse::<u64>().map_err(|_| PlaylistError::Tag(name));
         match name {
@@ -158,20 +158,20 @@ impl Standing {
             "#EXT-X-DISCONTINUITY" => self.discontinuity = self.discontinuity.saturating_add(1),
             "#EXT-X-PROGRAM-DATE-TIME" => self.date = date::parse(value.trim()),
             "#EXT-X-GAP" => self.is_gap = true,
-            "#EXT-X-KEY" => self.key = key(Attributes::new(value))?.map(Arc::new),
-            "#EXT-X-MAP" => self.map = Some((map(Attributes::new(value))?.into(), self.key.clone())),
+            "#EXT-X-KEY" => self.key = key(AttributeList::new(value))?.map(Arc::new),
+            "#EXT-X-MAP" => self.map = Some((map(AttributeList::new(value))?.into(), self.key.clone())),
             // What was skipped counts: only whoever asked for it gets such a playlist.
             "#EXT-X-SKIP" => return Err(PlaylistError::Tag("EXT-X-SKIP")),
             "#EXT-X-PART-INF" => {
-                let target = Attributes::new(value).get("PART-TARGET").and_then(seconds);
+                let target = AttributeList::new(value).get("PART-TARGET").and_then(seconds);
                 // Segments can be read without.
                 self.playlist.part_target = target.filter(|target| !target.is_zero());
             }
             "#EXT-X-SERVER-CONTROL" => {
-                self.playlist.can_block = Attributes::new(value).get("CAN-BLOCK-RELOAD") == Some("YES");
+                self.playlist.can_block = AttributeList::new(value).get("CAN-BLOCK-RELOAD") == Some("YES");
             }
-            "#EXT-X-PART" => self.part(Attributes::new(value))?,
-            "#EXT-X-PRELOAD-HINT" => self.playlist.hint = hint(Attributes::new(value)).or(self.playlist.hint.take()),
+            "#EXT-X-PART" => self.part(AttributeList::new(value))?,
+            "#EXT-X-PRELOAD-HINT" => self.playlist.hint = hint(AttributeList::new(value)).or(self.playlist.hint.take()),
             "#EXT-X-ENDLIST" => self.playlist.is_ended = true,
             "#EXT-X-PLAYLIST-TYPE" => self.playlist.is_on_demand = value.trim() == "VOD",
             _ => {}
@@ -205,7 +205,7 @@ impl Standing {
         }
     }
 
-    fn part(&mut self, attributes: Attributes<'_>) -> Result<(), PlaylistError> {
+    fn part(&mut self, attributes: AttributeList<'_>) -> Result<(), PlaylistError> {
         const TAG: PlaylistError = PlaylistError::Tag("EXT-X-PART");
         let uri = attributes.get("URI").ok_or(TAG)?;
         let said = match attributes.get("BYTERANGE") {
@@ -251,7 +251,7 @@ fn place(
 }
 
 /// The next part. One that only says where it begins goes on with parts that nobody knows yet.
-fn hint(attributes: Attributes<'_>) -> Option<Resource> {
+fn hint(attributes: AttributeList<'_>) -> Option<Resource> {
     if attributes.get("TYPE") != Some("PART") {
         return None;
     }
@@ -281,7 +281,7 @@ fn range(text: &str) -> Option<(u64, Option<u64>)> {
     .filter(|(length, _)| *length > 0)
 }
 
-fn map(attributes: Attributes<'_>) -> Result<Resource, PlaylistError> {
+fn map(attributes: AttributeList<'_>) -> Result<Resource, PlaylistError> {
     const TAG: PlaylistError = PlaylistError::Tag("EXT-X-MAP");
     let uri = attributes.get("URI").ok_or(TAG)?.to_owned();
     let range = match attributes.get("BYTERANGE") {
@@ -291,12 +291,12 @@ fn map(attributes: Attributes<'_>) -> Result<Resource, PlaylistError> {
     Ok(Resource { uri, range })
 }
 
-fn key(attributes: Attributes<'_>) -> Result<Option<Key>, PlaylistError> {
+fn key(attributes: AttributeList<'_>) -> Result<Option<EncryptionKey>, PlaylistError> {
     const TAG: PlaylistError = PlaylistError::Tag("EXT-X-KEY");
     let method = match attributes.get("METHOD").ok_or(TAG)? {
         "NONE" => return Ok(None),
-        "AES-128" => Method::Aes128,
-        other => Method::Other(other.to_owned()),
+        "AES-128" => EncryptionMethod::Aes128,
+        other => EncryptionMethod::Other(other.to_owned()),
     };
     let vector = match attributes.get("IV") {
         Some(text) => {
@@ -305,5 +305,5 @@ fn key(attributes: Attributes<'_>) -> Result<Option<Key>, PlaylistError> {
         }
         None => None,
     };
-    Ok(Some(Key { method, uri: attributes.get("URI").unwrap_or_default().to_owned(), vector }))
+    Ok(Some(EncryptionKey { method, uri: attributes.get("URI").unwrap_or_default().to_owned(), vector }))
 }

@@ -6,13 +6,13 @@
 
 mod attributes;
 mod date;
-mod follow;
 mod media;
 mod multivariant;
+mod tracker;
 
-pub use follow::{Follower, Next};
-pub use media::{Key, MediaPart, MediaSegment, Method, RemoteMedia, Resource};
-pub use multivariant::{AudioRendition, RemoteMultivariant, Stream};
+pub use media::{EncryptionKey, EncryptionMethod, MediaPart, MediaSegment, RemoteMedia, Resource};
+pub use multivariant::{AudioRendition, RemoteMultivariant, RemoteVariant};
+pub use tracker::{PlaylistTracker, TrackerAction};
 
 use crate::limits::{HLS_PLAYLIST_LINES_MAX, HLS_PLAYLIST_URI_BYTES_MAX};
 

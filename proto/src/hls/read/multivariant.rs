@@ -1,6 +1,6 @@
 //! Playlists that name other playlists (section 4.3.4), and which of those is taken.
 
-use super::attributes::Attributes;
+use super::attributes::AttributeList;
 use super::{PlaylistError, tag};
 use crate::limits::TRACKS_MAX;
 
@@ -8,14 +8,14 @@ use crate::limits::TRACKS_MAX;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RemoteMultivariant {
     /// The variants, each the whole programme.
-    pub streams: Vec<Stream>,
+    pub streams: Vec<RemoteVariant>,
     /// Renditions of sound that have playlists of their own.
     pub audio: Vec<AudioRendition>,
 }
 
 /// A variant (`EXT-X-STREAM-INF`).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Stream {
+pub struct RemoteVariant {
     /// Its playlist.
     pub uri: String,
     /// Bits a second at most.
@@ -47,9 +47,9 @@ const SUBTITLES: [&str; 3] = ["stpp", "wvtt", "tx3g"];
 impl RemoteMultivariant {
     /// The variant that is taken: of those whose codecs are known, or not said, the one with the most bits. Where there is none, of those
     /// of which something is known: the rest is left out.
-    pub fn best(&self) -> Option<&Stream> {
+    pub fn best(&self) -> Option<&RemoteVariant> {
         let is_known = |name: &String| SUPPORTED.iter().any(|known| name.starts_with(known));
-        let rank = |stream: &Stream| {
+        let rank = |stream: &RemoteVariant| {
             let mut media =
                 stream.codecs.iter().filter(|name| !SUBTITLES.iter().any(|known| name.starts_with(known))).peekable();
             (media.peek().is_none() || media.all(is_known), stream.bandwidth)
@@ -61,7 +61,7 @@ impl RemoteMultivariant {
     }
 
     /// The playlists of sound that belong to a variant.
-    pub fn audio_of(&self, stream: &Stream) -> impl Iterator<Item = &AudioRendition> {
+    pub fn audio_of(&self, stream: &RemoteVariant) -> impl Iterator<Item = &AudioRendition> {
         let group = stream.audio.clone();
         self.audio.iter().filter(move |rendition| Some(&rendition.group) == group.as_ref())
     }
@@ -69,12 +69,12 @@ impl RemoteMultivariant {
 
 pub(super) fn parse<'a>(lines: impl Iterator<Item = &'a str>) -> Result<RemoteMultivariant, PlaylistError> {
     let mut playlist = RemoteMultivariant::default();
-    let mut next: Option<Stream> = None;
+    let mut next: Option<RemoteVariant> = None;
     for line in lines {
         match tag(line) {
-            Some(("#EXT-X-STREAM-INF", value)) => next = Some(stream(Attributes::new(value))?),
+            Some(("#EXT-X-STREAM-INF", value)) => next = Some(stream(AttributeList::new(value))?),
             Some(("#EXT-X-MEDIA", value)) => {
-                let attributes = Attributes::new(value);
+                let attributes = AttributeList::new(value);
                 let (uri, group) = (attributes.get("URI"), attributes.get("GROUP-ID"));
                 if let (Some("AUDIO"), Some(uri), Some(group)) = (attributes.get("TYPE"), uri, group)
                     && playlist.audio.len() < TRACKS_MAX
@@ -84,7 +84,7 @@ pub(super) fn parse<'a>(lines: impl Iterator<Item = &'a str>) -> Result<RemoteMu
             }
             None if !line.starts_with('#') => {
                 if let Some(stream) = next.take() {
-                    playlist.streams.push(Stream { uri: line.to_owned(), ..stream });
+                    playlist.streams.push(RemoteVariant { uri: line.to_owned(), ..stream });
                 }
             }
             _ => {}
@@ -93,10 +93,10 @@ pub(super) fn parse<'a>(lines: impl Iterator<Item = &'a str>) -> Result<RemoteMu
     Ok(playlist)
 }
 
-fn stream(attributes: Attributes<'_>) -> Result<Stream, PlaylistError> {
+fn stream(attributes: AttributeList<'_>) -> Result<RemoteVariant, PlaylistError> {
     let bandwidth = attributes.get("BANDWIDTH").unwrap_or("0");
     let codecs = attributes.get("CODECS").unwrap_or_default();
-    Ok(Stream {
+    Ok(RemoteVariant {
         uri: String::new(),
         bandwidth: bandwidth.parse().map_err(|_| PlaylistError::Tag("BANDWIDTH"))?,
         codecs: codecs.split(',').map(|name| name.trim().to_owned()).filter(|name| !name.is_empty()).collect(),

@@ -38,12 +38,15 @@ fn keys_hold_until_the_next() {
          #EXTINF:2,\n1.ts\n#EXTINF:2,\n2.ts\n#EXT-X-KEY:METHOD=SAMPLE-AES,URI=\"x\"\n#EXTINF:2,\n3.ts\n\
          #EXT-X-KEY:METHOD=NONE\n#EXTINF:2,\n4.ts\n",
     );
-    let keys: Vec<Option<&Key>> = playlist.segments.iter().map(|segment| segment.key.as_deref()).collect();
+    let keys: Vec<Option<&EncryptionKey>> = playlist.segments.iter().map(|segment| segment.key.as_deref()).collect();
     assert_eq!((keys[0], keys[4]), (None, None));
     let key = keys[1].unwrap();
-    assert_eq!((&key.method, key.uri.as_str(), key.vector_of(7)), (&Method::Aes128, "k?a=1,2", 16u128.to_be_bytes()));
+    assert_eq!(
+        (&key.method, key.uri.as_str(), key.vector_of(7)),
+        (&EncryptionMethod::Aes128, "k?a=1,2", 16u128.to_be_bytes())
+    );
     assert_eq!(keys[2], keys[1]);
-    assert_eq!(keys[3].unwrap().method, Method::Other("SAMPLE-AES".into()));
+    assert_eq!(keys[3].unwrap().method, EncryptionMethod::Other("SAMPLE-AES".into()));
     assert_eq!(keys[3].unwrap().vector_of(7), 7u128.to_be_bytes());
 }
 

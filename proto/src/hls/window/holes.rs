@@ -60,7 +60,7 @@ impl Window {
         known.open_end = false;
         let duration = known.duration_micros.unwrap_or_default();
         self.raise_target(duration);
-        self.place_from(at + 1);
+        self.count_discontinuities_from(at + 1);
     }
 
     /// Puts a segment that another node has into its place, if it is wanted there.
@@ -77,7 +77,7 @@ impl Window {
             (known.parts, known.streams) = (segment.parts, segment.streams);
         }
         self.raise_target(duration);
-        self.place_from(at.max(1));
+        self.count_discontinuities_from(at.max(1));
     }
 
     /// Whether a segment that another node has is what is wanted here.

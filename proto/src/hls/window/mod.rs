@@ -9,9 +9,9 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use self::segment::collect;
-pub use self::segment::{Body, Part, Place, Segment};
-use super::cutter::Cut;
-use super::file::{File, FileKind, Reload, init_id};
+pub use self::segment::{DiscontinuityCount, Part, PartBody, Segment};
+use super::file::{BlockingReload, FileKind, MediaFile, init_id};
+use super::segmenter::SegmenterEvent;
 use crate::bitstream::Captions;
 use crate::media::SegmentMark;
 
@@ -24,7 +24,7 @@ pub struct WindowLimits {
 
 /// How far a window is: what blocking reloads wait for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Standing {
+pub struct PlaylistEdge {
     /// Number of the segment under construction.
     pub segment: u64,
     /// Parts of it that are complete.
@@ -33,7 +33,7 @@ pub struct Standing {
 
 /// What becomes of a blocking reload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum ReloadDecision {
     /// It can be answered.
     Now,
     /// Not yet.
@@ -44,7 +44,7 @@ pub enum Verdict {
 
 /// What a file is to a window.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Found {
+pub enum FileLookup {
     /// Its bytes, in pieces.
     Here(Vec<Bytes>),
     /// It is listed, and being fetched from another node.
@@ -89,7 +89,7 @@ pub struct Window {
 
 /// What one node's window tells another's, whose own begins later.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Handover {
+pub struct WindowSnapshot {
     /// Complete segments without a hole, the oldest first.
     pub segments: Vec<Segment>,
     /// See [`Window::target_seconds`].
@@ -118,8 +118,8 @@ impl Window {
     }
 
     /// A run that goes on where another node's stands.
-    pub fn after(limits: WindowLimits, renditions: usize, before: Handover) -> Self {
-        let Handover { segments, target_seconds, part_target_micros } = before;
+    pub fn after(limits: WindowLimits, renditions: usize, before: WindowSnapshot) -> Self {
+        let WindowSnapshot { segments, target_seconds, part_target_micros } = before;
         let mut window = Self::new(limits, renditions);
         window.settled = target_seconds > 0 && !segments.is_empty();
         window.target_seconds = target_seconds.max(1);
@@ -127,20 +127,20 @@ impl Window {
         // What is missing there is missing everywhere: else it was not told yet.
         let told = segments.into_iter().map(|segment| Segment { given_up: segment.broken, ..segment });
         window.segments = told.collect();
-        window.place_from(0);
+        window.count_discontinuities_from(0);
         window.trim();
         window
     }
 
     /// What another node's window can go on with: what is listed here and by all.
-    pub fn handover(&self) -> Handover {
+    pub fn snapshot(&self) -> WindowSnapshot {
         let is_told = |segment: &&Segment| segment.duration_micros.is_some() && !segment.is_held_back();
         let segments = self.segments.range(self.common_from()..).take_while(is_told).map(|segment| {
-            let Place { discontinuities, breaks } = segment.place;
+            let DiscontinuityCount { discontinuities, breaks } = segment.place;
             let mark = SegmentMark { discontinuities, discontinuity: breaks > 0, ..segment.mark };
-            Segment { mark, place: Place::default(), guessed: false, given_up: false, ..segment.clone() }
+            Segment { mark, place: DiscontinuityCount::default(), guessed: false, given_up: false, ..segment.clone() }
         });
-        Handover {
+        WindowSnapshot {
             segments: segments.collect(),
             target_seconds: if self.settled { self.target_seconds } else { 0 },
             part_target_micros: self.part_target_micros,
@@ -152,13 +152,13 @@ impl Window {
         self.segments.iter().find(|segment| segment.mark.number == number && segment.duration_micros.is_some())
     }
 
-    /// Takes what the cutter made.
-    pub fn take(&mut self, cut: Cut) {
-        if let Cut::Part { captions, .. } = &cut {
+    /// Takes what the segmenter made.
+    pub fn take(&mut self, cut: SegmenterEvent) {
+        if let SegmenterEvent::Part { captions, .. } = &cut {
             self.captions = self.captions.and(*captions);
         }
         match cut {
-            Cut::Begin { epoch, mark, start_micros, tracks, inits } => {
+            SegmenterEvent::Begin { epoch, mark, start_micros, tracks, inits } => {
                 // What was taken over from another node reaches further than where the log begins here.
                 self.repeats = self.segments.iter().any(|known| known.is_same_or_later(epoch, mark))
                     || self.is_told_otherwise(epoch, mark, start_micros);
@@ -169,25 +169,25 @@ impl Window {
                 self.target_seconds = self.target_seconds.max(mark.target_seconds);
                 self.settled |= mark.target_seconds > 0;
                 let inits = inits.into_iter().map(|init| init.map(|init| (init_id(&init), init))).collect();
-                let segment = Segment::empty(File::epoch_id(epoch), mark, start_micros);
+                let segment = Segment::empty(MediaFile::epoch_id(epoch), mark, start_micros);
                 self.segments.push_back(Segment { tracks: Some(tracks), inits, ..segment });
-                self.place_from(first_new);
+                self.count_discontinuities_from(first_new);
                 self.trim();
             }
             _ if self.repeats => {}
-            Cut::Part { mark, duration_micros, bodies, .. } => {
-                let bodies = bodies.into_iter().map(Body::from).collect();
+            SegmenterEvent::Part { mark, duration_micros, bodies, .. } => {
+                let bodies = bodies.into_iter().map(PartBody::from).collect();
                 let Some(open) = self.open_mut() else { return };
                 open.parts.push(Part { mark, duration_micros, bodies });
                 let elapsed = open.parts.iter().map(|part| part.duration_micros).sum();
                 self.part_target_micros = self.part_target_micros.max(duration_micros);
                 self.raise_target(elapsed);
             }
-            Cut::End { duration_micros, units, bodies, cut_short } => {
+            SegmenterEvent::End { duration_micros, units, bodies, cut_short } => {
                 let Some(open) = self.open_mut() else { return };
                 open.duration_micros = Some(duration_micros);
                 open.units = units;
-                open.streams = bodies.into_iter().map(Body::from).collect();
+                open.streams = bodies.into_iter().map(PartBody::from).collect();
                 // What is broken is named as those do who have it.
                 open.tail = (cut_short && !open.broken).then(|| open.tail_id());
                 open.open_end = cut_short;
@@ -199,12 +199,12 @@ impl Window {
                 self.trim();
             }
             // Its parts that are complete are listed, and stay.
-            Cut::Broken => {
+            SegmenterEvent::Broken => {
                 if let Some(open) = self.open_mut() {
                     open.broken = true;
                 }
             }
-            Cut::TooLarge => {
+            SegmenterEvent::TooLarge => {
                 if let Some(open) = self.open_mut() {
                     open.give_up();
                 }
@@ -233,11 +233,11 @@ impl Window {
     }
 
     /// How far the run is.
-    pub fn standing(&self) -> Standing {
-        let Some(last) = self.segments.back() else { return Standing::default() };
+    pub fn live_edge(&self) -> PlaylistEdge {
+        let Some(last) = self.segments.back() else { return PlaylistEdge::default() };
         match last.duration_micros {
-            Some(_) => Standing { segment: last.mark.number + 1, parts: 0 },
-            None => Standing { segment: last.mark.number, parts: last.parts.len() as u32 },
+            Some(_) => PlaylistEdge { segment: last.mark.number + 1, parts: 0 },
+            None => PlaylistEdge { segment: last.mark.number, parts: last.parts.len() as u32 },
         }
     }
 
@@ -268,54 +268,54 @@ impl Window {
     }
 
     /// What becomes of a reload that waits.
-    pub fn verdict(&self, reload: Reload) -> Verdict {
-        let Some(segment) = reload.segment else { return Verdict::Now };
-        let standing = self.standing();
-        if segment < standing.segment {
-            return Verdict::Now;
+    pub fn verdict(&self, reload: BlockingReload) -> ReloadDecision {
+        let Some(segment) = reload.segment else { return ReloadDecision::Now };
+        let live_edge = self.live_edge();
+        if segment < live_edge.segment {
+            return ReloadDecision::Now;
         }
         // No part of the open segment is refused, however long that is: hls.js asks for the one behind those that it knows.
         let advance = ADVANCE_MICROS.max(i64::from(self.target_seconds) * 1_000_000);
         let parts = u32::try_from(advance / self.part_target_micros.max(1)).unwrap_or(u32::MAX).max(3);
-        let far = segment > standing.segment.saturating_add(1)
-            || segment == standing.segment
-                && reload.part.is_some_and(|part| part > standing.parts.saturating_add(parts));
+        let far = segment > live_edge.segment.saturating_add(1)
+            || segment == live_edge.segment
+                && reload.part.is_some_and(|part| part > live_edge.parts.saturating_add(parts));
         match reload.part {
             // A part behind a segment's last means the next segment's first: not before that begins.
-            Some(part) if segment == standing.segment && part < standing.parts => Verdict::Now,
-            _ if far && self.is_ready() => Verdict::TooFar,
-            _ => Verdict::Wait,
+            Some(part) if segment == live_edge.segment && part < live_edge.parts => ReloadDecision::Now,
+            _ if far && self.is_ready() => ReloadDecision::TooFar,
+            _ => ReloadDecision::Wait,
         }
     }
 
     /// Finds a file of the rendition that stands at `index` among the renditions.
-    pub fn find(&self, file: &File, index: usize) -> Found {
+    pub fn find(&self, file: &MediaFile, index: usize) -> FileLookup {
         if file.kind == FileKind::Init {
             let inits = self.segments.iter().filter_map(|segment| segment.inits.get(index)?.as_ref());
             let found = inits.rev().find(|(id, _)| *id == file.id).map(|(_, init)| init.clone());
-            return found.map_or(Found::Unknown, |init| Found::Here(vec![init]));
+            return found.map_or(FileLookup::Unknown, |init| FileLookup::Here(vec![init]));
         }
         if !self.segments.iter().any(|segment| segment.id == file.id || segment.tail == Some(file.id)) {
-            return Found::Unknown;
+            return FileLookup::Unknown;
         }
         let whole = |number| {
             self.segments.iter().find(|segment| segment.mark.number == number && segment.whole_id() == file.id)
         };
         match file.kind {
             FileKind::Part(number) => self.find_part(file.id, number, index),
-            FileKind::Segment(number) => whole(number).map_or(Found::Gone, |segment| segment.body(index)),
-            FileKind::TsSegment(number) => whole(number).map_or(Found::Gone, |segment| segment.stream(index)),
-            FileKind::Init => Found::Unknown,
+            FileKind::Segment(number) => whole(number).map_or(FileLookup::Gone, |segment| segment.body(index)),
+            FileKind::TsSegment(number) => whole(number).map_or(FileLookup::Gone, |segment| segment.stream(index)),
+            FileKind::Init => FileLookup::Unknown,
         }
     }
 
-    fn find_part(&self, id: u64, number: u64, index: usize) -> Found {
+    fn find_part(&self, id: u64, number: u64, index: usize) -> FileLookup {
         if self.next_part() == Some(number) {
-            return Found::Next;
+            return FileLookup::Next;
         }
         let mut parts = self.segments.iter().rev().flat_map(|segment| segment.parts.iter().map(move |p| (segment, p)));
         let part = parts.find(|(segment, part)| part.mark.number == number && segment.part_id(part) == id);
-        part.map_or(Found::Gone, |(_, part)| collect(part.bodies.get(index)))
+        part.map_or(FileLookup::Gone, |(_, part)| collect(part.bodies.get(index)))
     }
 
     fn open_mut(&mut self) -> Option<&mut Segment> {

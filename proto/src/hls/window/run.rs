@@ -5,8 +5,8 @@
 //! that are another epoch's elsewhere. What was told stays. The others' segments follow once their numbers and their times
 //! are beyond it, behind a discontinuity; so neither goes back.
 
-use super::super::file::File;
-use super::segment::Place;
+use super::super::file::MediaFile;
+use super::segment::DiscontinuityCount;
 use super::{Segment, Window};
 use crate::id::Epoch;
 use crate::media::SegmentMark;
@@ -28,7 +28,9 @@ impl Window {
     /// Whether this number, or this time, was another epoch's here. Players keep what they were told; the others' segments go
     /// on after that.
     pub(super) fn is_told_otherwise(&self, epoch: Epoch, mark: SegmentMark, start_micros: i64) -> bool {
-        let Some(last) = self.segments.back().filter(|last| last.id != File::epoch_id(epoch)) else { return false };
+        let Some(last) = self.segments.back().filter(|last| last.id != MediaFile::epoch_id(epoch)) else {
+            return false;
+        };
         if last.duration_micros.is_none() {
             return false;
         }
@@ -62,7 +64,7 @@ impl Window {
                 number: before.number + 1 + n,
                 discontinuities: before.discontinuities + unseen.min(n + 1),
                 // Whoever was alone with another epoch may have counted as many.
-                discontinuity: n < unseen.max(u64::from(id != File::epoch_id(epoch))),
+                discontinuity: n < unseen.max(u64::from(id != MediaFile::epoch_id(epoch))),
                 independent: true,
                 target_seconds: before.target_seconds,
                 zero: before.zero,
@@ -81,14 +83,14 @@ impl Window {
         0
     }
 
-    /// Finds the place of each segment from this one on.
-    pub(super) fn place_from(&mut self, first: usize) {
+    /// Counts the discontinuities before each segment from this one on.
+    pub(super) fn count_discontinuities_from(&mut self, first: usize) {
         self.spread();
         for at in first..self.segments.len() {
             let segment = &self.segments[at];
             let place = match at.checked_sub(1) {
-                Some(before) => segment.place_after(&self.segments[before]),
-                None => Place::first(segment.mark, self.before.take()),
+                Some(before) => segment.discontinuities_after(&self.segments[before]),
+                None => DiscontinuityCount::first(segment.mark, self.before.take()),
             };
             self.segments[at].place = place;
         }
@@ -157,7 +159,7 @@ const fn seam(before: SegmentMark, next: SegmentMark) -> i64 {
 }
 
 impl Segment {
-    fn place_after(&self, before: &Self) -> Place {
+    fn discontinuities_after(&self, before: &Self) -> DiscontinuityCount {
         let is_other = before.id != self.id && before.tracks.is_some() && self.tracks.is_some();
         // An owner that claims its path again goes on with the same publisher.
         let goes_on = self.mark.discontinuities == before.mark.discontinuities
@@ -167,11 +169,11 @@ impl Segment {
         let known = before.place.discontinuities;
         // Each one is a line: what another node says is not believed beyond that.
         let discontinuities = self.mark.discontinuities.min(known + BREAKS_MAX).max(known + u64::from(torn));
-        Place { discontinuities, breaks: discontinuities - before.place.discontinuities }
+        DiscontinuityCount { discontinuities, breaks: discontinuities - before.place.discontinuities }
     }
 }
 
-impl Place {
+impl DiscontinuityCount {
     /// Of a run's first segment, behind so many discontinuities of one before it.
     fn first(mark: SegmentMark, before: Option<u64>) -> Self {
         let breaks = u64::from(mark.discontinuity || before.is_some());

@@ -2,14 +2,14 @@
 
 use bytes::Bytes;
 
-use super::super::file::{File, init_id};
-use super::Found;
+use super::super::file::{MediaFile, init_id};
+use super::FileLookup;
 use crate::id::Epoch;
 use crate::media::{PartMark, SegmentMark, Tracks};
 
 /// What there is of a part, or of a transport stream's segment, in one rendition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Body {
+pub enum PartBody {
     /// Nothing, for anybody.
     Nothing,
     /// Its bytes.
@@ -26,7 +26,7 @@ pub struct Part {
     /// How long it lasts, microseconds.
     pub duration_micros: i64,
     /// What there is of it in each rendition.
-    pub bodies: Vec<Body>,
+    pub bodies: Vec<PartBody>,
 }
 
 /// A segment, complete or not.
@@ -40,7 +40,7 @@ pub struct Segment {
     /// Its numbers, as they were stamped.
     pub mark: SegmentMark,
     /// How it follows what stands before it in the run.
-    pub place: Place,
+    pub place: DiscontinuityCount,
     /// When it begins, microseconds of path time.
     pub start_micros: i64,
     /// How long it lasts, once it is complete.
@@ -52,7 +52,7 @@ pub struct Segment {
     /// Its parts so far.
     pub parts: Vec<Part>,
     /// Transport stream of each rendition.
-    pub streams: Vec<Body>,
+    pub streams: Vec<PartBody>,
     /// Leading units in it.
     pub units: u32,
     /// Some of it is missing here.
@@ -67,7 +67,7 @@ pub struct Segment {
 
 /// How a segment follows what stands before it in the run of this node. Where all nodes have had the same, it is as stamped.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Place {
+pub struct DiscontinuityCount {
     /// Discontinuities of the run up to and including this segment.
     pub discontinuities: u64,
     /// So many of them stand right before it.
@@ -81,7 +81,7 @@ impl Segment {
             id,
             tail: None,
             mark,
-            place: Place { discontinuities: 0, breaks: 0 },
+            place: DiscontinuityCount { discontinuities: 0, breaks: 0 },
             start_micros,
             duration_micros: None,
             tracks: None,
@@ -99,7 +99,9 @@ impl Segment {
     /// Whether a rendition has nothing to give for this segment.
     pub fn is_gap(&self, index: usize) -> bool {
         self.broken
-            || (self.duration_micros.is_some() && self.body(index) == Found::Gone && self.stream(index) == Found::Gone)
+            || (self.duration_micros.is_some()
+                && self.body(index) == FileLookup::Gone
+                && self.stream(index) == FileLookup::Gone)
     }
 
     /// The digits that the whole of it is named by.
@@ -121,7 +123,7 @@ impl Segment {
     /// Bytes of it in a rendition, so far.
     pub fn bytes(&self, index: usize) -> usize {
         let parts = self.parts.iter().filter_map(|part| part.bodies.get(index));
-        parts.chain(self.streams.get(index)).map(Body::len).sum()
+        parts.chain(self.streams.get(index)).map(PartBody::len).sum()
     }
 
     /// When it ends, so far as that is known, microseconds of path time.
@@ -130,34 +132,34 @@ impl Segment {
     }
 
     /// The bytes of a complete segment of fragmented MP4: its parts.
-    pub(super) fn body(&self, index: usize) -> Found {
+    pub(super) fn body(&self, index: usize) -> FileLookup {
         if self.broken || self.duration_micros.is_none() || self.inits.get(index).is_none_or(Option::is_none) {
-            return Found::Gone;
+            return FileLookup::Gone;
         }
         collect(self.parts.iter().filter_map(|part| part.bodies.get(index)))
     }
 
-    pub(super) fn stream(&self, index: usize) -> Found {
+    pub(super) fn stream(&self, index: usize) -> FileLookup {
         collect(self.streams.get(index).filter(|_| !self.broken))
     }
 
-    fn bodies(&self) -> impl Iterator<Item = &Body> {
+    fn bodies(&self) -> impl Iterator<Item = &PartBody> {
         self.parts.iter().flat_map(|part| &part.bodies).chain(&self.streams)
     }
 
     /// Bytes in all renditions that are here.
     pub(super) fn held(&self) -> usize {
-        self.bodies().map(|body| if let Body::Here(bytes) = body { bytes.len() } else { 0 }).sum()
+        self.bodies().map(|body| if let PartBody::Here(bytes) = body { bytes.len() } else { 0 }).sum()
     }
 
     /// How much of it was heard: of two ends the one with more is listed.
     pub(super) fn extent(&self) -> (bool, bool, u32, usize, Option<u64>) {
-        (!self.broken, self.tail.is_none(), self.units, self.bodies().map(Body::len).sum(), self.tail)
+        (!self.broken, self.tail.is_none(), self.units, self.bodies().map(PartBody::len).sum(), self.tail)
     }
 
     /// Whether another node may have more of it.
     pub(super) fn is_wanted(&self) -> bool {
-        let is_away = || self.bodies().any(|body| matches!(body, Body::Away(_)));
+        let is_away = || self.bodies().any(|body| matches!(body, PartBody::Away(_)));
         self.duration_micros.is_some() && !self.given_up && !self.open_end && (self.broken || is_away())
     }
 
@@ -170,7 +172,7 @@ impl Segment {
 
     /// What was cut of this epoch before is not cut anew.
     pub(super) fn is_same_or_later(&self, epoch: Epoch, mark: SegmentMark) -> bool {
-        self.duration_micros.is_some() && self.id == File::epoch_id(epoch) && self.mark.number >= mark.number
+        self.duration_micros.is_some() && self.id == MediaFile::epoch_id(epoch) && self.mark.number >= mark.number
     }
 
     /// Whether it is not listed yet, for another node may have more of it.
@@ -183,7 +185,7 @@ impl Segment {
         let last = self.parts.last().map(|part| &part.bodies).filter(|_| self.streams.is_empty());
         let mut content = Vec::new();
         for body in last.unwrap_or(&self.streams) {
-            if let Body::Here(bytes) = body {
+            if let PartBody::Here(bytes) = body {
                 content.extend_from_slice(bytes);
             }
         }
@@ -191,7 +193,7 @@ impl Segment {
     }
 }
 
-impl Body {
+impl PartBody {
     /// Its length in bytes.
     pub fn len(&self) -> usize {
         match self {
@@ -207,21 +209,21 @@ impl Body {
     }
 }
 
-impl From<Option<Bytes>> for Body {
+impl From<Option<Bytes>> for PartBody {
     fn from(bytes: Option<Bytes>) -> Self {
         bytes.map_or(Self::Nothing, Self::Here)
     }
 }
 
 /// All of these together.
-pub(super) fn collect<'a>(bodies: impl IntoIterator<Item = &'a Body>) -> Found {
+pub(super) fn collect<'a>(bodies: impl IntoIterator<Item = &'a PartBody>) -> FileLookup {
     let mut pieces = Vec::new();
     for body in bodies {
         match body {
-            Body::Nothing => {}
-            Body::Here(bytes) => pieces.push(bytes.clone()),
-            Body::Away(_) => return Found::Away,
+            PartBody::Nothing => {}
+            PartBody::Here(bytes) => pieces.push(bytes.clone()),
+            PartBody::Away(_) => return FileLookup::Away,
         }
     }
-    if pieces.is_empty() { Found::Gone } else { Found::Here(pieces) }
+    if pieces.is_empty() { FileLookup::Gone } else { FileLookup::Here(pieces) }
 }

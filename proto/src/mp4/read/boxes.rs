@@ -7,7 +7,7 @@ pub(super) const TO_THE_END: u64 = u64::MAX;
 
 /// The beginning of a box.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Head {
+pub(super) struct BoxHeader {
     pub(super) kind: [u8; 4],
     /// Bytes of the head itself.
     pub(super) bytes: usize,
@@ -15,7 +15,7 @@ pub(super) struct Head {
     pub(super) length: u64,
 }
 
-impl Head {
+impl BoxHeader {
     /// Reads the head; `None` while it is not all there.
     pub(super) fn parse(bytes: &[u8]) -> Result<Option<Self>, Mp4Error> {
         const LARGE: u32 = 1;
@@ -36,13 +36,13 @@ impl Head {
 }
 
 /// The boxes one behind the other: kind and content. Ends with an error where one is cut.
-pub(super) fn children(bytes: &[u8]) -> Children<'_> {
-    Children(bytes)
+pub(super) fn children(bytes: &[u8]) -> ChildBoxes<'_> {
+    ChildBoxes(bytes)
 }
 
-pub(super) struct Children<'a>(&'a [u8]);
+pub(super) struct ChildBoxes<'a>(&'a [u8]);
 
-impl<'a> Iterator for Children<'a> {
+impl<'a> Iterator for ChildBoxes<'a> {
     type Item = Result<([u8; 4], &'a [u8]), Mp4Error>;
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -51,7 +51,7 @@ impl<'a> Iterator for Children<'a> {
             return None;
         }
         let rest = core::mem::take(&mut self.0);
-        let head = match Head::parse(rest) {
+        let head = match BoxHeader::parse(rest) {
             Ok(Some(head)) => head,
             Ok(None) => return None,
             Err(error) => return Some(Err(error)),
@@ -80,12 +80,12 @@ pub(super) fn need<'a>(bytes: &'a [u8], kind: &[u8; 4]) -> Result<&'a [u8], Mp4E
 }
 
 /// Reads numbers out of a box.
-pub(super) struct Fields<'a> {
+pub(super) struct FieldReader<'a> {
     kind: [u8; 4],
     rest: &'a [u8],
 }
 
-impl<'a> Fields<'a> {
+impl<'a> FieldReader<'a> {
     pub(super) const fn new(kind: &[u8; 4], bytes: &'a [u8]) -> Self {
         Self { kind: *kind, rest: bytes }
     }

@@ -105,17 +105,17 @@ fn described(bytes: &[u8]) -> Option<(u8, &[u8])> {
     const ELEMENTARY: u8 = 3;
     const CONFIG: u8 = 4;
     const SPECIFIC: u8 = 5;
-    let stream = Descriptor::parse(bytes).filter(|found| found.tag == ELEMENTARY)?.content;
+    let stream = EsDescriptor::parse(bytes).filter(|found| found.tag == ELEMENTARY)?.content;
     let flags = *stream.get(2)?;
     let mut at = 3 + if flags & 0x80 == 0 { 0 } else { 2 };
     if flags & 0x40 != 0 {
         at += 1 + usize::from(*stream.get(at)?);
     }
     at += if flags & 0x20 == 0 { 0 } else { 2 };
-    let config = Descriptor::parse(stream.get(at..)?).filter(|found| found.tag == CONFIG)?.content;
+    let config = EsDescriptor::parse(stream.get(at..)?).filter(|found| found.tag == CONFIG)?.content;
     let object_type = *config.first()?;
     let mut rest = config.get(13..)?;
-    while let Some(found) = Descriptor::parse(rest) {
+    while let Some(found) = EsDescriptor::parse(rest) {
         if found.tag == SPECIFIC {
             return Some((object_type, found.content));
         }
@@ -125,13 +125,13 @@ fn described(bytes: &[u8]) -> Option<(u8, &[u8])> {
 }
 
 /// A descriptor, its length in bytes of seven bits, and what follows it.
-struct Descriptor<'a> {
+struct EsDescriptor<'a> {
     tag: u8,
     content: &'a [u8],
     after: &'a [u8],
 }
 
-impl<'a> Descriptor<'a> {
+impl<'a> EsDescriptor<'a> {
     fn parse(bytes: &'a [u8]) -> Option<Self> {
         let (tag, mut rest) = bytes.split_first()?;
         let mut length = 0usize;

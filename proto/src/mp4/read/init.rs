@@ -1,6 +1,6 @@
 //! `moov`: which tracks there are.
 
-use super::boxes::{Fields, children, find, need};
+use super::boxes::{FieldReader, children, find, need};
 use super::{Mp4Error, entry, rate};
 use crate::limits::TRACKS_MAX;
 use crate::media::Codec;
@@ -8,7 +8,7 @@ use crate::time::ClockRate;
 
 /// What an initialisation segment says of a track, beside its codec.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Described {
+pub(super) struct TrackHeader {
     /// `track_ID`.
     pub(super) number: u32,
     /// `timescale`.
@@ -23,12 +23,12 @@ pub(super) struct Described {
 }
 
 /// The tracks that are taken.
-pub(super) type Tracks = Vec<(Described, Codec)>;
+pub(super) type InitTracks = Vec<(TrackHeader, Codec)>;
 
 /// The tracks that are taken, and the names of those that are not.
-pub(super) fn parse(moov: &[u8]) -> Result<(Tracks, Vec<String>), Mp4Error> {
+pub(super) fn parse(moov: &[u8]) -> Result<(InitTracks, Vec<String>), Mp4Error> {
     let movie_rate = {
-        let mut fields = Fields::new(b"mvhd", need(moov, b"mvhd")?);
+        let mut fields = FieldReader::new(b"mvhd", need(moov, b"mvhd")?);
         let (version, _) = fields.version()?;
         fields.skip(if version == 1 { 16 } else { 8 })?;
         // Nobody needs it but edit lists.
@@ -52,15 +52,15 @@ pub(super) fn parse(moov: &[u8]) -> Result<(Tracks, Vec<String>), Mp4Error> {
     Ok((tracks, foreign))
 }
 
-type Found = Result<(Described, Codec), String>;
+type TrakResult = Result<(TrackHeader, Codec), String>;
 
-fn track(trak: &[u8], movie_rate: u32) -> Result<Found, Mp4Error> {
-    let mut header = Fields::new(b"tkhd", need(trak, b"tkhd")?);
+fn track(trak: &[u8], movie_rate: u32) -> Result<TrakResult, Mp4Error> {
+    let mut header = FieldReader::new(b"tkhd", need(trak, b"tkhd")?);
     let (version, _) = header.version()?;
     header.skip(if version == 1 { 16 } else { 8 })?;
     let number = header.u32()?;
     let mdia = need(trak, b"mdia")?;
-    let mut fields = Fields::new(b"mdhd", need(mdia, b"mdhd")?);
+    let mut fields = FieldReader::new(b"mdhd", need(mdia, b"mdhd")?);
     let (version, _) = fields.version()?;
     fields.skip(if version == 1 { 16 } else { 8 })?;
     let rate = rate(fields.u32()?)?;
@@ -74,13 +74,13 @@ fn track(trak: &[u8], movie_rate: u32) -> Result<Found, Mp4Error> {
         None => 0,
     };
     Ok(entry::codec(entry)?
-        .map(|(codec, length_size)| (Described { number, rate, length_size, shift, duration: 0, size: 0 }, codec)))
+        .map(|(codec, length_size)| (TrackHeader { number, rate, length_size, shift, duration: 0, size: 0 }, codec)))
 }
 
 /// What an edit list takes off (section 8.6.6): the media time at which the presentation begins, less what it waits before.
 fn edits(list: &[u8], movie_rate: u32, rate: ClockRate) -> Result<i64, Mp4Error> {
     const BAD: Mp4Error = Mp4Error::Bad("an edit list");
-    let mut fields = Fields::new(b"elst", list);
+    let mut fields = FieldReader::new(b"elst", list);
     let (version, _) = fields.version()?;
     let mut waits = 0u64;
     for _ in 0..fields.u32()?.min(8) {
@@ -102,13 +102,13 @@ pub(super) fn is_sane(ticks: i64, rate: ClockRate) -> bool {
 }
 
 /// `trex`: what holds where fragments say nothing.
-fn defaults(mvex: &[u8], tracks: &mut [(Described, Codec)]) -> Result<(), Mp4Error> {
+fn defaults(mvex: &[u8], tracks: &mut [(TrackHeader, Codec)]) -> Result<(), Mp4Error> {
     for child in children(mvex) {
         let (kind, body) = child?;
         if kind != *b"trex" {
             continue;
         }
-        let mut fields = Fields::new(b"trex", body);
+        let mut fields = FieldReader::new(b"trex", body);
         fields.version()?;
         let number = fields.u32()?;
         fields.skip(4)?;

@@ -1,8 +1,8 @@
 //! Fragmented MP4 on its way in: bytes of any cut in, units out.
 //!
-//! [`Reader`] takes an initialisation segment, then fragments: each `moof` says where in the `mdat` behind it the samples
-//! are. A fragment is in memory as a whole; so is what HLS and DASH servers have it for. It has no clock and no history but
-//! the tracks.
+//! [`Mp4Demuxer`] takes an initialisation segment, then fragments: each `moof` says where in the `mdat` behind it the
+//! samples are. A fragment is in memory as a whole; so is what HLS and DASH servers have it for. It has no clock and no
+//! history but the tracks.
 
 mod boxes;
 mod entry;
@@ -12,13 +12,13 @@ mod sample;
 
 use std::collections::VecDeque;
 
-use crate::bitstream::{Elementary, Taken};
+use crate::bitstream::{ElementaryStream, ElementaryUnit};
 use crate::limits::{MP4_FRAGMENT_BYTES_MAX, MP4_HEADERS_BYTES_MAX};
 use crate::media::{Track, TrackId};
 use crate::time::ClockRate;
-use boxes::{Head, TO_THE_END};
+use boxes::{BoxHeader, TO_THE_END};
 use fragment::Sample;
-use init::Described;
+use init::TrackHeader;
 
 /// Why the bytes are not what they should be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -40,7 +40,7 @@ pub enum Mp4Error {
 
 /// Fragments on their way in.
 #[derive(Debug, Default)]
-pub struct Reader {
+pub struct Mp4Demuxer {
     buffer: Vec<u8>,
     /// Bytes of the buffer that are done with.
     done: usize,
@@ -50,10 +50,10 @@ pub struct Reader {
     skip: u64,
     /// The last `moov`, to know it again.
     described: Vec<u8>,
-    lines: Vec<Line>,
+    traks: Vec<Mp4Track>,
     /// The samples that the last `moof` announced.
     announced: Vec<Sample>,
-    units: VecDeque<Taken>,
+    units: VecDeque<ElementaryUnit>,
     generation: u32,
     dropped: u32,
     foreign: Vec<String>,
@@ -61,16 +61,16 @@ pub struct Reader {
 
 /// A track.
 #[derive(Debug)]
-struct Line {
-    described: Described,
-    stream: Elementary,
+struct Mp4Track {
+    described: TrackHeader,
+    stream: ElementaryStream,
     /// The decoding time behind the last sample.
     next: u64,
     /// How far presentation was before decoding at most.
     lead: i64,
 }
 
-impl Reader {
+impl Mp4Demuxer {
     /// Begins with an initialisation segment.
     pub fn new() -> Self {
         Self::default()
@@ -99,7 +99,7 @@ impl Reader {
     fn boxes(&mut self) -> Result<(), Mp4Error> {
         loop {
             let rest = &self.buffer[self.done..];
-            let Some(head) = Head::parse(rest)? else { return Ok(()) };
+            let Some(head) = BoxHeader::parse(rest)? else { return Ok(()) };
             let here = rest.len();
             let most = match &head.kind {
                 b"moov" | b"moof" => MP4_HEADERS_BYTES_MAX,
@@ -127,11 +127,11 @@ impl Reader {
 
     /// A segment is over: what follows begins with a box.
     pub fn flush(&mut self) {
-        if let Ok(Some(head)) = Head::parse(&self.buffer)
+        if let Ok(Some(head)) = BoxHeader::parse(&self.buffer)
             && head.length == TO_THE_END
         {
             let length = self.buffer.len() as u64;
-            let is_read = self.whole(&Head { length, ..head }).is_ok();
+            let is_read = self.whole(&BoxHeader { length, ..head }).is_ok();
             self.dropped += u32::from(!is_read);
             self.buffer.clear();
         }
@@ -141,13 +141,13 @@ impl Reader {
     }
 
     /// The next unit.
-    pub fn take(&mut self) -> Option<Taken> {
+    pub fn take(&mut self) -> Option<ElementaryUnit> {
         self.units.pop_front()
     }
 
     /// The tracks in the order of the initialisation segment; `None` for one whose parameters have not come yet.
     pub fn tracks(&self) -> impl ExactSizeIterator<Item = Option<Track>> {
-        self.lines.iter().map(|line| line.stream.track())
+        self.traks.iter().map(|trak| trak.stream.track())
     }
 
     /// Counts the lists of tracks.
@@ -170,7 +170,7 @@ impl Reader {
         self.position += length as u64;
     }
 
-    fn whole(&mut self, head: &Head) -> Result<(), Mp4Error> {
+    fn whole(&mut self, head: &BoxHeader) -> Result<(), Mp4Error> {
         let buffer = core::mem::take(&mut self.buffer);
         let body = &buffer[self.done..][head.bytes..head.length as usize];
         let done = match &head.kind {
@@ -194,8 +194,8 @@ impl Reader {
         // Samples that were announced belong to tracks that are no more.
         self.dropped += self.announced.len() as u32;
         self.announced.clear();
-        let line = |(described, codec)| Line { described, stream: Elementary::new(codec), next: 0, lead: 0 };
-        self.lines = tracks.into_iter().map(line).collect();
+        let trak = |(described, codec)| Mp4Track { described, stream: ElementaryStream::new(codec), next: 0, lead: 0 };
+        self.traks = tracks.into_iter().map(trak).collect();
         self.foreign = foreign;
         self.described = moov.to_vec();
         self.generation += 1;
@@ -205,7 +205,7 @@ impl Reader {
     fn announce(&mut self, moof: &[u8]) -> Result<(), Mp4Error> {
         self.dropped += self.announced.len() as u32;
         self.announced.clear();
-        fragment::parse(moof, self.position, &mut self.lines, &mut self.announced)
+        fragment::parse(moof, self.position, &mut self.traks, &mut self.announced)
     }
 
     /// Makes units of the samples that are in these bytes, which begin there in the segment.
@@ -220,12 +220,12 @@ impl Reader {
                 continue;
             };
             left -= bytes.len();
-            let line = &mut self.lines[sample.line];
-            let rate = line.described.rate;
+            let trak = &mut self.traks[sample.trak];
+            let rate = trak.described.rate;
             let times = (sample.pts, Some(sample.dts));
-            let track = TrackId(sample.line as u8);
-            let payload = sample::payload(line.stream.codec(), line.described.length_size, bytes);
-            match payload.and_then(|payload| line.stream.take(track, payload, times, rate)) {
+            let track = TrackId(sample.trak as u8);
+            let payload = sample::payload(trak.stream.codec(), trak.described.length_size, bytes);
+            match payload.and_then(|payload| trak.stream.take(track, payload, times, rate)) {
                 Some(taken) => self.units.push_back(taken),
                 None => self.dropped += 1,
             }

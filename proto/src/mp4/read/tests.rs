@@ -6,7 +6,7 @@ use crate::bitstream::testdata::*;
 use crate::bitstream::{aac, flac, h264, h265};
 use crate::limits::MP4_SAMPLES_MAX;
 use crate::media::*;
-use crate::mp4::{Run, durations, fragment, init};
+use crate::mp4::{TrackRun, durations, fragment, init};
 
 fn track(codec: Codec, hertz: u32) -> Track {
     Track { codec, clock_rate: ClockRate::new(hertz).unwrap() }
@@ -45,8 +45,8 @@ fn unit(of: &Track, number: u8, dts: i64, shown_after: i64, bytes: Bytes) -> Uni
     }
 }
 
-fn read(bytes: &[u8], portion: usize) -> (Reader, Vec<Taken>) {
-    let (mut reader, mut taken) = (Reader::new(), Vec::new());
+fn read(bytes: &[u8], portion: usize) -> (Mp4Demuxer, Vec<ElementaryUnit>) {
+    let (mut reader, mut taken) = (Mp4Demuxer::new(), Vec::new());
     for portion in bytes.chunks(portion) {
         reader.push(portion).unwrap();
         taken.extend(core::iter::from_fn(|| reader.take()));
@@ -58,9 +58,9 @@ fn read(bytes: &[u8], portion: usize) -> (Reader, Vec<Taken>) {
 fn written(tracks: &[Track], units: &[Vec<Unit>]) -> Bytes {
     let refs: Vec<Vec<&Unit>> = units.iter().map(|units| units.iter().collect()).collect();
     let lasting: Vec<Vec<u32>> = tracks.iter().zip(&refs).map(|(track, units)| durations(track, units, None)).collect();
-    let runs: Vec<Run<'_>> = (1..)
+    let runs: Vec<TrackRun<'_>> = (1..)
         .zip(tracks.iter().zip(refs.iter().zip(&lasting)))
-        .map(|(number, (track, (units, durations)))| Run { number, track, units, durations })
+        .map(|(number, (track, (units, durations)))| TrackRun { number, track, units, durations })
         .collect();
     fragment(1, &runs).unwrap()
 }
@@ -131,7 +131,7 @@ fn holds((bytes, listed): (&[u8], &str), names: &[&str]) {
         for (number, _) in names.iter().enumerate() {
             let own = taken.iter().filter(|taken| usize::from(taken.unit.track.0) == number);
             let own: Vec<(i64, i64, bool)> = own
-                .map(|Taken { unit, clock_rate, .. }| {
+                .map(|ElementaryUnit { unit, clock_rate, .. }| {
                     (clock_rate.to_micros(unit.pts), clock_rate.to_micros(unit.dts), unit.random_access)
                 })
                 .collect();
@@ -160,13 +160,13 @@ fn fragments_of_encoders_are_taken_apart() {
 
 #[test]
 fn what_makes_no_sense_is_refused() {
-    let error = |bytes: &[u8]| Reader::new().push(bytes).unwrap_err();
+    let error = |bytes: &[u8]| Mp4Demuxer::new().push(bytes).unwrap_err();
     assert_eq!(error(b"\0\0\0\x08moof"), Mp4Error::NoInit);
     assert_eq!(error(b"\0\0\0\x05free"), Mp4Error::Cut(*b"free"));
     assert_eq!(error(b"\0\0\0\x01mdat\0\0\0\x01\0\0\0\0"), Mp4Error::TooLarge(*b"mdat"));
     assert_eq!(error(b"\0\0\0\x10moov\0\0\0\x10mvhd"), Mp4Error::Cut(*b"mvhd"));
     // A large box of no interest costs no memory.
-    let mut reader = Reader::new();
+    let mut reader = Mp4Demuxer::new();
     reader.push(b"\0\0\0\x01free\0\0\x01\0\0\0\0\0junk").unwrap();
     assert!(reader.buffer.is_empty() && reader.skip > 1 << 39);
 }
@@ -179,7 +179,7 @@ fn a_last_box_may_go_to_the_end() {
     let moof = u32::from_be_bytes(whole[..4].try_into().unwrap()) as usize;
     whole[moof..moof + 4].fill(0);
     for portion in [1, 10_000] {
-        let mut reader = Reader::new();
+        let mut reader = Mp4Demuxer::new();
         reader.push(&init(&own).unwrap()).unwrap();
         for _segment in 0..2 {
             whole.chunks(portion).for_each(|bytes| reader.push(bytes).unwrap());
@@ -198,7 +198,7 @@ fn another_list_of_tracks_between_samples_and_their_bytes_is_survived() {
     let frame = unit(&both[1], 1, 0, 0, Bytes::from_static(&[0x21; 9]));
     let whole = written(&both, &[vec![picture], vec![frame]]);
     let moof = u32::from_be_bytes(whole[..4].try_into().unwrap()) as usize;
-    let mut reader = Reader::new();
+    let mut reader = Mp4Demuxer::new();
     for bytes in [&init(&both).unwrap()[..], &whole[..moof], &init(&one).unwrap()[..], &whole[moof..]] {
         reader.push(bytes).unwrap();
     }
@@ -207,7 +207,7 @@ fn another_list_of_tracks_between_samples_and_their_bytes_is_survived() {
 
 #[test]
 fn boxes_of_no_interest_and_samples_of_foreign_tracks_cost_little() {
-    let mut reader = Reader::new();
+    let mut reader = Mp4Demuxer::new();
     reader.push(&b"\0\0\0\x08free".repeat(1 << 17)).unwrap();
     assert!(reader.buffer.is_empty());
     // A fragment of track 9, which is not there, with more samples in two runs than a fragment may have.
@@ -241,7 +241,7 @@ proptest! {
         let (bytes, _) = golden!("ffmpeg5_h264_aac");
         let mut damaged = bytes.to_vec();
         flips.iter().for_each(|(at, bit)| damaged[*at] ^= 1 << bit);
-        let mut reader = Reader::new();
+        let mut reader = Mp4Demuxer::new();
         for portion in damaged.chunks(777) {
             if reader.push(portion).is_err() {
                 break;

@@ -1,18 +1,18 @@
 //! What a server's machine says to the application, and what it is told.
 
-use super::super::{Body, Outgoing};
+use super::super::{MessageBody, OutboundMessage};
 
 /// What to do about a message.
 #[derive(Debug)]
 pub enum Action {
     /// Send this.
-    Send(Outgoing),
+    Send(OutboundMessage),
     /// Tell the client the size of our chunks, and use it from then on.
     SetChunkSize,
     /// A publisher begins. Answer [`Outcome::Accepted`] or [`Outcome::Refused`].
     Publish {
         /// To be answered.
-        pending: Pending,
+        pending: PendingRequest,
         /// The path as it was asked for, app and key joined; not yet proven to be a legal name.
         path: String,
         /// All that stood behind question marks.
@@ -21,14 +21,14 @@ pub enum Action {
     /// A reader begins. Answer [`Outcome::Accepted`] or [`Outcome::Refused`].
     Play {
         /// To be answered.
-        pending: Pending,
+        pending: PendingRequest,
         /// The path.
         path: String,
         /// The query.
         query: String,
     },
     /// The publisher's media.
-    Media(Media),
+    Media(MediaMessage),
     /// The reader wants a pause, or to go on.
     Pause(bool),
     /// The client publishes or reads no more, and may begin anew.
@@ -37,26 +37,26 @@ pub enum Action {
 
 /// Media that arrived.
 #[derive(Debug)]
-pub enum Media {
+pub enum MediaMessage {
     /// The body of an audio message.
-    Audio(u32, Body),
+    Audio(u32, MessageBody),
     /// The body of a video message.
-    Video(u32, Body),
+    Video(u32, MessageBody),
     /// The body of a data message, AMF0.
-    Data(u32, Body),
+    Data(u32, MessageBody),
     /// Audio and video messages in one, behind each other.
-    Aggregate(u32, Body),
+    Aggregate(u32, MessageBody),
 }
 
 /// A request that waits for the application's decision.
 #[derive(Debug)]
-pub struct Pending {
+pub struct PendingRequest {
     pub(super) publish: bool,
     pub(super) stream_id: u32,
     pub(super) key: String,
 }
 
-impl Pending {
+impl PendingRequest {
     /// The message stream on which it goes on.
     pub const fn stream_id(&self) -> u32 {
         self.stream_id
@@ -69,12 +69,12 @@ pub enum Outcome {
     /// Yes.
     Accepted,
     /// No. The connection is to be closed once the answer is sent.
-    Refused(Refusal),
+    Refused(RejectReason),
 }
 
 /// Why a request is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Refusal {
+pub enum RejectReason {
     /// Credentials are missing or wrong, or not good enough.
     Denied,
     /// Nobody publishes the path.
@@ -91,7 +91,7 @@ pub enum Refusal {
     Unavailable,
 }
 
-impl Refusal {
+impl RejectReason {
     /// The code of the status message, as clients know them, and a sentence.
     pub(super) const fn status(self, publish: bool) -> (&'static str, &'static str) {
         match (self, publish) {

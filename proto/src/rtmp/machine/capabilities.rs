@@ -4,7 +4,7 @@
 use smallvec::SmallVec;
 
 use super::super::amf0::{Object, Value};
-use super::super::tag::{Carriage, FourCc};
+use super::super::tag::{CodecSupport, FourCc};
 use crate::limits::TRACKS_MAX;
 
 /// `CapsExMask`.
@@ -24,7 +24,7 @@ const CODECS_MAX: usize = TRACKS_MAX;
 
 /// What a client understands beyond FLV.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Capabilities {
+pub struct ClientCapabilities {
     codecs: SmallVec<[FourCc; 4]>,
     /// Every codec, of video and of audio.
     all: bool,
@@ -34,7 +34,7 @@ pub struct Capabilities {
     pub multitrack: bool,
 }
 
-impl Capabilities {
+impl ClientCapabilities {
     /// Out of the command object of a `connect`.
     pub(super) fn of(object: &Object) -> Self {
         let mut own = Self::default();
@@ -71,17 +71,17 @@ impl Capabilities {
     }
 
     /// Whether the client can take a codec that is carried like this, as the first track of its kind.
-    pub fn takes(&self, carriage: Carriage) -> bool {
-        carriage.plain || self.takes_enhanced(carriage)
+    pub fn takes(&self, codec_support: CodecSupport) -> bool {
+        codec_support.plain || self.takes_enhanced(codec_support)
     }
 
     /// The same for further tracks, which are always in the form of Enhanced RTMP. Codecs as old as FLV need not be named.
-    pub fn takes_numbered(&self, carriage: Carriage) -> bool {
-        self.multitrack && carriage.four_cc.is_some() && self.takes(carriage)
+    pub fn takes_numbered(&self, codec_support: CodecSupport) -> bool {
+        self.multitrack && codec_support.four_cc.is_some() && self.takes(codec_support)
     }
 
-    fn takes_enhanced(&self, carriage: Carriage) -> bool {
-        carriage.four_cc.is_some_and(|four_cc| self.all || self.codecs.contains(&four_cc))
+    fn takes_enhanced(&self, codec_support: CodecSupport) -> bool {
+        codec_support.four_cc.is_some_and(|four_cc| self.all || self.codecs.contains(&four_cc))
     }
 }
 

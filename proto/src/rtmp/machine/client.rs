@@ -1,8 +1,8 @@
 //! The client's side: for load generators and tests today, for pulling and forwarding later.
 
 use super::super::amf0::{Object, Value};
-use super::super::message::{Message, Outgoing, event, kind};
-use super::action::Media;
+use super::super::message::{Message, OutboundMessage, event, kind};
+use super::action::MediaMessage;
 use super::command::{Command, command, data};
 use super::{MachineError, WINDOW_BYTES};
 
@@ -31,14 +31,14 @@ enum State {
 #[derive(Debug)]
 pub enum ClientEvent {
     /// Send this.
-    Send(Outgoing),
+    Send(OutboundMessage),
     /// The server agreed: media may be sent, or comes, on this message stream.
     Begun {
         /// The message stream.
         stream_id: u32,
     },
     /// The stream's media.
-    Media(Media),
+    Media(MediaMessage),
     /// The server refuses, or ends the stream.
     Ended {
         /// The code of its status.
@@ -79,7 +79,7 @@ impl ClientMachine {
     }
 
     /// What to send behind the handshake.
-    pub fn connect(&self) -> Outgoing {
+    pub fn connect(&self) -> OutboundMessage {
         let text = |text: &str| Value::String(text.to_owned());
         let mut properties =
             vec![("app", text(&self.app)), ("type", text("nonprivate")), ("tcUrl", text(&self.tc_url))];
@@ -99,7 +99,7 @@ impl ClientMachine {
     pub fn received(&mut self, total: u64, out: &mut Vec<ClientEvent>) {
         if self.window > 0 && total - self.acknowledged >= u64::from(self.window / 2) {
             self.acknowledged = total;
-            out.push(ClientEvent::Send(Outgoing::number(kind::ACKNOWLEDGEMENT, total as u32)));
+            out.push(ClientEvent::Send(OutboundMessage::number(kind::ACKNOWLEDGEMENT, total as u32)));
         }
     }
 
@@ -107,12 +107,12 @@ impl ClientMachine {
     pub fn message(&mut self, mut message: Message, out: &mut Vec<ClientEvent>) -> Result<(), MachineError> {
         match message.kind {
             kind::COMMAND | kind::COMMAND_AMF3 => self.command(&Command::read(&message)?, out)?,
-            kind::AUDIO => out.push(ClientEvent::Media(Media::Audio(message.timestamp, message.body))),
-            kind::VIDEO => out.push(ClientEvent::Media(Media::Video(message.timestamp, message.body))),
-            kind::AGGREGATE => out.push(ClientEvent::Media(Media::Aggregate(message.timestamp, message.body))),
+            kind::AUDIO => out.push(ClientEvent::Media(MediaMessage::Audio(message.timestamp, message.body))),
+            kind::VIDEO => out.push(ClientEvent::Media(MediaMessage::Video(message.timestamp, message.body))),
+            kind::AGGREGATE => out.push(ClientEvent::Media(MediaMessage::Aggregate(message.timestamp, message.body))),
             kind::DATA | kind::DATA_AMF3 => {
                 let body = data(message.kind, message.body);
-                out.push(ClientEvent::Media(Media::Data(message.timestamp, body)));
+                out.push(ClientEvent::Media(MediaMessage::Data(message.timestamp, body)));
             }
             kind::WINDOW_ACKNOWLEDGEMENT_SIZE => {
                 self.window = u32::from_be_bytes(message.body.peek().ok_or(MachineError::Control)?);
@@ -121,7 +121,7 @@ impl ClientMachine {
                 let number = u16::from_be_bytes(message.body.array().ok_or(MachineError::Control)?);
                 if number == event::PING_REQUEST {
                     let stamp = u32::from_be_bytes(message.body.array().ok_or(MachineError::Control)?);
-                    out.push(ClientEvent::Send(Outgoing::event(event::PING_RESPONSE, stamp)));
+                    out.push(ClientEvent::Send(OutboundMessage::event(event::PING_RESPONSE, stamp)));
                 }
             }
             _ => {}
@@ -133,7 +133,7 @@ impl ClientMachine {
         match (answer.name.as_str(), self.state) {
             ("_result", State::Connecting) if answer.transaction == transaction::CONNECT => {
                 self.state = State::Creating;
-                out.push(ClientEvent::Send(Outgoing::number(kind::WINDOW_ACKNOWLEDGEMENT_SIZE, WINDOW_BYTES)));
+                out.push(ClientEvent::Send(OutboundMessage::number(kind::WINDOW_ACKNOWLEDGEMENT_SIZE, WINDOW_BYTES)));
                 if self.publish {
                     let key = [Value::Null, Value::String(self.key.clone())];
                     out.push(ClientEvent::Send(command(0, "releaseStream", 0.0, &key)));
@@ -162,7 +162,7 @@ impl ClientMachine {
             // -2: live, else recorded (RTMP 1.0 section 7.2.2.1).
             let values = [Value::Null, key, Value::Number(-2_000.0)];
             out.push(ClientEvent::Send(command(id, "play", transaction::BEGIN, &values)));
-            out.push(ClientEvent::Send(Outgoing::buffer_length(id, BUFFER_MILLIS)));
+            out.push(ClientEvent::Send(OutboundMessage::buffer_length(id, BUFFER_MILLIS)));
         }
     }
 

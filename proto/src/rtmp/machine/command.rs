@@ -1,8 +1,8 @@
 //! Commands: a name, a number by which the answer is known, and values (RTMP 1.0 section 7.2).
 
 use super::super::amf0::{self, Value};
-use super::super::message::{Outgoing, kind};
-use super::super::{Body, Message};
+use super::super::message::{OutboundMessage, kind};
+use super::super::{Message, MessageBody};
 use super::MachineError;
 use crate::limits::RTMP_COMMAND_BYTES_MAX;
 
@@ -25,7 +25,7 @@ impl Command {
         let bytes = message.body.to_bytes();
         // AMF3 is announced, and AMF0 follows behind one byte.
         let amf0 = if message.kind == kind::COMMAND_AMF3 { bytes.get(1..).unwrap_or_default() } else { &bytes };
-        let mut reader = amf0::Reader::new(amf0);
+        let mut reader = amf0::AmfReader::new(amf0);
         let Value::String(name) = reader.value()? else { return Err(MachineError::Sequence("command without a name")) };
         let transaction = if reader.is_empty() { 0.0 } else { reader.value()?.as_number().unwrap_or(0.0) };
         let mut values = Vec::new();
@@ -52,10 +52,10 @@ impl Command {
 }
 
 /// Writes a command.
-pub(super) fn command(stream_id: u32, name: &str, transaction: f64, values: &[Value]) -> Outgoing {
+pub(super) fn command(stream_id: u32, name: &str, transaction: f64, values: &[Value]) -> OutboundMessage {
     let mut all = vec![Value::String(name.to_owned()), Value::Number(transaction)];
     all.extend_from_slice(values);
-    Outgoing { kind: kind::COMMAND, stream_id, payload: amf0::write_all(&all) }
+    OutboundMessage { kind: kind::COMMAND, stream_id, payload: amf0::write_all(&all) }
 }
 
 /// An information object.
@@ -65,12 +65,12 @@ pub(super) fn info(level: &str, code: &str, description: &str) -> Value {
 }
 
 /// A status of a stream, or of the connection (section 7.2.2).
-pub(super) fn status(stream_id: u32, level: &str, code: &str, description: &str) -> Outgoing {
+pub(super) fn status(stream_id: u32, level: &str, code: &str, description: &str) -> OutboundMessage {
     command(stream_id, "onStatus", 0.0, &[Value::Null, info(level, code, description)])
 }
 
 /// The values of a data message without `@setDataFrame`, which only wraps them.
-pub(super) fn data(message_kind: u8, mut body: Body) -> Body {
+pub(super) fn data(message_kind: u8, mut body: MessageBody) -> MessageBody {
     const SET_DATA_FRAME: &[u8] = b"\x02\0\x0d@setDataFrame";
     if message_kind == kind::DATA_AMF3 && body.peek() == Some([0u8]) {
         body.byte();

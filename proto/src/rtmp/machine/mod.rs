@@ -10,11 +10,11 @@ mod login;
 mod server;
 mod url;
 
-pub use action::{Action, Media, Outcome, Pending, Refusal};
-pub use capabilities::Capabilities;
+pub use action::{Action, MediaMessage, Outcome, PendingRequest, RejectReason};
+pub use capabilities::ClientCapabilities;
 pub use client::{ClientEvent, ClientMachine};
 pub use login::{LOGIN_QUESTIONS, log_in};
-pub use server::{Client, ServerMachine};
+pub use server::{ConnectInfo, ServerMachine};
 pub use url::query_value;
 
 use super::amf0::AmfError;

@@ -1,17 +1,17 @@
 //! The server's side.
 
 use super::super::amf0::Value;
-use super::super::message::{Message, Outgoing, event, kind};
-use super::action::{Action, Media, Outcome, Pending, Refusal};
+use super::super::message::{Message, OutboundMessage, event, kind};
+use super::action::{Action, MediaMessage, Outcome, PendingRequest, RejectReason};
 use super::command::{Command, command, data, info, status};
-use super::{Capabilities, MachineError, WINDOW_BYTES, capabilities, url};
+use super::{ClientCapabilities, MachineError, WINDOW_BYTES, capabilities, url};
 
 /// The server's side of one connection.
 #[derive(Debug, Default)]
 pub struct ServerMachine {
-    client: Option<Client>,
+    client: Option<ConnectInfo>,
     /// The message stream of the publisher or reader.
-    active: Option<Active>,
+    active: Option<ActiveStream>,
     created: u32,
     /// After so many bytes the client wants to be told.
     window: u32,
@@ -19,7 +19,7 @@ pub struct ServerMachine {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Active {
+struct ActiveStream {
     stream_id: u32,
     publish: bool,
     /// Was agreed to; before that it waits for an answer.
@@ -28,13 +28,13 @@ struct Active {
 
 /// What a client said of itself.
 #[derive(Clone, Debug, Default)]
-pub struct Client {
+pub struct ConnectInfo {
     app: String,
     tc_url: String,
     /// Its name and version, as it writes it.
     pub version: String,
     /// What it understands.
-    pub capabilities: Capabilities,
+    pub capabilities: ClientCapabilities,
 }
 
 /// Message streams of one connection; clients use one or two.
@@ -50,7 +50,7 @@ impl ServerMachine {
     }
 
     /// What the client said of itself, once it has.
-    pub const fn client(&self) -> Option<&Client> {
+    pub const fn client(&self) -> Option<&ConnectInfo> {
         self.client.as_ref()
     }
 
@@ -59,7 +59,7 @@ impl ServerMachine {
         // RTMP 1.0 section 5.4.3. Twice a window is early enough for those who count differently.
         if self.window > 0 && total - self.acknowledged >= u64::from(self.window / 2) {
             self.acknowledged = total;
-            out.push(Action::Send(Outgoing::number(kind::ACKNOWLEDGEMENT, total as u32)));
+            out.push(Action::Send(OutboundMessage::number(kind::ACKNOWLEDGEMENT, total as u32)));
         }
     }
 
@@ -70,11 +70,11 @@ impl ServerMachine {
                 let command = Command::read(&message)?;
                 self.command(message.stream_id, &command, out)?;
             }
-            kind::AUDIO => self.media(Media::Audio(message.timestamp, message.body), out),
-            kind::VIDEO => self.media(Media::Video(message.timestamp, message.body), out),
-            kind::AGGREGATE => self.media(Media::Aggregate(message.timestamp, message.body), out),
+            kind::AUDIO => self.media(MediaMessage::Audio(message.timestamp, message.body), out),
+            kind::VIDEO => self.media(MediaMessage::Video(message.timestamp, message.body), out),
+            kind::AGGREGATE => self.media(MediaMessage::Aggregate(message.timestamp, message.body), out),
             kind::DATA | kind::DATA_AMF3 => {
-                self.media(Media::Data(message.timestamp, data(message.kind, message.body)), out);
+                self.media(MediaMessage::Data(message.timestamp, data(message.kind, message.body)), out);
             }
             kind::USER_CONTROL => user_control(message, out)?,
             kind::WINDOW_ACKNOWLEDGEMENT_SIZE => {
@@ -87,7 +87,7 @@ impl ServerMachine {
     }
 
     /// Answers a request.
-    pub fn answer(&mut self, pending: &Pending, outcome: Outcome, out: &mut Vec<Action>) {
+    pub fn answer(&mut self, pending: &PendingRequest, outcome: Outcome, out: &mut Vec<Action>) {
         let id = pending.stream_id;
         if let Outcome::Refused(refusal) = outcome {
             self.active = None;
@@ -98,7 +98,7 @@ impl ServerMachine {
         if let Some(active) = &mut self.active {
             active.accepted = true;
         }
-        out.push(Action::Send(Outgoing::event(event::STREAM_BEGIN, id)));
+        out.push(Action::Send(OutboundMessage::event(event::STREAM_BEGIN, id)));
         if pending.publish {
             let sentence = format!("{} is now published", pending.key);
             out.push(Action::Send(status(id, "status", "NetStream.Publish.Start", &sentence)));
@@ -109,13 +109,13 @@ impl ServerMachine {
             // Lets Flash look at samples; others pass over it.
             let values = [Value::String("|RtmpSampleAccess".to_owned()), Value::Boolean(true), Value::Boolean(true)];
             let payload = super::super::amf0::write_all(&values);
-            out.push(Action::Send(Outgoing { kind: kind::DATA, stream_id: id, payload }));
+            out.push(Action::Send(OutboundMessage { kind: kind::DATA, stream_id: id, payload }));
         }
     }
 
     /// Says goodbye to a publisher or reader whose stream the server ends.
-    pub fn end(&mut self, refusal: Option<Refusal>, out: &mut Vec<Action>) {
-        let Some(Active { stream_id, publish, .. }) = self.active.take() else { return };
+    pub fn end(&mut self, refusal: Option<RejectReason>, out: &mut Vec<Action>) {
+        let Some(ActiveStream { stream_id, publish, .. }) = self.active.take() else { return };
         match (refusal, publish) {
             (Some(refusal), _) => {
                 let (code, sentence) = refusal.status(publish);
@@ -125,7 +125,7 @@ impl ServerMachine {
                 out.push(Action::Send(status(stream_id, "status", "NetStream.Unpublish.Success", "unpublished")));
             }
             (None, false) => {
-                out.push(Action::Send(Outgoing::event(event::STREAM_END, stream_id)));
+                out.push(Action::Send(OutboundMessage::event(event::STREAM_END, stream_id)));
                 out.push(Action::Send(status(stream_id, "status", "NetStream.Play.UnpublishNotify", "unpublished")));
                 out.push(Action::Send(status(stream_id, "status", "NetStream.Play.Stop", "stopped")));
             }
@@ -151,7 +151,7 @@ impl ServerMachine {
         can
     }
 
-    fn media(&self, media: Media, out: &mut Vec<Action>) {
+    fn media(&self, media: MediaMessage, out: &mut Vec<Action>) {
         // Media of a client that does not publish is nobody's; encoders send a little before they are answered.
         if self.active.is_some_and(|active| active.publish && active.accepted) {
             out.push(Action::Media(media));
@@ -230,14 +230,14 @@ impl ServerMachine {
             let text = object.get(name).and_then(Value::as_str).unwrap_or_default();
             text.chars().take(TEXT_CHARS_MAX).collect::<String>()
         };
-        let client = Client {
+        let client = ConnectInfo {
             app: text("app"),
             tc_url: text("tcUrl"),
             version: text("flashVer"),
-            capabilities: Capabilities::of(object),
+            capabilities: ClientCapabilities::of(object),
         };
-        out.push(Action::Send(Outgoing::number(kind::WINDOW_ACKNOWLEDGEMENT_SIZE, WINDOW_BYTES)));
-        out.push(Action::Send(Outgoing::peer_bandwidth(WINDOW_BYTES)));
+        out.push(Action::Send(OutboundMessage::number(kind::WINDOW_ACKNOWLEDGEMENT_SIZE, WINDOW_BYTES)));
+        out.push(Action::Send(OutboundMessage::peer_bandwidth(WINDOW_BYTES)));
         out.push(Action::SetChunkSize);
         let about = [
             ("fmsVer", Value::String("FMS/3,0,1,123".to_owned())),
@@ -272,8 +272,8 @@ impl ServerMachine {
         }
         let key: String = asked.text(1).chars().take(TEXT_CHARS_MAX).collect();
         let (path, query) = url::join(&client.app, &client.tc_url, &key);
-        self.active = Some(Active { stream_id, publish, accepted: false });
-        let pending = Pending { publish, stream_id, key: path.clone() };
+        self.active = Some(ActiveStream { stream_id, publish, accepted: false });
+        let pending = PendingRequest { publish, stream_id, key: path.clone() };
         out.push(match publish {
             true => Action::Publish { pending, path, query },
             false => Action::Play { pending, path, query },
@@ -304,7 +304,7 @@ fn user_control(mut message: Message, out: &mut Vec<Action>) -> Result<(), Machi
     let number = u16::from_be_bytes(message.body.array().ok_or(MachineError::Control)?);
     if number == event::PING_REQUEST {
         let stamp = u32::from_be_bytes(message.body.array().ok_or(MachineError::Control)?);
-        out.push(Action::Send(Outgoing::event(event::PING_RESPONSE, stamp)));
+        out.push(Action::Send(OutboundMessage::event(event::PING_RESPONSE, stamp)));
     }
     Ok(())
 }

@@ -2,11 +2,11 @@ use bytes::Bytes;
 
 use super::super::amf0::{self, Value};
 use super::super::message::{event, kind};
-use super::super::{Message, Outgoing};
+use super::super::{Message, OutboundMessage};
 use super::command::command;
 use super::*;
 
-fn message(sent: Outgoing) -> Message {
+fn message(sent: OutboundMessage) -> Message {
     Message { kind: sent.kind, stream_id: sent.stream_id, timestamp: 0, body: sent.payload.into() }
 }
 
@@ -41,7 +41,7 @@ fn answers(actions: &[Action]) -> Vec<(String, String)> {
     commands.map(|values| (values[0].as_str().unwrap().to_owned(), code(&values).unwrap_or_default())).collect()
 }
 
-fn pending(actions: Vec<Action>) -> (Pending, String, String) {
+fn pending(actions: Vec<Action>) -> (PendingRequest, String, String) {
     actions
         .into_iter()
         .find_map(|action| match action {
@@ -79,7 +79,7 @@ fn a_publisher_publishes_and_goes() {
     assert_eq!(answers(&out), [("onStatus".into(), "NetStream.Publish.Start".into())]);
     out.clear();
     machine.message(media(), &mut out).unwrap();
-    assert!(matches!(out[0], Action::Media(Media::Video(5, _))));
+    assert!(matches!(out[0], Action::Media(MediaMessage::Video(5, _))));
     let out = ask(&mut machine, 0, "deleteStream", 6.0, &[Value::Null, Value::Number(1.0)]);
     assert!(matches!(out.last(), Some(Action::Stop)));
 }
@@ -105,10 +105,10 @@ fn a_reader_reads_pauses_and_stops() {
 #[test]
 fn refusals_have_the_codes_that_clients_know() {
     for (name, refusal, code) in [
-        ("publish", Refusal::Taken, "NetStream.Publish.BadName"),
-        ("publish", Refusal::Denied, "NetStream.Publish.Denied"),
-        ("play", Refusal::NotFound, "NetStream.Play.StreamNotFound"),
-        ("play", Refusal::NoTracks, "NetStream.Play.NoSupportedTrackFound"),
+        ("publish", RejectReason::Taken, "NetStream.Publish.BadName"),
+        ("publish", RejectReason::Denied, "NetStream.Publish.Denied"),
+        ("play", RejectReason::NotFound, "NetStream.Play.StreamNotFound"),
+        ("play", RejectReason::NoTracks, "NetStream.Play.NoSupportedTrackFound"),
     ] {
         let (mut machine, _) = connected(&[]);
         let (pending, ..) = pending(ask(&mut machine, 1, name, 5.0, &[Value::Null, text("cam")]));
@@ -127,7 +127,7 @@ fn capabilities_are_understood_and_shown_to_who_has_some() {
     let capabilities = &machine.client().unwrap().capabilities;
     let takes = |four_cc| {
         capabilities
-            .takes(super::super::tag::Carriage { plain: false, four_cc: Some(super::super::tag::FourCc(four_cc)) })
+            .takes(super::super::tag::CodecSupport { plain: false, four_cc: Some(super::super::tag::FourCc(four_cc)) })
     };
     assert_eq!([*b"hvc1", *b"Opus", *b"av01", *b"vp09", *b"fLaC"].map(takes), [true, true, true, false, false]);
     assert!(capabilities.reconnect && capabilities.multitrack);
@@ -158,14 +158,14 @@ fn a_reader_that_is_asked_to_reconnect_reads_on() {
 fn pings_are_answered_and_windows_acknowledged() {
     let (mut machine, _) = connected(&[]);
     let mut out = Vec::new();
-    machine.message(message(Outgoing::event(event::PING_REQUEST, 77)), &mut out).unwrap();
-    assert!(matches!(&out[0], Action::Send(sent) if *sent == Outgoing::event(event::PING_RESPONSE, 77)));
+    machine.message(message(OutboundMessage::event(event::PING_REQUEST, 77)), &mut out).unwrap();
+    assert!(matches!(&out[0], Action::Send(sent) if *sent == OutboundMessage::event(event::PING_RESPONSE, 77)));
     out.clear();
-    machine.message(message(Outgoing::number(kind::WINDOW_ACKNOWLEDGEMENT_SIZE, 1000)), &mut out).unwrap();
+    machine.message(message(OutboundMessage::number(kind::WINDOW_ACKNOWLEDGEMENT_SIZE, 1000)), &mut out).unwrap();
     machine.received(499, &mut out);
     assert!(out.is_empty());
     machine.received(1200, &mut out);
-    assert!(matches!(&out[0], Action::Send(sent) if *sent == Outgoing::number(kind::ACKNOWLEDGEMENT, 1200)));
+    assert!(matches!(&out[0], Action::Send(sent) if *sent == OutboundMessage::number(kind::ACKNOWLEDGEMENT, 1200)));
 }
 
 #[test]
@@ -215,7 +215,7 @@ fn client_and_server_understand_each_other() {
                 match event {
                     ClientEvent::Send(sent) => to_server.push(sent),
                     ClientEvent::Begun { stream_id } => begun = Some(stream_id),
-                    ClientEvent::Media(Media::Data(..)) => {}
+                    ClientEvent::Media(MediaMessage::Data(..)) => {}
                     other => panic!("{other:?}"),
                 }
             }

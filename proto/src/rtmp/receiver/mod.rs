@@ -5,8 +5,8 @@
 //! receiver ask for a new beginning.
 
 mod clock;
-mod line;
 mod nals;
+mod track;
 
 use std::collections::VecDeque;
 
@@ -15,16 +15,16 @@ use core::time::Duration;
 use bytes::Bytes;
 use smallvec::SmallVec;
 
-use super::Media;
+use super::MediaMessage;
 use super::amf0::AmfError;
 use super::message::kind;
-use super::tag::{self, Packet, Tag, TagCodec, TagError, Tags};
+use super::tag::{self, Tag, TagCodec, TagError, TagPacket, Tags};
 use crate::limits::{RTMP_HELD_UNITS_MAX, RTMP_METADATA_BYTES_MAX, TRACKS_MAX, UNIT_BYTES_MAX};
 use crate::media::{Codec, Kind, Track, TrackId, Tracks, Unit};
-use crate::rtmp::{Body, amf0};
+use crate::rtmp::{MessageBody, amf0};
 use crate::time::Now;
-use clock::Unwrapper;
-use line::Line;
+use clock::TimestampUnwrapper;
+use track::InboundTrack;
 
 /// How long tracks are waited for that metadata announces, or that may come without it, after the first frame.
 pub const GATHER: Duration = Duration::from_secs(1);
@@ -32,11 +32,11 @@ pub const GATHER: Duration = Duration::from_secs(1);
 /// A publisher on its way in.
 #[derive(Debug, Default)]
 pub struct Receiver {
-    lines: Vec<Line>,
+    inputs: Vec<InboundTrack>,
     /// What metadata announces.
     announced: SmallVec<[(Kind, u8); 2]>,
-    unwrapper: Unwrapper,
-    held: VecDeque<Held>,
+    unwrapper: TimestampUnwrapper,
+    held: VecDeque<BufferedUnit>,
     held_bytes: usize,
     first_frame_at: Option<Now>,
     running: bool,
@@ -50,7 +50,7 @@ pub struct Receiver {
 
 /// A unit, and the codec where it changes with it.
 #[derive(Debug)]
-pub struct Received {
+pub struct ReceivedUnit {
     /// The unit, its times in the publisher's own time.
     pub unit: Unit,
     /// The track's codec, where it is not what it was.
@@ -58,8 +58,8 @@ pub struct Received {
 }
 
 #[derive(Debug)]
-struct Held {
-    line: usize,
+struct BufferedUnit {
+    input: usize,
     unit: Unit,
     codec: Option<Codec>,
 }
@@ -84,20 +84,20 @@ impl Receiver {
 
     /// Takes media. A message that cannot be read is left out and counted in [`Self::take_dropped`]. The error says why; the
     /// publisher goes on, for its chunks are whole, and the next message begins where it should.
-    pub fn media(&mut self, media: Media, now: Now) -> Result<(), ReceiverError> {
+    pub fn media(&mut self, media: MediaMessage, now: Now) -> Result<(), ReceiverError> {
         // Those in an aggregate are counted one by one.
-        let is_one = !matches!(media, Media::Aggregate(..));
-        let taken = self.message(media, now);
-        self.dropped += u32::from(is_one && taken.is_err());
-        taken
+        let is_one = !matches!(media, MediaMessage::Aggregate(..));
+        let parsed = self.message(media, now);
+        self.dropped += u32::from(is_one && parsed.is_err());
+        parsed
     }
 
-    fn message(&mut self, media: Media, now: Now) -> Result<(), ReceiverError> {
+    fn message(&mut self, media: MediaMessage, now: Now) -> Result<(), ReceiverError> {
         match media {
-            Media::Audio(timestamp, body) => self.tags(timestamp, Kind::Audio, tag::read_audio(body)?, now),
-            Media::Video(timestamp, body) => self.tags(timestamp, Kind::Video, tag::read_video(body)?, now),
-            Media::Data(_, body) => self.data(&body)?,
-            Media::Aggregate(timestamp, body) => self.aggregate(timestamp, body, now)?,
+            MediaMessage::Audio(timestamp, body) => self.tags(timestamp, Kind::Audio, tag::read_audio(body)?, now),
+            MediaMessage::Video(timestamp, body) => self.tags(timestamp, Kind::Video, tag::read_video(body)?, now),
+            MediaMessage::Data(_, body) => self.data(&body)?,
+            MediaMessage::Aggregate(timestamp, body) => self.aggregate(timestamp, body, now)?,
         }
         Ok(())
     }
@@ -105,11 +105,11 @@ impl Receiver {
     /// Whether the tracks are known, as far as they will be.
     pub fn is_ready(&self, now: Now) -> bool {
         let Some(first_at) = self.first_frame_at.filter(|_| !self.running) else { return false };
-        if !self.lines.iter().any(|line| line.track().is_some()) {
+        if !self.inputs.iter().any(|input| input.track().is_some()) {
             return false;
         }
-        let complete = self.lines.iter().all(|line| line.track().is_some());
-        let seen = |kind, number| self.lines.iter().any(|line| (line.kind, line.number) == (kind, number));
+        let complete = self.inputs.iter().all(|input| input.track().is_some());
+        let seen = |kind, number| self.inputs.iter().any(|input| (input.kind, input.number) == (kind, number));
         let expected = if self.announced.is_empty() {
             seen(Kind::Video, 0) && seen(Kind::Audio, 0)
         } else {
@@ -125,28 +125,28 @@ impl Receiver {
 
     /// Fixes the tracks, video first; `None` when there is none.
     pub fn begin(&mut self) -> Option<Tracks> {
-        let mut order: Vec<usize> = (0..self.lines.len()).filter(|at| self.lines[*at].track().is_some()).collect();
-        order.sort_by_key(|at| (self.lines[*at].kind != Kind::Video, self.lines[*at].number));
-        let tracks: Vec<Track> = order.iter().filter_map(|at| self.lines[*at].track()).collect();
+        let mut order: Vec<usize> = (0..self.inputs.len()).filter(|at| self.inputs[*at].track().is_some()).collect();
+        order.sort_by_key(|at| (self.inputs[*at].kind != Kind::Video, self.inputs[*at].number));
+        let tracks: Vec<Track> = order.iter().filter_map(|at| self.inputs[*at].track()).collect();
         let tracks = Tracks::new(tracks).ok()?;
-        self.lines.iter_mut().for_each(|line| (line.id, line.replaced) = (None, false));
+        self.inputs.iter_mut().for_each(|input| (input.id, input.replaced) = (None, false));
         for (id, at) in (0..).zip(order) {
-            self.lines[at].id = Some(TrackId(id));
+            self.inputs[at].id = Some(TrackId(id));
         }
         (self.running, self.stale) = (true, false);
-        self.metadata_changed = self.lines.iter().any(|line| line.metadata.is_some());
+        self.metadata_changed = self.inputs.iter().any(|input| input.metadata.is_some());
         Some(tracks)
     }
 
     /// The next unit; none before [`Self::begin`], nor while a new beginning is wanted.
-    pub fn take(&mut self) -> Option<Received> {
+    pub fn take(&mut self) -> Option<ReceivedUnit> {
         while self.running {
-            let Held { line, mut unit, codec } = self.held.pop_front()?;
+            let BufferedUnit { input, mut unit, codec } = self.held.pop_front()?;
             self.held_bytes -= unit.payload.len();
             // A unit of a track that was not known in time.
-            let Some(id) = self.lines[line].id else { continue };
+            let Some(id) = self.inputs[input].id else { continue };
             unit.track = id;
-            return Some(Received { unit, codec });
+            return Some(ReceivedUnit { unit, codec });
         }
         None
     }
@@ -177,7 +177,7 @@ impl Receiver {
         if !self.running || !core::mem::take(&mut self.metadata_changed) {
             return None;
         }
-        Some(self.lines.iter().filter_map(|line| Some((line.id?, line.metadata.clone()?))).collect())
+        Some(self.inputs.iter().filter_map(|input| Some((input.id?, input.metadata.clone()?))).collect())
     }
 
     fn leaves_out(&self, kind: Kind) -> bool {
@@ -197,91 +197,91 @@ impl Receiver {
                 }
                 continue;
             }
-            let Some(at) = self.line_for(kind, track, codec) else { continue };
+            let Some(at) = self.input_for(kind, track, codec) else { continue };
             match packet {
-                Packet::Config(record) => {
-                    if !self.lines[at].configure(&record) {
+                TagPacket::Config(record) => {
+                    if !self.inputs[at].configure(&record) {
                         self.dropped += 1;
                     }
                 }
-                Packet::Channels(channels) => self.lines[at].set_channels(channels),
-                Packet::Frame { composition_millis, data } => {
+                TagPacket::Channels(channels) => self.inputs[at].set_channels(channels),
+                TagPacket::Frame { composition_millis, data } => {
                     let micros = millis.saturating_mul(1_000) + i64::from(nanos / 1_000);
                     self.frame(at, micros, i64::from(composition_millis) * 1_000, data, now);
                 }
-                Packet::Metadata(values) => {
+                TagPacket::Metadata(values) => {
                     let metadata = Some(amf0::write_all(&values));
-                    self.metadata_changed |= self.lines[at].metadata != metadata;
-                    self.lines[at].metadata = metadata;
+                    self.metadata_changed |= self.inputs[at].metadata != metadata;
+                    self.inputs[at].metadata = metadata;
                 }
-                Packet::Nothing => {}
+                TagPacket::Nothing => {}
             }
-            let line = &self.lines[at];
+            let input = &self.inputs[at];
             // Known too late, or no more what it was.
-            self.stale |= self.running && (line.replaced || line.id.is_none() && line.track().is_some());
+            self.stale |= self.running && (input.replaced || input.id.is_none() && input.track().is_some());
         }
     }
 
-    fn frame(&mut self, at: usize, micros: i64, composition_micros: i64, data: Body, now: Now) {
+    fn frame(&mut self, at: usize, micros: i64, composition_micros: i64, data: MessageBody, now: Now) {
         if data.is_empty() {
             return;
         }
-        let line = &mut self.lines[at];
-        let before = line.track().is_some();
-        let Some(taken) = line.frame(data) else {
+        let input = &mut self.inputs[at];
+        let before = input.track().is_some();
+        let Some(parsed) = input.frame(data) else {
             // Frames before the first keyframe of an unknown codec are no damage.
             self.dropped += u32::from(before);
             return;
         };
-        let (pts, dts) = line.times(micros, composition_micros, &taken.payload);
+        let (pts, dts) = input.times(micros, composition_micros, &parsed.payload);
         self.first_frame_at.get_or_insert(now);
         if self.is_full() {
             self.dropped += 1;
             return;
         }
-        self.held_bytes += taken.payload.len();
+        self.held_bytes += parsed.payload.len();
         let unit = Unit {
             track: TrackId(0),
             pts,
             dts,
             captured: None,
-            random_access: taken.random_access,
-            discardable: taken.discardable,
+            random_access: parsed.random_access,
+            discardable: parsed.discardable,
             marker: false,
-            payload: taken.payload,
+            payload: parsed.payload,
         };
-        self.held.push_back(Held { line: at, unit, codec: taken.codec });
+        self.held.push_back(BufferedUnit { input: at, unit, codec: parsed.codec });
     }
 
-    fn line_for(&mut self, kind: Kind, number: u8, codec: TagCodec) -> Option<usize> {
-        let known = self.lines.iter().position(|line| (line.kind, line.number) == (kind, number));
+    fn input_for(&mut self, kind: Kind, number: u8, codec: TagCodec) -> Option<usize> {
+        let known = self.inputs.iter().position(|input| (input.kind, input.number) == (kind, number));
         match known {
             Some(at) => {
-                if self.lines[at].tag_codec != codec {
+                if self.inputs[at].tag_codec != codec {
                     // Another codec from here on: what is held of the old one goes with it.
-                    let id = self.lines[at].id;
-                    self.held.retain(|held| held.line != at);
+                    let id = self.inputs[at].id;
+                    self.held.retain(|held| held.input != at);
                     self.held_bytes = self.held.iter().map(|held| held.unit.payload.len()).sum();
-                    self.lines[at] = Line::new(kind, number, codec);
-                    self.lines[at].replaced = id.is_some();
+                    self.inputs[at] = InboundTrack::new(kind, number, codec);
+                    self.inputs[at].replaced = id.is_some();
                     self.stale |= self.running && id.is_some();
                 }
                 Some(at)
             }
-            None if self.lines.len() == TRACKS_MAX => None,
+            None if self.inputs.len() == TRACKS_MAX => None,
             None => {
-                self.lines.push(Line::new(kind, number, codec));
-                Some(self.lines.len() - 1)
+                self.inputs.push(InboundTrack::new(kind, number, codec));
+                Some(self.inputs.len() - 1)
             }
         }
     }
 
-    fn data(&mut self, body: &Body) -> Result<(), ReceiverError> {
+    fn data(&mut self, body: &MessageBody) -> Result<(), ReceiverError> {
         if body.len() > RTMP_METADATA_BYTES_MAX {
             return Ok(());
         }
         let bytes = body.to_bytes();
-        let mut reader = amf0::Reader::new(&bytes);
+        let mut reader = amf0::AmfReader::new(&bytes);
         // Other data (captions, cue points, a player's own) is nobody's but the sender's.
         if bytes.is_empty() || reader.value()?.as_str() != Some("onMetaData") {
             return Ok(());
@@ -296,28 +296,28 @@ impl Receiver {
 
     /// FLV tags with their headers (RTMP 1.0 section 7.1.6); their times move so that the first has the message's. One
     /// that cannot be read leaves the others alone; the first error is told.
-    fn aggregate(&mut self, timestamp: u32, mut body: Body, now: Now) -> Result<(), ReceiverError> {
+    fn aggregate(&mut self, timestamp: u32, mut body: MessageBody, now: Now) -> Result<(), ReceiverError> {
         /// Kind, length, timestamp with its high byte behind, stream id.
         const HEADER_BYTES: usize = 11;
         const BACK_POINTER_BYTES: usize = 4;
-        let (mut shift, mut taken) = (None, Ok(()));
+        let (mut shift, mut parsed) = (None, Ok(()));
         while let Some(header) = body.array::<HEADER_BYTES>() {
             let length = u32::from_be_bytes([0, header[1], header[2], header[3]]) as usize;
             let own = u32::from_be_bytes([header[7], header[4], header[5], header[6]]);
             let Some(part) = body.split_to(length) else {
                 self.dropped += 1;
-                return taken.and(Err(TagError::Ended.into()));
+                return parsed.and(Err(TagError::Ended.into()));
             };
             let at = own.wrapping_add(*shift.get_or_insert(timestamp.wrapping_sub(own)));
-            taken = taken.and(match header[0] {
-                kind::AUDIO => self.media(Media::Audio(at, part), now),
-                kind::VIDEO => self.media(Media::Video(at, part), now),
-                kind::DATA => self.media(Media::Data(at, part), now),
+            parsed = parsed.and(match header[0] {
+                kind::AUDIO => self.media(MediaMessage::Audio(at, part), now),
+                kind::VIDEO => self.media(MediaMessage::Video(at, part), now),
+                kind::DATA => self.media(MediaMessage::Data(at, part), now),
                 _ => Ok(()),
             });
             body.split_to(BACK_POINTER_BYTES.min(body.len()));
         }
-        taken
+        parsed
     }
 }
 

@@ -1,28 +1,28 @@
 //! The NAL units of a frame: each behind its length, as FLV has them (ISO/IEC 14496-15 section 5.3.3), or between start
 //! codes (ITU-T H.264 Annex B), as V380 and other cheap cameras send them, which no player could show otherwise.
 
-use super::Body;
+use super::MessageBody;
 use crate::bitstream::nal;
 use crate::limits::{UNIT_FRAMES_MAX, UNIT_SLICES_MAX};
 use crate::media::PayloadBuilder;
 
 /// How a publisher separates its NAL units.
 #[derive(Debug)]
-pub(super) struct Separator {
+pub(super) struct NalFraming {
     /// Bytes of the length before each.
     pub(super) length_size: u8,
     /// Its frames have had lengths: one that lies is a broken frame, whatever it begins with.
     has_lengths: bool,
 }
 
-impl Separator {
+impl NalFraming {
     /// That of who has not said anything else.
     pub(super) const fn new() -> Self {
         Self { length_size: 4, has_lengths: false }
     }
 
     /// Adds the NAL units of a frame. `None` when a length lies, or there are too many.
-    pub(super) fn split(&mut self, data: Body, builder: &mut PayloadBuilder) -> Option<()> {
+    pub(super) fn split(&mut self, data: MessageBody, builder: &mut PayloadBuilder) -> Option<()> {
         let may_be_start_code = begins_with_start_code(&data);
         if may_be_start_code && !self.has_lengths && !self.fits(data.clone()) {
             return split_byte_stream(&data, builder);
@@ -32,7 +32,7 @@ impl Separator {
         Some(())
     }
 
-    fn split_lengths(&self, mut data: Body, builder: &mut PayloadBuilder) -> Option<()> {
+    fn split_lengths(&self, mut data: MessageBody, builder: &mut PayloadBuilder) -> Option<()> {
         while !data.is_empty() {
             let nal = self.next(&mut data)?;
             if builder.frames() == UNIT_FRAMES_MAX {
@@ -48,7 +48,7 @@ impl Separator {
     }
 
     /// Whether what looks like a start code is a length: 00 00 01 xx is also that of a NAL unit of 256 to 511 bytes.
-    fn fits(&self, mut data: Body) -> bool {
+    fn fits(&self, mut data: MessageBody) -> bool {
         while !data.is_empty() {
             if self.next(&mut data).is_none() {
                 return false;
@@ -57,7 +57,7 @@ impl Separator {
         true
     }
 
-    fn next(&self, data: &mut Body) -> Option<Body> {
+    fn next(&self, data: &mut MessageBody) -> Option<MessageBody> {
         let length = match self.length_size {
             1 => u32::from(data.byte()?),
             2 => u32::from(u16::from_be_bytes(data.array()?)),
@@ -68,11 +68,11 @@ impl Separator {
 }
 
 /// Whether the bytes begin as a byte stream does.
-pub(super) fn begins_with_start_code(data: &Body) -> bool {
+pub(super) fn begins_with_start_code(data: &MessageBody) -> bool {
     data.peek::<4>().is_some_and(|head| nal::begins_with_start_code(&head))
 }
 
-fn split_byte_stream(data: &Body, builder: &mut PayloadBuilder) -> Option<()> {
+fn split_byte_stream(data: &MessageBody, builder: &mut PayloadBuilder) -> Option<()> {
     for nal in nal::split_annex_b(&data.to_bytes()) {
         if builder.frames() == UNIT_FRAMES_MAX {
             return None;

@@ -38,7 +38,7 @@ fn labels(tracks: &Tracks) -> Vec<&'static str> {
 /// Units of a track: `(pts, dts, random access)`.
 fn units(receiver: &mut Receiver, track: u8) -> Vec<(i64, i64, bool)> {
     let mut all = Vec::new();
-    while let Some(Received { unit, .. }) = receiver.take() {
+    while let Some(ReceivedUnit { unit, .. }) = receiver.take() {
         if unit.track == TrackId(track) {
             all.push((unit.pts, unit.dts, unit.random_access));
         }
@@ -112,7 +112,7 @@ fn several_tracks_of_a_kind() {
     let rates: Vec<u32> = tracks.iter().map(|(_, track)| track.clock_rate.hertz()).collect();
     assert_eq!(rates, [90_000, 90_000, 48_000, 44_100]);
     let (mut first, mut second) = (0, 0);
-    while let Some(Received { unit, .. }) = receiver.take() {
+    while let Some(ReceivedUnit { unit, .. }) = receiver.take() {
         first += u32::from(unit.track == TrackId(0));
         second += u32::from(unit.track == TrackId(1));
     }
@@ -153,14 +153,14 @@ fn cut_and_flipped_captures_make_no_panic() {
     }
 }
 
-fn g711(byte: u8) -> Body {
+fn g711(byte: u8) -> MessageBody {
     Bytes::from(vec![0x72, byte, byte, byte]).into()
 }
 
 #[test]
 fn without_metadata_tracks_are_waited_for() {
     let mut receiver = Receiver::new();
-    receiver.media(Media::Audio(0, g711(1)), NOW).unwrap();
+    receiver.media(MediaMessage::Audio(0, g711(1)), NOW).unwrap();
     assert!(!receiver.is_ready(NOW), "a video may come");
     assert_eq!(receiver.deadline(), Some(NOW.after(GATHER)));
     assert!(receiver.is_ready(NOW.after(GATHER)));
@@ -172,12 +172,12 @@ fn a_track_that_shows_up_late_asks_for_a_new_beginning() {
     let (mut receiver, ..) = replay(golden!("ffmpeg5_mp3"), 1000);
     receiver.begin().unwrap();
     while receiver.take().is_some() {}
-    let config: Body = Bytes::from_static(&[0x17, 0, 0, 0, 0]).into();
-    receiver.media(Media::Video(700, config), NOW).unwrap();
+    let config: MessageBody = Bytes::from_static(&[0x17, 0, 0, 0, 0]).into();
+    receiver.media(MediaMessage::Video(700, config), NOW).unwrap();
     assert!(!receiver.take_stale(), "nothing is known of it yet");
     let (other, ..) = replay(golden!("ffmpeg5_h264_aac"), 1000);
     let Some(Track { codec: Codec::H264(H264Config { sps, pps }), .. }) =
-        other.lines.iter().find_map(|line| line.track())
+        other.inputs.iter().find_map(|input| input.track())
     else {
         panic!("a video track")
     };
@@ -186,7 +186,7 @@ fn a_track_that_shows_up_late_asks_for_a_new_beginning() {
         nals.extend((nal.len() as u32).to_be_bytes());
         nals.extend(nal);
     }
-    receiver.media(Media::Video(700, Bytes::from(nals).into()), NOW).unwrap();
+    receiver.media(MediaMessage::Video(700, Bytes::from(nals).into()), NOW).unwrap();
     assert!(receiver.take_stale());
     assert!(receiver.take().is_none(), "units wait for the new beginning");
     assert!(receiver.is_ready(NOW));
@@ -199,8 +199,8 @@ fn lying_lengths_cost_their_frame_only() {
     let (mut receiver, ..) = replay(golden!("ffmpeg5_h264_aac"), 1000);
     receiver.begin().unwrap();
     while receiver.take().is_some() {}
-    let lying: Body = Bytes::from_static(&[0x27, 1, 0, 0, 0, 0, 0, 0x40, 0, 0x41, 1, 2]).into();
-    receiver.media(Media::Video(700, lying), NOW).unwrap();
+    let lying: MessageBody = Bytes::from_static(&[0x27, 1, 0, 0, 0, 0, 0, 0x40, 0, 0x41, 1, 2]).into();
+    receiver.media(MediaMessage::Video(700, lying), NOW).unwrap();
     assert_eq!((receiver.take_dropped(), receiver.take().is_none()), (1, true));
 }
 
@@ -208,7 +208,7 @@ fn lying_lengths_cost_their_frame_only() {
 fn foreign_codecs_are_named_once() {
     let mut receiver = Receiver::new();
     for _ in 0..3 {
-        receiver.media(Media::Audio(0, Bytes::from_static(&[0xb2, 1, 2]).into()), NOW).unwrap();
+        receiver.media(MediaMessage::Audio(0, Bytes::from_static(&[0xb2, 1, 2]).into()), NOW).unwrap();
     }
     assert_eq!((receiver.take_foreign(), receiver.take_foreign()), (Some(TagCodec::Old(11)), None));
 }
@@ -220,7 +220,7 @@ fn aggregates_are_taken_apart() {
         [&[8, 0, 0, 4, 0, 0, timestamp, 0, 0, 0, 0][..], &[0x72, byte, byte, byte], &[0, 0, 0, 15]].concat()
     };
     let body = [part(10, 1), part(20, 2)].concat();
-    receiver.media(Media::Aggregate(1000, Bytes::from(body).into()), NOW).unwrap();
+    receiver.media(MediaMessage::Aggregate(1000, Bytes::from(body).into()), NOW).unwrap();
     receiver.begin().unwrap();
     let micros: Vec<i64> = units(&mut receiver, 0).into_iter().map(|unit| unit.0 * 125).collect();
     assert_eq!(micros, [1_000_000, 1_010_000]);
@@ -231,17 +231,17 @@ fn messages_that_cannot_be_read_are_left_out_and_counted() {
     let (mut receiver, ..) = replay(golden!("ffmpeg5_h264_aac"), 1000);
     receiver.begin().unwrap();
     while receiver.take().is_some() {}
-    let audio = |bytes: &'static [u8]| Media::Audio(700, Bytes::from_static(bytes).into());
-    let video = |bytes: &'static [u8]| Media::Video(700, Bytes::from_static(bytes).into());
-    let data = |bytes: &'static [u8]| Media::Data(700, Bytes::from_static(bytes).into());
+    let audio = |bytes: &'static [u8]| MediaMessage::Audio(700, Bytes::from_static(bytes).into());
+    let video = |bytes: &'static [u8]| MediaMessage::Video(700, Bytes::from_static(bytes).into());
+    let data = |bytes: &'static [u8]| MediaMessage::Data(700, Bytes::from_static(bytes).into());
     let ended = Err(ReceiverError::Tag(TagError::Ended));
     for short in [audio(&[0xaf]), video(&[0x17]), video(&[0x17, 1]), video(&[0x27, 1, 0, 0]), audio(&[0x95, 0x11])] {
         assert_eq!((receiver.media(short, NOW), receiver.take_dropped()), (ended, 1));
     }
     // What ffmpeg makes of a timecode track, and metadata that ends in the middle of a value.
     for odd in [data(&[0, 1, 0xe2, 0x40]), data(b"\x02\0\x0aonMetaData\x03\0\x05width\0\x40")] {
-        let taken = receiver.media(odd, NOW);
-        assert!(matches!(taken, Err(ReceiverError::Metadata(_))), "{taken:?}");
+        let parsed = receiver.media(odd, NOW);
+        assert!(matches!(parsed, Err(ReceiverError::Metadata(_))), "{parsed:?}");
         assert_eq!(receiver.take_dropped(), 1);
     }
     receiver.media(audio(&[0xaf, 1, 0x21, 0x10]), NOW).unwrap();
@@ -258,7 +258,7 @@ fn an_aggregate_keeps_what_stands_around_a_short_tag() {
     let lying = [&whole[..], &[8, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 1]].concat();
     let ended = Err(ReceiverError::Tag(TagError::Ended));
     for (body, dropped) in [(whole, 1), (lying, 2)] {
-        assert_eq!(receiver.media(Media::Aggregate(0, Bytes::from(body).into()), NOW), ended);
+        assert_eq!(receiver.media(MediaMessage::Aggregate(0, Bytes::from(body).into()), NOW), ended);
         assert_eq!(receiver.take_dropped(), dropped);
     }
     receiver.begin().unwrap();
@@ -266,9 +266,9 @@ fn an_aggregate_keeps_what_stands_around_a_short_tag() {
 }
 
 /// A video message of H.264: NAL units, each behind a start code.
-fn byte_stream(head: &[u8], nals: &[&[u8]], start_code: &[u8]) -> Media {
+fn byte_stream(head: &[u8], nals: &[&[u8]], start_code: &[u8]) -> MediaMessage {
     let body = nals.iter().fold(head.to_vec(), |body, nal| [&body[..], start_code, nal].concat());
-    Media::Video(0, Bytes::from(body).into())
+    MediaMessage::Video(0, Bytes::from(body).into())
 }
 
 #[test]
@@ -289,7 +289,7 @@ fn start_codes_in_place_of_lengths_are_understood() {
             let expected = H264Config { sps: vec![sps.clone()], pps: vec![pps.clone()] };
             assert_eq!(tracks.get(TrackId(0)).unwrap().codec, Codec::H264(expected));
             let mut frames = Vec::new();
-            while let Some(Received { unit, .. }) = receiver.take() {
+            while let Some(ReceivedUnit { unit, .. }) = receiver.take() {
                 frames.push(unit.payload.frames().map(|frame| frame.to_bytes()).collect::<Vec<_>>());
             }
             assert_eq!(
@@ -308,8 +308,8 @@ fn a_length_that_looks_like_a_start_code_is_a_length() {
     while receiver.take().is_some() {}
     let slice = [&[0x41, 0x9a][..], &[0x55; 0x13e]].concat();
     let whole = [&[0x27, 1, 0, 0, 0, 0, 0, 1, 0x40][..], &slice].concat();
-    receiver.media(Media::Video(700, Bytes::from(whole.clone()).into()), NOW).unwrap();
+    receiver.media(MediaMessage::Video(700, Bytes::from(whole.clone()).into()), NOW).unwrap();
     assert_eq!(receiver.take().unwrap().unit.payload.len(), 0x140);
-    receiver.media(Media::Video(740, Bytes::from(whole).slice(..100).into()), NOW).unwrap();
+    receiver.media(MediaMessage::Video(740, Bytes::from(whole).slice(..100).into()), NOW).unwrap();
     assert_eq!((receiver.take_dropped(), receiver.take().is_none()), (1, true), "a broken frame is no byte stream");
 }

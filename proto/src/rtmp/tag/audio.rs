@@ -1,6 +1,6 @@
 //! Audio tags (FLV 10.1, annex E.4.2; Enhanced RTMP v2, section "Enhanced Audio").
 
-use super::{Body, FourCc, Packet, PlainAudio, Tag, TagCodec, TagError, Tags, ex};
+use super::{FourCc, MessageBody, PlainAudio, Tag, TagCodec, TagError, TagPacket, Tags, ex};
 use crate::media::G711Law;
 
 /// Sound formats.
@@ -30,7 +30,7 @@ pub(super) const RATES: [u32; 4] = [5_512, 11_025, 22_050, 44_100];
 const G711_RATE: u32 = 8_000;
 
 /// Reads an audio message.
-pub fn read_audio(mut body: Body) -> Result<Tags, TagError> {
+pub fn read_audio(mut body: MessageBody) -> Result<Tags, TagError> {
     let Some(first) = body.byte() else { return Ok(Tags::new()) };
     if first >> 4 == format::EX_HEADER {
         let head = ex::modifiers(&mut body, first & 0x0f)?;
@@ -51,12 +51,12 @@ pub fn read_audio(mut body: Body) -> Result<Tags, TagError> {
         other => TagCodec::Old(other),
     };
     let packet = match codec {
-        TagCodec::Old(_) => Packet::Nothing,
+        TagCodec::Old(_) => TagPacket::Nothing,
         TagCodec::Aac => match body.byte().ok_or(TagError::Ended)? {
-            packet::SEQUENCE_START => Packet::Config(body),
-            _ => Packet::Frame { composition_millis: 0, data: body },
+            packet::SEQUENCE_START => TagPacket::Config(body),
+            _ => TagPacket::Frame { composition_millis: 0, data: body },
         },
-        _ => Packet::Frame { composition_millis: 0, data: body },
+        _ => TagPacket::Frame { composition_millis: 0, data: body },
     };
     Ok(Tags::from_buf([Tag { track: 0, codec, nanos: 0, packet }]))
 }
@@ -72,15 +72,15 @@ fn codec_of(four_cc: FourCc) -> TagCodec {
     }
 }
 
-fn read_packet(mut body: Body, _: TagCodec, packet_type: u8) -> Result<Packet, TagError> {
+fn read_packet(mut body: MessageBody, _: TagCodec, packet_type: u8) -> Result<TagPacket, TagError> {
     Ok(match packet_type {
-        packet::SEQUENCE_START => Packet::Config(body),
-        packet::CODED_FRAMES => Packet::Frame { composition_millis: 0, data: body },
+        packet::SEQUENCE_START => TagPacket::Config(body),
+        packet::CODED_FRAMES => TagPacket::Frame { composition_millis: 0, data: body },
         packet::CHANNELS => {
             // Order, then count.
             let [_, channels] = body.array().ok_or(TagError::Ended)?;
-            Packet::Channels(channels)
+            TagPacket::Channels(channels)
         }
-        _ => Packet::Nothing,
+        _ => TagPacket::Nothing,
     })
 }

@@ -1,7 +1,7 @@
 //! What the extended headers of audio and video have in common (Enhanced RTMP v2, sections "Enhanced Audio" and
 //! "Enhanced Video"): modifiers in front, then one track or several.
 
-use super::{Body, FourCc, Tag, TagCodec, TagError, Tags};
+use super::{FourCc, MessageBody, Tag, TagCodec, TagError, Tags};
 use crate::limits::TRACKS_MAX;
 
 /// Packet type of a modifier, in both.
@@ -21,14 +21,14 @@ mod multitrack {
 }
 
 /// Packet type and modifiers.
-pub(super) struct Head {
+pub(super) struct ExHeader {
     pub(super) packet_type: u8,
     pub(super) nanos: u32,
 }
 
 /// Takes the modifiers in front of a packet, of which the first type is known.
-pub(super) fn modifiers(body: &mut Body, first: u8) -> Result<Head, TagError> {
-    let mut head = Head { packet_type: first, nanos: 0 };
+pub(super) fn modifiers(body: &mut MessageBody, first: u8) -> Result<ExHeader, TagError> {
+    let mut head = ExHeader { packet_type: first, nanos: 0 };
     for _ in 0..MODIFIERS_MAX {
         if head.packet_type != MOD_EX {
             return Ok(head);
@@ -53,11 +53,11 @@ pub(super) fn modifiers(body: &mut Body, first: u8) -> Result<Head, TagError> {
 /// Reads the tracks of a message whose packet type is `multitrack`, or its only track. `read` makes a track's packet out
 /// of its bytes, the codec and the packet type.
 pub(super) fn tracks(
-    mut body: Body,
-    head: &Head,
+    mut body: MessageBody,
+    head: &ExHeader,
     multitrack: u8,
     codec_of: impl Fn(FourCc) -> TagCodec,
-    read: impl Fn(Body, TagCodec, u8) -> Result<super::Packet, TagError>,
+    read: impl Fn(MessageBody, TagCodec, u8) -> Result<super::TagPacket, TagError>,
 ) -> Result<Tags, TagError> {
     let mut tags = Tags::new();
     let mut add = |track, codec, packet_type, body| {
@@ -101,6 +101,6 @@ pub(super) fn tracks(
     }
 }
 
-fn four_cc(body: &mut Body) -> Result<FourCc, TagError> {
+fn four_cc(body: &mut MessageBody) -> Result<FourCc, TagError> {
     body.array().map(FourCc).ok_or(TagError::Ended)
 }

@@ -4,8 +4,8 @@
 use bytes::Bytes;
 use smallvec::SmallVec;
 
-use super::{Form, audio, carriage, video};
-use crate::bitstream::{Prop, codec_props};
+use super::{TagFormat, audio, codec_support, video};
+use crate::bitstream::{CodecProp, codec_props};
 use crate::limits::TRACKS_MAX;
 use crate::media::{Codec, G711Law, Kind, Track};
 use crate::rtmp::amf0::{self, Object, Value};
@@ -46,14 +46,14 @@ fn names_codec(value: &Value) -> bool {
 }
 
 /// The values of a data message that describes these tracks to a player.
-pub fn on_metadata<'a>(tracks: impl IntoIterator<Item = (Form, &'a Track)>) -> Bytes {
+pub fn on_metadata<'a>(tracks: impl IntoIterator<Item = (TagFormat, &'a Track)>) -> Bytes {
     let mut all = Vec::new();
     let mut numbered = [(Kind::Video, Vec::new()), (Kind::Audio, Vec::new())];
     for (form, track) in tracks {
         let properties = properties(&track.codec, form);
         match form {
-            Form::First => all.extend(properties),
-            Form::Numbered(number) => {
+            TagFormat::First => all.extend(properties),
+            TagFormat::Numbered(number) => {
                 let value = (number.to_string(), Value::Object(Object(properties)));
                 numbered
                     .iter_mut()
@@ -71,7 +71,7 @@ pub fn on_metadata<'a>(tracks: impl IntoIterator<Item = (Form, &'a Track)>) -> B
     amf0::write_all(&[Value::String("onMetaData".to_owned()), Value::EcmaArray(Object(all))])
 }
 
-fn properties(codec: &Codec, form: Form) -> Vec<(String, Value)> {
+fn properties(codec: &Codec, form: TagFormat) -> Vec<(String, Value)> {
     let mut properties = Vec::new();
     let mut number = |name: &str, value: f64| properties.push((name.to_owned(), Value::Number(value)));
     let id = codec_id(codec, form);
@@ -86,7 +86,7 @@ fn properties(codec: &Codec, form: Form) -> Vec<(String, Value)> {
     }
     number("audiocodecid", id);
     let (rate, channels) = layout(codec);
-    if form == Form::First {
+    if form == TagFormat::First {
         number("audiosamplerate", rate.into());
         number("audiochannels", channels.into());
         properties.push(("stereo".to_owned(), Value::Boolean(channels > 1)));
@@ -97,8 +97,8 @@ fn properties(codec: &Codec, form: Form) -> Vec<(String, Value)> {
     properties
 }
 
-fn codec_id(codec: &Codec, form: Form) -> f64 {
-    let four_cc = carriage(codec).and_then(|carriage| carriage.four_cc);
+fn codec_id(codec: &Codec, form: TagFormat) -> f64 {
+    let four_cc = codec_support(codec).and_then(|codec_support| codec_support.four_cc);
     let name = four_cc.map_or(0.0, |four_cc| u32::from_be_bytes(four_cc.0).into());
     let plain = match codec {
         Codec::H264(_) => video::codec::AVC,
@@ -109,7 +109,7 @@ fn codec_id(codec: &Codec, form: Form) -> f64 {
         Codec::Lpcm(_) => audio::format::LPCM_LITTLE_ENDIAN,
         _ => return name,
     };
-    if form == Form::First { plain.into() } else { name }
+    if form == TagFormat::First { plain.into() } else { name }
 }
 
 fn size(codec: &Codec) -> (u32, u32) {
@@ -120,7 +120,7 @@ fn size(codec: &Codec) -> (u32, u32) {
             let props = codec_props(codec);
             let find = |name: &str| {
                 props.iter().find_map(|(key, value)| match value {
-                    Prop::Number(number) if *key == name => Some(*number),
+                    CodecProp::Number(number) if *key == name => Some(*number),
                     _ => None,
                 })
             };

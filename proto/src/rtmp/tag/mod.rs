@@ -8,14 +8,14 @@ mod write;
 
 use smallvec::SmallVec;
 
-use super::Body;
+use super::MessageBody;
 use super::amf0::{AmfError, Value};
 use crate::media::G711Law;
 
 pub use audio::read_audio;
 pub use metadata::{announced, on_metadata};
 pub use video::read_video;
-pub use write::{Carriage, Form, Written, carriage, write_config, write_metadata, write_unit};
+pub use write::{CodecSupport, TagFormat, TagLayout, codec_support, write_config, write_metadata, write_unit};
 
 /// A four-character name of a codec.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -91,20 +91,20 @@ pub struct Tag {
     /// Added to the message's timestamp (`TimestampOffsetNano`).
     pub nanos: u32,
     /// What it is.
-    pub packet: Packet,
+    pub packet: TagPacket,
 }
 
 /// What a packet is.
 #[derive(Clone, Debug)]
-pub enum Packet {
+pub enum TagPacket {
     /// The codec's configuration record.
-    Config(Body),
+    Config(MessageBody),
     /// A frame.
     Frame {
         /// Presentation minus decoding time, milliseconds.
         composition_millis: i32,
         /// The bytes.
-        data: Body,
+        data: MessageBody,
     },
     /// Where each channel of a codec that does not say belongs: how many there are.
     Channels(u8),

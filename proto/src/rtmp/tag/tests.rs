@@ -8,7 +8,7 @@ use crate::media::{
     AacConfig, Ac3Config, AudioLayout, Av1Config, Codec, H264Config, H265Config, Kind, LpcmConfig, MpegAudioConfig,
     OpusConfig, Payload, Track, TrackId, Unit, Vp8Config, Vp9Config,
 };
-use crate::rtmp::{Media, Receiver};
+use crate::rtmp::{MediaMessage, Receiver};
 use crate::time::{ClockRate, Now};
 
 fn aac() -> AacConfig {
@@ -64,17 +64,21 @@ fn unit(frames: Vec<Bytes>) -> Unit {
     }
 }
 
-fn media(codec: &Codec, timestamp: u32, body: BytesMut) -> Media {
+fn media(codec: &Codec, timestamp: u32, body: BytesMut) -> MediaMessage {
     let body = body.freeze().into();
-    if codec.kind() == Kind::Video { Media::Video(timestamp, body) } else { Media::Audio(timestamp, body) }
+    if codec.kind() == Kind::Video {
+        MediaMessage::Video(timestamp, body)
+    } else {
+        MediaMessage::Audio(timestamp, body)
+    }
 }
 
 #[test]
 fn every_codec_comes_back_as_it_was_written_in_every_form() {
     for (codec, frames) in codecs() {
-        let carriage = carriage(&codec).unwrap();
-        for form in [Form::First, Form::Numbered(3)] {
-            if form != Form::First && carriage.four_cc.is_none() {
+        let codec_support = codec_support(&codec).unwrap();
+        for form in [TagFormat::First, TagFormat::Numbered(3)] {
+            if form != TagFormat::First && codec_support.four_cc.is_none() {
                 continue;
             }
             let mut receiver = Receiver::new();
@@ -107,10 +111,10 @@ fn old_tags_read_as_ffmpeg_writes_them() {
     let avcc = hex(AVCC);
     let tag = [&[0x17, 0, 0, 0, 0][..], &avcc].concat();
     let tags = read_video(Bytes::from(tag).into()).unwrap();
-    let Packet::Config(record) = &tags[0].packet else { panic!("{tags:?}") };
+    let TagPacket::Config(record) = &tags[0].packet else { panic!("{tags:?}") };
     assert_eq!(h264::parse_avcc(&record.to_bytes()).unwrap().length_size, 4);
     let tags = read_video(Bytes::from_static(&[0x27, 1, 0xff, 0xff, 0xd8, 9]).into()).unwrap();
-    assert!(matches!(tags[0].packet, Packet::Frame { composition_millis: -40, .. }));
+    assert!(matches!(tags[0].packet, TagPacket::Frame { composition_millis: -40, .. }));
     assert!(read_video(Bytes::new().into()).unwrap().is_empty());
     assert!(read_video(Bytes::from_static(&[0x57, 0]).into()).unwrap().is_empty(), "a command to the player");
     assert!(matches!(read_audio(Bytes::from_static(&[0xb6, 1]).into()).unwrap()[0].codec, TagCodec::Old(11)));
@@ -122,7 +126,7 @@ fn modifiers_add_nanoseconds() {
     let tag = [&[0x97, 2, 0x00, 0x03, 0xe8, 0x01][..], b"av01", &[7]].concat();
     let tags = read_video(Bytes::from(tag).into()).unwrap();
     assert_eq!((tags[0].nanos, tags[0].codec), (1000, TagCodec::Av1));
-    assert!(matches!(&tags[0].packet, Packet::Frame { data, .. } if data.len() == 1));
+    assert!(matches!(&tags[0].packet, TagPacket::Frame { data, .. } if data.len() == 1));
     // One of 300 bytes, whose type we don't know, then one without end.
     let long = [&[0x97, 0xff, 0x01, 0x2b][..], &[0; 300], &[0x51], b"av01", &[7]].concat();
     assert_eq!(read_video(Bytes::from(long).into()).unwrap()[0].nanos, 0);
@@ -152,14 +156,14 @@ fn hdr_metadata_is_read() {
     let values = [Value::String("colorInfo".into()), Value::object([("hdrMdcv", Value::Null)])];
     let tag = [&[0xd4][..], b"hvc1", &crate::rtmp::amf0::write_all(&values)].concat();
     let tags = read_video(Bytes::from(tag).into()).unwrap();
-    assert!(matches!(&tags[0].packet, Packet::Metadata(read) if read[..] == values));
+    assert!(matches!(&tags[0].packet, TagPacket::Metadata(read) if read[..] == values));
 }
 
 #[test]
 fn hdr_metadata_comes_back_as_it_was_written() {
     let (codec, frames) = codecs().swap_remove(1);
     let values = crate::rtmp::amf0::write_all(&[Value::String("colorInfo".into()), Value::object([])]);
-    for form in [Form::First, Form::Numbered(2)] {
+    for form in [TagFormat::First, TagFormat::Numbered(2)] {
         let (mut receiver, now) = (Receiver::new(), Now::from_micros(0));
         let (mut config, mut body, mut metadata) = (BytesMut::new(), BytesMut::new(), BytesMut::new());
         assert!(write_config(&codec, form, &mut config));
@@ -179,7 +183,7 @@ fn hdr_metadata_comes_back_as_it_was_written() {
 fn metadata_announces_what_it_describes() {
     let video = Track { codec: codecs()[0].0.clone(), clock_rate: ClockRate::VIDEO };
     let audio = Track { codec: Codec::Aac(aac()), clock_rate: ClockRate::new(48_000).unwrap() };
-    let bytes = on_metadata([(Form::First, &video), (Form::First, &audio), (Form::Numbered(1), &audio)]);
+    let bytes = on_metadata([(TagFormat::First, &video), (TagFormat::First, &audio), (TagFormat::Numbered(1), &audio)]);
     let values = crate::rtmp::amf0::read_all(&bytes).unwrap();
     assert_eq!(values[1].as_object().unwrap().get("width"), Some(&Value::Number(640.0)));
     assert_eq!(announced(&values[1..])[..], [(Kind::Video, 0), (Kind::Audio, 0), (Kind::Audio, 1)]);

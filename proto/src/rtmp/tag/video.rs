@@ -1,6 +1,6 @@
 //! Video tags (FLV 10.1, annex E.4.3; Enhanced RTMP v2, section "Enhanced Video").
 
-use super::{Body, FourCc, Packet, Tag, TagCodec, TagError, Tags, ex};
+use super::{FourCc, MessageBody, Tag, TagCodec, TagError, TagPacket, Tags, ex};
 use crate::limits::RTMP_METADATA_BYTES_MAX;
 use crate::rtmp::amf0;
 
@@ -33,7 +33,7 @@ pub(super) mod packet {
 pub(super) const EX_HEADER: u8 = 0x80;
 
 /// Reads a video message.
-pub fn read_video(mut body: Body) -> Result<Tags, TagError> {
+pub fn read_video(mut body: MessageBody) -> Result<Tags, TagError> {
     // An empty message is a sign of life of some encoders.
     let Some(first) = body.byte() else { return Ok(Tags::new()) };
     let frame_type = first >> 4 & 7;
@@ -58,39 +58,39 @@ fn codec_of(four_cc: FourCc) -> TagCodec {
     }
 }
 
-fn read_packet(mut body: Body, codec: TagCodec, packet_type: u8) -> Result<Packet, TagError> {
+fn read_packet(mut body: MessageBody, codec: TagCodec, packet_type: u8) -> Result<TagPacket, TagError> {
     Ok(match packet_type {
-        packet::SEQUENCE_START => Packet::Config(body),
+        packet::SEQUENCE_START => TagPacket::Config(body),
         packet::CODED_FRAMES => {
             let composition_millis = match codec {
                 TagCodec::Avc | TagCodec::Hevc => body.i24().ok_or(TagError::Ended)?,
                 _ => 0,
             };
-            Packet::Frame { composition_millis, data: body }
+            TagPacket::Frame { composition_millis, data: body }
         }
-        packet::CODED_FRAMES_X => Packet::Frame { composition_millis: 0, data: body },
+        packet::CODED_FRAMES_X => TagPacket::Frame { composition_millis: 0, data: body },
         packet::METADATA if body.len() <= RTMP_METADATA_BYTES_MAX => {
-            Packet::Metadata(amf0::read_all(&body.to_bytes())?)
+            TagPacket::Metadata(amf0::read_all(&body.to_bytes())?)
         }
-        _ => Packet::Nothing,
+        _ => TagPacket::Nothing,
     })
 }
 
-fn read_old(mut body: Body, number: u8) -> Result<Tags, TagError> {
+fn read_old(mut body: MessageBody, number: u8) -> Result<Tags, TagError> {
     let codec = match number {
         codec::AVC => TagCodec::Avc,
         codec::HEVC => TagCodec::Hevc,
         other => TagCodec::Old(other),
     };
     let packet = if matches!(codec, TagCodec::Old(_)) {
-        Packet::Nothing
+        TagPacket::Nothing
     } else {
         let packet_type = body.byte().ok_or(TagError::Ended)?;
         let composition_millis = body.i24().ok_or(TagError::Ended)?;
         match packet_type {
-            packet::SEQUENCE_START => Packet::Config(body),
-            packet::CODED_FRAMES => Packet::Frame { composition_millis, data: body },
-            _ => Packet::Nothing,
+            packet::SEQUENCE_START => TagPacket::Config(body),
+            packet::CODED_FRAMES => TagPacket::Frame { composition_millis, data: body },
+            _ => TagPacket::Nothing,
         }
     };
     Ok(Tags::from_buf([Tag { track: 0, codec, nanos: 0, packet }]))

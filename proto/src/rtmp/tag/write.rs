@@ -8,7 +8,7 @@ use crate::media::{Codec, G711Law, Kind, Unit};
 
 /// How a codec can be carried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Carriage {
+pub struct CodecSupport {
     /// As every client since Flash understands it.
     pub plain: bool,
     /// Its name in Enhanced RTMP, if it has one.
@@ -17,7 +17,7 @@ pub struct Carriage {
 
 /// Which form a track's tags have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Form {
+pub enum TagFormat {
     /// The only track of its kind, or the first: in FLV's form where the codec has one, else in that of Enhanced RTMP.
     First,
     /// One of several tracks of its kind, by its number: in a multitrack packet of its own.
@@ -26,7 +26,7 @@ pub enum Form {
 
 /// What was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Written {
+pub struct TagLayout {
     /// Bytes before the media itself.
     pub head_bytes: usize,
     /// Where in the head the composition time stands, three bytes, if there is one.
@@ -34,7 +34,7 @@ pub struct Written {
 }
 
 /// How a codec can be carried; `None` when RTMP has no place for it.
-pub fn carriage(codec: &Codec) -> Option<Carriage> {
+pub fn codec_support(codec: &Codec) -> Option<CodecSupport> {
     let (plain, four_cc) = match codec {
         Codec::H264(_) => (true, Some(FourCc::AVC)),
         Codec::H265(_) => (false, Some(FourCc::HEVC)),
@@ -53,11 +53,11 @@ pub fn carriage(codec: &Codec) -> Option<Carriage> {
         }
         _ => (false, None),
     };
-    (plain || four_cc.is_some()).then_some(Carriage { plain, four_cc })
+    (plain || four_cc.is_some()).then_some(CodecSupport { plain, four_cc })
 }
 
 /// Writes the message that must precede a track's frames. `false` when the codec needs none, or it is not known yet.
-pub fn write_config(codec: &Codec, form: Form, out: &mut BytesMut) -> bool {
+pub fn write_config(codec: &Codec, form: TagFormat, out: &mut BytesMut) -> bool {
     let record = match codec {
         Codec::H264(config) => h264::build_avcc(config),
         Codec::H265(config) => h265::build_hvcc(config),
@@ -85,11 +85,11 @@ pub fn write_config(codec: &Codec, form: Form, out: &mut BytesMut) -> bool {
 /// Writes a unit's message. `composition_millis`: presentation minus decoding time. `None` when RTMP has no place for it.
 pub fn write_unit(
     codec: &Codec,
-    form: Form,
+    form: TagFormat,
     unit: &Unit,
     composition_millis: i32,
     out: &mut BytesMut,
-) -> Option<Written> {
+) -> Option<TagLayout> {
     let start = out.len();
     let frame_type = if unit.random_access { video::frame::KEY } else { video::frame::INTER };
     let composition_at = write_head(codec, form, frame_type, video::packet::CODED_FRAMES, composition_millis, out)?;
@@ -108,19 +108,19 @@ pub fn write_unit(
         }
         _ => whole(out),
     }
-    Some(Written { head_bytes, composition_at })
+    Some(TagLayout { head_bytes, composition_at })
 }
 
 /// Writes what describes the pictures (HDR), AMF0. `false` where Enhanced RTMP has no name for the codec.
-pub fn write_metadata(codec: &Codec, form: Form, values: &[u8], out: &mut BytesMut) -> bool {
-    let Some(four_cc) = carriage(codec).and_then(|carriage| carriage.four_cc) else { return false };
+pub fn write_metadata(codec: &Codec, form: TagFormat, values: &[u8], out: &mut BytesMut) -> bool {
+    let Some(four_cc) = codec_support(codec).and_then(|codec_support| codec_support.four_cc) else { return false };
     let first = video::EX_HEADER | video::frame::COMMAND << 4;
     match form {
-        Form::First => {
+        TagFormat::First => {
             out.put_u8(first | video::packet::METADATA);
             out.put_slice(&four_cc.0);
         }
-        Form::Numbered(track) => {
+        TagFormat::Numbered(track) => {
             out.put_slice(&[first | video::packet::MULTITRACK, video::packet::METADATA]);
             out.put_slice(&four_cc.0);
             out.put_u8(track);
@@ -171,24 +171,24 @@ const OBU_HAS_SIZE: u8 = 2;
 /// share.
 fn write_head(
     codec: &Codec,
-    form: Form,
+    form: TagFormat,
     frame_type: u8,
     packet_type: u8,
     composition_millis: i32,
     out: &mut BytesMut,
 ) -> Option<Option<usize>> {
     let start = out.len();
-    let carriage = carriage(codec)?;
+    let codec_support = codec_support(codec)?;
     let is_video = codec.kind() == Kind::Video;
     let has_composition = matches!(codec, Codec::H264(_) | Codec::H265(_));
-    let timed = match (form, carriage.plain) {
-        (Form::First, true) => {
+    let timed = match (form, codec_support.plain) {
+        (TagFormat::First, true) => {
             write_plain_head(codec, frame_type, packet_type, out);
             // In FLV's form a configuration has a composition time, too.
             has_composition
         }
-        (Form::First, false) => {
-            let four_cc = carriage.four_cc?;
+        (TagFormat::First, false) => {
+            let four_cc = codec_support.four_cc?;
             out.put_u8(if is_video {
                 video::EX_HEADER | frame_type << 4 | packet_type
             } else {
@@ -197,8 +197,8 @@ fn write_head(
             out.put_slice(&four_cc.0);
             has_composition && packet_type == video::packet::CODED_FRAMES
         }
-        (Form::Numbered(track), _) => {
-            let four_cc = carriage.four_cc?;
+        (TagFormat::Numbered(track), _) => {
+            let four_cc = codec_support.four_cc?;
             out.put_u8(if is_video {
                 video::EX_HEADER | frame_type << 4 | video::packet::MULTITRACK
             } else {

@@ -1,6 +1,6 @@
 //! AAC (RFC 3640 section 3.3.6, mode AAC-hbr): one access unit a packet, sizes of 13 bits and indexes of 3.
 
-use super::{Cursor, PacketSink};
+use super::{PacketSink, SliceCursor};
 use crate::media::Unit;
 
 /// Length of the headers in bits, and the one header.
@@ -19,7 +19,7 @@ pub(super) fn pack(unit: &Unit, max: usize, sink: &mut impl PacketSink) {
         if len > UNIT_BYTES_MAX {
             continue;
         }
-        let mut cursor = Cursor::new(frame);
+        let mut cursor = SliceCursor::new(frame);
         while cursor.left() > 0 {
             sink.begin(SAMPLES.wrapping_mul(index as u32));
             sink.put(&HEADER_BITS.to_be_bytes());

@@ -1,6 +1,6 @@
 //! AC-3 (RFC 4184 section 4): a frame a packet, or fragments.
 
-use super::{Cursor, PacketSink};
+use super::{PacketSink, SliceCursor};
 use crate::media::Unit;
 
 /// Frame type, and the number of frames or of fragments.
@@ -18,7 +18,7 @@ const LATER: u8 = 3;
 pub(super) fn pack(unit: &Unit, max: usize, sink: &mut impl PacketSink) {
     let piece = max - HEAD;
     for frame in unit.payload.frames() {
-        let mut cursor = Cursor::new(frame);
+        let mut cursor = SliceCursor::new(frame);
         let len = cursor.left();
         // The count has 8 bits; the largest frame is of 3,840 bytes.
         let Ok(count) = u8::try_from(len.div_ceil(piece)) else { continue };

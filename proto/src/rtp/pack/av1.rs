@@ -1,6 +1,6 @@
 //! AV1 (RTP Payload Format For AV1, AOMedia, section 4): up to three OBU elements a packet.
 
-use super::{Cursor, PacketSink};
+use super::{PacketSink, SliceCursor};
 use crate::bitstream::av1::write_leb128;
 use crate::media::Unit;
 
@@ -17,7 +17,7 @@ const N: u8 = 0x08;
 const ELEMENTS_MAX: u8 = 3;
 
 pub(super) fn pack(unit: &Unit, max: usize, sink: &mut impl PacketSink) {
-    let mut rest = unit.payload.frames().map(Cursor::new);
+    let mut rest = unit.payload.frames().map(SliceCursor::new);
     let Some(mut current) = rest.next() else { return };
     let mut flags = if unit.random_access { N } else { 0 };
     loop {
@@ -42,7 +42,7 @@ pub(super) fn pack(unit: &Unit, max: usize, sink: &mut impl PacketSink) {
 }
 
 /// How many OBU elements go into the next packet, and whether the last of them is cut.
-fn plan<'a>(first: Cursor<'a>, mut rest: impl Iterator<Item = Cursor<'a>>, max: usize) -> (u8, bool) {
+fn plan<'a>(first: SliceCursor<'a>, mut rest: impl Iterator<Item = SliceCursor<'a>>, max: usize) -> (u8, bool) {
     let mut room = max - 1;
     let mut len = first.left();
     let mut count = 1;
@@ -57,7 +57,7 @@ fn plan<'a>(first: Cursor<'a>, mut rest: impl Iterator<Item = Cursor<'a>>, max: 
 }
 
 /// Puts a whole element with its length; gives the bytes used.
-fn put_element(element: &mut Cursor<'_>, sink: &mut impl PacketSink) -> usize {
+fn put_element(element: &mut SliceCursor<'_>, sink: &mut impl PacketSink) -> usize {
     let len = element.left();
     sink.put(write_leb128(len as u32, &mut [0; 5]));
     element.put(len, sink);

@@ -7,14 +7,14 @@ use crate::media::Frame;
 
 /// Gives out the bytes of a frame piece by piece, without joining its slices.
 #[derive(Clone, Copy)]
-pub(super) struct Cursor<'a> {
+pub(super) struct SliceCursor<'a> {
     slices: &'a [Bytes],
     /// Bytes of the first slice that are gone.
     offset: usize,
     left: usize,
 }
 
-impl<'a> Cursor<'a> {
+impl<'a> SliceCursor<'a> {
     /// Starts at the first byte.
     pub(super) fn new(frame: Frame<'a>) -> Self {
         Self { slices: frame.slices(), offset: 0, left: frame.len() }

@@ -1,6 +1,6 @@
 //! H.264 (RFC 6184): single NAL units, STAP-A for small neighbours, FU-A for large ones.
 
-use super::{Cursor, PacketSink, fitting, put_frame};
+use super::{PacketSink, SliceCursor, fitting, put_frame};
 use crate::media::{Frame, Unit};
 
 /// Packet type STAP-A (section 5.7.1) and the bytes before each of its NAL units.
@@ -52,7 +52,7 @@ fn put_fragments(frame: Frame<'_>, last: bool, max: usize, sink: &mut impl Packe
     const START: u8 = 0x80;
     const END: u8 = 0x40;
     let header = frame.get(0).unwrap_or_default();
-    let mut cursor = Cursor::new(frame);
+    let mut cursor = SliceCursor::new(frame);
     cursor.skip(1);
     let mut flags = START;
     while cursor.left() > 0 {

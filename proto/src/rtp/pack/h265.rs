@@ -1,6 +1,6 @@
 //! H.265 (RFC 7798): single NAL units, aggregation packets for small neighbours, fragmentation units for large ones.
 
-use super::{Cursor, PacketSink, fitting, put_frame};
+use super::{PacketSink, SliceCursor, fitting, put_frame};
 use crate::bitstream::h265::nal_type;
 use crate::media::{Frame, Unit};
 
@@ -68,7 +68,7 @@ fn put_fragments(frame: Frame<'_>, last: bool, max: usize, sink: &mut impl Packe
     const END: u8 = 0x40;
     let header = header(frame);
     let [first, second] = with_type(header, FU);
-    let mut cursor = Cursor::new(frame);
+    let mut cursor = SliceCursor::new(frame);
     cursor.skip(HEADER);
     let mut flags = START;
     while cursor.left() > 0 {

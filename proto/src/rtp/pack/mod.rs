@@ -16,7 +16,7 @@ mod plain;
 mod vp8;
 mod vp9;
 
-use cursor::Cursor;
+use cursor::SliceCursor;
 
 use crate::bitstream::{g711, lpcm};
 use crate::media::{Codec, Frame, Unit};

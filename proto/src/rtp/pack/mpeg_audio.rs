@@ -1,6 +1,6 @@
 //! MPEG-1 and MPEG-2 audio (RFC 2250 section 3.5): a frame a packet, or fragments with their offset.
 
-use super::{Cursor, PacketSink};
+use super::{PacketSink, SliceCursor};
 use crate::media::Unit;
 
 /// Zero, and the offset of the fragment in its frame.
@@ -8,7 +8,7 @@ const HEAD: usize = 4;
 
 pub(super) fn pack(unit: &Unit, max: usize, sink: &mut impl PacketSink) {
     for frame in unit.payload.frames() {
-        let mut cursor = Cursor::new(frame);
+        let mut cursor = SliceCursor::new(frame);
         let len = cursor.left();
         // The offset has 16 bits; the largest frame is below 3,000 bytes.
         while cursor.left() > 0 && len <= usize::from(u16::MAX) {

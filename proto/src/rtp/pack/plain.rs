@@ -1,6 +1,6 @@
 //! Plain sound (RFC 3551 sections 4.5.11 and 4.5.14), and tracks that are carried without looking inside.
 
-use super::{Cursor, PacketSink, WHOLE_BYTES_MAX, put_frame};
+use super::{PacketSink, SliceCursor, WHOLE_BYTES_MAX, put_frame};
 use crate::media::Unit;
 
 /// Packs sound of `sample_bytes` a sample of all channels, split between samples.
@@ -9,7 +9,7 @@ pub(super) fn pack_samples(unit: &Unit, sample_bytes: usize, max: usize, sink: &
     let piece = (max / sample_bytes * sample_bytes).max(sample_bytes.min(max));
     let mut bytes = 0;
     for frame in unit.payload.frames() {
-        let mut cursor = Cursor::new(frame);
+        let mut cursor = SliceCursor::new(frame);
         while cursor.left() > 0 {
             let left = cursor.left();
             sink.begin((bytes / sample_bytes) as u32);

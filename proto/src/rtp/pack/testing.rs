@@ -6,21 +6,21 @@ use super::{PacketSink, pack};
 use crate::media::{Codec, PayloadBuilder, TrackId, Unit};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Packet {
+pub(super) struct TestPacket {
     pub(super) ticks: u32,
     pub(super) bytes: Vec<u8>,
     pub(super) marker: bool,
 }
 
 #[derive(Default)]
-struct Packets {
-    done: Vec<Packet>,
-    open: Option<Packet>,
+struct TestSink {
+    done: Vec<TestPacket>,
+    open: Option<TestPacket>,
 }
 
-impl PacketSink for Packets {
+impl PacketSink for TestSink {
     fn begin(&mut self, ticks_after: u32) {
-        let open = self.open.replace(Packet { ticks: ticks_after, ..Packet::default() });
+        let open = self.open.replace(TestPacket { ticks: ticks_after, ..TestPacket::default() });
         assert_eq!(open, None, "the packet before was not ended");
     }
 
@@ -30,12 +30,12 @@ impl PacketSink for Packets {
 
     fn end(&mut self, marker: bool) {
         let packet = self.open.take().unwrap();
-        self.done.push(Packet { marker, ..packet });
+        self.done.push(TestPacket { marker, ..packet });
     }
 }
 
-pub(super) fn packets(codec: &Codec, unit: &Unit, max: usize) -> Vec<Packet> {
-    let mut packets = Packets::default();
+pub(super) fn packets(codec: &Codec, unit: &Unit, max: usize) -> Vec<TestPacket> {
+    let mut packets = TestSink::default();
     pack(codec, unit, max, &mut packets);
     assert_eq!(packets.open, None, "the last packet was not ended");
     packets.done

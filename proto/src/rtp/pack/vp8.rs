@@ -1,6 +1,6 @@
 //! VP8 (RFC 7741 section 4.2), without the extensions of its payload descriptor.
 
-use super::{Cursor, PacketSink};
+use super::{PacketSink, SliceCursor};
 use crate::media::Unit;
 
 /// The frame is no reference.
@@ -12,7 +12,7 @@ pub(super) fn pack(unit: &Unit, max: usize, sink: &mut impl PacketSink) {
     let reference = if unit.discardable { N } else { 0 };
     let mut frames = unit.payload.frames();
     while let Some(frame) = frames.next() {
-        let mut cursor = Cursor::new(frame);
+        let mut cursor = SliceCursor::new(frame);
         let mut start = S;
         while cursor.left() > 0 {
             sink.begin(0);

@@ -3,7 +3,7 @@
 //! A picture id would have to count from packet to packet, and the flexible mode demands one; so the mode is the other
 //! one, in which a frame without layers needs neither.
 
-use super::{Cursor, PacketSink};
+use super::{PacketSink, SliceCursor};
 use crate::media::Unit;
 
 /// Inter-picture predicted frame.
@@ -17,7 +17,7 @@ pub(super) fn pack(unit: &Unit, max: usize, sink: &mut impl PacketSink) {
     let predicted = if unit.random_access { 0 } else { P };
     let mut frames = unit.payload.frames();
     while let Some(frame) = frames.next() {
-        let mut cursor = Cursor::new(frame);
+        let mut cursor = SliceCursor::new(frame);
         let mut start = B;
         while cursor.left() > 0 {
             let end = if cursor.left() < max { E } else { 0 };

@@ -9,7 +9,7 @@ mod write;
 
 use crate::time::NtpTime;
 
-pub use transport::{Arrival, FeedbackHead, TransportFeedback, write_transport_feedback};
+pub use transport::{FeedbackHeader, PacketArrival, TransportFeedback, write_transport_feedback};
 pub use write::{
     write_bye, write_full_intra_request, write_nack, write_picture_loss, write_receiver_estimate,
     write_receiver_report, write_sender_report,
@@ -24,14 +24,14 @@ pub enum RtcpItem<'a> {
         /// The facts.
         info: SenderInfo,
         /// What it received from others.
-        reports: Reports<'a>,
+        reports: ReportBlocks<'a>,
     },
     /// What a receiver got (RFC 3550 section 6.4.2).
     ReceiverReport {
         /// Who reports.
         ssrc: u32,
         /// One block a source.
-        reports: Reports<'a>,
+        reports: ReportBlocks<'a>,
     },
     /// The first chunk that has a canonical name (RFC 3550 section 6.5.1).
     Sdes {
@@ -82,7 +82,7 @@ pub enum RtcpItem<'a> {
         /// Bits per second, everything above IP counted, of all the sources together.
         bits: u64,
         /// Whose media.
-        media: Sources<'a>,
+        media: SsrcList<'a>,
     },
     /// Something else.
     Unknown {
@@ -129,9 +129,9 @@ pub struct ReportBlock {
 
 /// The report blocks of a packet, at most 31.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Reports<'a>(&'a [u8]);
+pub struct ReportBlocks<'a>(&'a [u8]);
 
-impl Reports<'_> {
+impl ReportBlocks<'_> {
     /// The blocks in order.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = ReportBlock> {
         self.0.as_chunks::<REPORT_BYTES>().0.iter().map(ReportBlock::read)
@@ -155,9 +155,9 @@ impl Nacks<'_> {
 
 /// Synchronisation sources, at most 255.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Sources<'a>(&'a [u8]);
+pub struct SsrcList<'a>(&'a [u8]);
 
-impl Sources<'_> {
+impl SsrcList<'_> {
     /// The sources in order.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = u32> {
         self.0.as_chunks().0.iter().map(|ssrc| u32::from_be_bytes(*ssrc))
@@ -242,9 +242,9 @@ fn read_sender_info(ssrc: u32, rest: &[u8]) -> Option<(SenderInfo, &[u8])> {
     Some((SenderInfo { ssrc, ntp, rtp_timestamp, packets, octets }, &rest[20..]))
 }
 
-fn read_reports(count: u8, rest: &[u8]) -> Reports<'_> {
+fn read_reports(count: u8, rest: &[u8]) -> ReportBlocks<'_> {
     let whole = usize::from(count).min(rest.len() / REPORT_BYTES);
-    Reports(&rest[..whole * REPORT_BYTES])
+    ReportBlocks(&rest[..whole * REPORT_BYTES])
 }
 
 fn read_sdes(count: u8, mut body: &[u8]) -> Option<RtcpItem<'_>> {
@@ -276,7 +276,7 @@ fn read_receiver_estimate(rest: &[u8]) -> Option<RtcpItem<'_>> {
     // What does not fit is more than any way carries.
     let bits = if exponent > mantissa.leading_zeros() { u64::MAX } else { mantissa << exponent };
     let whole = usize::from(rest[8]).min(rest.len() / 4 - 3);
-    Some(RtcpItem::ReceiverEstimate { bits, media: Sources(&rest[12..12 + 4 * whole]) })
+    Some(RtcpItem::ReceiverEstimate { bits, media: SsrcList(&rest[12..12 + 4 * whole]) })
 }
 
 /// A string behind a byte with its length.

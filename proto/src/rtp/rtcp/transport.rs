@@ -36,7 +36,7 @@ const BITS_TWO: usize = 7;
 
 /// A packet that came.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Arrival {
+pub struct PacketArrival {
     /// Its number, of the whole transport.
     pub sequence: u16,
     /// When, in microseconds of the receiver's clock, in steps of 250. Readers get it modulo [`CLOCK_MICROS`]; nothing where it is
@@ -72,14 +72,14 @@ impl<'a> TransportFeedback<'a> {
         let reference = i32::from_be_bytes([r0, r1, r2, 0]) >> 8;
         let (mut left, mut bytes, mut end) = (usize::from(count), 0, 0);
         while left > 0 {
-            let chunk = Chunk::read(rest.get(end..)?)?;
+            let chunk = StatusChunk::read(rest.get(end..)?)?;
             // Of the reserved status there are single ones; a run would be work without end for two bytes.
-            if matches!(chunk, Chunk::Run(Status::Untimed, _)) {
+            if matches!(chunk, StatusChunk::Run(PacketStatus::Untimed, _)) {
                 return None;
             }
-            let told = chunk.len().min(left);
-            bytes += chunk.difference_bytes(told);
-            left -= told;
+            let contents = chunk.len().min(left);
+            bytes += chunk.difference_bytes(contents);
+            left -= contents;
             end += 2;
         }
         let (chunks, differences) = rest.split_at(end);
@@ -96,11 +96,11 @@ impl<'a> TransportFeedback<'a> {
     }
 
     /// The packets that came, by their numbers. All others of those that the feedback tells of did not, so far.
-    pub const fn arrivals(&self) -> Arrivals<'a> {
-        Arrivals {
+    pub const fn arrivals(&self) -> PacketArrivals<'a> {
+        PacketArrivals {
             sequence: self.base,
             left: self.count as usize,
-            chunk: Chunk::NOTHING,
+            chunk: StatusChunk::NOTHING,
             at: 0,
             chunks: self.chunks,
             differences: self.differences,
@@ -111,12 +111,12 @@ impl<'a> TransportFeedback<'a> {
 
 /// See [`TransportFeedback::arrivals`].
 #[derive(Clone, Debug)]
-pub struct Arrivals<'a> {
+pub struct PacketArrivals<'a> {
     /// The number of the next status.
     sequence: u16,
     /// Statuses that are left, those of `chunk` included.
     left: usize,
-    chunk: Chunk,
+    chunk: StatusChunk,
     /// Which of the chunk's is next.
     at: usize,
     chunks: &'a [u8],
@@ -125,17 +125,17 @@ pub struct Arrivals<'a> {
     micros: i64,
 }
 
-impl Iterator for Arrivals<'_> {
-    type Item = Arrival;
+impl Iterator for PacketArrivals<'_> {
+    type Item = PacketArrival;
 
-    fn next(&mut self) -> Option<Arrival> {
+    fn next(&mut self) -> Option<PacketArrival> {
         while self.left > 0 {
             if self.at >= self.chunk.len() {
-                (self.chunk, self.at) = (Chunk::read(self.chunks)?, 0);
+                (self.chunk, self.at) = (StatusChunk::read(self.chunks)?, 0);
                 self.chunks = &self.chunks[2..];
             }
             let status = self.chunk.status(self.at);
-            if let (Chunk::Run(..), Status::Missing) = (self.chunk, status) {
+            if let (StatusChunk::Run(..), PacketStatus::Missing) = (self.chunk, status) {
                 let run = (self.chunk.len() - self.at).min(self.left);
                 self.pass(run);
                 continue;
@@ -143,11 +143,11 @@ impl Iterator for Arrivals<'_> {
             let sequence = self.sequence;
             self.pass(1);
             match status {
-                Status::Missing => {}
-                Status::Untimed => return Some(Arrival { sequence, at: None }),
-                Status::Small | Status::Large => {
+                PacketStatus::Missing => {}
+                PacketStatus::Untimed => return Some(PacketArrival { sequence, at: None }),
+                PacketStatus::Small | PacketStatus::Large => {
                     self.micros += STEP_MICROS * self.difference(status)?;
-                    return Some(Arrival { sequence, at: Some(self.micros.rem_euclid(CLOCK_MICROS)) });
+                    return Some(PacketArrival { sequence, at: Some(self.micros.rem_euclid(CLOCK_MICROS)) });
                 }
             }
         }
@@ -155,7 +155,7 @@ impl Iterator for Arrivals<'_> {
     }
 }
 
-impl Arrivals<'_> {
+impl PacketArrivals<'_> {
     const fn pass(&mut self, count: usize) {
         self.at += count;
         self.left -= count;
@@ -163,9 +163,9 @@ impl Arrivals<'_> {
     }
 
     /// The next difference, in steps.
-    fn difference(&mut self, status: Status) -> Option<i64> {
+    fn difference(&mut self, status: PacketStatus) -> Option<i64> {
         let (steps, bytes) = match *self.differences {
-            [low, ..] if status == Status::Small => (i64::from(low), 1),
+            [low, ..] if status == PacketStatus::Small => (i64::from(low), 1),
             [high, low, ..] => (i64::from(i16::from_be_bytes([high, low])), 2),
             _ => return None,
         };
@@ -176,7 +176,7 @@ impl Arrivals<'_> {
 
 /// What is said of a packet (section 3.1.1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Status {
+enum PacketStatus {
     Missing = 0,
     /// It came, less than 64 ms after the one before.
     Small = 1,
@@ -186,7 +186,7 @@ enum Status {
     Untimed = 3,
 }
 
-impl Status {
+impl PacketStatus {
     const fn from_bits(bits: u16) -> Self {
         match bits & 3 {
             0 => Self::Missing,
@@ -208,21 +208,21 @@ impl Status {
 
 /// Statuses of some packets (sections 3.1.3 and 3.1.4).
 #[derive(Clone, Copy, Debug)]
-enum Chunk {
-    Run(Status, usize),
+enum StatusChunk {
+    Run(PacketStatus, usize),
     /// The first status is the highest bit of 14.
     One(u16),
     /// The first status is the highest two bits of 14.
     Two(u16),
 }
 
-impl Chunk {
-    const NOTHING: Chunk = Chunk::Run(Status::Missing, 0);
+impl StatusChunk {
+    const NOTHING: StatusChunk = StatusChunk::Run(PacketStatus::Missing, 0);
 
     fn read(bytes: &[u8]) -> Option<Self> {
         let word = u16::from_be_bytes(*bytes.first_chunk()?);
         Some(match word >> 14 {
-            0 | 1 => Self::Run(Status::from_bits(word >> 13), usize::from(word) & RUN_MAX),
+            0 | 1 => Self::Run(PacketStatus::from_bits(word >> 13), usize::from(word) & RUN_MAX),
             2 => Self::One(word),
             _ => Self::Two(word),
         })
@@ -244,11 +244,11 @@ impl Chunk {
         }
     }
 
-    const fn status(self, at: usize) -> Status {
+    const fn status(self, at: usize) -> PacketStatus {
         match self {
             Self::Run(status, _) => status,
-            Self::One(bits) => Status::from_bits(bits >> (BITS_ONE - 1 - at) & 1),
-            Self::Two(bits) => Status::from_bits(bits >> (2 * (BITS_TWO - 1 - at))),
+            Self::One(bits) => PacketStatus::from_bits(bits >> (BITS_ONE - 1 - at) & 1),
+            Self::Two(bits) => PacketStatus::from_bits(bits >> (2 * (BITS_TWO - 1 - at))),
         }
     }
 
@@ -261,19 +261,19 @@ impl Chunk {
     }
 
     /// The chunk that tells of most of the first of `statuses`; a run where two do.
-    fn of(statuses: &[Status]) -> Self {
+    fn of(statuses: &[PacketStatus]) -> Self {
         let first = statuses[0];
         let run = statuses.iter().take(RUN_MAX).take_while(|status| **status == first).count();
         let one = &statuses[..statuses.len().min(BITS_ONE)];
-        if run >= one.len() && first != Status::Untimed {
+        if run >= one.len() && first != PacketStatus::Untimed {
             return Self::Run(first, run);
         }
-        if one.iter().all(|status| matches!(status, Status::Missing | Status::Small)) {
+        if one.iter().all(|status| matches!(status, PacketStatus::Missing | PacketStatus::Small)) {
             let bits = one.iter().enumerate().map(|(at, status)| (*status as u16) << (BITS_ONE - 1 - at));
             return Self::One(bits.sum());
         }
         let two = &statuses[..statuses.len().min(BITS_TWO)];
-        if run >= two.len() && first != Status::Untimed {
+        if run >= two.len() && first != PacketStatus::Untimed {
             return Self::Run(first, run);
         }
         let bits = two.iter().enumerate().map(|(at, status)| (*status as u16) << (2 * (BITS_TWO - 1 - at)));
@@ -283,7 +283,7 @@ impl Chunk {
 
 /// What a feedback says beside its arrivals.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct FeedbackHead {
+pub struct FeedbackHeader {
     /// Who reports.
     pub sender: u32,
     /// Whose media; any of those of the transport.
@@ -297,27 +297,27 @@ pub struct FeedbackHead {
 /// Appends one feedback about as many of `arrivals` as fit into it, and says how many: the rest takes another one, which begins
 /// after the last that was taken. They are in the order of their numbers, none before the base; those in between did not come.
 /// Where the first has no time it is left out, for there is nothing to begin from.
-pub fn write_transport_feedback(out: &mut Vec<u8>, head: &FeedbackHead, arrivals: &[Arrival]) -> usize {
-    let Some(Arrival { at: Some(first), .. }) = arrivals.first().copied() else { return arrivals.len().min(1) };
+pub fn write_transport_feedback(out: &mut Vec<u8>, head: &FeedbackHeader, arrivals: &[PacketArrival]) -> usize {
+    let Some(PacketArrival { at: Some(first), .. }) = arrivals.first().copied() else { return arrivals.len().min(1) };
     let begin = out.len();
     let reference = first.div_euclid(REFERENCE_MICROS);
     // Further than a feedback reaches: what lies before is told by nobody.
     let is_far = arrivals[0].sequence.wrapping_sub(head.base) == u16::MAX;
     let base = if is_far { arrivals[0].sequence } else { head.base };
-    let mut told = Told::default();
+    let mut contents = FeedbackBody::default();
     let mut taken = arrivals.len();
     loop {
-        taken = told.take(base, reference, &arrivals[..taken]);
+        taken = contents.take(base, reference, &arrivals[..taken]);
         put_head(out, ARRIVALS, TRANSPORT_FEEDBACK, 0);
-        put(out, &[head.sender, head.media, u32::from(base) << 16 | told.statuses.len() as u32]);
+        put(out, &[head.sender, head.media, u32::from(base) << 16 | contents.statuses.len() as u32]);
         put(out, &[(reference as u32) << 8 | u32::from(head.number)]);
-        let mut rest = &told.statuses[..];
+        let mut rest = &contents.statuses[..];
         while !rest.is_empty() {
-            let chunk = Chunk::of(rest);
+            let chunk = StatusChunk::of(rest);
             out.extend_from_slice(&chunk.word().to_be_bytes());
             rest = &rest[chunk.len().min(rest.len())..];
         }
-        out.extend_from_slice(&told.differences);
+        out.extend_from_slice(&contents.differences);
         if out.len() - begin <= FEEDBACK_BYTES_MAX || taken <= 1 {
             break;
         }
@@ -343,14 +343,14 @@ fn pad(out: &mut Vec<u8>, begin: usize) {
 
 /// What a feedback is made of.
 #[derive(Default)]
-struct Told {
-    statuses: Vec<Status>,
+struct FeedbackBody {
+    statuses: Vec<PacketStatus>,
     differences: Vec<u8>,
 }
 
-impl Told {
+impl FeedbackBody {
     /// Takes as many arrivals as one feedback can tell of, whatever its length.
-    fn take(&mut self, base: u16, reference: i64, arrivals: &[Arrival]) -> usize {
+    fn take(&mut self, base: u16, reference: i64, arrivals: &[PacketArrival]) -> usize {
         self.statuses.clear();
         self.differences.clear();
         let mut last = reference * STEPS_PER_REFERENCE;
@@ -362,18 +362,18 @@ impl Told {
             }
             let steps = arrival.at.map(|at| at.div_euclid(STEP_MICROS));
             let status = match steps.map(|steps| steps - last) {
-                None => Status::Untimed,
+                None => PacketStatus::Untimed,
                 Some(difference @ 0..=255) => {
                     self.differences.push(difference as u8);
-                    Status::Small
+                    PacketStatus::Small
                 }
                 Some(difference) => {
                     let Ok(difference) = i16::try_from(difference) else { return taken };
                     self.differences.extend_from_slice(&difference.to_be_bytes());
-                    Status::Large
+                    PacketStatus::Large
                 }
             };
-            self.statuses.resize(ahead, Status::Missing);
+            self.statuses.resize(ahead, PacketStatus::Missing);
             self.statuses.push(status);
             last = steps.unwrap_or(last);
         }

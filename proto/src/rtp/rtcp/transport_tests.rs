@@ -4,7 +4,7 @@ use super::super::{RtcpItem, parse};
 use super::*;
 use crate::rtp::golden::hex;
 
-const HEAD: FeedbackHead = FeedbackHead { sender: 1, media: 2, base: 65_530, number: 3 };
+const HEAD: FeedbackHeader = FeedbackHeader { sender: 1, media: 2, base: 65_530, number: 3 };
 
 fn read(bytes: &[u8]) -> Option<TransportFeedback<'_>> {
     let mut items = parse(bytes);
@@ -15,7 +15,7 @@ fn read(bytes: &[u8]) -> Option<TransportFeedback<'_>> {
 }
 
 fn arrivals(bytes: &[u8]) -> Vec<(u16, Option<i64>)> {
-    read(bytes).expect("a feedback").arrivals().map(|Arrival { sequence, at }| (sequence, at)).collect()
+    read(bytes).expect("a feedback").arrivals().map(|PacketArrival { sequence, at }| (sequence, at)).collect()
 }
 
 /// A feedback with these chunks and differences, whose base is 100 and whose clock stands at 64 ms.
@@ -27,7 +27,7 @@ fn feedback(count: u16, chunks: &[u16], differences: &[u8]) -> Vec<u8> {
 }
 
 /// Writes all of them, in as many feedbacks as it takes.
-fn write(arrivals: &[Arrival]) -> Vec<Vec<u8>> {
+fn write(arrivals: &[PacketArrival]) -> Vec<Vec<u8>> {
     let (mut rest, mut head, mut all) = (arrivals, HEAD, Vec::new());
     while !rest.is_empty() {
         let mut bytes = Vec::new();
@@ -55,8 +55,8 @@ fn a_reserved_status_says_that_a_packet_came_but_not_when() {
     // Two bits each: small, reserved, missing, small.
     assert_eq!(arrivals(&feedback(4, &[0xdc40], &[4, 4])), [(100, Some(65_000)), (101, None), (103, Some(66_000))]);
     assert_eq!(read(&feedback(100, &[0x6064], &[])), None, "a run of them is nobody's");
-    let untimed = (1..100).map(|n| Arrival { sequence: HEAD.base.wrapping_add(n), at: None });
-    let all: Vec<_> = [Arrival { sequence: HEAD.base, at: Some(0) }].into_iter().chain(untimed).collect();
+    let untimed = (1..100).map(|n| PacketArrival { sequence: HEAD.base.wrapping_add(n), at: None });
+    let all: Vec<_> = [PacketArrival { sequence: HEAD.base, at: Some(0) }].into_iter().chain(untimed).collect();
     let written: Vec<_> = write(&all).iter().flat_map(|bytes| arrivals(bytes)).collect();
     assert_eq!(written, all.iter().map(|arrival| (arrival.sequence, arrival.at)).collect::<Vec<_>>());
 }
@@ -102,8 +102,10 @@ fn the_clock_of_a_feedback_may_stand_before_zero() {
 #[test]
 fn chunks_are_as_few_as_they_can_be() {
     let chunks = |statuses: &[(u16, i64)]| {
-        let arrivals: Vec<Arrival> =
-            statuses.iter().map(|(n, at)| Arrival { sequence: HEAD.base.wrapping_add(*n), at: Some(*at) }).collect();
+        let arrivals: Vec<PacketArrival> = statuses
+            .iter()
+            .map(|(n, at)| PacketArrival { sequence: HEAD.base.wrapping_add(*n), at: Some(*at) })
+            .collect();
         let all = write(&arrivals);
         read(&all[0]).unwrap().chunks.to_vec()
     };
@@ -118,10 +120,10 @@ fn chunks_are_as_few_as_they_can_be() {
 fn what_does_not_fit_is_told_by_the_next_one() {
     let far = [(0, 0), (1, 60_000_000), (2, 60_000_000)];
     let sequences = |bytes: &Vec<u8>| arrivals(bytes).iter().map(|(sequence, _)| *sequence).collect::<Vec<_>>();
-    let arrival = |(n, at): (u16, i64)| Arrival { sequence: HEAD.base.wrapping_add(n), at: Some(at) };
+    let arrival = |(n, at): (u16, i64)| PacketArrival { sequence: HEAD.base.wrapping_add(n), at: Some(at) };
     let all = write(&far.map(arrival));
     assert_eq!(all.iter().map(sequences).collect::<Vec<_>>(), [vec![65_530], vec![65_531, 65_532]]);
-    let many: Vec<Arrival> = (0..5000).map(|n| arrival((n, 70_000 * i64::from(n)))).collect();
+    let many: Vec<PacketArrival> = (0..5000).map(|n| arrival((n, 70_000 * i64::from(n)))).collect();
     let all = write(&many);
     assert!(all.len() > 8);
     assert_eq!(all.iter().flat_map(sequences).collect::<Vec<_>>(), many.iter().map(|a| a.sequence).collect::<Vec<_>>());
@@ -138,7 +140,7 @@ proptest! {
         let (mut sequence, mut at, mut all) = (HEAD.base, start * 250, Vec::new());
         for (ahead, later) in steps {
             (sequence, at) = (sequence.wrapping_add(ahead), (at + later * 250).max(0));
-            all.push(Arrival { sequence, at: Some(at) });
+            all.push(PacketArrival { sequence, at: Some(at) });
         }
         let written = write(&all);
         let told: Vec<_> = written.iter().flat_map(|bytes| arrivals(bytes)).collect();

@@ -7,26 +7,26 @@
 
 use bytes::Bytes;
 
-use super::partial::Partial;
-use super::{Format, UnpackReason, Unpacked};
+use super::fragments::FragmentAssembler;
+use super::{PayloadFormat, UnpackReason, UnpackedUnit};
 use crate::bits::{BitReader, EndOfBits};
 use crate::media::{AacConfig, Payload};
-use crate::rtp::Ordered;
+use crate::rtp::OrderedPacket;
 use crate::time::ClockRate;
 
 #[derive(Debug)]
-pub(super) struct Aac {
-    format: Format,
+pub(super) struct AacUnpacker {
+    format: PayloadFormat,
     /// Ticks of `unit_rate` units.
     unit_ticks: u64,
     unit_rate: u64,
-    partial: Partial,
+    partial: FragmentAssembler,
 }
 
-impl Aac {
-    pub(super) fn new(config: &AacConfig, clock_rate: ClockRate, format: Format) -> Self {
+impl AacUnpacker {
+    pub(super) fn new(config: &AacConfig, clock_rate: ClockRate, format: PayloadFormat) -> Self {
         let limit = |bits: u8| bits.min(32);
-        let format = Format {
+        let format = PayloadFormat {
             size_length: limit(format.size_length),
             index_length: limit(format.index_length),
             index_delta_length: limit(format.index_delta_length),
@@ -35,14 +35,14 @@ impl Aac {
         let clock = clock_rate.hertz();
         let rate = if config.sample_rate == 0 { clock } else { config.sample_rate };
         let unit_ticks = u64::from(samples) * u64::from(clock);
-        Self { format, unit_ticks, unit_rate: u64::from(rate), partial: Partial::default() }
+        Self { format, unit_ticks, unit_rate: u64::from(rate), partial: FragmentAssembler::default() }
     }
 
     pub(super) fn push(
         &mut self,
-        ordered: &Ordered,
+        ordered: &OrderedPacket,
         ticks: i64,
-        out: &mut impl FnMut(Unpacked),
+        out: &mut impl FnMut(UnpackedUnit),
     ) -> Result<(), UnpackReason> {
         if ordered.lost_before > 0 {
             self.partial.abandon();
@@ -65,24 +65,24 @@ impl Aac {
     }
 
     /// The bits of the headers and the data behind them (RFC 3640 section 3.2.1).
-    fn split(&self, payload: &Bytes) -> Option<(Headers, Bytes)> {
+    fn split(&self, payload: &Bytes) -> Option<(AuHeaders, Bytes)> {
         if self.format.size_length == 0 {
             // Without any length field there is no header section.
-            return Some((Headers { bytes: Bytes::new(), bits: 0 }, payload.clone()));
+            return Some((AuHeaders { bytes: Bytes::new(), bits: 0 }, payload.clone()));
         }
         let bits = usize::from(u16::from_be_bytes(*payload.first_chunk()?));
         let end = 2 + bits.div_ceil(8);
         let bytes = payload.get(2..end).map(|_| payload.slice(2..end))?;
-        Some((Headers { bytes, bits }, payload.slice(end..)))
+        Some((AuHeaders { bytes, bits }, payload.slice(end..)))
     }
 
     fn push_units(
         &mut self,
-        headers: &Headers,
+        headers: &AuHeaders,
         mut data: Bytes,
         marker: bool,
         ticks: i64,
-        out: &mut impl FnMut(Unpacked),
+        out: &mut impl FnMut(UnpackedUnit),
     ) -> Result<(), UnpackReason> {
         let mut reader = BitReader::new(&headers.bytes);
         let mut left = headers.bits;
@@ -133,22 +133,22 @@ impl Aac {
         data: Bytes,
         ticks: i64,
         marker: bool,
-        out: &mut impl FnMut(Unpacked),
+        out: &mut impl FnMut(UnpackedUnit),
     ) -> Result<(), UnpackReason> {
         if !self.partial.continues(ticks, None) || self.partial.size() != Some(size) {
             return self.partial.start(ticks, size, data);
         }
         if let Some(payload) = self.partial.push(data)? {
-            out(Unpacked { ticks, payload, marker });
+            out(UnpackedUnit { ticks, payload, marker });
         }
         Ok(())
     }
 
-    fn emit(&mut self, unit: Bytes, ticks: i64, marker: bool, out: &mut impl FnMut(Unpacked)) {
+    fn emit(&mut self, unit: Bytes, ticks: i64, marker: bool, out: &mut impl FnMut(UnpackedUnit)) {
         self.partial.abandon();
         let unit = without_adts(unit);
         if !unit.is_empty() {
-            out(Unpacked { ticks, payload: Payload::single(unit), marker });
+            out(UnpackedUnit { ticks, payload: Payload::single(unit), marker });
         }
     }
 
@@ -158,7 +158,7 @@ impl Aac {
     }
 }
 
-struct Headers {
+struct AuHeaders {
     bytes: Bytes,
     bits: usize,
 }

@@ -1,17 +1,17 @@
 use super::super::UnpackReason;
 use super::super::Unpacker;
-use super::super::tests::Feed;
+use super::super::tests::UnpackerFixture;
 use super::*;
 use crate::media::Codec;
-use crate::rtp::golden::Golden;
+use crate::rtp::golden::GoldenCapture;
 
-fn unpacker_at(asc: &'static [u8], sample_rate: u32, format: Format) -> Unpacker {
+fn unpacker_at(asc: &'static [u8], sample_rate: u32, format: PayloadFormat) -> Unpacker {
     let codec = Codec::Aac(AacConfig { asc: Bytes::from_static(asc), sample_rate, channels: 2 });
     Unpacker::new(&codec, ClockRate::new(48_000).unwrap(), &format)
 }
 
 fn unpacker() -> Unpacker {
-    unpacker_at(&[0x11, 0x90], 48_000, Format::default())
+    unpacker_at(&[0x11, 0x90], 48_000, PayloadFormat::default())
 }
 
 /// Header section and data of units in one packet, each with its index delta.
@@ -29,9 +29,9 @@ fn real_senders_are_unpacked_to_the_units_of_their_file() {
         include_str!("../testdata/aac_gstreamer.hex"),
         include_str!("../testdata/aac_fragments_gstreamer.hex"),
     ] {
-        let units = Golden::parse(text).check(&mut unpacker());
+        let units = GoldenCapture::parse(text).check(&mut unpacker());
         assert!(units.windows(2).all(|pair| (1023..=1025).contains(&(pair[1].ticks - pair[0].ticks))));
-        Golden::parse(text).check_each_loss(unpacker, |_| false);
+        GoldenCapture::parse(text).check_each_loss(unpacker, |_| false);
     }
 }
 
@@ -43,7 +43,7 @@ fn later_units_are_later_by_their_duration_in_the_tracks_clock() {
         (&[0x11, 0x94], 48_000, 960),
         (&[0xb9, 0x90], 48_000, 512),
     ] {
-        let mut feed = Feed::new(unpacker_at(asc, rate, Format::default()));
+        let mut feed = UnpackerFixture::new(unpacker_at(asc, rate, PayloadFormat::default()));
         feed.push(1, 7, true, &packet(&[(b"a", 0), (b"b", 0), (b"c", 1)]));
         let times: Vec<i64> = feed.take().iter().map(|(ticks, _)| *ticks).collect();
         assert_eq!(times, [7, 7 + ticks, 7 + 3 * ticks]);
@@ -52,19 +52,19 @@ fn later_units_are_later_by_their_duration_in_the_tracks_clock() {
 
 #[test]
 fn field_lengths_of_low_bit_rate_mode_are_read() {
-    let format = Format { size_length: 6, index_length: 2, index_delta_length: 2 };
-    let mut feed = Feed::new(unpacker_at(&[0x11, 0x90], 48_000, format));
+    let format = PayloadFormat { size_length: 6, index_length: 2, index_delta_length: 2 };
+    let mut feed = UnpackerFixture::new(unpacker_at(&[0x11, 0x90], 48_000, format));
     feed.push(1, 0, true, &[0, 16, 1 << 2, 2 << 2, b'a', b'b', b'c']);
     assert_eq!(feed.take(), [(0, vec![b"a".to_vec()]), (1024, vec![b"bc".to_vec()])]);
-    let format = Format { size_length: 0, index_length: 0, index_delta_length: 0 };
-    let mut feed = Feed::new(unpacker_at(&[0x11, 0x90], 48_000, format));
+    let format = PayloadFormat { size_length: 0, index_length: 0, index_delta_length: 0 };
+    let mut feed = UnpackerFixture::new(unpacker_at(&[0x11, 0x90], 48_000, format));
     feed.push(1, 0, true, b"abc");
     assert_eq!(feed.take(), [(0, vec![b"abc".to_vec()])]);
 }
 
 #[test]
 fn an_adts_header_is_taken_off() {
-    let mut feed = Feed::new(unpacker());
+    let mut feed = UnpackerFixture::new(unpacker());
     let adts = [0xff, 0xf1, 0x4c, 0x80, 0x01, 0x3f, 0xfc, b'a', b'b'];
     feed.push(1, 0, true, &packet(&[(&adts, 0)]));
     let other = [0xff, 0xf1, 0x4c, 0x80, 0x02, 0x3f, 0xfc, b'a', b'b'];
@@ -75,7 +75,7 @@ fn an_adts_header_is_taken_off() {
 #[test]
 fn fragments_make_a_unit_only_when_all_are_there() {
     let fragment = |data: &[u8]| [&[0, 16, 0, 6 << 3][..], data].concat();
-    let mut feed = Feed::new(unpacker());
+    let mut feed = UnpackerFixture::new(unpacker());
     feed.push(1, 0, false, &fragment(b"ab"));
     feed.push(2, 0, false, &fragment(b"cd"));
     feed.push(3, 0, true, &fragment(b"ef"));
@@ -93,7 +93,7 @@ fn fragments_make_a_unit_only_when_all_are_there() {
 
 #[test]
 fn sizes_beyond_the_packet_are_refused() {
-    let mut feed = Feed::new(unpacker());
+    let mut feed = UnpackerFixture::new(unpacker());
     feed.push(1, 0, true, &[0]);
     feed.push(2, 1, true, &[0xff, 0xff, 1, 2]);
     feed.push(3, 2, true, &[0, 32, 0, 1 << 3, 0, 9 << 3, b'a', b'b']);

@@ -2,30 +2,30 @@
 
 use bytes::Bytes;
 
-use super::partial::Partial;
-use super::{UnpackReason, Unpacked};
+use super::fragments::FragmentAssembler;
+use super::{UnpackReason, UnpackedUnit};
 use crate::media::Payload;
-use crate::rtp::Ordered;
+use crate::rtp::OrderedPacket;
 use crate::time::ClockRate;
 
 #[derive(Debug)]
-pub(super) struct Ac3 {
+pub(super) struct Ac3Unpacker {
     clock_rate: ClockRate,
-    partial: Partial,
+    partial: FragmentAssembler,
 }
 
-impl Ac3 {
+impl Ac3Unpacker {
     pub(super) fn new(clock_rate: ClockRate) -> Self {
-        Self { clock_rate, partial: Partial::default() }
+        Self { clock_rate, partial: FragmentAssembler::default() }
     }
 
     /// The payload's head is two bytes: the frame type in the lowest bits of the first, a count in the second
     /// (RFC 4184 section 4.1.1).
     pub(super) fn push(
         &mut self,
-        ordered: &Ordered,
+        ordered: &OrderedPacket,
         ticks: i64,
-        out: &mut impl FnMut(Unpacked),
+        out: &mut impl FnMut(UnpackedUnit),
     ) -> Result<(), UnpackReason> {
         if ordered.lost_before > 0 {
             self.partial.abandon();
@@ -43,7 +43,7 @@ impl Ac3 {
             return self.partial.refuse_headless(ticks, ordered.lost_before > 0);
         }
         if let Some(payload) = self.partial.push(data)? {
-            out(Unpacked { ticks, payload, marker });
+            out(UnpackedUnit { ticks, payload, marker });
         }
         Ok(())
     }
@@ -57,7 +57,7 @@ impl Ac3 {
         mut data: Bytes,
         mut ticks: i64,
         marker: bool,
-        out: &mut impl FnMut(Unpacked),
+        out: &mut impl FnMut(UnpackedUnit),
     ) -> Result<(), UnpackReason> {
         self.partial.abandon();
         let mut first = true;
@@ -72,7 +72,7 @@ impl Ac3 {
                     self.partial.refuse(UnpackReason::Truncated)
                 };
             }
-            out(Unpacked { ticks, payload: Payload::single(data.split_to(bytes)), marker });
+            out(UnpackedUnit { ticks, payload: Payload::single(data.split_to(bytes)), marker });
             let step = SAMPLES * u64::from(self.clock_rate.hertz()) / u64::from(sample_rate);
             ticks = ticks.saturating_add(step as i64);
             first = false;
@@ -106,15 +106,15 @@ const BIT_RATES: [u16; 19] = [32, 40, 48, 56, 64, 80, 96, 112, 128, 160, 192, 22
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::Feed;
-    use super::super::{Format, Unpacker};
+    use super::super::tests::UnpackerFixture;
+    use super::super::{PayloadFormat, Unpacker};
     use super::*;
     use crate::media::{Ac3Config, Codec};
-    use crate::rtp::golden::Golden;
+    use crate::rtp::golden::GoldenCapture;
 
     fn unpacker() -> Unpacker {
         let codec = Codec::Ac3(Ac3Config { sample_rate: 48_000, channels: 2 });
-        Unpacker::new(&codec, ClockRate::new(48_000).unwrap(), &Format::default())
+        Unpacker::new(&codec, ClockRate::new(48_000).unwrap(), &PayloadFormat::default())
     }
 
     #[test]
@@ -122,9 +122,9 @@ mod tests {
         for text in
             [include_str!("../testdata/ac3_gstreamer.hex"), include_str!("../testdata/ac3_fragments_gstreamer.hex")]
         {
-            let units = Golden::parse(text).check(&mut unpacker());
+            let units = GoldenCapture::parse(text).check(&mut unpacker());
             assert!(units.windows(2).all(|pair| pair[1].ticks - pair[0].ticks == 1536));
-            Golden::parse(text).check_each_loss(unpacker, |_| false);
+            GoldenCapture::parse(text).check_each_loss(unpacker, |_| false);
         }
     }
 
@@ -141,7 +141,7 @@ mod tests {
 
     #[test]
     fn what_is_no_frame_is_refused() {
-        let mut feed = Feed::new(unpacker());
+        let mut feed = UnpackerFixture::new(unpacker());
         feed.push(1, 0, false, &[0, 1]);
         feed.push(2, 1, false, &[0, 1, 0x0b, 0x78, 0, 0, 0]);
         feed.push(3, 2, false, &[3, 2, 1]);

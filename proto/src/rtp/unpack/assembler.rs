@@ -2,25 +2,25 @@
 
 use bytes::Bytes;
 
-use super::{UnpackReason, Unpacked};
+use super::{UnpackReason, UnpackedUnit};
 use crate::limits::{UNIT_BYTES_MAX, UNIT_FRAMES_MAX, UNIT_SLICES_MAX};
 use crate::media::PayloadBuilder;
-use crate::rtp::Ordered;
+use crate::rtp::OrderedPacket;
 
 /// The unit being gathered.
 #[derive(Debug)]
-pub(super) struct Assembler {
+pub(super) struct FrameAssembler {
     builder: PayloadBuilder,
     state: State,
     ticks: i64,
     slices: usize,
-    head: Head,
+    head: FrameStart,
     dropped: u32,
 }
 
 /// What is known of what came before the unit's first seen packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Head {
+enum FrameStart {
     /// The unit before it.
     Sure,
     /// Nothing: the stream was joined here, perhaps in the middle of a unit.
@@ -38,18 +38,18 @@ enum State {
     Broken,
 }
 
-impl Default for Assembler {
+impl Default for FrameAssembler {
     fn default() -> Self {
         let builder = PayloadBuilder::default();
-        Self { builder, state: State::Idle, ticks: 0, slices: 0, head: Head::Joined, dropped: 0 }
+        Self { builder, state: State::Idle, ticks: 0, slices: 0, head: FrameStart::Joined, dropped: 0 }
     }
 }
 
-impl Assembler {
+impl FrameAssembler {
     /// Looks at the next packet before its payload is added. True if it begins a unit.
     ///
     /// Open => Broken where packets are missing; Open => Idle where the timestamp changes; then Idle => Open.
-    pub(super) fn begin(&mut self, ordered: &Ordered, ticks: i64, out: &mut impl FnMut(Unpacked)) -> bool {
+    pub(super) fn begin(&mut self, ordered: &OrderedPacket, ticks: i64, out: &mut impl FnMut(UnpackedUnit)) -> bool {
         if ordered.lost_before > 0 {
             self.on_loss(ticks);
         } else if self.state != State::Idle && self.ticks != ticks {
@@ -69,19 +69,19 @@ impl Assembler {
         }
         if self.state != State::Broken || self.ticks != ticks {
             self.state = State::Idle;
-            self.head = Head::Lost;
+            self.head = FrameStart::Lost;
         }
     }
 
     /// Ends the unit and hands it out if it is whole.
-    pub(super) fn end(&mut self, marker: bool, out: &mut impl FnMut(Unpacked)) {
+    pub(super) fn end(&mut self, marker: bool, out: &mut impl FnMut(UnpackedUnit)) {
         if self.state == State::Open && self.slices > 0 {
             let payload = core::mem::take(&mut self.builder).finish();
-            out(Unpacked { ticks: self.ticks, payload, marker });
+            out(UnpackedUnit { ticks: self.ticks, payload, marker });
         }
         self.slices = 0;
         self.state = State::Idle;
-        self.head = Head::Sure;
+        self.head = FrameStart::Sure;
     }
 
     /// Gives the unit up, counts it, and passes over what is left of it.
@@ -152,12 +152,12 @@ impl Assembler {
 
     /// Whether anything may be missing before this unit, be it because the stream was joined in it.
     pub(super) const fn head_unsure(&self) -> bool {
-        !matches!(self.head, Head::Sure)
+        !matches!(self.head, FrameStart::Sure)
     }
 
     /// Whether packets were lost that may have been the beginning of this unit.
     pub(super) const fn lost_before(&self) -> bool {
-        matches!(self.head, Head::Lost)
+        matches!(self.head, FrameStart::Lost)
     }
 
     pub(super) const fn ticks(&self) -> i64 {
@@ -190,16 +190,16 @@ mod tests {
     use super::*;
     use crate::rtp::Packet;
 
-    fn ordered(lost_before: u32) -> Ordered {
+    fn ordered(lost_before: u32) -> OrderedPacket {
         let packet =
             Packet { marker: false, payload_type: 96, sequence: 0, timestamp: 0, ssrc: 0, payload: Bytes::new() };
-        Ordered { packet, lost_before }
+        OrderedPacket { packet, lost_before }
     }
 
     #[test]
     fn a_unit_has_no_more_slices_frames_or_bytes_than_its_limits() {
         let piece = |len| Bytes::from(vec![1; len]);
-        let mut unit = Assembler::default();
+        let mut unit = FrameAssembler::default();
         unit.begin(&ordered(0), 0, &mut |_| {});
         assert_eq!((0..=UNIT_SLICES_MAX).filter(|_| unit.push_fragment(piece(1)).is_err()).count(), 1);
         unit.begin(&ordered(0), 1, &mut |_| panic!("the unit is too large"));
@@ -213,7 +213,7 @@ mod tests {
     #[test]
     fn loss_breaks_the_open_unit_once_and_leaves_a_finished_one_alone() {
         let mut units = 0;
-        let mut unit = Assembler::default();
+        let mut unit = FrameAssembler::default();
         unit.begin(&ordered(0), 0, &mut |_| {});
         unit.push_frame(Bytes::from_static(b"x")).unwrap();
         unit.end(true, &mut |_| units += 1);

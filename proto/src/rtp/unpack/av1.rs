@@ -7,21 +7,21 @@
 
 use bytes::{Buf, Bytes};
 
-use super::assembler::{Assembler, byte};
-use super::{UnpackReason, Unpacked};
-use crate::rtp::Ordered;
+use super::assembler::{FrameAssembler, byte};
+use super::{UnpackReason, UnpackedUnit};
+use crate::rtp::OrderedPacket;
 
 #[derive(Debug, Default)]
-pub(super) struct Av1 {
-    unit: Assembler,
+pub(super) struct Av1Unpacker {
+    unit: FrameAssembler,
 }
 
-impl Av1 {
+impl Av1Unpacker {
     pub(super) fn push(
         &mut self,
-        ordered: &Ordered,
+        ordered: &OrderedPacket,
         ticks: i64,
-        out: &mut impl FnMut(Unpacked),
+        out: &mut impl FnMut(UnpackedUnit),
     ) -> Result<(), UnpackReason> {
         if self.unit.in_fragments() && self.unit.ticks() != ticks {
             self.unit.break_unit();
@@ -136,21 +136,21 @@ const TILE_LIST: u8 = 8;
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{Feed, video};
+    use super::super::tests::{UnpackerFixture, video};
     use super::*;
     use crate::media::{Av1Config, Codec};
-    use crate::rtp::golden::Golden;
+    use crate::rtp::golden::GoldenCapture;
 
     const SEQUENCE: &[u8] = &[1 << 3, 9];
     const FRAME: &[u8] = &[6 << 3, 1, 2];
 
-    fn feed() -> Feed {
-        Feed::new(video(&Codec::Av1(Av1Config::default())))
+    fn feed() -> UnpackerFixture {
+        UnpackerFixture::new(video(&Codec::Av1(Av1Config::default())))
     }
 
     #[test]
     fn what_ffmpeg_sends_is_the_units_of_its_file() {
-        let golden = Golden::parse(include_str!("../testdata/av1_ffmpeg.hex"));
+        let golden = GoldenCapture::parse(include_str!("../testdata/av1_ffmpeg.hex"));
         golden.check(&mut video(&Codec::Av1(Av1Config::default())));
         golden.check_each_loss(|| video(&Codec::Av1(Av1Config::default())), |_| false);
     }

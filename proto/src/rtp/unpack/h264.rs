@@ -7,28 +7,28 @@
 use bytes::Bytes;
 
 use super::assembler::byte;
-use super::nal::{Aggregate, Nal, NalAssembler, Small, has_start_code, is_annex_b, split_annex_b};
-use super::{UnpackReason, Unpacked};
-use crate::rtp::Ordered;
+use super::nal::{AggregatedNals, NalAssembler, NalKind, NonVclFragments, has_start_code, is_annex_b, split_annex_b};
+use super::{UnpackReason, UnpackedUnit};
+use crate::rtp::OrderedPacket;
 
 #[derive(Debug, Default)]
-pub(super) struct H264 {
+pub(super) struct H264Unpacker {
     unit: NalAssembler,
-    small: Small,
+    non_vcl: NonVclFragments,
 }
 
-impl H264 {
+impl H264Unpacker {
     pub(super) fn push(
         &mut self,
-        ordered: &Ordered,
+        ordered: &OrderedPacket,
         ticks: i64,
-        out: &mut impl FnMut(Unpacked),
+        out: &mut impl FnMut(UnpackedUnit),
     ) -> Result<(), UnpackReason> {
         self.unit.begin(ordered, ticks, out);
-        self.small.look(ordered, ticks);
+        self.non_vcl.look(ordered, ticks);
         let mut pushed = self.push_payload(&ordered.packet.payload);
         if ordered.packet.marker {
-            pushed = pushed.and(self.end_small());
+            pushed = pushed.and(self.end_non_vcl());
         }
         self.unit.finish(ordered.packet.marker, out);
         pushed
@@ -53,7 +53,7 @@ impl H264 {
 
     /// A NAL unit. Types that none may have are ignored (RFC 6184 section 5.2).
     fn push_nal(&mut self, nal: Bytes) -> Result<(), UnpackReason> {
-        self.end_small()?;
+        self.end_non_vcl()?;
         match nal.first().map_or(0, |header| header & 0x1f) {
             // Slices are not looked through: they are large, and no sender is known that puts anything behind them.
             nal_type if !is_slice(nal_type) && has_start_code(&nal) => {
@@ -69,7 +69,7 @@ impl H264 {
         if payload.len() < skip {
             return self.unit.refuse(UnpackReason::Truncated);
         }
-        for nal in Aggregate::new(payload.slice(skip..)) {
+        for nal in AggregatedNals::new(payload.slice(skip..)) {
             match nal {
                 Ok(nal) => self.push_nal(nal)?,
                 Err(reason) => return self.unit.refuse(reason),
@@ -90,28 +90,28 @@ impl H264 {
         }
         let header = indicator & 0xe0 | flags & 0x1f;
         if !is_slice(flags & 0x1f) {
-            return self.push_small(header, &payload[skip..], flags);
+            return self.push_non_vcl(header, &payload[skip..], flags);
         }
         if flags & START != 0 {
-            self.end_small()?;
+            self.end_non_vcl()?;
             self.unit.start(classify(flags & 0x1f, payload.get(skip)), byte(header))?;
         }
         self.unit.push_fragment(payload.slice(skip..), flags & END != 0)
     }
 
-    fn push_small(&mut self, header: u8, fragment: &[u8], flags: u8) -> Result<(), UnpackReason> {
+    fn push_non_vcl(&mut self, header: u8, fragment: &[u8], flags: u8) -> Result<(), UnpackReason> {
         if flags & START != 0 {
-            self.end_small()?;
-            self.small.start(&[header]);
+            self.end_non_vcl()?;
+            self.non_vcl.start(&[header]);
         }
-        if !self.small.push(fragment) {
+        if !self.non_vcl.push(fragment) {
             return self.unit.refuse_headless();
         }
-        if flags & END != 0 { self.end_small() } else { Ok(()) }
+        if flags & END != 0 { self.end_non_vcl() } else { Ok(()) }
     }
 
-    fn end_small(&mut self) -> Result<(), UnpackReason> {
-        self.small.take().map_or(Ok(()), |nal| self.push_nal(nal))
+    fn end_non_vcl(&mut self) -> Result<(), UnpackReason> {
+        self.non_vcl.take().map_or(Ok(()), |nal| self.push_nal(nal))
     }
 }
 
@@ -121,10 +121,10 @@ const fn is_slice(nal_type: u8) -> bool {
 
 /// By NAL unit type and the first byte behind the header: a slice begins with `first_mb_in_slice` as ue(v), and 0 is
 /// written as a single 1 (ITU-T H.264 section 7.3.3).
-fn classify(nal_type: u8, slice: Option<&u8>) -> Nal {
+fn classify(nal_type: u8, slice: Option<&u8>) -> NalKind {
     match nal_type {
-        1 | 2 | 5 => Nal::Slice { first: slice.is_some_and(|byte| byte & 0x80 != 0) },
-        _ => Nal::Other,
+        1 | 2 | 5 => NalKind::Slice { first: slice.is_some_and(|byte| byte & 0x80 != 0) },
+        _ => NalKind::Other,
     }
 }
 

@@ -1,7 +1,7 @@
-use super::super::tests::{Feed, video};
+use super::super::tests::{UnpackerFixture, video};
 use super::super::{UnpackReason, Unpacker};
 use crate::media::{Codec, H264Config};
-use crate::rtp::golden::Golden;
+use crate::rtp::golden::GoldenCapture;
 
 const SPS: &[u8] = &[0x67, 1, 2];
 const PPS: &[u8] = &[0x68, 3];
@@ -12,11 +12,11 @@ fn unpacker() -> Unpacker {
     video(&Codec::H264(H264Config::default()))
 }
 
-fn feed() -> Feed {
-    Feed::new(unpacker())
+fn feed() -> UnpackerFixture {
+    UnpackerFixture::new(unpacker())
 }
 
-/// `(ticks, frames)` as [`Feed::take`] gives them.
+/// `(ticks, frames)` as [`UnpackerFixture::take`] gives them.
 fn unit(ticks: i64, frames: &[&[u8]]) -> (i64, Vec<Vec<u8>>) {
     (ticks, frames.iter().map(|frame| frame.to_vec()).collect())
 }
@@ -29,15 +29,15 @@ fn real_senders_are_unpacked_to_the_frames_of_their_file() {
         include_str!("../testdata/h264_gstreamer.hex"),
         include_str!("../testdata/h264_aggregate_gstreamer.hex"),
     ] {
-        Golden::parse(text).check(&mut unpacker());
-        Golden::parse(text).check_each_loss(unpacker, |nal| nal[0] & 0x1f > 5);
+        GoldenCapture::parse(text).check(&mut unpacker());
+        GoldenCapture::parse(text).check_each_loss(unpacker, |nal| nal[0] & 0x1f > 5);
     }
 }
 
 #[test]
 fn a_camera_that_never_sets_the_marker_ends_units_by_their_timestamp() {
     for text in [include_str!("../testdata/h264_ffmpeg.hex"), include_str!("../testdata/h264_slices_ffmpeg.hex")] {
-        let mut golden = Golden::parse(text);
+        let mut golden = GoldenCapture::parse(text);
         golden.packets.iter_mut().for_each(|packet| packet.marker = false);
         let mut last = golden.packets.last().unwrap().clone();
         (last.sequence, last.timestamp) = (last.sequence.wrapping_add(1), last.timestamp.wrapping_add(3600));

@@ -6,28 +6,28 @@
 
 use bytes::Bytes;
 
-use super::nal::{Aggregate, Nal, NalAssembler, Small, has_start_code, is_annex_b, split_annex_b};
-use super::{UnpackReason, Unpacked};
-use crate::rtp::Ordered;
+use super::nal::{AggregatedNals, NalAssembler, NalKind, NonVclFragments, has_start_code, is_annex_b, split_annex_b};
+use super::{UnpackReason, UnpackedUnit};
+use crate::rtp::OrderedPacket;
 
 #[derive(Debug, Default)]
-pub(super) struct H265 {
+pub(super) struct H265Unpacker {
     unit: NalAssembler,
-    small: Small,
+    non_vcl: NonVclFragments,
 }
 
-impl H265 {
+impl H265Unpacker {
     pub(super) fn push(
         &mut self,
-        ordered: &Ordered,
+        ordered: &OrderedPacket,
         ticks: i64,
-        out: &mut impl FnMut(Unpacked),
+        out: &mut impl FnMut(UnpackedUnit),
     ) -> Result<(), UnpackReason> {
         self.unit.begin(ordered, ticks, out);
-        self.small.look(ordered, ticks);
+        self.non_vcl.look(ordered, ticks);
         let mut pushed = self.push_payload(&ordered.packet.payload);
         if ordered.packet.marker {
-            pushed = pushed.and(self.end_small());
+            pushed = pushed.and(self.end_non_vcl());
         }
         self.unit.finish(ordered.packet.marker, out);
         pushed
@@ -52,7 +52,7 @@ impl H265 {
 
     /// A NAL unit. Types that none may have are ignored (RFC 7798 section 4.4), and what has no whole header.
     fn push_nal(&mut self, nal: Bytes) -> Result<(), UnpackReason> {
-        self.end_small()?;
+        self.end_non_vcl()?;
         match nal[..] {
             [first, second, ..] if !is_slice(first >> 1 & 0x3f, second) && has_start_code(&nal) => {
                 split_annex_b(nal).try_for_each(|nal| self.push_nal(nal))
@@ -66,7 +66,7 @@ impl H265 {
 
     /// RFC 7798 section 4.4.2.
     fn push_aggregate(&mut self, payload: &Bytes) -> Result<(), UnpackReason> {
-        for nal in Aggregate::new(payload.slice(2..)) {
+        for nal in AggregatedNals::new(payload.slice(2..)) {
             match nal {
                 Ok(nal) => self.push_nal(nal)?,
                 Err(reason) => return self.unit.refuse(reason),
@@ -86,28 +86,28 @@ impl H265 {
         }
         let head = first & 0x81 | nal_type << 1;
         if !is_slice(nal_type, second) {
-            return self.push_small([head, second], &payload[3..], flags);
+            return self.push_non_vcl([head, second], &payload[3..], flags);
         }
         if flags & START != 0 {
-            self.end_small()?;
+            self.end_non_vcl()?;
             self.unit.start(classify(nal_type, Some(&slice)), header(head, second))?;
         }
         self.unit.push_fragment(payload.slice(3..), flags & END != 0)
     }
 
-    fn push_small(&mut self, header: [u8; 2], fragment: &[u8], flags: u8) -> Result<(), UnpackReason> {
+    fn push_non_vcl(&mut self, header: [u8; 2], fragment: &[u8], flags: u8) -> Result<(), UnpackReason> {
         if flags & START != 0 {
-            self.end_small()?;
-            self.small.start(&header);
+            self.end_non_vcl()?;
+            self.non_vcl.start(&header);
         }
-        if !self.small.push(fragment) {
+        if !self.non_vcl.push(fragment) {
             return self.unit.refuse_headless();
         }
-        if flags & END != 0 { self.end_small() } else { Ok(()) }
+        if flags & END != 0 { self.end_non_vcl() } else { Ok(()) }
     }
 
-    fn end_small(&mut self) -> Result<(), UnpackReason> {
-        self.small.take().map_or(Ok(()), |nal| self.push_nal(nal))
+    fn end_non_vcl(&mut self) -> Result<(), UnpackReason> {
+        self.non_vcl.take().map_or(Ok(()), |nal| self.push_nal(nal))
     }
 }
 
@@ -118,10 +118,10 @@ const fn is_slice(nal_type: u8, second: u8) -> bool {
 
 /// By NAL unit type and the first byte behind the header, whose first bit says whether the slice is its picture's first
 /// (ITU-T H.265 section 7.3.6.1). Types below 32 are slices.
-fn classify(nal_type: u8, slice: Option<&u8>) -> Nal {
+fn classify(nal_type: u8, slice: Option<&u8>) -> NalKind {
     match nal_type {
-        0..32 => Nal::Slice { first: slice.is_some_and(|byte| byte & 0x80 != 0) },
-        _ => Nal::Other,
+        0..32 => NalKind::Slice { first: slice.is_some_and(|byte| byte & 0x80 != 0) },
+        _ => NalKind::Other,
     }
 }
 
@@ -157,17 +157,17 @@ const END: u8 = 0x40;
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{Feed, video};
+    use super::super::tests::{UnpackerFixture, video};
     use super::*;
     use crate::media::{Codec, H265Config};
-    use crate::rtp::golden::Golden;
+    use crate::rtp::golden::GoldenCapture;
 
     const SPS: &[u8] = &[0x42, 1, 9];
     const FIRST: &[u8] = &[0x26, 1, 0x80, 2];
     const SECOND: &[u8] = &[0x26, 1, 0x00, 3];
 
-    fn feed() -> Feed {
-        Feed::new(video(&Codec::H265(H265Config::default())))
+    fn feed() -> UnpackerFixture {
+        UnpackerFixture::new(video(&Codec::H265(H265Config::default())))
     }
 
     #[test]
@@ -178,8 +178,8 @@ mod tests {
             include_str!("../testdata/h265_aggregate_gstreamer.hex"),
         ] {
             let new = || video(&Codec::H265(H265Config::default()));
-            Golden::parse(text).check(&mut new());
-            Golden::parse(text).check_each_loss(new, |nal| nal[0] >> 1 >= 32);
+            GoldenCapture::parse(text).check(&mut new());
+            GoldenCapture::parse(text).check_each_loss(new, |nal| nal[0] >> 1 >= 32);
         }
     }
 

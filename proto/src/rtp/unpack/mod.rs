@@ -1,7 +1,8 @@
 //! Packets to units: one payload format a file.
 //!
-//! Driving: make one [`Unpacker`] a track; push every [`Ordered`] packet with its unwrapped timestamp; each call hands out
-//! the units that became complete. An error concerns one packet: log it, count [`Unpacker::take_dropped`] and go on.
+//! Driving: make one [`Unpacker`] a track; push every [`OrderedPacket`] packet with its unwrapped timestamp; each call
+//! hands out the units that became complete. An error concerns one packet: log it, count [`Unpacker::take_dropped`] and
+//! go on.
 //!
 //! What makes a unit of video complete, for devices differ:
 //! - the marker bit, as all payload formats say; the unit goes out at once;
@@ -18,22 +19,22 @@ mod aac;
 mod ac3;
 mod assembler;
 mod av1;
+mod fragments;
 mod h264;
 mod h265;
 mod mpeg_audio;
 mod nal;
-mod partial;
+mod single;
 mod vp8;
 mod vp9;
-mod whole;
 
-use super::Ordered;
+use super::OrderedPacket;
 use crate::media::{Codec, Payload};
 use crate::time::ClockRate;
 
 /// What the session description says about the payload format beyond the codec.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Format {
+pub struct PayloadFormat {
     /// AAC: bits of an access unit's size (RFC 3640 section 4.1, `sizelength`).
     pub size_length: u8,
     /// AAC: bits of the first access unit's index (`indexlength`).
@@ -42,7 +43,7 @@ pub struct Format {
     pub index_delta_length: u8,
 }
 
-impl Default for Format {
+impl Default for PayloadFormat {
     /// The lengths of mode `AAC-hbr` (RFC 3640 section 3.3.6), which nearly all senders use.
     fn default() -> Self {
         Self { size_length: 13, index_length: 3, index_delta_length: 3 }
@@ -51,7 +52,7 @@ impl Default for Format {
 
 /// A complete unit.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unpacked {
+pub struct UnpackedUnit {
     /// The unit's extended RTP timestamp. For later units of the same packet the duration of the earlier is added.
     pub ticks: i64,
     /// The frames, shared with the packets.
@@ -100,54 +101,59 @@ pub enum UnpackReason {
 /// Makes units of the packets of one track.
 #[derive(Debug)]
 pub struct Unpacker {
-    inner: Inner,
+    inner: CodecUnpacker,
 }
 
 #[derive(Debug)]
-enum Inner {
-    H264(h264::H264),
-    H265(h265::H265),
-    Av1(av1::Av1),
-    Vp8(vp8::Vp8),
-    Vp9(vp9::Vp9),
-    Aac(aac::Aac),
-    MpegAudio(mpeg_audio::MpegAudio),
-    Ac3(ac3::Ac3),
-    Whole(whole::Whole),
+enum CodecUnpacker {
+    H264(h264::H264Unpacker),
+    H265(h265::H265Unpacker),
+    Av1(av1::Av1Unpacker),
+    Vp8(vp8::Vp8Unpacker),
+    Vp9(vp9::Vp9Unpacker),
+    Aac(aac::AacUnpacker),
+    MpegAudio(mpeg_audio::MpegAudioUnpacker),
+    Ac3(ac3::Ac3Unpacker),
+    Whole(single::SinglePacketUnpacker),
 }
 
 impl Unpacker {
     /// An unpacker for a track of this codec, whose timestamps tick at `clock_rate`.
-    pub fn new(codec: &Codec, clock_rate: ClockRate, format: &Format) -> Self {
+    pub fn new(codec: &Codec, clock_rate: ClockRate, format: &PayloadFormat) -> Self {
         let inner = match codec {
-            Codec::H264(_) => Inner::H264(h264::H264::default()),
-            Codec::H265(_) => Inner::H265(h265::H265::default()),
-            Codec::Av1(_) => Inner::Av1(av1::Av1::default()),
-            Codec::Vp8(_) => Inner::Vp8(vp8::Vp8::default()),
-            Codec::Vp9(_) => Inner::Vp9(vp9::Vp9::default()),
-            Codec::Aac(config) => Inner::Aac(aac::Aac::new(config, clock_rate, *format)),
-            Codec::MpegAudio(_) => Inner::MpegAudio(mpeg_audio::MpegAudio::new(clock_rate)),
-            Codec::Ac3(_) => Inner::Ac3(ac3::Ac3::new(clock_rate)),
-            Codec::Lpcm(config) => Inner::Whole(whole::Whole::samples(config)),
+            Codec::H264(_) => CodecUnpacker::H264(h264::H264Unpacker::default()),
+            Codec::H265(_) => CodecUnpacker::H265(h265::H265Unpacker::default()),
+            Codec::Av1(_) => CodecUnpacker::Av1(av1::Av1Unpacker::default()),
+            Codec::Vp8(_) => CodecUnpacker::Vp8(vp8::Vp8Unpacker::default()),
+            Codec::Vp9(_) => CodecUnpacker::Vp9(vp9::Vp9Unpacker::default()),
+            Codec::Aac(config) => CodecUnpacker::Aac(aac::AacUnpacker::new(config, clock_rate, *format)),
+            Codec::MpegAudio(_) => CodecUnpacker::MpegAudio(mpeg_audio::MpegAudioUnpacker::new(clock_rate)),
+            Codec::Ac3(_) => CodecUnpacker::Ac3(ac3::Ac3Unpacker::new(clock_rate)),
+            Codec::Lpcm(config) => CodecUnpacker::Whole(single::SinglePacketUnpacker::samples(config)),
             Codec::Opus(_) | Codec::Flac(_) | Codec::G711(..) | Codec::Opaque(_) => {
-                Inner::Whole(whole::Whole::default())
+                CodecUnpacker::Whole(single::SinglePacketUnpacker::default())
             }
         };
         Self { inner }
     }
 
     /// Takes the next packet, whose timestamp is `ticks` when unwrapped, and hands out the units that are complete now.
-    pub fn push(&mut self, ordered: &Ordered, ticks: i64, out: &mut impl FnMut(Unpacked)) -> Result<(), UnpackError> {
+    pub fn push(
+        &mut self,
+        ordered: &OrderedPacket,
+        ticks: i64,
+        out: &mut impl FnMut(UnpackedUnit),
+    ) -> Result<(), UnpackError> {
         let pushed = match &mut self.inner {
-            Inner::H264(inner) => inner.push(ordered, ticks, out),
-            Inner::H265(inner) => inner.push(ordered, ticks, out),
-            Inner::Av1(inner) => inner.push(ordered, ticks, out),
-            Inner::Vp8(inner) => inner.push(ordered, ticks, out),
-            Inner::Vp9(inner) => inner.push(ordered, ticks, out),
-            Inner::Aac(inner) => inner.push(ordered, ticks, out),
-            Inner::MpegAudio(inner) => inner.push(ordered, ticks, out),
-            Inner::Ac3(inner) => inner.push(ordered, ticks, out),
-            Inner::Whole(inner) => inner.push(ordered, ticks, out),
+            CodecUnpacker::H264(inner) => inner.push(ordered, ticks, out),
+            CodecUnpacker::H265(inner) => inner.push(ordered, ticks, out),
+            CodecUnpacker::Av1(inner) => inner.push(ordered, ticks, out),
+            CodecUnpacker::Vp8(inner) => inner.push(ordered, ticks, out),
+            CodecUnpacker::Vp9(inner) => inner.push(ordered, ticks, out),
+            CodecUnpacker::Aac(inner) => inner.push(ordered, ticks, out),
+            CodecUnpacker::MpegAudio(inner) => inner.push(ordered, ticks, out),
+            CodecUnpacker::Ac3(inner) => inner.push(ordered, ticks, out),
+            CodecUnpacker::Whole(inner) => inner.push(ordered, ticks, out),
         };
         pushed.map_err(|reason| UnpackError { sequence: ordered.packet.sequence, reason })
     }
@@ -155,15 +161,15 @@ impl Unpacker {
     /// Units dropped because packets were lost or malformed, since the last call.
     pub fn take_dropped(&mut self) -> u32 {
         core::mem::take(match &mut self.inner {
-            Inner::H264(inner) => inner.dropped(),
-            Inner::H265(inner) => inner.dropped(),
-            Inner::Av1(inner) => inner.dropped(),
-            Inner::Vp8(inner) => inner.dropped(),
-            Inner::Vp9(inner) => inner.dropped(),
-            Inner::Aac(inner) => inner.dropped(),
-            Inner::MpegAudio(inner) => inner.dropped(),
-            Inner::Ac3(inner) => inner.dropped(),
-            Inner::Whole(inner) => inner.dropped(),
+            CodecUnpacker::H264(inner) => inner.dropped(),
+            CodecUnpacker::H265(inner) => inner.dropped(),
+            CodecUnpacker::Av1(inner) => inner.dropped(),
+            CodecUnpacker::Vp8(inner) => inner.dropped(),
+            CodecUnpacker::Vp9(inner) => inner.dropped(),
+            CodecUnpacker::Aac(inner) => inner.dropped(),
+            CodecUnpacker::MpegAudio(inner) => inner.dropped(),
+            CodecUnpacker::Ac3(inner) => inner.dropped(),
+            CodecUnpacker::Whole(inner) => inner.dropped(),
         })
     }
 }

@@ -2,36 +2,36 @@
 
 use bytes::Bytes;
 
-use super::partial::Partial;
-use super::{UnpackReason, Unpacked};
+use super::fragments::FragmentAssembler;
+use super::{UnpackReason, UnpackedUnit};
 use crate::media::Payload;
-use crate::rtp::Ordered;
+use crate::rtp::OrderedPacket;
 use crate::time::ClockRate;
 
 #[derive(Debug)]
-pub(super) struct MpegAudio {
+pub(super) struct MpegAudioUnpacker {
     clock_rate: ClockRate,
-    partial: Partial,
+    partial: FragmentAssembler,
 }
 
 /// What the head of a frame says (ISO/IEC 11172-3 section 2.4.1.3, ISO/IEC 13818-3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct FrameHead {
+struct FrameSize {
     bytes: usize,
     samples: u32,
     sample_rate: u32,
 }
 
-impl MpegAudio {
+impl MpegAudioUnpacker {
     pub(super) fn new(clock_rate: ClockRate) -> Self {
-        Self { clock_rate, partial: Partial::default() }
+        Self { clock_rate, partial: FragmentAssembler::default() }
     }
 
     pub(super) fn push(
         &mut self,
-        ordered: &Ordered,
+        ordered: &OrderedPacket,
         ticks: i64,
-        out: &mut impl FnMut(Unpacked),
+        out: &mut impl FnMut(UnpackedUnit),
     ) -> Result<(), UnpackReason> {
         if ordered.lost_before > 0 {
             self.partial.abandon();
@@ -47,7 +47,7 @@ impl MpegAudio {
                     return self.partial.refuse_headless(ticks, ordered.lost_before > 0);
                 }
                 if let Some(payload) = self.partial.push(payload.slice(4..))? {
-                    out(Unpacked { ticks, payload, marker });
+                    out(UnpackedUnit { ticks, payload, marker });
                 }
                 Ok(())
             }
@@ -64,12 +64,12 @@ impl MpegAudio {
         mut data: Bytes,
         mut ticks: i64,
         marker: bool,
-        out: &mut impl FnMut(Unpacked),
+        out: &mut impl FnMut(UnpackedUnit),
     ) -> Result<(), UnpackReason> {
         self.partial.abandon();
         let mut first = true;
         while !data.is_empty() {
-            let Some(head) = FrameHead::read(&data) else {
+            let Some(head) = FrameSize::read(&data) else {
                 return self.partial.refuse(UnpackReason::BadFrameHeader);
             };
             if head.bytes > data.len() {
@@ -79,7 +79,7 @@ impl MpegAudio {
                     self.partial.refuse(UnpackReason::Truncated)
                 };
             }
-            out(Unpacked { ticks, payload: Payload::single(data.split_to(head.bytes)), marker });
+            out(UnpackedUnit { ticks, payload: Payload::single(data.split_to(head.bytes)), marker });
             let step = u64::from(head.samples) * u64::from(self.clock_rate.hertz()) / u64::from(head.sample_rate);
             ticks = ticks.saturating_add(step as i64);
             first = false;
@@ -88,7 +88,7 @@ impl MpegAudio {
     }
 }
 
-impl FrameHead {
+impl FrameSize {
     /// Free format (bit rate index 0), whose length no header tells, is refused.
     fn read(bytes: &[u8]) -> Option<Self> {
         let [0xff, second, third, ..] = *bytes else { return None };
@@ -135,10 +135,10 @@ const LAYER_2_3_HALF: [u16; 14] = [8, 16, 24, 32, 40, 48, 56, 64, 80, 96, 112, 1
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{Feed, video};
+    use super::super::tests::{UnpackerFixture, video};
     use super::*;
     use crate::media::{Codec, MpegAudioConfig};
-    use crate::rtp::golden::Golden;
+    use crate::rtp::golden::GoldenCapture;
 
     fn unpacker() -> super::super::Unpacker {
         video(&Codec::MpegAudio(MpegAudioConfig::default()))
@@ -151,15 +151,15 @@ mod tests {
             include_str!("../testdata/mp2_ffmpeg.hex"),
             include_str!("../testdata/mp2_fragments_gstreamer.hex"),
         ] {
-            let units = Golden::parse(text).check(&mut unpacker());
+            let units = GoldenCapture::parse(text).check(&mut unpacker());
             assert!(units.windows(2).all(|pair| (2159..=2161).contains(&(pair[1].ticks - pair[0].ticks))), "24 ms");
-            Golden::parse(text).check_each_loss(unpacker, |_| false);
+            GoldenCapture::parse(text).check_each_loss(unpacker, |_| false);
         }
     }
 
     #[test]
     fn frame_heads_of_all_layers_are_read() {
-        let read = |bytes: [u8; 3]| FrameHead::read(&bytes).map(|head| (head.bytes, head.samples, head.sample_rate));
+        let read = |bytes: [u8; 3]| FrameSize::read(&bytes).map(|head| (head.bytes, head.samples, head.sample_rate));
         assert_eq!(read([0xff, 0xfb, 0x90]), Some((417, 1152, 44_100)), "layer III, 128 kbit/s");
         assert_eq!(read([0xff, 0xfb, 0x92]), Some((418, 1152, 44_100)), "padded");
         assert_eq!(read([0xff, 0xff, 0x14]), Some((32, 384, 48_000)), "layer I, 32 kbit/s");
@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn what_is_no_frame_is_refused() {
-        let mut feed = Feed::new(unpacker());
+        let mut feed = UnpackerFixture::new(unpacker());
         feed.push(1, 0, false, &[0, 0, 0]);
         feed.push(2, 1, false, &[0, 0, 0, 0, 1, 2, 3]);
         feed.push(3, 2, false, &[0, 0, 0, 9, 1, 2, 3]);

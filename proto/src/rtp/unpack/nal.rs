@@ -2,14 +2,14 @@
 
 use bytes::{Buf, Bytes};
 
-use super::assembler::Assembler;
-use super::{UnpackReason, Unpacked};
+use super::assembler::FrameAssembler;
+use super::{UnpackReason, UnpackedUnit};
 use crate::limits::UNIT_BYTES_MAX;
-use crate::rtp::Ordered;
+use crate::rtp::OrderedPacket;
 
 /// What a NAL unit says about the picture it belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Nal {
+pub(super) enum NalKind {
     /// A slice. `first` if it is its picture's first, so that nothing of the picture is missing before it.
     Slice { first: bool },
     /// Parameter sets, delimiters, messages.
@@ -19,7 +19,7 @@ pub(super) enum Nal {
 /// A unit of NAL units being gathered.
 #[derive(Debug, Default)]
 pub(super) struct NalAssembler {
-    unit: Assembler,
+    unit: FrameAssembler,
     /// The unit holds a slice.
     has_slice: bool,
     /// The sender marks every slice; its markers end nothing.
@@ -30,7 +30,7 @@ pub(super) struct NalAssembler {
 
 impl NalAssembler {
     /// Looks at the next packet before its payload is added.
-    pub(super) fn begin(&mut self, ordered: &Ordered, ticks: i64, out: &mut impl FnMut(Unpacked)) {
+    pub(super) fn begin(&mut self, ordered: &OrderedPacket, ticks: i64, out: &mut impl FnMut(UnpackedUnit)) {
         if self.unit.in_fragments() && self.unit.ticks() != ticks {
             // Neither end flag nor marker: the sender gave up in the middle.
             self.unit.break_unit();
@@ -41,13 +41,13 @@ impl NalAssembler {
     }
 
     /// Adds a whole NAL unit.
-    pub(super) fn push(&mut self, nal: Nal, frame: Bytes) -> Result<(), UnpackReason> {
+    pub(super) fn push(&mut self, nal: NalKind, frame: Bytes) -> Result<(), UnpackReason> {
         self.inspect(nal);
         self.unit.push_frame(frame)
     }
 
     /// Begins a fragmented NAL unit with its rebuilt header.
-    pub(super) fn start(&mut self, nal: Nal, header: Bytes) -> Result<(), UnpackReason> {
+    pub(super) fn start(&mut self, nal: NalKind, header: Bytes) -> Result<(), UnpackReason> {
         self.inspect(nal);
         self.unit.end_fragments();
         self.unit.push_fragment(header)
@@ -66,7 +66,7 @@ impl NalAssembler {
     }
 
     /// Ends the unit if the packet's marker says so and can be believed.
-    pub(super) fn finish(&mut self, marker: bool, out: &mut impl FnMut(Unpacked)) {
+    pub(super) fn finish(&mut self, marker: bool, out: &mut impl FnMut(UnpackedUnit)) {
         if marker && !self.marks_slices && (self.has_slice || self.unit.is_broken()) {
             self.ended = Some(self.unit.ticks());
             self.unit.end(true, out);
@@ -85,8 +85,8 @@ impl NalAssembler {
         self.unit.dropped()
     }
 
-    fn inspect(&mut self, nal: Nal) {
-        let Nal::Slice { first } = nal else { return };
+    fn inspect(&mut self, nal: NalKind) {
+        let NalKind::Slice { first } = nal else { return };
         if !first && !self.has_slice {
             // Without a loss it is whole, whatever its slices say: some encoders number them from elsewhere.
             if self.unit.lost_before() {
@@ -103,14 +103,14 @@ impl NalAssembler {
 /// The fragments of what is no slice: parameter sets and messages, put together in one piece. They are small, and some cameras
 /// (Amatek) send a byte stream in them, with start codes between several NAL units.
 #[derive(Debug, Default)]
-pub(super) struct Small {
+pub(super) struct NonVclFragments {
     bytes: Vec<u8>,
     ticks: i64,
 }
 
-impl Small {
+impl NonVclFragments {
     /// Forgets what was begun before a loss, or under another timestamp.
-    pub(super) fn look(&mut self, ordered: &Ordered, ticks: i64) {
+    pub(super) fn look(&mut self, ordered: &OrderedPacket, ticks: i64) {
         if ordered.lost_before > 0 || self.ticks != ticks {
             self.bytes.clear();
             self.ticks = ticks;
@@ -141,17 +141,17 @@ impl Small {
 /// The NAL units of an aggregation packet: each behind its size in two bytes.
 ///
 /// Zeros at the end are padding that some cameras add; a size beyond the packet is an error, once.
-pub(super) struct Aggregate {
+pub(super) struct AggregatedNals {
     rest: Bytes,
 }
 
-impl Aggregate {
+impl AggregatedNals {
     pub(super) const fn new(rest: Bytes) -> Self {
         Self { rest }
     }
 }
 
-impl Iterator for Aggregate {
+impl Iterator for AggregatedNals {
     type Item = Result<Bytes, UnpackReason>;
 
     fn next(&mut self) -> Option<Self::Item> {

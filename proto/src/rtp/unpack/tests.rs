@@ -9,14 +9,14 @@ use crate::media::{
 use crate::rtp::Packet;
 
 /// Pushes packets and gathers what comes out.
-pub(super) struct Feed {
+pub(super) struct UnpackerFixture {
     pub(super) unpacker: Unpacker,
     pub(super) errors: Vec<UnpackReason>,
     units: Vec<(i64, Vec<Vec<u8>>)>,
     next: Option<u16>,
 }
 
-impl Feed {
+impl UnpackerFixture {
     pub(super) fn new(unpacker: Unpacker) -> Self {
         Self { unpacker, errors: Vec::new(), units: Vec::new(), next: None }
     }
@@ -28,7 +28,7 @@ impl Feed {
         let payload = Bytes::copy_from_slice(payload);
         let packet = Packet { marker, payload_type: 96, sequence, timestamp: ticks as u32, ssrc: 1, payload };
         let units = &mut self.units;
-        let pushed = self.unpacker.push(&Ordered { packet, lost_before }, ticks, &mut |unit| {
+        let pushed = self.unpacker.push(&OrderedPacket { packet, lost_before }, ticks, &mut |unit| {
             units.push((unit.ticks, unit.payload.frames().map(|frame| frame.to_bytes().to_vec()).collect()));
         });
         self.errors.extend(pushed.err().map(|error| error.reason));
@@ -42,7 +42,7 @@ impl Feed {
 
 /// An unpacker at 90 kHz.
 pub(super) fn video(codec: &Codec) -> Unpacker {
-    Unpacker::new(codec, ClockRate::VIDEO, &Format::default())
+    Unpacker::new(codec, ClockRate::VIDEO, &PayloadFormat::default())
 }
 
 fn codecs() -> Vec<Codec> {
@@ -69,14 +69,14 @@ fn an_unpacker_stays_small() {
 #[test]
 fn another_payload_type_than_announced_is_no_matter_here() {
     // RTP over TCP: the channel names the track, and some cameras send a payload type that their SDP does not know.
-    let mut golden = crate::rtp::golden::Golden::parse(include_str!("../testdata/h264_ffmpeg.hex"));
+    let mut golden = crate::rtp::golden::GoldenCapture::parse(include_str!("../testdata/h264_ffmpeg.hex"));
     golden.packets.iter_mut().for_each(|packet| packet.payload_type = 35);
     golden.check(&mut video(&Codec::H264(H264Config::default())));
 }
 
 #[test]
 fn units_go_on_across_the_wrap_of_sequence_and_timestamp() {
-    let mut golden = crate::rtp::golden::Golden::parse(include_str!("../testdata/h264_gstreamer.hex"));
+    let mut golden = crate::rtp::golden::GoldenCapture::parse(include_str!("../testdata/h264_gstreamer.hex"));
     let first = golden.packets[0].clone();
     for packet in &mut golden.packets {
         packet.sequence = packet.sequence.wrapping_sub(first.sequence).wrapping_sub(9);
@@ -95,7 +95,7 @@ proptest! {
             0..40,
         ),
     ) {
-        let mut feed = Feed::new(video(&codec));
+        let mut feed = UnpackerFixture::new(video(&codec));
         let (mut sequence, mut ticks) = (0, 0);
         for (skip, step, marker, payload) in packets {
             (sequence, ticks) = (sequence + 1 + skip / 2, ticks + step);
@@ -108,7 +108,7 @@ proptest! {
 
     #[test]
     fn real_packets_with_a_flipped_byte_make_no_panic(packet in 0usize..13, at: prop::sample::Index, value: u8) {
-        let golden = crate::rtp::golden::Golden::parse(include_str!("../testdata/h264_ffmpeg.hex"));
+        let golden = crate::rtp::golden::GoldenCapture::parse(include_str!("../testdata/h264_ffmpeg.hex"));
         for codec in codecs() {
             let mut packets = golden.packets.clone();
             let mut payload = packets[packet].payload.to_vec();

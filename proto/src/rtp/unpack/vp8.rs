@@ -1,21 +1,21 @@
 //! VP8 (RFC 7741). A frame begins where the descriptor says so (S set, partition 0), which also tells after a loss whether
 //! its head is there.
 
-use super::assembler::Assembler;
-use super::{UnpackReason, Unpacked};
-use crate::rtp::Ordered;
+use super::assembler::FrameAssembler;
+use super::{UnpackReason, UnpackedUnit};
+use crate::rtp::OrderedPacket;
 
 #[derive(Debug, Default)]
-pub(super) struct Vp8 {
-    unit: Assembler,
+pub(super) struct Vp8Unpacker {
+    unit: FrameAssembler,
 }
 
-impl Vp8 {
+impl Vp8Unpacker {
     pub(super) fn push(
         &mut self,
-        ordered: &Ordered,
+        ordered: &OrderedPacket,
         ticks: i64,
-        out: &mut impl FnMut(Unpacked),
+        out: &mut impl FnMut(UnpackedUnit),
     ) -> Result<(), UnpackReason> {
         self.unit.begin(ordered, ticks, out);
         let pushed = self.push_payload(ordered);
@@ -29,7 +29,7 @@ impl Vp8 {
         self.unit.dropped()
     }
 
-    fn push_payload(&mut self, ordered: &Ordered) -> Result<(), UnpackReason> {
+    fn push_payload(&mut self, ordered: &OrderedPacket) -> Result<(), UnpackReason> {
         let payload = &ordered.packet.payload;
         if payload.is_empty() {
             return Ok(());
@@ -70,10 +70,10 @@ const KEY_INDEX: u8 = 0x10;
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{Feed, video};
+    use super::super::tests::{UnpackerFixture, video};
     use super::*;
     use crate::media::{Codec, Vp8Config};
-    use crate::rtp::golden::Golden;
+    use crate::rtp::golden::GoldenCapture;
 
     fn codec() -> Codec {
         Codec::Vp8(Vp8Config::default())
@@ -82,8 +82,8 @@ mod tests {
     #[test]
     fn real_senders_are_unpacked_to_the_frames_of_their_file() {
         for text in [include_str!("../testdata/vp8_ffmpeg.hex"), include_str!("../testdata/vp8_gstreamer.hex")] {
-            Golden::parse(text).check(&mut video(&codec()));
-            Golden::parse(text).check_each_loss(|| video(&codec()), |_| false);
+            GoldenCapture::parse(text).check(&mut video(&codec()));
+            GoldenCapture::parse(text).check_each_loss(|| video(&codec()), |_| false);
         }
     }
 
@@ -105,7 +105,7 @@ mod tests {
 
     #[test]
     fn a_frame_joined_in_the_middle_is_dropped_without_error() {
-        let mut feed = Feed::new(video(&codec()));
+        let mut feed = UnpackerFixture::new(video(&codec()));
         feed.push(1, 0, true, &[0x00, 1]);
         feed.push(2, 90, true, &[0x10, 2]);
         feed.push(3, 180, true, &[0x00, 3]);

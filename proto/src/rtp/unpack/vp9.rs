@@ -2,29 +2,29 @@
 //! them. A picture begins with a beginning layer frame (B set) that is the lowest there is, which also tells after a loss
 //! whether its head is there.
 
-use super::assembler::Assembler;
-use super::{UnpackReason, Unpacked};
-use crate::rtp::Ordered;
+use super::assembler::FrameAssembler;
+use super::{UnpackReason, UnpackedUnit};
+use crate::rtp::OrderedPacket;
 
 #[derive(Debug, Default)]
-pub(super) struct Vp9 {
-    unit: Assembler,
+pub(super) struct Vp9Unpacker {
+    unit: FrameAssembler,
 }
 
 /// What the payload descriptor says (RFC 9628 section 4.2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Descriptor {
+struct Vp9Descriptor {
     bytes: usize,
     /// The packet begins a picture.
     starts: bool,
 }
 
-impl Vp9 {
+impl Vp9Unpacker {
     pub(super) fn push(
         &mut self,
-        ordered: &Ordered,
+        ordered: &OrderedPacket,
         ticks: i64,
-        out: &mut impl FnMut(Unpacked),
+        out: &mut impl FnMut(UnpackedUnit),
     ) -> Result<(), UnpackReason> {
         self.unit.begin(ordered, ticks, out);
         let pushed = self.push_payload(ordered);
@@ -38,7 +38,7 @@ impl Vp9 {
         self.unit.dropped()
     }
 
-    fn push_payload(&mut self, ordered: &Ordered) -> Result<(), UnpackReason> {
+    fn push_payload(&mut self, ordered: &OrderedPacket) -> Result<(), UnpackReason> {
         let payload = &ordered.packet.payload;
         if payload.is_empty() {
             return Ok(());
@@ -53,7 +53,7 @@ impl Vp9 {
     }
 }
 
-fn read_descriptor(payload: &[u8]) -> Option<Descriptor> {
+fn read_descriptor(payload: &[u8]) -> Option<Vp9Descriptor> {
     let flags = *payload.first()?;
     let mut bytes = 1;
     if flags & PICTURE_ID != 0 {
@@ -72,7 +72,7 @@ fn read_descriptor(payload: &[u8]) -> Option<Descriptor> {
     if flags & STRUCTURE != 0 {
         bytes += structure_bytes(payload.get(bytes..)?)?;
     }
-    Some(Descriptor { bytes, starts: flags & BEGINS != 0 && !depends })
+    Some(Vp9Descriptor { bytes, starts: flags & BEGINS != 0 && !depends })
 }
 
 /// Up to three P_DIFF, each saying whether another follows.
@@ -111,10 +111,10 @@ const STRUCTURE: u8 = 0x02;
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{Feed, video};
+    use super::super::tests::{UnpackerFixture, video};
     use super::*;
     use crate::media::{Codec, Vp9Config};
-    use crate::rtp::golden::Golden;
+    use crate::rtp::golden::GoldenCapture;
 
     fn codec() -> Codec {
         Codec::Vp9(Vp9Config::default())
@@ -123,8 +123,8 @@ mod tests {
     #[test]
     fn real_senders_are_unpacked_to_the_frames_of_their_file() {
         for text in [include_str!("../testdata/vp9_ffmpeg.hex"), include_str!("../testdata/vp9_gstreamer.hex")] {
-            Golden::parse(text).check(&mut video(&codec()));
-            Golden::parse(text).check_each_loss(|| video(&codec()), |_| false);
+            GoldenCapture::parse(text).check(&mut video(&codec()));
+            GoldenCapture::parse(text).check_each_loss(|| video(&codec()), |_| false);
         }
     }
 
@@ -145,7 +145,7 @@ mod tests {
 
     #[test]
     fn layer_frames_go_out_joined_and_never_without_the_lowest() {
-        let mut feed = Feed::new(video(&codec()));
+        let mut feed = UnpackerFixture::new(video(&codec()));
         feed.push(1, 0, false, &[0x2c, 0x00, 1, b'a']);
         feed.push(2, 0, true, &[0x2c, 0x03, 1, b'b']);
         feed.push(4, 90, true, &[0x2c, 0x03, 2, b'd']);

@@ -1,7 +1,7 @@
 //! `WWW-Authenticate`: asking for credentials, and answering.
 
-use super::parameters::Parameters;
-use super::{Algorithm, Credentials, Digest, Quality, escape};
+use super::parameters::AuthParams;
+use super::{Algorithm, Credentials, Digest, Qop, escape};
 use crate::rtsp::Method;
 
 /// A `WWW-Authenticate` value that asks for Basic credentials.
@@ -56,7 +56,7 @@ impl Challenge {
         if !scheme.eq_ignore_ascii_case("Digest") {
             return None;
         }
-        let parameters = Parameters::parse(rest);
+        let parameters = AuthParams::parse(rest);
         let qualities = parameters.get("qop").unwrap_or_default();
         Some(Self::Digest {
             realm: parameters.get("realm")?.to_owned(),
@@ -79,7 +79,7 @@ impl Challenge {
             Self::Basic => Credentials::Basic { user: user.to_owned(), password: password.to_owned() },
             Self::Digest { realm, nonce, algorithm, quality } => {
                 let quality =
-                    quality.then(|| Quality { client_nonce: client_nonce.to_owned(), count: format!("{count:08x}") });
+                    quality.then(|| Qop { client_nonce: client_nonce.to_owned(), count: format!("{count:08x}") });
                 let mut digest = Digest {
                     user: user.to_owned(),
                     realm: realm.clone(),

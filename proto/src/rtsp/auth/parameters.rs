@@ -1,9 +1,9 @@
 //! `name=value` and `name="value"` between commas (RFC 7235 section 2.1).
 
 /// The parameters of a challenge or of credentials.
-pub(super) struct Parameters(Vec<(String, String)>);
+pub(super) struct AuthParams(Vec<(String, String)>);
 
-impl Parameters {
+impl AuthParams {
     /// Reads them; what is none is passed over.
     pub(super) fn parse(text: &str) -> Self {
         let mut rest = text;

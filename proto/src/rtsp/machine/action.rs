@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::super::auth::Credentials;
-use super::super::{Method, Request, RequestUri, Response, Status, Transport};
+use super::super::{Method, Request, RequestUri, Response, StatusCode, Transport};
 
 /// Where a session stands (RFC 2326 appendix A).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,7 +22,7 @@ pub enum State {
 
 /// A request that waits for the application's decision.
 #[derive(Debug)]
-pub struct Pending {
+pub struct PendingRequest {
     pub(super) method: Method,
     pub(super) uri: String,
     pub(super) path: String,
@@ -44,7 +44,7 @@ pub enum Action {
     /// A reader asks for the description. Answer [`Outcome::Described`] or [`Outcome::Refused`].
     Describe {
         /// To be answered.
-        pending: Pending,
+        pending: PendingRequest,
         /// The stream's path as it was asked for, decoded, not yet proven to be a legal name.
         path: String,
         /// The query as it was sent.
@@ -55,7 +55,7 @@ pub enum Action {
     /// A publisher describes what it is to send. Answer [`Outcome::Announced`] or [`Outcome::Refused`].
     Announce {
         /// To be answered.
-        pending: Pending,
+        pending: PendingRequest,
         /// The stream's path.
         path: String,
         /// The query.
@@ -68,7 +68,7 @@ pub enum Action {
     /// A transport for a track. Answer [`Outcome::SetUp`] or [`Outcome::Refused`].
     Setup {
         /// To be answered.
-        pending: Pending,
+        pending: PendingRequest,
         /// The stream's path.
         path: String,
         /// The query.
@@ -76,7 +76,7 @@ pub enum Action {
         /// Who asks.
         authorization: Option<Credentials>,
         /// The index that the control names. `None` means the only track, index 0; refuse it with
-        /// [`Status::AGGREGATE_NOT_ALLOWED`] when the stream has several.
+        /// [`StatusCode::AGGREGATE_NOT_ALLOWED`] when the stream has several.
         track: Option<usize>,
         /// The first transport we can serve, with channels or server ports filled in. SSRC, multicast group and
         /// addresses are the application's to add.
@@ -87,7 +87,7 @@ pub enum Action {
     /// Start, or go on, sending. Answer [`Outcome::Playing`] or [`Outcome::Refused`].
     Play {
         /// To be answered.
-        pending: Pending,
+        pending: PendingRequest,
         /// The query.
         query: String,
         /// Who asks.
@@ -100,7 +100,7 @@ pub enum Action {
     /// Start receiving. Answer [`Outcome::Accepted`] or [`Outcome::Refused`].
     Record {
         /// To be answered.
-        pending: Pending,
+        pending: PendingRequest,
         /// The query.
         query: String,
         /// Who asks.
@@ -109,7 +109,7 @@ pub enum Action {
     /// Stop for a while. Answer [`Outcome::Accepted`] or [`Outcome::Refused`].
     Pause {
         /// To be answered.
-        pending: Pending,
+        pending: PendingRequest,
     },
 }
 
@@ -143,7 +143,7 @@ pub enum Outcome {
     /// No, with header fields such as `WWW-Authenticate` or `Location`.
     Refused {
         /// Why.
-        status: Status,
+        status: StatusCode,
         /// More header fields.
         headers: Vec<(&'static str, String)>,
     },
@@ -162,12 +162,12 @@ pub struct RtpInfo {
 
 impl Outcome {
     /// A refusal without further header fields.
-    pub const fn refused(status: Status) -> Self {
+    pub const fn refused(status: StatusCode) -> Self {
         Self::Refused { status, headers: Vec::new() }
     }
 }
 
-impl Pending {
+impl PendingRequest {
     pub(super) fn new(request: &Request, uri: &RequestUri) -> Self {
         Self {
             method: request.method.clone(),

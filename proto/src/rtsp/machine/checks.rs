@@ -1,6 +1,6 @@
 //! What is wrong with a request before anybody looks at what it asks.
 
-use super::super::{Method, Request, Response, Status};
+use super::super::{Method, Request, Response, StatusCode};
 use super::action::State;
 use super::server::ServerMachine;
 
@@ -8,11 +8,11 @@ impl ServerMachine {
     /// Version, method, options and session, in this order.
     pub(super) fn check(&self, request: &Request) -> Result<(), Response> {
         if request.version.major != 1 {
-            return Err(Response::new(Status::VERSION_NOT_SUPPORTED));
+            return Err(Response::new(StatusCode::VERSION_NOT_SUPPORTED));
         }
         match request.method {
-            Method::Other(_) => return Err(not_implemented(Status::NOT_IMPLEMENTED)),
-            Method::Redirect => return Err(not_implemented(Status::METHOD_NOT_ALLOWED)),
+            Method::Other(_) => return Err(not_implemented(StatusCode::NOT_IMPLEMENTED)),
+            Method::Redirect => return Err(not_implemented(StatusCode::METHOD_NOT_ALLOWED)),
             _ => {}
         }
         check_options(request)?;
@@ -32,7 +32,7 @@ impl ServerMachine {
         if known || matches!(request.method, Method::Options | Method::Describe) {
             return Ok(());
         }
-        Err(Response::new(Status::SESSION_NOT_FOUND))
+        Err(Response::new(StatusCode::SESSION_NOT_FOUND))
     }
 
     fn check_state(&self, method: &Method) -> Result<(), Response> {
@@ -55,7 +55,7 @@ impl ServerMachine {
 
     pub(super) fn not_in_this_state(&self) -> Response {
         let names: Vec<String> = self.allowed().iter().map(|method| method.name().to_owned()).collect();
-        Response::new(Status::METHOD_NOT_VALID_IN_THIS_STATE).with("Allow", names.join(", "))
+        Response::new(StatusCode::METHOD_NOT_VALID_IN_THIS_STATE).with("Allow", names.join(", "))
     }
 }
 
@@ -67,7 +67,7 @@ fn check_options(request: &Request) -> Result<(), Response> {
     if unknown.is_empty() {
         return Ok(());
     }
-    Err(Response::new(Status::OPTION_NOT_SUPPORTED).with("Unsupported", unknown))
+    Err(Response::new(StatusCode::OPTION_NOT_SUPPORTED).with("Unsupported", unknown))
 }
 
 /// Whether the client can take a description (RFC 2326 section 12.1).
@@ -88,7 +88,7 @@ fn needs_session(method: &Method) -> bool {
     matches!(method, Method::Play | Method::Pause | Method::Record | Method::Teardown)
 }
 
-fn not_implemented(status: Status) -> Response {
+fn not_implemented(status: StatusCode) -> Response {
     Response::new(status).with("Allow", PUBLIC)
 }
 

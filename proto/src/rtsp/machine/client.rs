@@ -11,26 +11,26 @@ use bytes::Bytes;
 
 use super::super::auth::Challenge;
 use super::super::uri::without_user_info;
-use super::super::{Method, Request, RequestUri, Response, Status, Transport, UserInfo};
+use super::super::{Method, Request, RequestUri, Response, StatusCode, Transport, UserInfo};
 use super::checks::SDP_TYPE;
-use urls::Urls;
+use urls::SessionUrls;
 
 /// Requests of one session, one at a time: send what a builder gives, hand what comes back to
 /// [`ClientMachine::response`], send what it asks to be sent again.
 #[derive(Debug)]
 pub struct ClientMachine {
-    urls: Urls,
+    urls: SessionUrls,
     user_info: Option<UserInfo>,
     agent: Option<String>,
     client_nonce: String,
     cseq: u32,
     challenge: Option<(Challenge, u32)>,
-    session: Option<Session>,
-    waiting: Option<Waiting>,
+    session: Option<ClientSession>,
+    waiting: Option<InFlightRequest>,
 }
 
 #[derive(Debug)]
-struct Session {
+struct ClientSession {
     id: String,
     timeout: Duration,
     /// A track is set up in it.
@@ -38,7 +38,7 @@ struct Session {
 }
 
 #[derive(Debug)]
-struct Waiting {
+struct InFlightRequest {
     request: Request,
     /// How often it has been sent with credentials.
     answers: u32,
@@ -59,7 +59,7 @@ impl ClientMachine {
     /// A client of the stream at `uri`, which may bear user and password. `client_nonce` is random text.
     pub fn new(uri: &str, client_nonce: impl Into<String>) -> Self {
         Self {
-            urls: Urls::of(&without_user_info(uri)),
+            urls: SessionUrls::of(&without_user_info(uri)),
             user_info: RequestUri::parse(uri).ok().and_then(|uri| uri.user_info),
             agent: None,
             client_nonce: client_nonce.into(),
@@ -176,7 +176,7 @@ impl ClientMachine {
         let Some(waiting) = self.waiting.take_if(|_| cseq.is_none_or(|cseq: u32| cseq == self.cseq)) else {
             return ClientEvent::Stray;
         };
-        if response.status.code() < Status::OK.code() {
+        if response.status.code() < StatusCode::OK.code() {
             self.waiting = Some(waiting);
             return ClientEvent::Stray;
         }
@@ -187,8 +187,8 @@ impl ClientMachine {
         ClientEvent::Done(waiting.request.method, response)
     }
 
-    fn retry(&mut self, waiting: &Waiting, response: &Response) -> Option<Request> {
-        if response.status != Status::UNAUTHORIZED || self.user_info.is_none() {
+    fn retry(&mut self, waiting: &InFlightRequest, response: &Response) -> Option<Request> {
+        if response.status != StatusCode::UNAUTHORIZED || self.user_info.is_none() {
             return None;
         }
         let stale = response.headers.get_all("WWW-Authenticate").any(|value| {
@@ -241,8 +241,8 @@ impl ClientMachine {
         let known = self.session.take();
         let timeout = timeout.or(known.as_ref().map(|known| known.timeout)).unwrap_or(DEFAULT_TIMEOUT);
         self.session = Some(match known {
-            Some(known) if known.is_set_up => Session { timeout, ..known },
-            _ => Session { id: id.to_owned(), timeout, is_set_up },
+            Some(known) if known.is_set_up => ClientSession { timeout, ..known },
+            _ => ClientSession { id: id.to_owned(), timeout, is_set_up },
         });
     }
 
@@ -260,7 +260,7 @@ impl ClientMachine {
             request.headers.set("Session", session.id.clone());
         }
         let answered = self.authorize(&mut request);
-        self.waiting = Some(Waiting { request: request.clone(), answers: answers + u32::from(answered) });
+        self.waiting = Some(InFlightRequest { request: request.clone(), answers: answers + u32::from(answered) });
         request
     }
 

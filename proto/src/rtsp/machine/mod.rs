@@ -8,7 +8,7 @@ mod client;
 mod server;
 mod setup;
 
-pub use action::{Action, Outcome, Pending, RtpInfo, State};
+pub use action::{Action, Outcome, PendingRequest, RtpInfo, State};
 pub use client::{ClientEvent, ClientMachine};
 pub use server::ServerMachine;
-pub use setup::{Capabilities, SetUpTrack};
+pub use setup::{ServerCapabilities, SetUpTrack};

@@ -1,22 +1,22 @@
 //! The server's end of a session.
 //!
 //! One machine a connection, one session a machine. [`ServerMachine::request`] either answers by itself or says what is
-//! asked, with a [`Pending`]; once the application has decided, [`ServerMachine::answer`] makes the response and the
-//! state follows. Answer before handing in the next request.
+//! asked, with a [`PendingRequest`]; once the application has decided, [`ServerMachine::answer`] makes the response and
+//! the state follows. Answer before handing in the next request.
 
 use super::super::auth::Credentials;
 use super::super::uri::without_user_info;
-use super::super::{Method, Mode, Request, RequestUri, Response, Status, Transport};
-use super::action::{Action, Outcome, Pending, RtpInfo, State};
+use super::super::{Method, Mode, Request, RequestUri, Response, StatusCode, Transport};
+use super::action::{Action, Outcome, PendingRequest, RtpInfo, State};
 use super::checks::{PUBLIC, SDP_TYPE, accepts_sdp, is_sdp};
-use super::setup::{Capabilities, SetUpTrack, announced_track, channels_free, choose, same_way};
+use super::setup::{ServerCapabilities, SetUpTrack, announced_track, channels_free, choose, same_transport};
 use crate::limits::TRACKS_MAX;
 
 /// The state of one session.
 #[derive(Debug)]
 pub struct ServerMachine {
     session_id: String,
-    capabilities: Capabilities,
+    capabilities: ServerCapabilities,
     state: State,
     path: String,
     /// Path and query of the last description.
@@ -30,7 +30,7 @@ pub struct ServerMachine {
 
 impl ServerMachine {
     /// A machine for a new connection. The id must be unguessable.
-    pub fn new(session_id: String, capabilities: Capabilities) -> Self {
+    pub fn new(session_id: String, capabilities: ServerCapabilities) -> Self {
         Self {
             session_id,
             capabilities,
@@ -80,44 +80,44 @@ impl ServerMachine {
 
     /// Makes the response to a pending request and moves the state on. An outcome that does not fit is a 500.
     #[expect(clippy::needless_pass_by_value, reason = "a request is answered once")]
-    pub fn answer(&mut self, pending: Pending, outcome: Outcome) -> Response {
+    pub fn answer(&mut self, pending: PendingRequest, outcome: Outcome) -> Response {
         let response = self.settle(&pending, outcome);
         self.finish(response, pending.cseq.as_deref())
     }
 
     fn try_request(&mut self, request: &Request) -> Result<Action, Response> {
         self.check(request)?;
-        let mut uri = RequestUri::parse(&request.uri).map_err(|_| Response::new(Status::BAD_REQUEST))?;
+        let mut uri = RequestUri::parse(&request.uri).map_err(|_| Response::new(StatusCode::BAD_REQUEST))?;
         self.restore_query(&request.method, &mut uri);
         match request.method {
-            Method::Options => Ok(self.respond(request, Response::new(Status::OK).with("Public", PUBLIC))),
-            Method::GetParameter => Ok(self.respond(request, Response::new(Status::OK))),
+            Method::Options => Ok(self.respond(request, Response::new(StatusCode::OK).with("Public", PUBLIC))),
+            Method::GetParameter => Ok(self.respond(request, Response::new(StatusCode::OK))),
             Method::SetParameter if request.body.trim_ascii().is_empty() => {
-                Ok(self.respond(request, Response::new(Status::OK)))
+                Ok(self.respond(request, Response::new(StatusCode::OK)))
             }
-            Method::SetParameter => Err(Response::new(Status::PARAMETER_NOT_UNDERSTOOD)),
+            Method::SetParameter => Err(Response::new(StatusCode::PARAMETER_NOT_UNDERSTOOD)),
             Method::Describe => Self::describe(request, uri),
             Method::Announce => Self::announce(request, uri),
             Method::Setup => self.setup(request, uri),
             Method::Play | Method::Record | Method::Pause => self.control(request, uri),
             Method::Teardown => Ok(self.teardown(request)),
-            Method::Redirect | Method::Other(_) => Err(Response::new(Status::NOT_IMPLEMENTED)),
+            Method::Redirect | Method::Other(_) => Err(Response::new(StatusCode::NOT_IMPLEMENTED)),
         }
     }
 
     fn describe(request: &Request, uri: RequestUri) -> Result<Action, Response> {
         if !accepts_sdp(request) {
-            return Err(Response::new(Status::NOT_ACCEPTABLE));
+            return Err(Response::new(StatusCode::NOT_ACCEPTABLE));
         }
-        let (pending, authorization) = (Pending::new(request, &uri), credentials(request, &uri));
+        let (pending, authorization) = (PendingRequest::new(request, &uri), credentials(request, &uri));
         Ok(Action::Describe { pending, path: uri.path, query: uri.query, authorization })
     }
 
     fn announce(request: &Request, uri: RequestUri) -> Result<Action, Response> {
         if !is_sdp(request) {
-            return Err(Response::new(Status::UNSUPPORTED_MEDIA_TYPE));
+            return Err(Response::new(StatusCode::UNSUPPORTED_MEDIA_TYPE));
         }
-        let (pending, authorization) = (Pending::new(request, &uri), credentials(request, &uri));
+        let (pending, authorization) = (PendingRequest::new(request, &uri), credentials(request, &uri));
         let sdp = request.body.clone();
         Ok(Action::Announce { pending, path: uri.path, query: uri.query, authorization, sdp })
     }
@@ -137,7 +137,7 @@ impl ServerMachine {
             return Err(self.not_in_this_state());
         }
         if track >= if record { self.controls.len() } else { TRACKS_MAX } {
-            return Err(Response::new(Status::NOT_FOUND));
+            return Err(Response::new(StatusCode::NOT_FOUND));
         }
         let offers = Transport::parse_list(request.headers.get("Transport").unwrap_or_default());
         let unwanted = if record { Mode::Play } else { Mode::Record };
@@ -148,8 +148,8 @@ impl ServerMachine {
         let begins_anew = beside.is_none() && may_begin_anew;
         let transport = beside
             .or_else(|| choose(offers, &self.capabilities, &[], record).filter(|_| begins_anew))
-            .ok_or_else(|| Response::new(Status::UNSUPPORTED_TRANSPORT))?;
-        let mut pending = Pending::new(request, &uri);
+            .ok_or_else(|| Response::new(StatusCode::UNSUPPORTED_TRANSPORT))?;
+        let mut pending = PendingRequest::new(request, &uri);
         (pending.track, pending.begins_anew) = (track, begins_anew);
         let authorization = credentials(request, &uri);
         let track = uri.track;
@@ -159,7 +159,7 @@ impl ServerMachine {
     /// PLAY, RECORD and PAUSE act on the whole session; the track that some old players name is passed over.
     fn control(&self, request: &Request, uri: RequestUri) -> Result<Action, Response> {
         self.check_same_path(&uri)?;
-        let (pending, authorization) = (Pending::new(request, &uri), credentials(request, &uri));
+        let (pending, authorization) = (PendingRequest::new(request, &uri), credentials(request, &uri));
         Ok(match request.method {
             Method::Play => {
                 let range = request.headers.get("Range").map(str::to_owned);
@@ -171,7 +171,7 @@ impl ServerMachine {
     }
 
     fn teardown(&mut self, request: &Request) -> Action {
-        let response = self.finish(Response::new(Status::OK), request.headers.get("CSeq"));
+        let response = self.finish(Response::new(StatusCode::OK), request.headers.get("CSeq"));
         self.state = State::Init;
         self.tracks.clear();
         self.controls.clear();
@@ -184,7 +184,7 @@ impl ServerMachine {
         if self.state == State::Init || uri.path.is_empty() || uri.path == self.path {
             return Ok(());
         }
-        Err(Response::new(Status::AGGREGATE_NOT_ALLOWED))
+        Err(Response::new(StatusCode::AGGREGATE_NOT_ALLOWED))
     }
 
     /// GStreamer drops the query, and a token in it, when it joins base and control.
@@ -195,14 +195,14 @@ impl ServerMachine {
         }
     }
 
-    fn settle(&mut self, pending: &Pending, outcome: Outcome) -> Response {
+    fn settle(&mut self, pending: &PendingRequest, outcome: Outcome) -> Response {
         match (&pending.method, outcome) {
             (_, Outcome::Refused { status, headers }) => {
                 headers.into_iter().fold(Response::new(status), |response, (name, value)| response.with(name, value))
             }
             (Method::Describe, Outcome::Described { sdp }) => {
                 self.asked = (pending.path.clone(), pending.query.clone());
-                Response::new(Status::OK).with("Content-Base", content_base(&pending.uri)).with_body(SDP_TYPE, sdp)
+                Response::new(StatusCode::OK).with("Content-Base", content_base(&pending.uri)).with_body(SDP_TYPE, sdp)
             }
             // Init => ReadyToRecord
             (Method::Announce, Outcome::Announced { controls }) => {
@@ -210,7 +210,7 @@ impl ServerMachine {
                 self.state = State::ReadyToRecord;
                 self.path.clone_from(&pending.path);
                 self.asked = (pending.path.clone(), pending.query.clone());
-                Response::new(Status::OK)
+                Response::new(StatusCode::OK)
             }
             (Method::Setup, Outcome::SetUp { transport }) => self.settle_setup(pending, transport),
             // ReadyToPlay | Playing => Playing
@@ -221,7 +221,7 @@ impl ServerMachine {
             // ReadyToRecord | Recording => Recording
             (Method::Record, Outcome::Accepted) => {
                 self.state = State::Recording;
-                Response::new(Status::OK)
+                Response::new(StatusCode::OK)
             }
             // Playing => ReadyToPlay, Recording => ReadyToRecord, others stay
             (Method::Pause, Outcome::Accepted) => {
@@ -230,32 +230,32 @@ impl ServerMachine {
                     State::Recording => State::ReadyToRecord,
                     other => other,
                 };
-                Response::new(Status::OK)
+                Response::new(StatusCode::OK)
             }
-            _ => Response::new(Status::INTERNAL_SERVER_ERROR),
+            _ => Response::new(StatusCode::INTERNAL_SERVER_ERROR),
         }
     }
 
     /// Init | ReadyToPlay => ReadyToPlay, ReadyToRecord stays
-    fn settle_setup(&mut self, pending: &Pending, transport: Transport) -> Response {
+    fn settle_setup(&mut self, pending: &PendingRequest, transport: Transport) -> Response {
         self.tracks.retain(|known| known.track != pending.track && !pending.begins_anew);
         self.has_played &= !pending.begins_anew;
-        let fits = self.tracks.iter().all(|track| same_way(&track.transport, &transport));
+        let fits = self.tracks.iter().all(|track| same_transport(&track.transport, &transport));
         if !fits || transport.interleaved.is_some_and(|wanted| !channels_free(&self.tracks, wanted)) {
-            return Response::new(Status::INTERNAL_SERVER_ERROR);
+            return Response::new(StatusCode::INTERNAL_SERVER_ERROR);
         }
         if self.state == State::Init {
             self.state = State::ReadyToPlay;
             self.path.clone_from(&pending.path);
         }
-        let response = Response::new(Status::OK).with("Transport", transport.to_string());
+        let response = Response::new(StatusCode::OK).with("Transport", transport.to_string());
         let uri = without_user_info(&pending.uri);
         self.tracks.push(SetUpTrack { track: pending.track, transport, uri });
         response
     }
 
     fn playing(&self, rtp_info: &[RtpInfo], range: Option<String>) -> Response {
-        let mut response = Response::new(Status::OK);
+        let mut response = Response::new(StatusCode::OK);
         let infos: Vec<String> = rtp_info
             .iter()
             .filter_map(|info| {

@@ -6,7 +6,7 @@ use super::super::{Channels, Delivery, LowerTransport, Ports, Profile, RequestUr
 
 /// What a server can do on a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Capabilities {
+pub struct ServerCapabilities {
     /// The UDP ports of RTP and RTCP, if UDP is open.
     pub udp: Option<Ports>,
     /// Whether media may go inside the connection.
@@ -33,7 +33,7 @@ pub struct SetUpTrack {
 /// The first of `offers` that we can serve, filled in as far as the machine knows; `None` when there is none.
 pub(super) fn choose(
     offers: Vec<Transport>,
-    capabilities: &Capabilities,
+    capabilities: &ServerCapabilities,
     tracks: &[SetUpTrack],
     record: bool,
 ) -> Option<Transport> {
@@ -41,7 +41,7 @@ pub(super) fn choose(
         .into_iter()
         .filter(|offer| supported(offer, capabilities, record))
         // All tracks of a session go one way.
-        .filter(|offer| tracks.iter().all(|track| same_way(&track.transport, offer)))
+        .filter(|offer| tracks.iter().all(|track| same_transport(&track.transport, offer)))
         .find_map(|offer| fill_in(&offer, capabilities, tracks))
 }
 
@@ -69,7 +69,7 @@ pub(super) fn announced_track(controls: &[String], uri: &str, path: &str) -> Opt
 }
 
 /// Whether two tracks of a session may be transported so.
-pub(super) fn same_way(a: &Transport, b: &Transport) -> bool {
+pub(super) fn same_transport(a: &Transport, b: &Transport) -> bool {
     (a.lower, a.delivery, a.profile) == (b.lower, b.delivery, b.profile)
 }
 
@@ -79,7 +79,7 @@ pub(super) fn channels_free(tracks: &[SetUpTrack], wanted: Channels) -> bool {
     !used.any(|Channels { rtp, rtcp }| [rtp, rtcp].iter().any(|used| [wanted.rtp, wanted.rtcp].contains(used)))
 }
 
-fn supported(offer: &Transport, capabilities: &Capabilities, record: bool) -> bool {
+fn supported(offer: &Transport, capabilities: &ServerCapabilities, record: bool) -> bool {
     let secure = offer.profile == Profile::Savp;
     match (offer.lower, offer.delivery) {
         (LowerTransport::Tcp, Delivery::Unicast) => capabilities.tcp && (!secure || capabilities.encrypted),
@@ -94,7 +94,7 @@ fn supported(offer: &Transport, capabilities: &Capabilities, record: bool) -> bo
 }
 
 /// Leaves out what the client has no say in (addresses, SSRC) and puts in what the server decides.
-fn fill_in(offer: &Transport, capabilities: &Capabilities, tracks: &[SetUpTrack]) -> Option<Transport> {
+fn fill_in(offer: &Transport, capabilities: &ServerCapabilities, tracks: &[SetUpTrack]) -> Option<Transport> {
     let mut chosen = Transport {
         profile: offer.profile,
         lower: offer.lower,

@@ -2,13 +2,13 @@
 
 use super::*;
 
-fn read_all(bytes: &[u8]) -> Result<Vec<Incoming>, ReadError> {
-    let mut reader = Reader::new();
+fn read_all(bytes: &[u8]) -> Result<Vec<RtspMessage>, ReadError> {
+    let mut reader = MessageReader::new();
     reader.buffer().extend_from_slice(bytes);
     drain(&mut reader)
 }
 
-fn drain(reader: &mut Reader) -> Result<Vec<Incoming>, ReadError> {
+fn drain(reader: &mut MessageReader) -> Result<Vec<RtspMessage>, ReadError> {
     let mut items = Vec::new();
     while let Some(item) = reader.next()? {
         items.push(item);
@@ -18,7 +18,7 @@ fn drain(reader: &mut Reader) -> Result<Vec<Incoming>, ReadError> {
 
 fn only_request(bytes: &[u8]) -> Request {
     match read_all(bytes).unwrap().as_slice() {
-        [Incoming::Request(request)] => request.clone(),
+        [RtspMessage::Request(request)] => request.clone(),
         other => panic!("expected one request, got {other:?}"),
     }
 }
@@ -31,9 +31,9 @@ const MIXED: &[u8] = b"\r\nOPTIONS rtsp://h/a RTSP/1.0\r\nCSeq: 1\r\n\r\n$\x02\0
 fn messages_and_frames_come_out_in_order() {
     let items = read_all(MIXED).unwrap();
     let [
-        Incoming::Request(options),
-        Incoming::Interleaved { channel: 2, data },
-        Incoming::Request(announce),
+        RtspMessage::Request(options),
+        RtspMessage::Interleaved { channel: 2, data },
+        RtspMessage::Request(announce),
         rest @ ..,
     ] = items.as_slice()
     else {
@@ -45,16 +45,18 @@ fn messages_and_frames_come_out_in_order() {
     );
     assert_eq!(data, "abc");
     assert_eq!((&announce.method, &announce.body[..]), (&Method::Announce, &b"v=0\r\n"[..]));
-    let [Incoming::Interleaved { channel: 9, data }, Incoming::Response(response)] = rest else { panic!("{rest:?}") };
+    let [RtspMessage::Interleaved { channel: 9, data }, RtspMessage::Response(response)] = rest else {
+        panic!("{rest:?}")
+    };
     assert!(data.is_empty());
-    assert_eq!((response.status, &*response.reason), (Status::SESSION_NOT_FOUND, "Session Not Found"));
+    assert_eq!((response.status, &*response.reason), (StatusCode::SESSION_NOT_FOUND, "Session Not Found"));
 }
 
 #[test]
 fn any_split_of_the_bytes_gives_the_same() {
     let whole = read_all(MIXED).unwrap();
     for step in 1..MIXED.len() {
-        let mut reader = Reader::new();
+        let mut reader = MessageReader::new();
         let mut items = Vec::new();
         for chunk in MIXED.chunks(step) {
             reader.buffer().extend_from_slice(chunk);
@@ -66,12 +68,12 @@ fn any_split_of_the_bytes_gives_the_same() {
 
 #[test]
 fn frames_share_the_buffer() {
-    let mut reader = Reader::new();
+    let mut reader = MessageReader::new();
     reader.buffer().extend_from_slice(b"$\0\0\x04abcd$\x01\0\x02ef");
     let start = reader.buffer().as_ptr() as usize;
-    let Ok(Some(Incoming::Interleaved { data, .. })) = reader.next() else { panic!() };
+    let Ok(Some(RtspMessage::Interleaved { data, .. })) = reader.next() else { panic!() };
     assert_eq!(data.as_ptr() as usize, start + 4);
-    let Ok(Some(Incoming::Interleaved { data, .. })) = reader.next() else { panic!() };
+    let Ok(Some(RtspMessage::Interleaved { data, .. })) = reader.next() else { panic!() };
     assert_eq!(data.as_ptr() as usize, start + 12);
 }
 

@@ -4,7 +4,7 @@ use crate::ts::PACKET_BYTES;
 
 /// What a packet says of itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Header {
+pub(super) struct TsHeader {
     pub(super) pid: u16,
     /// A PES packet or section begins in it.
     pub(super) starts: bool,
@@ -14,7 +14,7 @@ pub(super) struct Header {
     pub(super) scrambled: bool,
 }
 
-impl Header {
+impl TsHeader {
     /// The header and what is carried; `None` for packets that are damaged, empty or stuffing.
     pub(super) fn parse(packet: &[u8; PACKET_BYTES]) -> Option<(Self, &[u8])> {
         const NULL_PID: u16 = 0x1fff;

@@ -1,20 +1,20 @@
 //! Transport streams on their way in: bytes of any cut in, units of one program's tracks out.
 //!
-//! [`Demuxer`] finds packets in whatever comes, follows the tables of the first program that is listed, puts PES packets
-//! together and makes units of them. What is damaged costs its unit, nothing else. It has no clock and knows no segments:
-//! HLS, and whatever else brings transport streams, drive it alike.
+//! [`TsDemuxer`] finds packets in whatever comes, follows the tables of the first program that is listed, puts PES
+//! packets together and makes units of them. What is damaged costs its unit, nothing else. It has no clock and knows no
+//! segments: HLS, and whatever else brings transport streams, drive it alike.
 //!
 //! A PES packet of pictures is one access unit (section 2.14.1 wants that of H.264; everybody does it for all codecs); one
 //! without a time continues the one before. Sound is cut into its frames, wherever PES packets begin.
 
-mod form;
+mod audio;
 mod header;
-mod packed;
+mod opaque;
+mod packed_audio;
+mod parser;
 mod pes;
-mod pieces;
 mod program;
 mod section;
-mod sound;
 mod sync;
 
 use std::collections::VecDeque;
@@ -22,27 +22,27 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use super::PACKET_BYTES;
-use crate::bitstream::Taken;
+use crate::bitstream::ElementaryUnit;
 use crate::limits::{TS_PENDING_BYTES_MAX, UNIT_BYTES_MAX};
 use crate::media::{Track, TrackId};
-use form::Output;
-use header::Header;
-pub use packed::Packed;
-use program::{Program, Slot};
-use section::{Association, Sections};
+use header::TsHeader;
+pub use packed_audio::PackedAudioDemuxer;
+use parser::ParserOutput;
+use program::{DemuxerStream, Program};
+use section::{Pat, SectionAssembler};
 use sync::Synchronizer;
 
 /// A transport stream on its way in.
 #[derive(Debug, Default)]
-pub struct Demuxer {
+pub struct TsDemuxer {
     sync: Synchronizer,
-    association: Sections,
+    association: SectionAssembler,
     /// Where the program map is.
     map_pid: Option<u16>,
-    map: Sections,
+    map: SectionAssembler,
     program: Program,
-    clock: Clock,
-    units: VecDeque<Demuxed>,
+    clock: PtsUnwrapper,
+    units: VecDeque<DemuxedUnit>,
     generation: u32,
     dropped: u32,
     foreign: Vec<String>,
@@ -51,17 +51,17 @@ pub struct Demuxer {
 
 /// A unit out of a transport stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Demuxed {
-    /// [`Demuxer::generation`] as it was with this unit: the list of tracks that it belongs to.
+pub struct DemuxedUnit {
+    /// [`TsDemuxer::generation`] as it was with this unit: the list of tracks that it belongs to.
     pub generation: u32,
-    /// The unit and what changed with it. Its track is its place in [`Demuxer::tracks`].
-    pub taken: Taken,
+    /// The unit and what changed with it. Its track is its place in [`TsDemuxer::tracks`].
+    pub taken: ElementaryUnit,
 }
 
 /// Foreign streams that are named; more say nothing new.
 const FOREIGN_MAX: usize = 32;
 
-impl Demuxer {
+impl TsDemuxer {
     /// Begins anywhere in a stream.
     pub fn new() -> Self {
         Self::default()
@@ -91,7 +91,7 @@ impl Demuxer {
     }
 
     /// The next unit.
-    pub fn take(&mut self) -> Option<Demuxed> {
+    pub fn take(&mut self) -> Option<DemuxedUnit> {
         self.units.pop_front()
     }
 
@@ -110,7 +110,7 @@ impl Demuxer {
 
     /// The tracks of the program in the order of its map; `None` for one whose parameters have not come yet.
     pub fn tracks(&self) -> impl ExactSizeIterator<Item = Option<Track>> {
-        self.program.slots.iter().map(Slot::track)
+        self.program.slots.iter().map(DemuxerStream::track)
     }
 
     /// Counts the lists of tracks: a unit of a higher one belongs to other tracks.
@@ -136,21 +136,21 @@ impl Demuxer {
     }
 
     fn packet(&mut self, packet: &[u8; PACKET_BYTES]) {
-        let Some((header, payload)) = Header::parse(packet) else { return };
+        let Some((header, payload)) = TsHeader::parse(packet) else { return };
         match header.pid {
-            Association::PID => {
+            Pat::PID => {
                 let mut found = None;
                 self.association.packet(&header, payload, |section| {
-                    found = Association::parse(section).map(|association| association.map_pid).or(found);
+                    found = Pat::parse(section).map(|association| association.map_pid).or(found);
                 });
                 if let Some(pid) = found.filter(|pid| self.map_pid != Some(*pid)) {
                     self.map_pid = Some(pid);
-                    self.map = Sections::default();
+                    self.map = SectionAssembler::default();
                 }
             }
             pid if Some(pid) == self.map_pid => {
                 let mut maps = Vec::new();
-                self.map.packet(&header, payload, |section| maps.extend(program::Map::parse(section)));
+                self.map.packet(&header, payload, |section| maps.extend(program::Pmt::parse(section)));
                 maps.into_iter().for_each(|map| self.follow_map(map));
             }
             pid => {
@@ -163,13 +163,13 @@ impl Demuxer {
     }
 
     /// The program map was read: streams that are new, or others than before, begin.
-    fn follow_map(&mut self, map: program::Map) {
+    fn follow_map(&mut self, map: program::Pmt) {
         if self.program.map.as_ref() == Some(&map) {
             return;
         }
         let mut before = core::mem::take(&mut self.program.slots);
         before.iter_mut().filter(|slot| !map.has(slot)).for_each(|slot| self.finish(slot));
-        let pids: Vec<u16> = before.iter().map(Slot::pid).collect();
+        let pids: Vec<u16> = before.iter().map(DemuxerStream::pid).collect();
         let is_same = before.iter().all(|slot| map.has(slot));
         let (slots, foreign) = map.slots(before);
         for name in foreign {
@@ -177,17 +177,17 @@ impl Demuxer {
                 self.foreign.push(name);
             }
         }
-        self.generation += u32::from(!is_same || slots.iter().map(Slot::pid).ne(pids));
+        self.generation += u32::from(!is_same || slots.iter().map(DemuxerStream::pid).ne(pids));
         self.program = Program { map: Some(map), slots };
     }
 
-    fn elementary(&mut self, slots: &mut [Slot], at: usize, header: &Header, payload: &[u8]) {
+    fn elementary(&mut self, slots: &mut [DemuxerStream], at: usize, header: &TsHeader, payload: &[u8]) {
         let pending: usize = slots.iter().map(|slot| slot.pes.len()).sum();
         let slot = &mut slots[at];
         match slot.pes.accepts(header) {
-            pes::Verdict::Repeated => return,
-            pes::Verdict::Next => {}
-            pes::Verdict::Lost => self.dropped += u32::from(slot.lose()),
+            pes::Continuity::Repeated => return,
+            pes::Continuity::Next => {}
+            pes::Continuity::Lost => self.dropped += u32::from(slot.lose()),
         }
         if header.starts && !header.scrambled {
             self.end_of_pes(slot, payload);
@@ -205,7 +205,7 @@ impl Demuxer {
     }
 
     /// The next PES packet of a stream begins: the one before is over, but where this one continues it.
-    fn end_of_pes(&mut self, slot: &mut Slot, payload: &[u8]) {
+    fn end_of_pes(&mut self, slot: &mut DemuxerStream, payload: &[u8]) {
         if slot.is_picture() && pes::continues(payload) {
             slot.joins = true;
             slot.pes.set_aside();
@@ -215,7 +215,7 @@ impl Demuxer {
     }
 
     /// Makes units of the PES packet that has come.
-    fn finish(&mut self, slot: &mut Slot) {
+    fn finish(&mut self, slot: &mut DemuxerStream) {
         let Some(taken) = slot.pes.take() else { return };
         let taken = taken.map(|parts| (parts.times, Bytes::copy_from_slice(parts.body)));
         slot.pes.clear();
@@ -226,19 +226,19 @@ impl Demuxer {
         let times = times.map(|(pts, dts)| self.clock.unwrap(pts, dts));
         let (generation, units) = (&mut self.generation, &mut self.units);
         self.dropped += slot.take(&body, times, &mut |output| match output {
-            Output::Renewed => *generation += 1,
-            Output::Unit(taken) => units.push_back(Demuxed { generation: *generation, taken }),
+            ParserOutput::Renewed => *generation += 1,
+            ParserOutput::Unit(taken) => units.push_back(DemuxedUnit { generation: *generation, taken }),
         });
     }
 }
 
 /// Times without end out of those of 33 bits, of all streams of a program.
 #[derive(Clone, Copy, Debug, Default)]
-struct Clock {
+struct PtsUnwrapper {
     last: Option<i64>,
 }
 
-impl Clock {
+impl PtsUnwrapper {
     /// Presentation and decoding time: those that are nearest to the last ones.
     fn unwrap(&mut self, pts: u64, dts: Option<u64>) -> (i64, Option<i64>) {
         let near = |ticks: u64, last: Option<i64>| match last {

@@ -1,6 +1,6 @@
 //! PES packets (section 2.4.3.6) out of transport packets.
 
-use super::header::Header;
+use super::header::TsHeader;
 
 /// Bytes before the optional header: start code, identifier, length.
 const HEAD: usize = 6;
@@ -10,7 +10,7 @@ const FLAGS: usize = 3;
 
 /// A PES packet on its way in.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Pending {
+pub(super) struct PesAssembler {
     bytes: Vec<u8>,
     /// Where the packet begins that continues those before it.
     last_at: usize,
@@ -20,7 +20,7 @@ pub(super) struct Pending {
 
 /// How a packet follows the one before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum Continuity {
     Next,
     /// Sent twice (section 2.4.3.3).
     Repeated,
@@ -30,7 +30,7 @@ pub(super) enum Verdict {
 
 /// A PES packet taken apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Parts<'a> {
+pub(super) struct PesPacket<'a> {
     /// Presentation and decoding time, 33 bits each.
     pub(super) times: Option<(u64, Option<u64>)>,
     pub(super) body: &'a [u8],
@@ -38,20 +38,20 @@ pub(super) struct Parts<'a> {
 
 /// It is no PES packet, or not all of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Broken;
+pub(super) struct InvalidPes;
 
-impl Pending {
-    pub(super) const fn accepts(&mut self, header: &Header) -> Verdict {
+impl PesAssembler {
+    pub(super) const fn accepts(&mut self, header: &TsHeader) -> Continuity {
         let before = match self.counter.replace(header.counter) {
             Some(before) if !header.discontinuity => before,
-            _ => return Verdict::Next,
+            _ => return Continuity::Next,
         };
         if header.counter == (before + 1) & 0xf {
-            Verdict::Next
+            Continuity::Next
         } else if header.counter == before {
-            Verdict::Repeated
+            Continuity::Repeated
         } else {
-            Verdict::Lost
+            Continuity::Lost
         }
     }
 
@@ -99,7 +99,7 @@ impl Pending {
     }
 
     /// What has come, from the first header on; call [`Self::clear`] behind it.
-    pub(super) fn take(&mut self) -> Option<Result<Parts<'_>, Broken>> {
+    pub(super) fn take(&mut self) -> Option<Result<PesPacket<'_>, InvalidPes>> {
         if !self.open || self.bytes.is_empty() {
             return None;
         }
@@ -120,7 +120,7 @@ impl Pending {
         let last = &self.bytes[self.last_at..];
         let head = match parse(last) {
             Ok(parts) => last.len() - parts.body.len(),
-            Err(Broken) => last.len(),
+            Err(InvalidPes) => last.len(),
         };
         self.bytes.drain(self.last_at..self.last_at + head);
     }
@@ -137,33 +137,33 @@ pub(super) fn continues(start: &[u8]) -> bool {
     start.starts_with(&[0, 0, 1]) && start.get(HEAD + 1).is_some_and(|flags| flags & 0x80 == 0)
 }
 
-fn parse(packet: &[u8]) -> Result<Parts<'_>, Broken> {
-    let head: &[u8; HEAD + FLAGS] = packet.first_chunk().ok_or(Broken)?;
+fn parse(packet: &[u8]) -> Result<PesPacket<'_>, InvalidPes> {
+    let head: &[u8; HEAD + FLAGS] = packet.first_chunk().ok_or(InvalidPes)?;
     // The optional header begins with two bits that say so; scrambled ones are of no use.
     if head[..3] != [0, 0, 1] || head[6] & 0xf0 != 0x80 {
-        return Err(Broken);
+        return Err(InvalidPes);
     }
     let end = match length(packet) {
-        Some(length) if packet.len() < length => return Err(Broken),
+        Some(length) if packet.len() < length => return Err(InvalidPes),
         Some(length) => length,
         None => packet.len(),
     };
     let packet = &packet[..end];
     let (fields, body) =
-        packet.get(HEAD + FLAGS..).and_then(|rest| rest.split_at_checked(head[8].into())).ok_or(Broken)?;
+        packet.get(HEAD + FLAGS..).and_then(|rest| rest.split_at_checked(head[8].into())).ok_or(InvalidPes)?;
     let times = match head[7] >> 6 {
         2 => Some((time(fields)?, None)),
-        3 => Some((time(fields)?, Some(time(fields.get(TIME..).ok_or(Broken)?)?))),
+        3 => Some((time(fields)?, Some(time(fields.get(TIME..).ok_or(InvalidPes)?)?))),
         _ => None,
     };
-    Ok(Parts { times, body })
+    Ok(PesPacket { times, body })
 }
 
 const TIME: usize = 5;
 
 /// A time: 3, 15 and 15 bits with markers between. These are not looked at: some muxers forget them.
-fn time(field: &[u8]) -> Result<u64, Broken> {
-    let field: &[u8; TIME] = field.first_chunk().ok_or(Broken)?;
+fn time(field: &[u8]) -> Result<u64, InvalidPes> {
+    let field: &[u8; TIME] = field.first_chunk().ok_or(InvalidPes)?;
     let pair = |at: usize| u64::from(u16::from_be_bytes([field[at], field[at + 1]]) >> 1);
     Ok(u64::from(field[0] >> 1 & 7) << 30 | pair(1) << 15 | pair(3))
 }

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 
-use super::form::{Form, Output};
-use super::pes::Pending;
+use super::parser::{ParserOutput, StreamParser};
+use super::pes::PesAssembler;
 use super::{place, section};
 use crate::limits::TRACKS_MAX;
 use crate::media::Track;
@@ -11,19 +11,19 @@ use crate::media::Track;
 /// The program that is taken apart.
 #[derive(Debug, Default)]
 pub(super) struct Program {
-    pub(super) map: Option<Map>,
-    pub(super) slots: Vec<Slot>,
+    pub(super) map: Option<Pmt>,
+    pub(super) slots: Vec<DemuxerStream>,
 }
 
 /// A program map.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Map {
-    entries: Vec<Entry>,
+pub(super) struct Pmt {
+    entries: Vec<PmtEntry>,
 }
 
 /// What the map says of a stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Entry {
+pub(super) struct PmtEntry {
     pid: u16,
     pub(super) stream_type: u8,
     descriptors: Vec<u8>,
@@ -31,16 +31,16 @@ pub(super) struct Entry {
 
 /// A stream that is taken.
 #[derive(Debug)]
-pub(super) struct Slot {
-    entry: Entry,
-    pub(super) pes: Pending,
-    form: Form,
+pub(super) struct DemuxerStream {
+    entry: PmtEntry,
+    pub(super) pes: PesAssembler,
+    parser: StreamParser,
     index: usize,
     /// PES packets without a time have come: the end of one is known when the next one begins.
     pub(super) joins: bool,
 }
 
-impl Map {
+impl Pmt {
     pub(super) fn parse(section: &[u8]) -> Option<Self> {
         const TABLE: u8 = 2;
         let body = section::body(section, TABLE)?;
@@ -51,19 +51,19 @@ impl Map {
             let descriptors = body.get(at + 5..at + 5 + length(at + 3)?)?.to_vec();
             at += 5 + descriptors.len();
             let pid = u16::from_be_bytes([head[1] & 0x1f, head[2]]);
-            entries.push(Entry { pid, stream_type: head[0], descriptors });
+            entries.push(PmtEntry { pid, stream_type: head[0], descriptors });
         }
         Some(Self { entries })
     }
 
     /// Whether a stream is still what it was.
-    pub(super) fn has(&self, slot: &Slot) -> bool {
+    pub(super) fn has(&self, slot: &DemuxerStream) -> bool {
         self.entries.contains(&slot.entry)
     }
 
     /// The streams that are taken: those of before where they are the same. And the names of those that are not.
-    pub(super) fn slots(&self, mut before: Vec<Slot>) -> (Vec<Slot>, Vec<String>) {
-        let (mut slots, mut foreign): (Vec<Slot>, Vec<String>) = (Vec::new(), Vec::new());
+    pub(super) fn slots(&self, mut before: Vec<DemuxerStream>) -> (Vec<DemuxerStream>, Vec<String>) {
+        let (mut slots, mut foreign): (Vec<DemuxerStream>, Vec<String>) = (Vec::new(), Vec::new());
         for entry in &self.entries {
             let is_known = slots.iter().any(|slot| slot.entry.pid == entry.pid);
             if is_known || slots.len() == TRACKS_MAX {
@@ -71,13 +71,13 @@ impl Map {
             }
             let index = slots.len();
             if let Some(at) = before.iter().position(|slot| slot.entry == *entry) {
-                slots.push(Slot { index, ..before.swap_remove(at) });
+                slots.push(DemuxerStream { index, ..before.swap_remove(at) });
                 continue;
             }
-            match Form::of(entry) {
-                Ok(form) => {
-                    let (entry, pes) = (entry.clone(), Pending::default());
-                    slots.push(Slot { entry, pes, form, index, joins: false });
+            match StreamParser::of(entry) {
+                Ok(parser) => {
+                    let (entry, pes) = (entry.clone(), PesAssembler::default());
+                    slots.push(DemuxerStream { entry, pes, parser, index, joins: false });
                 }
                 Err(name) => foreign.push(name),
             }
@@ -86,7 +86,7 @@ impl Map {
     }
 }
 
-impl Entry {
+impl PmtEntry {
     /// The descriptors: tag and content (section 2.6).
     fn descriptors(&self) -> impl Iterator<Item = (u8, &[u8])> {
         let mut rest = &self.descriptors[..];
@@ -111,18 +111,18 @@ impl Entry {
     }
 }
 
-impl Slot {
+impl DemuxerStream {
     pub(super) const fn pid(&self) -> u16 {
         self.entry.pid
     }
 
     pub(super) const fn is_picture(&self) -> bool {
-        self.form.is_picture()
+        self.parser.is_picture()
     }
 
     /// The track, once it is known.
     pub(super) fn track(&self) -> Option<Track> {
-        self.form.track()
+        self.parser.track()
     }
 
     /// Makes units of an access unit, or of frames; says how many were of no use.
@@ -130,14 +130,14 @@ impl Slot {
         &mut self,
         body: &Bytes,
         times: Option<(i64, Option<i64>)>,
-        out: &mut impl FnMut(Output),
+        out: &mut impl FnMut(ParserOutput),
     ) -> u32 {
-        self.form.take(place(self.index), body, times, out)
+        self.parser.take(place(self.index), body, times, out)
     }
 
     /// Something of the stream is missing: throws away what it belonged to. Whether there was something.
     pub(super) fn lose(&mut self) -> bool {
-        self.form.lose();
+        self.parser.lose();
         self.pes.abandon()
     }
 }

@@ -1,6 +1,6 @@
 //! Sections: tables in one packet or several (section 2.4.4), checked.
 
-use super::header::Header;
+use super::header::TsHeader;
 use crate::ts::tables::crc32;
 
 /// Bytes of a section of the tables of a program, its head included (sections 2.4.4.4 and 2.4.4.9).
@@ -8,16 +8,16 @@ const SECTION_BYTES_MAX: usize = 3 + 1021;
 
 /// Puts the sections of one packet identifier together.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Sections {
+pub(super) struct SectionAssembler {
     pending: Vec<u8>,
     /// A section has begun, so that bytes mean something.
     open: bool,
     counter: Option<u8>,
 }
 
-impl Sections {
+impl SectionAssembler {
     /// Takes a packet; whole sections whose checksum is right go to `found`.
-    pub(super) fn packet(&mut self, header: &Header, payload: &[u8], mut found: impl FnMut(&[u8])) {
+    pub(super) fn packet(&mut self, header: &TsHeader, payload: &[u8], mut found: impl FnMut(&[u8])) {
         let expected = self.counter.map(|counter| (counter + 1) & 0xf);
         if self.counter == Some(header.counter) && !header.starts && !header.discontinuity {
             return;
@@ -81,11 +81,11 @@ pub(super) fn body(section: &[u8], table: u8) -> Option<&[u8]> {
 
 /// The program association (section 2.4.4.3): where the map of the first program is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Association {
+pub(super) struct Pat {
     pub(super) map_pid: u16,
 }
 
-impl Association {
+impl Pat {
     pub(super) const PID: u16 = 0;
 
     pub(super) fn parse(section: &[u8]) -> Option<Self> {

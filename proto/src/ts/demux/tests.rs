@@ -5,7 +5,7 @@ use super::*;
 use crate::bitstream::{aac, h264, testdata};
 use crate::media::{AacConfig, Codec, H264Config, Kind, OpusConfig, Payload, Track, Tracks, Unit};
 use crate::time::ClockRate;
-use crate::ts::Writer;
+use crate::ts::TsMuxer;
 
 /// A stream as an encoder wrote it, and its packets as ffprobe lists them: stream, presentation time, decoding time, bytes,
 /// flags.
@@ -18,8 +18,8 @@ macro_rules! golden {
     };
 }
 
-fn demux(bytes: &[u8], portion: usize) -> (Demuxer, Vec<Demuxed>) {
-    let (mut demuxer, mut found) = (Demuxer::new(), Vec::new());
+fn demux(bytes: &[u8], portion: usize) -> (TsDemuxer, Vec<DemuxedUnit>) {
+    let (mut demuxer, mut found) = (TsDemuxer::new(), Vec::new());
     for portion in bytes.chunks(portion) {
         demuxer.push(portion);
         found.extend(core::iter::from_fn(|| demuxer.take()));
@@ -29,12 +29,12 @@ fn demux(bytes: &[u8], portion: usize) -> (Demuxer, Vec<Demuxed>) {
     (demuxer, found)
 }
 
-fn labels(demuxer: &Demuxer) -> Vec<&'static str> {
+fn labels(demuxer: &TsDemuxer) -> Vec<&'static str> {
     demuxer.tracks().map(|track| track.map_or("?", |track| track.codec.label())).collect()
 }
 
 /// Times of access units of a track in ticks of 90 kHz, with whether decoding can start.
-fn times(demuxer: &Demuxer, found: &[Demuxed], track: u8) -> Vec<(i64, i64, bool)> {
+fn times(demuxer: &TsDemuxer, found: &[DemuxedUnit], track: u8) -> Vec<(i64, i64, bool)> {
     let rate = demuxer.tracks().nth(track.into()).flatten().expect("a known track").clock_rate;
     let is_opaque = |codec: &Codec| matches!(codec, Codec::Opaque(_));
     let opaque = demuxer.tracks().nth(track.into()).flatten().is_some_and(|track| is_opaque(&track.codec));
@@ -89,7 +89,7 @@ fn opaque_pictures_are_put_together_again() {
     let (bytes, listed) = golden!("ffmpeg5_mpeg2_mp2");
     let (demuxer, found) = demux(bytes, 1000);
     let track = demuxer.tracks().next().flatten().unwrap();
-    let mut assembler = crate::opaque::Assembler::new(&track).unwrap();
+    let mut assembler = crate::opaque::OpaqueAssembler::new(&track).unwrap();
     let mut sizes = Vec::new();
     for found in found.iter().filter(|found| found.taken.unit.track == TrackId(0)) {
         assembler.push(&found.taken.unit, |unit| sizes.push(unit.payload.len().to_string()));
@@ -143,7 +143,7 @@ fn nal(random_access: bool, size: usize) -> Vec<u8> {
 }
 
 fn written(tracks: &Tracks, units: &[Unit]) -> Vec<u8> {
-    let (mut writer, mut out) = (Writer::new(tracks.iter()).unwrap(), Vec::new());
+    let (mut writer, mut out) = (TsMuxer::new(tracks.iter()).unwrap(), Vec::new());
     writer.tables(&mut out);
     units.iter().for_each(|unit| writer.unit(unit, &mut out));
     out
@@ -186,13 +186,13 @@ fn a_lost_packet_costs_its_unit() {
 
 #[test]
 fn times_go_on_behind_their_end() {
-    let mut clock = Clock::default();
+    let mut clock = PtsUnwrapper::default();
     let end = 1i64 << 33;
     assert_eq!(clock.unwrap(end as u64 - 3_600, Some(end as u64 - 7_200)), (end - 3_600, Some(end - 7_200)));
     assert_eq!(clock.unwrap(3_600, Some(0)), (end + 3_600, Some(end)));
     assert_eq!(clock.unwrap(end as u64 - 1, None), (end - 1, None), "sound a little before");
     assert_eq!(clock.unwrap(7_200, Some(3_600)), (end + 7_200, Some(end + 3_600)));
-    let mut other = Demuxer::new();
+    let mut other = TsDemuxer::new();
     other.follow(end + 90);
     assert_eq!(other.clock.unwrap(3, None), (end + 3, None));
 }
@@ -218,11 +218,11 @@ fn sound_that_becomes_other_sound_is_another_track() {
         let header = aac::Adts::build(2, rate, 2, 5).unwrap();
         [&header[..], &[1, 2, 3, 4, 5]].concat()
     };
-    let mut sound = sound::Sound::new(sound::Framing::Adts);
+    let mut sound = audio::AudioParser::new(audio::AudioFraming::Adts);
     let mut heard = Vec::new();
     let mut take = |bytes: Vec<u8>, pts| {
         sound.take(TrackId(0), &bytes.into(), Some(pts), &mut |output| {
-            heard.push(matches!(output, Output::Renewed));
+            heard.push(matches!(output, ParserOutput::Renewed));
         })
     };
     assert_eq!(take(frame(48_000), 0), 0);
@@ -295,7 +295,7 @@ proptest! {
             units.push(unit(1, n * 1_920, [&[0x78][..], &vec![0x55; *heard]].concat()));
         }
         let stream = written(&tracks, &units);
-        let (mut demuxer, mut found) = (Demuxer::new(), Vec::new());
+        let (mut demuxer, mut found) = (TsDemuxer::new(), Vec::new());
         let mut rest = &stream[..];
         for portion in portions.iter().cycle() {
             let (now, later) = rest.split_at((*portion).min(rest.len()));
@@ -336,10 +336,10 @@ proptest! {
 #[test]
 fn metadata_comes_in_pieces() {
     let klv = Bytes::from(vec![9; 3_000]);
-    let mut pieces = pieces::Pieces::klv(false);
+    let mut pieces = opaque::OpaquePacketizer::klv(false);
     let mut heard = Vec::new();
     pieces.take(TrackId(2), &klv, (5, 5), &mut |output| {
-        if let Output::Unit(taken) = output {
+        if let ParserOutput::Unit(taken) = output {
             heard.push((taken.unit.payload.len(), taken.unit.marker));
         }
     });

@@ -1,17 +1,19 @@
-//! Whether something waits on the way, from when packets were sent and when they came (draft-ietf-rmcat-gcc-02 section 5).
+//! Whether something waits on the link, from when packets were sent and when they came (draft-ietf-rmcat-gcc-02 section
+//! 5).
 //!
-//! Two looks at the same times. The trend: packets are put into groups of 5 ms, and a line is laid through the delays of the last
-//! twenty; its slope is held against a threshold that learns. It sees little queues, but at 30 frames a second it takes 660 ms,
-//! in which a stream of twice what the way carries makes a queue as long. So there are steps beside it: the least delay in each
-//! 25 ms. Three steps that grow well above the least delay of all are a queue that is built up, whatever the trend says.
+//! Two looks at the same times. The trend: packets are put into groups of 5 ms, and a line is laid through the delays
+//! of the last twenty; its slope is held against a threshold that learns. It sees little queues, but at 30 frames a
+//! second it takes 660 ms, in which a stream of twice what the link carries makes a queue as long. So there are steps
+//! beside it: the least delay in each 25 ms. Three steps that grow well above the least delay of all are a queue that
+//! is built up, whatever the trend says.
 
 use core::time::Duration;
 
-use super::trend::{Group, Trend};
+use super::trendline::{ArrivalGroup, TrendlineEstimator};
 
-/// What goes on on the way.
+/// What goes on on the link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Usage {
+pub(super) enum BandwidthUsage {
     /// Nothing changes.
     #[default]
     Normal,
@@ -29,8 +31,8 @@ const GROUP_MICROS: i64 = 5_000;
 /// Microseconds of sending in a step.
 const STEP_MICROS: i64 = 25_000;
 
-/// A delay that is so much above the least one, in microseconds, is a queue's: jitter of a wired way stays below. Where there is
-/// more, twice of it.
+/// A delay that is so much above the least one, in microseconds, is a queue's: jitter of a wired link stays below.
+/// Where there is more, twice of it.
 const IDLE_MICROS: f64 = 10_000.0;
 
 /// What a step counts for the jitter, and how much of its difference from the one before in microseconds: a queue is no jitter.
@@ -43,7 +45,8 @@ const JITTER_MOST: f64 = 30_000.0;
 const BUILT_UP_MICROS: f64 = 25_000.0;
 const BUILT_UP_MOST: f64 = 150_000.0;
 
-/// A packet that waits so many times as long is enough: where the way has become much narrower, three steps take seconds.
+/// A packet that waits so many times as long is enough: where the link has become much narrower, three steps take
+/// seconds.
 const BUILT_UP_AT_ONCE: f64 = 4.0;
 
 /// By so much that grows with each mistake, for then it was jitter; and what is left of the growth with each step: half of it is
@@ -51,8 +54,8 @@ const BUILT_UP_AT_ONCE: f64 = 4.0;
 const MISTAKEN: f64 = 1.5;
 const STILL_MISTAKEN: f64 = 0.999;
 
-/// The least delay is that of ten to twenty seconds: clocks drift by one millisecond in twenty seconds at most, and whatever fits
-/// its rate to the way empties its queue within.
+/// The least delay is that of ten to twenty seconds: clocks drift by one millisecond in twenty seconds at most, and
+/// whatever fits its rate to the link empties its queue within.
 const LEAST_MICROS: i64 = 10_000_000;
 
 /// Times of which the difference is more than that are those of another clock, or it was set anew.
@@ -64,13 +67,13 @@ const CARRIED_MOST: i64 = 500_000;
 
 /// See the module.
 #[derive(Clone, Debug)]
-pub(super) struct Delay {
-    group: Option<Group>,
-    trend: Trend,
-    step: Option<Step>,
+pub(super) struct OveruseDetector {
+    group: Option<ArrivalGroup>,
+    trend: TrendlineEstimator,
+    step: Option<DelayStep>,
     /// The delays of the last steps, newest first.
     steps: [Option<i64>; 2],
-    least: Least,
+    least: MinDelayFilter,
     /// When the first packet came after the last step in which nothing waited, and the bytes that came since.
     busy: Option<(i64, u64)>,
     last_arrival: i64,
@@ -80,13 +83,13 @@ pub(super) struct Delay {
     built_up: f64,
     /// How much the delays of steps differ from one to the next, in microseconds.
     jitter: f64,
-    alarm: Option<Alarm>,
-    usage: Usage,
+    alarm: Option<OveruseSignal>,
+    usage: BandwidthUsage,
 }
 
 /// A queue that was told of, by the sender's clock.
 #[derive(Clone, Copy, Debug)]
-struct Alarm {
+struct OveruseSignal {
     /// When the packet was sent that showed it.
     sent: i64,
     /// Since when less is sent because of it.
@@ -94,26 +97,26 @@ struct Alarm {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Step {
+struct DelayStep {
     since: i64,
     least: i64,
 }
 
-impl Delay {
+impl OveruseDetector {
     pub(super) const fn new() -> Self {
         Self {
             group: None,
-            trend: Trend::new(),
+            trend: TrendlineEstimator::new(),
             step: None,
             steps: [None; 2],
-            least: Least { now: None, before: None },
+            least: MinDelayFilter { now: None, before: None },
             busy: None,
             last_arrival: 0,
             is_told: false,
             built_up: BUILT_UP_MICROS,
             jitter: 0.0,
             alarm: None,
-            usage: Usage::Normal,
+            usage: BandwidthUsage::Normal,
         }
     }
 
@@ -138,8 +141,8 @@ impl Delay {
     }
 
     /// What the packets since the last call have shown; a queue that grows counts more than what came after.
-    pub(super) const fn take_usage(&mut self) -> Usage {
-        core::mem::replace(&mut self.usage, Usage::Normal)
+    pub(super) const fn take_usage(&mut self) -> BandwidthUsage {
+        core::mem::replace(&mut self.usage, BandwidthUsage::Normal)
     }
 
     /// Whether less is sent from now on because of the queue that was told of; else it may be told of again.
@@ -158,8 +161,8 @@ impl Delay {
         Duration::from_micros(micros.max(0).cast_unsigned())
     }
 
-    /// What was delivered while something waited, in bits per second: that is what the way carries. Nothing where that was too
-    /// short a time; where it was long, what was delivered lately says it: `lately`.
+    /// What was delivered while something waited, in bits per second: that is what the link carries. Nothing where that
+    /// was too short a time; where it was long, what was delivered lately says it: `lately`.
     pub(super) fn carried(&self, lately: Option<f64>) -> Option<f64> {
         let (since, bytes) = self.busy?;
         match self.last_arrival - since {
@@ -170,7 +173,7 @@ impl Delay {
     }
 
     fn push_step(&mut self, sent: i64, arrival: i64) {
-        let fresh = Step { since: sent, least: arrival - sent };
+        let fresh = DelayStep { since: sent, least: arrival - sent };
         let Some(step) = &mut self.step else {
             self.step = Some(fresh);
             return;
@@ -215,8 +218,8 @@ impl Delay {
 
     /// A queue grows, as a packet shows that was sent then.
     fn raise(&mut self, sent: i64) {
-        self.usage = Usage::Over;
-        self.alarm = self.alarm.filter(|alarm| alarm.heeded.is_none()).or(Some(Alarm { sent, heeded: None }));
+        self.usage = BandwidthUsage::Over;
+        self.alarm = self.alarm.filter(|alarm| alarm.heeded.is_none()).or(Some(OveruseSignal { sent, heeded: None }));
     }
 
     /// Nothing waited when packets were sent then. Where that was after a queue was told of, but before less was sent, there was
@@ -226,12 +229,12 @@ impl Delay {
         self.alarm = None;
         if alarm.heeded.is_none_or(|heeded| sent < heeded) {
             self.built_up = (MISTAKEN * self.built_up).min(BUILT_UP_MOST);
-            self.usage = if alarm.heeded.is_some() { Usage::Mistaken } else { Usage::Normal };
+            self.usage = if alarm.heeded.is_some() { BandwidthUsage::Mistaken } else { BandwidthUsage::Normal };
         }
     }
 
     fn push_group(&mut self, sent: i64, arrival: i64) {
-        let fresh = Group { first_sent: sent, last_sent: sent, last_arrival: arrival };
+        let fresh = ArrivalGroup { first_sent: sent, last_sent: sent, last_arrival: arrival };
         let Some(group) = &mut self.group else {
             self.group = Some(fresh);
             return;
@@ -248,8 +251,12 @@ impl Delay {
         let falls = matches!(self.steps, [Some(last), Some(before)] if (before - last) as f64 > self.jitter);
         let is_queue = !falls && self.waits(self.waiting().as_micros() as i64);
         match usage {
-            Usage::Over if is_queue => self.raise(sent),
-            Usage::Normal | Usage::Under if matches!(self.usage, Usage::Normal | Usage::Under) => self.usage = usage,
+            BandwidthUsage::Over if is_queue => self.raise(sent),
+            BandwidthUsage::Normal | BandwidthUsage::Under
+                if matches!(self.usage, BandwidthUsage::Normal | BandwidthUsage::Under) =>
+            {
+                self.usage = usage;
+            }
             _ => {}
         }
     }
@@ -257,13 +264,13 @@ impl Delay {
 
 /// The least delay of the last ten to twenty seconds.
 #[derive(Clone, Debug)]
-struct Least {
+struct MinDelayFilter {
     /// With the time since when it counts.
     now: Option<(i64, i64)>,
     before: Option<i64>,
 }
 
-impl Least {
+impl MinDelayFilter {
     fn push(&mut self, delay: i64, at: i64) -> i64 {
         self.now = match self.now {
             Some((since, least)) if at - since < LEAST_MICROS => Some((since, least.min(delay))),

@@ -1,5 +1,6 @@
-//! A cap where much is lost (draft-ietf-rmcat-gcc-02 section 6). Little loss says nothing: radio loses packets. What is lost as much
-//! when less is sent is lost by the way itself: sending less and less, as the draft has it, would help nobody.
+//! A cap where much is lost (draft-ietf-rmcat-gcc-02 section 6). Little loss says nothing: radio loses packets. What is
+//! lost as much when less is sent is lost by the link itself: sending less and less, as the draft has it, would help
+//! nobody.
 
 use core::time::Duration;
 
@@ -20,10 +21,10 @@ const LITTLE: f64 = 0.02;
 /// Where no more than this part is sent of what was sent before, it is known whether that has helped.
 const LESS_SENT: f64 = 0.85;
 
-/// Most that a way loses by itself. What loses more is broken.
+/// Most that a link loses by itself. What loses more is broken.
 const OWN_MAX: f64 = 0.5;
 
-/// What a lower loss counts beside what was taken for the way's own.
+/// What a lower loss counts beside what was taken for the link's own.
 const FRESH: f64 = 0.2;
 
 /// Growth each time that little was lost: near to what has come when much was lost, and elsewhere. A moment in which radio lost nearly
@@ -33,13 +34,13 @@ const MORE: f64 = 1.5;
 
 /// See the module.
 #[derive(Clone, Debug)]
-pub(super) struct Loss {
+pub(super) struct LossController {
     since: Option<Now>,
     packets: u32,
     lost: u32,
     bytes: u64,
     cap: f64,
-    /// The part that the way loses whatever is sent.
+    /// The part that the link loses whatever is sent.
     own: f64,
     /// What was sent, in bits per second, and which part of it was lost when the cap fell first, of those times that follow each other.
     fallen: Option<(f64, f64)>,
@@ -47,7 +48,7 @@ pub(super) struct Loss {
     carried: Option<f64>,
 }
 
-impl Loss {
+impl LossController {
     pub(super) const fn new() -> Self {
         Self { since: None, packets: 0, lost: 0, bytes: 0, cap: f64::INFINITY, own: 0.0, fallen: None, carried: None }
     }
@@ -104,7 +105,7 @@ impl Loss {
 
     fn fall(&mut self, part: f64, sent: f64, bits: f64) {
         let (before, lost) = *self.fallen.get_or_insert((sent, part));
-        // What would be lost of what is sent now if the way carried what it carried then, and lost nothing by itself.
+        // What would be lost of what is sent now if the link carried what it carried then, and lost nothing by itself.
         let too_much = (1.0 - before * (1.0 - lost) / sent.max(1.0)).max(0.0);
         if sent < LESS_SENT * before && part < OWN_MAX && part > (lost + too_much) / 2.0 {
             (self.own, self.fallen, self.cap) = (part, None, f64::INFINITY);
@@ -126,9 +127,10 @@ impl Loss {
 mod tests {
     use super::*;
 
-    /// Half seconds of a stream of 2 Mbit/s over a way that loses a part of what is sent; what is sent in the end, in kbit/s.
+    /// Half seconds of a stream of 2 Mbit/s over a link that loses a part of what is sent; what is sent in the end, in
+    /// kbit/s.
     fn after(halves: u64, lost: impl Fn(f64) -> f64) -> u64 {
-        let (mut loss, mut sent) = (Loss::new(), 2e6);
+        let (mut loss, mut sent) = (LossController::new(), 2e6);
         loss.update(50e6, Now::from_micros(0));
         for half in 1..=halves {
             let packets = (sent / 2.0 / 9_600.0) as u32;
@@ -141,14 +143,14 @@ mod tests {
     }
 
     #[test]
-    fn a_way_that_loses_by_itself_is_not_given_less_and_less() {
+    fn a_link_that_loses_by_itself_is_not_given_less_and_less() {
         assert_eq!(after(3, |_| 0.2), 2_000);
         assert!(after(2, |_| 0.2) >= 1_500);
         assert_eq!(after(40, |_| 0.2), 2_000);
     }
 
     #[test]
-    fn a_way_that_drops_what_is_too_much_is_given_what_it_carries() {
+    fn a_link_that_drops_what_is_too_much_is_given_what_it_carries() {
         for carried in [0.3e6, 0.6e6, 1.2e6] {
             let sent = after(40, |sent| (1.0 - carried / sent).max(0.0)) as f64 * 1e3;
             assert!((0.8 * carried..1.12 * carried).contains(&sent), "{sent} of {carried}");
@@ -157,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_way_that_gets_narrow_as_well_is_noticed() {
+    fn a_link_that_gets_narrow_as_well_is_noticed() {
         let narrow = |sent: f64| 0.15 + 0.85 * (1.0 - 1.0e6 / sent).max(0.0);
         assert!(after(40, narrow) < 1_400);
     }

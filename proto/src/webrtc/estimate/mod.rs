@@ -1,18 +1,20 @@
-//! What the way to a reader carries: congestion control of the sending end by the feedback about all packets of a transport,
-//! as in draft-ietf-rmcat-gcc-02. Pure.
+//! What the link to a reader carries: congestion control of the sending end by the feedback about all packets of a
+//! transport, as in draft-ietf-rmcat-gcc-02. Pure.
 //!
-//! Driving: [`Estimator::sent`] each packet that got a transport sequence number, [`Estimator::feedback`] whatever comes of it,
-//! and send no more than [`Estimator::estimate`]. `delay` and `trend` see from the times of arrival whether something waits on the
-//! way, `rate` makes bits per second of it, `loss` caps them where much is lost.
+//! Driving: [`BandwidthEstimator::sent`] each packet that got a transport sequence number,
+//! [`BandwidthEstimator::feedback`] whatever comes of it, and send no more than [`BandwidthEstimator::estimate`].
+//! `delay` and `trend` see from the times of arrival whether something waits on the link, `rate` makes bits per second
+//! of it, `loss` caps them where much is lost.
 //!
-//! This end does not pad: often it sends less than the way carries. So the estimate begins high, it is never raised beyond one
-//! and a half times of what was delivered, and it falls only where packets wait or are lost, never because little is sent.
+//! This end does not pad: often it sends less than the link carries. So the estimate begins high, it is never raised
+//! beyond one and a half times of what was delivered, and it falls only where packets wait or are lost, never because
+//! little is sent.
 
+mod acked_bitrate;
 mod delay;
-mod delivered;
 mod loss;
 mod rate;
-mod trend;
+mod trendline;
 
 use core::time::Duration;
 
@@ -20,10 +22,10 @@ use crate::rtp::rtcp::TransportFeedback;
 use crate::rtp::rtcp::transport::CLOCK_MICROS;
 use crate::time::Now;
 
-use delay::{Delay, Usage};
-use delivered::Delivered;
-use loss::Loss;
-use rate::{Rate, Seen};
+use acked_bitrate::AckedBitrate;
+use delay::{BandwidthUsage, OveruseDetector};
+use loss::LossController;
+use rate::{AimdRateControl, RateControlInput};
 
 /// The estimate before anything is known, in bits per second: more than one stream has. What is too much is known from feedback
 /// within some hundred milliseconds; what is too little would have to grow for many seconds.
@@ -32,8 +34,8 @@ pub const START: u64 = 50_000_000;
 /// The estimate never falls below that, in bits per second: sound and what is said beside media always go.
 pub const LEAST: u64 = 50_000;
 
-/// Packets that wait for longer wait too long, and what is more is to be emptied in that time; but half of what the way carries
-/// is sent in any case.
+/// Packets that wait for longer wait too long, and what is more is to be emptied in that time; but half of what the
+/// link carries is sent in any case.
 const WAITING: Duration = Duration::from_millis(150);
 const EMPTIED_IN: Duration = Duration::from_secs(1);
 const PART_LEAST: f64 = 0.5;
@@ -49,22 +51,22 @@ const SENT_MAX: usize = 2048;
 const SENT_LEAST: usize = 256;
 
 /// So long a packet may be on its way and still be told of: what is younger makes room for a newer one only where there is the most.
-const TOLD_WITHIN: Duration = Duration::from_secs(1);
+const REPORTED_WITHIN: Duration = Duration::from_secs(1);
 
 /// See the module.
 #[derive(Clone, Debug)]
-pub struct Estimator {
+pub struct BandwidthEstimator {
     /// What was sent, each at its number modulo the length. Empty before the first packet.
-    sent: Vec<Sent>,
+    sent: Vec<SentPacket>,
     /// The number after the last that was sent, and after the last that was told of.
     next: u16,
-    told: Option<u16>,
+    reported: Option<u16>,
     /// When the last packet came, in microseconds of the receiver's clock, unwrapped.
     arrived: Option<i64>,
-    delay: Delay,
-    delivered: Delivered,
-    rate: Rate,
-    loss: Loss,
+    delay: OveruseDetector,
+    delivered: AckedBitrate,
+    rate: AimdRateControl,
+    loss: LossController,
     receiver: Option<u64>,
     round_trip: Option<Duration>,
     /// When something was sent first since the last feedback.
@@ -72,16 +74,16 @@ pub struct Estimator {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Sent {
+struct SentPacket {
     /// Microseconds, modulo 2^32: it is never asked how long ago an hour was.
     at: u32,
     sequence: u16,
     bytes: u16,
-    fate: Fate,
+    status: DeliveryStatus,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
+enum DeliveryStatus {
     /// Nothing was sent, or it was delivered.
     Settled,
     Unknown,
@@ -89,61 +91,64 @@ enum Fate {
     Lost,
 }
 
-impl Default for Estimator {
+impl Default for BandwidthEstimator {
     fn default() -> Self {
         Self::new(START)
     }
 }
 
-impl Estimator {
+impl BandwidthEstimator {
     /// Begins with `start` bits per second, see [`START`].
     pub const fn new(start: u64) -> Self {
         Self {
             sent: Vec::new(),
             next: 0,
-            told: None,
+            reported: None,
             arrived: None,
-            delay: Delay::new(),
-            delivered: Delivered::new(),
-            rate: Rate::new(start as f64),
-            loss: Loss::new(),
+            delay: OveruseDetector::new(),
+            delivered: AckedBitrate::new(),
+            rate: AimdRateControl::new(start as f64),
+            loss: LossController::new(),
             receiver: None,
             round_trip: None,
             unheard: None,
         }
     }
 
-    /// A packet of so many bytes, as they are on the way, was sent.
+    /// A packet of so many bytes, as they are on the link, was sent.
     pub fn sent(&mut self, transport_sequence: u16, bytes: usize, now: Now) {
         self.next = transport_sequence.wrapping_add(1);
         self.unheard.get_or_insert(now);
         let bytes = u16::try_from(bytes).unwrap_or(u16::MAX);
         let at = now.micros() as u32;
         let place = self.make_room(transport_sequence, at);
-        self.sent[place] = Sent { at, sequence: transport_sequence, bytes, fate: Fate::Unknown };
+        self.sent[place] = SentPacket { at, sequence: transport_sequence, bytes, status: DeliveryStatus::Unknown };
     }
 
     /// A packet is sent once more under its number, for it was lost: when it comes says nothing of the first time.
     pub fn sent_again(&mut self, transport_sequence: u16) {
         let place = self.place(transport_sequence);
         let Some(sent) = self.sent.get_mut(place).filter(|sent| sent.sequence == transport_sequence) else { return };
-        if core::mem::replace(&mut sent.fate, Fate::Settled) == Fate::Unknown {
+        if core::mem::replace(&mut sent.status, DeliveryStatus::Settled) == DeliveryStatus::Unknown {
             self.loss.lost(u32::from(sent.bytes));
         }
     }
 
     /// The place of a packet that is sent now. Doubles the room where that is another one's that may still be told of.
     fn make_room(&mut self, sequence: u16, at: u32) -> usize {
-        const NOTHING: Sent = Sent { at: 0, sequence: 0, bytes: 0, fate: Fate::Settled };
+        const NOTHING: SentPacket = SentPacket { at: 0, sequence: 0, bytes: 0, status: DeliveryStatus::Settled };
         if self.sent.is_empty() {
             self.sent = vec![NOTHING; SENT_LEAST];
         }
         let there = self.sent[self.place(sequence)];
-        let may_be_told_of = u128::from(at.wrapping_sub(there.at)) < TOLD_WITHIN.as_micros();
-        let is_anothers = there.fate != Fate::Settled && there.sequence != sequence;
-        if is_anothers && may_be_told_of && self.sent.len() < SENT_MAX {
+        let may_be_reported = u128::from(at.wrapping_sub(there.at)) < REPORTED_WITHIN.as_micros();
+        let is_anothers = there.status != DeliveryStatus::Settled && there.sequence != sequence;
+        if is_anothers && may_be_reported && self.sent.len() < SENT_MAX {
             let more = vec![NOTHING; 2 * self.sent.len()];
-            for sent in core::mem::replace(&mut self.sent, more).into_iter().filter(|sent| sent.fate != Fate::Settled) {
+            for sent in core::mem::replace(&mut self.sent, more)
+                .into_iter()
+                .filter(|sent| sent.status != DeliveryStatus::Settled)
+            {
                 let place = self.place(sent.sequence);
                 self.sent[place] = sent;
             }
@@ -173,20 +178,21 @@ impl Estimator {
         let Some(age) = newest else { return };
         self.measure(Duration::from_micros(age.cast_unsigned()));
         let delivered = self.delivered.rate();
-        let seen = Seen {
+        let input = RateControlInput {
             usage: self.delay.take_usage(),
             delivered,
             carried: self.delay.carried(delivered),
             round_trip: self.round_trip.unwrap_or_default(),
         };
-        let is_less = self.rate.update(&seen, now);
-        if seen.usage == Usage::Over {
+        let is_less = self.rate.update(&input, now);
+        if input.usage == BandwidthUsage::Over {
             self.delay.heeded(is_less, now.micros() as i64);
         }
         self.loss.update(self.rate.bits(), now);
     }
 
-    /// The other end has said what it believes that the way carries, in bits per second (REMB). It counts until it says otherwise.
+    /// The other end has said what it believes that the link carries, in bits per second (REMB). It counts until it
+    /// says otherwise.
     pub const fn remb(&mut self, bits: u64) {
         self.receiver = Some(bits);
     }
@@ -200,7 +206,7 @@ impl Estimator {
     /// Whether the other end, which has told of packets before, tells nothing of those that are sent now: until it does, what is
     /// worth sending is what makes it tell.
     pub fn is_unheard(&self, now: Now) -> bool {
-        self.told.is_some() && self.unheard.is_some_and(|since| now.since(since) > UNHEARD)
+        self.reported.is_some() && self.unheard.is_some_and(|since| now.since(since) > UNHEARD)
     }
 
     /// From sending a packet to the feedback about it, smoothed. The time for which the other end keeps it is in it.
@@ -208,13 +214,13 @@ impl Estimator {
         self.round_trip
     }
 
-    /// How long packets wait on the way now, as far as it is known.
+    /// How long packets wait on the link now, as far as it is known.
     pub fn waiting(&self) -> Duration {
         self.delay.waiting()
     }
 
-    /// What is sent of what the way carries while packets wait for long: the rest empties the queue. Where that is long, 15 % less
-    /// would take many seconds.
+    /// What is sent of what the link carries while packets wait for long: the rest empties the queue. Where that is
+    /// long, 15 % less would take many seconds.
     fn part(&self) -> f64 {
         let long = self.waiting().saturating_sub(WAITING).as_secs_f64();
         (1.0 - long / EMPTIED_IN.as_secs_f64()).max(PART_LEAST)
@@ -224,13 +230,13 @@ impl Estimator {
     fn settle(&mut self, sequence: u16, now: Now) -> Option<(i64, u32)> {
         let place = self.place(sequence);
         let sent = self.sent.get_mut(place).filter(|sent| sent.sequence == sequence)?;
-        let before = core::mem::replace(&mut sent.fate, Fate::Settled);
+        let before = core::mem::replace(&mut sent.status, DeliveryStatus::Settled);
         let age = i64::from((now.micros() as u32).wrapping_sub(sent.at));
         let bytes = u32::from(sent.bytes);
         match before {
-            Fate::Settled => return None,
-            Fate::Unknown => self.loss.delivered(bytes),
-            Fate::Lost => self.loss.came_after_all(),
+            DeliveryStatus::Settled => return None,
+            DeliveryStatus::Unknown => self.loss.delivered(bytes),
+            DeliveryStatus::Lost => self.loss.came_after_all(),
         }
         Some((age, bytes))
     }
@@ -239,9 +245,9 @@ impl Estimator {
     /// not sent is not looked at.
     fn lose(&mut self, from: u16, to: u16) {
         let end = if is_ahead(to, self.next) { self.next } else { to };
-        let begin = self.told.filter(|told| is_ahead(*told, from)).unwrap_or(from);
-        if self.told.is_none_or(|told| is_ahead(end, told)) {
-            self.told = Some(end);
+        let begin = self.reported.filter(|reported| is_ahead(*reported, from)).unwrap_or(from);
+        if self.reported.is_none_or(|reported| is_ahead(end, reported)) {
+            self.reported = Some(end);
         }
         if !is_ahead(end, begin) {
             return;
@@ -250,8 +256,8 @@ impl Estimator {
             let sequence = end.wrapping_sub(back);
             let place = self.place(sequence);
             let sent = &mut self.sent[place];
-            if sent.sequence == sequence && sent.fate == Fate::Unknown {
-                sent.fate = Fate::Lost;
+            if sent.sequence == sequence && sent.status == DeliveryStatus::Unknown {
+                sent.status = DeliveryStatus::Lost;
                 self.loss.lost(u32::from(sent.bytes));
             }
         }
@@ -277,10 +283,11 @@ impl Estimator {
     }
 }
 
-/// Within this part of what the way has carried, growth is slow.
+/// Within this part of what the link has carried, growth is slow.
 const NEAR: f64 = 0.1;
 
-/// Whether a rate is near to what the way has carried when it was given too much, or below. That is forgotten once more has come.
+/// Whether a rate is near to what the link has carried when it was given too much, or below. That is forgotten once
+/// more has come.
 fn is_near(carried: &mut Option<f64>, rate: f64) -> bool {
     *carried = carried.filter(|carried| rate <= (1.0 + NEAR) * carried);
     carried.is_some_and(|carried| rate >= (1.0 - NEAR) * carried)

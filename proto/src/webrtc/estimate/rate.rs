@@ -1,57 +1,58 @@
-//! Bits per second from what goes on on the way: more each second while nothing waits, less at once where a queue grows
-//! (draft-ietf-rmcat-gcc-02 section 5.5).
+//! Bits per second from what goes on on the link: more each second while nothing waits, less at once where a queue
+//! grows (draft-ietf-rmcat-gcc-02 section 5.5).
 
 use core::time::Duration;
 
-use super::delay::Usage;
+use super::delay::BandwidthUsage;
 use super::{LEAST, NEAR, is_near};
 use crate::time::Now;
 
-/// Where a queue grows, that part of what the way carries is sent: the rest empties the queue.
+/// Where a queue grows, that part of what the link carries is sent: the rest empties the queue.
 const LESS: f64 = 0.85;
 
 /// Growth a second, as the draft has it.
 const MORE: f64 = 1.08;
 
-/// The same where it is not known what the way carries, and nothing has waited for so long: what was narrow is wide again. The draft
-/// leaves that to probes of padding, which this end does not send.
+/// The same where it is not known what the link carries, and nothing has waited for so long: what was narrow is wide
+/// again. The draft leaves that to probes of padding, which this end does not send.
 const MORE_UNKNOWN: f64 = 1.5;
 const UNKNOWN_AFTER: Duration = Duration::from_secs(8);
 
 /// The estimate is not raised beyond so much of what was delivered: nothing is known about more.
 const PROVEN: f64 = 1.5;
 
-/// Bits of a packet by which it grows in each time of response near to what the way has carried, if that is less, and how long the other end takes to respond beside the round trip.
+/// Bits of a packet by which it grows in each time of response near to what the link has carried, if that is less, and
+/// how long the other end takes to respond beside the round trip.
 const PACKET_BITS: f64 = 9600.0;
 const RESPONSE: Duration = Duration::from_millis(100);
 
-/// What a new measurement of what the way carries counts beside those before: few are of the same queue.
+/// What a new measurement of what the link carries counts beside those before: few are of the same queue.
 const FRESH: f64 = 0.3;
 
 /// What is known when feedback has come; rates are in bits per second.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Seen {
-    pub(super) usage: Usage,
+pub(super) struct RateControlInput {
+    pub(super) usage: BandwidthUsage,
     /// What was delivered lately.
     pub(super) delivered: Option<f64>,
-    /// What the way carries, if something waits.
+    /// What the link carries, if something waits.
     pub(super) carried: Option<f64>,
     pub(super) round_trip: Duration,
 }
 
 /// See the module.
 #[derive(Clone, Debug)]
-pub(super) struct Rate {
+pub(super) struct AimdRateControl {
     bits: f64,
     updated: Option<Now>,
     lessened: Option<Now>,
-    /// What the way has carried when something waited.
+    /// What the link has carried when something waited.
     capacity: Option<f64>,
     /// Both as they were before it was lessened the last time.
     before: Option<(f64, Option<f64>)>,
 }
 
-impl Rate {
+impl AimdRateControl {
     pub(super) const fn new(start: f64) -> Self {
         Self { bits: start, updated: None, lessened: None, capacity: None, before: None }
     }
@@ -61,22 +62,22 @@ impl Rate {
     }
 
     /// Says whether less is sent from now on.
-    pub(super) fn update(&mut self, seen: &Seen, now: Now) -> bool {
+    pub(super) fn update(&mut self, input: &RateControlInput, now: Now) -> bool {
         let passed = self.updated.replace(now).map_or(Duration::ZERO, |before| now.since(before));
-        match seen.usage {
-            Usage::Over => return self.lessen(seen, now),
+        match input.usage {
+            BandwidthUsage::Over => return self.lessen(input, now),
             // The queue shrinks: let it.
-            Usage::Under => {}
-            Usage::Normal => self.grow(seen, passed.min(Duration::from_secs(1)), now),
-            Usage::Mistaken => self.take_back(),
+            BandwidthUsage::Under => {}
+            BandwidthUsage::Normal => self.grow(input, passed.min(Duration::from_secs(1)), now),
+            BandwidthUsage::Mistaken => self.take_back(),
         }
         false
     }
 
-    fn lessen(&mut self, seen: &Seen, now: Now) -> bool {
+    fn lessen(&mut self, input: &RateControlInput, now: Now) -> bool {
         // What was sent since the last time is not to be seen before.
-        let is_early = self.lessened.is_some_and(|last| now.since(last) < seen.round_trip);
-        let Some(carried) = seen.carried.filter(|_| !is_early) else { return false };
+        let is_early = self.lessened.is_some_and(|last| now.since(last) < input.round_trip);
+        let Some(carried) = input.carried.filter(|_| !is_early) else { return false };
         self.before = Some((self.bits, self.capacity));
         self.bits = self.bits.min(LESS * carried).max(LEAST as f64);
         self.lessened = Some(now);
@@ -94,8 +95,8 @@ impl Rate {
         }
     }
 
-    fn grow(&mut self, seen: &Seen, passed: Duration, now: Now) {
-        let Some(delivered) = seen.delivered else { return };
+    fn grow(&mut self, input: &RateControlInput, passed: Duration, now: Now) {
+        let Some(delivered) = input.delivered else { return };
         let most = PROVEN * delivered;
         if self.bits >= most {
             return;
@@ -106,7 +107,7 @@ impl Rate {
         let more = if self.capacity.is_none() && is_long_ago { MORE_UNKNOWN } else { MORE };
         let mut grown = self.bits * more.powf(passed);
         if is_near {
-            let response = (seen.round_trip + RESPONSE).as_secs_f64();
+            let response = (input.round_trip + RESPONSE).as_secs_f64();
             grown = grown.min(self.bits + PACKET_BITS / response * passed);
         }
         self.bits = grown.min(most);

@@ -52,7 +52,7 @@ impl Attribute {
 
 /// What a message is about (RFC 8489 section 18.2, RFC 8656 section 17).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Method {
+pub enum StunMethod {
     /// Where a request is seen to come from; ICE's connectivity checks.
     Binding,
     /// An address at a relay is wanted.
@@ -69,7 +69,7 @@ pub enum Method {
     ChannelBind,
 }
 
-impl Method {
+impl StunMethod {
     pub(super) const fn of(number: u16) -> Option<Self> {
         Some(match number {
             1 => Self::Binding,

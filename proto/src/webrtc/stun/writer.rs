@@ -4,18 +4,18 @@ use core::net::SocketAddr;
 
 use hmac::Mac as _;
 
-use super::attribute::{self, Attribute, Method};
-use super::{COOKIE, Class, HEADER, Role, TransactionId, fingerprint, integrity};
+use super::attribute::{self, Attribute, StunMethod};
+use super::{COOKIE, Class, HEADER, IceRole, TransactionId, fingerprint, integrity};
 
 /// A message that is being written.
 #[derive(Clone, Debug)]
-pub struct Writer {
+pub struct StunWriter {
     pub(super) bytes: Vec<u8>,
 }
 
-impl Writer {
+impl StunWriter {
     /// A message without attributes.
-    pub(in crate::webrtc) fn new(method: Method, class: Class, transaction: &TransactionId) -> Self {
+    pub(in crate::webrtc) fn new(method: StunMethod, class: Class, transaction: &TransactionId) -> Self {
         let class: u16 = match class {
             Class::Request => 0x0000,
             Class::Indication => 0x0010,
@@ -33,22 +33,27 @@ impl Writer {
 
     /// The question where this is seen to come from (RFC 8489 section 3).
     pub fn binding(transaction: &TransactionId) -> Self {
-        Self::new(Method::Binding, Class::Request, transaction)
+        Self::new(StunMethod::Binding, Class::Request, transaction)
     }
 
     /// A connectivity check from one end to the other: name fragments of the receiver and the sender.
-    pub fn request(transaction: &TransactionId, (receiver, sender): (&str, &str), priority: u32, role: Role) -> Self {
-        let mut writer = Self::new(Method::Binding, Class::Request, transaction);
+    pub fn request(
+        transaction: &TransactionId,
+        (receiver, sender): (&str, &str),
+        priority: u32,
+        role: IceRole,
+    ) -> Self {
+        let mut writer = Self::new(StunMethod::Binding, Class::Request, transaction);
         writer.attribute(Attribute::USERNAME, format!("{receiver}:{sender}").as_bytes());
         writer.attribute(Attribute::PRIORITY, &priority.to_be_bytes());
         match role {
-            Role::Controlling(tie) => writer.attribute(Attribute::ICE_CONTROLLING, &tie.to_be_bytes()),
-            Role::Controlled(tie) => writer.attribute(Attribute::ICE_CONTROLLED, &tie.to_be_bytes()),
+            IceRole::Controlling(tie) => writer.attribute(Attribute::ICE_CONTROLLING, &tie.to_be_bytes()),
+            IceRole::Controlled(tie) => writer.attribute(Attribute::ICE_CONTROLLED, &tie.to_be_bytes()),
         }
         writer
     }
 
-    /// With the wish that this way be the one.
+    /// Nominates this candidate pair.
     pub fn nominating(mut self) -> Self {
         self.attribute(Attribute::USE_CANDIDATE, &[]);
         self
@@ -56,7 +61,7 @@ impl Writer {
 
     /// The answer to a request that came from this address.
     pub fn success(transaction: &TransactionId, from: SocketAddr) -> Self {
-        let mut writer = Self::new(Method::Binding, Class::Success, transaction);
+        let mut writer = Self::new(StunMethod::Binding, Class::Success, transaction);
         writer.attribute(Attribute::XOR_MAPPED_ADDRESS, &attribute::written_address(from, transaction));
         writer
     }
@@ -64,7 +69,7 @@ impl Writer {
     /// The answer to a request that cannot be: 400 (bad), 401 (not who it says), 420 (attributes that are not known, these), 487
     /// (both ends want to decide).
     pub fn error(transaction: &TransactionId, code: u16, unknown: &[u16]) -> Self {
-        let mut writer = Self::new(Method::Binding, Class::Error, transaction);
+        let mut writer = Self::new(StunMethod::Binding, Class::Error, transaction);
         let reason: &[u8] = match code {
             401 => b"Unauthenticated",
             420 => b"Unknown Attribute",

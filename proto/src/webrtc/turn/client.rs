@@ -9,8 +9,8 @@ use md5::{Digest as _, Md5};
 
 use super::{CHANNEL_FIRST, CHANNEL_LAST};
 use crate::time::Now;
-use crate::webrtc::retransmission::{Due, Retransmission};
-use crate::webrtc::stun::{Attribute, Class, Message, Method, TransactionId, Writer};
+use crate::webrtc::retransmission::{RetransmitAction, RetransmitTimer};
+use crate::webrtc::stun::{Attribute, Class, StunMessage, StunMethod, StunWriter, TransactionId};
 
 /// Addresses of peers that are let through, and channels that are bound: a request every four minutes each, 4 a second together.
 pub const PEERS_MAX: usize = 1024;
@@ -50,12 +50,12 @@ pub enum Event {
     /// The server does not let this peer through; the error's code.
     Refused(IpAddr, u16),
     /// There is no allocation, or no longer: the client is of no use any more.
-    Failed(Failed),
+    Failed(AllocationError),
 }
 
 /// Why there is no allocation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Failed {
+pub enum AllocationError {
     /// The server answers no more.
     #[error("it does not answer")]
     Silent,
@@ -72,7 +72,7 @@ pub enum Failed {
 
 /// What is asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Request {
+enum TurnRequest {
     Allocate,
     Refresh(Duration),
     Permit(IpAddr),
@@ -80,25 +80,25 @@ enum Request {
 }
 
 #[derive(Debug)]
-struct Pending {
-    request: Request,
+struct TurnTransaction {
+    request: TurnRequest,
     transaction: TransactionId,
     bytes: Vec<u8>,
-    times: Retransmission,
+    times: RetransmitTimer,
     is_signed: bool,
     nonces_left: u8,
 }
 
 /// What the server wants to see of the user.
 #[derive(Debug)]
-struct Challenge {
+struct TurnChallenge {
     realm: Vec<u8>,
     nonce: Vec<u8>,
     key: [u8; 16],
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Channel {
+struct ChannelBinding {
     number: u16,
     is_wanted: bool,
     is_bound: bool,
@@ -113,20 +113,20 @@ pub struct TurnClient {
     user: String,
     password: String,
     is_reliable: bool,
-    challenge: Option<Challenge>,
+    challenge: Option<TurnChallenge>,
     relayed: Option<SocketAddr>,
     renew_at: Now,
     has_failed: bool,
-    pending: Vec<Pending>,
+    pending: Vec<TurnTransaction>,
     /// Peers that are to be let through, and when they are to be said next.
     permissions: BTreeMap<IpAddr, Now>,
-    channels: BTreeMap<SocketAddr, Channel>,
+    channels: BTreeMap<SocketAddr, ChannelBinding>,
     next_channel: u16,
     events: VecDeque<Event>,
 }
 
 /// Gives names for requests, each of them random.
-type Names<'a> = &'a mut dyn FnMut() -> TransactionId;
+type TransactionIdSource<'a> = &'a mut dyn FnMut() -> TransactionId;
 
 impl TurnClient {
     /// Asks for an allocation when it is first looked at. `is_reliable`: over TCP or TLS.
@@ -171,7 +171,7 @@ impl TurnClient {
             return;
         }
         if let Some(number) = self.free_number() {
-            let channel = Channel { number, is_wanted: true, is_bound: false, renew_at: now, free_at: now };
+            let channel = ChannelBinding { number, is_wanted: true, is_bound: false, renew_at: now, free_at: now };
             self.channels.insert(peer, channel);
         }
     }
@@ -210,24 +210,24 @@ impl TurnClient {
         if self.relayed.is_none() {
             return Some(asked.min().unwrap_or_default());
         }
-        let is_asked = |request: &Request| self.is_pending(request);
-        let refresh = Some(self.renew_at).filter(|_| !is_asked(&Request::Refresh(LIFETIME)));
+        let is_asked = |request: &TurnRequest| self.is_pending(request);
+        let refresh = Some(self.renew_at).filter(|_| !is_asked(&TurnRequest::Refresh(LIFETIME)));
         let permissions =
-            self.permissions.iter().filter(|(ip, _)| self.is_reached(**ip) && !is_asked(&Request::Permit(**ip)));
+            self.permissions.iter().filter(|(ip, _)| self.is_reached(**ip) && !is_asked(&TurnRequest::Permit(**ip)));
         let channels = self
             .channels
             .iter()
-            .filter(|(peer, channel)| channel.is_wanted && !is_asked(&Request::Bind(**peer, channel.number)));
+            .filter(|(peer, channel)| channel.is_wanted && !is_asked(&TurnRequest::Bind(**peer, channel.number)));
         let renewals = permissions.map(|(_, at)| *at).chain(channels.map(|(_, channel)| channel.renew_at));
         asked.chain(refresh).chain(renewals).min()
     }
 
-    fn is_pending(&self, request: &Request) -> bool {
+    fn is_pending(&self, request: &TurnRequest) -> bool {
         self.pending.iter().any(|pending| pending.request == *request)
     }
 
     /// Asks for what is due. What is to be sent is pushed into `out`.
-    pub fn handle_timeout(&mut self, now: Now, names: Names<'_>, out: &mut Vec<Vec<u8>>) {
+    pub fn handle_timeout(&mut self, now: Now, names: TransactionIdSource<'_>, out: &mut Vec<Vec<u8>>) {
         if self.has_failed {
             return;
         }
@@ -238,66 +238,66 @@ impl TurnClient {
         }
         let mut silent = Vec::new();
         self.pending.retain_mut(|pending| match pending.times.due(now) {
-            Due::Wait => true,
-            Due::Send => {
+            RetransmitAction::Wait => true,
+            RetransmitAction::Send => {
                 out.push(pending.bytes.clone());
                 true
             }
-            Due::GiveUp => {
+            RetransmitAction::GiveUp => {
                 silent.push(pending.request);
                 false
             }
         });
-        silent.into_iter().for_each(|request| self.refused(request, Failed::Silent, now));
+        silent.into_iter().for_each(|request| self.refused(request, AllocationError::Silent, now));
     }
 
-    fn due(&self, now: Now) -> Vec<Request> {
+    fn due(&self, now: Now) -> Vec<TurnRequest> {
         if self.relayed.is_none() {
-            return vec![Request::Allocate];
+            return vec![TurnRequest::Allocate];
         }
-        let refresh = (self.renew_at <= now).then_some(Request::Refresh(LIFETIME));
+        let refresh = (self.renew_at <= now).then_some(TurnRequest::Refresh(LIFETIME));
         let permissions = self.permissions.iter().filter(|(ip, at)| **at <= now && self.is_reached(**ip));
         let channels = self.channels.iter().filter(|(_, channel)| channel.is_wanted && channel.renew_at <= now);
-        let permissions = permissions.map(|(ip, _)| Request::Permit(*ip));
-        let channels = channels.map(|(peer, channel)| Request::Bind(*peer, channel.number));
+        let permissions = permissions.map(|(ip, _)| TurnRequest::Permit(*ip));
+        let channels = channels.map(|(peer, channel)| TurnRequest::Bind(*peer, channel.number));
         refresh.into_iter().chain(permissions).chain(channels).collect()
     }
 
-    fn ask(&mut self, request: Request, now: Now, names: Names<'_>, nonces_left: u8) {
+    fn ask(&mut self, request: TurnRequest, now: Now, names: TransactionIdSource<'_>, nonces_left: u8) {
         let transaction = names();
-        let times = Retransmission::new(now, self.is_reliable);
+        let times = RetransmitTimer::new(now, self.is_reliable);
         let (bytes, is_signed) = (self.written(request, &transaction), self.challenge.is_some());
-        self.pending.push(Pending { request, transaction, bytes, times, is_signed, nonces_left });
+        self.pending.push(TurnTransaction { request, transaction, bytes, times, is_signed, nonces_left });
     }
 
-    fn written(&self, request: Request, transaction: &TransactionId) -> Vec<u8> {
-        let of = |method| Writer::new(method, Class::Request, transaction);
+    fn written(&self, request: TurnRequest, transaction: &TransactionId) -> Vec<u8> {
+        let of = |method| StunWriter::new(method, Class::Request, transaction);
         let mut writer = match request {
-            Request::Allocate => {
-                let mut writer = of(Method::Allocate);
+            TurnRequest::Allocate => {
+                let mut writer = of(StunMethod::Allocate);
                 // UDP (RFC 8656 section 18.8).
                 writer.attribute(Attribute::REQUESTED_TRANSPORT, &[17, 0, 0, 0]);
                 writer
             }
-            Request::Refresh(lifetime) => {
-                let mut writer = of(Method::Refresh);
+            TurnRequest::Refresh(lifetime) => {
+                let mut writer = of(StunMethod::Refresh);
                 writer.attribute(Attribute::LIFETIME, &(lifetime.as_secs() as u32).to_be_bytes());
                 writer
             }
-            Request::Permit(ip) => {
-                let mut writer = of(Method::CreatePermission);
+            TurnRequest::Permit(ip) => {
+                let mut writer = of(StunMethod::CreatePermission);
                 writer.address(Attribute::XOR_PEER_ADDRESS, SocketAddr::new(ip, 0));
                 writer
             }
-            Request::Bind(peer, number) => {
-                let mut writer = of(Method::ChannelBind);
+            TurnRequest::Bind(peer, number) => {
+                let mut writer = of(StunMethod::ChannelBind);
                 let [high, low] = number.to_be_bytes();
                 writer.attribute(Attribute::CHANNEL_NUMBER, &[high, low, 0, 0]);
                 writer.address(Attribute::XOR_PEER_ADDRESS, peer);
                 writer
             }
         };
-        let Some(Challenge { realm, nonce, key }) = &self.challenge else { return writer.unsigned() };
+        let Some(TurnChallenge { realm, nonce, key }) = &self.challenge else { return writer.unsigned() };
         writer.username(&self.user);
         writer.attribute(Attribute::REALM, realm);
         writer.attribute(Attribute::NONCE, nonce);
@@ -305,7 +305,7 @@ impl TurnClient {
     }
 
     /// The server has sent this.
-    pub fn hear(&mut self, message: &Message<'_>, now: Now, names: Names<'_>) {
+    pub fn handle_input(&mut self, message: &StunMessage<'_>, now: Now, names: TransactionIdSource<'_>) {
         let transaction = message.transaction();
         let Some(place) = self.pending.iter().position(|pending| pending.transaction == transaction) else { return };
         if message.method() != self.pending[place].request.method() {
@@ -325,29 +325,29 @@ impl TurnClient {
         }
     }
 
-    fn is_authentic(&self, message: &Message<'_>, pending: &Pending) -> bool {
+    fn is_authentic(&self, message: &StunMessage<'_>, pending: &TurnTransaction) -> bool {
         !pending.is_signed || self.challenge.as_ref().is_some_and(|challenge| message.is_keyed(&challenge.key))
     }
 
-    fn granted(&mut self, request: Request, message: &Message<'_>, now: Now) {
+    fn granted(&mut self, request: TurnRequest, message: &StunMessage<'_>, now: Now) {
         let lifetime =
             message.value(Attribute::LIFETIME).and_then(|value| value.try_into().ok()).map(u32::from_be_bytes);
         let lifetime = lifetime.map_or(LIFETIME, |seconds| Duration::from_secs(seconds.into()));
         match request {
-            Request::Allocate => {
+            TurnRequest::Allocate => {
                 let relayed = message.address(Attribute::XOR_RELAYED_ADDRESS).filter(|address| address.port() != 0);
                 let (Some(relayed), Some(mapped)) = (relayed, message.mapped_address()) else {
-                    return self.fail(Failed::Nonsense);
+                    return self.fail(AllocationError::Nonsense);
                 };
                 self.relayed = Some(relayed);
                 self.renew_at = now.after(renewal(lifetime));
                 self.events.push_back(Event::Allocated { relayed, mapped });
             }
-            Request::Refresh(_) => self.renew_at = now.after(renewal(lifetime)),
-            Request::Permit(ip) => {
+            TurnRequest::Refresh(_) => self.renew_at = now.after(renewal(lifetime)),
+            TurnRequest::Permit(ip) => {
                 self.permissions.entry(ip).and_modify(|at| *at = now.after(RENEW_PERMISSION));
             }
-            Request::Bind(peer, number) => {
+            TurnRequest::Bind(peer, number) => {
                 let Some(channel) = self.channels.get_mut(&peer).filter(|channel| channel.number == number) else {
                     return;
                 };
@@ -359,43 +359,49 @@ impl TurnClient {
         }
     }
 
-    fn denied(&mut self, pending: &Pending, message: &Message<'_>, now: Now, names: Names<'_>) {
+    fn denied(
+        &mut self,
+        pending: &TurnTransaction,
+        message: &StunMessage<'_>,
+        now: Now,
+        names: TransactionIdSource<'_>,
+    ) {
         let code = message.error().unwrap_or_default();
         let is_challenge = (code == 401 && !pending.is_signed) || code == 438;
         if is_challenge && pending.nonces_left > 0 && self.challenge(message) {
             return self.ask(pending.request, now, names, pending.nonces_left - 1);
         }
-        let failed = if matches!(code, 401 | 403 | 441) && pending.request == Request::Allocate {
-            Failed::Credentials
+        let failed = if matches!(code, 401 | 403 | 441) && pending.request == TurnRequest::Allocate {
+            AllocationError::Credentials
         } else {
-            Failed::Code(code)
+            AllocationError::Code(code)
         };
         self.refused(pending.request, failed, now);
     }
 
     /// Takes a realm and a nonce; says whether there are any.
-    fn challenge(&mut self, message: &Message<'_>) -> bool {
+    fn challenge(&mut self, message: &StunMessage<'_>) -> bool {
         let text = |kind| message.value(kind).filter(|value| (1..=TEXT_BYTES_MAX).contains(&value.len()));
         let (Some(realm), Some(nonce)) = (text(Attribute::REALM), text(Attribute::NONCE)) else { return false };
         // RFC 8489 section 9.2.2.
         let key = Md5::new().chain_update(&self.user).chain_update(":").chain_update(realm);
         let key = key.chain_update(":").chain_update(&self.password).finalize().into();
-        self.challenge = Some(Challenge { realm: realm.to_owned(), nonce: nonce.to_owned(), key });
+        self.challenge = Some(TurnChallenge { realm: realm.to_owned(), nonce: nonce.to_owned(), key });
         true
     }
 
     /// A request came to nothing.
-    fn refused(&mut self, request: Request, failed: Failed, now: Now) {
+    fn refused(&mut self, request: TurnRequest, failed: AllocationError, now: Now) {
         match (request, failed) {
-            (Request::Allocate | Request::Refresh(_), failed) => self.fail(failed),
+            (TurnRequest::Allocate | TurnRequest::Refresh(_), failed) => self.fail(failed),
             // It is not asked for again before others would be.
-            (Request::Permit(ip), failed) => {
+            (TurnRequest::Permit(ip), failed) => {
                 self.permissions.entry(ip).and_modify(|at| *at = now.after(RENEW_PERMISSION));
-                if let Failed::Code(code) = failed {
+                if let AllocationError::Code(code) = failed {
                     self.events.push_back(Event::Refused(ip, code));
                 }
             }
-            (Request::Bind(peer, _), _) => {
+            (TurnRequest::Bind(peer, _), _) => {
                 let Some(channel) = self.channels.get_mut(&peer) else { return };
                 channel.renew_at = now.after(RENEW_CHANNEL);
                 if core::mem::take(&mut channel.is_bound) {
@@ -405,7 +411,7 @@ impl TurnClient {
         }
     }
 
-    fn fail(&mut self, failed: Failed) {
+    fn fail(&mut self, failed: AllocationError) {
         (self.has_failed, self.relayed) = (true, None);
         self.pending.clear();
         self.events.push_back(Event::Failed(failed));
@@ -413,17 +419,17 @@ impl TurnClient {
 
     /// The word that ends the allocation, where there is one (RFC 8656 section 7.1).
     pub fn release(&self, transaction: &TransactionId) -> Option<Vec<u8>> {
-        self.relayed.map(|_| self.written(Request::Refresh(Duration::ZERO), transaction))
+        self.relayed.map(|_| self.written(TurnRequest::Refresh(Duration::ZERO), transaction))
     }
 }
 
-impl Request {
-    const fn method(self) -> Method {
+impl TurnRequest {
+    const fn method(self) -> StunMethod {
         match self {
-            Self::Allocate => Method::Allocate,
-            Self::Refresh(_) => Method::Refresh,
-            Self::Permit(_) => Method::CreatePermission,
-            Self::Bind(..) => Method::ChannelBind,
+            Self::Allocate => StunMethod::Allocate,
+            Self::Refresh(_) => StunMethod::Refresh,
+            Self::Permit(_) => StunMethod::CreatePermission,
+            Self::Bind(..) => StunMethod::ChannelBind,
         }
     }
 }

@@ -51,7 +51,7 @@ pub struct UnitHead {
 
 /// What stands behind a head with which a segment begins, where its date is known.
 #[derive(Encode, Decode)]
-struct Dated {
+struct DateExtension {
     /// The wall clock at zero of path time.
     zero_micros: i64,
 }
@@ -64,7 +64,7 @@ const MISSED: u8 = 16;
 
 /// A unit that has come from another node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Relayed {
+pub struct ReceivedUnit {
     /// Its number in its epoch.
     pub seq: u64,
     /// The unit, its times in path time.
@@ -83,7 +83,7 @@ pub struct Relayed {
 
 /// What a log says of a unit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Placed {
+pub struct UnitMeta {
     /// Its number in its epoch.
     pub seq: u64,
     /// What is stamped before it.
@@ -97,7 +97,7 @@ pub struct Placed {
 /// Why bytes are no group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum RelayedError {
+pub enum GroupError {
     /// A head that cannot be read.
     #[error("malformed relay header")]
     Head,
@@ -150,12 +150,12 @@ impl UnitWriter {
     /// that have not been named in this stream.
     pub fn write(
         &mut self,
-        placed: Placed,
+        placed: UnitMeta,
         unit: &Unit,
         tracks: &Tracks,
         after: impl IntoIterator<Item = (TrackId, u64)>,
     ) -> Bytes {
-        let Placed { seq, marks, group_start, missed } = placed;
+        let UnitMeta { seq, marks, group_start, missed } = placed;
         let flag = |is: bool, flag: u8| if is { flag } else { 0 };
         let is_news = self.tracks.as_ref().is_none_or(|known| !known.is_same_list(tracks) && known != tracks);
         let head = UnitHead {
@@ -179,7 +179,7 @@ impl UnitWriter {
         (self.seq, self.dts) = (seq, unit.dts);
         let mut bytes = to_bytes(&head);
         if let Some(zero) = marks.and_then(|marks| marks.segment?.zero.wall()) {
-            bytes.extend(to_bytes(&Dated { zero_micros: zero.unix_micros() }));
+            bytes.extend(to_bytes(&DateExtension { zero_micros: zero.unix_micros() }));
         }
         with_length(&bytes)
     }
@@ -196,12 +196,12 @@ pub struct GroupReader {
     tracks: Option<Tracks>,
     /// What was last read as tracks, so that equal ones stay one list.
     tracks_bytes: Vec<u8>,
-    open: Option<Open>,
+    open: Option<PartialRelayUnit>,
 }
 
 /// A unit of which the head was read.
 #[derive(Debug)]
-struct Open {
+struct PartialRelayUnit {
     head: UnitHead,
     payload: PayloadBuilder,
     slices: usize,
@@ -225,11 +225,11 @@ impl GroupReader {
     }
 
     /// The stream's head, once it is there.
-    pub fn head(&mut self) -> Result<Option<GroupHead>, RelayedError> {
+    pub fn head(&mut self) -> Result<Option<GroupHead>, GroupError> {
         if self.head.is_none()
             && let Some(bytes) = self.take_with_length(HEAD_BYTES_MAX)?
         {
-            let head: GroupHead = from_bytes(&bytes).ok_or(RelayedError::Head)?;
+            let head: GroupHead = from_bytes(&bytes).ok_or(GroupError::Head)?;
             self.seq = head.group;
             self.head = Some(head);
         }
@@ -245,15 +245,15 @@ impl GroupReader {
 
     /// The next unit, once it is whole.
     #[expect(clippy::should_implement_trait, reason = "no iterator: more may come after `None`")]
-    pub fn next(&mut self) -> Result<Option<Relayed>, RelayedError> {
+    pub fn next(&mut self) -> Result<Option<ReceivedUnit>, GroupError> {
         if self.head()?.is_none() {
             return Ok(None);
         }
         if self.open.is_none() {
             let Some(bytes) = self.take_with_length(RELAY_HEAD_BYTES_MAX)? else { return Ok(None) };
-            let (mut head, rest): (UnitHead, _) = from_bytes_with_rest(&bytes).ok_or(RelayedError::Head)?;
+            let (mut head, rest): (UnitHead, _) = from_bytes_with_rest(&bytes).ok_or(GroupError::Head)?;
             if let Some(segment) = head.marks.as_mut().and_then(|marks| marks.segment.as_mut())
-                && let Some(Dated { zero_micros }) = from_bytes(rest)
+                && let Some(DateExtension { zero_micros }) = from_bytes(rest)
             {
                 segment.zero = Zero::new(WallClock::from_unix_micros(zero_micros));
             }
@@ -271,26 +271,26 @@ impl GroupReader {
         self.open.is_none() && self.buffered == 0
     }
 
-    fn begin(&mut self, mut head: UnitHead) -> Result<Open, RelayedError> {
+    fn begin(&mut self, mut head: UnitHead) -> Result<PartialRelayUnit, GroupError> {
         let bytes = head.frames.iter().fold(0usize, |sum, frame| sum.saturating_add(*frame as usize));
         if bytes > UNIT_BYTES_MAX || head.frames.len() > UNIT_FRAMES_MAX {
-            return Err(RelayedError::TooLarge);
+            return Err(GroupError::TooLarge);
         }
         if head.frames.contains(&0) {
-            return Err(RelayedError::Range);
+            return Err(GroupError::Range);
         }
         if let Some(written) = head.tracks.take()
             && (self.tracks.is_none() || written != self.tracks_bytes)
         {
-            self.tracks = Some(decode_tracks(&written).ok_or(RelayedError::Head)?);
+            self.tracks = Some(decode_tracks(&written).ok_or(GroupError::Head)?);
             self.tracks_bytes = written;
         }
         let missing = head.frames.first().map_or(0, |bytes| *bytes as usize);
-        Ok(Open { head, payload: PayloadBuilder::default(), slices: 0, frame: 0, missing })
+        Ok(PartialRelayUnit { head, payload: PayloadBuilder::default(), slices: 0, frame: 0, missing })
     }
 
     /// Moves what has come into the open unit; whether it is whole.
-    fn fill(&mut self) -> Result<bool, RelayedError> {
+    fn fill(&mut self) -> Result<bool, GroupError> {
         let Some(open) = &mut self.open else { return Ok(false) };
         while open.frame < open.head.frames.len() {
             let Some(front) = self.chunks.front_mut() else { return Ok(false) };
@@ -302,7 +302,7 @@ impl GroupReader {
             open.missing -= slice.len();
             open.slices += 1;
             if open.slices > UNIT_SLICES_MAX {
-                return Err(RelayedError::TooLarge);
+                return Err(GroupError::TooLarge);
             }
             open.payload.push_slice(slice);
             if open.missing == 0 {
@@ -314,22 +314,22 @@ impl GroupReader {
         Ok(true)
     }
 
-    fn finish(&mut self, open: Open) -> Result<Relayed, RelayedError> {
-        let Open { head, payload, .. } = open;
+    fn finish(&mut self, open: PartialRelayUnit) -> Result<ReceivedUnit, GroupError> {
+        let PartialRelayUnit { head, payload, .. } = open;
         let track = TrackId(self.head.map_or(0, |head| head.track));
-        let tracks = self.tracks.clone().filter(|tracks| tracks.get(track).is_some()).ok_or(RelayedError::Range)?;
-        let seq = self.seq.checked_add(head.seq_step).ok_or(RelayedError::Range)?;
-        let dts = self.dts.checked_add(head.dts_step).ok_or(RelayedError::Range)?;
-        let pts = dts.checked_add(head.shift).ok_or(RelayedError::Range)?;
+        let tracks = self.tracks.clone().filter(|tracks| tracks.get(track).is_some()).ok_or(GroupError::Range)?;
+        let seq = self.seq.checked_add(head.seq_step).ok_or(GroupError::Range)?;
+        let dts = self.dts.checked_add(head.dts_step).ok_or(GroupError::Range)?;
+        let pts = dts.checked_add(head.shift).ok_or(GroupError::Range)?;
         // Half of what an integer holds: sums of two times must not overflow anywhere.
         if dts.unsigned_abs() > TIME_MAX || pts.unsigned_abs() > TIME_MAX || pts < dts || seq > SEQ_MAX {
-            return Err(RelayedError::Range);
+            return Err(GroupError::Range);
         }
         let after: Option<Vec<(TrackId, u64)>> =
             head.after.iter().map(|(track, less)| Some((TrackId(*track), seq.checked_sub(*less)?))).collect();
-        let after = after.ok_or(RelayedError::Range)?;
+        let after = after.ok_or(GroupError::Range)?;
         if after.len() > tracks.len() || after.iter().any(|(track, _)| tracks.get(*track).is_none()) {
-            return Err(RelayedError::Range);
+            return Err(GroupError::Range);
         }
         (self.seq, self.dts) = (seq, dts);
         let unit = Unit {
@@ -344,11 +344,11 @@ impl GroupReader {
         };
         let group_start = head.flags & GROUP_START != 0;
         let missed = head.flags & MISSED != 0;
-        Ok(Relayed { seq, unit, marks: head.marks, group_start, missed, tracks, after })
+        Ok(ReceivedUnit { seq, unit, marks: head.marks, group_start, missed, tracks, after })
     }
 
     /// A length and what has it, once that is there.
-    fn take_with_length(&mut self, longest: usize) -> Result<Option<Bytes>, RelayedError> {
+    fn take_with_length(&mut self, longest: usize) -> Result<Option<Bytes>, GroupError> {
         let Some(first) = self.peek(0) else { return Ok(None) };
         let (width, length) = if first < LONG {
             (1, usize::from(first))
@@ -361,7 +361,7 @@ impl GroupReader {
             (5, usize::try_from(u32::from_be_bytes(long)).unwrap_or(usize::MAX))
         };
         if length > longest {
-            return Err(RelayedError::TooLarge);
+            return Err(GroupError::TooLarge);
         }
         if self.buffered < width + length {
             return Ok(None);

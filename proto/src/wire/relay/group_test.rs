@@ -44,7 +44,7 @@ fn dated() -> Marks {
 const HEAD: GroupHead =
     GroupHead { subscription: 4, epoch: Epoch(1_700_000_000_000_042), publication: 2, group: 300, track: 0 };
 
-fn written() -> (Vec<u8>, Vec<Relayed>) {
+fn written() -> (Vec<u8>, Vec<ReceivedUnit>) {
     let (list, mut writer) = (tracks(), UnitWriter::new(HEAD.group));
     let first = unit(0, &[b"sps", b"a picture"]);
     let second = unit(3600, &[b"another picture"]);
@@ -53,12 +53,12 @@ fn written() -> (Vec<u8>, Vec<Relayed>) {
         bytes.extend_from_slice(&head);
         unit.payload.frames().for_each(|frame| bytes.extend_from_slice(&frame.to_bytes()));
     };
-    let placed = |seq, marks, group_start, missed| Placed { seq, marks, group_start, missed };
+    let placed = |seq, marks, group_start, missed| UnitMeta { seq, marks, group_start, missed };
     add(writer.write(placed(300, Some(marks()), true, false), &first, &list, []), &first);
     add(writer.write(placed(303, None, false, true), &second, &list, [(TrackId(1), 302)]), &second);
-    let whole = |placed: Placed, unit, after| {
-        let Placed { seq, marks, group_start, missed } = placed;
-        Relayed { seq, unit, marks, group_start, missed, tracks: list.clone(), after }
+    let whole = |placed: UnitMeta, unit, after| {
+        let UnitMeta { seq, marks, group_start, missed } = placed;
+        ReceivedUnit { seq, unit, marks, group_start, missed, tracks: list.clone(), after }
     };
     let units = vec![
         whole(placed(300, Some(marks()), true, false), first, vec![]),
@@ -67,7 +67,7 @@ fn written() -> (Vec<u8>, Vec<Relayed>) {
     (bytes, units)
 }
 
-fn read(bytes: &[u8], step: usize) -> Result<Vec<Relayed>, RelayedError> {
+fn read(bytes: &[u8], step: usize) -> Result<Vec<ReceivedUnit>, GroupError> {
     let mut reader = GroupReader::new();
     let mut units = Vec::new();
     for chunk in bytes.chunks(step) {
@@ -79,7 +79,7 @@ fn read(bytes: &[u8], step: usize) -> Result<Vec<Relayed>, RelayedError> {
     Ok(units)
 }
 
-fn joined(units: Vec<Relayed>) -> Vec<(Relayed, Vec<Bytes>)> {
+fn joined(units: Vec<ReceivedUnit>) -> Vec<(ReceivedUnit, Vec<Bytes>)> {
     units
         .into_iter()
         .map(|mut unit| {
@@ -101,7 +101,7 @@ fn units_are_read_as_they_were_written_however_they_are_cut() {
 #[test]
 fn the_date_of_a_segment_stands_where_nodes_that_do_not_know_it_pass_over_it() {
     let write = |marks| {
-        let placed = Placed { seq: 300, marks: Some(marks), group_start: true, missed: false };
+        let placed = UnitMeta { seq: 300, marks: Some(marks), group_start: true, missed: false };
         UnitWriter::new(HEAD.group).write(placed, &unit(0, &[b"x"]), &tracks(), [])
     };
     let (bare, with_date) = (write(marks()), write(dated()));
@@ -128,8 +128,9 @@ fn equal_tracks_stay_one_list() {
 #[test]
 fn a_head_stays_small() {
     let (list, mut writer) = (tracks(), UnitWriter::new(HEAD.group));
-    writer.write(Placed { seq: 300, group_start: true, ..Placed::default() }, &unit(0, &[b"x"]), &list, []);
-    let head = writer.write(Placed { seq: 303, ..Placed::default() }, &unit(3600, &[b"x"]), &list, [(TrackId(1), 302)]);
+    writer.write(UnitMeta { seq: 300, group_start: true, ..UnitMeta::default() }, &unit(0, &[b"x"]), &list, []);
+    let head =
+        writer.write(UnitMeta { seq: 303, ..UnitMeta::default() }, &unit(3600, &[b"x"]), &list, [(TrackId(1), 302)]);
     assert!(head.len() <= 32, "{} bytes", head.len());
 }
 
@@ -144,15 +145,15 @@ fn lies_are_found_before_memory_is_asked_for() {
     let sound = UnitHead { tracks, ..UnitHead::default() };
     assert_eq!(lie(sound.clone()).map(|units| units.len()), Ok(1));
     let frames = |frames| UnitHead { frames, ..sound.clone() };
-    assert_eq!(lie(frames(vec![UNIT_BYTES_MAX as u32 + 1])), Err(RelayedError::TooLarge));
-    assert_eq!(lie(frames(vec![1; UNIT_FRAMES_MAX + 1])), Err(RelayedError::TooLarge));
-    assert_eq!(lie(frames(vec![0])), Err(RelayedError::Range));
-    assert_eq!(lie(UnitHead { seq_step: u64::MAX, ..sound.clone() }), Err(RelayedError::Range));
-    assert_eq!(lie(UnitHead { dts_step: i64::MIN, ..sound.clone() }), Err(RelayedError::Range));
-    assert_eq!(lie(UnitHead { shift: -1, ..sound.clone() }), Err(RelayedError::Range));
-    assert_eq!(lie(UnitHead { after: vec![(9, 1)], ..sound.clone() }), Err(RelayedError::Range));
-    assert_eq!(lie(UnitHead { after: vec![(1, 301)], ..sound.clone() }), Err(RelayedError::Range));
-    assert_eq!(lie(UnitHead { tracks: None, ..sound }), Err(RelayedError::Range));
-    assert_eq!(read(&[255, 255, 255, 255, 255], 5), Err(RelayedError::TooLarge));
-    assert_eq!(read(&[3, 251, 1, 1, 1], 5), Err(RelayedError::Head));
+    assert_eq!(lie(frames(vec![UNIT_BYTES_MAX as u32 + 1])), Err(GroupError::TooLarge));
+    assert_eq!(lie(frames(vec![1; UNIT_FRAMES_MAX + 1])), Err(GroupError::TooLarge));
+    assert_eq!(lie(frames(vec![0])), Err(GroupError::Range));
+    assert_eq!(lie(UnitHead { seq_step: u64::MAX, ..sound.clone() }), Err(GroupError::Range));
+    assert_eq!(lie(UnitHead { dts_step: i64::MIN, ..sound.clone() }), Err(GroupError::Range));
+    assert_eq!(lie(UnitHead { shift: -1, ..sound.clone() }), Err(GroupError::Range));
+    assert_eq!(lie(UnitHead { after: vec![(9, 1)], ..sound.clone() }), Err(GroupError::Range));
+    assert_eq!(lie(UnitHead { after: vec![(1, 301)], ..sound.clone() }), Err(GroupError::Range));
+    assert_eq!(lie(UnitHead { tracks: None, ..sound }), Err(GroupError::Range));
+    assert_eq!(read(&[255, 255, 255, 255, 255], 5), Err(GroupError::TooLarge));
+    assert_eq!(read(&[3, 251, 1, 1, 1], 5), Err(GroupError::Head));
 }

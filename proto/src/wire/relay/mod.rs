@@ -15,7 +15,7 @@ mod tracks;
 
 use bincode::{Decode, Encode};
 
-pub use group::{GroupHead, GroupReader, Placed, Relayed, RelayedError, UnitHead, UnitWriter};
+pub use group::{GroupError, GroupHead, GroupReader, ReceivedUnit, UnitHead, UnitMeta, UnitWriter};
 pub use tracks::{decode_tracks, encode_tracks};
 
 use super::entry::NodeId;
@@ -26,11 +26,12 @@ use crate::media::marks::Numbers;
 messages! {
     /// What a child says on its subscription's stream.
     ToParent {
-        /// The first word.
+        /// The first message.
         1 => Subscribe(Subscribe),
         /// A reader waits for a random access point.
         2 => KeyframeWanted(()),
-        /// The first and last word of a stream that is no subscription: a question that those above the fabric understand.
+        /// The first and last message of a stream that is no subscription: a question that those above the fabric
+        /// understand.
         3 => Ask(Vec<u8>),
     }
 }
@@ -39,27 +40,27 @@ messages! {
     /// What a parent says on a subscription's stream.
     ToChild {
         /// Media follows.
-        1 => Accepted(Accepted),
-        /// None does. The last word.
+        1 => Accepted(SubscribeOk),
+        /// None does. The last message.
         2 => Refused(RelayRefusal),
         /// The rest of a track's group is not sent any more.
-        3 => Dropped(Dropped),
-        /// Nobody publishes at the parent any more. The last word.
+        3 => Dropped(DroppedGroup),
+        /// Nobody publishes at the parent any more. The last message.
         4 => Ended(()),
         /// What was asked is known: the answer's bytes follow, up to the end of the stream. Otherwise the stream ends without.
         5 => Answered(()),
         /// How far the path has come at the parent. Follows [`Self::Accepted`], where there is media at all.
-        6 => Live(Live),
+        6 => Live(LiveEdge),
     }
 }
 
-/// A wish for a path.
+/// A request for a path.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Subscribe {
     /// Which path.
     pub path: PathName,
     /// Where to begin.
-    pub from: From,
+    pub from: SubscribeFrom,
     /// The ownership that the child knows: a parent that carries an older one has nothing for it.
     pub epoch: Epoch,
     /// The child, and those that get the path through it: none of them may be above it.
@@ -68,7 +69,7 @@ pub struct Subscribe {
 
 /// Where a subscription begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum From {
+pub enum SubscribeFrom {
     /// With the newest group.
     NewestGroup,
     /// After a unit that the child has, or with the newest group where the parent does not have it any more.
@@ -79,7 +80,7 @@ pub enum From {
 
 /// Media follows.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Accepted {
+pub struct SubscribeOk {
     /// The ownership whose media it is.
     pub epoch: Epoch,
     /// The tracks in force, as [`encode_tracks`] writes them.
@@ -92,7 +93,7 @@ pub struct Accepted {
 
 /// The live edge of a path at a parent: to there a child brings its readers, although what lies before it is still on its way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Live {
+pub struct LiveEdge {
     /// Decoding time, microseconds of path time.
     pub micros: i64,
     /// The last unit before it.
@@ -116,7 +117,7 @@ pub enum RelayRefusal {
 
 /// Units that do not come any more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Dropped {
+pub struct DroppedGroup {
     /// Of which ownership.
     pub epoch: Epoch,
     /// Of which group, named by its first unit's number.
@@ -127,7 +128,7 @@ pub struct Dropped {
 
 /// How far a node has come with a path: from there another one goes on with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Reached {
+pub struct PathProgress {
     /// The ownership of the last unit that it has.
     pub epoch: Epoch,
     /// The latest path time, microseconds.
@@ -135,3 +136,7 @@ pub struct Reached {
     /// Segments, parts and discontinuities so far.
     pub numbers: Numbers,
 }
+
+/// The released name of [`PathProgress`].
+#[deprecated(note = "renamed to `PathProgress`")]
+pub type Reached = PathProgress;

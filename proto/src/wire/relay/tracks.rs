@@ -13,24 +13,24 @@ use crate::time::ClockRate;
 use crate::wire::{from_bytes, to_bytes};
 
 #[derive(Encode, Decode)]
-struct TrackWords {
+struct WireTrack {
     hertz: u32,
-    codec: CodecWords,
+    codec: WireCodec,
 }
 
-type Sets = Vec<Vec<u8>>;
+type WireParameterSets = Vec<Vec<u8>>;
 
 /// New codecs go to the end: a variant's place is its number.
 #[derive(Encode, Decode)]
-enum CodecWords {
+enum WireCodec {
     H264 {
-        sps: Sets,
-        pps: Sets,
+        sps: WireParameterSets,
+        pps: WireParameterSets,
     },
     H265 {
-        vps: Sets,
-        sps: Sets,
-        pps: Sets,
+        vps: WireParameterSets,
+        sps: WireParameterSets,
+        pps: WireParameterSets,
     },
     Av1 {
         sequence_header: Vec<u8>,
@@ -89,55 +89,53 @@ enum CodecWords {
 
 /// Writes a stream's tracks.
 pub fn encode_tracks(tracks: &Tracks) -> Vec<u8> {
-    let words: Vec<TrackWords> = tracks.iter().map(|(_, track)| words_of(track)).collect();
-    to_bytes(&words)
+    let wire: Vec<WireTrack> = tracks.iter().map(|(_, track)| to_wire(track)).collect();
+    to_bytes(&wire)
 }
 
 /// Reads a stream's tracks; `None` for what are none, or are more or larger than a publisher's may be.
 pub fn decode_tracks(bytes: &[u8]) -> Option<Tracks> {
-    let words: Vec<TrackWords> = from_bytes(bytes)?;
-    if words.len() > TRACKS_MAX {
+    let wire: Vec<WireTrack> = from_bytes(bytes)?;
+    if wire.len() > TRACKS_MAX {
         return None;
     }
-    let tracks: Option<Vec<Track>> = words.into_iter().map(track_of).collect();
+    let tracks: Option<Vec<Track>> = wire.into_iter().map(track_of).collect();
     Tracks::new(tracks?).ok()
 }
 
-fn words_of(track: &Track) -> TrackWords {
+fn to_wire(track: &Track) -> WireTrack {
     let sets = |sets: &[Bytes]| sets.iter().map(|set| set.to_vec()).collect();
     let codec = match &track.codec {
-        Codec::H264(H264Config { sps, pps }) => CodecWords::H264 { sps: sets(sps), pps: sets(pps) },
-        Codec::H265(H265Config { vps, sps, pps }) => {
-            CodecWords::H265 { vps: sets(vps), sps: sets(sps), pps: sets(pps) }
-        }
-        Codec::Av1(Av1Config { sequence_header }) => CodecWords::Av1 { sequence_header: sequence_header.to_vec() },
-        Codec::Vp8(Vp8Config { width, height }) => CodecWords::Vp8 { width: *width, height: *height },
+        Codec::H264(H264Config { sps, pps }) => WireCodec::H264 { sps: sets(sps), pps: sets(pps) },
+        Codec::H265(H265Config { vps, sps, pps }) => WireCodec::H265 { vps: sets(vps), sps: sets(sps), pps: sets(pps) },
+        Codec::Av1(Av1Config { sequence_header }) => WireCodec::Av1 { sequence_header: sequence_header.to_vec() },
+        Codec::Vp8(Vp8Config { width, height }) => WireCodec::Vp8 { width: *width, height: *height },
         Codec::Vp9(Vp9Config { width, height, profile }) => {
-            CodecWords::Vp9 { width: *width, height: *height, profile: *profile }
+            WireCodec::Vp9 { width: *width, height: *height, profile: *profile }
         }
         Codec::Aac(AacConfig { asc, sample_rate, channels }) => {
-            CodecWords::Aac { asc: asc.to_vec(), sample_rate: *sample_rate, channels: *channels }
+            WireCodec::Aac { asc: asc.to_vec(), sample_rate: *sample_rate, channels: *channels }
         }
-        Codec::Opus(OpusConfig { channels }) => CodecWords::Opus { channels: *channels },
+        Codec::Opus(OpusConfig { channels }) => WireCodec::Opus { channels: *channels },
         Codec::MpegAudio(MpegAudioConfig { sample_rate, channels, layer }) => {
-            CodecWords::MpegAudio { sample_rate: *sample_rate, channels: *channels, layer: *layer }
+            WireCodec::MpegAudio { sample_rate: *sample_rate, channels: *channels, layer: *layer }
         }
         Codec::Ac3(Ac3Config { sample_rate, channels }) => {
-            CodecWords::Ac3 { sample_rate: *sample_rate, channels: *channels }
+            WireCodec::Ac3 { sample_rate: *sample_rate, channels: *channels }
         }
-        Codec::Flac(FlacConfig { stream_info, sample_rate, channels, bit_depth }) => CodecWords::Flac {
+        Codec::Flac(FlacConfig { stream_info, sample_rate, channels, bit_depth }) => WireCodec::Flac {
             stream_info: stream_info.to_vec(),
             sample_rate: *sample_rate,
             channels: *channels,
             bit_depth: *bit_depth,
         },
         Codec::G711(law, AudioLayout { sample_rate, channels }) => {
-            CodecWords::G711 { is_mu: *law == G711Law::Mu, sample_rate: *sample_rate, channels: *channels }
+            WireCodec::G711 { is_mu: *law == G711Law::Mu, sample_rate: *sample_rate, channels: *channels }
         }
         Codec::Lpcm(LpcmConfig { bit_depth, sample_rate, channels }) => {
-            CodecWords::Lpcm { bit_depth: *bit_depth, sample_rate: *sample_rate, channels: *channels }
+            WireCodec::Lpcm { bit_depth: *bit_depth, sample_rate: *sample_rate, channels: *channels }
         }
-        Codec::Opaque(OpaqueConfig { kind, label, payload_type, rtpmap, fmtp, in_band }) => CodecWords::Opaque {
+        Codec::Opaque(OpaqueConfig { kind, label, payload_type, rtpmap, fmtp, in_band }) => WireCodec::Opaque {
             kind: number_of(*kind),
             label: (*label).to_owned(),
             payload_type: *payload_type,
@@ -146,50 +144,50 @@ fn words_of(track: &Track) -> TrackWords {
             in_band: in_band.as_ref().map(|bytes| bytes.to_vec()),
         },
     };
-    TrackWords { hertz: track.clock_rate.hertz(), codec }
+    WireTrack { hertz: track.clock_rate.hertz(), codec }
 }
 
-fn track_of(words: TrackWords) -> Option<Track> {
-    let codec = match words.codec {
-        CodecWords::H264 { sps, pps } => Codec::H264(H264Config { sps: sets(sps)?, pps: sets(pps)? }),
-        CodecWords::H265 { vps, sps, pps } => {
+fn track_of(wire: WireTrack) -> Option<Track> {
+    let codec = match wire.codec {
+        WireCodec::H264 { sps, pps } => Codec::H264(H264Config { sps: sets(sps)?, pps: sets(pps)? }),
+        WireCodec::H265 { vps, sps, pps } => {
             Codec::H265(H265Config { vps: sets(vps)?, sps: sets(sps)?, pps: sets(pps)? })
         }
-        CodecWords::Av1 { sequence_header } => Codec::Av1(Av1Config { sequence_header: set(sequence_header)? }),
-        CodecWords::Vp8 { width, height } => Codec::Vp8(Vp8Config { width, height }),
-        CodecWords::Vp9 { width, height, profile } => Codec::Vp9(Vp9Config { width, height, profile }),
-        CodecWords::Aac { asc, sample_rate, channels } => {
+        WireCodec::Av1 { sequence_header } => Codec::Av1(Av1Config { sequence_header: set(sequence_header)? }),
+        WireCodec::Vp8 { width, height } => Codec::Vp8(Vp8Config { width, height }),
+        WireCodec::Vp9 { width, height, profile } => Codec::Vp9(Vp9Config { width, height, profile }),
+        WireCodec::Aac { asc, sample_rate, channels } => {
             Codec::Aac(AacConfig { asc: set(asc)?, sample_rate, channels })
         }
-        CodecWords::Opus { channels } => Codec::Opus(OpusConfig { channels }),
-        CodecWords::MpegAudio { sample_rate, channels, layer } => {
+        WireCodec::Opus { channels } => Codec::Opus(OpusConfig { channels }),
+        WireCodec::MpegAudio { sample_rate, channels, layer } => {
             Codec::MpegAudio(MpegAudioConfig { sample_rate, channels, layer })
         }
-        CodecWords::Ac3 { sample_rate, channels } => Codec::Ac3(Ac3Config { sample_rate, channels }),
-        CodecWords::Flac { stream_info, sample_rate, channels, bit_depth } => {
+        WireCodec::Ac3 { sample_rate, channels } => Codec::Ac3(Ac3Config { sample_rate, channels }),
+        WireCodec::Flac { stream_info, sample_rate, channels, bit_depth } => {
             Codec::Flac(FlacConfig { stream_info: set(stream_info)?, sample_rate, channels, bit_depth })
         }
-        CodecWords::G711 { is_mu, sample_rate, channels } => {
+        WireCodec::G711 { is_mu, sample_rate, channels } => {
             let law = if is_mu { G711Law::Mu } else { G711Law::A };
             Codec::G711(law, AudioLayout { sample_rate, channels })
         }
-        CodecWords::Lpcm { bit_depth, sample_rate, channels } => {
+        WireCodec::Lpcm { bit_depth, sample_rate, channels } => {
             Codec::Lpcm(LpcmConfig { bit_depth, sample_rate, channels })
         }
-        CodecWords::Opaque { kind, label, payload_type, rtpmap, fmtp, in_band } => {
+        WireCodec::Opaque { kind, label, payload_type, rtpmap, fmtp, in_band } => {
             let in_band = in_band.map(set).map_or(Some(None), |found| found.map(Some))?;
             let (kind, label) = (kind_of(kind)?, sdp::label_named(&label));
             Codec::Opaque(OpaqueConfig { kind, label, payload_type, rtpmap, fmtp, in_band })
         }
     };
-    Some(Track { codec, clock_rate: ClockRate::new(words.hertz)? })
+    Some(Track { codec, clock_rate: ClockRate::new(wire.hertz)? })
 }
 
 fn set(bytes: Vec<u8>) -> Option<Bytes> {
     (bytes.len() <= PARAMETER_SET_BYTES_MAX).then(|| bytes.into())
 }
 
-fn sets(sets: Sets) -> Option<Vec<Bytes>> {
+fn sets(sets: WireParameterSets) -> Option<Vec<Bytes>> {
     if sets.len() > PARAMETER_SETS_MAX {
         return None;
     }
@@ -255,10 +253,10 @@ mod tests {
 
     #[test]
     fn what_no_publisher_may_have_no_node_may_send() {
-        assert_eq!(decode_tracks(&to_bytes(&Vec::<TrackWords>::new())), None);
+        assert_eq!(decode_tracks(&to_bytes(&Vec::<WireTrack>::new())), None);
         let large = Codec::Av1(Av1Config { sequence_header: vec![0; PARAMETER_SET_BYTES_MAX + 1].into() });
         let track = Track { codec: large, clock_rate: ClockRate::VIDEO };
-        assert_eq!(decode_tracks(&to_bytes(&vec![words_of(&track)])), None);
+        assert_eq!(decode_tracks(&to_bytes(&vec![to_wire(&track)])), None);
         assert_eq!(decode_tracks(b"\xff\xff\xff"), None);
     }
 }

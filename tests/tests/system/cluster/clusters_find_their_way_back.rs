@@ -92,7 +92,7 @@ fn a_member_whose_certificate_is_over_or_damaged_comes_back() {
     let folder = cluster.nodes[fourth].data();
     let authority = fs::read(cluster.nodes[0].data().join("ca.key")).expect("a voter has the authority's key");
     let authority = Authority::from_key_pem(&authority).expect("a key");
-    let read = |file| fs::read(folder.join(file)).expect("the node's papers");
+    let read = |file| fs::read(folder.join(file)).expect("the node's identity files");
     let node = Leaf::from_pem(&read("node.pem"), &read("node.key")).expect("a certificate").node();
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).expect("a clock");
     let now = i64::try_from(now.as_micros()).expect("a year that people live in");

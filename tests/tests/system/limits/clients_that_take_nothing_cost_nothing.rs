@@ -4,7 +4,7 @@
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
-use weft_proto::rtmp::Outgoing;
+use weft_proto::rtmp::OutboundMessage;
 use weft_proto::rtmp::message::kind;
 use weft_proto::rtsp::Method;
 use weft_tests::deadline::Deadline;
@@ -68,11 +68,11 @@ fn who_asks_and_reads_no_answer_is_asked_to_wait() {
         let most = flood.pour(text.repeat(500).as_bytes(), true, &server.process);
         assert_unmoved(what, &server, (idle, most));
     }
-    let ping = Outgoing { kind: kind::COMMAND, stream_id: 0, payload: CREATE_STREAM.into() };
+    let ping = OutboundMessage { kind: kind::COMMAND, stream_id: 0, payload: CREATE_STREAM.into() };
     let mut flood = Flood::connect(server.rtmp_address(), CLIENTS, |_, stream| {
         let socket = socket2::Socket::from(stream.try_clone().expect("the same socket"));
         rtmp::shake_hands(&socket).expect("shake hands");
-        let connect = Outgoing { kind: kind::COMMAND, stream_id: 0, payload: CONNECT.into() };
+        let connect = OutboundMessage { kind: kind::COMMAND, stream_id: 0, payload: CONNECT.into() };
         stream.write_all(&rtmp::chunked(&connect, 0)).expect("connect to an application");
     });
     let most = flood.pour(&rtmp::chunked(&ping, 0).repeat(500), true, &server.process);
@@ -155,7 +155,7 @@ fn what_publishers_never_end_is_not_held_for_ever() {
             rtmp::Connection::open(server.rtmp_address(), &format!("live/x{number}"), true, None).expect("connect");
         publisher.begun().expect("publish");
         let grow = 0x7fff_ffffu32.to_be_bytes().to_vec().into();
-        let grow = Outgoing { kind: kind::SET_CHUNK_SIZE, stream_id: 0, payload: grow };
+        let grow = OutboundMessage { kind: kind::SET_CHUNK_SIZE, stream_id: 0, payload: grow };
         publisher.send_bytes(&rtmp::chunked(&grow, 0)).expect("set the size of chunks");
         publisher.send_bytes(&[6, 0, 0, 0, 0xff, 0xff, 0xf0, 9, 1, 0, 0, 0]).expect("begin a message of 16 MB");
         flood.take(publisher.stream());

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use weft_proto::rtmp::Outgoing;
+use weft_proto::rtmp::OutboundMessage;
 use weft_proto::rtmp::message::kind;
 use weft_tests::deadline::Deadline;
 use weft_tests::rtmp::{self, Connection, Player, chunked, media};
@@ -64,7 +64,7 @@ fn refused(server: &Server, bytes: &[u8]) -> bool {
 }
 
 fn command(payload: Vec<u8>) -> Vec<u8> {
-    chunked(&Outgoing { kind: kind::COMMAND, stream_id: 0, payload: payload.into() }, 0)
+    chunked(&OutboundMessage { kind: kind::COMMAND, stream_id: 0, payload: payload.into() }, 0)
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn bombs_of_amf_and_impossible_chunks_end_only_their_connection() {
     assert!(refused(&server, &command(vec![0; 100_000])));
     for size in [0u32, 0x8000_0000, u32::MAX] {
         let payload = size.to_be_bytes().to_vec().into();
-        assert!(refused(&server, &chunked(&Outgoing { kind: kind::SET_CHUNK_SIZE, stream_id: 0, payload }, 0)));
+        assert!(refused(&server, &chunked(&OutboundMessage { kind: kind::SET_CHUNK_SIZE, stream_id: 0, payload }, 0)));
     }
     // A header that refers to none; a command before connect.
     assert!(refused(&server, &[0xc9, 0, 0, 0]));
@@ -106,7 +106,7 @@ fn messages_begun_on_many_streams_take_no_memory() {
         let mut publisher = Connection::open(server.rtmp_address(), &format!("live/x{number}"), true, None).unwrap();
         publisher.begun().unwrap();
         let grow = chunked(
-            &Outgoing {
+            &OutboundMessage {
                 kind: kind::SET_CHUNK_SIZE,
                 stream_id: 0,
                 payload: 0x7fff_ffffu32.to_be_bytes().to_vec().into(),

@@ -5,7 +5,7 @@ use std::net::UdpSocket;
 use std::time::Duration;
 
 use weft_proto::webrtc::description::DESCRIPTION_BYTES_MAX;
-use weft_proto::webrtc::stun::{Class, Message, Role, Writer};
+use weft_proto::webrtc::stun::{Class, IceRole, StunMessage, StunWriter};
 use weft_tests::deadline::Deadline;
 use weft_tests::http::{self, BinaryAnswer};
 use weft_tests::process::Process;
@@ -141,9 +141,9 @@ fn nothing_is_sent_to_addresses_that_are_not_proven() {
     socket.connect(server.webrtc_media_address()).unwrap();
     // The beginning of a handshake of DTLS, which would be answered with kilobytes.
     let hello = [&[22, 0xfe, 0xff, 0, 0, 0, 0, 0, 0, 0, 0, 0, 100, 1][..], &[0; 99]].concat();
-    let check = || Writer::request(b"transaction!", (&ufrag, "browser"), 1, Role::Controlling(1));
-    let stranger = Writer::request(b"transaction!", (&ufrag, "stranger"), 1, Role::Controlling(1));
-    let nobody = Writer::request(b"transaction!", ("nobody", "browser"), 1, Role::Controlling(1));
+    let check = || StunWriter::request(b"transaction!", (&ufrag, "browser"), 1, IceRole::Controlling(1));
+    let stranger = StunWriter::request(b"transaction!", (&ufrag, "stranger"), 1, IceRole::Controlling(1));
+    let nobody = StunWriter::request(b"transaction!", ("nobody", "browser"), 1, IceRole::Controlling(1));
     for datagram in [
         hello.clone(),
         vec![0; 20],
@@ -163,7 +163,7 @@ fn nothing_is_sent_to_addresses_that_are_not_proven() {
     socket.send(&authentic).unwrap();
     let answer = heard(&socket, Duration::from_secs(5)).expect("an authentic check is answered");
     assert!(answer.len() <= authentic.len(), "{} for {}", answer.len(), authentic.len());
-    let answer = Message::parse(&answer).unwrap();
+    let answer = StunMessage::parse(&answer).unwrap();
     assert!(answer.class() == Class::Success && answer.is_authentic(&password));
     // Not even now without a handshake.
     assert_eq!(heard(&socket, MOMENT), None);

@@ -3,11 +3,11 @@
 use super::*;
 
 fn ok(request: &Request) -> Response {
-    Response::new(Status::OK).with("CSeq", request.headers.get("CSeq").unwrap())
+    Response::new(StatusCode::OK).with("CSeq", request.headers.get("CSeq").unwrap())
 }
 
 fn unauthorized(request: &Request, challenge: &str) -> Response {
-    Response { status: Status::UNAUTHORIZED, ..ok(request) }.with("WWW-Authenticate", challenge)
+    Response { status: StatusCode::UNAUTHORIZED, ..ok(request) }.with("WWW-Authenticate", challenge)
 }
 
 #[test]
@@ -34,7 +34,7 @@ fn a_challenge_is_answered_once() {
     assert!(second.headers.get("Authorization").unwrap().starts_with("Digest username=\"joe\""));
     assert_eq!(second.headers.get("CSeq"), Some("2"));
     let refused = client.response(unauthorized(&second, challenge));
-    assert!(matches!(refused, ClientEvent::Done(Method::Options, r) if r.status == Status::UNAUTHORIZED));
+    assert!(matches!(refused, ClientEvent::Done(Method::Options, r) if r.status == StatusCode::UNAUTHORIZED));
 }
 
 #[test]
@@ -54,9 +54,9 @@ fn a_server_that_always_finds_nonces_stale_is_given_up() {
 #[test]
 fn answers_to_nothing_are_stray() {
     let mut client = ClientMachine::new("rtsp://h/cam", "c");
-    assert_eq!(client.response(Response::new(Status::OK)), ClientEvent::Stray);
+    assert_eq!(client.response(Response::new(StatusCode::OK)), ClientEvent::Stray);
     let request = client.options();
-    assert_eq!(client.response(Response::new(Status::OK).with("CSeq", "99")), ClientEvent::Stray);
+    assert_eq!(client.response(Response::new(StatusCode::OK).with("CSeq", "99")), ClientEvent::Stray);
     assert!(matches!(client.response(ok(&request)), ClientEvent::Done(Method::Options, _)));
 }
 

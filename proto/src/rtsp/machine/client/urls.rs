@@ -5,11 +5,11 @@
 //! take the session's, others the base of the description. So there may be several URLs for one thing, the likeliest first.
 
 use super::super::super::uri::without_user_info;
-use super::super::super::{Response, Status};
+use super::super::super::{Response, StatusCode};
 
 /// The URLs of one stream, without users and passwords.
 #[derive(Debug)]
-pub(super) struct Urls {
+pub(super) struct SessionUrls {
     stream: String,
     /// What the description says that it is relative to.
     base: String,
@@ -19,7 +19,7 @@ pub(super) struct Urls {
     session: Vec<String>,
 }
 
-impl Urls {
+impl SessionUrls {
     pub(super) fn of(stream: &str) -> Self {
         let stream = stream.to_owned();
         Self { base: stream.clone(), control: None, session: vec![stream.clone()], stream }
@@ -144,7 +144,7 @@ pub(super) fn moved(from: &str, response: &Response) -> Option<String> {
 }
 
 /// Those of RFC 2326 section 11.3 that name another place, and 307 and 308, which servers have from HTTP.
-const fn is_redirect(status: Status) -> bool {
+const fn is_redirect(status: StatusCode) -> bool {
     matches!(status.code(), 301 | 302 | 303 | 305 | 307 | 308)
 }
 
@@ -152,8 +152,8 @@ const fn is_redirect(status: Status) -> bool {
 mod tests {
     use super::*;
 
-    fn urls(base: &str, control: &str) -> Urls {
-        let mut urls = Urls::of("rtsp://h:8554/cam");
+    fn urls(base: &str, control: &str) -> SessionUrls {
+        let mut urls = SessionUrls::of("rtsp://h:8554/cam");
         if !base.is_empty() {
             urls.set_base(base);
         }
@@ -201,7 +201,7 @@ mod tests {
     #[test]
     fn a_password_goes_along_to_the_same_host_only() {
         let to = |location: &str| {
-            let response = Response::new(Status::new(302).unwrap()).with("Location", location);
+            let response = Response::new(StatusCode::new(302).unwrap()).with("Location", location);
             moved("rtsp://me:p%40ss@cam.lan:554/a", &response)
         };
         assert_eq!(to("rtsp://CAM.lan:8554/b").as_deref(), Some("rtsp://me:p%40ss@CAM.lan:8554/b"));
@@ -209,7 +209,7 @@ mod tests {
         assert_eq!(to("rtsp://you:x@cam.lan/b").as_deref(), Some("rtsp://you:x@cam.lan/b"));
         assert_eq!(to("/b?c=d").as_deref(), Some("rtsp://me:p%40ss@cam.lan:554/b?c=d"));
         assert_eq!(to(" "), None);
-        assert_eq!(moved("rtsp://h/a", &Response::new(Status::OK).with("Location", "rtsp://h/b")), None);
+        assert_eq!(moved("rtsp://h/a", &Response::new(StatusCode::OK).with("Location", "rtsp://h/b")), None);
         assert_eq!(login_and_host("rtsp://me@[::1]:554/a"), (Some("me"), "[::1]"));
         assert_eq!(login_and_host("rtsp://[::1]/a"), (None, "[::1]"));
     }

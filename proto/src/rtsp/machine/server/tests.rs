@@ -12,8 +12,8 @@ fn machine() -> ServerMachine {
     ServerMachine::new("abc".into(), capabilities())
 }
 
-fn capabilities() -> Capabilities {
-    Capabilities {
+fn capabilities() -> ServerCapabilities {
+    ServerCapabilities {
         udp: Some(Ports { rtp: 8000, rtcp: 8001 }),
         tcp: true,
         multicast: false,
@@ -94,7 +94,7 @@ fn a_reader_goes_from_describe_to_teardown() {
     );
     assert_eq!(m.state(), State::ReadyToPlay);
     assert!(
-        matches!(m.request(&request("TEARDOWN rtsp://h/cam", SESSION)), Action::Teardown(r) if r.status == Status::OK)
+        matches!(m.request(&request("TEARDOWN rtsp://h/cam", SESSION)), Action::Teardown(r) if r.status == StatusCode::OK)
     );
     assert_eq!((m.state(), m.tracks().len()), (State::Init, 0));
 }
@@ -196,18 +196,18 @@ fn requests_that_make_no_sense_are_told_why() {
         ],
     );
     let back_channel = agree(&mut m, "DESCRIBE rtsp://h/cam", &["Require: www.onvif.org/ver20/backchannel"]);
-    assert_eq!(back_channel.status, Status::OK, "there is none, as the description says");
+    assert_eq!(back_channel.status, StatusCode::OK, "there is none, as the description says");
     let refused = agree(&mut m, "DESCRIBE rtsp://h/cam", &["Require: funky-feature, www.onvif.org/ver20/backchannel"]);
     assert_eq!(
         (refused.status, refused.headers.get("Unsupported")),
-        (Status::OPTION_NOT_SUPPORTED, Some("funky-feature"))
+        (StatusCode::OPTION_NOT_SUPPORTED, Some("funky-feature"))
     );
     let mut set = request("SET_PARAMETER rtsp://h/cam", &[]);
     set.body = "volume: 11".into();
-    assert!(matches!(m.request(&set), Action::Respond(r) if r.status == Status::PARAMETER_NOT_UNDERSTOOD));
+    assert!(matches!(m.request(&set), Action::Respond(r) if r.status == StatusCode::PARAMETER_NOT_UNDERSTOOD));
     let mut new = request("OPTIONS *", &[]);
     new.version.major = 2;
-    assert!(matches!(m.request(&new), Action::Respond(r) if r.status == Status::VERSION_NOT_SUPPORTED));
+    assert!(matches!(m.request(&new), Action::Respond(r) if r.status == StatusCode::VERSION_NOT_SUPPORTED));
     let allowed = agree(&mut m, "PLAY rtsp://h/cam", &[]);
     assert_eq!(
         allowed.headers.get("Allow"),
@@ -218,10 +218,10 @@ fn requests_that_make_no_sense_are_told_why() {
 #[test]
 fn one_session_has_one_stream_and_one_kind_of_transport() {
     let mut m = machine();
-    assert_eq!(set_up(&mut m, 0, TCP).status, Status::OK);
+    assert_eq!(set_up(&mut m, 0, TCP).status, StatusCode::OK);
     assert_eq!(set_up(&mut m, 0, TCP).status.code(), 455, "twice the same track");
     assert_eq!(set_up(&mut m, 1, UDP).status.code(), 461, "mixed transports");
-    assert_eq!(set_up(&mut m, 1, &format!("{UDP},RTP/AVP/TCP")).status, Status::OK, "the one that fits is taken");
+    assert_eq!(set_up(&mut m, 1, &format!("{UDP},RTP/AVP/TCP")).status, StatusCode::OK, "the one that fits is taken");
     let other = "Transport: RTP/AVP/TCP";
     run(
         &mut m,
@@ -244,7 +244,7 @@ fn who_got_nothing_over_udp_begins_anew_over_tcp() {
             let (line, header) = transport(track, wanted);
             let session = if with_session { SESSION } else { &[] };
             let response = agree(&mut m, &line, &[&[header.as_str()], session].concat());
-            assert_eq!((response.status, response.headers.get("Transport")), (Status::OK, Some(wanted)));
+            assert_eq!((response.status, response.headers.get("Transport")), (StatusCode::OK, Some(wanted)));
         }
         run(&mut m, &[("PLAY rtsp://h/cam", SESSION, 200)]);
         assert_eq!((m.tracks().len(), m.track_of_channel(3)), (2, Some((1, true))));
@@ -255,7 +255,7 @@ fn who_got_nothing_over_udp_begins_anew_over_tcp() {
 fn channels_are_the_clients_choice_while_pairs_are_free() {
     let mut m = machine();
     let given = |m: &mut ServerMachine, track, wanted: &str| {
-        assert_eq!(set_up(m, track, &format!("RTP/AVP/TCP{wanted}")).status, Status::OK);
+        assert_eq!(set_up(m, track, &format!("RTP/AVP/TCP{wanted}")).status, StatusCode::OK);
         m.tracks()[track].transport.interleaved.unwrap()
     };
     let pair = |rtp| Channels { rtp, rtcp: rtp + 1 };
@@ -268,9 +268,9 @@ fn channels_are_the_clients_choice_while_pairs_are_free() {
 
 #[test]
 fn encrypted_connections_take_no_plain_udp() {
-    let mut m = ServerMachine::new("abc".into(), Capabilities { encrypted: true, ..capabilities() });
+    let mut m = ServerMachine::new("abc".into(), ServerCapabilities { encrypted: true, ..capabilities() });
     assert_eq!(set_up(&mut m, 0, UDP).status.code(), 461);
-    assert_eq!(set_up(&mut m, 0, TCP).status, Status::OK);
+    assert_eq!(set_up(&mut m, 0, TCP).status, StatusCode::OK);
     assert_eq!(set_up(&mut machine(), 0, "RTP/SAVP;unicast;client_port=5000-5001").status.code(), 461);
     assert_eq!(set_up(&mut machine(), 0, "RTP/AVP;multicast").status.code(), 461);
 }
@@ -282,7 +282,7 @@ fn refusals_leave_the_state_and_bear_their_headers() {
     let Action::Announce { pending, path, query, authorization, .. } = m.request(&asked) else { panic!() };
     assert_eq!((path.as_str(), query.as_str(), authorization.unwrap().user()), ("cam", "x=1", "joe"));
     let headers = vec![("WWW-Authenticate", "Basic realm=\"weft\"".to_owned())];
-    let response = m.answer(pending, Outcome::Refused { status: Status::UNAUTHORIZED, headers });
+    let response = m.answer(pending, Outcome::Refused { status: StatusCode::UNAUTHORIZED, headers });
     assert_eq!((response.status.code(), response.headers.get("www-authenticate")), (401, Some("Basic realm=\"weft\"")));
     assert_eq!((m.state(), m.path()), (State::Init, ""));
     let Action::Announce { pending, .. } = m.request(&asked) else { panic!() };

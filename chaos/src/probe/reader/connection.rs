@@ -1,0 +1,263 @@
+//! One reader's sockets inside a reader thread.
+
+use std::io;
+use std::net::{TcpStream, UdpSocket};
+
+use super::ReaderId;
+use super::interleaved::{HEAD, InterleavedParser};
+use super::stats::{EndpointMeter, ReaderStats};
+use crate::probe::clock::now_ns;
+use crate::probe::protocol::{Keepalive, MediaTransport, ReaderSession};
+use crate::probe::rtmp;
+use crate::probe::webrtc::WhepReader;
+use crate::sys::{self, Epoll, RecvBatch};
+
+/// Low bits of a token that say which socket of a connection is ready.
+pub(super) const LANE_BITS: u32 = 2;
+const LANE_CONTROL: u64 = 0;
+const LANE_VIDEO: u64 = 1;
+const LANE_AUDIO: u64 = 2;
+
+/// One read takes what a socket holds of a large frame, and of no reader so much that others wait long.
+const TCP_CHUNK: usize = 256 << 10;
+const DATAGRAMS: usize = 64;
+const DATAGRAM_MAX: usize = 2_048;
+/// Bytes after which RTMP is acknowledged: a fifth of the usual window.
+const ACKNOWLEDGED_BYTES: u64 = 500_000;
+/// An empty receiver report (RFC 3550 section 6.4.2): players send them, and servers may miss them.
+const EMPTY_REPORT: [u8; 8] = [0x80, 201, 0, 1, 0, 0, 0, 0];
+
+/// Memory into which all readers of a thread read.
+pub(super) struct ReadBuffers {
+    bytes: Vec<u8>,
+    heads: RecvBatch,
+    whole: RecvBatch,
+}
+
+impl ReadBuffers {
+    pub(super) fn new() -> Self {
+        Self {
+            bytes: vec![0; TCP_CHUNK],
+            heads: RecvBatch::new(DATAGRAMS, HEAD),
+            whole: RecvBatch::new(DATAGRAMS, DATAGRAM_MAX),
+        }
+    }
+}
+
+/// A reader.
+#[derive(Debug)]
+pub(super) struct Connection {
+    pub(super) stats: ReaderStats,
+    control: Option<TcpStream>,
+    keepalive: Option<Keepalive>,
+    keepalive_ns: u64,
+    parser: InterleavedParser,
+    media: MediaTransport,
+    /// Bytes of RTMP, and how many of them are acknowledged.
+    received: (u64, u64),
+}
+
+impl Connection {
+    pub(super) fn new(mut session: ReaderSession, reader_id: ReaderId, verify: bool) -> Self {
+        let mut received = 0;
+        if let MediaTransport::Messages { parser, received: before, .. } = &mut session.media {
+            parser.whole = verify;
+            received = *before;
+        }
+        Self {
+            received: (received, 0),
+            stats: ReaderStats::new(reader_id.path, session.asked_ns, session.joined_ns, verify).at(reader_id.endpoint),
+            control: session.control,
+            keepalive: session.keepalive,
+            keepalive_ns: session.joined_ns,
+            parser: InterleavedParser::new(verify),
+            media: session.media,
+        }
+    }
+
+    /// Starts to watch its sockets as number `index`, and takes what came while it joined. Returns how many bytes that was.
+    pub(super) fn enter(&mut self, epoll: &Epoll, index: u64, meter: &mut EndpointMeter) -> u64 {
+        let token = index << LANE_BITS;
+        let mut added = self.control.as_ref().map_or(Ok(()), |control| epoll.add(control, token | LANE_CONTROL));
+        let mut early = Vec::new();
+        match &mut self.media {
+            MediaTransport::Parts(viewer) => {
+                let begun = self.control.as_ref().map(|control| sys::send(control, viewer.begin().as_bytes()));
+                added = added.and(begun.unwrap_or(Ok(0)).map(drop));
+            }
+            MediaTransport::Interleaved { early: bytes, .. } | MediaTransport::Messages { early: bytes, .. } => {
+                early = std::mem::take(bytes);
+            }
+            MediaTransport::Srtp(reading) => {
+                added = added.and_then(|()| epoll.add(reading.socket(), token | LANE_VIDEO));
+            }
+            MediaTransport::Datagrams { video, audio } => {
+                added = added.and_then(|()| epoll.add(&video.0, token | LANE_VIDEO));
+                if let Some((audio, _)) = audio {
+                    added = added.and_then(|()| epoll.add(audio, token | LANE_AUDIO));
+                }
+            }
+        }
+        if added.is_err() || !self.walk(&early, meter) {
+            self.end();
+        }
+        early.len() as u64
+    }
+
+    /// Reads from the socket that `token` names. Returns how many bytes of media and messages came.
+    pub(super) fn read(&mut self, token: u64, scratch: &mut ReadBuffers, meter: &mut EndpointMeter) -> u64 {
+        let got = match (token & ((1 << LANE_BITS) - 1), &mut self.media) {
+            (_, MediaTransport::Srtp(reading)) => {
+                match read_srtp(reading, &mut scratch.whole, &mut self.stats, meter) {
+                    Some(bytes) => return bytes,
+                    None => {
+                        self.end();
+                        return 0;
+                    }
+                }
+            }
+            (LANE_VIDEO, MediaTransport::Datagrams { video, .. }) => {
+                datagrams(&video.0, scratch, &mut self.stats, |stats, packet, now| {
+                    stats.video_packet(packet, now, meter);
+                })
+            }
+            (LANE_AUDIO, MediaTransport::Datagrams { audio: Some((audio, _)), .. }) => {
+                datagrams(audio, scratch, &mut self.stats, |stats, packet, now| stats.audio_packet(packet, now, meter))
+            }
+            _ => return self.read_control(&mut scratch.bytes, meter),
+        };
+        // An error here is an ICMP message about our own reports, not the end of the stream.
+        got.unwrap_or(0)
+    }
+
+    fn read_control(&mut self, scratch: &mut [u8], meter: &mut EndpointMeter) -> u64 {
+        let Some(control) = &self.control else { return 0 };
+        match sys::recv(control, scratch) {
+            Ok(0) => self.end(),
+            Ok(count) => {
+                if !self.walk(&scratch[..count], meter) {
+                    self.end();
+                }
+                return count as u64;
+            }
+            Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted) => {}
+            Err(_) => self.end(),
+        }
+        0
+    }
+
+    /// False when the bytes make no sense.
+    fn walk(&mut self, bytes: &[u8], meter: &mut EndpointMeter) -> bool {
+        let now = now_ns();
+        if let (MediaTransport::Parts(viewer), Some(control)) = (&mut self.media, &self.control) {
+            // A request is small and the only one under way: the socket takes it.
+            return match viewer.feed(bytes, now, &mut self.stats, meter) {
+                Ok(Some(request)) => sys::send(control, request.as_bytes()).is_ok_and(|sent| sent == request.len()),
+                Ok(None) => true,
+                Err(_) => false,
+            };
+        }
+        if let MediaTransport::Messages { parser, .. } = &mut self.media {
+            self.received.0 += bytes.len() as u64;
+            let stats = &mut self.stats;
+            return parser.feed(bytes, |message| stats.message(&message, now, meter)).is_ok();
+        }
+        let (video, audio) = match self.media {
+            MediaTransport::Interleaved { video, audio, .. } => (Some(video), audio),
+            _ => (None, None),
+        };
+        let stats = &mut self.stats;
+        let walked = self.parser.feed(bytes, |channel, packet, _| {
+            if Some(channel) == video {
+                stats.video_packet(packet, now, meter);
+            } else if Some(channel) == audio {
+                stats.audio_packet(packet, now, meter);
+            }
+        });
+        walked.is_ok()
+    }
+
+    /// Whether something must be done soon, whatever comes; `false` for most, and at most times.
+    pub(super) fn catch_up(&mut self, now_ns: u64, meter: &mut EndpointMeter) -> bool {
+        match &mut self.media {
+            MediaTransport::Srtp(reading) if !self.stats.ended => reading.catch_up(now_ns, &mut self.stats, meter),
+            _ => false,
+        }
+    }
+
+    /// Keeps the session open.
+    pub(super) fn maintain(&mut self, now_ns: u64) {
+        if let MediaTransport::Srtp(reading) = &mut self.media
+            && !self.stats.ended
+            && !reading.maintain(now_ns)
+        {
+            return self.end();
+        }
+        if let (MediaTransport::Messages { .. }, Some(control)) = (&self.media, &self.control)
+            && self.received.0 > self.received.1 + ACKNOWLEDGED_BYTES
+        {
+            // Some servers end readers that do not acknowledge.
+            self.received.1 = self.received.0;
+            let _ = sys::send(control, &rtmp::acknowledgement(self.received.0));
+        }
+        let (Some(control), Some(keepalive)) = (&self.control, &mut self.keepalive) else { return };
+        if now_ns < self.keepalive_ns + keepalive.every_ns {
+            return;
+        }
+        self.keepalive_ns = now_ns;
+        // If the socket is full the server is not reading, and has other worries than this session.
+        let _ = sys::send(control, keepalive.renew().as_bytes());
+        if let MediaTransport::Datagrams { video, audio } = &self.media {
+            for (_, reports) in std::iter::once(video).chain(audio) {
+                let _ = reports.send(&EMPTY_REPORT);
+            }
+        }
+    }
+
+    fn end(&mut self) {
+        self.control = None;
+        self.stats.ended = true;
+    }
+}
+
+/// Takes all that a session's socket has, but not for ever; `None` when the server has ended it.
+fn read_srtp(
+    reading: &mut WhepReader,
+    batch: &mut RecvBatch,
+    stats: &mut ReaderStats,
+    meter: &mut EndpointMeter,
+) -> Option<u64> {
+    // An error is an ICMP message about something of ours.
+    let count = batch.recv(reading.socket()).unwrap_or(0);
+    let (now, mut bytes) = (now_ns(), 0);
+    for index in 0..count {
+        let (datagram, len) = batch.datagram(index);
+        bytes += len as u64;
+        if !reading.datagram(datagram, now, stats, meter) {
+            return None;
+        }
+    }
+    Some(bytes)
+}
+
+fn datagrams(
+    socket: &UdpSocket,
+    scratch: &mut ReadBuffers,
+    stats: &mut ReaderStats,
+    mut each: impl FnMut(&mut ReaderStats, &[u8], u64),
+) -> io::Result<u64> {
+    let batch = if stats.verifies() { &mut scratch.whole } else { &mut scratch.heads };
+    let mut bytes = 0;
+    loop {
+        let count = batch.recv(socket)?;
+        let now = now_ns();
+        for index in 0..count {
+            let (packet, len) = batch.datagram(index);
+            bytes += len as u64;
+            each(stats, packet, now);
+        }
+        if count < batch.capacity() {
+            return Ok(bytes);
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! Lets the timings follow the measured round trips.
+
+use std::time::Duration;
+
+use tracing::{info, warn};
+use weft_proto::time::Now;
+
+use super::member::{Inner, Member};
+use crate::mesh::Transport;
+use crate::raft::RaftStatus;
+
+/// Which timings follow the measured round trips. Those that somebody has set do not.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct AdaptiveTimings {
+    /// Those of Raft.
+    pub raft: bool,
+    /// Those of observing.
+    pub liveness: bool,
+}
+
+impl<T: Transport> Member<T> {
+    /// Once a tick: makes the timings as long as the link to the other voters wants them.
+    pub(super) fn follow(&self, inner: &mut Inner, raft_status: &RaftStatus, now: Now) {
+        let longest = self.longest_round_trip(inner, raft_status);
+        let Some(factor) = inner.distance.look(longest, now) else { return };
+        let (timings, reach) = (self.shared.timings, inner.distance.reach());
+        if timings.follow.raft {
+            self.shared.consensus.slow_down(factor);
+        }
+        if timings.follow.liveness {
+            inner.heartbeats.set_timings(timings.liveness.for_round_trip(reach));
+        }
+        let (heartbeat, election) = (timings.raft.heartbeat * factor, timings.raft.election_max * factor);
+        if timings.follow.raft {
+            info!(
+                "timings adjusted to a round-trip time of up to {reach:?} between nodes: heartbeat is {heartbeat:?}, \
+                 electionTimeout {election:?}"
+            );
+        } else if factor > 1 {
+            // Timings that are shorter than the link cost elections and false alarms: somebody has to know.
+            warn!(
+                "round-trip time to a peer is {longest:?}, too long for the configured timings: heartbeat should be \
+                 {heartbeat:?}, electionTimeout {election:?}"
+            );
+        }
+    }
+
+    /// To the other voters; before these are known, to whomever there is a connection. A node that was never heard is as far
+    /// away as its connection says.
+    fn longest_round_trip(&self, inner: &Inner, raft_status: &RaftStatus) -> Option<Duration> {
+        let connected = self.transport().round_trips();
+        let all = connected.keys().chain(&raft_status.voters).filter(|node| **node != self.id());
+        let counts = all.filter(|node| raft_status.voters.is_empty() || raft_status.voters.contains(node));
+        counts.filter_map(|node| inner.heartbeats.round_trip(*node).or_else(|| connected.get(node).copied())).max()
+    }
+}

@@ -1,0 +1,242 @@
+//! How nodes that share a secret form a cluster, and how one that was invited joins.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use sha2::{Digest as _, Sha256};
+use tokio::sync::OnceCell;
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+use tracing::info;
+use weft_proto::time::WallClock;
+use weft_proto::wire::entry::{MemberInfo, NodeId, TokenHash};
+use weft_proto::wire::hello::ClusterId;
+use weft_proto::wire::join::JoinRefusal;
+use weft_proto::wire::token::{Token, TokenSecret};
+
+use super::files::IdentityFiles;
+use super::{Bootstrap, BootstrapError, BootstrapMode, BootstrapOptions, bootstrap, files, greet};
+use crate::identity::{Authority, AuthoritySeed, LeafKey};
+use crate::membership::thread::JoinMode;
+use crate::mesh::{ConnectionRefusal, JoinError, JoinedCluster, Mesh, join};
+use crate::storage::Storage;
+
+/// Between two looks at who is there.
+const LOOK: Duration = Duration::from_millis(200);
+
+/// Between two attempts to join.
+const JOIN_AGAIN: Duration = Duration::from_millis(500);
+
+/// The secret that nodes of a formation join with, when the cluster is there before them. Another one than the authority's
+/// seed: who learns this one can join, and not sign.
+fn secret_of(secret: &[u8]) -> TokenSecret {
+    TokenSecret(Sha256::new_with_prefix(b"weft formation").chain_update(secret).finalize().into())
+}
+
+/// What a node of the formation joins with that comes when the cluster is there.
+pub(super) fn invitation(secret: &[u8], authority: [u8; 32], addresses: Vec<String>) -> Token {
+    Token { secret: secret_of(secret), authority, addresses }
+}
+
+/// By what a cluster knows the nodes of its formation.
+#[derive(Clone)]
+pub(super) struct FormationAuth(Arc<FormationKeys>);
+
+struct FormationKeys {
+    secret: Vec<u8>,
+    /// The authority that follows from it.
+    authority: OnceCell<Option<[u8; 32]>>,
+}
+
+impl FormationAuth {
+    /// That of a node that has a secret.
+    pub(super) fn of(mode: &BootstrapMode) -> Option<Self> {
+        match mode {
+            BootstrapMode::Bootstrap { secret, .. } => {
+                Some(Self(Arc::new(FormationKeys { secret: secret.clone(), authority: OnceCell::new() })))
+            }
+            _ => None,
+        }
+    }
+
+    /// The hash that such nodes come with.
+    pub(super) fn hash(&self) -> TokenHash {
+        secret_of(&self.0.secret).hash()
+    }
+
+    /// Whether the secret counts still: not where the cluster has had other keys since, for who has learned those may have learned it.
+    pub(super) async fn counts(&self, authority: &Authority) -> bool {
+        let follows = self.0.authority.get_or_init(|| async {
+            let secret = self.0.secret.clone();
+            // Takes a tenth of a second, which the cluster's thread does not have.
+            let seed = spawn_blocking(move || AuthoritySeed::from_secret(&secret)).await.ok()?.ok()?;
+            Some(Authority::from_seed(&seed).ok()?.certificate().hash())
+        });
+        *follows.await == Some(authority.certificate().hash())
+    }
+}
+
+impl BootstrapOptions {
+    /// Asks until there is an answer that will not change.
+    pub(super) async fn join_until_decided(
+        &self,
+        token: &Token,
+        key: &LeafKey,
+        facts: &MemberInfo,
+    ) -> Result<JoinedCluster, JoinError> {
+        loop {
+            match join(token, self.state.id, key, facts.clone()).await {
+                Err(error @ (JoinError::Unreachable(_) | JoinError::Refused(JoinRefusal::NotNow))) => {
+                    let asked = token.addresses.join(", ");
+                    self.progress
+                        .waits(&format!("trying to join through the nodes in the join token ({asked}): {error}"));
+                    sleep(JOIN_AGAIN).await;
+                }
+                decided => return decided,
+            }
+        }
+    }
+
+    /// A node that is a cluster of one already lets the others in.
+    pub(super) async fn open_up(
+        &self,
+        secret: &[u8],
+        storage: Storage,
+        now: WallClock,
+    ) -> Result<Bootstrap, BootstrapError> {
+        let authority = Authority::from_seed(&AuthoritySeed::from_secret(secret)?)?;
+        let identity_files = IdentityFiles::under(authority, self.state.id, storage.clone(), now).await?;
+        let cluster = ClusterId(rand::random());
+        self.settle(&storage, cluster, true).await?;
+        info!("starting a cluster from this node's existing data; other nodes can join it");
+        let (mesh, output) = self.start_mesh(&identity_files.current, cluster)?;
+        Ok(bootstrap(
+            mesh,
+            output,
+            identity_files,
+            FormationAuth::of(&self.mode),
+            JoinMode::Found(self.state.epoch_base),
+        ))
+    }
+
+    /// Finds the others: joins their cluster, or forms one with them.
+    pub(super) async fn form(
+        &self,
+        expect: usize,
+        peers: &[String],
+        secret: &[u8],
+        facts: &MemberInfo,
+        storage: Storage,
+        now: WallClock,
+    ) -> Result<Bootstrap, BootstrapError> {
+        let authority = Authority::from_seed(&AuthoritySeed::from_secret(secret)?)?;
+        let trusted = authority.certificate().hash();
+        let identity_files = IdentityFiles::under(authority, self.state.id, storage.clone(), now).await?;
+        let (mesh, output) = self.start_mesh(&identity_files.current, ClusterId::NONE)?;
+        let formation_auth = FormationAuth::of(&self.mode);
+        let key = LeafKey::draw()?;
+        info!(expect, peers = peers.join(", "), "looking for bootstrap peers");
+        loop {
+            let (seen, missing) = look(&mesh, peers).await;
+            let clustered = seen.iter().find(|(_, (_, cluster))| *cluster != ClusterId::NONE);
+            if let Some((_, (address, _))) = clustered {
+                let token = invitation(secret, trusted, vec![address.clone()]);
+                match join(&token, self.state.id, &key, facts.clone()).await {
+                    Ok(joined) => {
+                        files::keep_members(&storage, &joined.members).await?;
+                        self.settle(&storage, joined.cluster, false).await?;
+                        mesh.set_cluster(joined.cluster);
+                        greet(&mesh, joined.members.clone());
+                        self.progress.over("joined the cluster");
+                        return Ok(bootstrap(mesh, output, identity_files, formation_auth, JoinMode::LetIn)
+                            .among(joined.members));
+                    }
+                    Err(error @ JoinError::Refused(refusal)) if refusal != JoinRefusal::NotNow => {
+                        return Err(error.into());
+                    }
+                    Err(error) => self.progress.waits(&format!("trying to join the cluster at {address}: {error}")),
+                }
+            } else if seen.len() >= expect && is_founder(self.state.id, &seen) {
+                let cluster = ClusterId(rand::random());
+                let members: Vec<(NodeId, String)> =
+                    seen.into_iter().map(|(node, (address, _))| (node, address)).collect();
+                // First: started again, it founds the same cluster with the same voters.
+                files::keep_members(&storage, &members).await?;
+                self.settle(&storage, cluster, true).await?;
+                mesh.set_cluster(cluster);
+                greet(&mesh, members.clone());
+                self.progress.over("all expected nodes found; this node bootstraps the cluster");
+                let joining = JoinMode::Found(self.state.epoch_base);
+                return Ok(bootstrap(mesh, output, identity_files, formation_auth, joining).among(members));
+            } else {
+                self.progress.waits(&waits_for(expect, &seen, &missing));
+            }
+            sleep(LOOK).await;
+        }
+    }
+}
+
+type DiscoveredPeers = BTreeMap<NodeId, (String, ClusterId)>;
+
+/// Of nodes that all see each other the one with the lowest id founds. That all are there is what keeps it one.
+fn is_founder(me: NodeId, seen: &DiscoveredPeers) -> bool {
+    seen.first_key_value().is_some_and(|(first, _)| *first == me)
+}
+
+/// Who is at the addresses, itself included, and where nobody is, with the reason.
+async fn look(mesh: &Mesh, peers: &[String]) -> (DiscoveredPeers, Vec<(String, ConnectionRefusal)>) {
+    let asked = peers.iter().map(|address| async move { (address.clone(), mesh.acquaint(address).await) });
+    let (mut seen, mut missing) = (DiscoveredPeers::new(), Vec::new());
+    for (address, answer) in futures_util::future::join_all(asked).await {
+        match answer {
+            Ok(hello) => drop(seen.insert(hello.node, (address, hello.cluster))),
+            Err(refusal) => missing.push((address, refusal)),
+        }
+    }
+    (seen, missing)
+}
+
+/// For whom a node waits, in words.
+fn waits_for(expect: usize, seen: &DiscoveredPeers, missing: &[(String, ConnectionRefusal)]) -> String {
+    let reason = |refusal: &ConnectionRefusal| match refusal {
+        ConnectionRefusal::Certificate => {
+            "has a different secret (`cluster.bootstrap.secretFile`) or different keys".to_owned()
+        }
+        ConnectionRefusal::Deadline | ConnectionRefusal::Handshake => "does not answer".to_owned(),
+        refusal => refusal.to_string(),
+    };
+    let missing: Vec<String> =
+        missing.iter().map(|(address, refusal)| format!("{address} {}", reason(refusal))).collect();
+    match missing.as_slice() {
+        [] if seen.len() >= expect => {
+            "all expected nodes found; waiting for another node to bootstrap the cluster".to_owned()
+        }
+        [] => format!("{} of {expect} nodes found; `cluster.bootstrap.peers` lists no others", seen.len()),
+        missing => format!("{} of {expect} nodes found; {}", seen.len(), missing.join("; ")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_of_all_founds() {
+        let seen: DiscoveredPeers = [3, 5, 9].map(|id| (NodeId(id), (String::new(), ClusterId::NONE))).into();
+        let founders = [3, 5, 9].into_iter().filter(|id| is_founder(NodeId(*id), &seen));
+        assert_eq!(founders.collect::<Vec<_>>(), [3]);
+    }
+
+    #[test]
+    fn a_node_says_for_whom_it_waits() {
+        let seen: DiscoveredPeers = [(NodeId(3), (String::new(), ClusterId::NONE))].into();
+        let missing =
+            [("b:1".to_owned(), ConnectionRefusal::Deadline), ("c:1".to_owned(), ConnectionRefusal::Certificate)];
+        assert_eq!(
+            waits_for(3, &seen, &missing),
+            "1 of 3 nodes found; b:1 does not answer; c:1 has a different secret (`cluster.bootstrap.secretFile`) or \
+             different keys"
+        );
+    }
+}

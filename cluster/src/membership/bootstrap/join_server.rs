@@ -1,0 +1,182 @@
+//! Lets nodes in, hands the authority's key to voters, and signs certificates.
+
+use std::time::Duration;
+
+use sha2::{Digest as _, Sha256};
+use tokio::task::spawn_local;
+use tracing::{info, warn};
+use weft_proto::wire::control::{ControlRequest, ControlResponse};
+use weft_proto::wire::entry::{Entry, EntryRefusal, EntryResponse, PresentedToken, TokenHash};
+use weft_proto::wire::hello::ClusterId;
+use weft_proto::wire::join::{JoinAccepted, JoinMessage, JoinRefusal, JoinRequest, JoinResponse, RenewalRequest};
+use weft_proto::wire::token::TokenSecret;
+
+use super::JoinServer;
+use super::rekey::RekeyCommand;
+use crate::identity::IdentityError;
+use crate::membership::member::Member;
+use crate::membership::transport::NodeTransport;
+use crate::mesh::{Incoming, IncomingJoin, MeshAlert, MeshOutput};
+
+/// How long a join request may take to be agreed on; the newcomer waits five seconds.
+const AGREE: Duration = Duration::from_secs(4);
+
+impl JoinServer {
+    /// Serves join requests until the mesh ends.
+    pub(in crate::membership) async fn keep(mut self, member: Member<NodeTransport>, cluster: ClusterId) {
+        loop {
+            let MeshOutput { incoming, notices, joins } = &mut self.output;
+            tokio::select! {
+                biased;
+                event = incoming.recv() => match event {
+                    Some(event) => self.pass(event, &member),
+                    None => return,
+                },
+                Some(asked) = joins.recv() => self.hear(asked, &member, cluster),
+                Some(notice) = notices.recv() => {
+                    complain(notice);
+                    if matches!(notice, MeshAlert::Removed { .. }) {
+                        member.was_removed();
+                    }
+                }
+            }
+        }
+    }
+
+    /// What is about keys and certificates is answered here; all else is the member's.
+    fn pass(&self, event: Incoming, member: &Member<NodeTransport>) {
+        match event {
+            Incoming::Call { from, request: ControlRequest::AuthorityKey(()), reply } => {
+                let votes = member.consensus().raft_status().voters.contains(&from);
+                let key = self.authority.get().filter(|_| votes).map(|authority| authority.key_pem());
+                let _ = reply.send(key.map_or(ControlResponse::Unable(()), ControlResponse::AuthorityKey));
+            }
+            Incoming::Call { from, request: ControlRequest::Certificate(csr), reply } => {
+                let now = member.wall();
+                let authority = self.authority.get().filter(|_| member.is_known_member(from));
+                let signed = authority.map(|authority| authority.issue_for(from, &csr, now));
+                let signed = signed.and_then(Result::ok).map(|certificate| certificate.to_vec());
+                let _ = reply.send(signed.map_or(ControlResponse::Unable(()), ControlResponse::Certificate));
+            }
+            Incoming::Call { from, request: ControlRequest::Rekey(step), reply } => {
+                let votes = member.consensus().raft_status().voters.contains(&from);
+                let command = RekeyCommand { step, reply };
+                // Where it is not taken the answer is none, and all is begun again.
+                match votes {
+                    true => drop(self.rekey_sender.try_send(command)),
+                    false => drop(command.reply.send(ControlResponse::Unable(()))),
+                }
+            }
+            event => {
+                // A member that is so far behind hears of it again: signals and calls are repeated.
+                let _ = self.to_member.try_send(event);
+            }
+        }
+    }
+
+    fn hear(&self, asked: IncomingJoin, member: &Member<NodeTransport>, cluster: ClusterId) {
+        let IncomingJoin { ask, from, reply } = asked;
+        let now = member.wall();
+        let Some(authority) = self.authority.get() else {
+            let _ = reply.send(JoinResponse::Refused(JoinRefusal::NotNow));
+            return;
+        };
+        let trusted = authority.certificate().der().to_vec();
+        let joined = move |member: &Member<NodeTransport>, certificate| {
+            JoinResponse::Joined(JoinAccepted { cluster, certificate, authority: trusted, members: member.addresses() })
+        };
+        let request = match ask {
+            JoinMessage::Join(request) => request,
+            JoinMessage::Renew(RenewalRequest { certificate, csr }) => {
+                let answer = match authority.renew(&certificate, &csr, now) {
+                    Ok((node, certificate)) if member.knows(node) => {
+                        info!(%node, %from, "renewed the expired certificate of a member");
+                        joined(member, certificate.to_vec())
+                    }
+                    Ok(_) | Err(IdentityError::BadCertificate) => JoinResponse::Refused(JoinRefusal::NoMember),
+                    Err(_) => JoinResponse::Refused(JoinRefusal::BadRequest),
+                };
+                let _ = reply.send(answer);
+                return;
+            }
+        };
+        let certificate = match authority.issue_for(request.node, &request.csr, now) {
+            Ok(certificate) => certificate.to_vec(),
+            Err(_) => {
+                let _ = reply.send(JoinResponse::Refused(JoinRefusal::BadRequest));
+                return;
+            }
+        };
+        let (formation_auth, member) = (self.formation_auth.clone(), member.clone());
+        spawn_local(async move {
+            let node = request.node;
+            let formation_auth = match formation_auth {
+                Some(formation_auth) if formation_auth.counts(&authority).await => Some(formation_auth.hash()),
+                _ => None,
+            };
+            let answer = match let_in(&member, request, formation_auth, now.unix_micros()).await {
+                Ok(()) => {
+                    info!(%node, %from, "join request accepted");
+                    joined(&member, certificate)
+                }
+                Err(refusal) => {
+                    warn!(%node, %from, "join request refused: {refusal}");
+                    JoinResponse::Refused(refusal)
+                }
+            };
+            let _ = reply.send(answer);
+        });
+    }
+}
+
+async fn let_in(
+    member: &Member<NodeTransport>,
+    request: JoinRequest,
+    formation_auth: Option<TokenHash>,
+    now_micros: i64,
+) -> Result<(), JoinRefusal> {
+    let hash = TokenSecret(request.secret).hash();
+    let asked = Sha256::digest(&request.csr).into();
+    let token = (formation_auth != Some(hash)).then_some(PresentedToken { hash, request: asked, now_micros });
+    let node = request.node;
+    if token.is_none() && (member.knows(node) || member.awaits(node)) {
+        // It was let in before, and the answer was lost: it has the secret, and the id is its own. Or it is to vote from the
+        // beginning: then nothing can be agreed before it comes, and it says itself that it is a member.
+        return Ok(());
+    }
+    if member.consensus().state().read().base() == 0 {
+        // Nobody is a member before the first voters are.
+        return Err(JoinRefusal::NotNow);
+    }
+    let join = Entry::Join { node, facts: request.facts, token };
+    match member.consensus().propose(join, AGREE).await {
+        Ok((_, EntryResponse::Done)) => Ok(()),
+        // It has lost its identity files. The token was looked at first, and is good; who is heard has not lost
+        // anything.
+        Ok((_, EntryResponse::Refused(EntryRefusal::IdUsed)))
+            if member.knows(node) && (token.is_none() || !member.hears(node)) =>
+        {
+            Ok(())
+        }
+        Ok((_, EntryResponse::Refused(refusal))) => Err(match refusal {
+            EntryRefusal::IdUsed => JoinRefusal::IdUsed,
+            EntryRefusal::TooMany => JoinRefusal::TooMany,
+            EntryRefusal::BadLevel => JoinRefusal::Level,
+            _ => JoinRefusal::BadToken,
+        }),
+        Ok(_) | Err(_) => Err(JoinRefusal::NotNow),
+    }
+}
+
+/// Another process with this node's id is a mistake that only a person can mend.
+fn complain(notice: MeshAlert) {
+    match notice {
+        MeshAlert::Twin { address, incarnation } => {
+            warn!(%address, incarnation, "another process has this node's id: was its data folder copied?");
+        }
+        MeshAlert::Superseded { by, refusal } => {
+            warn!(%by, %refusal, "a peer refused the connection: another process has this node's id");
+        }
+        MeshAlert::Removed { by } => warn!(%by, "this node was removed from the cluster"),
+    }
+}

@@ -1,0 +1,108 @@
+//! Looks after a node's identity files while it runs: renews its certificate in time, and takes the authority's key
+//! where it votes.
+//!
+//! A task of its own: a disk that is slow, or a leader that does not answer, must not hold up what others ask of this node.
+
+use std::time::Duration;
+
+use tokio::sync::mpsc;
+use tracing::{info, warn};
+use weft_proto::wire::control::{ControlRequest, ControlResponse};
+use weft_proto::wire::entry::NodeId;
+use weft_proto::wire::rekey::Rekey;
+
+use super::BootstrapError;
+use super::files::IdentityFiles;
+use super::rekey::{PendingRekey, RekeyCommand};
+use crate::identity::{Authority, LeafKey};
+use crate::membership::member::Member;
+use crate::membership::transport::NodeTransport;
+use crate::mesh::{Mesh, Transport};
+
+/// How often a node looks whether it needs the authority's key or another certificate.
+const LOOK: Duration = Duration::from_secs(2);
+
+/// How long another node may take to sign something.
+const SIGN: Duration = Duration::from_secs(2);
+
+impl IdentityFiles {
+    /// Keeps them in order until the mesh ends.
+    pub(in crate::membership) async fn look_after(
+        mut self,
+        mesh: Mesh,
+        member: Member<NodeTransport>,
+        mut rekey_sender: mpsc::Receiver<RekeyCommand>,
+    ) {
+        let mut look = tokio::time::interval(LOOK);
+        look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let (mut failed, mut pending) = (None, PendingRekey::default());
+        loop {
+            tokio::select! {
+                biased;
+                Some(RekeyCommand { step, reply }) = rekey_sender.recv() => {
+                    let finishes = step == Rekey::Finish;
+                    let answer = self.follow(step, &mut pending).await;
+                    if finishes && answer.is_ok() {
+                        mesh.dismiss_guests();
+                    }
+                    let refused = |error: BootstrapError| {
+                        warn!("cannot install the new cluster keys: {error}");
+                        ControlResponse::Unable(())
+                    };
+                    // Who asked may have gone.
+                    let _ = reply.send(answer.map_or_else(refused, ControlResponse::Rekeyed));
+                    continue;
+                }
+                _ = look.tick() => {}
+            }
+            let error = self.look(&mesh, &member).await.err().map(|error| error.to_string());
+            if let Some(error) = &error
+                && failed != Some(error.clone())
+            {
+                warn!("cannot renew the node certificate, will retry: {error}");
+            }
+            failed = error;
+        }
+    }
+
+    async fn look(&mut self, mesh: &Mesh, member: &Member<NodeTransport>) -> Result<(), BootstrapError> {
+        let raft_status = member.consensus().raft_status();
+        let leader = raft_status.leader.filter(|leader| *leader != member.id());
+        if self.authority.get().is_none()
+            && raft_status.voters.contains(&member.id())
+            && let Some(pem) = authority_key(mesh, leader).await
+        {
+            self.take_authority(Authority::from_key_pem(pem.as_bytes())?).await?;
+            info!("this node is a voter and can accept join requests");
+        }
+        if self.leaf.is_due(member.wall()) {
+            let key = LeafKey::draw()?;
+            let certificate = match (self.authority.get(), leader) {
+                (Some(authority), _) => {
+                    Some(authority.issue_for(member.id(), &key.request()?, member.wall())?.to_vec())
+                }
+                (None, Some(leader)) => sign(mesh, leader, key.request()?).await,
+                (None, None) => None,
+            };
+            if let Some(certificate) = certificate {
+                self.renew(key.certified(certificate.into())?).await?;
+                info!("node certificate renewed");
+            }
+        }
+        Ok(())
+    }
+}
+
+async fn authority_key(mesh: &Mesh, leader: Option<NodeId>) -> Option<String> {
+    match mesh.call(leader?, ControlRequest::AuthorityKey(()), SIGN).await {
+        Ok(ControlResponse::AuthorityKey(pem)) => Some(pem),
+        _ => None,
+    }
+}
+
+async fn sign(mesh: &Mesh, leader: NodeId, csr: Vec<u8>) -> Option<Vec<u8>> {
+    match mesh.call(leader, ControlRequest::Certificate(csr), SIGN).await {
+        Ok(ControlResponse::Certificate(certificate)) => Some(certificate),
+        _ => None,
+    }
+}

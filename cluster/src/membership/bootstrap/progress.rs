@@ -1,0 +1,75 @@
+//! What a node waits for that is not in its cluster yet.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tracing::{info, warn};
+
+/// An ordinary formation is over by then.
+const QUIET: Duration = Duration::from_secs(3);
+
+/// Between two lines that say the same.
+const AGAIN: Duration = Duration::from_secs(60);
+
+/// In words: for the log, and for who asks the node. Clones are the same.
+#[derive(Clone, Debug, Default)]
+pub struct BootstrapProgress(Arc<Mutex<ProgressMessage>>);
+
+#[derive(Debug, Default)]
+struct ProgressMessage {
+    reason: String,
+    since: Option<Instant>,
+    logged: Option<(String, Instant)>,
+}
+
+impl BootstrapProgress {
+    /// What the node waits for.
+    pub fn reason(&self) -> String {
+        let said = self.0.lock();
+        if said.reason.is_empty() { "this node is starting".to_owned() } else { said.reason.clone() }
+    }
+
+    /// It waits for this now. The log has it when it takes long, and when it changes.
+    pub(super) fn waits(&self, reason: &str) {
+        if self.0.lock().is_news(reason, Instant::now()) {
+            warn!("not in a cluster yet: {reason}");
+        }
+    }
+
+    /// It waits no longer.
+    pub(super) fn over(&self, reason: &str) {
+        *self.0.lock() = ProgressMessage::default();
+        info!("{reason}");
+    }
+}
+
+impl ProgressMessage {
+    fn is_news(&mut self, reason: &str, now: Instant) -> bool {
+        reason.clone_into(&mut self.reason);
+        let since = *self.since.get_or_insert(now);
+        let is_known = |(logged, at): &(String, Instant)| logged == reason && now.duration_since(*at) < AGAIN;
+        let is_news = now.duration_since(since) >= QUIET && !self.logged.as_ref().is_some_and(is_known);
+        if is_news {
+            self.logged = Some((reason.to_owned(), now));
+        }
+        is_news
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_ordinary_start_says_nothing_and_a_long_one_each_thing_once_a_minute() {
+        let (mut said, start) = (ProgressMessage::default(), Instant::now());
+        let mut lines = |reason: &str, from: u64, to: u64| {
+            (from..to).filter(|second| said.is_news(reason, start + Duration::from_secs(*second))).count()
+        };
+        assert_eq!(lines("b is not there", 0, 3), 0);
+        assert_eq!(lines("b is not there", 3, 60), 1);
+        assert_eq!(lines("b has another secret", 60, 119), 1);
+        assert_eq!(lines("b has another secret", 119, 180), 1);
+    }
+}

@@ -1,0 +1,127 @@
+//! How a member comes back whose certificate nobody takes any more: it was off for months, or its files are damaged.
+//!
+//! Whoever has the old certificate's key asks for another one; any voter gives it, as long as the node is a member. Who has
+//! lost the key is let in like a newcomer, by the secret of the formation or by a token, and keeps its data and its id.
+
+use std::time::Duration;
+
+use tokio::time::sleep;
+use tracing::warn;
+use weft_proto::time::WallClock;
+use weft_proto::wire::entry::NodeId;
+use weft_proto::wire::join::JoinRefusal;
+use weft_proto::wire::token::Token;
+
+use super::files::{self, IdentityFiles, StoredIdentity};
+use super::{BootstrapError, BootstrapMode, BootstrapOptions, formation};
+use crate::identity::{Authority, AuthoritySeed, CaCertificate, Leaf};
+use crate::mesh::{ConnectionRefusal, JoinError, JoinedCluster, join, renew};
+use crate::ownership::MemberInfo;
+use crate::storage::Storage;
+
+/// Between two rounds of asking.
+const AGAIN: Duration = Duration::from_secs(1);
+
+impl BootstrapOptions {
+    /// The identity files of a node that was in a cluster before.
+    pub(super) async fn identity_files(
+        &self,
+        storage: Storage,
+        facts: &MemberInfo,
+        now: WallClock,
+    ) -> Result<IdentityFiles, BootstrapError> {
+        match IdentityFiles::read((&self.folder, storage.clone()), self.state.id, now).await? {
+            StoredIdentity::Good(identity_files) => Ok(identity_files),
+            StoredIdentity::Stale { trusted, expired } => {
+                let renewed = self.renewed(&trusted, expired.as_ref(), &storage, facts).await?;
+                let identity_files = IdentityFiles::of(renewed.leaf, renewed.authority, storage.clone()).await?;
+                files::keep_members(&storage, &renewed.members).await?;
+                self.progress.over("received a new node certificate; rejoining the cluster");
+                Ok(identity_files)
+            }
+        }
+    }
+
+    /// Asks until there is an answer that will not change.
+    async fn renewed(
+        &self,
+        trusted: &CaCertificate,
+        expired: Option<&Leaf>,
+        storage: &Storage,
+        facts: &MemberInfo,
+    ) -> Result<JoinedCluster, BootstrapError> {
+        let members = files::members(&self.folder).into_iter().map(|(_, address)| address);
+        let mut addresses: Vec<String> = members.filter(|address| *address != facts.address).collect();
+        let seeds = self.seeds.iter().filter(|seed| **seed != facts.address && !addresses.contains(seed));
+        addresses.extend(seeds.cloned().collect::<Vec<_>>());
+        warn!(
+            nodes = addresses.join(", "),
+            "this node's certificate {}; requesting a new one from the other nodes",
+            if expired.is_some() { "has expired" } else { "is damaged" }
+        );
+        let invitation = match &self.mode {
+            BootstrapMode::Bootstrap { secret, .. } => {
+                Some(formation::invitation(secret, trusted.hash(), addresses.clone()))
+            }
+            BootstrapMode::Token(token) => Some(token.clone()),
+            BootstrapMode::Alone | BootstrapMode::Found => None,
+        };
+        loop {
+            let mut answer = match expired {
+                Some(leaf) => renew(&addresses, leaf, trusted).await,
+                None => self.join_again(invitation.as_ref(), storage, facts).await,
+            };
+            if expired.is_some() && invitation.is_some() && answer.as_ref().is_err_and(|error| !is_passing(error)) {
+                // A node of an earlier release does not know the question.
+                answer = self.join_again(invitation.as_ref(), storage, facts).await;
+            }
+            match answer {
+                Err(error) if is_passing(&error) => {
+                    self.progress
+                        .waits(&format!("requesting a new certificate from {}: {error}", addresses.join(", ")));
+                    sleep(AGAIN).await;
+                }
+                Err(error) => return Err(BootstrapError::Renewal(error)),
+                Ok(joined) => return Ok(joined),
+            }
+        }
+    }
+
+    async fn join_again(
+        &self,
+        invitation: Option<&Token>,
+        storage: &Storage,
+        facts: &MemberInfo,
+    ) -> Result<JoinedCluster, JoinError> {
+        let Some(token) = invitation else { return Err(JoinError::Refused(JoinRefusal::BadToken)) };
+        let key = files::waiting_key(&self.folder, storage).await;
+        let key = key.map_err(|error| JoinError::Socket(error.to_string()))?;
+        let joined = join(token, self.state.id, &key, facts.clone()).await?;
+        files::forget_waiting_key(&self.folder);
+        Ok(joined)
+    }
+}
+
+/// Gives a node that goes on alone an authority, where it has none: it did not vote, and could let nobody in. `secret` is that
+/// of the formation, if there is one. For a node that does not run.
+pub async fn authorize(
+    storage: Storage,
+    node: NodeId,
+    secret: Option<&[u8]>,
+    now: WallClock,
+) -> Result<(), BootstrapError> {
+    if files::has_authority(storage.folder()) {
+        return Ok(());
+    }
+    let seed = secret.map_or_else(|| Ok(AuthoritySeed::draw()), AuthoritySeed::from_secret)?;
+    IdentityFiles::under(Authority::from_seed(&seed)?, node, storage, now).await.map(drop)
+}
+
+/// Whether the answer may be another one soon.
+fn is_passing(error: &JoinError) -> bool {
+    match error {
+        JoinError::Unreachable(refusal) => *refusal != ConnectionRefusal::BadRequest,
+        JoinError::Refused(refusal) => *refusal == JoinRefusal::NotNow,
+        _ => false,
+    }
+}

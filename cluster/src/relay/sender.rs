@@ -1,0 +1,249 @@
+//! All that one child gets over one connection: its subscriptions, written in turn.
+//!
+//! One task writes for all of them. While the connection takes what is written, units go out as they arrive; when it
+//! does not, what waits stays in the logs, [`SendScheduler`] says whose turn it is, and what has become too old is
+//! given up.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::{Future, poll_fn};
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use quinn::{Connection, ConnectionError, SendStream};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
+use weft_proto::media::TrackId;
+use weft_proto::time::Now;
+use weft_proto::wire::relay::{DroppedGroup, ToChild};
+
+use super::scheduler::{SendPriority, SendScheduler};
+use super::track_sender::{ConnectionClosed, SendProgress, TrackSender, TrackSink};
+use crate::clock::Clock;
+use crate::subscription::ReaderHandle;
+
+/// A child's subscriptions on one connection.
+pub(super) struct RelaySender {
+    connection: Connection,
+    clock: Clock,
+    wait_max: Duration,
+    inner: RefCell<Inner>,
+    /// Subscriptions whose stream has more.
+    woken: RefCell<BTreeSet<u64>>,
+    waker: Cell<Option<Waker>>,
+}
+
+#[derive(Default)]
+struct Inner {
+    subscriptions: BTreeMap<u64, ChildSubscription>,
+    /// What waits to be written.
+    scheduler: SendScheduler,
+    opening: Option<OpenStreamFuture>,
+    windowed: Option<Instant>,
+}
+
+type OpenStreamFuture = Pin<Box<dyn Future<Output = Result<SendStream, ConnectionError>>>>;
+
+struct ChildSubscription {
+    /// The child's place among the readers of the path.
+    handle: ReaderHandle,
+    ended: bool,
+    senders: BTreeMap<TrackId, TrackSender>,
+    /// Where track senders begin that are not there yet.
+    from: u64,
+    messages: mpsc::Sender<ToChild>,
+}
+
+/// Attempts in vain after which the connection is taken to be full: the rest would fare no better.
+const ATTEMPTS: usize = 4;
+
+/// How often what waits is looked at although nothing has become free: it may have become too old.
+const LOOK: Duration = Duration::from_millis(50);
+
+/// How often the window is fitted to the link.
+const FIT: Duration = Duration::from_millis(20);
+
+/// What may wait inside the connection beyond what is on its way: 50 ms at its rate, within these bounds.
+const SLACK: Duration = Duration::from_millis(50);
+const SLACK_MIN: u64 = 64 << 10;
+const SLACK_MAX: u64 = 1 << 20;
+
+impl RelaySender {
+    /// For a child that has just connected.
+    pub(super) fn new(connection: Connection, clock: Clock, wait_max: Duration) -> Rc<Self> {
+        let mut inner = Inner::default();
+        inner.fit(&connection);
+        Rc::new(Self {
+            connection,
+            clock,
+            wait_max,
+            inner: RefCell::new(inner),
+            woken: RefCell::default(),
+            waker: Cell::new(None),
+        })
+    }
+
+    /// Begins to send a stream from this index of its log on. `messages` go to the child on the subscription's own
+    /// stream.
+    pub(super) fn add(&self, id: u64, handle: ReaderHandle, from: u64, messages: mpsc::Sender<ToChild>) {
+        let subscription = ChildSubscription { handle, ended: false, senders: BTreeMap::new(), from, messages };
+        self.inner.borrow_mut().subscriptions.insert(id, subscription);
+        self.wake(id);
+    }
+
+    /// Sends no more of a subscription. What has been written goes out.
+    pub(super) fn remove(&self, id: u64) {
+        let mut inner = self.inner.borrow_mut();
+        inner.scheduler.forget(id);
+        if let Some(mut subscription) = inner.subscriptions.remove(&id) {
+            subscription.senders.values_mut().for_each(TrackSender::finish);
+        }
+    }
+
+    /// A subscription's stream has more.
+    pub(super) fn wake(&self, id: u64) {
+        self.woken.borrow_mut().insert(id);
+        if let Some(waker) = self.waker.take() {
+            waker.wake();
+        }
+    }
+
+    /// How many tracks have units that wait for the connection, and for how long the first of them has.
+    pub(super) fn waiting(&self) -> (usize, Duration) {
+        let inner = self.inner.borrow();
+        let waits = inner.subscriptions.values().flat_map(|subscription| subscription.senders.values());
+        let since: Vec<Now> = waits.filter_map(TrackSender::waits_since).collect();
+        let now = self.clock.now();
+        (since.len(), since.iter().min().map_or(Duration::ZERO, |since| now.since(*since)))
+    }
+
+    /// Writes until the connection ends.
+    pub(super) async fn run(&self) {
+        let mut looks = interval(LOOK);
+        looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        poll_fn(|cx| self.poll(&mut looks, cx)).await;
+    }
+
+    fn poll(&self, looks: &mut Interval, cx: &mut Context<'_>) -> Poll<()> {
+        self.waker.set(Some(cx.waker().clone()));
+        let now = self.clock.now();
+        let mut inner = self.inner.borrow_mut();
+        for id in core::mem::take(&mut *self.woken.borrow_mut()) {
+            inner.wake(id, (now, self.wait_max));
+        }
+        let written = inner.write(&self.connection, (now, self.wait_max), cx);
+        if written.is_err() {
+            return Poll::Ready(());
+        }
+        inner.fit(&self.connection);
+        if !inner.scheduler.is_empty() {
+            // Both: a tick that is due wakes this task again, and the next one is asked for.
+            while looks.poll_tick(cx).is_ready() {
+                cx.waker().wake_by_ref();
+            }
+        }
+        Poll::Pending
+    }
+}
+
+impl Inner {
+    /// All track senders of a subscription are to look into the log.
+    fn wake(&mut self, id: u64, (now, wait_max): (Now, Duration)) {
+        let Some(subscription) = self.subscriptions.get_mut(&id) else { return };
+        if subscription.handle.ended().is_some() && !core::mem::replace(&mut subscription.ended, true) {
+            // When the child does not read what it is told, it finds out by its own means.
+            let _ = subscription.messages.try_send(ToChild::Ended(()));
+        }
+        let tracks = subscription.handle.stream().tracks();
+        for (track, kind) in tracks.iter().flatten().map(|(id, track)| (id, track.kind())) {
+            let from = subscription.from;
+            subscription.senders.entry(track).or_insert_with(|| TrackSender::new(id, track, kind, from, now));
+        }
+        for (track, sender) in &subscription.senders {
+            match self.scheduler.class_of((id, *track)) {
+                None => self.scheduler.wait((id, *track), sender.class()),
+                Some(SendPriority::Video | SendPriority::Late) => {
+                    // Its next group is there: it is in time again.
+                    if let Some(class) = sender.class_after(subscription.handle.stream(), now, wait_max) {
+                        self.scheduler.wait((id, *track), class);
+                    }
+                }
+                Some(_) => {}
+            }
+        }
+    }
+
+    fn write(
+        &mut self,
+        connection: &Connection,
+        (now, wait_max): (Now, Duration),
+        cx: &mut Context<'_>,
+    ) -> Result<(), ConnectionClosed> {
+        let mut in_vain = 0;
+        let mut after = None;
+        while in_vain < ATTEMPTS {
+            let Some(slot) = self.scheduler.next(after) else { break };
+            after = Some(slot);
+            let (id, track) = slot.sender;
+            let Self { subscriptions, scheduler, opening, .. } = self;
+            let Some(ChildSubscription { handle, senders, messages, .. }) = subscriptions.get_mut(&id) else {
+                scheduler.idle(slot.sender);
+                continue;
+            };
+            let Some(sender) = senders.get_mut(&track) else { continue };
+            let stream = handle.stream();
+            if slot.class != SendPriority::Late && sender.is_late(stream, now, wait_max) {
+                // It comes up again after those that are in time.
+                scheduler.wait(slot.sender, SendPriority::Late);
+                continue;
+            }
+            let before = sender.written();
+            let progress =
+                sender.poll(stream, &mut ConnectionSink { messages, connection, opening }, (now, wait_max), cx)?;
+            scheduler.wrote(slot, sender.written() - before);
+            match progress {
+                SendProgress::Idle => scheduler.idle(slot.sender),
+                SendProgress::Blocked => {
+                    in_vain += 1;
+                    let is_late = sender.is_late(stream, now, wait_max);
+                    scheduler.wait(slot.sender, if is_late { SendPriority::Late } else { sender.class() });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// What may lie in the connection follows what is on its way: so little of a path waits where it cannot be dropped.
+    fn fit(&mut self, connection: &Connection) {
+        if self.windowed.is_some_and(|at| at.elapsed() < FIT) {
+            return;
+        }
+        self.windowed = Some(Instant::now());
+        let (window, rtt) = (connection.congestion_state().window(), connection.rtt().max(Duration::from_micros(100)));
+        let slack = (window as f64 * SLACK.as_secs_f64() / rtt.as_secs_f64()) as u64;
+        connection.set_send_window(window.saturating_add(slack.clamp(SLACK_MIN, SLACK_MAX)));
+    }
+}
+
+struct ConnectionSink<'a> {
+    messages: &'a mpsc::Sender<ToChild>,
+    connection: &'a Connection,
+    opening: &'a mut Option<OpenStreamFuture>,
+}
+
+impl TrackSink for ConnectionSink<'_> {
+    fn poll_open(&mut self, cx: &mut Context<'_>) -> Poll<Result<SendStream, ConnectionClosed>> {
+        let connection = self.connection.clone();
+        let open = self.opening.get_or_insert_with(|| Box::pin(async move { connection.open_uni().await }));
+        let opened = std::task::ready!(open.as_mut().poll(cx));
+        *self.opening = None;
+        Poll::Ready(opened.map_err(|_| ConnectionClosed))
+    }
+
+    fn dropped(&mut self, _: u64, dropped: DroppedGroup) {
+        // When the child does not read what it is told, it finds out by waiting.
+        let _ = self.messages.try_send(ToChild::Dropped(dropped));
+    }
+}

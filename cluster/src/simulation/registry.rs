@@ -1,0 +1,260 @@
+//! The registry of a node without actix: what it and the path actors do with the decisions of the real [`ClaimTracker`]
+//! and the real [`Core`]. What is left out is what carries media, and the mailboxes between them: a claim's answer, a
+//! session's end and a timer come in any order all the same, for each waits in a task of its own.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use weft_proto::id::{Epoch, PathName};
+use weft_proto::time::Now;
+
+use super::checker::{Checker, sources};
+use super::failover::{FailoverNode, failover_path};
+use crate::membership::OwnershipEvents;
+use crate::ownership::NodeId;
+use crate::path::{ClaimTracker, Command, Core, Event, Identity, PathSettings, ReaderRole, SessionId};
+
+/// The registry of one process.
+#[derive(Default)]
+pub(super) struct SimRegistry {
+    /// Whose they are.
+    node: Option<NodeId>,
+    inner: Mutex<Inner>,
+    pub(super) failover: Arc<Mutex<FailoverNode>>,
+}
+
+#[derive(Default)]
+struct Inner {
+    claim_tracker: ClaimTracker,
+    live: BTreeMap<PathName, SimPath>,
+    /// The highest epoch of each path that was heard of here.
+    heard: BTreeMap<PathName, Epoch>,
+    next_session: u64,
+    assigned: Vec<(PathName, Epoch)>,
+}
+
+/// A path that somebody uses.
+struct SimPath {
+    core: Core,
+    epoch: Epoch,
+    /// Told to end, and still there.
+    ended: BTreeSet<SessionId>,
+    /// Sessions that are attached.
+    sessions: BTreeSet<SessionId>,
+}
+
+/// What is left for the caller to do.
+#[derive(Default)]
+pub(super) struct Effects {
+    /// The node does not serve the path any more.
+    pub(super) let_go: bool,
+    /// The core is to be told the time then.
+    pub(super) timer: Option<Now>,
+}
+
+/// How long readers are kept: short, for a run is short.
+const HOLD: Duration = Duration::from_millis(300);
+
+/// Half of the paths keep their publishers.
+fn settings(path: &PathName) -> PathSettings {
+    let keeps = path.as_str().bytes().last().is_some_and(|byte| byte % 2 == 1);
+    PathSettings { override_publisher: !keeps, reader_hold: HOLD, ..PathSettings::default() }
+}
+
+impl SimRegistry {
+    pub(super) fn of(node: NodeId) -> Self {
+        Self { node: Some(node), ..Self::default() }
+    }
+
+    /// A publisher has come. Whether its claim may take the path from another node.
+    pub(super) fn ask(&self, path: &PathName) -> bool {
+        self.inner.lock().claim_tracker.ask(path, &settings(path))
+    }
+
+    /// Its claim came to nothing.
+    pub(super) fn refused(&self, path: &PathName) {
+        self.inner.lock().claim_tracker.answered(path);
+    }
+
+    /// Its claim was granted: the session, if the path takes it, and whether the epoch is one that was not known here.
+    pub(super) fn claimed(
+        &self,
+        path: &PathName,
+        epoch: Epoch,
+        who: u64,
+        now: Now,
+        checker: &Checker,
+    ) -> (Option<SessionId>, bool, Effects) {
+        let mut inner = self.inner.lock();
+        inner.claim_tracker.answered(path);
+        // A path that the node has kept needs no commit, and its epoch was told before.
+        let is_new = inner.heard.get(path).is_none_or(|heard| *heard < epoch);
+        let (id, todo) = inner.publish(path, epoch, who, now, checker);
+        (id, is_new, todo)
+    }
+
+    /// The cluster has given the node a path: its source is pulled here.
+    pub(super) fn pull(
+        &self,
+        path: &PathName,
+        epoch: Epoch,
+        now: Now,
+        checker: &Checker,
+    ) -> (Option<SessionId>, Effects) {
+        self.inner.lock().publish(path, epoch, PULLS, now, checker)
+    }
+
+    /// The epoch under which a session publishes; `None` when it was told to end.
+    pub(super) fn publishes(&self, path: &PathName, id: SessionId) -> Option<Epoch> {
+        let inner = self.inner.lock();
+        let live = inner.live.get(path)?;
+        (live.sessions.contains(&id) && !live.ended.contains(&id)).then_some(live.epoch)
+    }
+
+    /// A session has ended.
+    pub(super) fn gone(&self, path: &PathName, id: SessionId, publishes: bool, now: Now, checker: &Checker) -> Effects {
+        let mut inner = self.inner.lock();
+        let Some(live) = inner.live.get_mut(path) else { return Effects::default() };
+        live.sessions.remove(&id);
+        live.ended.remove(&id);
+        let event = if publishes { Event::PublisherGone { id } } else { Event::ReaderGone { id } };
+        let mut todo = inner.feed(path, event, now, checker);
+        let unpublished = inner.live.get(path).filter(|live| publishes && live.core.publisher().is_none());
+        if unpublished.is_some() && inner.claim_tracker.lets_go_unpublished(path, false, &settings(path)) {
+            todo.let_go = true;
+        }
+        todo
+    }
+
+    /// Somebody wants to read.
+    pub(super) fn subscribe(&self, path: &PathName, now: Now, checker: &Checker) -> (Option<SessionId>, Effects) {
+        let mut inner = self.inner.lock();
+        let id = inner.session();
+        inner.live.entry(path.clone()).or_insert_with(|| SimPath::new(path));
+        let event = Event::Subscribe { id, role: ReaderRole::Viewer, elsewhere: false };
+        let todo = inner.feed(path, event, now, checker);
+        let attached = inner.live.get(path).is_some_and(|live| live.sessions.contains(&id));
+        (attached.then_some(id), todo)
+    }
+
+    /// The time that a path waited for has come.
+    pub(super) fn timer(&self, path: &PathName, now: Now, checker: &Checker) -> Effects {
+        let mut inner = self.inner.lock();
+        if inner.live.contains_key(path) { inner.feed(path, Event::Timer, now, checker) } else { Effects::default() }
+    }
+
+    /// What the cluster has given the node since the last time.
+    pub(super) fn take_assigned(&self) -> Vec<(PathName, Epoch)> {
+        std::mem::take(&mut self.inner.lock().assigned)
+    }
+}
+
+/// Who pulls sources.
+const PULLS: u64 = u64::MAX;
+
+impl SimPath {
+    fn new(path: &PathName) -> Self {
+        let core = Core::new(settings(path));
+        Self { core, epoch: Epoch::default(), ended: BTreeSet::new(), sessions: BTreeSet::new() }
+    }
+}
+
+impl Inner {
+    fn session(&mut self) -> SessionId {
+        self.next_session += 1;
+        SessionId(self.next_session)
+    }
+
+    fn publish(
+        &mut self,
+        path: &PathName,
+        epoch: Epoch,
+        who: u64,
+        now: Now,
+        checker: &Checker,
+    ) -> (Option<SessionId>, Effects) {
+        let id = self.session();
+        let live = self.live.entry(path.clone()).or_insert_with(|| SimPath::new(path));
+        live.epoch = live.epoch.max(epoch);
+        self.hear(path, epoch);
+        let identity = Identity { user: who.to_string(), address: None };
+        let todo = self.feed(path, Event::Publish { id, identity, silent_for: Duration::ZERO }, now, checker);
+        let accepted = self.live.get(path).is_some_and(|live| live.sessions.contains(&id));
+        (accepted.then_some(id), todo)
+    }
+
+    /// A stream takes no lower epoch than it has, in whichever order it is told.
+    fn hear(&mut self, path: &PathName, epoch: Epoch) {
+        let heard = self.heard.entry(path.clone()).or_default();
+        *heard = epoch.max(*heard);
+    }
+
+    /// Does what a path actor does with its core's commands.
+    fn feed(&mut self, path: &PathName, event: Event, now: Now, checker: &Checker) -> Effects {
+        let mut todo = Effects::default();
+        let Some(live) = self.live.get_mut(path) else { return todo };
+        for command in live.core.handle(event, now) {
+            match command {
+                Command::Accept(id) | Command::Attach(id) => drop(live.sessions.insert(id)),
+                Command::Replace(id) => {
+                    checker.count("publishers replaced here");
+                    live.ended.insert(id);
+                }
+                Command::RefusePublisher(_) => checker.count("publishers refused here"),
+                Command::EndReaders => {
+                    checker.count("readers held in vain");
+                    live.sessions.clear();
+                }
+                Command::Arm(at) => todo.timer = Some(at),
+                Command::Close if live.sessions.is_empty() => {
+                    todo.let_go = self.claim_tracker.lets_go_closed(path);
+                    self.live.remove(path);
+                    return todo;
+                }
+                _ => {}
+            }
+        }
+        todo
+    }
+}
+
+impl OwnershipEvents for SimRegistry {
+    fn lost(&self, path: &PathName, _: Epoch, owner: Option<NodeId>) {
+        assert!(owner.is_none() || owner != self.node, "{path} is no other node's: {owner:?} has it");
+        if *path == failover_path() {
+            return self.failover.lock().lost();
+        }
+        if let Some(live) = self.inner.lock().live.get_mut(path)
+            && let Some(publisher) = live.core.publisher()
+        {
+            live.ended.insert(publisher);
+        }
+    }
+
+    fn renewed(&self, path: &PathName, epoch: Epoch) {
+        let mut inner = self.inner.lock();
+        inner.hear(path, epoch);
+        if let Some(live) = inner.live.get_mut(path) {
+            live.epoch = live.epoch.max(epoch);
+        }
+    }
+
+    fn assigned(&self, path: &PathName, epoch: Epoch) -> bool {
+        if *path == failover_path() {
+            return self.failover.lock().has_standby();
+        }
+        let mut inner = self.inner.lock();
+        inner.hear(path, epoch);
+        // What is always pulled is never let go.
+        if !sources().contains(path) {
+            inner.assigned.push((path.clone(), epoch));
+        }
+        true
+    }
+
+    fn sources(&self) -> Arc<[PathName]> {
+        sources().into()
+    }
+}

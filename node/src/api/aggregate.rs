@@ -1,0 +1,243 @@
+//! What all nodes have together: this one's part and those of the others.
+//!
+//! The others have 200 ms. Who does not answer by then is named, and what the rest say is the answer.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use serde_json::Value;
+use weft_cluster::ownership::NodeId;
+use weft_cluster::query::{NodeResponse, QueryResponses};
+
+use super::fan_out::FanOut;
+use super::rows::{self, LocalRow, PATHS, PeerRequest, Row, SortKey};
+use super::source::{ApiError, ApiSource};
+use crate::session::record::{CollectionKind, KickScope};
+
+/// The other nodes.
+pub trait PeerNodes: Send + Sync {
+    /// Asks all of them the same.
+    fn ask_all(&self, question: Vec<u8>, within: Duration) -> BoxFuture<'_, QueryResponses>;
+
+    /// Asks some of them, each its own question.
+    fn ask_each(&self, questions: Vec<(NodeId, Vec<u8>)>, within: Duration) -> BoxFuture<'_, QueryResponses>;
+
+    /// The label of a path's owner, as agreed.
+    fn owner(&self, path: &str) -> Option<String>;
+}
+
+/// How long the others have.
+pub(super) const WITHIN: Duration = Duration::from_millis(200);
+
+/// This node and the others.
+#[derive(Clone)]
+pub(super) struct Aggregator {
+    pub(super) source: Arc<dyn ApiSource>,
+    pub(super) others: Option<Arc<dyn PeerNodes>>,
+}
+
+/// Who did not answer.
+pub(super) type MissingNodes = BTreeSet<String>;
+
+/// A page of a list, and who did not answer.
+#[derive(Debug, Default)]
+pub(super) struct MergedPage {
+    pub(super) count: usize,
+    pub(super) items: Vec<Value>,
+    pub(super) missing: MissingNodes,
+}
+
+/// Where one of a list is.
+pub(super) enum RowLocation {
+    Here(LocalRow),
+    There(NodeId, Option<Value>),
+}
+
+/// Of one place, what each node has of it, by the nodes' labels: a path may be on several.
+pub(super) type MergedRow = (SortKey, Vec<(String, RowLocation)>);
+
+impl Aggregator {
+    /// Some of what there is, in order.
+    pub(super) async fn list(
+        &self,
+        kind: CollectionKind,
+        (skip, take): (usize, usize),
+        local: bool,
+    ) -> Result<MergedPage, ApiError> {
+        let mut fan_out = FanOut::begin();
+        let node = self.source.info().node;
+        let mut own = rows::own(&*self.source, kind.name).await?;
+        if kind == PATHS {
+            // All nodes are configured alike: it is enough that one adds them.
+            own = rows::with_names(own, self.source.configured_paths());
+        }
+        let mut all: Vec<(SortKey, String, RowLocation)> =
+            own.into_iter().map(|own| (own.sort_key.clone(), node.clone(), RowLocation::Here(own))).collect();
+        if let Some(others) = self.others.as_ref().filter(|_| !local) {
+            all.extend(fan_out.list(&**others, kind, skip.saturating_add(take)).await);
+        }
+        let entries = grouped(kind, all);
+        let count = entries.len();
+        let mut page: Vec<MergedRow> = entries.into_iter().skip(skip).take(take).collect();
+        if let Some(others) = &self.others {
+            fan_out.fill(&**others, kind, &mut page).await;
+        }
+        let mut items = Vec::with_capacity(page.len());
+        for (_, parts) in page {
+            items.extend(self.item(kind, parts).await?);
+        }
+        Ok(MergedPage { count, items, missing: fan_out.missing })
+    }
+
+    async fn item(&self, kind: CollectionKind, parts: Vec<(String, RowLocation)>) -> Result<Option<Value>, ApiError> {
+        let mut values = Vec::with_capacity(parts.len());
+        for (node, found) in parts {
+            let value = match found {
+                RowLocation::Here(own) => own.whole(&*self.source, &node).await?,
+                RowLocation::There(_, value) => value,
+            };
+            values.extend(value.map(|value| (node, value)));
+        }
+        Ok(together(kind, values))
+    }
+
+    /// One by its name or id.
+    pub(super) async fn get(
+        &self,
+        kind: CollectionKind,
+        name: &str,
+        local: bool,
+    ) -> Result<(Value, MissingNodes), ApiError> {
+        let own = rows::get(&*self.source, kind.name, name).await?;
+        let mut fan_out = FanOut::begin();
+        let others = self.others.as_ref().filter(|_| !local);
+        // A session is on one node only.
+        let (own, others) = match (own, others) {
+            (Some(own), _) if kind != PATHS => return Ok((own, MissingNodes::new())),
+            (own, Some(others)) => (own, others),
+            (Some(own), None) => return Ok((own, MissingNodes::new())),
+            (None, None) => return Err(ApiError::not_found(kind)),
+        };
+        let question = PeerRequest::Get { kind: kind.name.to_owned(), names: vec![name.to_owned()] };
+        let mut parts: Vec<(String, Value)> = own.map(|own| (self.source.info().node, own)).into_iter().collect();
+        for (_, from, rows) in fan_out.rows(others.ask_all(words(&question), WITHIN).await) {
+            parts.extend(rows.rows.into_iter().filter_map(|Row(_, body)| Some((from.clone(), body?))));
+        }
+        parts.sort_by(|a, b| a.0.cmp(&b.0));
+        // A path that is only configured here may be alive where nobody answers.
+        let is_found = |value: &Value| kind != PATHS || value["node"] != "";
+        match together(kind, parts) {
+            Some(value) if is_found(&value) => Ok((value, fan_out.missing)),
+            _ if self.may_be_missing(kind, name, &fan_out.missing) => Err(perhaps(kind, &fan_out.missing)),
+            Some(value) => Ok((value, fan_out.missing)),
+            None => Err(ApiError::not_found(kind)),
+        }
+    }
+
+    /// Whether a node that did not answer may have it. Who owns a path is agreed.
+    fn may_be_missing(&self, kind: CollectionKind, name: &str, missing: &MissingNodes) -> bool {
+        let owner = || self.others.as_ref().and_then(|others| others.owner(name));
+        !missing.is_empty() && (kind != PATHS || owner().is_some_and(|owner| missing.contains(&owner)))
+    }
+
+    /// Ends one, wherever it is.
+    pub(super) async fn kick(&self, kind: CollectionKind, name: &str, local: bool) -> Result<(), ApiError> {
+        let was_here = rows::kick(&*self.source, kind.name, name);
+        if was_here && kind.kick != Some(KickScope::AllNodes) {
+            return Ok(());
+        }
+        let Some(others) = self.others.as_ref().filter(|_| !local) else {
+            return if was_here { Ok(()) } else { Err(ApiError::not_found(kind)) };
+        };
+        let question = PeerRequest::Kick { kind: kind.name.to_owned(), name: name.to_owned() };
+        let QueryResponses { parts, missing } = others.ask_all(words(&question), WITHIN).await;
+        let mut missing: MissingNodes = missing.into_iter().collect();
+        let mut was_anywhere = was_here;
+        for NodeResponse { name, answer, .. } in parts {
+            match serde_json::from_slice::<bool>(&answer) {
+                Ok(was_there) => was_anywhere |= was_there,
+                Err(_) => drop(missing.insert(name)),
+            }
+        }
+        if was_anywhere {
+            return Ok(());
+        }
+        if missing.is_empty() { Err(ApiError::not_found(kind)) } else { Err(perhaps(kind, &missing)) }
+    }
+}
+
+fn perhaps(kind: CollectionKind, missing: &MissingNodes) -> ApiError {
+    let names: Vec<&str> = missing.iter().map(String::as_str).collect();
+    let (one, names) = (kind.noun, names.join(", "));
+    ApiError::Unavailable(format!("{one} not found, but it may be on a node that does not answer: {names}"))
+}
+
+pub(super) fn words(question: &PeerRequest) -> Vec<u8> {
+    // A question is made of numbers and texts, which can always be written.
+    serde_json::to_vec(question).unwrap_or_default()
+}
+
+/// In order, and what several nodes have of one path in one place.
+fn grouped(kind: CollectionKind, mut all: Vec<(SortKey, String, RowLocation)>) -> Vec<MergedRow> {
+    all.sort_by(|a, b| (&a.0, &a.1).cmp(&(&b.0, &b.1)));
+    let mut entries: Vec<MergedRow> = Vec::with_capacity(all.len());
+    for (sort_key, node, found) in all {
+        match entries.last_mut() {
+            Some((last, parts)) if kind == PATHS && *last == sort_key => parts.push((node, found)),
+            _ => entries.push((sort_key, vec![(node, found)])),
+        }
+    }
+    entries
+}
+
+/// What several nodes say of one thing as one: of a path, the owner's word, with the readers, the relays, the standbys and
+/// the bytes sent of all.
+fn together(kind: CollectionKind, mut parts: Vec<(String, Value)>) -> Option<Value> {
+    if kind != PATHS || parts.len() < 2 {
+        return parts.into_iter().next().map(|(_, value)| value);
+    }
+    let all = |key: &str| -> Vec<Value> {
+        parts.iter().filter_map(|(_, value)| value[key].as_array()).flatten().cloned().collect()
+    };
+    let (readers, relays, standbys) = (all("readers"), all("relays"), all("standbys"));
+    let sum = |key: &str| parts.iter().filter_map(|(_, value)| value[key].as_u64()).sum::<u64>();
+    let (sent, sent_as_before, omitted) = (sum("outboundBytes"), sum("bytesSent"), sum("readersOmitted"));
+    let takeovers = sum("takeovers");
+    let owner = parts.iter().position(|(node, value)| value["node"] == node.as_str());
+    // Whoever has it knows more than who has only heard of it in the configuration.
+    let owner = owner.or_else(|| parts.iter().position(|(_, value)| value["node"] != "")).unwrap_or(0);
+    let (_, mut path) = parts.swap_remove(owner);
+    path["readers"] = readers.into();
+    path["outboundBytes"] = sent.into();
+    path["bytesSent"] = sent_as_before.into();
+    if !relays.is_empty() {
+        path["relays"] = relays.into();
+    }
+    if !standbys.is_empty() {
+        path["standbys"] = standbys.into();
+    }
+    if takeovers > 0 {
+        path["takeovers"] = takeovers.into();
+    }
+    if omitted > 0 {
+        path["readersOmitted"] = omitted.into();
+    }
+    Some(path)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn who_has_a_path_knows_more_than_who_has_read_of_it() {
+        let part = |node: &str, of: &str| (node.to_owned(), json!({"node": of, "readers": [], "online": of == "c"}));
+        let said = |parts| together(PATHS, parts).unwrap();
+        assert_eq!(said(vec![part("a", ""), part("b", "c")])["online"], true);
+        assert_eq!(said(vec![part("a", ""), part("b", "")])["node"], "");
+    }
+}

@@ -1,0 +1,271 @@
+//! One node's part of what the API lists, and the words in which nodes ask each other for theirs.
+//!
+//! Questions and answers are JSON inside the frames of the mesh. An answer is bounded: what does not fit is asked for again.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use uuid::Uuid;
+use weft_cluster::limits::QUERY_RESPONSE_BYTES_MAX;
+use weft_proto::id::PathName;
+
+use super::drain::DrainCommand;
+use super::source::{ApiError, ApiSource};
+use crate::session::record::{Collection, CollectionKind};
+
+/// The one list that is the API's own.
+pub(super) const PATHS: CollectionKind = CollectionKind::by_path("paths", "path");
+
+/// What one node asks another. A `kind` is the name of a list.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum PeerRequest {
+    /// All that there are, in order, and the first so many in full.
+    List { kind: String, after: Option<SortKey>, whole: usize },
+    /// These in full, if they are there.
+    Get { kind: String, names: Vec<String> },
+    /// End it.
+    Kick { kind: String, name: String },
+    /// Empty yourself, or do not, or say how far you are.
+    Drain(DrainCommand),
+    /// Pull the source of this path in place of the node that does.
+    Take { path: String },
+}
+
+/// Where something stands in its list: when it was made, in nanoseconds since 1970 (0 where that does not count), and its
+/// name or id.
+pub(super) type SortKey = (u64, String);
+
+/// One of a list, in full where it was asked for and fits.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Row(pub(super) SortKey, pub(super) Option<Value>);
+
+/// The answer to [`PeerRequest::List`] and [`PeerRequest::Get`].
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Rows {
+    pub(super) rows: Vec<Row>,
+    /// There are more than fit.
+    pub(super) more: bool,
+}
+
+/// One of this node.
+pub(super) struct LocalRow {
+    pub(super) sort_key: SortKey,
+    /// Nothing for a path, which is described when it is wanted: there may be very many.
+    body: Option<Box<dyn Fn() -> Value + Send + Sync>>,
+}
+
+/// Bytes of an answer up to which items are in full; the rest is for places.
+const WHOLE_BYTES_MAX: usize = QUERY_RESPONSE_BYTES_MAX / 2;
+
+/// Bytes of one item. Only a path with more than 10,000 readers has more, and names as many as fit.
+const ITEM_BYTES_MAX: usize = 1 << 20;
+
+/// Bytes from which on an answer takes nothing more: the last item still fits.
+const ROWS_BYTES_MAX: usize = QUERY_RESPONSE_BYTES_MAX - ITEM_BYTES_MAX - (64 << 10);
+
+/// All of this node, in order.
+pub(super) async fn own(source: &dyn ApiSource, kind: &str) -> Result<Vec<LocalRow>, ApiError> {
+    let mut all: Vec<LocalRow> = if kind == PATHS.name {
+        source.path_names().await?.into_iter().map(|name| LocalRow { sort_key: (0, name), body: None }).collect()
+    } else {
+        let rows = collection(source, kind).map(|collection| (collection.rows)()).unwrap_or_default();
+        rows.into_iter().map(|row| LocalRow { sort_key: row.key, body: Some(row.render) }).collect()
+    };
+    all.sort_unstable_by(|a, b| a.sort_key.cmp(&b.sort_key));
+    Ok(all)
+}
+
+/// These and paths of these names, each once and in order.
+pub(super) fn with_names(own: Vec<LocalRow>, names: Vec<String>) -> Vec<LocalRow> {
+    let named = names.into_iter().map(|name| LocalRow { sort_key: (0, name), body: None });
+    let mut all: Vec<LocalRow> = own.into_iter().chain(named).collect();
+    all.sort_by(|a, b| a.sort_key.cmp(&b.sort_key));
+    all.dedup_by(|a, b| a.sort_key == b.sort_key);
+    all
+}
+
+/// `None` for a list that only newer nodes have: this one has nothing in it.
+fn collection<'a>(source: &'a dyn ApiSource, kind: &str) -> Option<&'a Collection> {
+    source.collections().iter().find(|collection| collection.kind.name == kind)
+}
+
+impl LocalRow {
+    /// In full, with the node's label; none when it is gone.
+    pub(super) async fn whole(&self, source: &dyn ApiSource, node: &str) -> Result<Option<Value>, ApiError> {
+        let Some(body) = &self.body else { return path(source, &self.sort_key.1).await };
+        let mut value = body();
+        if let Some(fields) = value.as_object_mut() {
+            fields.insert("node".into(), node.into());
+            if let Some(Value::String(query)) = fields.get_mut("query") {
+                *query = without_secrets(query);
+            }
+        }
+        Ok(Some(value))
+    }
+}
+
+/// Names of what clients show in a query and nobody else is to read, as MediaMTX and those that sign URLs have them.
+const SECRETS: [&str; 12] =
+    ["pass", "password", "pwd", "token", "jwt", "access_token", "auth", "key", "secret", "sig", "signature", "hdnts"];
+
+/// A query as operators see it.
+fn without_secrets(query: &str) -> String {
+    let is_secret = |name: &str| SECRETS.iter().any(|secret| secret.eq_ignore_ascii_case(name));
+    let shown = query.split('&').map(|pair| match pair.split_once('=') {
+        Some((name, _)) if is_secret(name) => format!("{name}=<redacted>"),
+        _ => pair.to_owned(),
+    });
+    shown.collect::<Vec<_>>().join("&")
+}
+
+async fn path(source: &dyn ApiSource, name: &str) -> Result<Option<Value>, ApiError> {
+    // A name that no path can have belongs to no path.
+    let Ok(name) = PathName::new(name) else { return Ok(None) };
+    Ok(source.path(name).await?.and_then(|path| serde_json::to_value(path).ok()))
+}
+
+/// One of this node in full.
+pub(super) async fn get(source: &dyn ApiSource, kind: &str, name: &str) -> Result<Option<Value>, ApiError> {
+    if kind == PATHS.name {
+        return path(source, name).await;
+    }
+    let node = source.info().node;
+    match own(source, kind).await?.into_iter().find(|own| own.sort_key.1 == name) {
+        Some(own) => own.whole(source, &node).await,
+        None => Ok(None),
+    }
+}
+
+/// Ends one of this node; false if there is none.
+pub(super) fn kick(source: &dyn ApiSource, kind: &str, name: &str) -> bool {
+    collection(source, kind).zip(Uuid::try_parse(name).ok()).is_some_and(|(collection, id)| (collection.kick)(id))
+}
+
+/// Answers another node; `None` when this one does not understand, or cannot say.
+pub async fn answer(source: &dyn ApiSource, question: &[u8]) -> Option<Vec<u8>> {
+    let answered = match serde_json::from_slice(question).ok()? {
+        PeerRequest::List { kind, after, whole } => {
+            list(source, &kind, after, whole).await.map(|rows| serde_json::to_vec(&rows))
+        }
+        PeerRequest::Get { kind, names } => named(source, &kind, &names).await.map(|rows| serde_json::to_vec(&rows)),
+        PeerRequest::Drain(request) => source.drain(request).await.map(|view| serde_json::to_vec(&view)),
+        PeerRequest::Kick { kind, name } => Ok(serde_json::to_vec(&kick(source, &kind, &name))),
+        PeerRequest::Take { path } => {
+            let is_willing = PathName::new(&path).is_ok_and(|path| source.take_source(&path));
+            Ok(serde_json::to_vec(&is_willing))
+        }
+    };
+    match answered {
+        Ok(answer) => answer.ok(),
+        Err(error) => {
+            tracing::warn!(%error, "cannot answer an API query from another node");
+            None
+        }
+    }
+}
+
+async fn list(source: &dyn ApiSource, kind: &str, after: Option<SortKey>, whole: usize) -> Result<Rows, ApiError> {
+    let node = source.info().node;
+    let all = own(source, kind).await?;
+    let from = after.map_or(0, |after| all.partition_point(|own| own.sort_key <= after));
+    let mut answer = RowsWriter::default();
+    for (at, own) in all.iter().enumerate().skip(from) {
+        let is_wanted = at < whole && answer.bytes < WHOLE_BYTES_MAX;
+        let body = if is_wanted { own.whole(source, &node).await? } else { None };
+        if !answer.takes(&own.sort_key, body) {
+            break;
+        }
+    }
+    Ok(answer.rows)
+}
+
+async fn named(source: &dyn ApiSource, kind: &str, names: &[String]) -> Result<Rows, ApiError> {
+    let node = source.info().node;
+    let wanted: BTreeSet<&String> = names.iter().collect();
+    let found: Vec<LocalRow> = if kind == PATHS.name {
+        wanted.iter().map(|name| LocalRow { sort_key: (0, name.to_string()), body: None }).collect()
+    } else {
+        let own = own(source, kind).await?.into_iter();
+        own.filter(|own| wanted.contains(&own.sort_key.1)).collect()
+    };
+    let mut answer = RowsWriter::default();
+    for own in found {
+        let Some(body) = own.whole(source, &node).await? else { continue };
+        if !answer.takes(&own.sort_key, Some(body)) {
+            break;
+        }
+    }
+    Ok(answer.rows)
+}
+
+/// An answer that grows until it is full.
+#[derive(Default)]
+struct RowsWriter {
+    rows: Rows,
+    bytes: usize,
+}
+
+impl RowsWriter {
+    /// False when it is full.
+    fn takes(&mut self, sort_key: &SortKey, body: Option<Value>) -> bool {
+        if self.bytes >= ROWS_BYTES_MAX {
+            self.rows.more = true;
+            return false;
+        }
+        let body = body.map(shortened);
+        // Punctuation and 20 digits.
+        self.bytes += sort_key.1.len() + 32 + body.as_ref().map_or(0, size);
+        self.rows.rows.push(Row(sort_key.clone(), body));
+        true
+    }
+}
+
+/// A path without the last of its readers, when these are too many.
+fn shortened(mut item: Value) -> Value {
+    let bytes = size(&item);
+    if bytes > ITEM_BYTES_MAX
+        && let Some(readers) = item["readers"].as_array_mut()
+    {
+        // They are all of about one size.
+        let kept = readers.len() * (ITEM_BYTES_MAX / 2) / bytes;
+        let omitted = readers.len() - kept;
+        readers.truncate(kept);
+        item["readersOmitted"] = omitted.into();
+    }
+    item
+}
+
+/// Bytes of a value as JSON.
+fn size(value: &Value) -> usize {
+    struct ByteCounter(usize);
+    impl std::io::Write for ByteCounter {
+        fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+            self.0 += bytes.len();
+            Ok(bytes.len())
+        }
+        fn flush(&mut self) -> std::io::Result<()> {
+            Ok(())
+        }
+    }
+    let mut counting = ByteCounter(0);
+    // Counting does not fail.
+    let _ = serde_json::to_writer(&mut counting, value);
+    counting.0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn queries_are_shown_without_their_secrets() {
+        assert_eq!(
+            without_secrets("user=joe&pass=a%26b&Token=x&standby=1"),
+            "user=joe&pass=<redacted>&Token=<redacted>&standby=1"
+        );
+        assert_eq!(without_secrets("a=b&passage=7&key"), "a=b&passage=7&key");
+        assert_eq!(without_secrets(""), "");
+    }
+}

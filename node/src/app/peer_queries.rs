@@ -1,0 +1,57 @@
+//! What the nodes of a cluster ask each other for their APIs.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use weft_cluster::membership::Cluster;
+use weft_cluster::ownership::{NodeId, OwnershipClient as _};
+use weft_cluster::query::QueryResponses;
+use weft_proto::id::PathName;
+
+use super::api::NodeApi;
+use crate::api::{self, PeerNodes};
+
+/// The other nodes, over the mesh.
+pub(super) struct MeshPeers {
+    cluster: Cluster,
+}
+
+impl MeshPeers {
+    pub(super) const fn new(cluster: Cluster) -> Self {
+        Self { cluster }
+    }
+}
+
+impl PeerNodes for MeshPeers {
+    fn ask_all(&self, question: Vec<u8>, within: Duration) -> BoxFuture<'_, QueryResponses> {
+        async move { self.cluster.query_client().ask_all(&question, within).await }.boxed()
+    }
+
+    fn ask_each(&self, questions: Vec<(NodeId, Vec<u8>)>, within: Duration) -> BoxFuture<'_, QueryResponses> {
+        self.cluster.query_client().ask_each(questions, within).boxed()
+    }
+
+    fn owner(&self, path: &str) -> Option<String> {
+        let path = PathName::new(path).ok()?;
+        self.cluster.owner(&path).map(|(node, _)| node)
+    }
+}
+
+/// Answers the others, on this thread, for as long as the node lives. One question after the other: each is answered
+/// without waiting for anything.
+pub(super) fn answer(source: Arc<NodeApi>, cluster: &Cluster) {
+    let mut queries = cluster.queries();
+    actix_rt::spawn(async move {
+        while let Some(inquiry) = queries.recv().await {
+            // Who has given up waiting would not read the answer.
+            if !inquiry.is_wanted() {
+                continue;
+            }
+            if let Some(answer) = api::answer(&*source, &inquiry.question).await {
+                inquiry.answer(answer);
+            }
+        }
+    });
+}

@@ -1,0 +1,105 @@
+//! What a start would fail for on this machine, as far as that shows without a start: `weft config check` says it before.
+//!
+//! Ports are not tried: on the machine where somebody checks a changed file, the node itself has them.
+
+use std::io::ErrorKind;
+use std::net::{SocketAddr, TcpListener};
+use std::path::{Path, absolute};
+
+use super::cluster;
+use crate::config::section::CertificateFiles;
+use crate::config::{LoadedConfig, Problem};
+use crate::server::check_certificate;
+
+/// All that is missing, each with the key that asks for it.
+pub fn missing(loaded: &LoadedConfig) -> Vec<Problem> {
+    // TLS configurations need it. Whoever was first has installed the same.
+    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
+    let config = &loaded.config;
+    let problem = |key: &str, message: String| Problem::new(&loaded.place(key), message);
+    let mut missing = Vec::new();
+    for CertificateFiles { switch, keys, files } in config.declarations().filter_map(|declared| declared.certificate) {
+        // A service may have another folder to work in: who reads the message sees where was looked.
+        let [certificate, key] = files.map(|file| absolute(&file).unwrap_or(file));
+        if let Err(error) = check_certificate(&certificate, &key) {
+            let [certificate_key, key_key] = keys;
+            let message = format!(
+                "cannot load the TLS certificate: {error}; set `{certificate_key}` and `{key_key}`, or write \
+                 `{switch}: no`"
+            );
+            // The switch is what somebody has written for sure.
+            missing.push(problem(switch, message));
+        }
+    }
+    if let Err(failure) = cluster::mode(config) {
+        missing.push(problem("cluster.bootstrap.secretFile", failure.to_string()));
+    }
+    for listener in config.listeners() {
+        let message = match listener.address.resolve() {
+            Err(error) => error.to_string(),
+            Ok(address) if !is_of_this_machine(address) => format!("this machine has no address {}", address.ip()),
+            Ok(_) => continue,
+        };
+        missing.push(problem(listener.key, format!("`{}`: {message}", listener.key)));
+    }
+    if config.data_dir.exists() && !config.data_dir.is_dir() {
+        missing.push(problem("dataDir", format!("`dataDir`: {} is not a folder", config.data_dir.display())));
+    }
+    if let Some(folder) = config.log.file.as_deref().and_then(Path::parent).filter(|folder| !is_folder(folder)) {
+        missing.push(problem("logFile", format!("`logFile`: there is no folder {}", folder.display())));
+    }
+    missing.dedup();
+    missing
+}
+
+/// Any port of the address does, so that nobody is in the way.
+fn is_of_this_machine(address: SocketAddr) -> bool {
+    let bound = TcpListener::bind((address.ip(), 0));
+    address.ip().is_unspecified() || !bound.is_err_and(|error| error.kind() == ErrorKind::AddrNotAvailable)
+}
+
+fn is_folder(folder: &Path) -> bool {
+    folder.as_os_str().is_empty() || folder.is_dir()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::{Config, LoadSource};
+
+    #[test]
+    fn what_a_start_would_miss_is_said_before() {
+        let folder = tempfile::tempdir().unwrap();
+        let at = |name: &str| folder.path().join(name);
+        let made = rcgen::generate_simple_self_signed(vec!["a.example".into()]).unwrap();
+        std::fs::write(at("a.crt"), made.cert.pem()).unwrap();
+        std::fs::write(at("a.key"), made.signing_key.serialize_pem()).unwrap();
+        std::fs::write(at("secret"), "x").unwrap();
+        let said = |text: &str| {
+            let text = text.replace("HERE", &folder.path().display().to_string());
+            std::fs::write(at("weft.yml"), text).unwrap();
+            let loaded = Config::load(&LoadSource::file(at("weft.yml"))).unwrap_or_else(|errors| panic!("{errors}"));
+            missing(&loaded).iter().map(|problem| problem.message.clone()).collect::<Vec<_>>()
+        };
+        let secret =
+            |file: &str| format!("cluster: {{bootstrap: {{expect: 1, peers: [a], secretFile: HERE/{file}}}}}\n");
+        for (text, part) in [
+            ("rtspEncryption: optional\n", "server.crt"),
+            ("hlsEncryption: yes\nhlsServerCert: HERE/a.crt\nhlsServerKey: HERE/secret\n", "/secret"),
+            (&secret("none"), "cannot read the cluster's secret"),
+            ("hlsAddress: 192.0.2.1:8888\n", "`hlsAddress`: this machine has no address 192.0.2.1"),
+            ("dataDir: HERE/secret\n", "is not a folder"),
+            ("logDestinations: [file]\nlogFile: HERE/none/weft.log\n", "there is no folder"),
+        ] {
+            let found = said(text);
+            assert!(found.len() == 1 && found[0].contains(part), "{text}: {found:?}");
+        }
+        for text in [
+            "hlsEncryption: yes\nhlsServerCert: HERE/a.crt\nhlsServerKey: HERE/a.key\nhlsAddress: 127.0.0.1:0\n",
+            "hlsEncryption: yes\nhls: no\n",
+            &secret("secret"),
+        ] {
+            assert_eq!(said(text), Vec::<String>::new(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,27 @@
+//! The first lines of the log: what was read, and who may do what.
+
+use std::path::absolute;
+
+use tracing::{info, warn};
+
+use crate::config::LoadedConfig;
+
+/// Says them, and the configuration's warnings, before anything can fail.
+pub fn greet(loaded: &LoadedConfig) {
+    let version = env!("CARGO_PKG_VERSION");
+    match &loaded.file {
+        Some(file) => {
+            let file = absolute(file).unwrap_or_else(|_| file.clone());
+            info!("weft {version}, configured by {}", file.display());
+        }
+        None => {
+            info!("weft {version}, without a configuration file: using defaults, flags and environment variables");
+        }
+    }
+    let api = if loaded.config.api.enabled { "only this machine may use the API" } else { "the API is off" };
+    info!("everybody may publish and read; {api}");
+    if loaded.file.is_some() && !loaded.layers.file_has_paths {
+        info!("the configuration has no `paths`: any path name is allowed");
+    }
+    loaded.warnings.iter().for_each(|warning| warn!("{warning}"));
+}

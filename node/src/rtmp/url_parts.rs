@@ -1,0 +1,79 @@
+//! The URL of an RTMP source, in the pieces that a server wants to hear.
+
+use percent_encoding::percent_decode_str;
+use url::Url;
+
+/// App, `tcUrl` and key. User and password are in none of them.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct UrlParts {
+    pub(super) app: String,
+    pub(super) tc_url: String,
+    pub(super) key: String,
+}
+
+/// Parts of a path that are an app, at most: Wowza's have an instance, and a key may have slashes itself. So ffmpeg cuts.
+const APP_PARTS_MAX: usize = 2;
+
+impl UrlParts {
+    /// `rtmp://host/path#key`, as MediaMTX writes it, says itself where the key begins. In `rtmp://host/app/key`, which is
+    /// everybody else's form, it is the last part, and whatever stands behind [`APP_PARTS_MAX`]; the query goes with it.
+    pub(super) fn of(url: &Url) -> Option<Self> {
+        let host = url.host_str()?;
+        let path = url.path().trim_matches('/');
+        let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
+        let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
+        let (app, key) = match url.fragment() {
+            Some(key) => (format!("{path}{query}"), percent_decode_str(key).decode_utf8_lossy().into_owned()),
+            None => {
+                let (app, name) = cut(path);
+                (app.to_owned(), format!("{name}{query}"))
+            }
+        };
+        Some(Self { tc_url: format!("{}://{host}{port}/{app}", url.scheme()), app, key })
+    }
+
+    /// The same with something more in the query of app and `tcUrl`.
+    pub(super) fn saying(&self, more: &str) -> Self {
+        let with = |text: &str| format!("{text}{}{more}", if text.contains('?') { '&' } else { '?' });
+        Self { app: with(&self.app), tc_url: with(&self.tc_url), key: self.key.clone() }
+    }
+}
+
+fn cut(path: &str) -> (&str, &str) {
+    let slashes = path.match_indices('/').map(|(at, _)| at).take(APP_PARTS_MAX);
+    slashes.last().map_or((path, ""), |at| (&path[..at], &path[at + 1..]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(url: &str) -> UrlParts {
+        UrlParts::of(&Url::parse(url).unwrap()).unwrap()
+    }
+
+    fn expected(app: &str, tc_url: &str, key: &str) -> UrlParts {
+        UrlParts { app: app.into(), tc_url: tc_url.into(), key: key.into() }
+    }
+
+    #[test]
+    fn the_key_is_what_stands_behind_the_app() {
+        assert_eq!(of("rtmp://h/live/cam?user=a"), expected("live", "rtmp://h/live", "cam?user=a"));
+        assert_eq!(of("rtmps://h:1937/a/b/c"), expected("a/b", "rtmps://h:1937/a/b", "c"));
+        assert_eq!(of("rtmp://h/a/b/c/d"), expected("a/b", "rtmp://h/a/b", "c/d"));
+        assert_eq!(of("rtmp://h/cam"), expected("cam", "rtmp://h/cam", ""));
+    }
+
+    #[test]
+    fn a_url_may_say_itself_where_its_key_begins() {
+        assert_eq!(of("rtmp://me:secret@h:99/path#streamKey"), expected("path", "rtmp://h:99/path", "streamKey"));
+        assert_eq!(of("rtmp://h/a/b/c?x=1#k%20/1?y=2"), expected("a/b/c?x=1", "rtmp://h/a/b/c?x=1", "k /1?y=2"));
+    }
+
+    #[test]
+    fn more_may_be_said_in_the_query() {
+        assert_eq!(of("rtmp://h/live/cam").saying("user=me"), expected("live?user=me", "rtmp://h/live?user=me", "cam"));
+        let both = expected("live?x=1&user=me", "rtmp://h/live?x=1&user=me", "cam");
+        assert_eq!(of("rtmp://h/live?x=1#cam").saying("user=me"), both);
+    }
+}

@@ -1,0 +1,24 @@
+//! Connects to the server of a source.
+
+use tokio::net::TcpStream;
+use url::Url;
+
+use super::{PullContext, SourceEnd, tls};
+use crate::worker::tcp::MaybeTlsStream;
+
+/// A connection to the host of a URL, encrypted where `encrypted` says so.
+pub async fn connect(pull: &PullContext, url: &Url, port: u16, encrypted: bool) -> Result<MaybeTlsStream, SourceEnd> {
+    let name = url.host_str().ok_or_else(|| SourceEnd::Server("the URL has no host".into()))?;
+    let port = url.port().unwrap_or(port);
+    let dial = async || {
+        let dialed = TcpStream::connect((name.trim_matches(['[', ']']), port)).await;
+        let stream = dialed.map_err(|error| SourceEnd::Connect { host: format!("{name}:{port}"), error })?;
+        MaybeTlsStream::tune(&stream)?;
+        Ok(stream)
+    };
+    if !encrypted {
+        return dial().await.map(MaybeTlsStream::Plain);
+    }
+    let stream = tls::connect(name, pull.config.fingerprint, dial).await?;
+    Ok(MaybeTlsStream::Tls(Box::new(stream.into())))
+}
