@@ -8,6 +8,7 @@
 //! Sockets of QUIC are wrapped ([`wrap`]). Lifelines are TCP, where packets cannot be touched: a partition keeps them from
 //! being made, and keeps their end from being told until it is lifted; other faults do not concern them.
 
+mod display;
 mod link;
 #[cfg(test)]
 mod link_test;
@@ -138,7 +139,8 @@ impl Faults {
         }
         table.last += 1;
         let number = table.last;
-        tracing::warn!(number, target = ?lease.target, way = ?lease.direction, fault = ?lease.fault, seed, ?lasts, "network fault injected");
+        let way = display::direction(lease.direction);
+        tracing::warn!(number, target = %lease.target, way, fault = %lease.fault, seed, ?lasts, "network fault injected");
         table.leases.insert(number, ActiveFault { lease, links: BTreeMap::new() });
         drop(table);
         self.has_changed();

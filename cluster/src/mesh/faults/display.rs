@@ -1,0 +1,46 @@
+//! Faults as the log shows them.
+
+use std::fmt;
+
+use super::{Fault, FaultDirection, FaultTarget};
+
+impl fmt::Display for FaultTarget {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Everyone => f.write_str("all"),
+            Self::Node(node) => node.fmt(f),
+            Self::Host(host) => host.fmt(f),
+            Self::Socket(address) => address.fmt(f),
+        }
+    }
+}
+
+/// Only what has an effect.
+impl fmt::Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut effects = Vec::from_iter(self.partition.then(|| "partition".to_owned()));
+        for (name, time) in [("delay", self.delay), ("jitter", self.jitter)] {
+            effects.extend((!time.is_zero()).then(|| format!("{name} {time:?}")));
+        }
+        let in_bursts = self.bursts.map_or(0.0, |bursts| bursts.loss);
+        for (name, chance) in [
+            ("loss", self.loss),
+            ("loss in bursts", in_bursts),
+            ("duplicate", self.duplicate),
+            ("reorder", self.reorder),
+            ("corrupt", self.corrupt),
+        ] {
+            effects.extend((chance > 0.0).then(|| format!("{name} {chance}")));
+        }
+        effects.extend(self.bandwidth.map(|limit| format!("bandwidth {} bit/s", limit.bits_per_second)));
+        f.write_str(&effects.join(", "))
+    }
+}
+
+pub(super) const fn direction(direction: Option<FaultDirection>) -> &'static str {
+    match direction {
+        Some(FaultDirection::In) => "in",
+        Some(FaultDirection::Out) => "out",
+        None => "both",
+    }
+}
