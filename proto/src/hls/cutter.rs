@@ -78,6 +78,8 @@ pub struct Cutter {
     open: Option<Open>,
     /// Segments passed over at the beginning.
     passed: u32,
+    /// The publisher of the units that come now, as the owner counts them.
+    publication: u32,
     /// The last initialisation segments and the tracks they were made of.
     inits: Option<(Tracks, Vec<Option<Bytes>>)>,
 }
@@ -86,6 +88,7 @@ pub struct Cutter {
 #[derive(Debug)]
 struct Open {
     epoch: Epoch,
+    publication: u32,
     number: u64,
     discontinuities: u64,
     tracks: Tracks,
@@ -114,7 +117,7 @@ const PASSED_MAX: u32 = 2;
 impl Cutter {
     /// Cuts for these renditions. A segment larger than `segment_bytes_max` is given up.
     pub const fn new(variant: Variant, renditions: Vec<Rendition>, segment_bytes_max: usize) -> Self {
-        Self { variant, renditions, segment_bytes_max, open: None, passed: 0, inits: None }
+        Self { variant, renditions, segment_bytes_max, open: None, passed: 0, publication: 0, inits: None }
     }
 
     /// The renditions, in the order of the bodies.
@@ -125,6 +128,11 @@ impl Cutter {
     /// Bytes of units that are held for the part, or the transport stream, under construction.
     pub fn held(&self) -> usize {
         self.open.as_ref().map_or(0, |open| open.units.iter().map(|unit| unit.payload.len()).sum())
+    }
+
+    /// Says which publisher the next units are of, as the owner counts them.
+    pub const fn set_publication(&mut self, publication: u32) {
+        self.publication = publication;
     }
 
     /// Takes the next unit of the log.
@@ -155,6 +163,11 @@ impl Cutter {
             return;
         }
         let Some(open) = self.open.as_mut().filter(|open| !open.broken) else { return };
+        // Nor does a new publisher's sound before its first keyframe. In the last part of the one before, it would make a sample as
+        // long as the time between the two, and players would stall on it.
+        if open.publication != self.publication {
+            return;
+        }
         open.bytes += piece.unit.payload.len();
         open.leading_units += u32::from(leads(&open.tracks, piece.unit.track));
         if let Some(track) = open.tracks.get(piece.unit.track) {
@@ -229,6 +242,7 @@ impl Cutter {
         };
         self.open = Some(Open {
             epoch: piece.epoch,
+            publication: self.publication,
             number: mark.number,
             discontinuities: mark.discontinuities,
             assemblers,

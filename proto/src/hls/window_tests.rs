@@ -285,3 +285,25 @@ fn where_each_segment_loses_something_only_the_first_one_is_waited_for() {
     assert_eq!(given_up, [2, 3, 4, 5]);
     assert!(!window.is_lost_again(6) && !window.is_lost_again(0));
 }
+
+#[test]
+fn sound_of_a_new_publisher_is_not_put_into_the_last_segment_of_the_old_one() {
+    let entries = log(1, 9, 1);
+    let (epoch, tracks) = (Epoch(1), &entries[0].tracks);
+    let cut = |variant, has_successor| {
+        let (mut cutter, mut cuts) = (Cutter::new(variant, renditions(variant, tracks), 1 << 20), Vec::new());
+        for Entry { unit, dts_micros, marks, .. } in &entries {
+            cutter.push(&Piece { epoch, unit, dts_micros: *dts_micros, marks: *marks, tracks }, &mut cuts);
+        }
+        if has_successor {
+            let unit = &tests::unit(1, 6 * 48_000, true, &[0]);
+            cutter.set_publication(1);
+            cutter.push(&Piece { epoch, unit, dts_micros: 6_000_000, marks: None, tracks }, &mut cuts);
+        }
+        cutter.finish(&mut cuts);
+        cuts
+    };
+    for variant in [Variant::LowLatency, Variant::Mpegts] {
+        assert_eq!(cut(variant, true), cut(variant, false));
+    }
+}

@@ -102,6 +102,7 @@ async fn feed(muxer: &Muxer, subscription: &mut Subscription, cutter: &mut Cutte
                 marks: entry.marks,
                 tracks: &entry.tracks,
             };
+            cutter.set_publication(entry.publication);
             cutter.push(&piece, &mut cuts);
         }
         muxer.take(std::mem::take(&mut cuts), cutter.held());
