@@ -14,7 +14,7 @@ use crate::ownership::{Entry, NodeId};
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Runs a scenario in a cluster of three, with a few seeds.
-fn in_a_cluster_of_three(scenario: impl AsyncFn(&mut World)) {
+fn in_a_cluster_of_three(scenario: impl AsyncFn(&mut World) + Copy) {
     for seed in 0..3 {
         let report = run_scenario(seed, Options::default(), async |world| {
             world.machines.truncate(3);
