@@ -102,6 +102,7 @@ async fn feed(muxer: &Muxer, subscription: &mut Subscription, segmenter: &mut Se
                 marks: entry.marks,
                 tracks: &entry.tracks,
             };
+            segmenter.set_publication(entry.publication);
             segmenter.push(&piece, &mut cuts);
         }
         muxer.take(std::mem::take(&mut cuts), segmenter.held());
