@@ -1,4 +1,4 @@
-//! The table of keys as Markdown, for `node/docs/configuration.md`.
+//! The table of keys as Markdown, for `docs/configuration.md`.
 
 use std::fmt::Write;
 
@@ -17,7 +17,7 @@ pub fn markdown() -> String {
     page
 }
 
-const HEAD: &str = "<!-- Made by `weft config docs > node/docs/configuration.md`; the data is in node/src/config/keys. -->
+const HEAD: &str = "<!-- Made by `weft config docs > docs/configuration.md`; the data is in node/src/config/keys. -->
 
 # Configuration keys
 
@@ -103,7 +103,7 @@ fn deprecated(page: &mut String, title: &str, table: &KeyTable) {
 mod tests {
     #[test]
     fn the_page_is_up_to_date() {
-        let page = include_str!("../../docs/configuration.md");
-        assert!(page == super::markdown(), "run: cargo run -p weft-node -- config docs > node/docs/configuration.md");
+        let page = include_str!("../../../docs/configuration.md");
+        assert!(page == super::markdown(), "run: cargo run -p weft-node -- config docs > docs/configuration.md");
     }
 }

@@ -118,10 +118,10 @@ fn tolerance(publisher: (Client, Transport), reader: (Client, Transport)) -> Tol
 fn table() -> String {
     let mut text = String::from(
         "<!-- Checked by tests/tests/system/streams/clients_carry_every_codec_unaltered.rs; made by the same with WEFT_WRITE_CLIENTS=1. -->\n\n\
-         # What was proven with which client\n\n\
-         Each row is a test: one client publishes a file, the readers record it at once. In steady state every NAL unit, OBU\n\
+         # Tested clients\n\n\
+         Each row is a test: one client publishes a file, and the readers record it. In steady state every NAL unit, OBU\n\
          and audio frame read is the one sent, in order and with none missing, at the same time after the first (1 ms; 1.5 ms\n\
-         with GStreamer and RTMP), and sound stays with the picture (1 ms; 5 ms with GStreamer). *ffmpeg* is the distribution's, \n\
+         with GStreamer and RTMP), and audio stays in sync with video (1 ms; 5 ms with GStreamer). *ffmpeg* is the distribution's, \n\
          5.1 or newer; *ffmpeg 9* comes with `imageio-ffmpeg`.\n\n\
          | Test | Video | Audio | Published by | Read by |\n|---|---|---|---|---|\n"
     )
@@ -142,8 +142,8 @@ fn table() -> String {
     }
     text + "\nAV1 goes through ffmpeg 9 only: ffmpeg before 8 has no RTP for it, and GStreamer only in its Rust plugins. ffmpeg \
             has no\nRTP for sending AC-3. All three read H.264 and AAC by multicast, in `clients_read_by_multicast`.\n\
-            TCP, UDP and TLS are those of RTSP. RTMP carries what is newer than AAC in the way of Enhanced RTMP v2, which \
-            GStreamer's\nC plugins and ffmpeg before 6 do not know.\n"
+            TCP, UDP and TLS are RTSP transports. RTMP carries codecs newer than AAC as Enhanced RTMP v2, which \
+            GStreamer's\nC plugins and ffmpeg before 6 do not support.\n"
         + WEBRTC
 }
 
@@ -151,9 +151,9 @@ fn table() -> String {
 const WEBRTC: &str = "
 ## WebRTC
 
-Pictures that are decoded and not black, and sound that is not silence, counted where they are played. The tests are those of
-`webrtc_plays_in_a_browser.rs`, `webrtc_plays_in_firefox.rs` and `webrtc_clients_publish_and_play.rs`; *page* is the one that the node
-serves.
+These tests count decoded, non-black frames and non-silent audio at the player. They are in
+`webrtc_plays_in_a_browser.rs`, `webrtc_plays_in_firefox.rs` and `webrtc_clients_publish_and_play.rs`; *page* is the node's
+built-in page.
 
 | Published by | Video | Audio | Read by |
 |---|---|---|---|
@@ -172,8 +172,7 @@ serves.
 | ffmpeg 9, WHIP | H264 | OPUS | aiortc, WHEP; ffmpeg 9 TCP |
 | ffmpeg 9 TCP | VP8 | OPUS | aiortc, WHEP |
 
-The canvas was shown 26 ms after it was drawn, over two nodes (median). Pictures stood still for 1.2 s when the node of a page was
-killed, for 1.9 s when it was stopped, and for 1.5 s when the publisher's was killed; all on one busy machine with two cores.
+Latency and failover times are in the [benchmarks](BENCHMARKS.md#loss-and-failover-in-browsers).
 ";
 
 fn pair(client: Client, way: Transport) -> String {
