@@ -1,0 +1,24 @@
+# Runs ahead of the commands from the pages. `$weft`, `$ffmpeg` and `$ffprobe` name the programs.
+set -eux
+shopt -s expand_aliases
+
+# Background jobs are killed by process id when the shell exits, and by the kernel if the shell is killed.
+trap 'kill -KILL $(jobs -p) || true; wait' EXIT
+alias weft='setpriv --pdeathsig KILL "$weft"'
+alias ffmpeg='setpriv --pdeathsig KILL "$ffmpeg" -v error'
+
+# An HTTP error fails the test.
+alias curl='curl --fail --silent --show-error --noproxy "*" --output /dev/null'
+
+# There is no display: playing means decoding a picture.
+ffplay() {
+  timeout 30 "$ffprobe" -v error -probesize 50000 -read_intervals '%+#5' -show_entries frame=width "$@" | grep '^width=[1-9]'
+}
+
+wait_until() {
+  local limit=$((SECONDS + 30))
+  until eval "$1"; do
+    ((SECONDS < limit))
+    sleep 0.2
+  done
+}
