@@ -228,7 +228,8 @@ fn only_the_list_of_servers_names_protocols() {
     let others: Vec<RustFile> = production("node/src").into_iter().filter(|file| !may_name(file)).collect();
     assert_nowhere(&others, |_, line| {
         // Keys, flags and messages are texts.
-        let code = line.split(['"', '`']).step_by(2).collect::<String>().to_ascii_lowercase();
+        let outside = |text: &str, quote| text.split(quote).step_by(2).collect::<String>();
+        let code = outside(&outside(line, '"'), '`').to_ascii_lowercase();
         protocols
             .iter()
             .find(|protocol| code.contains(*protocol))

@@ -296,7 +296,7 @@ fn sound_of_a_new_publisher_is_not_put_into_the_last_segment_of_the_old_one() {
     let (epoch, tracks) = (Epoch(1), &entries[0].tracks);
     let cut = |variant, has_successor| {
         let (mut segmenter, mut cuts) = (Segmenter::new(variant, renditions(variant, tracks), 1 << 20), Vec::new());
-        for Entry { unit, dts_micros, marks, .. } in &entries {
+        for TestEntry { unit, dts_micros, marks, .. } in &entries {
             segmenter.push(&SegmenterInput { epoch, unit, dts_micros: *dts_micros, marks: *marks, tracks }, &mut cuts);
         }
         if has_successor {
