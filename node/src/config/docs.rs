@@ -47,16 +47,17 @@ A path is looked up by its exact name, then in regular expressions (names that b
 fn table(page: &mut String, table: &KeyTable) {
     for KeyGroup { title, keys } in table.groups {
         let _ = write!(page, "\n### {title}\n\n");
-        rows(page, keys);
+        rows(page, keys, None);
     }
 }
 
 fn section(page: &mut String, name: &str, keys: &[Key]) {
     let _ = write!(page, "\n### `{name}`\n\n");
-    rows(page, keys);
+    rows(page, keys, name.split('.').next().and_then(|top| keys::GLOBAL.find(top)));
 }
 
-fn rows(page: &mut String, keys: &[Key]) {
+/// Keys inside a map are reloaded as a whole with `parent`, the top-level key that holds them.
+fn rows(page: &mut String, keys: &[Key], parent: Option<&Key>) {
     page.push_str("| Key | Takes | Default | Scope | Reload | Served since | |\n|---|---|---|---|---|---|---|\n");
     for key in keys {
         let scope = match key.scope {
@@ -64,7 +65,7 @@ fn rows(page: &mut String, keys: &[Key]) {
             Scope::Alike => "node, same on all",
             Scope::Cluster => "cluster",
         };
-        let reload = match key.reload {
+        let reload = match parent.unwrap_or(key).reload {
             Reload::Now => "at once",
             Reload::NextStream => "new streams",
             Reload::Restart => "restart",
@@ -101,6 +102,14 @@ fn deprecated(page: &mut String, title: &str, table: &KeyTable) {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn keys_inside_cluster_need_a_restart() {
+        let page = super::markdown();
+        for key in ["| `zone` |", "| `secretFile` |"] {
+            assert!(page.lines().any(|row| row.starts_with(key) && row.contains("| restart |")), "{key}");
+        }
+    }
+
     #[test]
     fn the_page_is_up_to_date() {
         let page = include_str!("../../../docs/configuration.md");

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::check::check;
 use super::error::Origin;
-use super::keys::{Key, KeyTable};
+use super::keys::{Key, KeyTable, Kind};
 use super::layers::{Layers, Values};
 use super::model::Encryption;
 use super::tree::YamlNode;
@@ -158,9 +158,14 @@ impl fmt::Debug for KeySet {
     }
 }
 
-/// The value that a key has when nobody sets it.
+/// The value that a key has when nobody sets it. Keys inside a section have dotted names.
 pub(crate) fn default_value(table: &KeyTable, name: &str) -> Option<Value> {
-    default_of(table.find(name)?)
+    let mut names = name.split('.');
+    let top = table.find(names.next()?)?;
+    default_of(names.try_fold(top, |parent, name| match parent.kind {
+        Kind::Section(inner) => inner.iter().find(|key| key.name == name),
+        _ => None,
+    })?)
 }
 
 fn default_of(key: &Key) -> Option<Value> {

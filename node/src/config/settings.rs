@@ -25,6 +25,7 @@ impl FlatSettings {
     pub(crate) fn of(layers: &Layers) -> Self {
         let mut all = BTreeMap::new();
         add(&mut all, "", &layers.global);
+        all.extend(layers.sections.iter().map(|(dotted, setting)| (dotted.clone(), setting.value.clone())));
         add(&mut all, "pathDefaults.", &layers.path_defaults);
         if layers.has_implicit_path() {
             all.insert("paths.all_others".to_owned(), Value::Unkept);
@@ -93,7 +94,8 @@ fn table(key: &str) -> (&'static KeyTable, SettingLevel, &str) {
 
 fn reload(key: &str) -> Reload {
     let (table, _, name) = table(key);
-    table.find(name).map_or(Reload::Now, |key| key.reload)
+    let top = name.split_once('.').map_or(name, |(section, _)| section);
+    table.find(top).map_or(Reload::Now, |key| key.reload)
 }
 
 #[cfg(test)]
@@ -127,5 +129,12 @@ mod tests {
         let changed = settings("workers: 3\nreadTimeout: 1s\n").changed(&settings(""));
         let when: Vec<Reload> = changed.iter().map(|changed| changed.reload).collect();
         assert_eq!(when, [Reload::Now, Reload::Restart]);
+    }
+
+    #[test]
+    fn keys_inside_cluster_wait_for_a_restart() {
+        let new = settings("cluster: {zone: b, bootstrap: {expect: 1}}\n");
+        let zone = ChangedKey { key: "cluster.zone".to_owned(), reload: Reload::Restart };
+        assert_eq!(new.changed(&settings("cluster: {zone: a}\n")), [zone]);
     }
 }
