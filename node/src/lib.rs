@@ -3,7 +3,7 @@
 //! A module uses only those on lower floors, and those before it on its own:
 //!
 //! 0. [`limits`], [`clock`], [`text`], [`exit`]
-//! 1. [`sys`], [`config`], [`telemetry`], [`worker`], [`auth`], [`egress`], [`ingress`], [`web`]
+//! 1. [`sys`], [`config`], [`telemetry`], [`worker`], [`outbound`], [`auth`], [`egress`], [`ingress`], [`web`]
 //! 2. [`source`], [`session`], [`server`]
 //! 3. [`api`] and the protocols, none of which uses another
 //! 4. [`app`], whose `servers.rs` is the one list of protocols
@@ -20,6 +20,7 @@ pub mod exit;
 pub mod hls;
 pub mod ingress;
 pub mod limits;
+pub mod outbound;
 pub mod rtmp;
 pub mod rtsp;
 pub mod server;

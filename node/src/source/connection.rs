@@ -3,14 +3,15 @@
 use tokio::net::TcpStream;
 use url::Url;
 
-use super::{PullContext, SourceEnd, tls};
+use super::{PullContext, SourceEnd};
+use crate::outbound::tls::{self, TlsClientError};
 use crate::worker::tcp::MaybeTlsStream;
 
 /// A connection to the host of a URL, encrypted where `encrypted` says so.
 pub async fn connect(pull: &PullContext, url: &Url, port: u16, encrypted: bool) -> Result<MaybeTlsStream, SourceEnd> {
     let name = url.host_str().ok_or_else(|| SourceEnd::Server("the URL has no host".into()))?;
     let port = url.port().unwrap_or(port);
-    let dial = async || {
+    let dial = || async move {
         let dialed = TcpStream::connect((name.trim_matches(['[', ']']), port)).await;
         let stream = dialed.map_err(|error| SourceEnd::Connect { host: format!("{name}:{port}"), error })?;
         MaybeTlsStream::tune(&stream)?;
@@ -19,6 +20,12 @@ pub async fn connect(pull: &PullContext, url: &Url, port: u16, encrypted: bool) 
     if !encrypted {
         return dial().await.map(MaybeTlsStream::Plain);
     }
-    let stream = tls::connect(name, pull.config.fingerprint, dial).await?;
+    let stream = tls::connect(name, &pull.config.fingerprint.into(), Some("sourceFingerprint"), dial).await?;
     Ok(MaybeTlsStream::Tls(Box::new(stream.into())))
+}
+
+impl From<TlsClientError> for SourceEnd {
+    fn from(error: TlsClientError) -> Self {
+        Self::Server(error.to_string())
+    }
 }

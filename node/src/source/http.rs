@@ -12,10 +12,8 @@ use url::{Origin, Url};
 
 use super::{PullContext, SourceEnd, connect, login};
 use crate::limits::HTTP_HEAD_BYTES_MAX;
+pub use crate::outbound::AGENT;
 use crate::worker::tcp::MaybeTlsStream;
-
-/// What servers are told of who asks.
-pub const AGENT: &str = concat!("weft/", env!("CARGO_PKG_VERSION"));
 
 /// A connection to a server.
 pub struct HttpClientConnection {

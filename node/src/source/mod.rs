@@ -5,11 +5,9 @@
 //! `app` starts and ends the tasks.
 
 mod connection;
-mod fingerprint;
 pub mod http;
 mod registry;
 mod retry;
-pub mod tls;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -20,7 +20,7 @@ use weft_proto::webrtc::server_url::{ServerKind, ServerTransport};
 use weft_proto::webrtc::turn::{self, AllocationError, Event, TurnClient, TurnMessage};
 
 use super::IceServerTarget;
-use crate::source::tls;
+use crate::outbound::{Trust, tls};
 use crate::webrtc::candidate_pairs::new_transaction;
 use crate::webrtc::mux::DatagramBatch;
 use crate::webrtc::respond::credentials;
@@ -136,7 +136,7 @@ async fn connect(
             over(webrtc, target, stream, had).await
         }
         ServerTransport::Tls => {
-            let (connector, name) = tls::connector(&target.url.host, None).await.map_err(io::Error::other)?;
+            let (connector, name) = tls::connector(&target.url.host, &Trust::System).await.map_err(io::Error::other)?;
             let connected = async { connector.connect(name, tcp(address).await?).await };
             let stream = timeout(CONNECT, connected).await.map_err(io::Error::from)??;
             over(webrtc, target, stream, had).await

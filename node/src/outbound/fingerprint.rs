@@ -1,4 +1,4 @@
-//! The one certificate that `sourceFingerprint` names, whatever else it says. That the server has its key is proven as always.
+//! The one certificate that a fingerprint names, whatever else it says. That the server has its key is proven as always.
 //!
 //! Cameras make their certificates themselves, and old ones as `openssl x509 -req` did it: X.509 version 1, keys of 1,024 bits.
 //! Who names the certificate has decided that already, so both are taken here and nowhere else. Proofs by short keys are
@@ -46,7 +46,7 @@ struct FingerprintVerifier {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum PinningError {
     /// It is another one.
-    #[error("the certificate has the fingerprint {0}, which does not match `sourceFingerprint`")]
+    #[error("the certificate has the fingerprint {0}, which does not match")]
     OtherFingerprint(String),
     /// It may be the one, but the server chose a proof that is not known for keys as short as its own.
     #[error("the certificate's key is too short")]
