@@ -218,8 +218,18 @@ impl Fabric {
         join: Join,
         waker: &Arc<WorkerWaker>,
     ) -> Result<Subscription, SubscribeError> {
-        let start = self.inner.directory.policy.path(&path).ok_or(SubscribeError::NotConfigured)?.start;
-        let place = self.place(path, info, role).await?;
+        self.inner.directory.policy.path(&path).ok_or(SubscribeError::NotConfigured)?;
+        self.subscribe_at(Arc::new(self.place(path, info, role).await?), join, waker)
+    }
+
+    /// Reads at a place that [`attend`](Self::attend) has given, for a viewer who counts before it reads and while it pauses.
+    pub fn subscribe_at(
+        &self,
+        place: Arc<ReaderHandle>,
+        join: Join,
+        waker: &Arc<WorkerWaker>,
+    ) -> Result<Subscription, SubscribeError> {
+        let start = self.inner.directory.policy.path(place.stream().path()).ok_or(SubscribeError::NotConfigured)?.start;
         let tracks = place.stream().tracks().ok_or(SubscribeError::NoStream)?;
         Ok(Subscription::new(place, waker, Cursor::new(join, start), tracks))
     }

@@ -67,7 +67,7 @@ impl Drop for ReaderHandle {
 /// What a reader reads from.
 #[derive(Debug)]
 pub struct Subscription {
-    handle: ReaderHandle,
+    handle: Arc<ReaderHandle>,
     waker: Arc<WorkerWaker>,
     cursor: Cursor,
     joined: Tracks,
@@ -78,7 +78,7 @@ pub struct Subscription {
 }
 
 impl Subscription {
-    pub(crate) fn new(handle: ReaderHandle, waker: &Arc<WorkerWaker>, cursor: Cursor, joined: Tracks) -> Self {
+    pub(crate) fn new(handle: Arc<ReaderHandle>, waker: &Arc<WorkerWaker>, cursor: Cursor, joined: Tracks) -> Self {
         handle.stream().wakers().add(waker);
         Self { handle, waker: waker.clone(), cursor, joined, relied: Vec::new(), generation: 0 }
     }
@@ -131,7 +131,7 @@ impl Subscription {
     /// none comes pictures are left out after three seconds, and the publisher is asked for one. Not before: narrow ways of few must not
     /// cost all others the quality that keyframes take.
     pub fn read_within(&mut self, room: Option<usize>, out: &mut Vec<Delivery>) -> ReadState {
-        let ReaderHandle { registry, shared, slot } = &self.handle;
+        let ReaderHandle { registry, shared, slot } = &*self.handle;
         let state = shared.stream.read(&mut self.cursor, registry.now(), room, out);
         slot.skipped.fetch_add(self.cursor.take_skipped(), Ordering::Relaxed);
         self.compare(out);
@@ -151,7 +151,7 @@ impl Subscription {
     /// `startMax`, nor again before pictures have waited for a tenth of a second, into which their times are
     /// compressed. Says whether it was done.
     pub fn repair(&mut self, again: bool, bytes_max: usize) -> bool {
-        let ReaderHandle { registry, shared, slot } = &self.handle;
+        let ReaderHandle { registry, shared, slot } = &*self.handle;
         let is_done = shared.stream.repair(&mut self.cursor, registry.now(), again, bytes_max);
         slot.skipped.fetch_add(self.cursor.take_skipped(), Ordering::Relaxed);
         is_done
@@ -159,7 +159,7 @@ impl Subscription {
 
     /// The beginning of what is kept, without moving this reader's place.
     pub fn peek(&self, out: &mut Vec<Delivery>) {
-        let ReaderHandle { registry, shared, .. } = &self.handle;
+        let ReaderHandle { registry, shared, .. } = &*self.handle;
         let everything = Join { from: Start::Everything, times: Times::True, pace: None };
         shared.stream.read(&mut Cursor::new(everything, StartLimits::default()), registry.now(), None, out);
     }

@@ -8,8 +8,8 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use tracing::info;
-use weft_cluster::Subscription;
 use weft_cluster::stream::Stream;
+use weft_cluster::{ReaderHandle, Subscription};
 use weft_proto::id::PathName;
 use weft_proto::media::Tracks;
 use weft_proto::rtsp::machine::{Action, Outcome, PendingRequest, State};
@@ -74,10 +74,10 @@ impl Session {
             Action::Play { pending, again: true, .. } => {
                 self.reply(pending, Outcome::Playing { rtp_info: Vec::new(), range: None });
             }
-            Action::Play { pending, .. } => match (PathName::new(self.machine.path()), self.group.clone()) {
-                (Ok(path), Some(group)) => self.attend(pending, path, group),
-                (Ok(path), None) => self.play(pending, path),
-                (Err(_), _) => self.reply(pending, Outcome::refused(StatusCode::BAD_REQUEST)),
+            Action::Play { pending, .. } => match (self.place.clone(), self.group.clone()) {
+                (Some(place), Some(group)) => self.attend(pending, place, &group),
+                (Some(place), None) => self.play(pending, place),
+                (None, _) => self.reply(pending, Outcome::refused(StatusCode::BAD_REQUEST)),
             },
             Action::Record { pending, .. } if matches!(self.activity, Activity::Recording(_)) => {
                 self.reply(pending, Outcome::Accepted);
@@ -178,14 +178,19 @@ impl Session {
     ) {
         let (path, readable) = (request.path.clone(), self.readable_tracks(request));
         let (local, is_multicast) = (self.local.clone(), transport.delivery == Delivery::Multicast);
+        let (place, info) = (self.place.clone(), self.record.info());
         let work = async move {
             let (permit, tracks) = readable.await?;
             let index = track_index(track, tracks.len());
+            let place = match place {
+                Some(place) => place,
+                None => Arc::new(local.server.services.fabric.attend(permit.path.clone(), info).await?),
+            };
             let joins = is_multicast && index.is_ok();
             let group = if joins { Some(local.server.groups.join(&local, &permit.path).await?) } else { None };
-            Ok((permit, index, group))
+            Ok((permit, index, group, place))
         };
-        self.reply_later(pending, Role::Reader, path, work, |session, (permit, index, group)| {
+        self.reply_later(pending, Role::Reader, path, work, |session, (permit, index, group, place)| {
             let index = match index {
                 Ok(index) => index,
                 Err(status) => return Outcome::refused(status),
@@ -198,7 +203,11 @@ impl Session {
                 transport.ttl = Some(MULTICAST_TTL as u8);
             }
             session.group = group;
-            session.set_up(index, transport, false)
+            let outcome = session.set_up(index, transport, false);
+            if matches!(outcome, Outcome::SetUp { .. }) {
+                session.place = Some(place);
+            }
+            outcome
         });
     }
 
@@ -252,12 +261,11 @@ impl Session {
         });
     }
 
-    fn play(&mut self, pending: PendingRequest, path: PathName) {
+    fn play(&mut self, pending: PendingRequest, place: Arc<ReaderHandle>) {
         let (status, pace) = (self.record.status(), self.uses_udp().then_some(UDP_BURST_BYTES_PER_SECOND));
         let join = ClientLibrary::by(&status.user_agent).join(&status.query, pace);
-        let (local, info) = (self.local.clone(), self.record.info());
-        let work =
-            async move { Ok(local.server.services.fabric.subscribe(path, info, join, local.worker.gate()).await?) };
+        let local = self.local.clone();
+        let work = async move { Ok(local.server.services.fabric.subscribe_at(place, join, local.worker.gate())?) };
         self.reply_later(pending, Role::Reader, status.path, work, Self::start_playing);
     }
 
@@ -281,17 +289,13 @@ impl Session {
     }
 
     /// Becomes a reader of a multicast group, which has a sender already.
-    fn attend(&mut self, pending: PendingRequest, path: PathName, group: Arc<MulticastGroup>) {
-        let (name, fabric, record) = (path.to_string(), self.connection.services.fabric.clone(), self.record.clone());
-        let work = async move { Ok(Attending::begin(&fabric, path, record).await?) };
-        self.reply_later(pending, Role::Reader, name, work, move |session, attending| {
-            let rtp_info = group.rtp_info(session.path_micros(attending.stream()));
-            session.activity = Activity::Attending(attending);
-            group.welcome();
-            let (path, peer, protocol) = (session.machine.path(), session.record.peer, session.record.kind.protocol);
-            info!(%path, %peer, protocol, group = %group.address, transport = session.transport(), "reader joined");
-            Outcome::Playing { rtp_info, range: None }
-        });
+    fn attend(&mut self, pending: PendingRequest, place: Arc<ReaderHandle>, group: &MulticastGroup) {
+        let rtp_info = group.rtp_info(self.path_micros(place.stream()));
+        self.activity = Activity::Attending(Attending::at(place, self.record.clone()));
+        group.welcome();
+        let (path, peer, protocol) = (self.machine.path(), self.record.peer, self.record.kind.protocol);
+        info!(%path, %peer, protocol, group = %group.address, transport = self.transport(), "reader joined");
+        self.reply(pending, Outcome::Playing { rtp_info, range: None });
     }
 
     /// Where a stream stands now, in path time.

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use uuid::Uuid;
-use weft_cluster::Publication;
+use weft_cluster::{Publication, ReaderHandle};
 use weft_proto::rtsp::machine::ServerMachine;
 use weft_proto::rtsp::{MessageReader, Response, RtspMessage, write_interleaved_header};
 use weft_proto::sdp::MediaDescription;
@@ -51,6 +51,8 @@ pub(super) struct Session {
     /// The client's UDP ports that lead to `inbox`.
     pub(super) routes: Vec<(PortKind, SocketAddr)>,
     pub(super) group: Option<Arc<MulticastGroup>>,
+    /// Counts for `maxReaders` from the first SETUP on, also during a pause.
+    pub(super) place: Option<Arc<ReaderHandle>>,
     report_at: Now,
     /// Last request or datagram: the session lives.
     pub(super) alive_at: Now,
@@ -90,6 +92,7 @@ impl Session {
             inbox: Arc::default(),
             routes: Vec::new(),
             group: None,
+            place: None,
             report_at: now.after(REPORT_INTERVAL),
             alive_at: now,
         }
@@ -234,6 +237,9 @@ impl StreamSession for Session {
                 recording.count();
             }
             Activity::Attending(attending) if let Some(end) = attending.ended() => return Err(end),
+            Activity::Idle if let Some(reason) = self.place.as_ref().and_then(|place| place.ended()) => {
+                return Err(SessionEnd::Fabric(reason));
+            }
             _ => {}
         }
         if self.report_at <= now {

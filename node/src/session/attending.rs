@@ -14,16 +14,20 @@ use super::record::SessionRecord;
 /// [`Self::ended`] now and then.
 #[derive(Debug)]
 pub struct Attending {
-    handle: ReaderHandle,
+    handle: Arc<ReaderHandle>,
     record: Arc<SessionRecord>,
 }
 
 impl Attending {
     /// Takes a place for a session.
     pub async fn begin(fabric: &Fabric, path: PathName, record: Arc<SessionRecord>) -> Result<Self, SubscribeError> {
-        let handle = fabric.attend(path, record.info()).await?;
+        Ok(Self::at(Arc::new(fabric.attend(path, record.info()).await?), record))
+    }
+
+    /// Uses a place that the session has taken before.
+    pub fn at(handle: Arc<ReaderHandle>, record: Arc<SessionRecord>) -> Self {
         record.set_role(Some(Role::Reader));
-        Ok(Self { handle, record })
+        Self { handle, record }
     }
 
     /// The stream that is viewed.

@@ -65,7 +65,7 @@ fn members_of_a_group_are_listed_bounded_and_kicked() {
     });
 }
 
-/// Asks for the video by multicast; says what PLAY was answered.
+/// Asks for the video by multicast; gives the status of a refused SETUP, or of PLAY.
 fn join(server: &Server) -> (Connection, u16) {
     let mut connection = Connection::open(server.rtsp_address(), &server.rtsp("cam"), None).expect("connect");
     let described = connection.ask(ClientMachine::describe).expect("a response to DESCRIBE");
@@ -73,7 +73,9 @@ fn join(server: &Server) -> (Connection, u16) {
     let control = session.media[0].control.clone().unwrap_or_default();
     let offer = Transport { lower: LowerTransport::Udp, delivery: Delivery::Multicast, ..Transport::default() };
     let answer = connection.ask(|machine| machine.setup(&control, &offer)).expect("a response to SETUP");
-    assert!(answer.status.is_success(), "{:?}", answer.status);
+    if !answer.status.is_success() {
+        return (connection, answer.status.code());
+    }
     let playing = connection.ask(ClientMachine::play).expect("a response to PLAY");
     (connection, playing.status.code())
 }
