@@ -129,11 +129,11 @@ authJWTAudience: ''
 api: yes
 # Listen address.
 apiAddress: :9997
-# Serve HTTPS. (not yet)
+# Serve HTTPS.
 apiEncryption: no
-# File with the private key, for HTTPS. (not yet)
+# File with the private key, for HTTPS.
 apiServerKey: server.key
-# File with the certificate, for HTTPS. (not yet)
+# File with the certificate, for HTTPS.
 apiServerCert: server.crt
 # Web origins whose pages may use the API. `*` allows any page that sends a token.
 apiAllowOrigins: ['*']
@@ -351,6 +351,28 @@ moqServerCert: auto.crt
 moqAllowOrigins: ['*']
 # Proxies trusted to report the client's address. (not yet)
 moqTrustedProxies: []
+
+###############################################
+# ACME
+
+# Obtain and renew the TLS certificate automatically. This accepts the authority's terms of service.
+acme: no
+# The host names in the certificate.
+acmeDomains: []
+# Contact address of the account; optional.
+acmeEmail: ''
+# URL of the authority's directory.
+acmeDirectory: https://acme-v02.api.letsencrypt.org/directory
+# File with the root certificate of a private authority's own HTTPS server.
+acmeCAFile: ''
+# The authority connects to port 80, or to port 443.
+acmeChallenge: http-01
+# Listen address for challenges; by default `:80` or `:443`.
+acmeAddress: ''
+# Key id of an external account binding, if the authority requires one.
+acmeEABKeyID: ''
+# Its HMAC key, in base64.
+acmeEABKey: ''
 
 ###############################################
 # Paths

@@ -5,10 +5,11 @@
 //! 0. [`limits`], [`clock`], [`text`], [`exit`]
 //! 1. [`sys`], [`config`], [`telemetry`], [`worker`], [`outbound`], [`auth`], [`egress`], [`ingress`], [`web`]
 //! 2. [`source`], [`session`], [`server`]
-//! 3. [`api`] and the protocols, none of which uses another
+//! 3. [`api`], [`acme`] and the protocols, none of which uses another
 //! 4. [`app`], whose `servers.rs` is the one list of protocols
 //! 5. [`cli`]
 
+pub mod acme;
 pub mod api;
 pub mod app;
 pub mod auth;

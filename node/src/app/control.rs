@@ -1,7 +1,9 @@
 //! The API server, put together.
 
 use std::future::Future;
+use std::io::Write as _;
 use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,6 +15,7 @@ use hyper::body::Incoming;
 use hyper::{Request, Response};
 use tokio_rustls::TlsAcceptor;
 use tower::ServiceExt as _;
+use tracing::debug;
 
 use super::configuration::ConfigManager;
 use super::{api, cluster_api, faults, peer_queries};
@@ -20,9 +23,12 @@ use crate::api::{FaultSource, RouterOptions, WaitReason, router, waiting};
 use crate::auth::Authenticator;
 use crate::config::Config;
 use crate::server::{Generation, ServerError, Sockets};
-use crate::sys::machine;
+use crate::sys::{self, machine};
 use crate::web::{self, HttpHandler};
 use crate::worker::admission::Admission;
+
+/// In the data folder: where the API listens. The admin commands send the folder's token to no other address.
+pub(crate) const API_ADDRESS_FILE: &str = "api.address";
 
 /// Who answers, and who says who may ask.
 #[derive(Clone)]
@@ -39,6 +45,7 @@ pub(super) struct ApiBackends {
 pub(super) struct ApiServer {
     answers: ApiBackends,
     sockets: Sockets,
+    address_file: PathBuf,
     /// Its own, so that whoever takes all places of media does not keep the operator out.
     admission: Arc<Admission>,
     _generation: Generation,
@@ -48,6 +55,7 @@ pub(super) struct ApiServer {
 struct ApiHandler {
     router: Router,
     admission: Arc<Admission>,
+    tls: Option<TlsAcceptor>,
     write_timeout: Duration,
 }
 
@@ -61,7 +69,7 @@ impl HttpHandler for ApiHandler {
     }
 
     fn tls(&self) -> Option<&TlsAcceptor> {
-        None
+        self.tls.as_ref()
     }
 
     fn write_timeout(&self) -> Duration {
@@ -90,7 +98,9 @@ impl ApiServer {
     pub(super) fn start(config: &Config, answers: ApiBackends, mut sockets: Sockets) -> Self {
         let admission = Arc::default();
         let generation = serve(config, &answers, &mut sockets, &admission);
-        Self { answers, sockets, admission, _generation: generation }
+        let address_file = config.data_dir.join(API_ADDRESS_FILE);
+        record_address(&address_file, &sockets);
+        Self { answers, sockets, address_file, admission, _generation: generation }
     }
 
     /// What is listened on now.
@@ -101,6 +111,9 @@ impl ApiServer {
     /// Goes on with other settings and sockets.
     pub(super) fn change(&mut self, config: &Config, mut sockets: Sockets) {
         self._generation = serve(config, &self.answers, &mut sockets, &self.admission);
+        if sockets.local_addr("apiAddress") != self.sockets.local_addr("apiAddress") {
+            record_address(&self.address_file, &sockets);
+        }
         self.sockets = sockets;
     }
 }
@@ -113,8 +126,7 @@ pub(super) fn serve_probes(
     reason: WaitReason,
 ) -> Result<Generation, ServerError> {
     let router = waiting(env!("CARGO_PKG_VERSION"), since, reason);
-    let handler = ApiHandler { router, admission: Arc::default(), write_timeout: config.write_timeout };
-    Ok(accept(handler, &mut bind(config, sockets)?))
+    Ok(accept(router, Arc::default(), config, &mut bind(config, sockets)?))
 }
 
 /// The names under which this machine may be asked.
@@ -139,11 +151,22 @@ fn serve(config: &Config, answers: &ApiBackends, sockets: &mut Sockets, admissio
         listeners: config.listeners().iter().map(|listener| listener.key).collect(),
     };
     let router = router(answers.node.clone(), access);
-    accept(ApiHandler { router, admission: admission.clone(), write_timeout: config.write_timeout }, sockets)
+    accept(router, admission.clone(), config, sockets)
 }
 
-fn accept(handler: ApiHandler, sockets: &mut Sockets) -> Generation {
+fn accept(router: Router, admission: Arc<Admission>, config: &Config, sockets: &mut Sockets) -> Generation {
     let generation = Generation::default();
-    sockets.take_listeners(&generation).accept("apiAddress", |listener| web::accept(Rc::new(handler), listener));
+    let mut listeners = sockets.take_listeners(&generation);
+    let handler = ApiHandler { router, admission, tls: listeners.tls().cloned(), write_timeout: config.write_timeout };
+    listeners.accept("apiAddress", |listener| web::accept(Rc::new(handler), listener));
     generation
+}
+
+fn record_address(file: &Path, sockets: &Sockets) {
+    let address = sockets.local_addr("apiAddress").map(|address| format!("{address}\n")).unwrap_or_default();
+    let opened = sys::fs::private_file().create(true).truncate(true).open(file);
+    // The start has warned of a data folder that cannot be written.
+    if let Err(error) = opened.and_then(|mut opened| opened.write_all(address.as_bytes())) {
+        debug!("cannot write {}: {error}", file.display());
+    }
 }

@@ -27,11 +27,13 @@ use weft_cluster::Fabric;
 use weft_cluster::membership::{Cluster, MemberExit};
 
 pub(crate) use self::cluster::secret;
-pub use self::preflight::missing;
+pub(crate) use self::control::API_ADDRESS_FILE;
+pub use self::preflight::{doubtful, missing};
 pub use self::servers::register_protocols;
 pub use self::startup_log::greet;
 
 use self::configuration::{ConfigManager, DeferredOwnershipEvents, LocalEditRequest};
+use crate::acme::AcmeService;
 use crate::config::{EffectiveConfig, LoadSource, LoadedConfig};
 use crate::exit::Exit;
 use crate::limits::{HAND_OVER_WITHIN, SHUTDOWN_TIMEOUT};
@@ -99,6 +101,7 @@ struct Node {
     /// One for each of [`servers::PROTOCOLS`].
     servers: Vec<RunningServer>,
     control: control::ApiServer,
+    acme: AcmeService,
     sources: sources::SourceManager,
     cluster: Cluster,
     /// Told when the node takes no part in its cluster any more.

@@ -1,5 +1,6 @@
-//! What the nodes of a cluster ask each other for their APIs.
+//! What the nodes of a cluster ask each other for their APIs and certificates.
 
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use weft_cluster::query::QueryResponses;
 use weft_proto::id::PathName;
 
 use super::api::NodeApi;
+use crate::acme::AcmeState;
 use crate::api::{self, PeerNodes};
 
 /// The other nodes, over the mesh.
@@ -41,7 +43,7 @@ impl PeerNodes for MeshPeers {
 
 /// Answers the others, on this thread, for as long as the node lives. One question after the other: each is answered
 /// without waiting for anything.
-pub(super) fn answer(source: Arc<NodeApi>, cluster: &Cluster) {
+pub(super) fn answer(source: Arc<NodeApi>, acme: Rc<AcmeState>, cluster: &Cluster) {
     let mut queries = cluster.queries();
     actix_rt::spawn(async move {
         while let Some(inquiry) = queries.recv().await {
@@ -49,7 +51,9 @@ pub(super) fn answer(source: Arc<NodeApi>, cluster: &Cluster) {
             if !inquiry.is_wanted() {
                 continue;
             }
-            if let Some(answer) = api::answer(&*source, &inquiry.question).await {
+            if let Some(answer) =
+                api::answer(&*source, &inquiry.question).await.or_else(|| acme.answer(&inquiry.question))
+            {
                 inquiry.answer(answer);
             }
         }

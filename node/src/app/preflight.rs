@@ -1,15 +1,18 @@
 //! What a start would fail for on this machine, as far as that shows without a start: `weft config check` says it before.
 //!
-//! Ports are not tried: on the machine where somebody checks a changed file, the node itself has them.
+//! Ports are not tried: on the machine where somebody checks a changed file, the node itself has them. The exception is
+//! the port for ACME challenges, which needs privileges and often belongs to a web server.
 
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, absolute};
 
 use super::cluster;
+use crate::acme::PRIVILEGED_PORT_HINT;
 use crate::config::section::CertificateFiles;
-use crate::config::{LoadedConfig, Problem};
-use crate::server::check_certificate;
+use crate::config::{LoadedConfig, Problem, pem};
+use crate::server::{check_certificate, resolve};
+use crate::sys::ports::{self, IpProtocol};
 
 /// All that is missing, each with the key that asks for it.
 pub fn missing(loaded: &LoadedConfig) -> Vec<Problem> {
@@ -48,8 +51,36 @@ pub fn missing(loaded: &LoadedConfig) -> Vec<Problem> {
     if let Some(folder) = config.log.file.as_deref().and_then(Path::parent).filter(|folder| !is_folder(folder)) {
         missing.push(problem("logFile", format!("`logFile`: there is no folder {}", folder.display())));
     }
+    if let Some(Err(error)) = config.acme.as_ref().and_then(|acme| acme.ca_file.as_deref()).map(pem::roots) {
+        missing.push(problem("acmeCAFile", format!("`acmeCAFile`: {error}")));
+    }
+    missing.extend(challenge_port(loaded).and_then(|(problem, is_certain)| is_certain.then_some(problem)));
     missing.dedup();
     missing
+}
+
+/// What may make a start fail, though this user cannot tell.
+pub fn doubtful(loaded: &LoadedConfig) -> Option<Problem> {
+    challenge_port(loaded).and_then(|(problem, is_certain)| (!is_certain).then_some(problem))
+}
+
+/// Why the port for ACME challenges cannot be bound, and whether it is certain that the node itself is not the cause.
+fn challenge_port(loaded: &LoadedConfig) -> Option<(Problem, bool)> {
+    let address = resolve("ACME", &loaded.config.acme.as_ref()?.listener.address).ok()?;
+    let (cause, is_certain) = match TcpListener::bind(address).err()?.kind() {
+        ErrorKind::PermissionDenied => (format!("this user may not bind it; {PRIVILEGED_PORT_HINT}"), true),
+        ErrorKind::AddrInUse => {
+            let holder = ports::who_holds(address, IpProtocol::Tcp);
+            if holder.as_ref().is_some_and(|holder| holder.name == "weft") {
+                return None;
+            }
+            let way_out = "set `acmeAddress` to a free port, and have that program forward the challenges";
+            (format!("{}; {way_out}", ports::taken(address, IpProtocol::Tcp)), holder.is_some())
+        }
+        _ => return None,
+    };
+    let message = format!("cannot listen for ACME challenges on port {}: {cause}", address.port());
+    Some((Problem::new(&loaded.place("acme"), message), is_certain))
 }
 
 /// Any port of the address does, so that nobody is in the way.
@@ -85,6 +116,7 @@ mod tests {
             |file: &str| format!("cluster: {{bootstrap: {{expect: 1, peers: [a], secretFile: HERE/{file}}}}}\n");
         for (text, part) in [
             ("rtspEncryption: optional\n", "server.crt"),
+            ("apiEncryption: yes\napiServerCert: HERE/secret\n", "no certificate found"),
             ("hlsEncryption: yes\nhlsServerCert: HERE/a.crt\nhlsServerKey: HERE/secret\n", "/secret"),
             (&secret("none"), "cannot read the cluster's secret"),
             ("hlsAddress: 192.0.2.1:8888\n", "`hlsAddress`: this machine has no address 192.0.2.1"),

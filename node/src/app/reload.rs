@@ -17,6 +17,7 @@ use crate::server::{PreparedServer, ServerError, Sockets};
 pub(super) struct PreparedReload {
     servers: Vec<PreparedServer>,
     api: Sockets,
+    acme: Sockets,
 }
 
 impl Node {
@@ -72,6 +73,7 @@ impl Node {
         Ok(PreparedReload {
             servers: servers.collect::<Result<_, _>>()?,
             api: control::bind(config, self.control.sockets())?,
+            acme: self.acme.prepare(config)?,
         })
     }
 
@@ -85,6 +87,7 @@ impl Node {
 
     /// Lets the servers go on with other settings and sockets.
     pub(super) fn commit(&mut self, config: &Config, prepared: PreparedReload) {
+        self.acme.commit(config, prepared.acme, &self.cluster);
         for (server, prepared) in self.servers.iter_mut().zip(prepared.servers) {
             server.commit(prepared, &self.pool);
         }

@@ -16,6 +16,7 @@ use super::configuration::{self, CommitObserver, ConfigManager, DeferredOwnershi
 use super::policy::ConfigPolicy;
 use super::servers::PROTOCOLS;
 use super::{Node, StartError, api, cluster, cluster_api, control, faults, peer_queries, sources};
+use crate::acme::AcmeService;
 use crate::auth::DefaultAuthenticator;
 use crate::config::{Config, LoadSource, LoadedConfig, Mode};
 use crate::server::{RunningServer, Sockets};
@@ -35,8 +36,10 @@ impl Node {
         let config = &loaded.config;
         let cores = || std::thread::available_parallelism().map_or(1, usize::from);
         let workers = config.workers.unwrap_or_else(cores).max(1);
-        let sockets = PROTOCOLS.iter().map(|protocol| protocol.bind(config, workers)).collect::<Result<Vec<_>, _>>()?;
-        let api_sockets = control::bind(config, &Sockets::default())?;
+        let mut acme = AcmeService::bind(config)?;
+        let sockets = PROTOCOLS.iter().map(|protocol| protocol.bind(config, &acme.unbound(), workers));
+        let sockets = sockets.collect::<Result<Vec<_>, _>>()?;
+        let api_sockets = control::bind(config, &acme.unbound())?;
 
         let clock = Clock::start();
         let storage = node_state(config, clock).await?;
@@ -70,7 +73,8 @@ impl Node {
 
         let collections = servers.iter().flat_map(RunningServer::collections).collect();
         let api = Arc::new(api::NodeApi::new(fabric.clone(), cluster.clone(), registry, policy.clone(), collections));
-        peer_queries::answer(api.clone(), &cluster);
+        peer_queries::answer(api.clone(), acme.state(), &cluster);
+        acme.start(config, &cluster);
         let label = cluster::name(config);
         let (configuration, edit_requests) =
             ConfigManager::new((cluster.clone(), clock), label.clone(), effective.clone(), revision);
@@ -100,6 +104,7 @@ impl Node {
             pool,
             servers,
             control,
+            acme,
             sources,
             cluster,
             ended,

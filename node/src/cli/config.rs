@@ -15,7 +15,8 @@ pub(super) fn check(file: Option<PathBuf>, mut source: LoadSource) -> Exit {
         missing => Err(ConfigErrors(missing)),
     });
     match loaded {
-        Ok(loaded) => {
+        Ok(mut loaded) => {
+            loaded.warnings.extend(app::doubtful(&loaded));
             for warning in &loaded.warnings {
                 complain(&format!("warning: {warning}"));
             }

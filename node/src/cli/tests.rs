@@ -44,7 +44,7 @@ fn flags_set_keys() {
         (config.protocol_keys.address("rtpAddress"), config.protocol_keys.address("rtcpAddress")),
         (any(9000), any(9001))
     );
-    assert_eq!(config.api.address, Address { host: "127.0.0.1".into(), port: 1 });
+    assert_eq!(config.api.listener.address, Address { host: "127.0.0.1".into(), port: 1 });
     assert_eq!(config.log.level, crate::config::LogLevel::Debug);
 }
 

@@ -4,15 +4,17 @@ use std::collections::BTreeMap;
 
 use weft_cluster::stream::StartMode;
 
+use super::acme::AcmeConfig;
+use super::http_server::HttpServerConfig;
 use super::key_set::KeySet;
 use super::keys::{self, Key};
 use super::layers::{Layers, Values};
 use super::model::{
-    ApiConfig, BootstrapConfig, ClusterConfig, ClusterTimings, Config, LogConfig, LogLevel, Mode, PathConfig,
-    PathSource, StreamConfig,
+    BootstrapConfig, ClusterConfig, ClusterTimings, Config, LogConfig, LogLevel, Mode, PathConfig, PathSource,
+    StreamConfig,
 };
 use super::paths::Paths;
-use super::section::{SourceKind, TrustedProxies, sections};
+use super::section::{SourceKind, sections};
 use super::sources::{self, OnDemandConfig, SourceConfig};
 
 /// Builds the configuration. Every key has a value of its kind, for the layers hold checked values only.
@@ -29,12 +31,8 @@ pub(crate) fn build(layers: &Layers) -> Config {
         write_timeout: view.duration("writeTimeout"),
         udp_max_payload_size: some_unless_zero(view.int("udpMaxPayloadSize")).unwrap_or_default(),
         udp_read_buffer_size: some_unless_zero(view.int("udpReadBufferSize")),
-        api: ApiConfig {
-            enabled: view.bool("api"),
-            address: view.address("apiAddress"),
-            allow_origins: view.texts("apiAllowOrigins"),
-            trusted_proxies: TrustedProxies::of(&view, "apiTrustedProxies"),
-        },
+        api: HttpServerConfig::of(&view, "api", "API"),
+        acme: AcmeConfig::of(&view),
         protocol_keys: view.only(sections().flat_map(|section| section.keys)),
         stream: StreamConfig {
             group_max_bytes: view.size("groupMaxBytes"),

@@ -30,8 +30,9 @@ pub(crate) fn meaning(variable: &str, value: &str, paths: &[&str]) -> EnvMapping
     if variable == "WEFT_API" {
         return if value.contains("://") { EnvMapping::None } else { EnvMapping::Useless(API_HINT.to_owned()) };
     }
-    // `WEFT_JOIN` is the flag `--join`.
-    if variable == "WEFT_JOIN" || is_kubernetes(name) {
+    // `WEFT_JOIN` is the flag `--join`; the others are flags of the admin commands and of `weft-chaos`.
+    let is_of_a_client = variable.starts_with("WEFT_API_") || variable.starts_with("WEFT_CHAOS_");
+    if variable == "WEFT_JOIN" || is_of_a_client || is_kubernetes(name) {
         return EnvMapping::None;
     }
     if let Some(key) = dotted(name, paths) {

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use super::error::{Origin, Problem};
 use super::key_set::KeySet;
 use super::layers::Layers;
-use super::model::{ApiConfig, Config, Mode};
+use super::model::{Config, Mode};
 use super::rules::origin;
 use super::section::{Declaration, sections};
 use super::value::Address;
@@ -41,23 +41,21 @@ impl Listener {
         Some(Self { is_udp: true, ..Self::tcp(keys, key, name)? })
     }
 
-    const fn at(address: Address, key: &'static str, name: &'static str) -> Self {
+    pub(super) const fn at(address: Address, key: &'static str, name: &'static str) -> Self {
         Self { key, name, address, is_udp: false, is_encrypted: false }
     }
 }
 
-impl ApiConfig {
-    /// What the API's server needs.
-    pub fn declaration(&self) -> Declaration {
-        let listener = self.enabled.then(|| Listener::at(self.address.clone(), "apiAddress", "API"));
-        let trusted_proxies = Some(self.trusted_proxies.clone());
-        Declaration { listeners: listener.into_iter().collect(), trusted_proxies, ..Declaration::default() }
-    }
-}
-
 impl Config {
-    /// What each protocol server and the API need.
+    /// What each protocol server, the API and ACME need. Certificate files that ACME replaces are left out.
     pub fn declarations(&self) -> impl Iterator<Item = Declaration> {
+        self.server_declarations().chain([self.acme_declaration()]).map(|mut declared| {
+            declared.certificate.take_if(|files| self.is_replaced_by_acme(files));
+            declared
+        })
+    }
+
+    pub(super) fn server_declarations(&self) -> impl Iterator<Item = Declaration> {
         sections().map(|section| section.declaration(&self.protocol_keys)).chain([self.api.declaration()])
     }
 
@@ -111,7 +109,7 @@ fn place(layers: &Layers, key: &str) -> Origin {
 }
 
 /// Whether one socket would be in the way of the other on the same port.
-fn overlap(a: &Address, b: &Address) -> bool {
+pub(super) fn overlap(a: &Address, b: &Address) -> bool {
     let ip = |address: &Address| match address.host.as_str() {
         "" => Some(IpAddr::from([0u16; 8])),
         "localhost" => Some(IpAddr::from([127, 0, 0, 1])),

@@ -6,6 +6,7 @@
 //! [`EffectiveConfig`] is that over what a node itself says, and an [`Edit`] makes the next one. Nothing here knows how
 //! a key is served: each protocol brings its keys and rules as a [`section`].
 
+pub mod acme;
 mod build;
 mod check;
 pub mod docs;
@@ -16,6 +17,7 @@ pub mod encoding;
 mod env;
 mod env_lists;
 mod error;
+mod http_server;
 mod json;
 mod key_set;
 pub mod keys;
@@ -26,6 +28,7 @@ mod misplaced;
 mod model;
 pub mod network;
 mod paths;
+pub mod pem;
 mod rules;
 pub mod sample;
 pub mod section;
@@ -42,14 +45,15 @@ pub use edit::{Edit, EditError, EditFields, check_own, split};
 pub use effective::{EffectiveConfig, ImportedConfig, LocalConfig, import};
 pub(crate) use error::suggestion;
 pub use error::{ConfigErrors, Location, Origin, Problem, SourceFile};
+pub use http_server::HttpServerConfig;
 pub use key_set::KeySet;
 pub use listeners::Listener;
 pub use load::{LoadSource, LoadedConfig, Override, OverrideValue};
 pub use model::{
-    ApiConfig, BootstrapConfig, ClusterConfig, ClusterTimings, Config, Encryption, LogConfig, LogLevel, Mode,
-    PathConfig, PathSource, StreamConfig,
+    BootstrapConfig, ClusterConfig, ClusterTimings, Config, Encryption, LogConfig, LogLevel, Mode, PathConfig,
+    PathSource, StreamConfig,
 };
 pub use paths::Paths;
 pub use settings::{ChangedKey, FlatSettings};
 pub use shared::{Difference, KeyValues, SharedConfig};
-pub use sources::{OnDemandConfig, SourceConfig};
+pub use sources::{OnDemandConfig, SourceConfig, fingerprint as parse_fingerprint};

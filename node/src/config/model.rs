@@ -7,9 +7,10 @@ use weft_cluster::stream::StartMode;
 use weft_proto::id::PathName;
 use weft_proto::media::marks::Cadence;
 
+use super::acme::AcmeConfig;
+use super::http_server::HttpServerConfig;
 use super::key_set::KeySet;
 use super::paths::Paths;
-use super::section::TrustedProxies;
 use super::sources::SourceConfig;
 use super::value::{Address, Budget};
 
@@ -37,7 +38,9 @@ pub struct Config {
     /// `chaos`: faults may be injected through the API.
     pub chaos: bool,
     /// The HTTP API.
-    pub api: ApiConfig,
+    pub api: HttpServerConfig,
+    /// Automatic certificates, if `acme` is on.
+    pub acme: Option<AcmeConfig>,
     /// The top-level keys of the protocols; each server reads its own.
     pub protocol_keys: KeySet,
     /// Bounds of every stream.
@@ -146,19 +149,6 @@ pub enum LogLevel {
     Info,
     /// Why it happens.
     Debug,
-}
-
-/// The HTTP API.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ApiConfig {
-    /// `api`.
-    pub enabled: bool,
-    /// `apiAddress`.
-    pub address: Address,
-    /// `apiAllowOrigins`.
-    pub allow_origins: Vec<String>,
-    /// `apiTrustedProxies`.
-    pub trusted_proxies: TrustedProxies,
 }
 
 /// Which of the plain and the encrypted server run.

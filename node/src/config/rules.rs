@@ -20,6 +20,7 @@ pub(crate) fn check(layers: &mut Layers, config: &Config) {
     protocols(layers, config);
     listeners::check(layers, config);
     trusted_proxies(layers, config);
+    super::acme::check(config).into_iter().for_each(|violation| report(layers, None, violation));
     catch_alls(layers);
     sources(layers, config);
     cluster(layers, config);

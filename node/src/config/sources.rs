@@ -90,7 +90,7 @@ fn is_login(authority: &str, tail: &str) -> bool {
 }
 
 /// A SHA-256 in hexadecimal digits, with or without colons.
-pub(super) fn fingerprint(text: &str) -> Option<[u8; 32]> {
+pub fn fingerprint(text: &str) -> Option<[u8; 32]> {
     let digits: Vec<u8> = text.bytes().filter(|byte| *byte != b':').collect();
     let mut hash = [0; 32];
     if digits.len() != 64 || !digits.is_ascii() {

@@ -137,7 +137,7 @@ impl HttpHandler for LocalServer {
 /// Offers HTTP/2, which Safari wants for low latency.
 fn with_http2(acceptor: &TlsAcceptor) -> TlsAcceptor {
     let mut config = (**acceptor.config()).clone();
-    config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+    config.alpn_protocols.splice(..0, [b"h2".to_vec(), b"http/1.1".to_vec()]);
     Arc::new(config).into()
 }
 

@@ -7,6 +7,7 @@
 //! Starts, reloads and sources go through `dyn`; sessions and media never do.
 
 mod listeners;
+mod managed;
 mod running;
 mod sockets;
 mod tls;
@@ -19,8 +20,9 @@ use futures_util::future::LocalBoxFuture;
 use weft_cluster::membership::Cluster;
 
 pub use self::listeners::{Generation, Listeners};
+pub use self::managed::{ChallengeResponse, ManagedCertificate};
 pub use self::running::{PreparedServer, Protocol, RunningServer};
-pub use self::sockets::Sockets;
+pub use self::sockets::{Sockets, resolve};
 pub use self::tls::check_certificate;
 use crate::config::Config;
 use crate::config::section::ProtocolSection;

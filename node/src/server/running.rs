@@ -48,8 +48,8 @@ impl Protocol {
     }
 
     /// Binds its ports. A node does so first of all: one that cannot serve is not to join a cluster.
-    pub fn bind(&self, config: &Config, workers: usize) -> Result<Sockets, ServerError> {
-        Sockets::default().reopen(self.section.declaration(&config.protocol_keys), config, workers)
+    pub fn bind(&self, config: &Config, unbound: &Sockets, workers: usize) -> Result<Sockets, ServerError> {
+        unbound.reopen(self.section.declaration(&config.protocol_keys), config, workers)
     }
 
     /// Serves on all workers.

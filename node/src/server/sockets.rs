@@ -9,9 +9,9 @@ use socket2::Socket;
 use tracing::info;
 
 use super::tls::Certificate;
-use super::{Generation, Listeners, ServerError};
+use super::{Generation, Listeners, ManagedCertificate, ServerError};
 use crate::config::network::IpRange;
-use crate::config::section::{CertificateFiles, Declaration};
+use crate::config::section::Declaration;
 use crate::config::value::Address;
 use crate::config::{Config, Listener};
 use crate::worker::bind::{self, PortSharing};
@@ -21,6 +21,7 @@ use crate::worker::bind::{self, PortSharing};
 pub struct Sockets {
     bound: Vec<BoundListener>,
     certificate: Option<Certificate>,
+    managed: Arc<ManagedCertificate>,
     trusted_proxies: Arc<[IpRange]>,
 }
 
@@ -34,18 +35,21 @@ struct BoundListener {
 }
 
 impl Sockets {
+    /// No sockets yet. Those that are opened from these use this certificate where they have no files.
+    pub fn unbound(managed: Arc<ManagedCertificate>) -> Self {
+        Self { managed, ..Self::default() }
+    }
+
     /// The sockets for another declaration: binds what these lack, and reads the certificate again.
     pub fn reopen(&self, declared: Declaration, config: &Config, workers: usize) -> Result<Self, ServerError> {
         let encrypted = declared.listeners.iter().find(|listener| listener.is_encrypted);
-        let certificate = match (encrypted, &declared.certificate) {
-            (Some(listener), Some(CertificateFiles { files: [certificate, key], .. })) => {
-                Some(Certificate::load(listener.name, certificate, key)?)
-            }
-            _ => None,
-        };
+        let files = declared.certificate.as_ref().filter(|files| !config.is_replaced_by_acme(files));
+        let managed = self.managed.clone();
+        let certificate =
+            encrypted.map(|listener| Certificate::load(listener, files, config, managed.clone())).transpose()?;
         let bound = declared.listeners.into_iter().map(|listener| self.keep_or_bind(listener, config, workers));
         let trusted_proxies = declared.trusted_proxies.and_then(|proxies| proxies.ranges).unwrap_or_default().into();
-        Ok(Self { bound: bound.collect::<Result<_, _>>()?, certificate, trusted_proxies })
+        Ok(Self { bound: bound.collect::<Result<_, _>>()?, certificate, managed, trusted_proxies })
     }
 
     /// Where the listener of this key is bound, if it is open.
@@ -117,7 +121,7 @@ impl BoundListener {
 }
 
 /// The address to bind. On a machine without IPv6 "all addresses" are those of IPv4.
-fn resolve(what: &'static str, address: &Address) -> Result<SocketAddr, ServerError> {
+pub fn resolve(what: &'static str, address: &Address) -> Result<SocketAddr, ServerError> {
     let resolved = address.resolve().map_err(|error| ServerError::Address { what, address: address.clone(), error })?;
     let all = resolved.ip().is_unspecified() && resolved.is_ipv6();
     if all && TcpListener::bind("[::]:0").is_err() {

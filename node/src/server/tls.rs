@@ -1,32 +1,48 @@
 //! The certificate of encrypted listeners.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
 
 use rustls::ServerConfig;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::crypto::aws_lc_rs::default_provider;
+use rustls::sign::CertifiedKey;
 use tokio_rustls::TlsAcceptor;
 use tracing::warn;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::ServerError;
+use super::managed::{CHALLENGE_ALPN, CertificateResolver, ManagedCertificate};
+use crate::config::section::CertificateFiles;
+use crate::config::{Config, Listener, pem};
 
 /// A certificate chain and its key, ready for handshakes.
 #[derive(Clone)]
 pub(super) struct Certificate(Arc<ServerConfig>);
 
 impl Certificate {
-    /// Loads both from PEM files. `what`: the server that wants them, for messages.
-    pub(super) fn load(what: &'static str, certificate: &Path, key: &Path) -> Result<Self, ServerError> {
-        let (config, ends) = load(certificate, key).map_err(|error| ServerError::Tls { what, error })?;
-        let config = Arc::new(config);
-        if let Some(ends) = ends {
-            actix_rt::spawn(remind(what, certificate.to_owned(), ends, Arc::downgrade(&config)));
+    /// Loads a listener's PEM files; without any it gets the managed certificate.
+    pub(super) fn load(
+        listener: &Listener,
+        files: Option<&CertificateFiles>,
+        config: &Config,
+        managed: Arc<ManagedCertificate>,
+    ) -> Result<Self, ServerError> {
+        let (what, mut own) = (listener.name, None);
+        if let Some(CertificateFiles { files: [certificate, key], .. }) = files {
+            let loaded = Arc::new(load(certificate, key).map_err(|error| ServerError::Tls { what, error })?);
+            if let Some(ends) = loaded.cert.first().and_then(|first| end_of(first)) {
+                actix_rt::spawn(remind(what, certificate.clone(), ends, Arc::downgrade(&loaded)));
+            }
+            own = Some(loaded);
         }
-        Ok(Self(config))
+        let resolver = Arc::new(CertificateResolver { own, managed });
+        let mut tls = ServerConfig::builder().with_no_client_auth().with_cert_resolver(resolver);
+        if config.acme.as_ref().is_some_and(|acme| acme.is_validated_at(listener)) {
+            // Once there is a list, rustls refuses clients that offer only other protocols.
+            tls.alpn_protocols = [b"http/1.1", b"http/1.0", CHALLENGE_ALPN].map(<[u8]>::to_vec).into();
+        }
+        Ok(Self(Arc::new(tls)))
     }
 
     /// Takes connections with it.
@@ -44,7 +60,7 @@ pub fn check_certificate(certificate: &Path, key: &Path) -> Result<(), String> {
 const SOON: Duration = Duration::from_secs(14 * 86_400);
 
 /// Says each day that a certificate runs out, while it is used.
-async fn remind(what: &'static str, file: PathBuf, ends: SystemTime, used: Weak<ServerConfig>) {
+async fn remind(what: &'static str, file: PathBuf, ends: SystemTime, used: Weak<CertifiedKey>) {
     while used.strong_count() > 0 {
         if let Some(words) = running_out(ends, SystemTime::now()) {
             warn!(file = %file.display(), "the TLS certificate of {what} {words}: renew it, because clients refuse expired certificates");
@@ -68,18 +84,12 @@ fn end_of(certificate: &[u8]) -> Option<SystemTime> {
     SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(seconds))
 }
 
-/// What serves with it, and when it ends, where that can be read.
-fn load(certificate: &Path, key: &Path) -> Result<(ServerConfig, Option<SystemTime>), String> {
-    let pem = fs::read(certificate).map_err(|error| format!("{}: {error}", certificate.display()))?;
-    let chain: Vec<CertificateDer<'static>> = CertificateDer::pem_slice_iter(&pem)
-        .collect::<Result<_, _>>()
-        .map_err(|error| format!("{}: {error}", certificate.display()))?;
-    let pem = fs::read(key).map_err(|error| format!("{}: {error}", key.display()))?;
-    let key = PrivateKeyDer::from_pem_slice(&pem).map_err(|error| format!("{}: {error}", key.display()))?;
-    let ends = chain.first().and_then(|first| end_of(first));
-    let builder = ServerConfig::builder().with_no_client_auth();
-    let config = builder.with_single_cert(chain, key).map_err(|error| format!("{}: {error}", certificate.display()))?;
-    Ok((config, ends))
+fn load(certificate: &Path, key: &Path) -> Result<CertifiedKey, String> {
+    let loaded = CertifiedKey::from_der(pem::certificates(certificate)?, pem::private_key(key)?, &default_provider());
+    loaded.map_err(|error| match error {
+        rustls::Error::InconsistentKeys(_) => format!("{} is not the key of {}", key.display(), certificate.display()),
+        error => format!("{}: {error}", certificate.display()),
+    })
 }
 
 #[cfg(test)]

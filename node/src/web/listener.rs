@@ -16,11 +16,13 @@ use hyper::{Request, Response};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tracing::debug;
 
+use super::plain_request::redirect_unless_tls;
 use super::write_timeout::WriteTimeout;
-use crate::limits::{HTTP_HEAD_BYTES_MAX, HTTP_IDLE, HTTP2_STREAMS_MAX};
+use crate::limits::{HANDSHAKE_TIMEOUT, HTTP_HEAD_BYTES_MAX, HTTP_IDLE, HTTP2_STREAMS_MAX};
 use crate::worker::accept;
 use crate::worker::admission::{Admission, AdmissionGuard};
 
@@ -83,7 +85,8 @@ async fn serve_encrypted<S: HttpHandler>(
     admitted: AdmissionGuard,
 ) {
     let Some(tls) = handler.tls() else { return };
-    let Some(stream) = accept::handshake(tls, stream, peer).await else { return };
+    let handshake = async { accept::handshake(tls, redirect_unless_tls(stream).await?, peer).await };
+    let Ok(Some(stream)) = Box::pin(timeout(HANDSHAKE_TIMEOUT, handshake)).await else { return };
     let is_second = stream.get_ref().1.alpn_protocol() == Some(b"h2");
     let stream = WriteTimeout::new(stream, handler.write_timeout());
     let connection = HttpConnection { handler, peer, secure: true, admitted: RefCell::new(admitted) };

@@ -14,6 +14,7 @@ use crate::config::network::IpRange;
 mod body;
 mod listener;
 pub mod page;
+mod plain_request;
 mod write_timeout;
 
 pub use body::Body;

@@ -170,7 +170,11 @@ fn server_groups() -> impl Iterator<Item = KeyGroup> {
         group("Playback", servers::PLAYBACK),
     ];
     let protocols = sections().map(|section| group(section.title, section.keys));
-    http.into_iter().chain(protocols).chain([group("SRT", servers::SRT), group("MoQ", servers::MOQ)])
+    http.into_iter().chain(protocols).chain([
+        group("SRT", servers::SRT),
+        group("MoQ", servers::MOQ),
+        group("ACME", super::acme::KEYS),
+    ])
 }
 
 const fn group(title: &'static str, keys: &'static [Key]) -> KeyGroup {

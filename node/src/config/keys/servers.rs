@@ -27,7 +27,15 @@ pub(super) static API: &[Key] = &{
     );
     let origins =
         Key { doc: "Web origins whose pages may use the API. `*` allows any page that sends a token.", ..origins };
-    [on.served(), address.served(), encryption, key, cert, origins.served(), proxies.served()]
+    [
+        on.served(),
+        address.served(),
+        encryption.served(),
+        key.served(),
+        cert.served(),
+        origins.served(),
+        proxies.served(),
+    ]
 };
 pub(super) static METRICS: &[Key] = &http_server!("metrics", ":9998", "no", "Metrics for Prometheus.");
 pub(super) static PPROF: &[Key] = &http_server!("pprof", ":9999", "no", "Profiles for developers.");

@@ -1,0 +1,155 @@
+//! Automatic certificates by ACME (RFC 8555), on the control thread.
+//!
+//! `renewal` decides when a certificate is needed, `order` talks to the authority, `listener` answers its challenges, and `peers`
+//! shares challenges and certificates between nodes. Keys are kept in files (`store`) and travel only over the mesh, never through Raft.
+
+mod certificate;
+mod listener;
+mod order;
+mod peers;
+mod renewal;
+mod store;
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use tokio::task::JoinHandle;
+use tracing::error;
+use weft_cluster::membership::Cluster;
+
+use self::certificate::{CertificateSpec, IssuedCertificate};
+pub use self::listener::PRIVILEGED_PORT_HINT;
+use self::peers::RenewalPhase;
+use self::store::AcmeStore;
+use crate::config::Config;
+use crate::config::acme::AcmeConfig;
+use crate::server::{Generation, ManagedCertificate, ServerError, Sockets};
+
+/// The listener for challenges and the task that renews. It does nothing while `acme` is off.
+pub struct AcmeService {
+    state: Rc<AcmeState>,
+    sockets: Sockets,
+    _generation: Generation,
+    renewal: Option<(AcmeConfig, JoinHandle<()>)>,
+}
+
+/// What a node has and wants. Other nodes ask for it.
+pub struct AcmeState {
+    managed: Arc<ManagedCertificate>,
+    store: AcmeStore,
+    issued: RefCell<Option<IssuedCertificate>>,
+    wanted: RefCell<Option<(CertificateSpec, RenewalPhase)>>,
+}
+
+impl AcmeService {
+    /// Binds the listener and loads the stored certificate. Nothing is ordered before [`Self::start`].
+    pub fn bind(config: &Config) -> Result<Self, ServerError> {
+        let state = Rc::new(AcmeState {
+            managed: Arc::default(),
+            store: AcmeStore::in_folder(&config.data_dir),
+            issued: RefCell::default(),
+            wanted: RefCell::default(),
+        });
+        let sockets = listener::bind(config, &Sockets::unbound(state.managed.clone()))?;
+        if let Some(acme) = &config.acme {
+            state.restore(acme);
+        }
+        Ok(Self { state, sockets, _generation: Generation::default(), renewal: None })
+    }
+
+    /// What the other servers open their sockets from, so that they get the certificate.
+    pub fn unbound(&self) -> Sockets {
+        Sockets::unbound(self.state.managed.clone())
+    }
+
+    /// For the queries of other nodes.
+    pub fn state(&self) -> Rc<AcmeState> {
+        self.state.clone()
+    }
+
+    /// Answers challenges, and keeps the certificate valid.
+    pub fn start(&mut self, config: &Config, cluster: &Cluster) {
+        self._generation = listener::serve(&mut self.sockets, self.state.managed.clone(), config.write_timeout);
+        // Other reloads must not cut a pause short: authorities limit failed orders.
+        if self.renewal.as_ref().map(|(running, _)| running) == config.acme.as_ref() {
+            return;
+        }
+        if let Some((_, task)) = self.renewal.take() {
+            task.abort();
+        }
+        self.state.wanted.take();
+        if let Some(acme) = &config.acme {
+            self.sockets.announce();
+            self.state.restore(acme);
+            let task = actix_rt::spawn(renewal::run(self.state(), acme.clone(), cluster.clone()));
+            self.renewal = Some((acme.clone(), task));
+        }
+    }
+
+    /// Does all that can fail with another configuration.
+    pub fn prepare(&self, config: &Config) -> Result<Sockets, ServerError> {
+        listener::bind(config, &self.sockets)
+    }
+
+    /// Goes on with what was prepared.
+    pub fn commit(&mut self, config: &Config, sockets: Sockets, cluster: &Cluster) {
+        self.sockets = sockets;
+        self.start(config, cluster);
+    }
+}
+
+impl AcmeState {
+    /// Serves the stored certificate. Without one it serves a self-signed one, so that health checks and admin commands connect.
+    fn restore(&self, config: &AcmeConfig) {
+        self.set_phase(config, RenewalPhase::Waiting);
+        let load = || self.store.read(store::CERTIFICATE).is_some_and(|stored| self.install(stored).is_ok());
+        if self.issued.borrow().is_some() {
+            return;
+        }
+        if !load() {
+            match certificate::self_signed(config.domains.clone(), None) {
+                Ok(placeholder) => self.managed.set(placeholder),
+                Err(error) => error!("cannot make a temporary certificate: {error}"),
+            }
+        }
+    }
+
+    fn install(&self, issued: IssuedCertificate) -> Result<(), AcmeError> {
+        self.managed.set(issued.certified_key()?);
+        self.issued.replace(Some(issued));
+        Ok(())
+    }
+
+    fn set_phase(&self, config: &AcmeConfig, phase: RenewalPhase) {
+        self.wanted.replace(Some((CertificateSpec::of(config), phase)));
+    }
+
+    /// The certificate in use, if it is for these names and from this authority.
+    fn issued_for(&self, spec: &CertificateSpec) -> Option<IssuedCertificate> {
+        self.issued.borrow().clone().filter(|issued| issued.spec == *spec)
+    }
+}
+
+/// Why there is no new certificate.
+#[derive(Debug, thiserror::Error)]
+enum AcmeError {
+    #[error(transparent)]
+    Authority(#[from] instant_acme::Error),
+    #[error("the authority could not validate {0}; port {1} of that name must lead to `acmeAddress`")]
+    Validation(String, u16),
+    #[error("the authority does not offer the challenge: change `acmeChallenge`")]
+    ChallengeNotOffered,
+    #[error("the authority did not finish the order in time")]
+    Timeout,
+    #[error("the new certificate is already due for renewal: check this machine's clock")]
+    AlreadyDue,
+    #[error("`acmeCAFile`: {0}")]
+    Roots(String),
+    #[error("cannot make a key or a certificate: {0}")]
+    Generate(#[from] rcgen::Error),
+    #[error("the certificate is not valid PEM: {0}")]
+    Pem(#[from] rustls::pki_types::pem::Error),
+    #[error("the certificate cannot be used: {0}")]
+    Unusable(#[from] rustls::Error),
+}

@@ -1,0 +1,98 @@
+//! What nodes ask each other about certificates: JSON queries over the mesh, beside those of the API.
+//!
+//! Challenges are pushed before the authority is told to validate, so a stranger's request never causes traffic between nodes.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tracing::warn;
+use weft_cluster::membership::Cluster;
+use weft_cluster::ownership::NodeId;
+use weft_cluster::query::{NodeResponse, QueryResponses};
+
+use super::certificate::{CertificateSpec, IssuedCertificate, self_signed};
+use super::{AcmeError, AcmeState};
+use crate::server::ChallengeResponse;
+
+/// No client waits for these answers, so a busy node gets more time than for the API's.
+const ANSWER_WITHIN: Duration = Duration::from_secs(3);
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+enum AcmeQuery {
+    /// Answer this challenge.
+    AcmeChallenge { domain: String, key_authorization: String },
+    /// Do you have or want this certificate?
+    AcmeCertificate(CertificateSpec),
+}
+
+/// What a node does about its certificate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum RenewalPhase {
+    /// It will order when that is due and its turn.
+    Waiting,
+    /// It is talking to the authority.
+    Ordering,
+    /// Its order failed; others may try meanwhile.
+    BackingOff,
+}
+
+/// One node's answer about a certificate.
+#[derive(Serialize, Deserialize)]
+pub(super) struct CertificateReport {
+    pub(super) issued: Option<IssuedCertificate>,
+    /// `None` if it does not want this certificate.
+    pub(super) phase: Option<RenewalPhase>,
+}
+
+impl AcmeState {
+    /// Answers another node; `None` if the query is about something else.
+    pub fn answer(&self, query: &[u8]) -> Option<Vec<u8>> {
+        match serde_json::from_slice(query).ok()? {
+            AcmeQuery::AcmeChallenge { domain, key_authorization } => {
+                self.add_challenge(domain, key_authorization).ok().map(|()| b"true".to_vec())
+            }
+            AcmeQuery::AcmeCertificate(spec) => {
+                let phase = self.wanted.borrow().as_ref().and_then(|(own, phase)| (*own == spec).then_some(*phase));
+                serde_json::to_vec(&CertificateReport { issued: self.issued_for(&spec), phase }).ok()
+            }
+        }
+    }
+
+    /// Has every node answer a challenge.
+    pub(super) async fn publish_challenge(
+        &self,
+        cluster: &Cluster,
+        domain: String,
+        key_authorization: String,
+    ) -> Result<(), AcmeError> {
+        self.add_challenge(domain.clone(), key_authorization.clone())?;
+        let missing = ask(cluster, &AcmeQuery::AcmeChallenge { domain, key_authorization }).await.missing;
+        if !missing.is_empty() {
+            warn!(
+                nodes = missing.join(", "),
+                "some nodes did not get the ACME challenge: it fails if it arrives there"
+            );
+        }
+        Ok(())
+    }
+
+    fn add_challenge(&self, domain: String, key_authorization: String) -> Result<(), AcmeError> {
+        let certificate = self_signed(vec![domain.clone()], Some(&key_authorization))?;
+        self.managed.add_response(ChallengeResponse { domain, key_authorization, certificate });
+        Ok(())
+    }
+}
+
+/// What the other nodes say about a certificate, and whether all of them have answered.
+pub(super) async fn reports(cluster: &Cluster, spec: CertificateSpec) -> (Vec<(NodeId, CertificateReport)>, bool) {
+    let QueryResponses { parts, missing } = ask(cluster, &AcmeQuery::AcmeCertificate(spec)).await;
+    let report = |part: &NodeResponse| Some((part.node, serde_json::from_slice(&part.answer).ok()?));
+    (parts.iter().filter_map(report).collect(), missing.is_empty())
+}
+
+async fn ask(cluster: &Cluster, query: &AcmeQuery) -> QueryResponses {
+    // Strings always serialize.
+    cluster.query_client().ask_all(&serde_json::to_vec(query).unwrap_or_default(), ANSWER_WITHIN).await
+}

@@ -1,0 +1,47 @@
+//! The settings that the API and the other small HTTP servers have in common.
+//!
+//! A server that binds their [`Declaration`] and accepts with `web::accept` has HTTPS, reloaded and ACME certificates, the redirect of
+//! plain requests, and its part of `weft config check`.
+
+use super::key_set::KeySet;
+use super::keys;
+use super::listeners::Listener;
+use super::section::{CertificateFiles, Declaration, TrustedProxies};
+
+/// The seven keys of one server, such as `api`, `apiAddress` and `apiEncryption`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HttpServerConfig {
+    /// Whether it is switched on.
+    pub enabled: bool,
+    /// `…Address` and `…Encryption`.
+    pub listener: Listener,
+    /// `…AllowOrigins`.
+    pub allow_origins: Vec<String>,
+    certificate: CertificateFiles,
+    trusted_proxies: TrustedProxies,
+}
+
+impl HttpServerConfig {
+    /// Reads the keys that begin with `switch`. `name` is what messages call the server.
+    pub fn of(set: &KeySet, switch: &str, name: &'static str) -> Self {
+        let key = |suffix| keys::GLOBAL.find(&format!("{switch}{suffix}")).expect("a key of `http_server!`").name;
+        let plain = Listener::at(set.address(key("Address")), key("Address"), name);
+        Self {
+            enabled: set.bool(switch),
+            listener: Listener { is_encrypted: set.bool(key("Encryption")), ..plain },
+            allow_origins: set.texts(key("AllowOrigins")),
+            certificate: CertificateFiles::of(set, key("Encryption"), [key("ServerCert"), key("ServerKey")]),
+            trusted_proxies: TrustedProxies::of(set, key("TrustedProxies")),
+        }
+    }
+
+    /// What the server needs.
+    pub fn declaration(&self) -> Declaration {
+        Declaration {
+            listeners: self.enabled.then(|| self.listener.clone()).into_iter().collect(),
+            certificate: (self.enabled && self.listener.is_encrypted).then(|| self.certificate.clone()),
+            trusted_proxies: Some(self.trusted_proxies.clone()),
+            ..Declaration::default()
+        }
+    }
+}

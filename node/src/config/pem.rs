@@ -1,0 +1,38 @@
+//! Certificates and keys from PEM files, in whatever encoding an editor saved them. Errors name the file.
+
+use std::path::Path;
+
+use rustls::RootCertStore;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+
+use super::encoding;
+
+/// The certificates of a file; at least one.
+pub fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    match CertificateDer::pem_slice_iter(read(file)?.as_bytes()).collect::<Result<Vec<_>, _>>() {
+        Ok(chain) if chain.is_empty() => {
+            Err(format!("{}: no certificate found; expected PEM, with a line `BEGIN CERTIFICATE`", file.display()))
+        }
+        chain => chain.map_err(|error| format!("{}: {error}", file.display())),
+    }
+}
+
+/// The authorities of a file.
+pub fn roots(file: &Path) -> Result<RootCertStore, String> {
+    let mut roots = RootCertStore::empty();
+    match roots.add_parsable_certificates(certificates(file)?) {
+        (0, _) => Err(format!("{}: its certificates are damaged", file.display())),
+        _ => Ok(roots),
+    }
+}
+
+/// The first private key of a file.
+pub fn private_key(file: &Path) -> Result<PrivateKeyDer<'static>, String> {
+    let key = PrivateKeyDer::from_pem_slice(read(file)?.as_bytes());
+    key.map_err(|_| format!("{}: no private key found; expected PEM, without a passphrase", file.display()))
+}
+
+fn read(file: &Path) -> Result<String, String> {
+    encoding::read(file).map(|saved| saved.text).map_err(|error| format!("{}: {error}", file.display()))
+}
