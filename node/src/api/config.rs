@@ -18,11 +18,12 @@ use serde_json::{Value, json};
 
 use super::access::User;
 use super::aggregate::{MergedPage, MissingNodes};
-use super::failure;
+use super::{failure, needs_credentials};
 use super::list::PageQuery;
 use super::revisions;
 use super::source::{ApiError, ApiSource};
 use crate::config::{Difference, Document, Edit, EditError, EditFields, EffectiveConfig, KeyValues, check_own, split};
+use crate::config::protected::is_protected;
 use crate::limits::HTTP_BODY_BYTES_MAX;
 
 /// An answer about the configuration.
@@ -35,6 +36,9 @@ pub enum ConfigError {
     /// The change makes no sense (400), or its path is not there (404).
     #[error(transparent)]
     Edit(#[from] EditError),
+    /// The caller has no credentials, and this key needs them (401).
+    #[error("changing `{0}` needs credentials")]
+    Protected(String),
     /// It is not kept any more, or never was (404).
     #[error("revision {0} is not in the history")]
     NoRevision(u64),
@@ -61,6 +65,8 @@ pub struct WriteRequest {
     pub id: Option<String>,
     /// Who it is, if that is known.
     pub user: Option<String>,
+    /// It may change [protected keys](crate::config::protected).
+    pub is_privileged: bool,
 }
 
 /// A change that was made.
@@ -167,10 +173,21 @@ async fn path(State(source): ConfigState, Path(name): Path<String>) -> ConfigRes
 }
 
 async fn patch_global(State(source): ConfigState, caller: Caller, headers: HeaderMap, body: Bytes) -> ConfigResult {
-    let (shared, own) = split(fields(&body)?)?;
+    let (in_force, mut fields) = (source.in_force(), fields(&body)?);
+    // Clients send back what they got. These keys would be refused even so.
+    let shown = in_force.shown_global();
+    let is_guarded = |key: &str| is_protected(key) || matches!(key, "cluster" | "mode");
+    fields.retain(|key, value| !is_guarded(key) || shown.get(key) != Some(value));
+    let (shared, own) = split(fields)?;
     let write_request = write_request(&headers, caller)?;
-    let (set, unset) = check_own(&own, &source.in_force().local.own())?;
-    let mut revision = source.in_force().revision;
+    let before = in_force.local.own();
+    let (set, unset) = check_own(&own, &before)?;
+    // Taking an edit back uncovers the file's value, whatever that is.
+    let mut touched = set.keys().chain(unset.iter().filter(|key| before.contains_key(*key)));
+    if let Some(key) = touched.find(|key| is_protected(key) && !write_request.is_privileged) {
+        return Err(ConfigError::Protected(key.clone()));
+    }
+    let mut revision = in_force.revision;
     if !shared.is_empty() {
         revision = source.write(Edit::Global(shared), write_request).await?.revision;
     }
@@ -254,7 +271,7 @@ pub(super) fn write_request(headers: &HeaderMap, caller: Caller) -> Result<Write
         id => id.map(str::to_owned),
     };
     let user = caller.and_then(|Extension(User(user))| user).map(|user| user.to_string());
-    Ok(WriteRequest { expected, id, user })
+    Ok(WriteRequest { expected, id, is_privileged: user.is_some(), user })
 }
 
 /// An answer with its revision.
@@ -271,6 +288,7 @@ impl IntoResponse for ConfigError {
         let status = match &self {
             Self::Edit(EditError::Invalid(_)) => StatusCode::BAD_REQUEST,
             Self::Edit(EditError::NotFound) | Self::NoRevision(_) => StatusCode::NOT_FOUND,
+            Self::Protected(_) => return needs_credentials(&self.to_string()),
             Self::OtherRevision(_) => StatusCode::PRECONDITION_FAILED,
             Self::OtherChange => StatusCode::UNPROCESSABLE_ENTITY,
             Self::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,

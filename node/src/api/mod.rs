@@ -33,6 +33,7 @@ use std::sync::Arc;
 use axum::body::{Body, to_bytes};
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
+use axum::http::header::{CONTENT_TYPE, WWW_AUTHENTICATE};
 use axum::middleware::{Next, from_fn, from_fn_with_state, map_response};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
@@ -116,6 +117,7 @@ pub fn router(source: Arc<dyn ApiSource>, access: RouterOptions) -> Router {
     let protected = routes
         .fallback(unknown_route)
         .method_not_allowed_fallback(wrong_method)
+.layer(map_response(rejection_as_json))
         .layer(from_fn(whole_soon))
         .layer(from_fn_with_state(rules.clone(), access::authenticate));
     Router::new()
@@ -176,6 +178,26 @@ async fn no_sniffing(mut response: Response) -> Response {
 /// `{"status":"error","error":…}`.
 fn failure(status: StatusCode, error: &str) -> Response {
     (status, Json(json!({"status": "error", "error": error}))).into_response()
+}
+
+/// Refuses a caller who was let in without credentials. Some clients send theirs only after this challenge.
+fn needs_credentials(what: &str) -> Response {
+    let error = format!(
+        "{what}: send those of a user with the `api` permission, or the file api.token of the node's data folder as a \
+         Bearer token"
+    );
+    ([(WWW_AUTHENTICATE, "Basic realm=\"mediamtx\"")], failure(StatusCode::UNAUTHORIZED, &error)).into_response()
+}
+
+/// axum rejects a malformed path or query in plain text; clients expect every error as JSON.
+async fn rejection_as_json(response: Response) -> Response {
+    let status = response.status();
+    let is_text = response.headers().get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"text/plain"));
+    if !is_text || !status.is_client_error() {
+        return response;
+    }
+    let text = to_bytes(response.into_body(), HTTP_BODY_BYTES_MAX).await.unwrap_or_default();
+    failure(status, &String::from_utf8_lossy(&text))
 }
 
 impl IntoResponse for ApiError {

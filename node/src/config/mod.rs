@@ -29,6 +29,7 @@ mod model;
 pub mod network;
 mod paths;
 pub mod pem;
+pub mod protected;
 mod rules;
 pub mod sample;
 pub mod section;

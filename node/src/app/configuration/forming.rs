@@ -30,7 +30,8 @@ pub(in crate::app) async fn import(configuration: Arc<ConfigManager>) {
         if status.is_some_and(|status| status.quorum && importer(&status) == Some(me)) {
             let file = in_force.local.file.as_ref();
             let name = file.map_or_else(|| "the defaults".to_owned(), |file| file.display().to_string());
-            let write_request = WriteRequest { expected: Some(in_force.revision), ..WriteRequest::default() };
+            let write_request =
+                WriteRequest { expected: Some(in_force.revision), is_privileged: true, ..WriteRequest::default() };
             let edit = Edit::Import(format!("{name} at formation"), in_force.shared.clone());
             match ConfigSource::write(&*configuration, edit, write_request).await {
                 Ok(written) => info!(revision = written.revision, "cluster configuration imported from {name}"),

@@ -24,7 +24,7 @@ use weft_cluster::ownership::{Entry, EntryRefusal, EntryResponse, State};
 use weft_cluster::raft::{Observer, ProposeError};
 
 use crate::api::{ConfigError, ConfigFuture, ConfigSource, DryRunResponse, Revision, WriteRequest, WriteResponse};
-use crate::config::{Difference, Document, Edit, EditError, EffectiveConfig, KeyValues, RevisionInfo};
+use crate::config::{Difference, Document, Edit, EditError, EffectiveConfig, KeyValues, RevisionInfo, protected};
 
 pub(super) use deferred::DeferredOwnershipEvents;
 pub(super) use follow::begin;
@@ -137,7 +137,13 @@ impl ConfigManager {
             let write = self.write_of(write_request.user.clone());
             let (edit, whole, its) = (edit.clone(), self.is_whole(), id.clone());
             let (revision, was_whole) = (now.revision, now.document.whole.is_some());
-            let made = tokio::task::spawn_blocking(move || now.edited(&edit, whole, &its, write)).await;
+            let made = tokio::task::spawn_blocking(move || {
+                if !write_request.is_privileged {
+                    refuse_protected(&now, &edit)?;
+                }
+                now.edited(&edit, whole, &its, write).map_err(ConfigError::Edit)
+            })
+            .await;
             let (document, warnings) = made.map_err(|error| ConfigError::Internal(error.to_string()))??;
             let warnings: Vec<String> = warnings.into_iter().map(|warning| warning.message).collect();
             if document.write.changed.is_empty() && was_whole == document.whole.is_some() {
@@ -189,6 +195,15 @@ impl ConfigManager {
             ))),
         }
     }
+}
+
+/// Runs before the rules between keys, whose messages might tell of files.
+fn refuse_protected(now: &EffectiveConfig, edit: &Edit) -> Result<(), ConfigError> {
+    let wanted = edit.apply(&now.shared, now.document.whole.is_none().then_some(&now.local.shared))?;
+    protected::shared_changes(&now.shared, &wanted)
+        .into_iter()
+        .next()
+        .map_or(Ok(()), |key| Err(ConfigError::Protected(key)))
 }
 
 /// Whether this change is in the document already, under this id; another one under the same id is refused.

@@ -1,0 +1,99 @@
+//! Keys that the API changes only for a caller with credentials, never because of the caller's address.
+//!
+//! They run a command, name a file, or decide who has credentials. The values in effect before and after a change are compared, so it
+//! does not matter by which route or under which deprecated name the change comes.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value as Json;
+
+use super::json;
+use super::key_set::default_value;
+use super::keys::{GLOBAL, KeyTable, PATH};
+use super::shared::{KeyValues, SharedConfig};
+
+/// Whether a key is protected. The name decides, so new keys and those of a newer release are covered too.
+pub fn is_protected(key: &str) -> bool {
+    let login = key.strip_prefix("publish").or_else(|| key.strip_prefix("read"));
+    ["runOn", "auth", "acme"].iter().any(|prefix| key.starts_with(prefix))
+        || ["File", "Path", "Dir", "Directory", "ServerKey", "ServerCert"].iter().any(|suffix| key.ends_with(suffix))
+        || matches!(login, Some("User" | "Pass" | "IPs"))
+}
+
+/// The dotted names of the protected keys that differ. A path that is not there counts as one with the defaults.
+pub fn shared_changes(before: &SharedConfig, after: &SharedConfig) -> Vec<String> {
+    let mut found = changes(&GLOBAL, "", [&before.global, &after.global], None);
+    found.extend(changes(&PATH, "pathDefaults.", [&before.path_defaults, &after.path_defaults], None));
+    let none = KeyValues::new();
+    for name in before.paths.keys().chain(after.paths.keys()).collect::<BTreeSet<_>>() {
+        let sides = [before, after].map(|shared| shared.paths.get(name).unwrap_or(&none));
+        if sides[0] != sides[1] {
+            found.extend(changes(&PATH, &format!("paths.{name}."), sides, Some(&before.path_defaults)));
+        }
+    }
+    found
+}
+
+/// Whether somebody could prove to be a user: there is a password, or another server is asked.
+pub fn has_users(shared: &SharedConfig) -> bool {
+    let mut users = shared.global.get("authInternalUsers").and_then(Json::as_array).into_iter().flatten();
+    users.any(|user| !normalized(&user["pass"]).is_null())
+        || shared.global.get("authMethod").is_some_and(|method| method != "internal")
+}
+
+fn changes(table: &KeyTable, prefix: &str, sides: [&KeyValues; 2], inherited: Option<&KeyValues>) -> Vec<String> {
+    let names_socket =
+        |key: &str, value: &Json| key == "source" && value.as_str().is_some_and(|url| url.starts_with("unix"));
+    let protected = sides.into_iter().flatten().filter(|(key, value)| is_protected(key) || names_socket(key, value));
+    let keys: BTreeSet<&String> = protected.map(|(key, _)| key).collect();
+    let in_effect = |side: &KeyValues, key: &str| {
+        let set = side.get(key).or_else(|| inherited?.get(key)).cloned();
+        normalized(&set.or_else(|| default_value(table, key).as_ref().map(json::of)).unwrap_or_default())
+    };
+    let changed = keys.into_iter().filter(|key| in_effect(sides[0], key) != in_effect(sides[1], key));
+    changed.map(|key| format!("{prefix}{key}")).collect()
+}
+
+/// Without empty fields: the API shows those that a file leaves out.
+fn normalized(value: &Json) -> Json {
+    match value {
+        Json::String(text) if text.is_empty() => Json::Null,
+        Json::Array(items) if items.is_empty() => Json::Null,
+        Json::Array(items) => items.iter().map(normalized).collect(),
+        Json::Object(fields) => {
+            let fields = fields.iter().map(|(name, value)| (name.clone(), normalized(value)));
+            fields.filter(|(_, value)| !value.is_null()).collect()
+        }
+        other => other.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::import;
+    use super::super::keys::Kind;
+    use super::*;
+
+    #[test]
+    fn every_key_that_is_documented_as_a_file_or_command_is_protected() {
+        for key in GLOBAL.keys().chain(PATH.keys()).filter(|key| matches!(key.kind, Kind::Text | Kind::Texts)) {
+            let doc = key.doc.to_lowercase();
+            let mut words = doc.split(|c: char| !c.is_alphabetic());
+            let is_sensitive = words.any(|word| ["file", "folder", "command"].contains(&word));
+            assert!(!is_sensitive || is_protected(key.name), "name `{}` so that it is protected", key.name);
+        }
+    }
+
+    #[test]
+    fn only_values_in_effect_count() {
+        let changed = |paths: &str| {
+            let shared =
+                |paths| import("f", &format!("pathDefaults: {{runOnRead: x}}\npaths: {paths}")).unwrap().shared;
+            shared_changes(&shared("{a: {}}"), &shared(paths)).join(" ")
+        };
+        assert_eq!(changed("{a: {runOnRead: x, runOnUnread: '', maxReaders: 1}, b: {}}"), "");
+        assert_eq!(changed("{a: {runOnRead: ''}}"), "paths.a.runOnRead");
+        assert_eq!(changed("{b.c: {runOnReady: y}}"), "paths.b.c.runOnAvailable");
+        assert_eq!(changed("{a: {source: 'unix+mpegts://a.sock'}}"), "paths.a.source");
+    }
+}
