@@ -4,25 +4,28 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Json;
 use axum::body::Bytes;
 use axum::extract::{Path, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{delete, get, post};
-use axum::{Json, Router};
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use utoipa::ToSchema;
 use weft_proto::id::PathName;
 
 use super::aggregate::Aggregator;
-use super::config::ConfigSource;
+use super::config::{Caller, ConfigSource};
 use super::drain::{self, NamedNode};
 use super::move_path::MoveTarget;
+use super::openapi::{Routes, Schema, delete, get, post};
+use super::revisions::ConfigStatus;
 use super::rows::PATHS;
 use super::shapes::Timestamp;
 use super::source::ApiSource;
-use super::{RouterOptions, failure, move_path};
+use super::{RouterOptions, failure, move_path, needs_credentials};
+use crate::config::protected::has_users;
 
 /// An answer of the cluster.
 pub type ClusterFuture<'a, T> = BoxFuture<'a, Result<T, ClusterError>>;
@@ -76,7 +79,7 @@ pub trait ClusterSource: Send + Sync {
 }
 
 /// How the cluster is.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 pub struct StatusView {
     /// The label of the node that leads, if this one knows.
     pub leader: Option<String>,
@@ -97,7 +100,7 @@ pub struct StatusView {
 }
 
 /// A member.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeView {
     /// Its id.
@@ -127,7 +130,7 @@ pub struct NodeView {
 }
 
 /// A connection over which paths go between two nodes, seen by the one that answers.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RelayLinkView {
     /// `from`, when paths come from that node, or `to`.
@@ -153,7 +156,7 @@ pub struct RelayLinkView {
 }
 
 /// A path and its owner.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 pub struct PathView {
     /// The path.
     pub name: String,
@@ -170,7 +173,7 @@ pub struct PathView {
 }
 
 /// Why a path is where it is.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 pub struct WhyView {
     /// The path as the cluster sees it.
     #[serde(flatten)]
@@ -182,7 +185,7 @@ pub struct WhyView {
 }
 
 /// A token.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TokenView {
     /// The text. It is shown once.
@@ -198,48 +201,73 @@ pub(super) fn routes(
     source: Arc<dyn ClusterSource>,
     node: Arc<dyn ApiSource>,
     access: &RouterOptions,
-) -> Router<Arc<dyn ApiSource>> {
+) -> Routes<Arc<dyn ApiSource>> {
     let aggregator = Aggregator { source: node, others: access.others.clone() };
-    let (moved, config) = (aggregator.clone(), access.config.clone());
-    Router::new()
-        .route("/cluster/status", get(move |source| status(source, config.clone())))
-        .route("/cluster/nodes", get(nodes))
-        .route("/cluster/nodes/{node}", delete(remove))
-        .route("/cluster/nodes/{node}/drain", {
-            let [begins, looks] = [aggregator.clone(), aggregator.clone()];
-            post(move |source, node, body| drain::begin(begins.clone(), source, node, body))
-                .get(move |source, node| drain::look(looks.clone(), source, node))
-        })
-        .route("/cluster/nodes/{node}/undrain", {
-            let aggregator = aggregator.clone();
-            post(move |source, node| drain::end(aggregator.clone(), source, node))
-        })
-        .route("/cluster/paths", get(paths))
+    let [for_status, for_token, for_backup] = [(); 3].map(|()| access.config.clone());
+    let removal =
+        delete("/cluster/nodes/{node}", "Remove a member").query("force", "boolean", "Even if the quorum is lost");
+    let token = post("/cluster/tokens", "Create a join token").may_take(Schema::of::<TokenRequest>());
+    Routes::default()
         .route(
-            "/cluster/paths/move",
-            post(move |State(source): ClusterState, body| move_path::move_source(moved.clone(), source, body)),
+            get("/cluster/status", "Members, leader and quorum").returns(Schema::of::<StatusBody>()),
+            move |source| status(source, for_status),
         )
-        .route("/cluster/why/{*path}", get(move |source, path| why(aggregator.clone(), source, path)))
-        .route("/cluster/tokens", post(invite))
-        .route("/cluster/rekey", post(rekey))
-        .route("/cluster/backup", get(backup))
+        .route(get("/cluster/nodes", "List the members").returns(Schema::list_of::<NodeView>()), nodes)
+        .route(removal.returns(Schema::of::<NodeView>()), remove)
+        .merge(drain::routes(&aggregator))
+        .route(get("/cluster/paths", "List the owners of paths").returns(Schema::list_of::<PathView>()), paths)
+        .merge(move_path::routes(aggregator.clone()))
+        .route(
+            get("/cluster/why/{*path}", "Explain a path's owner").returns(Schema::of::<WhyView>()),
+            move |source, path| why(aggregator, source, path),
+        )
+        .route(token.returns(Schema::of::<TokenView>()), move |source, caller, body| {
+            as_user(for_token, caller, invite(source, body))
+        })
+        .route(post("/cluster/rekey", "Rotate the cluster's keys").returns(Schema::of::<RekeyBody>()), rekey)
+        .route(get("/cluster/backup", "The replicated state").returns(Schema::Binary), move |source, caller| {
+            as_user(for_backup, caller, backup(source))
+        })
         .with_state(source)
+}
+
+/// A backup holds the users' passwords, and a node that joins gets them. So where there are users, an address is not enough.
+async fn as_user(
+    config: Option<Arc<dyn ConfigSource>>,
+    caller: Caller,
+    answer: impl Future<Output: IntoResponse>,
+) -> Response {
+    if caller.is_none_or(|user| user.0.0.is_none()) && config.is_some_and(|config| has_users(&config.in_force().shared))
+    {
+        return needs_credentials("backups and join tokens need credentials once there are users");
+    }
+    answer.await.into_response()
+}
+
+#[derive(Serialize, ToSchema)]
+struct StatusBody {
+    #[serde(flatten)]
+    status: StatusView,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    configuration: Option<ConfigStatus>,
 }
 
 async fn status(
     State(source): ClusterState,
     config: Option<Arc<dyn ConfigSource>>,
-) -> Result<Json<Value>, ClusterError> {
-    let mut status = serde_json::to_value(source.status().await?).unwrap_or_default();
-    if let Some(config) = config {
-        let in_force = config.in_force();
-        status["configuration"] = json!({"revision": in_force.revision, "file": super::revisions::file(&in_force)});
-    }
-    Ok(Json(status))
+) -> Result<Json<StatusBody>, ClusterError> {
+    let status = source.status().await?;
+    Ok(Json(StatusBody { status, configuration: config.map(|config| ConfigStatus::of(&config.in_force())) }))
 }
 
-async fn rekey(State(source): ClusterState) -> Result<Json<Value>, ClusterError> {
-    source.rekey().await.map(|nodes| Json(json!({"nodes": nodes})))
+#[derive(Serialize, ToSchema)]
+struct RekeyBody {
+    /// How many have new keys.
+    nodes: usize,
+}
+
+async fn rekey(State(source): ClusterState) -> Result<Json<RekeyBody>, ClusterError> {
+    source.rekey().await.map(|nodes| Json(RekeyBody { nodes }))
 }
 
 async fn nodes(State(source): ClusterState) -> Result<Json<Vec<NodeView>>, ClusterError> {
@@ -300,7 +328,7 @@ fn tree(relays: &[Value]) -> String {
     if ways.is_empty() { String::new() } else { format!(" Relayed {}.", ways.join("; ")) }
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct TokenRequest {
     valid_for_seconds: u64,

@@ -6,24 +6,24 @@
 
 use std::sync::Arc;
 
+use axum::Json;
 use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, Extension, Path, Query, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{delete, get, patch, post};
-use axum::{Json, Router};
 use futures_util::future::BoxFuture;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::access::User;
 use super::aggregate::{MergedPage, MissingNodes};
-use super::{failure, needs_credentials};
 use super::list::PageQuery;
+use super::openapi::{KeyLevelSchema, Operation, Routes, Schema, delete, get, patch, post};
 use super::revisions;
 use super::source::{ApiError, ApiSource};
-use crate::config::{Difference, Document, Edit, EditError, EditFields, EffectiveConfig, KeyValues, check_own, split};
+use super::{OK, OkBody, failure, needs_credentials};
 use crate::config::protected::is_protected;
+use crate::config::{Difference, Document, Edit, EditError, EditFields, EffectiveConfig, KeyValues, check_own, split};
 use crate::limits::HTTP_BODY_BYTES_MAX;
 
 /// An answer about the configuration.
@@ -128,21 +128,34 @@ pub(super) type ConfigResult = Result<Response, ConfigError>;
 pub(super) type Caller = Option<Extension<User>>;
 
 /// The routes, with their own source.
-pub(super) fn routes(source: Arc<dyn ConfigSource>) -> Router<Arc<dyn ApiSource>> {
-    Router::new()
-        .route("/v3/config/global/get", get(global))
-        .route("/v3/config/global/patch", patch(patch_global))
-        .route("/v3/config/pathdefaults/get", get(defaults))
-        .route("/v3/config/pathdefaults/patch", patch(patch_defaults))
-        .route("/v3/config/paths/list", get(paths))
-        .route("/v3/config/paths/get/{*name}", get(path))
-        .route("/v3/config/paths/add/{*name}", post(add_path))
-        .route("/v3/config/paths/patch/{*name}", patch(patch_path))
-        .route("/v3/config/paths/replace/{*name}", post(replace_path))
-        .route("/v3/config/paths/delete/{*name}", delete(delete_path))
+pub(super) fn routes(source: Arc<dyn ConfigSource>) -> Routes<Arc<dyn ApiSource>> {
+    let (global_keys, path_keys) =
+        (|| Schema::Keys(KeyLevelSchema::GlobalConf), || Schema::Keys(KeyLevelSchema::PathConf));
+    let change = |operation| conditional(operation).returns(Schema::of::<OkBody>());
+    let of_path = |operation| change(operation).may_take(path_keys());
+    let mut routes = Routes::default()
+        .route(get("/v3/config/global/get", "The global keys").returns(global_keys()), global)
+        .route(change(patch("/v3/config/global/patch", "Change global keys")).may_take(global_keys()), patch_global)
+        .route(get("/v3/config/pathdefaults/get", "The path defaults").returns(path_keys()), defaults)
+        .route(of_path(patch("/v3/config/pathdefaults/patch", "Change path defaults")), patch_defaults)
+        .route(get("/v3/config/paths/list", "List the configured paths").lists(path_keys()), paths)
+        .route(get("/v3/config/paths/get/{*name}", "The keys of a path").returns(path_keys()), path)
+        .route(of_path(post("/v3/config/paths/add/{*name}", "Add a path")), add_path)
+        .route(of_path(patch("/v3/config/paths/patch/{*name}", "Change keys of a path")), patch_path)
+        .route(of_path(post("/v3/config/paths/replace/{*name}", "Replace or add a path")), replace_path)
+        .route(change(delete("/v3/config/paths/delete/{*name}", "Delete a path")), delete_path)
         .merge(revisions::routes())
-        .layer(DefaultBodyLimit::max(HTTP_BODY_BYTES_MAX))
-        .with_state(source)
+        .merge(super::recordings::routes());
+    routes.router = routes.router.layer(DefaultBodyLimit::max(HTTP_BODY_BYTES_MAX));
+    routes.with_state(source)
+}
+
+/// Describes the headers that [`write_request`] reads.
+pub(super) fn conditional(operation: Operation) -> Operation {
+    let header = |name, description| json!({"in": "header", "name": name, "description": description, "schema": {"type": "string"}});
+    operation
+        .parameter(header("If-Match", "Only if this ETag is still the current revision; otherwise 412"))
+        .parameter(header("Idempotency-Key", "A request that is sent again with this key is applied once"))
 }
 
 async fn global(State(source): ConfigState) -> Response {
@@ -194,7 +207,7 @@ async fn patch_global(State(source): ConfigState, caller: Caller, headers: Heade
     if !own.is_empty() {
         source.write_own(set, unset).await?;
     }
-    Ok(tagged(revision, json!({"status": "ok"})))
+    Ok(tagged(revision, OK))
 }
 
 async fn patch_defaults(source: ConfigState, caller: Caller, headers: HeaderMap, body: Bytes) -> ConfigResult {
@@ -242,7 +255,7 @@ async fn delete_path(
 
 async fn change(State(source): ConfigState, edit: Edit, caller: Caller, headers: &HeaderMap) -> ConfigResult {
     let written = source.write(edit, write_request(headers, caller)?).await?;
-    Ok(tagged(written.revision, json!({"status": "ok"})))
+    Ok(tagged(written.revision, OK))
 }
 
 /// The fields of a request. Nothing is no fields.

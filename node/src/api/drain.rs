@@ -9,11 +9,13 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 use weft_cluster::query::QueryResponses;
 
 use super::aggregate::{Aggregator, WITHIN, words};
 use super::cluster::{ClusterError, ClusterSource};
 use super::failure;
+use super::openapi::{Routes, Schema, get, post};
 use super::rows::PeerRequest;
 
 /// What a node is asked about its drain.
@@ -33,7 +35,7 @@ pub enum DrainCommand {
 }
 
 /// How far a node is with its drain.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DrainView {
     /// Its label.
@@ -61,7 +63,7 @@ pub struct NamedNode {
     pub here: bool,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct DrainRequest {
     deadline_seconds: Option<f64>,
@@ -72,7 +74,21 @@ const DEADLINE_MAX: Duration = Duration::from_secs(86_400);
 
 type DrainState = State<Arc<dyn ClusterSource>>;
 
-pub(super) async fn begin(
+pub(super) fn routes(aggregator: &Aggregator) -> Routes<Arc<dyn ClusterSource>> {
+    let [begins, looks, ends] = [(); 3].map(|()| aggregator.clone());
+    let [drain, progress, undrain] = [
+        post("/cluster/nodes/{node}/drain", "Drain a node").may_take(Schema::of::<DrainRequest>()),
+        get("/cluster/nodes/{node}/drain", "Progress of a drain"),
+        post("/cluster/nodes/{node}/undrain", "Return a node to service"),
+    ]
+    .map(|operation| operation.returns(Schema::of::<DrainView>()));
+    Routes::default()
+        .route(drain, move |source, node, body| begin(begins, source, node, body))
+        .route(progress, move |source, node| look(looks, source, node))
+        .route(undrain, move |source, node| end(ends, source, node))
+}
+
+async fn begin(
     aggregator: Aggregator,
     State(source): DrainState,
     Path(node): Path<String>,
@@ -88,7 +104,7 @@ pub(super) async fn begin(
     ask(&aggregator, &source, node, request).await.map_err(IntoResponse::into_response)
 }
 
-pub(super) async fn end(
+async fn end(
     aggregator: Aggregator,
     State(source): DrainState,
     Path(node): Path<String>,
@@ -96,7 +112,7 @@ pub(super) async fn end(
     ask(&aggregator, &source, node, DrainCommand::End).await
 }
 
-pub(super) async fn look(
+async fn look(
     aggregator: Aggregator,
     State(source): DrainState,
     Path(node): Path<String>,

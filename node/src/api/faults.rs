@@ -2,15 +2,16 @@
 
 use std::sync::Arc;
 
+use axum::Json;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{delete, get};
-use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use super::failure;
+use super::openapi::{Routes, Schema, delete, get, post};
 use super::source::ApiSource;
 
 /// Why a fault is not put in force, or not ended.
@@ -44,7 +45,7 @@ pub trait FaultSource: Send + Sync {
 }
 
 /// A fault, and whom it concerns.
-#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct FaultRequest {
     /// The label or id of a node, `IP`, `IP:PORT`, or `*` for everybody.
@@ -66,7 +67,7 @@ pub struct FaultRequest {
 }
 
 /// Which way packets go.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Direction {
     /// To this node.
@@ -79,7 +80,7 @@ pub enum Direction {
 }
 
 /// Which connections.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Plane {
     /// Heartbeats, Raft, calls and lifelines.
@@ -91,7 +92,7 @@ pub enum Plane {
 }
 
 /// What happens to packets. All of it may be combined.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct FaultKind {
     /// Nothing passes.
@@ -123,7 +124,7 @@ pub struct FaultKind {
 }
 
 /// Loss in bursts.
-#[derive(Clone, Copy, Debug, PartialEq, Deserialize, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FaultBursts {
     /// The chance, at each packet, that a bad time begins.
@@ -135,7 +136,7 @@ pub struct FaultBursts {
 }
 
 /// A slow link and its queue.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct FaultBandwidth {
     /// Bits of UDP payload a second.
@@ -145,7 +146,7 @@ pub struct FaultBandwidth {
 }
 
 /// A fault in force.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FaultView {
     /// Its number on this node.
@@ -168,10 +169,13 @@ pub struct FaultView {
 type FaultState = State<Arc<dyn FaultSource>>;
 
 /// The routes, with their own source.
-pub(super) fn routes(source: Arc<dyn FaultSource>) -> Router<Arc<dyn ApiSource>> {
-    Router::new()
-        .route("/cluster/faults", get(list).post(add).delete(clear))
-        .route("/cluster/faults/{id}", delete(remove))
+pub(super) fn routes(source: Arc<dyn FaultSource>) -> Routes<Arc<dyn ApiSource>> {
+    let (request, faults) = (Schema::OneOrList(Box::new(Schema::of::<FaultRequest>())), Schema::list_of::<FaultView>);
+    Routes::default()
+        .route(get("/cluster/faults", "List this node's injected faults").returns(faults()), list)
+        .route(post("/cluster/faults", "Inject faults").takes(request).returns(faults()), add)
+        .route(delete("/cluster/faults", "End all faults"), clear)
+        .route(delete("/cluster/faults/{number}", "End a fault"), remove)
         .with_state(source)
 }
 

@@ -75,7 +75,7 @@ fn number(text: Option<&str>) -> Result<Option<usize>, ApiError> {
 }
 
 /// Items of a page when the query does not say.
-const ITEMS_PER_PAGE: usize = 100;
+pub(super) const ITEMS_PER_PAGE: usize = 100;
 
 #[cfg(test)]
 mod tests {

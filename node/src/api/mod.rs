@@ -17,8 +17,11 @@ mod fan_out;
 mod faults;
 #[cfg(test)]
 mod faults_test;
+mod forwards;
 mod list;
 mod move_path;
+mod openapi;
+mod recordings;
 mod revisions;
 mod rows;
 mod shapes;
@@ -36,12 +39,13 @@ use axum::http::StatusCode;
 use axum::http::header::{CONTENT_TYPE, WWW_AUTHENTICATE};
 use axum::middleware::{Next, from_fn, from_fn_with_state, map_response};
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
 use axum::{Json, Router};
 use http_body::Body as _;
-use serde_json::json;
+use serde::Serialize;
 use tokio::sync::Semaphore;
+use utoipa::ToSchema;
 
+use self::openapi::{Routes, Schema, get};
 use crate::auth::{Authenticator, DefaultAuthenticator};
 use crate::config::network::IpRange;
 use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_BODY_SMALL_BYTES, HTTP_BODY_WITHIN, HTTP_LARGE_BODIES_MAX};
@@ -114,31 +118,70 @@ pub fn router(source: Arc<dyn ApiSource>, access: RouterOptions) -> Router {
         hosts: access.hosts,
         trusted_proxies: access.trusted_proxies,
     });
+    let probes = probes();
+    let operations: Arc<[_]> = probes.operations.into_iter().chain(routes.operations).collect();
     let protected = routes
+        .router
+        .route("/openapi.json", axum::routing::get(move || async move { Json(openapi::document(&operations)) }))
         .fallback(unknown_route)
         .method_not_allowed_fallback(wrong_method)
-.layer(map_response(rejection_as_json))
+        .layer(map_response(rejection_as_json))
         .layer(from_fn(whole_soon))
         .layer(from_fn_with_state(rules.clone(), access::authenticate));
-    Router::new()
-        .route("/health", get(health))
-        .route("/ready", get(ready))
+    probes
+        .router
         .merge(protected)
         .layer(from_fn_with_state(rules, access::cross_origin))
         .layer(map_response(no_sniffing))
         .with_state(source)
 }
 
-async fn health(State(source): State<Arc<dyn ApiSource>>) -> Response {
-    let NodeInfo { version, uptime, .. } = source.info();
-    Json(json!({"status": "up", "version": version, "uptime": uptime.as_secs()})).into_response()
+fn probes() -> Routes<Arc<dyn ApiSource>> {
+    let readiness = Schema::of::<ReadyBody>;
+    Routes::default()
+        .route(get("/health", "The process is alive").public().returns(Schema::of::<HealthBody>()), health)
+        .route(get("/ready", "The node takes clients").public().returns(readiness()).or_unavailable(readiness()), ready)
 }
 
-async fn ready(State(source): State<Arc<dyn ApiSource>>) -> Response {
+#[derive(Serialize, ToSchema)]
+struct HealthBody {
+    status: &'static str,
+    version: String,
+    /// In seconds.
+    uptime: u64,
+}
+
+#[derive(Serialize, ToSchema)]
+struct ReadyBody {
+    status: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<String>,
+}
+
+/// A success without content.
+#[derive(Serialize, ToSchema)]
+struct OkBody {
+    status: &'static str,
+}
+
+const OK: OkBody = OkBody { status: "ok" };
+
+#[derive(Serialize, ToSchema)]
+struct ErrorBody {
+    status: &'static str,
+    error: String,
+}
+
+async fn health(State(source): State<Arc<dyn ApiSource>>) -> Json<HealthBody> {
+    let NodeInfo { version, uptime, .. } = source.info();
+    Json(HealthBody { status: "up", version, uptime: uptime.as_secs() })
+}
+
+async fn ready(State(source): State<Arc<dyn ApiSource>>) -> (StatusCode, Json<ReadyBody>) {
     match source.readiness().await {
-        Readiness::Ready => Json(json!({"status": "ready"})).into_response(),
+        Readiness::Ready => (StatusCode::OK, Json(ReadyBody { status: "ready", reason: None })),
         Readiness::NotReady(reason) => {
-            (StatusCode::SERVICE_UNAVAILABLE, Json(json!({"status": "not ready", "reason": reason}))).into_response()
+            (StatusCode::SERVICE_UNAVAILABLE, Json(ReadyBody { status: "not ready", reason: Some(reason) }))
         }
     }
 }
@@ -177,7 +220,7 @@ async fn no_sniffing(mut response: Response) -> Response {
 
 /// `{"status":"error","error":…}`.
 fn failure(status: StatusCode, error: &str) -> Response {
-    (status, Json(json!({"status": "error", "error": error}))).into_response()
+    (status, Json(ErrorBody { status: "error", error: error.to_owned() })).into_response()
 }
 
 /// Refuses a caller who was let in without credentials. Some clients send theirs only after this challenge.

@@ -5,18 +5,21 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::body::Bytes;
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
+use utoipa::ToSchema;
 use weft_cluster::ownership::NodeId;
 use weft_proto::id::PathName;
 
 use super::aggregate::{Aggregator, WITHIN, words};
 use super::cluster::{ClusterError, ClusterSource, PathView};
 use super::failure;
+use super::openapi::{Routes, Schema, post};
 use super::rows::PeerRequest;
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 struct MoveRequest {
     path: String,
     node: String,
@@ -36,10 +39,17 @@ pub fn take_source(path: &PathName) -> Vec<u8> {
     words(&PeerRequest::Take { path: path.to_string() })
 }
 
+pub(super) fn routes(aggregator: Aggregator) -> Routes<Arc<dyn ClusterSource>> {
+    let operation = post("/cluster/paths/move", "Move a source to another node")
+        .takes(Schema::of::<MoveRequest>())
+        .returns(Schema::of::<PathView>());
+    Routes::default().route(operation, move |source, body| move_source(aggregator, source, body))
+}
+
 /// Moves, and answers when it is done.
-pub(super) async fn move_source(
+async fn move_source(
     aggregator: Aggregator,
-    source: Arc<dyn ClusterSource>,
+    State(source): State<Arc<dyn ClusterSource>>,
     body: Bytes,
 ) -> Result<Json<PathView>, Response> {
     let request = serde_json::from_slice::<MoveRequest>(&body).ok();

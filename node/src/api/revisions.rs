@@ -4,30 +4,94 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use axum::Json;
 use axum::body::Bytes;
 use axum::extract::{Path, Query, State};
 use axum::http::HeaderMap;
 use axum::response::IntoResponse;
-use axum::routing::{get, post};
-use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use utoipa::ToSchema;
 
 use super::config::{
-    Caller, ConfigError, ConfigResult, ConfigSource, ConfigState, Revision, WriteRequest, tagged, write_request,
+    Caller, ConfigError, ConfigResult, ConfigSource, ConfigState, Revision, WriteRequest, conditional, tagged,
+    write_request,
 };
+use super::openapi::{Routes, Schema, get, post};
 use super::shapes::Timestamp;
-use crate::config::{Difference, Edit, EditError, EditFields, EffectiveConfig, KeyValues, SharedConfig, import};
+use crate::config::{Difference, Edit, EditError, EffectiveConfig, KeyValues, SharedConfig, import};
 
 /// The routes.
-pub(super) fn routes() -> Router<Arc<dyn ConfigSource>> {
-    Router::new()
-        .route("/cluster/config", get(document))
-        .route("/cluster/config/history", get(history))
-        .route("/cluster/config/revisions/{number}", get(revision))
-        .route("/cluster/config/diff", get(diff))
-        .route("/cluster/config/import", post(import_file))
-        .route("/cluster/config/rollback", post(rollback))
+pub(super) fn routes() -> Routes<Arc<dyn ConfigSource>> {
+    let change = |path, summary| conditional(post(path, summary)).returns(Schema::of::<ChangeResponse>());
+    let comparison = get("/cluster/config/diff", "Compare two revisions")
+        .query("from", "integer", "Without it, the current one is compared with this node's file")
+        .query("to", "integer", "By default the current one");
+    let one = Schema::of::<RevisionView>;
+    Routes::default()
+        .route(get("/cluster/config", "The current revision").returns(one()), document)
+        .route(get("/cluster/config/history", "List the revisions").returns(Schema::list_of::<RevisionView>()), history)
+        .route(get("/cluster/config/revisions/{number}", "One revision").returns(one()), revision)
+        .route(comparison.returns(Schema::of::<DiffView>()), diff)
+        .route(change("/cluster/config/import", "Import a file").takes(Schema::of::<ImportRequest>()), import_file)
+        .route(
+            change("/cluster/config/rollback", "Restore a revision").takes(Schema::of::<RollbackRequest>()),
+            rollback,
+        )
+}
+
+/// Who has changed what, and when.
+#[derive(Default, Serialize, ToSchema)]
+struct RevisionView {
+    revision: u64,
+    time: Option<Timestamp>,
+    node: String,
+    user: Option<String>,
+    what: String,
+    changed: Vec<String>,
+    /// How many more keys have changed.
+    more: usize,
+    /// It replaces the file, instead of lying over it.
+    whole: bool,
+    /// Of the current revision: `global`, `pathDefaults`, and the number of `paths`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Object>)]
+    shared: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    file: Option<FileView>,
+    /// Of a revision that is asked for by number: its values, by dotted key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Object>)]
+    says: Option<Value>,
+}
+
+/// This node's file, and in what it differs from what the nodes agree on.
+#[derive(Serialize, ToSchema)]
+struct FileView {
+    name: Option<String>,
+    counts: bool,
+    differs: Vec<String>,
+}
+
+/// The configuration of the node that answers.
+#[derive(Serialize, ToSchema)]
+pub(super) struct ConfigStatus {
+    revision: u64,
+    file: FileView,
+}
+
+impl ConfigStatus {
+    pub(super) fn of(in_force: &EffectiveConfig) -> Self {
+        Self { revision: in_force.revision, file: file(in_force) }
+    }
+}
+
+#[derive(Serialize, ToSchema)]
+struct DiffView {
+    from: u64,
+    /// A revision, or `file`.
+    to: Value,
+    differences: Vec<Difference>,
 }
 
 /// The newest revision as this node knows it.
@@ -35,12 +99,12 @@ async fn document(State(source): ConfigState) -> ConfigResult {
     let in_force = source.in_force();
     let revision = Revision { number: in_force.revision, document: in_force.document.clone() };
     let mut shown = described(&revision);
-    shown["shared"] = json!({
+    shown.shared = Some(json!({
         "global": redacted(&in_force, |shared| &shared.global),
         "pathDefaults": redacted(&in_force, |shared| &shared.path_defaults),
         "paths": in_force.shared.paths.len(),
-    });
-    shown["file"] = file(&in_force);
+    }));
+    shown.file = Some(file(&in_force));
     Ok(tagged(in_force.revision, shown))
 }
 
@@ -50,32 +114,33 @@ fn redacted(in_force: &EffectiveConfig, part: impl Fn(&SharedConfig) -> &KeyValu
     part(&in_force.shared).keys().map(|key| (key.clone(), shown(key))).collect::<serde_json::Map<_, _>>().into()
 }
 
-/// This node's file, and in what it differs from what the nodes agree on.
-pub(super) fn file(in_force: &EffectiveConfig) -> Value {
+fn file(in_force: &EffectiveConfig) -> FileView {
     let differs: Vec<String> = in_force.file_differs().into_iter().map(|difference| difference.key).collect();
-    json!({"name": in_force.local.file, "counts": in_force.document.whole.is_none(), "differs": differs})
+    let name = in_force.local.file.as_ref().map(|file| file.display().to_string());
+    FileView { name, counts: in_force.document.whole.is_none(), differs }
 }
 
 async fn history(State(source): ConfigState) -> ConfigResult {
     let revisions = source.revisions().await?;
-    let items: Vec<Value> = revisions.iter().map(described).collect();
+    let items: Vec<RevisionView> = revisions.iter().map(described).collect();
     Ok(Json(items).into_response())
 }
 
 /// A revision without what it says.
-fn described(revision: &Revision) -> Value {
-    let write = &revision.document.write;
+fn described(revision: &Revision) -> RevisionView {
+    let write = revision.document.write.clone();
     let at = SystemTime::UNIX_EPOCH + Duration::from_micros(u64::try_from(write.at_micros).unwrap_or(0));
-    json!({
-        "revision": revision.number,
-        "time": (write.at_micros != 0).then_some(Timestamp(at)),
-        "node": write.node,
-        "user": write.user,
-        "what": write.what,
-        "changed": write.changed,
-        "more": write.more,
-        "whole": revision.document.whole.is_some(),
-    })
+    RevisionView {
+        revision: revision.number,
+        time: (write.at_micros != 0).then_some(Timestamp(at)),
+        node: write.node,
+        user: write.user,
+        what: write.what,
+        changed: write.changed,
+        more: write.more,
+        whole: revision.document.whole.is_some(),
+        ..RevisionView::default()
+    }
 }
 
 async fn revision(State(source): ConfigState, Path(number): Path<u64>) -> ConfigResult {
@@ -83,7 +148,7 @@ async fn revision(State(source): ConfigState, Path(number): Path<u64>) -> Config
     let mut shown = described(&revision);
     let nothing = SharedConfig::default();
     let says = nothing.differences(&revision.document.over(&source.in_force().local.shared));
-    shown["says"] = json!(says.into_iter().map(|one| (one.key, one.to.unwrap_or_default())).collect::<EditFields>());
+    shown.says = Some(says.into_iter().map(|one| (one.key, one.to.unwrap_or_default())).collect());
     Ok(tagged(number, shown))
 }
 
@@ -104,7 +169,7 @@ async fn diff(State(source): ConfigState, Query(DiffQuery { from, to }): Query<D
     let local = &in_force.local.shared;
     let Some(from) = from else {
         let differences = in_force.shared.differences(local);
-        let shown = json!({"from": in_force.revision, "to": "file", "differences": differences});
+        let shown = DiffView { from: in_force.revision, to: "file".into(), differences };
         return Ok(Json(shown).into_response());
     };
     let revisions = source.revisions().await?;
@@ -113,12 +178,12 @@ async fn diff(State(source): ConfigState, Query(DiffQuery { from, to }): Query<D
         Some(to) => (to, find(&revisions, to)?.document.over(local)),
         None => (in_force.revision, in_force.shared.clone()),
     };
-    let shown = json!({"from": from, "to": number, "differences": before.differences(&after)});
+    let shown = DiffView { from, to: number.into(), differences: before.differences(&after) };
     Ok(Json(shown).into_response())
 }
 
 /// A file to be imported.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct ImportRequest {
     /// Its name, for messages and the history.
@@ -131,7 +196,7 @@ struct ImportRequest {
 }
 
 /// What an import or a rollback has done, or would do.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct ChangeResponse {
     revision: u64,
@@ -158,7 +223,7 @@ async fn import_file(State(source): ConfigState, caller: Caller, headers: Header
 }
 
 /// A revision to go back to.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct RollbackRequest {
     revision: u64,

@@ -7,11 +7,13 @@ use std::fmt;
 use std::time::SystemTime;
 
 use serde::{Serialize, Serializer};
+use utoipa::ToSchema;
 
 use crate::clock::rfc3339;
 
 /// A time of day, RFC 3339 in JSON.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ToSchema)]
+#[schema(value_type = String, format = DateTime)]
 pub struct Timestamp(pub SystemTime);
 
 impl fmt::Display for Timestamp {
@@ -27,7 +29,7 @@ impl Serialize for Timestamp {
 }
 
 /// A publisher of a path.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct PeerRef {
     /// What it is: `rtspSession`, `webRTCSession`, …
     #[serde(rename = "type")]
@@ -37,7 +39,7 @@ pub struct PeerRef {
 }
 
 /// A reader of a path.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct ReaderRef {
     /// What it is.
     #[serde(rename = "type")]
@@ -49,7 +51,7 @@ pub struct ReaderRef {
 }
 
 /// A publisher that waits for its turn.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct StandbyRef {
     /// What it is.
     #[serde(rename = "type")]
@@ -65,7 +67,7 @@ pub struct StandbyRef {
 }
 
 /// A path on its way from one node to another.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct RelayRef {
     /// The name of the node that sends.
     pub from: String,
@@ -74,12 +76,13 @@ pub struct RelayRef {
 }
 
 /// A track of a path.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TrackInfo {
     /// The codec's label, see `weft_proto::media::Codec::label`.
     pub codec: &'static str,
-    /// What is known of it.
+    /// What is known of it: `width`, `height`, `profile` and `level`, or `sampleRate` and `channelCount`, and a few more.
+    #[schema(value_type = Option<Object>)]
     pub codec_props: Option<CodecProps>,
 }
 
@@ -139,9 +142,10 @@ pub struct PathInfo {
     pub node: String,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-struct PathBody<'a> {
+#[schema(as = Path)]
+pub(super) struct PathBody<'a> {
     name: &'a str,
     conf_name: &'a str,
     ready: bool,

@@ -2,21 +2,22 @@
 
 use std::sync::Arc;
 
+use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderName, HeaderValue};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
-use axum::{Json, Router};
-use serde::Deserialize;
-use serde_json::json;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 use uuid::Uuid;
 use weft_proto::id::PathName;
 
-use super::RouterOptions;
 use super::aggregate::{Aggregator, MissingNodes};
 use super::list::PageQuery;
+use super::openapi::{Operation, Routes, Schema, get, post};
 use super::rows::PATHS;
+use super::shapes::{PathBody, Timestamp};
 use super::source::{ApiError, ApiSource};
+use super::{OK, OkBody, RouterOptions, forwards};
 use crate::session::record::CollectionKind;
 
 type AggregatorState = State<Aggregator>;
@@ -26,27 +27,43 @@ type ApiResult = Result<Response, ApiError>;
 const MISSING_NODES: HeaderName = HeaderName::from_static("weft-missing-nodes");
 
 /// The routes; those of a server only if it runs.
-pub(super) fn routes(source: Arc<dyn ApiSource>, access: &RouterOptions) -> Router<Arc<dyn ApiSource>> {
+pub(super) fn routes(source: Arc<dyn ApiSource>, access: &RouterOptions) -> Routes<Arc<dyn ApiSource>> {
     let served = source.collections().iter().filter(|collection| access.listeners.contains(&collection.listener));
-    let first = Router::new().route("/v3/info", get(info)).route("/v3/paths/get/", get(no_name));
-    let there = served.map(|collection| collection.kind).chain([PATHS]);
+    let mut first = Routes::default()
+        .route(get("/v3/info", "Version and start time").returns(Schema::of::<InfoBody>()), info)
+        .merge(forwards::routes());
+    first.router = first.router.route("/v3/paths/get/", axum::routing::get(no_name));
+    let there = [PATHS].into_iter().chain(served.map(|collection| collection.kind));
     there.fold(first, with).with_state(Aggregator { source, others: access.others.clone() })
 }
 
-fn with(routes: Router<Aggregator>, kind: CollectionKind) -> Router<Aggregator> {
-    let (word, name) = (kind.name, if kind.is_named { "{*name}" } else { "{name}" });
+fn with(routes: Routes<Aggregator>, kind: CollectionKind) -> Routes<Aggregator> {
+    let (word, noun, name) = (kind.name, kind.noun, if kind.is_named { "{*name}" } else { "{id}" });
+    let item = if kind == PATHS { Schema::of::<PathBody<'_>>() } else { Schema::Row(kind) };
+    let [lists, gets, kicks] = [
+        get(&format!("/v3/{word}/list"), &format!("List the {noun}s")).lists(item.clone()),
+        get(&format!("/v3/{word}/get/{name}"), &format!("One {noun}")).returns(item),
+        post(&format!("/v3/{word}/kick/{name}"), &format!("End a {noun}")).returns(Schema::of::<OkBody>()),
+    ]
+    .map(|operation: Operation| operation.query("local", "boolean", "Ask only this node"));
     let routes = routes
-        .route(&format!("/v3/{word}/list"), get(move |source, query| list(kind, source, query)))
-        .route(&format!("/v3/{word}/get/{name}"), get(move |source, name, query| one(kind, source, name, query)));
+        .route(lists, move |source, query| list(kind, source, query))
+        .route(gets, move |source, name, query| one(kind, source, name, query));
     if kind.kick.is_none() {
         return routes;
     }
-    routes.route(&format!("/v3/{word}/kick/{name}"), post(move |source, name, query| kick(kind, source, name, query)))
+    routes.route(kicks, move |source, name, query| kick(kind, source, name, query))
 }
 
-async fn info(State(aggregator): AggregatorState) -> Response {
+#[derive(Serialize, ToSchema)]
+struct InfoBody {
+    version: String,
+    started: Timestamp,
+}
+
+async fn info(State(aggregator): AggregatorState) -> Json<InfoBody> {
     let info = aggregator.source.info();
-    Json(json!({"version": info.version, "started": info.started})).into_response()
+    Json(InfoBody { version: info.version, started: info.started })
 }
 
 async fn no_name() -> ApiError {
@@ -90,7 +107,7 @@ async fn kick(
     Query(scope): Query<ScopeQuery>,
 ) -> ApiResult {
     aggregator.kick(kind, &named(kind, name)?, scope.is_local()).await?;
-    Ok(Json(json!({"status": "ok"})).into_response())
+    Ok(Json(OK).into_response())
 }
 
 /// A name or id out of a URL, as it stands in lists.

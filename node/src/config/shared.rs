@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
+use utoipa::ToSchema;
 
 use super::error::{Origin, Problem};
 use super::keys::{self, Key, KeyTable, Scope};
@@ -29,13 +30,15 @@ pub struct SharedConfig {
 }
 
 /// A key that has another value, or is there only once. Secrets are not shown.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 pub struct Difference {
     /// Its dotted name: `paths.cam.source`; `paths.cam` for the path itself.
     pub key: String,
     /// Before; none when it was not set.
+    #[schema(value_type = Value)]
     pub from: Option<Json>,
     /// Afterwards; none when it is not set.
+    #[schema(value_type = Value)]
     pub to: Option<Json>,
 }
 

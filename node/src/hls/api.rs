@@ -7,24 +7,35 @@ use serde_json::{Value, json};
 use super::session::{Details, Sessions};
 use crate::clock::rfc3339;
 use crate::egress::segments::{Muxer, Muxers};
-use crate::session::record::{Collection, CollectionKind, CollectionRow, KickScope, SessionRecord};
+use crate::session::record::{
+    Collection, CollectionKind, CollectionRow, FieldType, KickScope, RowFields, SessionRecord,
+};
 
 pub(super) fn muxers(muxers: Arc<Muxers>) -> Collection {
     let row = |one: Arc<Muxer>| CollectionRow::named(one.path().to_string(), move || muxer(&one));
     let rows = move || muxers.list().into_iter().map(row).collect();
-    Collection::read_only(CollectionKind::by_path("hlsmuxers", "muxer"), "hlsAddress", rows)
+    Collection::read_only(CollectionKind::by_path("hlsmuxers", "muxer").with_fields(MUXER_FIELDS), "hlsAddress", rows)
 }
 
 pub(super) fn sessions(sessions: Arc<Sessions>) -> Collection {
     let row = |one: Arc<SessionRecord<Details>>| CollectionRow::dated(one.created, one.id, move || session(&one));
     let listed = sessions.clone();
     Collection {
-        kind: CollectionKind { kick: Some(KickScope::AllNodes), ..CollectionKind::by_id("hlssessions", "session") },
+        kind: CollectionKind {
+            kick: Some(KickScope::AllNodes),
+            ..CollectionKind::by_id("hlssessions", "session").with_fields(SESSION_FIELDS)
+        },
         listener: "hlsAddress",
         rows: Box::new(move || listed.records().into_iter().map(row).collect()),
         kick: Box::new(move |id| sessions.kick(id)),
     }
 }
+
+const MUXER_FIELDS: RowFields = &[
+    (FieldType::Text, "path"),
+    (FieldType::Time, "created lastRequest"),
+    (FieldType::Count, "outboundBytes outboundFramesDiscarded bytesSent"),
+];
 
 fn muxer(muxer: &Muxer) -> Value {
     let sent = muxer.outbound_bytes();
@@ -37,6 +48,13 @@ fn muxer(muxer: &Muxer) -> Value {
         "bytesSent": sent,
     })
 }
+
+const SESSION_FIELDS: RowFields = &[
+    (FieldType::Text, "id remoteAddr path query user userAgent"),
+    (FieldType::Time, "created"),
+    (FieldType::Flag, "isCDN"),
+    (FieldType::Count, "outboundBytes"),
+];
 
 fn session(record: &SessionRecord<Details>) -> Value {
     let status = record.status();

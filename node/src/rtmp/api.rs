@@ -5,18 +5,26 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::clock::rfc3339;
-use crate::session::record::{Collection, CollectionKind, SessionKind, SessionRecord, SessionTable};
+use crate::session::record::{
+    Collection, CollectionKind, FieldType, RowFields, SessionKind, SessionRecord, SessionTable,
+};
 
 pub(super) static PLAIN: SessionKind = SessionKind { name: "rtmpConn", protocol: "RTMP" };
 pub(super) static ENCRYPTED: SessionKind = SessionKind { name: "rtmpsConn", protocol: "RTMPS" };
 
 pub(super) fn collections(table: &Arc<SessionTable<()>>) -> Vec<Collection> {
     let of = |kind: &'static SessionKind, listener, name| {
-        let list = CollectionKind::by_id(name, "connection");
+        let list = CollectionKind::by_id(name, "connection").with_fields(CONNECTION_FIELDS);
         Collection::of_sessions(list, listener, table, move |record| record.kind == kind, connection)
     };
     vec![of(&PLAIN, "rtmpAddress", "rtmpconns"), of(&ENCRYPTED, "rtmpsAddress", "rtmpsconns")]
 }
+
+const CONNECTION_FIELDS: RowFields = &[
+    (FieldType::Text, "id remoteAddr state path query user userAgent"),
+    (FieldType::Time, "created"),
+    (FieldType::Count, "inboundBytes outboundBytes outboundFramesDiscarded bytesReceived bytesSent"),
+];
 
 fn connection(record: &SessionRecord<()>) -> Value {
     let (status, counters) = (record.status(), record.counters.snapshot());

@@ -7,7 +7,9 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use crate::clock::rfc3339;
-use crate::session::record::{Collection, CollectionKind, CollectionRow, SessionKind, SessionRecord, SessionTable};
+use crate::session::record::{
+    Collection, CollectionKind, CollectionRow, FieldType, RowFields, SessionKind, SessionRecord, SessionTable,
+};
 
 pub(super) static PLAIN: SessionKind = SessionKind { name: "rtspSession", protocol: "RTSP" };
 pub(super) static ENCRYPTED: SessionKind = SessionKind { name: "rtspsSession", protocol: "RTSPS" };
@@ -24,13 +26,25 @@ pub(super) struct Details {
 pub(super) fn collections(table: &Arc<SessionTable<Details>>) -> Vec<Collection> {
     let of = |kind: &'static SessionKind, listener, connections, sessions| {
         let is_listed = move |record: &SessionRecord<Details>| record.kind == kind && has_session(record);
-        let sessions =
-            Collection::of_sessions(CollectionKind::by_id(sessions, "session"), listener, table, is_listed, session);
+        let sessions = Collection::of_sessions(
+            CollectionKind::by_id(sessions, "session").with_fields(SESSION_FIELDS),
+            listener,
+            table,
+            is_listed,
+            session,
+        );
         let table = table.clone();
         let rows = move || {
             table.scan(|all| all.filter(|record| record.kind == kind).cloned().filter_map(connection_row).collect())
         };
-        [Collection::read_only(CollectionKind::by_id(connections, "connection"), listener, rows), sessions]
+        [
+            Collection::read_only(
+                CollectionKind::by_id(connections, "connection").with_fields(CONNECTION_FIELDS),
+                listener,
+                rows,
+            ),
+            sessions,
+        ]
     };
     let plain = of(&PLAIN, "rtspAddress", "rtspconns", "rtspsessions");
     plain.into_iter().chain(of(&ENCRYPTED, "rtspsAddress", "rtspsconns", "rtspssessions")).collect()
@@ -43,6 +57,13 @@ fn has_session(record: &SessionRecord<Details>) -> bool {
 fn connection_row(record: Arc<SessionRecord<Details>>) -> Option<CollectionRow> {
     Some(CollectionRow::dated(record.created, record.parent?, move || connection(&record)))
 }
+
+const CONNECTION_FIELDS: RowFields = &[
+    (FieldType::Text, "id remoteAddr tunnel"),
+    (FieldType::Time, "created"),
+    (FieldType::OptionalText, "session"),
+    (FieldType::Count, "inboundBytes outboundBytes bytesReceived bytesSent"),
+];
 
 fn connection(record: &SessionRecord<Details>) -> Value {
     let counters = record.counters.snapshot();
@@ -58,6 +79,21 @@ fn connection(record: &SessionRecord<Details>) -> Value {
         "bytesSent": counters.outbound_bytes,
     })
 }
+
+const SESSION_FIELDS: RowFields = &[
+    (FieldType::Text, "id remoteAddr state path query user userAgent"),
+    (FieldType::Time, "created"),
+    (FieldType::OptionalText, "transport profile"),
+    (FieldType::Texts, "conns"),
+    (
+        FieldType::Count,
+        "inboundBytes inboundRTPPackets inboundRTPPacketsLost inboundRTPPacketsInError inboundRTCPPackets \
+         inboundRTCPPacketsInError outboundBytes outboundRTPPackets outboundRTPPacketsReportedLost \
+         outboundRTPPacketsDiscarded outboundRTCPPackets bytesReceived bytesSent rtpPacketsReceived rtpPacketsSent \
+         rtpPacketsLost rtpPacketsInError rtcpPacketsReceived rtcpPacketsSent rtcpPacketsInError",
+    ),
+    (FieldType::Number, "inboundRTPPacketsJitter rtpPacketsJitter"),
+];
 
 fn session(record: &SessionRecord<Details>) -> Value {
     let (status, counters, transport) = (record.status(), record.counters.snapshot(), *record.details.transport.lock());

@@ -7,12 +7,25 @@ use serde_json::{Value, json};
 
 use super::record::Details;
 use crate::clock::rfc3339;
-use crate::session::record::{Collection, CollectionKind, SessionRecord, SessionTable};
+use crate::session::record::{Collection, CollectionKind, FieldType, RowFields, SessionRecord, SessionTable};
 
 pub(super) fn sessions(table: &Arc<SessionTable<Details>>) -> Collection {
-    let kind = CollectionKind::by_id("webrtcsessions", "session");
+    let kind = CollectionKind::by_id("webrtcsessions", "session").with_fields(SESSION_FIELDS);
     Collection::of_sessions(kind, "webrtcAddress", table, |_| true, session)
 }
+
+const SESSION_FIELDS: RowFields = &[
+    (FieldType::Text, "id remoteAddr localCandidate remoteCandidate state path query user userAgent"),
+    (FieldType::Time, "created"),
+    (FieldType::Flag, "peerConnectionEstablished"),
+    (
+        FieldType::Count,
+        "inboundBytes inboundRTPPackets inboundRTPPacketsLost inboundRTCPPackets outboundBytes outboundRTPPackets \
+         outboundRTPPacketsRepeated outboundRTCPPackets outboundFramesDiscarded bytesReceived bytesSent \
+         rtpPacketsReceived rtpPacketsSent rtpPacketsLost rtcpPacketsReceived rtcpPacketsSent",
+    ),
+    (FieldType::Number, "inboundRTPPacketsJitter rtpPacketsJitter"),
+];
 
 fn session(record: &SessionRecord<Details>) -> Value {
     let (status, counters) = (record.status(), record.counters.snapshot());

@@ -31,6 +31,30 @@ pub struct CollectionKind {
     pub is_named: bool,
     /// Who is told of a kick; `None` if items cannot be kicked.
     pub kick: Option<KickScope>,
+    /// The fields of an item, for `/openapi.json`.
+    pub fields: RowFields,
+}
+
+/// The names of an item's fields, separated by spaces, for each type. A test compares them with real items.
+pub type RowFields = &'static [(FieldType, &'static str)];
+
+/// The JSON type of a field.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FieldType {
+    /// A string.
+    Text,
+    /// A string or null.
+    OptionalText,
+    /// An array of strings.
+    Texts,
+    /// A string in RFC 3339.
+    Time,
+    /// A whole number from 0.
+    Count,
+    /// Any number.
+    Number,
+    /// A boolean.
+    Flag,
 }
 
 /// Which nodes a kick goes to.
@@ -85,12 +109,17 @@ impl Collection {
 impl CollectionKind {
     /// A list of items that have ids, live on one node, and can be kicked.
     pub const fn by_id(name: &'static str, noun: &'static str) -> Self {
-        Self { name, noun, is_named: false, kick: Some(KickScope::OneNode) }
+        Self { name, noun, is_named: false, kick: Some(KickScope::OneNode), fields: &[] }
     }
 
     /// A list of items that go by the name of their path.
     pub const fn by_path(name: &'static str, noun: &'static str) -> Self {
-        Self { name, noun, is_named: true, kick: None }
+        Self { name, noun, is_named: true, kick: None, fields: &[] }
+    }
+
+    /// With items that have these fields.
+    pub const fn with_fields(self, fields: RowFields) -> Self {
+        Self { fields, ..self }
     }
 }
 

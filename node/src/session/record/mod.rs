@@ -18,7 +18,7 @@ use tracing::{debug, info};
 use uuid::Uuid;
 use weft_cluster::path::{EndReason, Identity, SessionInfo};
 
-pub use self::collection::{Collection, CollectionKind, CollectionRow, KickScope};
+pub use self::collection::{Collection, CollectionKind, CollectionRow, FieldType, KickScope, RowFields};
 pub use self::counters::SessionCounters;
 pub use self::table::{Registration, SessionRecords, SessionTable};
 use super::permit::{Permit, Role};

@@ -1,0 +1,207 @@
+//! `/openapi.json` (OpenAPI 3.1), made from the routes themselves.
+//!
+//! [`Routes::route`] takes a handler together with its [`Operation`], so no route lacks a description. Bodies are described by the
+//! types that are serialized, by the table of keys, and by the fields that a server declares for its lists.
+
+mod keys;
+mod schema;
+
+use axum::Router;
+use axum::handler::Handler;
+use axum::http::Method;
+use axum::routing::{MethodFilter, on};
+use serde_json::{Map, Value, json};
+
+pub(super) use self::keys::KeyLevelSchema;
+pub(super) use self::schema::Schema;
+use super::ErrorBody;
+
+/// A router that knows what it serves.
+pub(super) struct Routes<S> {
+    pub(super) router: Router<S>,
+    pub(super) operations: Vec<Operation>,
+}
+
+/// One method of one path.
+pub(super) struct Operation {
+    method: Method,
+    /// In axum's syntax.
+    path: String,
+    summary: String,
+    parameters: Vec<Value>,
+    /// The request's body, and whether it is required.
+    body: Option<(Schema, bool)>,
+    /// Without it the status is 204.
+    response: Option<Schema>,
+    /// The body of 503, where that is no error message.
+    unavailable: Option<Schema>,
+    is_public: bool,
+}
+
+impl<S: Clone + Send + Sync + 'static> Default for Routes<S> {
+    fn default() -> Self {
+        Self { router: Router::new(), operations: Vec::new() }
+    }
+}
+
+impl<S: Clone + Send + Sync + 'static> Routes<S> {
+    pub(super) fn route<T: 'static>(mut self, operation: Operation, handler: impl Handler<T, S>) -> Self {
+        let method = MethodFilter::try_from(operation.method.clone()).expect("a standard method");
+        self.router = self.router.route(&operation.path, on(method, handler));
+        self.operations.push(operation);
+        self
+    }
+
+    pub(super) fn merge(mut self, other: Self) -> Self {
+        self.operations.extend(other.operations);
+        Self { router: self.router.merge(other.router), ..self }
+    }
+
+    pub(super) fn with_state<T>(self, state: S) -> Routes<T> {
+        Routes { router: self.router.with_state(state), operations: self.operations }
+    }
+}
+
+pub(super) fn get(path: &str, summary: &str) -> Operation {
+    Operation {
+        method: Method::GET,
+        path: path.to_owned(),
+        summary: summary.to_owned(),
+        parameters: Vec::new(),
+        body: None,
+        response: None,
+        unavailable: None,
+        is_public: false,
+    }
+}
+
+pub(super) fn post(path: &str, summary: &str) -> Operation {
+    Operation { method: Method::POST, ..get(path, summary) }
+}
+
+pub(super) fn patch(path: &str, summary: &str) -> Operation {
+    Operation { method: Method::PATCH, ..get(path, summary) }
+}
+
+pub(super) fn delete(path: &str, summary: &str) -> Operation {
+    Operation { method: Method::DELETE, ..get(path, summary) }
+}
+
+impl Operation {
+    pub(super) fn takes(self, body: Schema) -> Self {
+        Self { body: Some((body, true)), ..self }
+    }
+
+    pub(super) fn may_take(self, body: Schema) -> Self {
+        Self { body: Some((body, false)), ..self }
+    }
+
+    pub(super) fn returns(self, response: Schema) -> Self {
+        Self { response: Some(response), ..self }
+    }
+
+    pub(super) fn or_unavailable(self, response: Schema) -> Self {
+        Self { unavailable: Some(response), ..self }
+    }
+
+    /// It needs no credentials from anywhere.
+    pub(super) fn public(self) -> Self {
+        Self { is_public: true, ..self }
+    }
+
+    /// An optional query parameter. `kind` is a JSON type, or the format of a string.
+    pub(super) fn query(self, name: &str, kind: &str, description: &str) -> Self {
+        self.parameter(json!({"in": "query", "name": name, "schema": schema::scalar(kind), "description": description}))
+    }
+
+    pub(super) fn required_query(self, name: &str, kind: &str) -> Self {
+        self.parameter(json!({"in": "query", "name": name, "schema": schema::scalar(kind), "required": true}))
+    }
+
+    /// It answers with a page of such items.
+    pub(super) fn lists(self, item: Schema) -> Self {
+        let number = |name, minimum, default| {
+            let schema = json!({"type": "integer", "minimum": minimum, "maximum": i32::MAX, "default": default});
+            json!({"in": "query", "name": name, "schema": schema})
+        };
+        self.parameter(number("page", 0, 0))
+            .parameter(number("itemsPerPage", 1, super::list::ITEMS_PER_PAGE))
+            .returns(Schema::Page(Box::new(item)))
+    }
+
+    /// Any Parameter Object. Those in the path need none.
+    pub(super) fn parameter(mut self, parameter: Value) -> Self {
+        self.parameters.push(parameter);
+        self
+    }
+
+    fn describe(&self, components: &mut Map<String, Value>) -> Value {
+        let (variables, words): (Vec<&str>, Vec<&str>) =
+            self.path[1..].split(['/', '.']).partition(|part| part.starts_with('{'));
+        let variables: Vec<&str> = variables.iter().map(|variable| variable.trim_matches(['{', '*', '}'])).collect();
+        let parameters: Vec<Value> =
+            variables.iter().copied().map(path_parameter).chain(self.parameters.clone()).collect();
+        let mut response =
+            |description, body: &Schema| json!({"description": description, "content": body.content(components)});
+        let mut responses = match &self.response {
+            Some(body) => json!({"200": response("Success", body)}),
+            None => json!({"204": {"description": "Success"}}),
+        };
+        let error = Schema::of::<ErrorBody>();
+        responses["4XX"] = response("The request is malformed, not allowed, or names nothing that exists", &error);
+        responses["503"] = response(
+            "The node is not ready, has no quorum, or misses another node",
+            self.unavailable.as_ref().unwrap_or(&error),
+        );
+        let mut described = json!({
+            "operationId": format!("{}_{}", self.method.as_str().to_lowercase(), [&words[..], &variables].concat().join("_")),
+            "tags": [words.iter().find(|word| **word != "v3")],
+            "summary": self.summary,
+            "parameters": parameters,
+            "responses": responses,
+        });
+        if let Some((body, is_required)) = &self.body {
+            described["requestBody"] = json!({"required": is_required, "content": body.content(components)});
+        }
+        if self.is_public {
+            described["security"] = json!([]);
+        }
+        described
+    }
+}
+
+/// The name of a variable tells its type.
+fn path_parameter(name: &str) -> Value {
+    let kind = match name {
+        "id" => "uuid",
+        "number" => "integer",
+        _ => "string",
+    };
+    json!({"in": "path", "name": name, "required": true, "schema": schema::scalar(kind)})
+}
+
+/// The whole document.
+pub(super) fn document(operations: &[Operation]) -> Value {
+    let (mut paths, mut schemas) = (json!({}), Map::new());
+    for operation in operations {
+        paths[operation.path.replace('*', "")][operation.method.as_str().to_lowercase()] =
+            operation.describe(&mut schemas);
+    }
+    json!({
+        "openapi": "3.1.0",
+        "info": {
+            "title": "Weft API",
+            "version": env!("CARGO_PKG_VERSION"),
+            "description": "The routes that this node serves now. A server that is switched off has none.",
+        },
+        "security": [{"basic": []}, {"bearer": []}, {}],
+        "paths": paths,
+        "components": {
+            "schemas": schemas,
+            "securitySchemes": {
+                "basic": {"type": "http", "scheme": "basic"},
+                "bearer": {"type": "http", "scheme": "bearer"},
+            },
+        },
+    })
+}

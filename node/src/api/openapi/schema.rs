@@ -1,0 +1,110 @@
+//! JSON Schemas of bodies. They are made only when the document is asked for.
+
+use serde_json::{Map, Value, json};
+use utoipa::ToSchema;
+use utoipa::openapi::{RefOr, schema};
+
+use super::KeyLevelSchema;
+use crate::session::record::{CollectionKind, FieldType};
+
+type NamedSchemas = Vec<(String, RefOr<schema::Schema>)>;
+
+/// What a body is.
+#[derive(Clone)]
+pub(in crate::api) enum Schema {
+    /// A Rust type: the function lists the types inside it, and then itself.
+    Type(fn(&mut NamedSchemas)),
+    /// An item of a server's list.
+    Row(CollectionKind),
+    /// Keys of the configuration.
+    Keys(KeyLevelSchema),
+    /// Any object.
+    Object,
+    /// An array.
+    List(Box<Self>),
+    /// One item, or an array.
+    OneOrList(Box<Self>),
+    /// A page of a list.
+    Page(Box<Self>),
+    /// Bytes that are not JSON.
+    Binary,
+}
+
+impl Schema {
+    pub(in crate::api) fn of<T: ToSchema>() -> Self {
+        Self::Type(|all| {
+            T::schemas(all);
+            all.push((T::name().into_owned(), T::schema()));
+        })
+    }
+
+    pub(in crate::api) fn list_of<T: ToSchema>() -> Self {
+        Self::List(Box::new(Self::of::<T>()))
+    }
+
+    /// The body by its media type.
+    pub(super) fn content(&self, components: &mut Map<String, Value>) -> Value {
+        let media_type = if matches!(self, Self::Binary) { "application/octet-stream" } else { "application/json" };
+        json!({media_type: {"schema": self.render(components)}})
+    }
+
+    /// Adds what it refers to to `components`.
+    fn render(&self, components: &mut Map<String, Value>) -> Value {
+        let mut named = |name: String, schema: Value| {
+            let reference = json!({"$ref": format!("#/components/schemas/{name}")});
+            components.insert(name, schema);
+            reference
+        };
+        match self {
+            Self::Type(list) => {
+                let mut all = Vec::new();
+                list(&mut all);
+                all.into_iter().fold(Value::Null, |_, (name, schema)| named(name, json!(schema)))
+            }
+            Self::Row(kind) => named(kind.name.trim_end_matches('s').to_owned(), row(kind)),
+            Self::Keys(level) => named(format!("{level:?}"), level.schema()),
+            Self::Object => json!({"type": "object"}),
+            Self::List(item) => json!({"type": "array", "items": item.render(components)}),
+            Self::OneOrList(item) => {
+                json!({"oneOf": [item.render(components), Self::List(item.clone()).render(components)]})
+            }
+            Self::Page(item) => json!({
+                "type": "object",
+                "required": ["itemCount", "pageCount", "items"],
+                "properties": {
+                    "itemCount": scalar("integer"),
+                    "pageCount": scalar("integer"),
+                    "items": {"type": "array", "items": item.render(components)},
+                    "missingNodes": {"type": "array", "items": scalar("string")},
+                },
+            }),
+            Self::Binary => scalar("binary"),
+        }
+    }
+}
+
+/// A JSON type, or a string of this format.
+pub(super) fn scalar(kind: &str) -> Value {
+    match kind {
+        "integer" => json!({"type": kind, "format": "int64", "minimum": 0}),
+        "string" | "boolean" | "number" => json!({"type": kind}),
+        format => json!({"type": "string", "format": format}),
+    }
+}
+
+fn row(kind: &CollectionKind) -> Value {
+    let mut properties = Map::new();
+    for (field_type, names) in kind.fields.iter().chain(&[(FieldType::Text, "node")]) {
+        let schema = match field_type {
+            FieldType::Text => scalar("string"),
+            FieldType::OptionalText => json!({"type": ["string", "null"]}),
+            FieldType::Texts => json!({"type": "array", "items": scalar("string")}),
+            FieldType::Time => scalar("date-time"),
+            FieldType::Count => scalar("integer"),
+            FieldType::Number => scalar("number"),
+            FieldType::Flag => scalar("boolean"),
+        };
+        properties.extend(names.split_whitespace().map(|name| (name.to_owned(), schema.clone())));
+    }
+    json!({"type": "object", "required": properties.keys().collect::<Vec<_>>(), "properties": properties})
+}
