@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use clap::{Arg, ArgMatches, Args, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 
+use super::credentials::CredentialArgs;
+use super::trust::TrustArgs;
 use crate::config::value::parse_duration;
 use crate::config::{LoadSource, Override, OverrideValue, suggestion};
 
@@ -134,6 +136,10 @@ pub(super) struct ApiArgs {
     /// Print JSON
     #[arg(long)]
     pub(super) json: bool,
+    #[command(flatten)]
+    pub(super) credentials: CredentialArgs,
+    #[command(flatten)]
+    pub(super) trust: TrustArgs,
 }
 
 fn duration(text: &str) -> Result<Duration, String> {

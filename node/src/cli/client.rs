@@ -1,18 +1,23 @@
-//! Asks a node's API.
+//! Asks a node's API, over HTTP or HTTPS.
 
+use std::cell::OnceCell;
 use std::time::Duration;
 
-use axum::body::Body;
-use axum::http::{Method, Request, StatusCode, Uri, header};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
+use axum::http::{HeaderValue, Method, Request, Response, StatusCode, header};
+use bytes::Bytes;
 use serde_json::Value;
+use url::{Position, Url};
+
+use super::args::ApiArgs;
+use super::{local_node, trust};
+use crate::config::LoadSource;
+use crate::outbound::{HttpClient, HttpClientError, Trust};
 
 /// Why there is no answer.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ApiClientError {
     /// The address is none.
-    #[error("{0:?} is not the address of an API: write http://host:port")]
+    #[error("{0:?} is not the address of an API: write http://host:port or https://host:port")]
     Address(String),
     /// Nobody is there.
     #[error("cannot reach a node at {0}: {1}; name another one with --api or WEFT_API")]
@@ -34,57 +39,162 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(15);
 /// The longest answer: a backup of the largest cluster.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
 
-/// Asks, and waits for the whole answer.
-pub(super) fn ask(api: &str, method: Method, path: &str, body: Option<Value>) -> Result<Vec<u8>, ApiClientError> {
-    ask_within(ANSWER_WITHIN, api, method, path, body)
+/// The client of one command.
+pub(super) struct ApiClient {
+    /// The command prints JSON.
+    pub(super) json: bool,
+    args: ApiArgs,
+    source: LoadSource,
+    /// Read once, for a file may be a pipe.
+    given: OnceCell<Result<GivenAccess, String>>,
 }
 
-/// The same, for so long.
-pub(super) fn ask_within(
-    within: Duration,
-    api: &str,
-    method: Method,
+/// What flags and variables say.
+struct GivenAccess {
+    authorization: Option<HeaderValue>,
+    /// To be tried in this order; empty if nothing was said.
+    trust: Vec<Trust>,
+}
+
+impl ApiClient {
+    pub(super) fn new(args: ApiArgs, source: &LoadSource) -> Self {
+        Self { json: args.json, args, source: source.clone(), given: OnceCell::new() }
+    }
+
+    /// Asks with the given credentials, or else with the token of a node on this machine, and waits for the whole answer.
+    pub(super) fn ask(&self, method: Method, path: &str, body: Option<Value>) -> Result<Vec<u8>, ApiClientError> {
+        let (url, given) = (self.url()?, self.given()?.authorization.clone());
+        let mut request = Request::new(body.map(|body| Bytes::from(body.to_string())).unwrap_or_default());
+        *request.method_mut() = method;
+        request.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        let send = |authorization: Option<HeaderValue>| {
+            let mut request = request.clone();
+            request.headers_mut().extend(authorization.map(|value| (header::AUTHORIZATION, value)));
+            self.send(&url, path, &request, ANSWER_WITHIN)
+        };
+        if given.is_some() || !url.username().is_empty() {
+            return body_of(&send(given)?, "check the credentials, and that they have the `api` permission");
+        }
+        for token in local_node::tokens(&url, &self.source) {
+            let response = send(Some(token))?;
+            // Otherwise the folder is left over from another node that had this port.
+            if response.status() != StatusCode::UNAUTHORIZED {
+                return body_of(&response, HOW_TO_LOG_IN);
+            }
+        }
+        body_of(&send(None)?, HOW_TO_LOG_IN)
+    }
+
+    /// Asks a route for which the node needs no credentials. A proxy before it may, so given ones are sent.
+    pub(super) fn probe(&self, path: &str, within: Duration) -> Result<Vec<u8>, ApiClientError> {
+        let mut request = Request::<Bytes>::default();
+        request.headers_mut().extend(self.given()?.authorization.clone().map(|value| (header::AUTHORIZATION, value)));
+        body_of(&self.send(&self.url()?, path, &request, within)?, HOW_TO_LOG_IN)
+    }
+
+    fn url(&self) -> Result<Url, ApiClientError> {
+        let url = Url::parse(&self.args.api).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+        // What stands before an `@` may be a password.
+        url.ok_or_else(|| ApiClientError::Address(self.args.api.rsplit('@').next().unwrap_or_default().to_owned()))
+    }
+
+    fn given(&self) -> Result<&GivenAccess, ApiClientError> {
+        let variable = |name: &str| {
+            let found = self.source.environment.iter().find(|(own, value)| own == name && !value.is_empty());
+            found.map(|(_, value)| value.clone())
+        };
+        let read = || {
+            Ok(GivenAccess {
+                authorization: self.args.credentials.authorization(variable)?,
+                trust: self.args.trust.candidates(variable)?,
+            })
+        };
+        self.given.get_or_init(read).as_ref().map_err(|error| ApiClientError::Wrong(error.clone()))
+    }
+
+    fn send(
+        &self,
+        url: &Url,
+        path: &str,
+        request: &Request<Bytes>,
+        within: Duration,
+    ) -> Result<Response<Bytes>, ApiClientError> {
+        let trust = &self.given()?.trust;
+        let exchange = async {
+            let response = exchange(url, path, request, trust).await?;
+            let Some(encrypted) = upgraded(url, &response) else { return Ok(response) };
+            let Some(address) = local_node::address(url) else {
+                let origin = encrypted.origin().ascii_serialization();
+                return Err(ApiClientError::Refused(format!("this API speaks HTTPS: use --api {origin}")));
+            };
+            if !trust.is_empty() {
+                return exchange(&encrypted, path, request, trust).await;
+            }
+            // The user asked for plain HTTP within this machine, and TLS with any certificate is no less than that.
+            let presented = trust::presented_at(address).await.map_err(|error| unreachable(url, &error))?;
+            exchange(&encrypted, path, request, &[presented]).await
+        };
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(|error| unreachable(url, &error))?;
+        let answered = runtime.block_on(async { tokio::time::timeout(within, exchange).await });
+        answered.unwrap_or_else(|_| Err(unreachable(url, &"it does not answer")))
+    }
+}
+
+const HOW_TO_LOG_IN: &str = "log in with --user or --token; or, on the node's machine, run this as a user who may read \
+     its data folder, and name that with --data";
+
+async fn exchange(
+    url: &Url,
     path: &str,
-    body: Option<Value>,
-) -> Result<Vec<u8>, ApiClientError> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| ApiClientError::Unreachable(api.to_owned(), error.to_string()))?;
-    runtime.block_on(async {
-        let asked = tokio::time::timeout(within, exchange(api, method, path, body)).await;
-        asked.unwrap_or_else(|_| Err(ApiClientError::Unreachable(api.to_owned(), "it does not answer".into())))
-    })
+    request: &Request<Bytes>,
+    trust: &[Trust],
+) -> Result<Response<Bytes>, ApiClientError> {
+    let mut request = request.clone();
+    let uri = format!("{}{path}", &url[..Position::BeforePath]).parse();
+    *request.uri_mut() = uri.map_err(|_| ApiClientError::Wrong(format!("{path:?} has characters that no name has")))?;
+    let mut refusal = None;
+    for trust in if trust.is_empty() { &[Trust::System] } else { trust } {
+        match HttpClient::new(trust.clone()).send(request.clone(), ANSWER_BYTES_MAX).await {
+            Ok(response) => return Ok(response),
+            Err(HttpClientError::Tls(error)) => refusal = refusal.or(Some(error.to_string())),
+            Err(HttpClientError::Connect { error, .. }) => return Err(unreachable(url, &error)),
+            Err(error @ HttpClientError::Body(_)) => return Err(ApiClientError::BadAnswer(error.to_string())),
+            Err(error) => return Err(unreachable(url, &error)),
+        }
+    }
+    Err(ApiClientError::Refused(format!(
+        "{}: {}; name its certificate with --ca or --fingerprint, or use http:// if `apiEncryption` is off",
+        url.origin().ascii_serialization(),
+        refusal.unwrap_or_default()
+    )))
 }
 
-async fn exchange(api: &str, method: Method, path: &str, body: Option<Value>) -> Result<Vec<u8>, ApiClientError> {
-    let bad = || ApiClientError::Address(api.to_owned());
-    let uri: Uri = api.parse().map_err(|_| bad())?;
-    let (host, port) = (uri.host().ok_or_else(bad)?, uri.port_u16().unwrap_or(80));
-    if uri.scheme_str() != Some("http") {
-        return Err(bad());
-    }
-    let unreachable = |error: String| ApiClientError::Unreachable(api.to_owned(), error);
-    let plain = host.trim_start_matches('[').trim_end_matches(']');
-    let stream = tokio::net::TcpStream::connect((plain, port)).await.map_err(|error| unreachable(error.to_string()))?;
-    let (mut sender, connection) =
-        http1::handshake(TokioIo::new(stream)).await.map_err(|error| unreachable(error.to_string()))?;
-    tokio::spawn(connection);
-    let request = Request::builder().method(method).uri(path).header(header::HOST, format!("{host}:{port}"));
-    let request = match body {
-        Some(body) => request.header(header::CONTENT_TYPE, "application/json").body(Body::from(body.to_string())),
-        None => request.body(Body::empty()),
-    };
-    let request = request.map_err(|_| bad())?;
-    let answer = sender.send_request(request).await.map_err(|error| unreachable(error.to_string()))?;
-    let status = answer.status();
-    let bytes = axum::body::to_bytes(Body::new(answer.into_body()), ANSWER_BYTES_MAX).await;
-    let bytes = bytes.map_err(|error| ApiClientError::BadAnswer(error.to_string()))?;
+/// The same host and port under `https`, if a response redirects there.
+fn upgraded(url: &Url, response: &Response<Bytes>) -> Option<Url> {
+    let location = Url::parse(response.headers().get(header::LOCATION)?.to_str().ok()?).ok()?;
+    let mut encrypted = url.clone();
+    encrypted.set_scheme("https").and_then(|()| encrypted.set_port(url.port_or_known_default())).ok()?;
+    (url.scheme() == "http" && location.origin() == encrypted.origin()).then_some(encrypted)
+}
+
+fn unreachable(url: &Url, cause: &dyn ToString) -> ApiClientError {
+    ApiClientError::Unreachable(url.origin().ascii_serialization(), cause.to_string())
+}
+
+/// The body of a success. `advice` is added to a 401.
+fn body_of(response: &Response<Bytes>, advice: &str) -> Result<Vec<u8>, ApiClientError> {
+    let status = response.status();
     if status.is_success() {
-        return Ok(bytes.to_vec());
+        return Ok(response.body().to_vec());
     }
-    let said = serde_json::from_slice::<Value>(&bytes).ok();
+    let said = serde_json::from_slice::<Value>(response.body()).ok();
     // `/ready` gives a reason.
     let said = said.as_ref().and_then(|said| said["error"].as_str().or(said["reason"].as_str())).map(str::to_owned);
     let said = said.unwrap_or_else(|| format!("the node responded with {status}"));
-    let is_wrong = status == StatusCode::BAD_REQUEST || status == StatusCode::NOT_FOUND;
-    Err(if is_wrong { ApiClientError::Wrong(said) } else { ApiClientError::Refused(said) })
+    Err(match status {
+        StatusCode::BAD_REQUEST | StatusCode::NOT_FOUND => ApiClientError::Wrong(said),
+        StatusCode::UNAUTHORIZED => ApiClientError::Refused(format!("{said}\n{advice}")),
+        _ => ApiClientError::Refused(said),
+    })
 }

@@ -11,8 +11,8 @@ use weft_cluster::ownership::{MemberInfo, NodeId};
 use weft_cluster::raft::{Disk, begin_alone, everything, read_backup};
 use weft_cluster::{NodeState, Storage};
 
-use super::args::{ApiArgs, ClusterCommand};
-use super::client::{ApiClientError, ask};
+use super::args::ClusterCommand;
+use super::client::{ApiClient, ApiClientError};
 use super::table::{age, some, table, text};
 use super::{complain, drain, refuse, say};
 use crate::config::{Config, LoadSource};
@@ -20,46 +20,49 @@ use crate::exit::Exit;
 
 /// Does it.
 pub(super) fn run(task: ClusterCommand, source: &LoadSource) -> Exit {
+    let api = |args| ApiClient::new(args, source);
     match task {
-        ClusterCommand::Status(how) => show(&how, "/cluster/status", status),
-        ClusterCommand::Nodes(how) => show(&how, "/cluster/nodes", table_of_nodes),
-        ClusterCommand::Paths(how) => show(&how, "/cluster/paths", paths),
-        ClusterCommand::Why { path, ask: how } => show(&how, &format!("/cluster/why/{path}"), |why| text(&why["why"])),
+        ClusterCommand::Status(how) => show(&api(how), "/cluster/status", status),
+        ClusterCommand::Nodes(how) => show(&api(how), "/cluster/nodes", table_of_nodes),
+        ClusterCommand::Paths(how) => show(&api(how), "/cluster/paths", paths),
+        ClusterCommand::Why { path, ask: how } => {
+            show(&api(how), &format!("/cluster/why/{path}"), |why| text(&why["why"]))
+        }
         ClusterCommand::Move { path, node, ask: how } => {
             let request = json!({"path": path, "node": node});
             let said = |path: &Value| format!("node {} pulls {}", text(&path["node"]), text(&path["name"]));
-            change(&how, Method::POST, "/cluster/paths/move", Some(request), said)
+            change(&api(how), Method::POST, "/cluster/paths/move", Some(request), said)
         }
         ClusterCommand::Token { valid_for, ask: how } => {
             let request = json!({"validForSeconds": valid_for});
-            change(&how, Method::POST, "/cluster/tokens", Some(request), |token| text(&token["token"]))
+            change(&api(how), Method::POST, "/cluster/tokens", Some(request), |token| text(&token["token"]))
         }
         ClusterCommand::Rekey(how) => {
             let said = |done: &Value| {
                 format!("{} nodes have new keys; earlier join tokens and the old secret are now invalid", done["nodes"])
             };
             // Each step takes each node a moment.
-            change(&how, Method::POST, "/cluster/rekey", None, said)
+            change(&api(how), Method::POST, "/cluster/rekey", None, said)
         }
         ClusterCommand::Remove { node, force, ask: how } => {
             let path = format!("/cluster/nodes/{node}{}", if force { "?force=true" } else { "" });
             let said = |node: &Value| format!("node {} ({}) is removed", text(&node["name"]), text(&node["id"]));
-            change(&how, Method::DELETE, &path, None, said)
+            change(&api(how), Method::DELETE, &path, None, said)
         }
-        ClusterCommand::Drain { node, wait, deadline, ask: how } => drain::begin(&how, node, deadline, wait),
-        ClusterCommand::Undrain { node, ask: how } => drain::end(&how, node),
-        ClusterCommand::Backup { file, ask: how } => finish(backup(&how, &file)),
+        ClusterCommand::Drain { node, wait, deadline, ask: how } => drain::begin(&api(how), node, deadline, wait),
+        ClusterCommand::Undrain { node, ask: how } => drain::end(&api(how), node),
+        ClusterCommand::Backup { file, ask: how } => finish(backup(&api(how), &file)),
         ClusterCommand::Restore { file } => offline(source, |config| restore(config, &file)),
         ClusterCommand::Recover { .. } => offline(source, recover),
     }
 }
 
-fn show(how: &ApiArgs, path: &str, people: impl Fn(&Value) -> String) -> Exit {
+fn show(how: &ApiClient, path: &str, people: impl Fn(&Value) -> String) -> Exit {
     change(how, Method::GET, path, None, people)
 }
 
-fn change(how: &ApiArgs, method: Method, path: &str, body: Option<Value>, people: impl Fn(&Value) -> String) -> Exit {
-    let answer = ask(&how.api, method, path, body).and_then(|bytes| {
+fn change(how: &ApiClient, method: Method, path: &str, body: Option<Value>, people: impl Fn(&Value) -> String) -> Exit {
+    let answer = how.ask(method, path, body).and_then(|bytes| {
         serde_json::from_slice::<Value>(&bytes).map_err(|error| ApiClientError::BadAnswer(error.to_string()))
     });
     match answer {
@@ -141,8 +144,8 @@ fn paths(paths: &Value) -> String {
     table(&["PATH", "NODE", "KIND", "STANDBYS", "AGE", "EPOCH"], paths.as_array().into_iter().flatten().map(row))
 }
 
-fn backup(how: &ApiArgs, file: &Path) -> Result<String, String> {
-    let bytes = ask(&how.api, Method::GET, "/cluster/backup", None).map_err(|error| error.to_string())?;
+fn backup(how: &ApiClient, file: &Path) -> Result<String, String> {
+    let bytes = how.ask(Method::GET, "/cluster/backup", None).map_err(|error| error.to_string())?;
     let cannot = |error: std::io::Error| format!("cannot write {}: {error}", file.display());
     let out = crate::sys::fs::private_file().create_new(true).open(file);
     let mut out = out.map_err(cannot)?;

@@ -5,15 +5,14 @@ use std::path::Path;
 use axum::http::Method;
 use serde_json::{Value, json};
 
-use super::args::ApiArgs;
-use super::client::{ApiClientError, ask};
+use super::client::{ApiClient, ApiClientError};
 use super::table::{some, table, text, time};
 use super::{complain, say};
 use crate::config::encoding;
 use crate::exit::Exit;
 
 /// Lets the cluster take what a file says of what is shared.
-pub(super) fn import(how: &ApiArgs, file: &Path, dry_run: bool) -> Exit {
+pub(super) fn import(how: &ApiClient, file: &Path, dry_run: bool) -> Exit {
     let said = match encoding::read(file) {
         Ok(saved) => saved.text,
         Err(error) => {
@@ -26,12 +25,12 @@ pub(super) fn import(how: &ApiArgs, file: &Path, dry_run: bool) -> Exit {
 }
 
 /// Goes back to what a revision said.
-pub(super) fn rollback(how: &ApiArgs, revision: u64, dry_run: bool) -> Exit {
+pub(super) fn rollback(how: &ApiClient, revision: u64, dry_run: bool) -> Exit {
     change(how, "/cluster/config/rollback", json!({"revision": revision, "dryRun": dry_run}))
 }
 
 /// Says what differs: between two revisions, one and what is in force, or that and the file of the node that is asked.
-pub(super) fn diff(how: &ApiArgs, from: Option<u64>, to: Option<u64>) -> Exit {
+pub(super) fn diff(how: &ApiClient, from: Option<u64>, to: Option<u64>) -> Exit {
     let query = match (from, to) {
         (None, _) => String::new(),
         (Some(from), None) => format!("?from={from}"),
@@ -52,7 +51,7 @@ pub(super) fn diff(how: &ApiArgs, from: Option<u64>, to: Option<u64>) -> Exit {
 }
 
 /// Who has changed what, and when.
-pub(super) fn history(how: &ApiArgs) -> Exit {
+pub(super) fn history(how: &ApiClient) -> Exit {
     match get(how, Method::GET, "/cluster/config/history", None) {
         Ok(answer) => {
             let row = |revision: &Value| {
@@ -71,7 +70,7 @@ pub(super) fn history(how: &ApiArgs) -> Exit {
     }
 }
 
-fn change(how: &ApiArgs, path: &str, request: Value) -> Exit {
+fn change(how: &ApiClient, path: &str, request: Value) -> Exit {
     let answer = match get(how, Method::POST, path, Some(request)) {
         Ok(answer) => answer,
         Err(error) => return failed(&error),
@@ -101,12 +100,12 @@ fn differences(differences: &Value) -> String {
     differences.as_array().into_iter().flatten().map(line).collect::<Vec<_>>().join("\n")
 }
 
-fn get(how: &ApiArgs, method: Method, path: &str, body: Option<Value>) -> Result<Value, ApiClientError> {
-    let bytes = ask(&how.api, method, path, body)?;
+fn get(how: &ApiClient, method: Method, path: &str, body: Option<Value>) -> Result<Value, ApiClientError> {
+    let bytes = how.ask(method, path, body)?;
     serde_json::from_slice(&bytes).map_err(|error| ApiClientError::BadAnswer(error.to_string()))
 }
 
-fn show(how: &ApiArgs, answer: &Value, people: &str) {
+fn show(how: &ApiClient, answer: &Value, people: &str) {
     if how.json { say(&answer.to_string()) } else { say(people) }
 }
 

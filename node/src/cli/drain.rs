@@ -6,8 +6,7 @@ use std::time::{Duration, Instant};
 use axum::http::Method;
 use serde_json::{Value, json};
 
-use super::args::ApiArgs;
-use super::client::ask;
+use super::client::ApiClient;
 use super::cluster::finish;
 use super::say;
 use super::table::text;
@@ -20,7 +19,7 @@ const LOOK: Duration = Duration::from_millis(250);
 const GRACE: Duration = Duration::from_secs(10);
 
 /// Begins to drain; `wait` until nobody publishes or reads there.
-pub(super) fn begin(how: &ApiArgs, node: Option<String>, deadline: Option<Duration>, wait: bool) -> Exit {
+pub(super) fn begin(how: &ApiClient, node: Option<String>, deadline: Option<Duration>, wait: bool) -> Exit {
     finish(named(how, node).and_then(|node| {
         let path = format!("/cluster/nodes/{node}/drain");
         let request = deadline.map(|deadline| json!({"deadlineSeconds": deadline.as_secs_f64()}));
@@ -31,7 +30,7 @@ pub(super) fn begin(how: &ApiArgs, node: Option<String>, deadline: Option<Durati
 }
 
 /// Ends a drain.
-pub(super) fn end(how: &ApiArgs, node: Option<String>) -> Exit {
+pub(super) fn end(how: &ApiClient, node: Option<String>) -> Exit {
     finish(named(how, node).and_then(|node| {
         let view = told(how, Method::POST, &format!("/cluster/nodes/{node}/undrain"), None)?;
         Ok(if how.json { view.to_string() } else { sentence(&view) })
@@ -39,19 +38,19 @@ pub(super) fn end(how: &ApiArgs, node: Option<String>) -> Exit {
 }
 
 /// Without a name, the node that is asked.
-fn named(how: &ApiArgs, node: Option<String>) -> Result<String, String> {
+fn named(how: &ApiClient, node: Option<String>) -> Result<String, String> {
     match node {
         Some(node) => Ok(node),
         None => Ok(text(&told(how, Method::GET, "/cluster/status", None)?["node"])),
     }
 }
 
-fn told(how: &ApiArgs, method: Method, path: &str, body: Option<Value>) -> Result<Value, String> {
-    let bytes = ask(&how.api, method, path, body).map_err(|error| error.to_string())?;
+fn told(how: &ApiClient, method: Method, path: &str, body: Option<Value>) -> Result<Value, String> {
+    let bytes = how.ask(method, path, body).map_err(|error| error.to_string())?;
     serde_json::from_slice(&bytes).map_err(|error| format!("invalid API response: {error}"))
 }
 
-fn until_empty(how: &ApiArgs, path: &str, deadline: Option<Duration>) -> Result<Value, String> {
+fn until_empty(how: &ApiClient, path: &str, deadline: Option<Duration>) -> Result<Value, String> {
     let begun = Instant::now();
     let mut said = String::new();
     loop {

@@ -3,11 +3,9 @@
 
 use std::time::Duration;
 
-use axum::http::Method;
 use serde_json::Value;
 
-use super::args::ApiArgs;
-use super::client::{ApiClientError, ask_within};
+use super::client::{ApiClient, ApiClientError};
 use super::table::text;
 use super::{complain, say};
 use crate::exit::Exit;
@@ -17,9 +15,9 @@ use crate::exit::Exit;
 const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 
 /// Asks `/health`, or `/ready`. Fails when the answer is no, or none.
-pub(super) fn run(how: &ApiArgs, ready: bool) -> Exit {
+pub(super) fn run(how: &ApiClient, ready: bool) -> Exit {
     let path = if ready { "/ready" } else { "/health" };
-    let answer = ask_within(ANSWER_WITHIN, &how.api, Method::GET, path, None).and_then(|bytes| {
+    let answer = how.probe(path, ANSWER_WITHIN).and_then(|bytes| {
         serde_json::from_slice::<Value>(&bytes).map_err(|error| ApiClientError::BadAnswer(error.to_string()))
     });
     match answer {

@@ -5,12 +5,15 @@ mod client;
 mod cluster;
 mod config;
 mod configuration;
+mod credentials;
 mod drain;
 mod health;
+mod local_node;
 mod paths;
 mod table;
 #[cfg(test)]
 mod tests;
+mod trust;
 
 use std::ffi::OsString;
 use std::io::Write;
@@ -20,6 +23,7 @@ use clap::error::ErrorKind;
 use crate::config::{Config, ConfigErrors, LoadSource, LoadedConfig};
 use crate::exit::Exit;
 use args::{CliCommand, ConfigCommand};
+use client::ApiClient;
 
 /// Runs a command line, the program's name first. Without a task, loads the configuration and serves with it.
 ///
@@ -40,21 +44,22 @@ where
         Ok(parsed) => parsed,
         Err(error) => return usage(&error),
     };
+    let api = |args| ApiClient::new(args, &source);
     match cli.command {
         Some(CliCommand::Config(ConfigCommand::Check { file })) => config::check(file, source),
         Some(CliCommand::Config(ConfigCommand::Import { file, dry_run, ask })) => {
-            configuration::import(&ask, &file, dry_run)
+            configuration::import(&api(ask), &file, dry_run)
         }
-        Some(CliCommand::Config(ConfigCommand::Diff { from, to, ask })) => configuration::diff(&ask, from, to),
-        Some(CliCommand::Config(ConfigCommand::History(ask))) => configuration::history(&ask),
+        Some(CliCommand::Config(ConfigCommand::Diff { from, to, ask })) => configuration::diff(&api(ask), from, to),
+        Some(CliCommand::Config(ConfigCommand::History(ask))) => configuration::history(&api(ask)),
         Some(CliCommand::Config(ConfigCommand::Rollback { revision, dry_run, ask })) => {
-            configuration::rollback(&ask, revision, dry_run)
+            configuration::rollback(&api(ask), revision, dry_run)
         }
         Some(CliCommand::Config(ConfigCommand::Sample)) => config::sample(),
         Some(CliCommand::Config(ConfigCommand::Docs)) => config::docs(),
         Some(CliCommand::Cluster(task)) => cluster::run(task, &source),
-        Some(CliCommand::Paths(how)) => paths::run(&how),
-        Some(CliCommand::Health { ready, ask }) => health::run(&ask, ready),
+        Some(CliCommand::Paths(how)) => paths::run(&api(how)),
+        Some(CliCommand::Health { ready, ask }) => health::run(&api(ask), ready),
         None => match Config::load(&source) {
             Ok(loaded) => serve(loaded, source),
             Err(errors) => refuse(&errors),

@@ -3,8 +3,7 @@
 use axum::http::Method;
 use serde_json::{Value, json};
 
-use super::args::ApiArgs;
-use super::client::{ApiClientError, ask};
+use super::client::{ApiClient, ApiClientError};
 use super::table::{age, bytes, table, text, time};
 use super::{complain, say};
 use crate::exit::Exit;
@@ -13,7 +12,7 @@ use crate::exit::Exit;
 const PAGE: usize = 1000;
 
 /// Prints it. Nodes that did not answer are named on standard error, and in JSON.
-pub(super) fn run(how: &ApiArgs) -> Exit {
+pub(super) fn run(how: &ApiClient) -> Exit {
     let list = match all(how) {
         Ok(list) => list,
         Err(error) => {
@@ -34,11 +33,11 @@ pub(super) fn run(how: &ApiArgs) -> Exit {
 }
 
 /// All pages as one.
-fn all(how: &ApiArgs) -> Result<Value, ApiClientError> {
+fn all(how: &ApiClient) -> Result<Value, ApiClientError> {
     let (mut items, mut missing) = (Vec::new(), std::collections::BTreeSet::new());
     for page in 0.. {
         let path = format!("/v3/paths/list?itemsPerPage={PAGE}&page={page}");
-        let bytes = ask(&how.api, Method::GET, &path, None)?;
+        let bytes = how.ask(Method::GET, &path, None)?;
         let mut list: Value =
             serde_json::from_slice(&bytes).map_err(|error| ApiClientError::BadAnswer(error.to_string()))?;
         let names = list["missingNodes"].as_array().into_iter().flatten();

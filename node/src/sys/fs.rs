@@ -42,3 +42,6 @@ pub const CONFIG_SEARCH: [&str; 9] = [
     // Where MediaMTX's image has it: Compose files mount it there.
     "/mediamtx.yml",
 ];
+
+/// The data folders of `deploy/weft.service` and of the container image.
+pub const DATA_SEARCH: [&str; 2] = ["/var/lib/weft/data", "/var/lib/weft/weft-data"];

@@ -1,0 +1,71 @@
+//! Finds the token of a node on this machine, in its data folder.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+
+use axum::http::HeaderValue;
+use url::{Host, Url};
+
+use super::credentials::{bearer, only_line};
+use crate::app::API_ADDRESS_FILE;
+use crate::config::{Config, LoadSource};
+use crate::sys::fs::DATA_SEARCH;
+
+/// The address of a URL that certainly leads to this machine. Names are not resolved: the next look-up might differ.
+pub(super) fn address(url: &Url) -> Option<SocketAddr> {
+    let ip: IpAddr = match url.host()? {
+        Host::Ipv4(ip) => ip.into(),
+        Host::Ipv6(ip) => ip.into(),
+        Host::Domain("localhost") => Ipv4Addr::LOCALHOST.into(),
+        Host::Domain(_) => return None,
+    };
+    let is_own = || if_addrs::get_if_addrs().is_ok_and(|all| all.iter().any(|interface| interface.ip() == ip));
+    (ip.is_loopback() || is_own()).then_some(SocketAddr::new(ip, url.port_or_known_default()?))
+}
+
+/// The tokens of the data folders whose node listens at this URL. Another local port may be a tunnel, or another user's.
+pub(super) fn tokens(url: &Url, source: &LoadSource) -> Vec<HeaderValue> {
+    let Some(asked) = address(url) else { return Vec::new() };
+    let token = |folder: PathBuf| {
+        let listens: SocketAddr = only_line(&folder.join(API_ADDRESS_FILE)).ok()?.parse().ok()?;
+        let is_asked = listens == asked || listens.ip().is_unspecified() && listens.port() == asked.port();
+        bearer(&only_line(&folder.join("api.token")).ok()?).ok().filter(|_| is_asked)
+    };
+    let mut tokens: Vec<HeaderValue> = folders(source).into_iter().filter_map(token).collect();
+    tokens.dedup();
+    tokens
+}
+
+/// Where a node with these flags, variables and file has its data; then where the service and the image have it.
+fn folders(source: &LoadSource) -> Vec<PathBuf> {
+    // The file may be in the middle of an edit, or not readable by this user.
+    let without_file = |_| Config::load(&LoadSource { file: None, search: Vec::new(), ..source.clone() });
+    let mut folders = Vec::new();
+    if let Ok(loaded) = Config::load(source).or_else(without_file) {
+        // A relative folder depends on where the node was started, which is often beside its file.
+        let beside_file = loaded.file.and_then(|file| Some(file.parent()?.join(&loaded.config.data_dir)));
+        folders.extend([loaded.config.data_dir].into_iter().chain(beside_file));
+    }
+    folders.extend(DATA_SEARCH.map(PathBuf::from));
+    folders
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_token_goes_only_to_its_own_node() {
+        let folder = tempfile::tempdir().unwrap();
+        for (name, text) in [("weft.yml", "dataDir: ."), (API_ADDRESS_FILE, "[::]:7\n"), ("api.token", "x\n")] {
+            std::fs::write(folder.path().join(name), text).unwrap();
+        }
+        let sent = |url: &str| tokens(&url.parse().unwrap(), &LoadSource::file(folder.path().join("weft.yml")));
+        for own in ["http://127.0.0.1:7", "https://localhost:7", "http://[::1]:7"] {
+            assert_eq!(sent(own), ["Bearer x"], "{own}");
+        }
+        for other in ["http://127.0.0.1:8", "http://203.0.113.9:7", "http://localhost.example:7"] {
+            assert!(sent(other).is_empty(), "{other}");
+        }
+    }
+}
