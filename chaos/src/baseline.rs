@@ -198,7 +198,7 @@ fn frame(bytes: usize, channel: Option<u8>) -> PacketBuf {
 }
 
 fn session(control: Option<TcpStream>, media: MediaTransport) -> ReaderSession {
-    ReaderSession { asked_ns: now_ns(), joined_ns: now_ns(), control, keepalive: None, media }
+    ReaderSession { asked_ns: now_ns(), joined_ns: now_ns(), control: control.map(Into::into), keepalive: None, media }
 }
 
 #[cfg(test)]

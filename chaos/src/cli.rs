@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 
+use crate::access::AccessArgs;
 use crate::probe::protocol::{RtcpMode, Scheme, Transport, Url};
 
 /// Load, probes and experiments against a live-media server.
@@ -109,6 +110,9 @@ pub struct LoadArgs {
     /// No progress lines.
     #[arg(long, short)]
     pub quiet: bool,
+    /// Credentials and trusted certificates.
+    #[command(flatten)]
+    pub access: AccessArgs,
 }
 
 /// What one reader reads.

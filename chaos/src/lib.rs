@@ -2,6 +2,7 @@
 //!
 //! This crate is the library behind the `weft-chaos` binary, so that tests can start the same publishers and readers.
 
+pub mod access;
 pub mod baseline;
 pub mod cli;
 pub mod load;

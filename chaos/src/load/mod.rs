@@ -45,7 +45,9 @@ pub enum LoadError {
 
 /// Runs the command and prints what it has to say.
 pub fn main(args: &LoadArgs) -> ExitCode {
-    match run(args) {
+    let mut args = args.clone();
+    let applied = args.access.apply(args.read.iter_mut().chain([&mut args.publish]));
+    match applied.map_err(LoadError::Usage).and_then(|()| run(&args)) {
         Ok(report) => {
             print::print(&report, args.json);
             ExitCode::from(u8::from(!report.failures.is_empty()))

@@ -15,6 +15,8 @@ pub mod rtmp;
 pub mod rtp;
 pub mod rtsp;
 pub mod stamp;
+pub mod stream;
+pub mod trust;
 pub mod webrtc;
 
 use std::io;

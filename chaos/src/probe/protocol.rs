@@ -2,12 +2,16 @@
 //! publish into, one that opens a [`ReaderSession`] to read from. Everything else of it stays in its own module.
 
 use std::io;
-use std::net::{TcpStream, UdpSocket};
+use std::net::UdpSocket;
 use std::str::FromStr;
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::ProbeError;
 use super::h264::Unit;
 use super::hls::{self, HlsViewer};
+use super::stream::Stream;
+use super::trust::Trust;
 use super::{aac, rtmp, rtsp, webrtc};
 
 /// How media travels below the protocol.
@@ -91,7 +95,7 @@ pub struct ReaderSession {
     /// When the server had agreed to play: what was sent later is live to this reader.
     pub joined_ns: u64,
     /// The protocol's connection; datagrams may do without.
-    pub control: Option<TcpStream>,
+    pub control: Option<Stream>,
     /// What keeps the session open, if anything is needed.
     pub keepalive: Option<Keepalive>,
     /// Where media comes from.
@@ -200,8 +204,10 @@ impl Scheme {
     }
 
     /// The port of URLs without one.
-    const fn port(self) -> u16 {
+    const fn port(self, is_encrypted: bool) -> u16 {
         match self {
+            Self::Rtsp if is_encrypted => 322,
+            _ if is_encrypted => 443,
             Self::Rtsp => 554,
             Self::Rtmp => 1935,
             Self::Http | Self::Webrtc => 80,
@@ -218,6 +224,10 @@ pub struct Url {
     pub transport: Option<Transport>,
     /// `user:password`, as given.
     pub user: Option<String>,
+    /// Sent where there is no user.
+    pub token: Option<String>,
+    /// Whom to trust, if the scheme ends in `s`.
+    pub tls: Option<Trust>,
     /// Host and port, ready to dial.
     pub authority: String,
     /// The path without its leading slash.
@@ -230,6 +240,30 @@ impl Url {
     /// As it stands in requests: how media travels is said elsewhere in them.
     fn plain(&self) -> Self {
         Self { transport: None, ..self.clone() }
+    }
+
+    /// The header lines that every HTTP request has.
+    pub(super) fn http_headers(&self) -> String {
+        let authorization = match (&self.user, &self.token) {
+            (Some(user), _) => format!("Authorization: Basic {}\r\n", rtsp::base64(user.as_bytes())),
+            (None, Some(token)) => format!("Authorization: Bearer {token}\r\n"),
+            (None, None) => String::new(),
+        };
+        format!("Host: {}\r\nUser-Agent: weft-chaos\r\n{authorization}", self.authority)
+    }
+
+    /// The query with the credentials for which RTSP or RTMP has no other place.
+    pub(super) fn query_with_credentials(&self) -> String {
+        const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
+        let escape = |text| utf8_percent_encode(text, RESERVED);
+        let added = match (self.user.as_ref().and_then(|user| user.split_once(':')), &self.token) {
+            (Some((name, password)), _) if self.scheme == Scheme::Rtmp => {
+                format!("user={}&pass={}", escape(name), escape(password))
+            }
+            (None, Some(token)) => format!("jwt={}", escape(token)),
+            _ => return self.query.clone(),
+        };
+        format!("{}{}{added}", self.query, if self.query.is_empty() { '?' } else { '&' })
     }
 
     /// The URL of stream number `index` out of `count`: itself when it is the only one.
@@ -250,6 +284,7 @@ impl std::fmt::Display for Url {
             Some(Transport::Udp) => "rtspu://",
             None => self.scheme.prefix(),
         };
+        let prefix = if self.tls.is_some() { &prefix.replace("://", "s://") } else { prefix };
         write!(f, "{prefix}{}/{}{}", self.authority, self.path, self.query)
     }
 }
@@ -259,6 +294,10 @@ impl FromStr for Url {
 
     fn from_str(url: &str) -> Result<Self, ProbeError> {
         let wrong = |reason| ProbeError::Url { url: url.to_owned(), reason };
+        let encrypted =
+            url.split_once("s://").filter(|(name, _)| ["rtsp", "rtmp", "http", "whip", "whep"].contains(name));
+        let tls = encrypted.map(|_| Trust::default());
+        let url = encrypted.map_or_else(|| url.to_owned(), |(name, rest)| format!("{name}://{rest}"));
         // As GStreamer writes them.
         let told = [("rtspt://", Transport::Tcp), ("rtspu://", Transport::Udp)];
         let told = told.into_iter().map(|(prefix, transport)| (prefix, Scheme::Rtsp, Some(transport)));
@@ -266,8 +305,9 @@ impl FromStr for Url {
         let whip = std::iter::once(("whip://", Scheme::Webrtc, None));
         let mut known = Scheme::ALL.into_iter().map(|scheme| (scheme.prefix(), scheme, None)).chain(told).chain(whip);
         let found = known.find_map(|(prefix, scheme, transport)| Some((scheme, transport, url.strip_prefix(prefix)?)));
-        let (scheme, transport, rest) =
-            found.ok_or_else(|| wrong("the URL must start with rtsp://, rtmp://, whip://, whep:// or http://"))?;
+        let (scheme, transport, rest) = found.ok_or_else(|| {
+            wrong("the URL must start with rtsp(s)://, rtmp(s)://, whip(s)://, whep(s):// or http(s)://")
+        })?;
         let (authority, path) = rest.split_once('/').ok_or_else(|| wrong("a path is missing"))?;
         let (user, host) = match authority.rsplit_once('@') {
             Some((user, host)) => (Some(user.to_owned()), host),
@@ -284,8 +324,17 @@ impl FromStr for Url {
             return Err(wrong("host or path is missing"));
         }
         let has_port = host.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-        let authority = if has_port { host.to_owned() } else { format!("{host}:{}", scheme.port()) };
-        Ok(Self { scheme, transport, user, authority, path: path.to_owned(), query: query.to_owned() })
+        let authority = if has_port { host.to_owned() } else { format!("{host}:{}", scheme.port(tls.is_some())) };
+        Ok(Self {
+            scheme,
+            transport,
+            user,
+            token: None,
+            tls,
+            authority,
+            path: path.to_owned(),
+            query: query.to_owned(),
+        })
     }
 }
 

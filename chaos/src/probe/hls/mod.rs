@@ -5,7 +5,6 @@ mod fragment;
 mod viewer;
 
 use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::time::Duration;
 
 pub use viewer::HlsViewer;
@@ -14,6 +13,7 @@ pub(super) use viewer::ResponseHead;
 use super::ProbeError;
 use super::clock::now_ns;
 use super::protocol::{MediaTransport, ReaderSession, Url};
+use crate::probe::stream::Stream;
 
 /// A server may hold an answer until there is something to play.
 const TIMEOUT: Duration = Duration::from_secs(40);
@@ -23,22 +23,20 @@ const ANSWER_MAX: usize = 1 << 20;
 
 /// Becomes a viewer of `url`.
 pub fn watch(url: &Url) -> Result<ReaderSession, ProbeError> {
-    let connect = |source| ProbeError::Connect { addr: url.authority.clone(), source };
-    let mut stream = TcpStream::connect(&url.authority).map_err(connect)?;
-    let peer = stream.peer_addr().map_err(connect)?;
+    let (mut stream, peer) = Stream::connect(url, TIMEOUT)?;
     let wrong = |what| ProbeError::Protocol { peer, what };
-    stream.set_nodelay(true).and_then(|()| stream.set_read_timeout(Some(TIMEOUT))).map_err(connect)?;
+    let headers = url.http_headers();
     let asked_ns = now_ns();
     let folder = format!("/{}/", url.path);
     let mut file = format!("index.m3u8{}", url.query);
     for _ in 0..HOPS_MAX {
-        let answer = ask(&mut stream, &url.authority, &format!("{folder}{file}"), &wrong)?;
+        let answer = ask(&mut stream, &headers, &format!("{folder}{file}"), &wrong)?;
         match answer.status {
             200 => {
                 let text = String::from_utf8_lossy(&answer.body);
                 let playlist = text.lines().find(|line| !line.starts_with('#') && !line.is_empty());
                 let playlist = playlist.ok_or_else(|| wrong("no media playlist found"))?;
-                let viewer = HlsViewer::new(&url.authority, &folder, playlist);
+                let viewer = HlsViewer::new(&headers, &folder, playlist);
                 let media = MediaTransport::Parts(Box::new(viewer));
                 return Ok(ReaderSession {
                     asked_ns,
@@ -68,12 +66,12 @@ struct HttpResponse {
 }
 
 fn ask(
-    stream: &mut TcpStream,
-    host: &str,
+    stream: &mut Stream,
+    headers: &str,
     path: &str,
     wrong: &impl Fn(&'static str) -> ProbeError,
 ) -> Result<HttpResponse, ProbeError> {
-    stream.write_all(viewer::request(host, path).as_bytes()).map_err(ProbeError::io("ask"))?;
+    stream.write_all(viewer::request(headers, path).as_bytes()).map_err(ProbeError::io("ask"))?;
     let (mut bytes, mut chunk) = (Vec::new(), [0; 16 << 10]);
     loop {
         if let Some(head) = ResponseHead::parse(&bytes)

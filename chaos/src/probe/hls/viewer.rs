@@ -11,7 +11,7 @@ const ANSWER_MAX: usize = 64 << 20;
 /// One viewer.
 #[derive(Debug)]
 pub struct HlsViewer {
-    host: Box<str>,
+    headers: Box<str>,
     folder: Box<str>,
     playlist: Box<str>,
     buffer: Vec<u8>,
@@ -97,14 +97,14 @@ fn chunks(mut rest: &[u8]) -> Option<Vec<u8>> {
     }
 }
 
-pub(super) fn request(host: &str, path: &str) -> String {
-    format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nUser-Agent: weft-chaos\r\n\r\n")
+pub(super) fn request(headers: &str, path: &str) -> String {
+    format!("GET {path} HTTP/1.1\r\n{headers}\r\n")
 }
 
 impl HlsViewer {
-    pub(super) fn new(host: &str, folder: &str, playlist: &str) -> Self {
+    pub(super) fn new(headers: &str, folder: &str, playlist: &str) -> Self {
         Self {
-            host: host.into(),
+            headers: headers.into(),
             folder: folder.into(),
             playlist: playlist.into(),
             buffer: Vec::new(),
@@ -167,7 +167,7 @@ impl HlsViewer {
     }
 
     fn request(&self, file: &str) -> String {
-        request(&self.host, &format!("{}{file}", self.folder))
+        request(&self.headers, &format!("{}{file}", self.folder))
     }
 
     /// Queues the parts that are new; of the first playlist, those from the last one on with which decoding can begin.
@@ -209,7 +209,7 @@ mod tests {
 
     #[test]
     fn a_viewer_begins_near_the_end_and_takes_each_part_once() {
-        let mut viewer = HlsViewer::new("h", "/cam/", "main.m3u8?s=1");
+        let mut viewer = HlsViewer::new("Host: h\r\nUser-Agent: weft-chaos\r\n", "/cam/", "main.m3u8?s=1");
         let (mut stats, mut meter) = (ReaderStats::default(), EndpointMeter::new(1));
         let mut feed = |bytes: &[u8]| viewer.feed(bytes, 1, &mut stats, &mut meter).unwrap();
         let first = answer(FIRST);
@@ -234,7 +234,7 @@ mod tests {
 
     #[test]
     fn refusals_end_a_viewer() {
-        let mut viewer = HlsViewer::new("h", "/cam/", "main.m3u8");
+        let mut viewer = HlsViewer::new("Host: h\r\nUser-Agent: weft-chaos\r\n", "/cam/", "main.m3u8");
         let gone = b"HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n";
         assert!(viewer.feed(gone, 1, &mut ReaderStats::default(), &mut EndpointMeter::new(1)).is_err());
     }

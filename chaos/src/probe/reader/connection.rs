@@ -1,7 +1,7 @@
 //! One reader's sockets inside a reader thread.
 
 use std::io;
-use std::net::{TcpStream, UdpSocket};
+use std::net::UdpSocket;
 
 use super::ReaderId;
 use super::interleaved::{HEAD, InterleavedParser};
@@ -9,8 +9,9 @@ use super::stats::{EndpointMeter, ReaderStats};
 use crate::probe::clock::now_ns;
 use crate::probe::protocol::{Keepalive, MediaTransport, ReaderSession};
 use crate::probe::rtmp;
+use crate::probe::stream::Stream;
 use crate::probe::webrtc::WhepReader;
-use crate::sys::{self, Epoll, RecvBatch};
+use crate::sys::{Epoll, RecvBatch};
 
 /// Low bits of a token that say which socket of a connection is ready.
 pub(super) const LANE_BITS: u32 = 2;
@@ -48,7 +49,7 @@ impl ReadBuffers {
 #[derive(Debug)]
 pub(super) struct Connection {
     pub(super) stats: ReaderStats,
-    control: Option<TcpStream>,
+    control: Option<Stream>,
     keepalive: Option<Keepalive>,
     keepalive_ns: u64,
     parser: InterleavedParser,
@@ -78,11 +79,12 @@ impl Connection {
     /// Starts to watch its sockets as number `index`, and takes what came while it joined. Returns how many bytes that was.
     pub(super) fn enter(&mut self, epoll: &Epoll, index: u64, meter: &mut EndpointMeter) -> u64 {
         let token = index << LANE_BITS;
-        let mut added = self.control.as_ref().map_or(Ok(()), |control| epoll.add(control, token | LANE_CONTROL));
+        let mut added =
+            self.control.as_ref().map_or(Ok(()), |control| epoll.add(control.socket(), token | LANE_CONTROL));
         let mut early = Vec::new();
         match &mut self.media {
             MediaTransport::Parts(viewer) => {
-                let begun = self.control.as_ref().map(|control| sys::send(control, viewer.begin().as_bytes()));
+                let begun = self.control.as_mut().map(|control| control.send(viewer.begin().as_bytes()));
                 added = added.and(begun.unwrap_or(Ok(0)).map(drop));
             }
             MediaTransport::Interleaved { early: bytes, .. } | MediaTransport::Messages { early: bytes, .. } => {
@@ -131,8 +133,8 @@ impl Connection {
     }
 
     fn read_control(&mut self, scratch: &mut [u8], meter: &mut EndpointMeter) -> u64 {
-        let Some(control) = &self.control else { return 0 };
-        match sys::recv(control, scratch) {
+        let Some(control) = &mut self.control else { return 0 };
+        match control.recv(scratch) {
             Ok(0) => self.end(),
             Ok(count) => {
                 if !self.walk(&scratch[..count], meter) {
@@ -149,10 +151,10 @@ impl Connection {
     /// False when the bytes make no sense.
     fn walk(&mut self, bytes: &[u8], meter: &mut EndpointMeter) -> bool {
         let now = now_ns();
-        if let (MediaTransport::Parts(viewer), Some(control)) = (&mut self.media, &self.control) {
+        if let (MediaTransport::Parts(viewer), Some(control)) = (&mut self.media, &mut self.control) {
             // A request is small and the only one under way: the socket takes it.
             return match viewer.feed(bytes, now, &mut self.stats, meter) {
-                Ok(Some(request)) => sys::send(control, request.as_bytes()).is_ok_and(|sent| sent == request.len()),
+                Ok(Some(request)) => control.send(request.as_bytes()).is_ok_and(|sent| sent == request.len()),
                 Ok(None) => true,
                 Err(_) => false,
             };
@@ -193,20 +195,20 @@ impl Connection {
         {
             return self.end();
         }
-        if let (MediaTransport::Messages { .. }, Some(control)) = (&self.media, &self.control)
+        if let (MediaTransport::Messages { .. }, Some(control)) = (&self.media, &mut self.control)
             && self.received.0 > self.received.1 + ACKNOWLEDGED_BYTES
         {
             // Some servers end readers that do not acknowledge.
             self.received.1 = self.received.0;
-            let _ = sys::send(control, &rtmp::acknowledgement(self.received.0));
+            let _ = control.send(&rtmp::acknowledgement(self.received.0));
         }
-        let (Some(control), Some(keepalive)) = (&self.control, &mut self.keepalive) else { return };
+        let (Some(control), Some(keepalive)) = (&mut self.control, &mut self.keepalive) else { return };
         if now_ns < self.keepalive_ns + keepalive.every_ns {
             return;
         }
         self.keepalive_ns = now_ns;
         // If the socket is full the server is not reading, and has other worries than this session.
-        let _ = sys::send(control, keepalive.renew().as_bytes());
+        let _ = control.send(keepalive.renew().as_bytes());
         if let MediaTransport::Datagrams { video, audio } = &self.media {
             for (_, reports) in std::iter::once(video).chain(audio) {
                 let _ = reports.send(&EMPTY_REPORT);

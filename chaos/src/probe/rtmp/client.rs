@@ -1,7 +1,6 @@
 //! Handshake, connect, createStream, and publish or play, blocking.
 
 use std::io::{Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
 use weft_proto::rtmp::message::kind;
@@ -10,6 +9,7 @@ use weft_proto::rtmp::{self, ClientEvent, ClientMachine, OutboundMessage};
 use super::super::ProbeError;
 use super::super::protocol::Url;
 use super::{CHUNK_BYTES, ChunkParser, put_message};
+use crate::probe::stream::Stream;
 
 /// Bytes of C1, S1, C2 and S2 (RTMP 1.0 section 5.2).
 const HANDSHAKE_BYTES: usize = 1536;
@@ -19,7 +19,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A connection that has begun to publish or play.
 pub(super) struct RtmpConnection {
-    pub(super) socket: TcpStream,
+    pub(super) socket: Stream,
     pub(super) parser: ChunkParser,
     pub(super) stream_id: u32,
     /// Bytes of media that came with the answer.
@@ -30,10 +30,10 @@ pub(super) struct RtmpConnection {
 
 /// Begins.
 pub(super) fn begin(url: &Url, publish: bool) -> Result<RtmpConnection, ProbeError> {
-    let mut socket = dial(url)?;
+    let (mut socket, _) = Stream::connect(url, TIMEOUT)?;
     shake_hands(&mut socket).map_err(ProbeError::io("RTMP handshake"))?;
     let (app, key) = url.path.rsplit_once('/').unwrap_or(("", &url.path));
-    let key = format!("{key}{}", url.query);
+    let key = format!("{key}{}", url.query_with_credentials());
     let mut machine = ClientMachine::new(app, &format!("rtmp://{}/{app}", url.authority), &key, publish, true);
     let mut parser = ChunkParser::new();
     let mut chunks = Vec::new();
@@ -90,18 +90,7 @@ fn refused(url: &Url, publish: bool, reason: &str) -> ProbeError {
     ProbeError::Refused { method, url: url.to_string(), status: 0, reason: reason.to_owned() }
 }
 
-fn dial(url: &Url) -> Result<TcpStream, ProbeError> {
-    let wrong = |source| ProbeError::Connect { addr: url.authority.clone(), source };
-    let addr = url.authority.to_socket_addrs().map_err(wrong)?.next();
-    let addr = addr.ok_or_else(|| wrong(std::io::ErrorKind::NotFound.into()))?;
-    let socket = TcpStream::connect_timeout(&addr, TIMEOUT).map_err(wrong)?;
-    socket.set_nodelay(true).map_err(wrong)?;
-    socket.set_read_timeout(Some(TIMEOUT)).map_err(wrong)?;
-    socket.set_write_timeout(Some(TIMEOUT)).map_err(wrong)?;
-    Ok(socket)
-}
-
-fn shake_hands(socket: &mut TcpStream) -> std::io::Result<()> {
+fn shake_hands(socket: &mut Stream) -> std::io::Result<()> {
     let mut hello = vec![0; 1 + HANDSHAKE_BYTES];
     hello[0] = 3;
     socket.write_all(&hello)?;

@@ -1,7 +1,6 @@
 //! Becomes a publisher, and then media.
 
 use std::io::{self, Read, Write};
-use std::net::TcpStream;
 
 use weft_proto::bitstream::h264::build_avcc;
 use weft_proto::media::H264Config;
@@ -13,10 +12,11 @@ use super::super::h264::Unit;
 use super::super::protocol::{Sink, StreamParams, Url};
 use super::client::{RtmpConnection, begin};
 use super::put_message;
+use crate::probe::stream::Stream;
 
 /// A publisher's connection.
 pub struct RtmpSink {
-    socket: TcpStream,
+    socket: Stream,
     stream_id: u32,
     out: Vec<u8>,
     audio: bool,
@@ -75,7 +75,7 @@ impl Sink for RtmpSink {
     /// Takes what the server said out of the socket, so that it never waits for us.
     fn maintain(&mut self, _: u64) -> io::Result<()> {
         let mut scratch = [0; 4096];
-        self.socket.set_nonblocking(true)?;
+        self.socket.socket().set_nonblocking(true)?;
         let ended = loop {
             match self.socket.read(&mut scratch) {
                 Ok(0) => break Err(io::ErrorKind::ConnectionAborted.into()),
@@ -84,7 +84,7 @@ impl Sink for RtmpSink {
                 Err(error) => break Err(error),
             }
         };
-        self.socket.set_nonblocking(false)?;
+        self.socket.socket().set_nonblocking(false)?;
         ended
     }
 }

@@ -1,12 +1,13 @@
 //! Requests and answers on one connection.
 
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream, ToSocketAddrs, UdpSocket};
+use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use super::super::ProbeError;
 use super::super::protocol::{Keepalive, Url};
 use super::sdp;
+use crate::probe::stream::Stream;
 
 /// No answer of a healthy server takes longer; the largest waits for a publisher to appear.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -19,7 +20,7 @@ const UDP_RECV_BUFFER: usize = 4 << 20;
 
 /// One connection to a server.
 pub(super) struct Client {
-    stream: TcpStream,
+    stream: Stream,
     peer: SocketAddr,
     url: String,
     authorization: String,
@@ -53,13 +54,7 @@ impl RtspResponse {
 
 impl Client {
     pub(super) fn connect(url: &Url) -> Result<Self, ProbeError> {
-        let failed = |source| ProbeError::Connect { addr: url.authority.clone(), source };
-        let peer = url.authority.to_socket_addrs().map_err(failed)?.next();
-        let peer = peer.ok_or_else(|| failed(std::io::ErrorKind::NotFound.into()))?;
-        let stream = TcpStream::connect_timeout(&peer, ANSWER_TIMEOUT).map_err(failed)?;
-        stream.set_nodelay(true).map_err(failed)?;
-        stream.set_read_timeout(Some(ANSWER_TIMEOUT)).map_err(failed)?;
-        stream.set_write_timeout(Some(ANSWER_TIMEOUT)).map_err(failed)?;
+        let (stream, peer) = Stream::connect(url, ANSWER_TIMEOUT)?;
         let authorization = match &url.user {
             Some(user) => format!("Authorization: Basic {}\r\n", sdp::base64(user.as_bytes())),
             None => String::new(),
@@ -67,7 +62,7 @@ impl Client {
         Ok(Self {
             stream,
             peer,
-            url: url.to_string(),
+            url: Url { query: url.query_with_credentials(), ..url.clone() }.to_string(),
             authorization,
             cseq: 0,
             session: None,
@@ -107,6 +102,8 @@ impl Client {
         self.stream.write_all(text.as_bytes()).map_err(ProbeError::io("write request"))?;
         let (status, reason, answer) = self.answer()?;
         if status != 200 {
+            // The query may hold a token.
+            let url = url.split('?').next().unwrap_or_default();
             return Err(ProbeError::Refused { method, url: url.to_owned(), status, reason });
         }
         if let Some(session) = answer.header("session") {
@@ -173,7 +170,7 @@ impl Client {
     /// A socket pair on the connection's own address: even port for packets, the next for reports (RFC 3550 section 11).
     pub(super) fn udp_pair(&self) -> Result<(UdpSocket, UdpSocket), ProbeError> {
         let failed = ProbeError::io("bind a pair of UDP ports");
-        let ip = match self.stream.local_addr() {
+        let ip = match self.stream.socket().local_addr() {
             Ok(addr) => addr.ip(),
             Err(error) => return Err(failed(error)),
         };
@@ -193,7 +190,7 @@ impl Client {
     }
 
     /// Gives up the connection: what keeps the session open, and what has arrived beyond the last answer.
-    pub(super) fn into_parts(mut self) -> (TcpStream, Keepalive, Vec<u8>) {
+    pub(super) fn into_parts(mut self) -> (Stream, Keepalive, Vec<u8>) {
         let session = self.session.as_deref().unwrap_or_default();
         let request =
             format!("GET_PARAMETER {} RTSP/1.0\r\n{}Session: {session}\r\n", self.url, self.authorization).into();

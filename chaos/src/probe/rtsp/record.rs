@@ -1,7 +1,7 @@
 //! OPTIONS, ANNOUNCE, SETUP, RECORD, and then media.
 
 use std::io::{self, Read, Write};
-use std::net::{TcpStream, UdpSocket};
+use std::net::UdpSocket;
 use std::time::{Duration, SystemTime};
 
 use weft_proto::time::{NtpTime, WallClock};
@@ -12,13 +12,14 @@ use super::super::protocol::{Keepalive, Sink, StreamParams, Transport, Url};
 use super::super::rtp::{Packer, PacketBuf};
 use super::client::Client;
 use super::{play, sdp};
+use crate::probe::stream::Stream;
 
 /// A server that takes nothing for so long has lost its publisher.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A publisher's connection.
 pub struct RtspSink {
-    control: TcpStream,
+    control: Stream,
     keepalive: Keepalive,
     keepalive_ns: u64,
     video: RtspTrack,
@@ -46,7 +47,7 @@ pub fn record(url: &Url, transport: Transport, offer: StreamParams<'_>) -> Resul
     };
     client.request("RECORD", &url, "Range: npt=0-\r\n", "")?;
     let (control, keepalive, _) = client.into_parts();
-    control.set_write_timeout(Some(WRITE_TIMEOUT)).map_err(ProbeError::io("set timeout"))?;
+    control.socket().set_write_timeout(Some(WRITE_TIMEOUT)).map_err(ProbeError::io("set timeout"))?;
     Ok(RtspSink { control, keepalive, keepalive_ns: super::super::clock::now_ns(), video, audio })
 }
 
@@ -78,7 +79,7 @@ fn setup(client: &mut Client, track: &str, transport: Transport, channel: u8) ->
 }
 
 impl RtspTrack {
-    fn send(&mut self, control: &mut TcpStream) -> io::Result<()> {
+    fn send(&mut self, control: &mut Stream) -> io::Result<()> {
         match &self.sockets {
             None => control.write_all(self.packets.as_bytes())?,
             Some((socket, _)) => {
@@ -91,7 +92,7 @@ impl RtspTrack {
         Ok(())
     }
 
-    fn report(&self, control: &mut TcpStream, wall: WallClock) -> io::Result<()> {
+    fn report(&self, control: &mut Stream, wall: WallClock) -> io::Result<()> {
         let report = self.packer.sender_report(NtpTime::from_wall(wall).0, self.last_pts as u32);
         match &self.sockets {
             None => {
@@ -137,7 +138,7 @@ impl RtspSink {
     /// Takes what the server said out of the socket, so that it never waits for us.
     fn drain(&mut self) -> io::Result<()> {
         let mut scratch = [0; 4096];
-        self.control.set_nonblocking(true)?;
+        self.control.socket().set_nonblocking(true)?;
         let ended = loop {
             match self.control.read(&mut scratch) {
                 Ok(0) => break Err(io::ErrorKind::ConnectionAborted.into()),
@@ -146,7 +147,7 @@ impl RtspSink {
                 Err(error) => break Err(error),
             }
         };
-        self.control.set_nonblocking(false)?;
+        self.control.socket().set_nonblocking(false)?;
         ended
     }
 }

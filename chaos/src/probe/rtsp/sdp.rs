@@ -55,7 +55,7 @@ pub(super) fn tracks(text: &str, base: &str) -> Option<ControlUrls> {
 }
 
 fn resolve(control: &str, base: &str) -> String {
-    if control.starts_with("rtsp://") {
+    if control.starts_with("rtsp://") || control.starts_with("rtsps://") {
         return control.to_owned();
     }
     if control.is_empty() || control == "*" {

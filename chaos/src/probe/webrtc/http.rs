@@ -1,13 +1,13 @@
 //! The two requests of WHEP and WHIP: POST an offer, DELETE the session (RFC 9725 section 4).
 
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
+use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 use super::super::ProbeError;
 use super::super::hls::ResponseHead;
 use super::super::protocol::Url;
-use super::super::rtsp::base64;
+use super::super::stream::Stream;
 
 /// A server may hold an answer until there is something to play.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -20,8 +20,7 @@ const ANSWER_MAX: usize = 128 << 10;
 #[derive(Clone, Debug)]
 pub(super) struct SessionResource {
     peer: SocketAddr,
-    authority: String,
-    authorization: String,
+    url: Url,
     path: String,
 }
 
@@ -38,19 +37,15 @@ pub(super) struct OfferResponse {
 
 /// A connection over which an offer is going to be sent: from it one learns by which address the server is reached.
 pub(super) struct SignalingClient {
-    stream: TcpStream,
+    stream: Stream,
     peer: SocketAddr,
     local: SocketAddr,
 }
 
 impl SignalingClient {
     pub(super) fn connect(url: &Url) -> Result<Self, ProbeError> {
-        let failed = |source| ProbeError::Connect { addr: url.authority.clone(), source };
-        let peer = url.authority.to_socket_addrs().map_err(failed)?.next();
-        let peer = peer.ok_or_else(|| failed(std::io::ErrorKind::NotFound.into()))?;
-        let stream = TcpStream::connect_timeout(&peer, TIMEOUT).map_err(failed)?;
-        stream.set_nodelay(true).and_then(|()| stream.set_read_timeout(Some(TIMEOUT))).map_err(failed)?;
-        let local = stream.local_addr().map_err(failed)?;
+        let (stream, peer) = Stream::connect(url, TIMEOUT)?;
+        let local = stream.socket().local_addr().map_err(ProbeError::io("find the local address"))?;
         Ok(Self { stream, peer, local })
     }
 
@@ -60,15 +55,12 @@ impl SignalingClient {
 
     /// Sends the offer to `endpoint`, `whep` or `whip`, of the URL's path, and waits for the answer.
     pub(super) fn post(mut self, url: &Url, endpoint: &str, offer: &str) -> Result<OfferResponse, ProbeError> {
-        let authorization =
-            url.user.as_ref().map(|user| format!("Authorization: Basic {}\r\n", base64(user.as_bytes())));
-        let authorization = authorization.unwrap_or_default();
         let request = format!(
-            "POST /{}/{endpoint}{} HTTP/1.1\r\nHost: {}\r\nUser-Agent: weft-chaos\r\nAccept: application/sdp\r\n\
-             {authorization}Content-Type: application/sdp\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{offer}",
+            "POST /{}/{endpoint}{} HTTP/1.1\r\n{}Accept: application/sdp\r\n\
+             Content-Type: application/sdp\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{offer}",
             url.path,
             url.query,
-            url.authority,
+            url.http_headers(),
             offer.len()
         );
         self.stream.write_all(request.as_bytes()).map_err(ProbeError::io("write offer"))?;
@@ -79,8 +71,7 @@ impl SignalingClient {
         }
         let resource = head.location.as_deref().map(|location| SessionResource {
             peer: self.peer,
-            authority: url.authority.clone(),
-            authorization,
+            url: url.clone(),
             path: path_of(location, &format!("/{}/", url.path)),
         });
         Ok(OfferResponse { sdp: body, resource, peer: self.peer })
@@ -106,13 +97,12 @@ impl SignalingClient {
 impl SessionResource {
     /// Tells the server that the session is over, and does not wait for what it says.
     pub(super) fn delete(&self) {
-        let Self { peer, authority, authorization, path } = self;
-        let Ok(mut stream) = TcpStream::connect_timeout(peer, LEAVE_TIMEOUT) else { return };
-        let request =
-            format!("DELETE {path} HTTP/1.1\r\nHost: {authority}\r\n{authorization}Connection: close\r\n\r\n");
+        let Self { peer, url, path } = self;
+        let socket = TcpStream::connect_timeout(peer, LEAVE_TIMEOUT);
+        let Ok(mut stream) = socket.and_then(|socket| Stream::over(socket, url, LEAVE_TIMEOUT)) else { return };
+        let request = format!("DELETE {path} HTTP/1.1\r\n{}Connection: close\r\n\r\n", url.http_headers());
         let _ = stream.write_all(request.as_bytes());
         // An answer that meets a closed socket may take the request with it.
-        let _ = stream.set_read_timeout(Some(LEAVE_TIMEOUT));
         let _ = stream.read(&mut [0; 512]);
     }
 }

@@ -1,0 +1,87 @@
+//! Credentials and trusted certificates, from flags, variables and files.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+
+use crate::probe::protocol::Url;
+use crate::probe::trust::Trust;
+
+/// The flags. clap does not read their variables: it would let one of them conflict with another flag, which should win.
+#[derive(Clone, Debug, Args)]
+#[command(about = None, long_about = None)]
+pub struct AccessArgs {
+    /// The user for all URLs that name none [env: WEFT_CHAOS_USER]
+    #[arg(long, value_name = "NAME:PASSWORD", group = "login")]
+    user: Option<String>,
+    /// Read NAME:PASSWORD from a file [env: WEFT_CHAOS_USER_FILE]
+    #[arg(long, value_name = "FILE", group = "login")]
+    user_file: Option<PathBuf>,
+    /// A token: sent as Bearer over HTTP, and as ?jwt= over RTSP and RTMP [env: WEFT_CHAOS_TOKEN]
+    #[arg(long, group = "login", allow_hyphen_values = true)]
+    token: Option<String>,
+    /// Read the token from a file [env: WEFT_CHAOS_TOKEN_FILE]
+    #[arg(long, value_name = "FILE", group = "login")]
+    token_file: Option<PathBuf>,
+    /// For rtsps, rtmps, https, whips and wheps: trust this authority or self-signed certificate [env: WEFT_CHAOS_CA]
+    #[arg(long, value_name = "FILE", group = "trust")]
+    ca: Option<PathBuf>,
+    /// Trust the certificate with this fingerprint [env: WEFT_CHAOS_FINGERPRINT]
+    #[arg(long, value_name = "SHA256", group = "trust")]
+    fingerprint: Option<String>,
+}
+
+impl AccessArgs {
+    /// Gives URLs their credentials and trust.
+    pub fn apply<'a>(&self, urls: impl Iterator<Item = &'a mut Url>) -> Result<(), String> {
+        let (mut user, mut token) =
+            (secret(self.user.clone(), self.user_file.clone())?, secret(self.token.clone(), self.token_file.clone())?);
+        if user.is_none() && token.is_none() {
+            user = secret(variable("USER"), variable("USER_FILE"))?;
+            token = secret(variable("TOKEN"), variable("TOKEN_FILE"))?;
+        }
+        if user.as_ref().is_some_and(|login| !login.contains(':')) {
+            return Err("write the user as NAME:PASSWORD".into());
+        }
+        let trust = self.trust()?;
+        for url in urls {
+            url.tls = url.tls.take().map(|_| trust.clone());
+            if url.user.is_none() {
+                (url.user, url.token) = (user.clone(), token.as_ref().map(|token| token.trim().to_owned()));
+            }
+        }
+        Ok(())
+    }
+
+    fn trust(&self) -> Result<Trust, String> {
+        let flags = (self.fingerprint.clone(), self.ca.clone());
+        match if flags == (None, None) { (variable("FINGERPRINT"), variable("CA")) } else { flags } {
+            (Some(text), _) => {
+                Trust::of_fingerprint(&text).ok_or("a fingerprint is the 64 hexadecimal digits of a SHA-256".into())
+            }
+            (_, Some(file)) => {
+                Trust::of_pem(&read(&file)?).ok_or(format!("{}: no PEM certificate found", file.display()))
+            }
+            (None, None) => Ok(Trust::default()),
+        }
+    }
+}
+
+fn variable<T: From<String>>(name: &str) -> Option<T> {
+    std::env::var(format!("WEFT_CHAOS_{name}")).ok().filter(|value| !value.is_empty()).map(T::from)
+}
+
+fn secret(text: Option<String>, file: Option<PathBuf>) -> Result<Option<String>, String> {
+    let Some(text) = text.map(Ok).or_else(|| file.map(|file| read(&file))).transpose()? else { return Ok(None) };
+    let line = text.trim_matches(['\r', '\n']);
+    if line.is_empty() || line.contains(char::is_control) {
+        return Err("a user or token must be one line of UTF-8 text".into());
+    }
+    Ok(Some(line.to_owned()))
+}
+
+/// UTF-8, or what a byte order mark says.
+fn read(file: &Path) -> Result<String, String> {
+    let bytes = std::fs::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
+    Ok(encoding_rs::UTF_8.decode(&bytes).0.into_owned())
+}
