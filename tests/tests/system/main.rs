@@ -2,6 +2,7 @@
 //!
 //! They are one program, so that the harness and its dependencies are linked once. `tests/run` runs them.
 
+mod api;
 mod cluster;
 mod docs;
 mod failover;
@@ -10,4 +11,5 @@ mod limits;
 mod operations;
 mod sources;
 mod streams;
+mod tls;
 mod webrtc;

@@ -1,0 +1,67 @@
+//! Requests that schemathesis makes from `/openapi.json` cause no server error, and the answers are as described.
+
+use std::process::Command;
+
+use serde_json::{Value, json};
+use weft_tests::deadline::Deadline;
+use weft_tests::process::Process;
+use weft_tests::publisher::Publisher;
+use weft_tests::server::Server;
+use weft_tests::{namespace, tools};
+
+use super::send;
+
+/// It has no credentials, so it cannot set commands or files, and in its namespace a source reaches nothing.
+#[test]
+fn schemathesis_finds_no_server_error() {
+    namespace::alone(|| {
+        let long = std::env::var("WEFT_RUNS").ok();
+        let seconds = if long.is_some() { 3000 } else { 300 };
+        let _limit = Deadline::seconds(seconds + 30);
+        let server = Server::with("chaos: yes");
+        let _publisher = Publisher::start(server.rtsp_address(), "cam").unwrap();
+        let mut document = server.api("/openapi.json").json();
+        // The API must not be moved or switched off during the run.
+        let global = document["components"]["schemas"]["GlobalConf"]["properties"].as_object_mut().unwrap();
+        global.retain(|key, _| !key.starts_with("api"));
+        std::fs::write(server.folder().join("openapi.json"), document.to_string()).unwrap();
+
+        let mut command = Command::new(tools::python());
+        let checks = "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance";
+        command.args(["-m", "schemathesis.cli", "run", "openapi.json", "--seed=1", "--checks", checks]);
+        command.args(["--suppress-health-check=all", "--generation-with-security-parameters=false", "--warnings=off"]);
+        match &long {
+            Some(examples) => command.args(["--phases=coverage,fuzzing", "--max-examples", examples]),
+            None => command.args(["--phases=fuzzing", "--mode=positive", "--max-examples=3"]),
+        };
+        command.arg(format!("--url=http://{}", server.api_address())).env("no_proxy", "*").current_dir(server.folder());
+        let mut schemathesis = Process::start("schemathesis", command);
+        assert!(schemathesis.wait(seconds).success(), "{}", schemathesis.log());
+        assert!(!server.process.log().contains("panicked"));
+        #[expect(clippy::print_stdout, reason = "figures are for people")]
+        let () = println!("{}", schemathesis.log());
+    });
+}
+
+#[test]
+fn idle_paths_and_missing_features_answer_as_in_mediamtx() {
+    let _limit = Deadline::seconds(60);
+    let server = Server::with_paths("", "  idle:\n");
+    let listed = &server.api("/v3/paths/list").json()["items"][0];
+    assert!(listed["name"] == "idle" && listed["ready"] == false, "{listed}");
+    for route in ["/v3/recordings/list", "/v3/paths/forward/list?path=idle"] {
+        assert_eq!(server.api(route).json(), json!({"itemCount": 0, "pageCount": 0, "items": []}));
+    }
+    assert_eq!(server.api("/v3/recordings/get/a/b").json(), json!({"name": "a/b", "segments": []}));
+    for (route, status) in [
+        ("DELETE /v3/recordings/deletesegment?path=idle&start=2026-01-01T00:00:00Z", 400),
+        ("GET /v3/paths/forward/list", 400),
+        ("GET /v3/paths/forward/list?path=other", 404),
+        ("GET /v3/paths/forward/get?path=idle&id=00000000-0000-4000-8000-000000000000", 404),
+        ("GET /v3/srtconns/list", 404),
+        ("GET /v3/paths/list?page=1&page=2", 400),
+    ] {
+        let answer = send(&server, route, "", &Value::Null);
+        assert_eq!((answer.status, &answer.json()["status"]), (status, &json!("error")), "{route}");
+    }
+}

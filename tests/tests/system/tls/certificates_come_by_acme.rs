@@ -1,0 +1,111 @@
+//! Nodes obtain, keep, share and renew certificates. Each test has a network of its own, so no real authority can be reached.
+
+use std::fs;
+use std::net::TcpListener;
+use std::process::Command;
+
+use serde_json::Value;
+use weft_tests::cluster::{Cluster, Setup};
+use weft_tests::deadline::Deadline;
+use weft_tests::process::Process;
+use weft_tests::server::launch;
+use weft_tests::{http, namespace, tools, wait};
+
+use super::pebble::Pebble;
+use super::{expect, weft};
+
+const RECEIVED: &str = "ACME certificate received";
+
+fn wait_said(node: &mut Process, words: &str, times: usize) {
+    node.wait_said(words, 90, |log| log.matches(words).count() >= times);
+}
+
+#[test]
+fn a_node_says_why_it_fails_and_keeps_what_it_gets() {
+    namespace::alone(|| {
+        let _limit = Deadline::seconds(240);
+        let (pebble, folder) = (Pebble::start(86_400), tempfile::tempdir().unwrap());
+        let keys = pebble.keys("1.test") + "apiEncryption: yes\nrtspEncryption: strict\n";
+        let mut node = launch(folder.path(), &format!("{keys}acmeAddress: ':81'"));
+        wait_said(&mut node, "port 80 of that name must lead to `acmeAddress`", 1);
+        expect(&mut weft("health"), 0, "up");
+
+        fs::write(folder.path().join("weft.yml"), &keys).unwrap();
+        wait_said(&mut node, RECEIVED, 1);
+        let first = pebble.served_at("127.0.0.1:9997");
+        assert_eq!(pebble.served_at("127.0.0.1:8322"), first);
+        expect(weft("config check").current_dir(folder.path()), 0, "valid");
+        assert_eq!(http::get(([127, 0, 0, 1], 80).into(), "/.well-known/acme-challenge/x").unwrap().status, 404);
+
+        drop(node);
+        let mut node = launch(folder.path(), &keys);
+        wait_said(&mut node, "API listening", 1);
+        assert_eq!((pebble.served_at("127.0.0.1:9997"), pebble.issued()), (first, 1));
+    });
+}
+
+#[test]
+fn a_server_on_port_443_answers_the_challenge_and_renews() {
+    namespace::alone(|| {
+        let _limit = Deadline::seconds(240);
+        let (pebble, folder) = (Pebble::start(7), tempfile::tempdir().unwrap());
+        let keys = pebble.keys("1.test") + "acmeChallenge: tls-alpn-01\nhlsEncryption: yes\nhlsAddress: ':443'";
+        let mut node = launch(folder.path(), &keys);
+        wait_said(&mut node, RECEIVED, 1);
+        let first = pebble.served_at("127.0.0.1:443");
+        // The log may lag behind what is served, by one.
+        let next = pebble.issued() + 1;
+        wait_said(&mut node, RECEIVED, next);
+        assert_ne!(pebble.served_at("127.0.0.1:443"), first);
+    });
+}
+
+/// Each name leads to another node, so whichever orders needs the other two.
+fn share(challenge: &str, port: u16) {
+    let _limit = Deadline::seconds(240);
+    let pebble = Pebble::start(86_400);
+    let cluster = Cluster::with(&[1, 2, 3].map(|n| {
+        Setup::new(&format!("n{n}")).with(&pebble.keys("1.test, 2.test, 3.test")).with(&format!(
+            "acmeChallenge: {challenge}\nacmeAddress: 127.0.0.{n}:{port}\n\
+             rtmpEncryption: optional\nrtmpsAddress: 127.0.0.{n}:1936"
+        ))
+    }));
+    wait::until("certificates", 120, || cluster.nodes.iter().all(|node| node.log().contains(RECEIVED)).then_some(()));
+    let [a, b, c] = [1, 2, 3].map(|n| pebble.served_at(&format!("127.0.0.{n}:1936")));
+    assert!(a == b && b == c && pebble.issued() == 1);
+
+    for node in &cluster.nodes {
+        let file = node.data().join("acme-certificate.json");
+        expect(Command::new("stat").args(["-c", "%a"]).arg(&file), 0, "600");
+        let stored: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+        let key = stored["key"].as_str().unwrap().lines().nth(2).unwrap();
+        let holders = tools::run(Command::new("grep").args(["-rlF", "-e", key]).arg(node.data()));
+        assert_eq!(holders.trim(), file.to_str().unwrap());
+        let backup =
+            wait::until("a backup", 30, || node.answer("/cluster/backup").filter(|answer| answer.status == 200));
+        assert!(!backup.body.contains(key) && !node.log().contains(key));
+    }
+}
+
+#[test]
+fn nodes_share_one_certificate_by_http_01() {
+    namespace::alone(|| share("http-01", 80));
+}
+
+#[test]
+fn nodes_share_one_certificate_by_tls_alpn_01() {
+    namespace::alone(|| share("tls-alpn-01", 443));
+}
+
+#[test]
+fn config_check_says_when_the_port_cannot_be_bound() {
+    namespace::alone(|| {
+        let check = "config check --set acme=yes --set acmeDomains=1.test --set apiEncryption=yes";
+        expect(&mut weft(check), 0, "valid");
+        let mut unprivileged = Command::new("setpriv");
+        unprivileged.args(["--bounding-set=-net_bind_service", "--inh-caps=-net_bind_service"]);
+        expect(unprivileged.arg(tools::weft()).args(check.split(' ')), 2, "CAP_NET_BIND_SERVICE");
+        let _web_server = TcpListener::bind("0.0.0.0:80").unwrap();
+        expect(&mut weft(check), 2, &format!("pid {}", std::process::id()));
+    });
+}

@@ -1,0 +1,46 @@
+//! Every HTTPS port redirects plain requests, and takes a changed certificate without a restart.
+
+use std::fs;
+use std::process::Command;
+
+use weft_tests::deadline::Deadline;
+use weft_tests::server::certificate;
+use weft_tests::{http, wait};
+
+use super::{encrypted_server, expect, utf16};
+
+#[test]
+fn curl_follows_the_redirect_and_sees_the_new_certificate() {
+    let _limit = Deadline::seconds(120);
+    let server = encrypted_server("");
+    let urls =
+        [(server.api_address(), "/v3/info"), (server.hls_address(), "/cam/"), (server.webrtc_address(), "/cam/")];
+    let curl = |ca: &std::path::Path, (address, path)| {
+        let mut curl = Command::new("curl");
+        curl.args(["-fsSL", "--noproxy", "*", "--cacert"])
+            .arg(ca.join("server.crt"))
+            .arg(format!("http://{address}{path}"));
+        curl
+    };
+    for (address, path) in urls {
+        let answer = http::fetch(address, "POST", "/a?b=C", "", 20).unwrap();
+        assert_eq!((answer.status, answer.header("location").unwrap()), (307, &*format!("https://{address}/a?b=C")));
+        expect(&mut curl(server.folder(), (address, path)), 0, "");
+    }
+    let next = tempfile::tempdir().unwrap();
+    certificate(next.path());
+    let install = |name| {
+        let text = fs::read_to_string(next.path().join(name)).unwrap();
+        fs::write(server.folder().join(name), utf16(&text)).unwrap();
+    };
+    install("server.key");
+    server.wait_log(&["not reloaded", "server.key is not the key of server.crt"]);
+    expect(&mut curl(server.folder(), urls[0]), 0, "version");
+    install("server.crt");
+    server.wait_log(&["configuration reloaded", "changed=\"\""]);
+    for url in urls {
+        wait::until("the new certificate", 30, || {
+            curl(next.path(), url).output().unwrap().status.success().then_some(())
+        });
+    }
+}
