@@ -171,7 +171,7 @@ fn modules_of_the_node_use_only_lower_floors() {
     let floors = [
         "limits clock text exit",
         "sys",
-        "config",
+        "config outbound",
         "telemetry worker auth",
         "egress ingress web",
         "source session",
