@@ -11,6 +11,7 @@ use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
+use weft_proto::wire::entry::Entry;
 use weft_proto::wire::{from_bytes, raft as wire, to_bytes};
 
 use super::disk::{Disk, DiskImage, Write};
@@ -121,8 +122,8 @@ const BATCH_BYTES: usize = 4 << 20;
 
 fn weight(entry: &LogEntry) -> usize {
     match &entry.payload {
-        types::Payload::Normal(weft_proto::wire::entry::Entry::Configure { document, .. }) => document.len() + 256,
-        types::Payload::Normal(weft_proto::wire::entry::Entry::NodeDown { plan, .. }) => plan.len() * 64 + 256,
+        types::Payload::Normal(Entry::Configure { document, .. }) => document.len() + 256,
+        types::Payload::Normal(Entry::NodeDown { plan, .. }) => plan.len() * 64 + 256,
         _ => 256,
     }
 }
@@ -146,10 +147,15 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
-        self.inner.lock().committed = committed;
-        if let Some(committed) = committed {
-            // Nobody waits for it: without it a process that starts learns it from the leader.
-            self.disk.write(Write::Committed(id_bytes(committed)), Box::new(drop));
+        let mut inner = self.inner.lock();
+        let first = std::mem::replace(&mut inner.committed, committed).map_or(0, |before| before.index + 1);
+        let Some(committed) = committed else { return Ok(()) };
+        // Nobody waits for it: without it a process that starts learns it from the leader.
+        self.disk.write(Write::Committed(id_bytes(committed)), Box::new(drop));
+        let mut newly_committed = inner.entries.range(first..).take_while(|(index, _)| **index <= committed.index);
+        if newly_committed.any(|(_, entry)| matches!(entry.payload, types::Payload::Normal(Entry::Configure { .. }))) {
+            // But one that starts without a quorum must not let removed users in again. Any append syncs the disk.
+            self.disk.write(Write::Append(Vec::new()), Box::new(drop));
         }
         Ok(())
     }

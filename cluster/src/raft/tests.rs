@@ -87,3 +87,33 @@ fn a_survivor_goes_on_alone_with_what_was_agreed_and_higher_epochs() {
     let machine = StateMachine::open(Arc::new(disk), Arc::new(NoopObserver), image.snapshot.as_ref()).unwrap();
     assert!(*machine.shared().read() == alone);
 }
+
+#[tokio::test]
+async fn a_committed_configuration_survives_a_kill() {
+    use openraft::storage::{IOFlushed, RaftLogStorage as _};
+    use weft_proto::wire::{raft as wire, to_bytes};
+
+    use super::disk::Write;
+    use super::types;
+
+    let [folder, after_kill] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let disk = Arc::new(Storage::start(folder.path()).unwrap());
+    let mut log = LogStore::open(disk.clone(), &disk.load().unwrap()).unwrap();
+    let wait_for = |write| {
+        let (done, written) = std::sync::mpsc::channel();
+        disk.write(write, Box::new(move |result| done.send(result).unwrap()));
+        written.recv().unwrap().unwrap();
+    };
+    let id = wire::LogId { term: 1, leader: crate::ownership::NodeId(1), index: 0 };
+    let payload = types::Payload::Normal(Entry::Configure { expected: 0, document: "{}".into() });
+    log.append([types::LogEntry { log_id: types::log_id(id), payload }], IOFlushed::noop()).await.unwrap();
+    wait_for(Write::Append(Vec::new()));
+    log.save_committed(Some(types::log_id(id))).await.unwrap();
+    // This write syncs nothing itself.
+    wait_for(Write::Committed(to_bytes(&id)));
+
+    for file in std::fs::read_dir(folder.path()).unwrap().flatten() {
+        std::fs::copy(file.path(), after_kill.path().join(file.file_name())).unwrap();
+    }
+    assert_eq!(Storage::start(after_kill.path()).unwrap().load().unwrap().committed, Some(to_bytes(&id)));
+}
