@@ -99,34 +99,43 @@ chaos: no
 ###############################################
 # Authentication
 
-# Authentication method. (not yet)
+# Authentication method.
 authMethod: internal
-# Users and permissions. By default everybody may publish and read; API and metrics only from this machine. (not yet)
+# Users and permissions. By default everybody may publish and read; API and metrics only from this machine.
 authInternalUsers: [{user: any, permissions: [{action: publish}, {action: read}, {action: playback}]}, {user: any, ips: ['127.0.0.1', '::1'], permissions: [{action: api}, {action: metrics}, {action: pprof}]}]
-# URL of the authentication server, for `http`. (not yet)
+# URL of the authentication server, for `http`.
 authHTTPAddress: ''
-# Fingerprint of that server's certificate. (not yet)
+# Fingerprint of that server's certificate.
 authHTTPFingerprint: ''
-# Actions that skip HTTP authentication. (not yet)
+# Actions that skip HTTP authentication.
 authHTTPExclude: []
-# URL of the JWKS, for `jwt`. (not yet)
+# How long its answers are reused; 0s asks each time.
+authHTTPCacheDuration: 5s
+# Ask it again about each session this often; 0s never.
+authHTTPRecheckInterval: 0s
+# URL of the JWKS, for `jwt`.
 authJWTJWKS: ''
-# Fingerprint of that server's certificate. (not yet)
+# Fingerprint of that server's certificate.
 authJWTJWKSFingerprint: ''
-# The claim that holds the permissions. (not yet)
+# Fetch the keys again when they are this old.
+authJWTJWKSRefresh: 1h
+# The claim that holds the permissions.
 authJWTClaimKey: mediamtx_permissions
-# Actions that need no token. (not yet)
+# Actions that need no token.
 authJWTExclude: []
-# Required issuer of tokens. (not yet)
+# Required issuer of tokens.
 authJWTIssuer: ''
-# Required audience of tokens. (not yet)
+# Required audience of tokens.
 authJWTAudience: ''
+# Further issuers, each with its own JWKS. Audience and claim default to the keys above.
+authJWTIssuers: []
 
 ###############################################
 # API
 
 # The HTTP API. On by default, unlike MediaMTX: without users it answers this machine only.
-api: yes
+# It is on by default. Writing `yes` lets exclusions and endpoints open it to other hosts.
+# api: yes
 # Listen address.
 apiAddress: :9997
 # Serve HTTPS.
@@ -249,6 +258,8 @@ rtmpsAddress: :1936
 rtmpServerKey: server.key
 # File with the certificate, for RTMPS.
 rtmpServerCert: server.crt
+# Ask for passwords with Adobe's challenge, instead of in the stream key.
+rtmpAuthChallenge: no
 # Proxies trusted to report the client's address (PROXY protocol).
 rtmpTrustedProxies: []
 

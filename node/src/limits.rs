@@ -21,6 +21,30 @@ pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The authenticator must decide in this time.
 pub const PERMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// An endpoint or the server of a JWKS must answer in this time, which leaves time to tell the client.
+pub const AUTH_SERVER_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// Bytes of its response: a JWKS with certificates has some tens of kilobytes.
+pub const AUTH_RESPONSE_BYTES_MAX: usize = 128 << 10;
+
+/// Clients that wait for an endpoint, a JWKS or argon2, beside the half-open ones. With its connection to the endpoint each holds 40 KB.
+pub const AUTH_WAITING_NODE_MAX: u32 = 1024;
+
+/// The same from one address.
+pub const AUTH_WAITING_ADDRESS_MAX: u32 = 256;
+
+/// Sessions about which the endpoint is being asked again at one time; others wait their turn.
+pub const AUTH_RECHECKS_MAX: usize = 64;
+
+/// Entries that each table of answers, failures and nonces keeps at least. Fills a hash table of 2^14; all tables together take 8 MB at most.
+pub const AUTH_RECENT_MAX: usize = 14_336;
+
+/// Memory of one argon2 hash, in KiB; each core may compute one.
+pub const ARGON2_KIB_MAX: u32 = 256 << 10;
+
+/// Its passes.
+pub const ARGON2_PASSES_MAX: u32 = 64;
+
 /// Unparsed bytes up to which a connection is read while one of its requests waits, so that a hang-up is noticed: a few requests.
 pub const READ_AHEAD_BYTES_MAX: usize = 4 << 10;
 

@@ -5,12 +5,13 @@
 //! makes this crate panic, loop or grow beyond [`limits`].
 //!
 //! Modules, lowest layer first: [`time`], [`id`], [`limits`], [`bits`]; [`media`]; [`bitstream`]; [`opaque`]; [`rtp`];
-//! [`sdp`]; [`rtsp`], [`rtmp`], [`ts`], [`mp4`], [`webrtc`]; [`hls`]; [`wire`] and [`query`], which need only the
-//! lowest.
+//! [`sdp`]; [`rtsp`], [`rtmp`], [`ts`], [`mp4`], [`webrtc`]; [`hls`]; [`wire`], [`query`] and [`credentials`], which
+//! need only the lowest.
 #![forbid(unsafe_code)]
 
 pub mod bits;
 pub mod bitstream;
+pub mod credentials;
 pub mod hls;
 pub mod id;
 pub mod limits;

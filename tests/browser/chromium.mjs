@@ -26,6 +26,7 @@ export async function openPage(size, screenshot) {
     args: [
       '--no-sandbox', '--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking',
       '--disable-component-update', '--disable-sync', '--autoplay-policy=no-user-gesture-required', '--mute-audio',
+      '--use-fake-device-for-media-stream', '--use-fake-ui-for-media-stream',
     ],
   });
   const end = async () => {

@@ -23,7 +23,7 @@ import urllib.parse
 import urllib.request
 
 import av
-from aiortc import MediaStreamTrack, RTCPeerConnection, RTCSessionDescription
+from aiortc import MediaStreamTrack, RTCConfiguration, RTCPeerConnection, RTCSessionDescription
 from aiortc.mediastreams import MediaStreamError
 from aiortc.rtcrtpsender import RTCRtpSender
 
@@ -211,7 +211,8 @@ async def main():
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, over.set)
 
-    pc, seen, takers, wishes = RTCPeerConnection(), Seen(), [], None
+    # By default aiortc asks a public STUN server.
+    pc, seen, takers, wishes = RTCPeerConnection(RTCConfiguration(iceServers=[])), Seen(), [], None
     if options.role == "publish":
         sound = Silence() if options.silent else Tone()
         for track, kind, codec in ((Picture(), "video", options.video), (sound, "audio", options.audio)):

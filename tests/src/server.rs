@@ -135,7 +135,9 @@ impl Server {
                 return Some(false);
             }
             let listening = std::net::TcpStream::connect(self.rtsp_address()).is_ok();
-            let answers = http::get(self.api_address(), "/v3/paths/list").is_ok_and(|answer| answer.status == 200);
+            let is_ok = |path| self.try_api(path).is_ok_and(|answer| answer.status == 200);
+            // The first needs no token, and by its answer there is one.
+            let answers = is_ok("/health") && is_ok("/v3/paths/list");
             (listening && answers).then_some(true)
         })
     }
@@ -236,9 +238,16 @@ impl Server {
 
     /// What the API says.
     pub fn api(&self, path: &str) -> http::Answer {
-        http::get(self.api_address(), path).unwrap_or_else(|error| {
+        self.try_api(path).unwrap_or_else(|error| {
             panic!("{path}: {error}; the server said:\n{}", self.process.log());
         })
+    }
+
+    /// Asks with the token in the data folder, which is good whatever the users are.
+    fn try_api(&self, path: &str) -> std::io::Result<http::Answer> {
+        let token = std::fs::read_to_string(self.folder().join("data/api.token")).unwrap_or_default();
+        let header = format!("Authorization: Bearer {}\r\n", token.trim());
+        http::send_with("GET", self.api_address(), path, &header, "", Duration::from_secs(5))
     }
 
     /// What the API says about a path, if it exists.

@@ -172,7 +172,8 @@ fn modules_of_the_node_use_only_lower_floors() {
         "limits clock text exit",
         "sys",
         "config outbound",
-        "telemetry worker auth",
+        "telemetry worker",
+        "auth",
         "egress ingress web",
         "source session",
         "server",
@@ -202,7 +203,7 @@ fn modules_of_the_cluster_use_only_lower_floors() {
 fn modules_of_proto_use_only_lower_floors() {
     let floors = [
         "limits bits query time",
-        "id",
+        "id credentials",
         "media",
         "bitstream",
         "rtp",

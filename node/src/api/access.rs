@@ -1,27 +1,31 @@
 //! Who may ask: credentials out of headers, where a request comes from, and what pages of other origins may do.
 //!
-//! Rights come from a user, or from being on this machine. The latter is a weak sign: a browser on this machine asks for whatever page
-//! is open in it, and a proxy on this machine for everybody. So who shows no user must come directly, under a name of this machine, and
-//! from no page of another origin that `apiAllowOrigins` does not name.
+//! Rights come from a user, or from an address. The latter is a weak sign: a browser asks for whatever page is open in it, and a proxy on
+//! this machine for everybody. So nobody is on this machine through a proxy; and a browser without a user must ask under a name of this
+//! machine, from no page of another origin that `apiAllowOrigins` does not name.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
+use axum::Json;
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::header::{
     ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS,
-    ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, HOST, ORIGIN, VARY,
-    WWW_AUTHENTICATE,
+    ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION, HOST,
+    ORIGIN, USER_AGENT, VARY,
 };
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Version};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use weft_proto::credentials::ClientCredentials;
 
-use super::failure;
-use crate::auth::web::{AuthorizationHeader, is_named};
-use crate::auth::{Action, AuthDecision, AuthRequest, Authenticator};
+use super::{ErrorBody, failure};
+use crate::auth::web::is_named;
+use crate::auth::{Action, AuthDecision, AuthError, AuthRequest, Authenticator, Credentials};
+use crate::config::auth::is_localhost;
 use crate::config::network::IpRange;
+use crate::telemetry::refusals::RefusedClient;
 use crate::web;
 
 /// Who asks, where that is known.
@@ -61,23 +65,27 @@ const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 
 /// Lets a request pass if the authenticator agrees, and if it is not somebody else who makes the client ask.
 pub(super) async fn authenticate(State(rules): State<Arc<AccessRules>>, mut request: Request, next: Next) -> Response {
-    let shown = AuthorizationHeader::of(request.headers());
+    let authorization = text(request.headers(), &AUTHORIZATION);
+    let (shown, peer) = (ClientCredentials::from_header(authorization), rules.client(&request));
     let question = AuthRequest {
         action: Action::Api,
         path: None,
         query: request.uri().query().unwrap_or_default(),
-        protocol: "HTTP",
-        peer: rules.client(&request),
-        credentials: shown.as_ref().map(AuthorizationHeader::credentials),
+        protocol: "",
+        peer,
+        credentials: shown.as_ref().map(Credentials::from),
+        id: None,
+        user_agent: text(request.headers(), &USER_AGENT),
     };
     match rules.authenticator.check(&question).await {
         AuthDecision::Allow { user, .. } => {
-            // A browser adds a password that it remembers by itself, and a token never.
-            let is_own_will = user.is_some() && matches!(shown, Some(AuthorizationHeader::Token(_)));
+            // A browser adds a password that it remembers by itself, and `Bearer` never.
+            let is_own_will =
+                user.is_some() && authorization.get(..6).is_some_and(|scheme| scheme.eq_ignore_ascii_case("bearer"));
             if !is_own_will && rules.is_foreign_page(request.headers()) {
                 return failure(StatusCode::FORBIDDEN, FOREIGN_PAGE);
             }
-            if user.is_none() && !rules.is_this_machine(&request) {
+            if user.is_none() && may_be_browser(peer, request.headers()) && !rules.is_this_machine(&request) {
                 return failure(StatusCode::FORBIDDEN, FOREIGN_HOST);
             }
             request.extensions_mut().insert(User(user));
@@ -87,13 +95,34 @@ pub(super) async fn authenticate(State(rules): State<Arc<AccessRules>>, mut requ
             }
             response
         }
-        AuthDecision::Challenge => {
-            let mut response = failure(StatusCode::UNAUTHORIZED, "authentication error");
-            response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"mediamtx\""));
-            response
+        AuthDecision::Refuse(error) => {
+            RefusedClient { who: "API client", protocol: "HTTP", path: "/", peer }.because(hint(error));
+            refusal(error)
         }
-        AuthDecision::Deny => failure(StatusCode::UNAUTHORIZED, "authentication error"),
     }
+}
+
+/// MediaMTX's error, which clients compare, and beside it what to do.
+fn refusal(error: AuthError) -> Response {
+    let (status, header) = error.http_status();
+    let body = ErrorBody { status: "error", error: "authentication error".into(), hint: Some(hint(error)) };
+    (status, header.map(|header| [header]), Json(body)).into_response()
+}
+
+const fn hint(error: AuthError) -> &'static str {
+    match error {
+        AuthError::NoCredentials => "authentication required: send a user or token that has the permission `api`",
+        error => error.as_str(),
+    }
+}
+
+/// A backend on another host knows this node by any name, such as that of its Compose service. A page that writes sends `Origin`.
+fn may_be_browser(peer: SocketAddr, headers: &HeaderMap) -> bool {
+    is_localhost(peer.ip()) || headers.contains_key(ORIGIN) || text(headers, &USER_AGENT).starts_with("Mozilla/")
+}
+
+fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> &'a str {
+    headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
 }
 
 const FOREIGN_PAGE: &str = "cross-origin API request refused: add the page's origin to apiAllowOrigins";

@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::tests::{FAKE, TestResponse, ask};
 use super::*;
-use crate::auth::{AuthDecision, AuthRequest, Credentials};
+use crate::auth::{AuthDecision, AuthError, AuthRequest, Credentials};
 
 const HERE: &str = "127.0.0.1:1";
 
@@ -25,7 +25,7 @@ impl Authenticator for PasswordOrTokenUser {
             Some(Credentials::Password { user: "joe", .. } | Credentials::Token("joe")) => {
                 AuthDecision::Allow { user: Some("joe".into()), lease: None }
             }
-            _ => AuthDecision::Challenge,
+            _ => AuthDecision::Refuse(AuthError::NoCredentials),
         }
     }
 }

@@ -10,6 +10,7 @@ mod access_test;
 mod aggregate;
 #[cfg(test)]
 mod aggregate_test;
+mod auth;
 mod cluster;
 mod config;
 mod drain;
@@ -46,11 +47,12 @@ use tokio::sync::Semaphore;
 use utoipa::ToSchema;
 
 use self::openapi::{Routes, Schema, get};
-use crate::auth::{Authenticator, DefaultAuthenticator};
+use crate::auth::{AuthManager, Authenticator};
 use crate::config::network::IpRange;
 use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_BODY_SMALL_BYTES, HTTP_BODY_WITHIN, HTTP_LARGE_BODIES_MAX};
 
 pub use aggregate::PeerNodes;
+pub use auth::answer_auth;
 pub use cluster::{
     ClusterError, ClusterFuture, ClusterSource, NodeView, PathView, RelayLinkView, StatusView, TokenView, WhyView,
 };
@@ -70,6 +72,8 @@ pub use startup::{WaitReason, waiting};
 pub struct RouterOptions {
     /// Asked for every request except those for `/health` and `/ready`.
     pub authenticator: Arc<dyn Authenticator>,
+    /// Counts logins and holds the keys of JWTs; without it, their routes are not there.
+    pub auth: Option<Arc<AuthManager>>,
     /// Web origins whose pages may ask. `*` stands for all that show a token.
     pub allow_origins: Vec<String>,
     /// Names of this machine, beside `localhost`: who shows no user must ask under one of these, or an address.
@@ -88,14 +92,20 @@ pub struct RouterOptions {
     pub listeners: Vec<&'static str>,
 }
 
+#[cfg(test)]
 impl Default for RouterOptions {
     /// Without users only this machine may ask.
     fn default() -> Self {
         Self {
-            authenticator: Arc::new(DefaultAuthenticator),
+            authenticator: Arc::new(AuthManager::new(
+                crate::config::auth::AuthConfig::from_yaml(""),
+                Arc::default(),
+                None,
+            )),
             allow_origins: vec!["*".into()],
             hosts: Vec::new(),
             trusted_proxies: Vec::new(),
+            auth: None,
             cluster: None,
             config: None,
             others: None,
@@ -108,7 +118,10 @@ impl Default for RouterOptions {
 /// The routes of the API.
 pub fn router(source: Arc<dyn ApiSource>, access: RouterOptions) -> Router {
     let cluster = access.cluster.clone().map(|cluster| cluster::routes(cluster, source.clone(), &access));
+    let (node, others) = (source.info().node, access.others.clone());
+    let auth = access.auth.clone().map(|manager| auth::AuthRoutes { node, manager, others }.routes());
     let routes = v3::routes(source.clone(), &access)
+        .merge(auth.unwrap_or_default())
         .merge(cluster.unwrap_or_default())
         .merge(access.config.map(config::routes).unwrap_or_default())
         .merge(access.faults.map(faults::routes).unwrap_or_default());
@@ -170,6 +183,9 @@ const OK: OkBody = OkBody { status: "ok" };
 struct ErrorBody {
     status: &'static str,
     error: String,
+    /// What to do, where `error` is a fixed text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    hint: Option<&'static str>,
 }
 
 async fn health(State(source): State<Arc<dyn ApiSource>>) -> Json<HealthBody> {
@@ -220,7 +236,7 @@ async fn no_sniffing(mut response: Response) -> Response {
 
 /// `{"status":"error","error":…}`.
 fn failure(status: StatusCode, error: &str) -> Response {
-    (status, Json(ErrorBody { status: "error", error: error.to_owned() })).into_response()
+    (status, Json(ErrorBody { status: "error", error: error.to_owned(), hint: None })).into_response()
 }
 
 /// Refuses a caller who was let in without credentials. Some clients send theirs only after this challenge.

@@ -14,7 +14,7 @@ use uuid::Uuid;
 use weft_proto::id::PathName;
 
 use super::*;
-use crate::auth::{AuthDecision, AuthRequest, Credentials};
+use crate::auth::{AuthDecision, AuthError, AuthRequest, Credentials};
 use crate::session::record::{Collection, CollectionKind, CollectionRow, KickScope};
 
 pub(super) struct FakeNode {
@@ -278,7 +278,8 @@ async fn strangers_are_asked_who_they_are() {
         assert_eq!(reply.status, status, "{peer} {uri}");
         let challenge = (status == 401).then_some("Basic realm=\"mediamtx\"");
         assert_eq!(reply.header("www-authenticate"), challenge);
-        assert!(status == 200 || reply.body == error("authentication error"));
+        let hint = r#","hint":"authentication required: send a user or token that has the permission `api`"}"#;
+        assert!(status == 200 || reply.body == error("authentication error").replace('}', hint));
     }
 }
 
@@ -291,8 +292,8 @@ impl Authenticator for PasswordUser {
             Some(Credentials::Password { user: "joe", password: "secret" }) => {
                 AuthDecision::Allow { user: None, lease: None }
             }
-            Some(_) => AuthDecision::Deny,
-            None => AuthDecision::Challenge,
+            Some(_) => AuthDecision::Refuse(AuthError::ApiClosed),
+            None => AuthDecision::Refuse(AuthError::NoCredentials),
         }
     }
 }

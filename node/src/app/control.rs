@@ -20,7 +20,7 @@ use tracing::debug;
 use super::configuration::ConfigManager;
 use super::{api, cluster_api, faults, peer_queries};
 use crate::api::{FaultSource, RouterOptions, WaitReason, router, waiting};
-use crate::auth::Authenticator;
+use crate::auth::AuthManager;
 use crate::config::Config;
 use crate::server::{Generation, ServerError, Sockets};
 use crate::sys::{self, machine};
@@ -38,7 +38,7 @@ pub(super) struct ApiBackends {
     pub(super) config: Arc<ConfigManager>,
     pub(super) others: Arc<peer_queries::MeshPeers>,
     pub(super) faults: Option<Arc<faults::NodeFaults>>,
-    pub(super) authenticator: Arc<dyn Authenticator>,
+    pub(super) auth: Arc<AuthManager>,
 }
 
 /// The API, serving on the control thread.
@@ -140,7 +140,8 @@ fn hosts(config: &Config) -> Vec<String> {
 
 fn serve(config: &Config, answers: &ApiBackends, sockets: &mut Sockets, admission: &Arc<Admission>) -> Generation {
     let access = RouterOptions {
-        authenticator: answers.authenticator.clone(),
+        authenticator: answers.auth.clone(),
+        auth: Some(answers.auth.clone()),
         cluster: Some(answers.cluster.clone()),
         config: Some(answers.config.clone()),
         others: Some(answers.others.clone()),

@@ -1,5 +1,6 @@
 //! The one place that knows every part: `start` wires a node, `reload` changes it, this file runs and stops it.
 
+mod access;
 mod api;
 mod cluster;
 mod cluster_api;
@@ -34,6 +35,7 @@ pub use self::startup_log::greet;
 
 use self::configuration::{ConfigManager, DeferredOwnershipEvents, LocalEditRequest};
 use crate::acme::AcmeService;
+use crate::auth::AuthManager;
 use crate::config::{EffectiveConfig, LoadSource, LoadedConfig};
 use crate::exit::Exit;
 use crate::limits::{HAND_OVER_WITHIN, SHUTDOWN_TIMEOUT};
@@ -97,6 +99,7 @@ struct Node {
     levels: LogLevels,
     fabric: Fabric,
     policy: Arc<policy::ConfigPolicy>,
+    auth: Arc<AuthManager>,
     pool: WorkerPool,
     /// One for each of [`servers::PROTOCOLS`].
     servers: Vec<RunningServer>,

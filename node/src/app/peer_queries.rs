@@ -14,6 +14,7 @@ use weft_proto::id::PathName;
 use super::api::NodeApi;
 use crate::acme::AcmeState;
 use crate::api::{self, PeerNodes};
+use crate::auth::AuthManager;
 
 /// The other nodes, over the mesh.
 pub(super) struct MeshPeers {
@@ -43,7 +44,7 @@ impl PeerNodes for MeshPeers {
 
 /// Answers the others, on this thread, for as long as the node lives. One question after the other: each is answered
 /// without waiting for anything.
-pub(super) fn answer(source: Arc<NodeApi>, acme: Rc<AcmeState>, cluster: &Cluster) {
+pub(super) fn answer(source: Arc<NodeApi>, acme: Rc<AcmeState>, auth: Arc<AuthManager>, cluster: &Cluster) {
     let mut queries = cluster.queries();
     actix_rt::spawn(async move {
         while let Some(inquiry) = queries.recv().await {
@@ -51,9 +52,8 @@ pub(super) fn answer(source: Arc<NodeApi>, acme: Rc<AcmeState>, cluster: &Cluste
             if !inquiry.is_wanted() {
                 continue;
             }
-            if let Some(answer) =
-                api::answer(&*source, &inquiry.question).await.or_else(|| acme.answer(&inquiry.question))
-            {
+            let answer = api::answer(&*source, &inquiry.question).await.or_else(|| acme.answer(&inquiry.question));
+            if let Some(answer) = answer.or_else(|| api::answer_auth(&auth, &inquiry.question)) {
                 inquiry.answer(answer);
             }
         }

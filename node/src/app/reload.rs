@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use tracing::{error, info, warn};
 use weft_cluster::ownership::OwnershipClient as _;
 
-use super::{Node, control};
+use super::{Node, access, control};
 use crate::config::{ChangedKey, Config, EffectiveConfig, keys::Reload};
 use crate::server::{PreparedServer, ServerError, Sockets};
 
@@ -97,6 +97,8 @@ impl Node {
 
     /// What the fabric and the sources ask is answered from this from now on.
     pub(super) fn put_in_force(&mut self, effective: EffectiveConfig) {
+        self.auth.reconfigure(&effective.config.auth);
+        access::report_change(&self.effective.config, &effective.config);
         self.policy.set(effective.config.clone());
         self.fabric.reconfigured();
         self.sources.change(&effective.config);

@@ -15,9 +15,9 @@ use weft_cluster::{Clock, Fabric, FabricConfig, NodeState, Storage};
 use super::configuration::{self, CommitObserver, ConfigManager, DeferredOwnershipEvents};
 use super::policy::ConfigPolicy;
 use super::servers::PROTOCOLS;
-use super::{Node, StartError, api, cluster, cluster_api, control, faults, peer_queries, sources};
+use super::{Node, StartError, access, api, cluster, cluster_api, control, faults, peer_queries, sources};
 use crate::acme::AcmeService;
-use crate::auth::DefaultAuthenticator;
+use crate::auth::AuthManager;
 use crate::config::{Config, LoadSource, LoadedConfig, Mode};
 use crate::server::{RunningServer, Sockets};
 use crate::session::Services;
@@ -52,16 +52,24 @@ impl Node {
         let joining = cluster::start(config, (storage, progress.clone()), clock, host.clone(), observer, chaos.clone());
         let (cluster, ended) = answering_probes(joining, config, &api_sockets, progress).await?;
 
-        let effective = configuration::begin(&loaded, &cluster, &agrees);
+        let mut effective = configuration::begin(&loaded, &cluster, &agrees);
         let config = &effective.config;
         levels.set(config.log.level);
         sockets.iter().chain([&api_sockets]).for_each(Sockets::announce);
         let policy = Arc::new(ConfigPolicy::new(config.clone()));
-        let services = start_services(config, &policy, &cluster, clock);
+        let (services, auth) = start_services(config, &policy, &cluster, clock);
         let fabric = services.fabric.clone();
         host.set(fabric.host());
         let pool = WorkerPool::start(workers);
         let relays = cluster::open_relays(config, &cluster, &fabric, &pool, clock, chaos.clone())?;
+        if cluster.catch_up(CATCH_UP_WITHIN).await.is_ok() && *agreed.borrow() > effective.revision {
+            effective = configuration::begin(&loaded, &cluster, &agrees);
+            policy.set(effective.config.clone());
+            auth.reconfigure(&effective.config.auth);
+        }
+        let config = &effective.config;
+        access::report_change(&loaded.config, config);
+        access::warn_if_exposed(config);
         let servers = PROTOCOLS
             .iter()
             .zip(sockets)
@@ -73,7 +81,7 @@ impl Node {
 
         let collections = servers.iter().flat_map(RunningServer::collections).collect();
         let api = Arc::new(api::NodeApi::new(fabric.clone(), cluster.clone(), registry, policy.clone(), collections));
-        peer_queries::answer(api.clone(), acme.state(), &cluster);
+        peer_queries::answer(api.clone(), acme.state(), auth.clone(), &cluster);
         acme.start(config, &cluster);
         let label = cluster::name(config);
         let (configuration, edit_requests) =
@@ -86,7 +94,7 @@ impl Node {
             config: configuration.clone(),
             others: Arc::new(peer_queries::MeshPeers::new(cluster.clone())),
             faults: chaos.zip(services.faults.clone()).map(injected),
-            authenticator: services.authenticator.clone(),
+            auth: auth.clone(),
         };
         let control = control::ApiServer::start(config, answers, api_sockets);
         cluster.sources_changed();
@@ -101,6 +109,7 @@ impl Node {
             levels,
             fabric,
             policy,
+            auth,
             pool,
             servers,
             control,
@@ -140,7 +149,12 @@ async fn answering_probes<T>(
 }
 
 /// Starts the fabric, and gathers what the protocol servers need beside it.
-fn start_services(config: &Config, policy: &Arc<ConfigPolicy>, cluster: &Cluster, clock: Clock) -> Arc<Services> {
+fn start_services(
+    config: &Config,
+    policy: &Arc<ConfigPolicy>,
+    cluster: &Cluster,
+    clock: Clock,
+) -> (Arc<Services>, Arc<AuthManager>) {
     let budget = config.stream.log_budget.of(machine::memory_bytes());
     let fabric = Fabric::start(FabricConfig {
         node: cluster::name(config),
@@ -149,14 +163,21 @@ fn start_services(config: &Config, policy: &Arc<ConfigPolicy>, cluster: &Cluster
         policy: policy.clone(),
         clock,
     });
-    Arc::new(Services {
+    let admission = Arc::default();
+    let auth = access::start(config, Arc::clone(&admission));
+    let services = Services {
         fabric,
-        authenticator: Arc::new(DefaultAuthenticator),
+        authenticator: auth.clone(),
         config: policy.config.clone(),
-        admission: Arc::default(),
+        admission,
         faults: config.chaos.then(|| Faults::new(clock)),
-    })
+    };
+    (Arc::new(services), auth)
 }
+
+/// Users may have been removed while the node was away, and a new node's file may have none. Clients wait this long for it to learn the
+/// cluster's configuration; without a quorum it then serves with what it has.
+const CATCH_UP_WITHIN: Duration = Duration::from_secs(2);
 
 /// A node that is alone, or comes back to its cluster, is a member sooner.
 const WAITS_AFTER: Duration = Duration::from_millis(500);

@@ -18,8 +18,7 @@ pub fn greet(loaded: &LoadedConfig) {
             info!("weft {version}, without a configuration file: using defaults, flags and environment variables");
         }
     }
-    let api = if loaded.config.api.enabled { "only this machine may use the API" } else { "the API is off" };
-    info!("everybody may publish and read; {api}");
+    info!("{}", super::access::summary(&loaded.config));
     if loaded.file.is_some() && !loaded.layers.file_has_paths {
         info!("the configuration has no `paths`: any path name is allowed");
     }

@@ -3,7 +3,22 @@
 //! A server turns what its protocol brings into an [`AuthRequest`] and acts on the [`AuthDecision`]. An
 //! [`Authenticator`] knows users; it knows no protocol, and no header. Digest, whose proof can be checked only by
 //! whoever has the password, passes through as [`Credentials::Proof`].
+//!
+//! The node's authenticator is the [`AuthManager`]. It asks `users`, the `endpoint` or `jwt`, behind the `throttle`; `policy` ends a
+//! session's [`Lease`] when its right is gone.
 
+mod client;
+mod endpoint;
+mod error;
+mod jwks;
+mod jwt;
+mod lease;
+pub mod local_token;
+mod manager;
+mod policy;
+mod recent;
+mod throttle;
+mod users;
 pub mod web;
 
 use std::fmt;
@@ -12,25 +27,16 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use subtle::ConstantTimeEq;
-use tokio::sync::watch;
+use uuid::Uuid;
+use weft_proto::credentials::{ClientCredentials, query_token};
 use weft_proto::id::PathName;
 
-/// What somebody wants to do.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Action {
-    /// Feed a path.
-    Publish,
-    /// Take from a path.
-    Read,
-    /// Take a recording.
-    Playback,
-    /// Use the HTTP API.
-    Api,
-    /// Read metrics.
-    Metrics,
-    /// Read profiles.
-    Pprof,
-}
+pub use self::endpoint::EndpointRequest;
+pub use self::error::AuthError;
+pub use self::lease::{Grant, Lease};
+pub use self::manager::{AuthCounters, AuthManager};
+pub use self::recent::RecentMap;
+pub use crate::config::auth::{Access, Action};
 
 /// A question to the authenticator.
 #[derive(Clone, Debug)]
@@ -41,12 +47,32 @@ pub struct AuthRequest<'a> {
     pub path: Option<&'a PathName>,
     /// What follows `?` in the URL, without it; empty if nothing does.
     pub query: &'a str,
-    /// The protocol, as logs name it; `HTTP` for the API.
+    /// The protocol, without regard to TLS; empty for the API.
     pub protocol: &'static str,
     /// Who asks.
     pub peer: SocketAddr,
     /// What they show, if anything.
     pub credentials: Option<Credentials<'a>>,
+    /// The connection or session, as the API lists it.
+    pub id: Option<Uuid>,
+    /// The client's name for itself.
+    pub user_agent: &'a str,
+}
+
+impl AuthRequest<'_> {
+    /// What rules decide by.
+    pub const fn access(&self) -> Access<'_> {
+        Access { action: self.action, path: self.path, address: self.peer.ip().to_canonical() }
+    }
+
+    /// A token from a header, from the query, or in place of the password.
+    fn token(&self) -> Option<String> {
+        let shown = self.credentials.as_ref().and_then(Credentials::secret).filter(|secret| !secret.is_empty());
+        match self.credentials {
+            Some(Credentials::Token(token)) => Some(token.to_owned()),
+            _ => query_token(self.query).or_else(|| shown.map(str::to_owned)),
+        }
+    }
 }
 
 /// What somebody shows.
@@ -68,6 +94,32 @@ pub enum Credentials<'a> {
         /// Checks a password.
         proof: &'a dyn PasswordProof,
     },
+}
+
+impl<'a> Credentials<'a> {
+    /// Empty for a token.
+    const fn user(&self) -> &'a str {
+        match self {
+            Self::Password { user, .. } | Self::Proof { user, .. } => user,
+            Self::Token(_) => "",
+        }
+    }
+
+    const fn secret(&self) -> Option<&'a str> {
+        match self {
+            Self::Password { password: secret, .. } | Self::Token(secret) => Some(secret),
+            Self::Proof { .. } => None,
+        }
+    }
+}
+
+impl<'a> From<&'a ClientCredentials> for Credentials<'a> {
+    fn from(sent: &'a ClientCredentials) -> Self {
+        match sent {
+            ClientCredentials::Password { user, password } => Self::Password { user, password },
+            ClientCredentials::Token(token) => Self::Token(token),
+        }
+    }
 }
 
 impl fmt::Debug for Credentials<'_> {
@@ -95,74 +147,28 @@ impl<F: Fn(&str) -> bool + Sync> PasswordProof for F {
 }
 
 /// The answer.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub enum AuthDecision {
     /// Go on, as this user; without a name for nobody in particular.
     Allow {
-        /// Name.
+        /// Only where credentials were verified; a token may have an empty name.
         user: Option<Arc<str>>,
         /// Ends the session when the right is taken away; none for a right that lasts.
         lease: Option<Lease>,
     },
-    /// Nothing was shown, or it was wrong: ask for credentials, where the protocol can.
-    Challenge,
-    /// No, whoever it is.
-    Deny,
+    /// No.
+    Refuse(AuthError),
 }
-
-/// A right that lasts until its [`Revoker`] is dropped.
-#[derive(Clone, Debug)]
-pub struct Lease(watch::Receiver<()>);
-
-/// The authenticator's end of any number of leases. Dropping it revokes them all.
-#[derive(Debug, Default)]
-pub struct Revoker(watch::Sender<()>);
-
-impl Revoker {
-    /// One more lease.
-    pub fn lease(&self) -> Lease {
-        Lease(self.0.subscribe())
-    }
-}
-
-impl Lease {
-    /// Waits until the right is taken away.
-    pub async fn revoked(mut self) {
-        // Nothing is ever sent: this returns when the sender is dropped.
-        let _ = self.0.changed().await;
-    }
-}
-
-impl PartialEq for Lease {
-    fn eq(&self, other: &Self) -> bool {
-        self.0.same_channel(&other.0)
-    }
-}
-
-impl Eq for Lease {}
 
 /// Decides who may do what.
 #[async_trait]
 pub trait Authenticator: Send + Sync {
     /// May take seconds, and is dropped if the client leaves meanwhile. Must not block: it runs on worker threads.
     async fn check(&self, request: &AuthRequest<'_>) -> AuthDecision;
-}
 
-/// What holds without users: everybody may publish, read and play back; only this machine may use API, metrics and profiles.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct DefaultAuthenticator;
-
-#[async_trait]
-impl Authenticator for DefaultAuthenticator {
-    async fn check(&self, request: &AuthRequest<'_>) -> AuthDecision {
-        match request.action {
-            Action::Publish | Action::Read | Action::Playback => AuthDecision::Allow { user: None, lease: None },
-            // A client that came by IPv4 to an IPv6 socket has a mapped address.
-            Action::Api | Action::Metrics | Action::Pprof if request.peer.ip().to_canonical().is_loopback() => {
-                AuthDecision::Allow { user: None, lease: None }
-            }
-            Action::Api | Action::Metrics | Action::Pprof => AuthDecision::Challenge,
-        }
+    /// Continues a session that some node has let in, if that decision still holds.
+    fn resume(&self, _grant: Grant, _access: &Access<'_>) -> Option<Lease> {
+        None
     }
 }
 

@@ -1,121 +1,98 @@
-//! The interface carries Basic, tokens and Digest; the default policy keeps strangers from the API.
-
-use std::hash::{DefaultHasher, Hash, Hasher};
+//! Internal users through the manager. Endpoints and JWTs need a server: the whole-system tests have one.
 
 use futures_util::FutureExt as _;
 
 use super::*;
+use crate::config::auth::AuthConfig;
 
-/// Knows one user.
-struct OneUser {
-    name: &'static str,
-    password: &'static str,
-    token: &'static str,
+/// The hashes are of `bob`, `secret` and `secret`, made with `openssl` and the `argon2` command.
+const USERS: &str = "authInternalUsers:
+- {user: ann, pass: 'pä:ss', ips: [10.0.0.0/8], permissions: [{action: read, path: '~^cam[0-9]$'}]}
+- {user: ann, pass: 'pä:ss', permissions: [{action: publish, path: own}, {action: api}]}
+- user: sha256:gbY32PzSxtpjWeaWMROhFw3nleS3JbhNHgtM/Z7FjOk=
+  pass: sha256:K7gNU3sdo+OL0wNhqoVWhr3g6s1xYv72ol/pe/Unols=
+  permissions: [{action: read}]
+- user: eve
+  pass: argon2:$argon2id$v=19$m=4096,t=3,p=1$c2FsdEl0V2l0aFNhbHQ$qB0LZSibfphwsW+i6uhgEe4c7K82p1UsO9/UDBs12R8
+  permissions: [{action: read}]
+- {user: any, permissions: [{action: read, path: lobby}]}
+";
+
+fn manager() -> AuthManager {
+    AuthManager::new(AuthConfig::from_yaml(USERS), Arc::default(), Some("t0ken".into()))
 }
 
-#[async_trait]
-impl Authenticator for OneUser {
-    async fn check(&self, request: &AuthRequest<'_>) -> AuthDecision {
-        let known = match &request.credentials {
-            None => false,
-            Some(Credentials::Password { user, password }) => {
-                same(user.as_bytes(), self.name.as_bytes()) & same(password.as_bytes(), self.password.as_bytes())
-            }
-            Some(Credentials::Token(token)) => same(token.as_bytes(), self.token.as_bytes()),
-            Some(Credentials::Proof { user, proof }) => {
-                same(user.as_bytes(), self.name.as_bytes()) & proof.fits(self.password)
-            }
-        };
-        match (known, request.action) {
-            (false, _) => AuthDecision::Challenge,
-            (true, Action::Publish | Action::Read) => AuthDecision::Allow { user: Some(self.name.into()), lease: None },
-            (true, _) => AuthDecision::Deny,
-        }
-    }
+/// `client` is a host, and what follows `Bearer`.
+async fn ask(manager: &AuthManager, client: (&str, &str), action: Action, path: &str) -> AuthDecision {
+    let (path, peer) = (PathName::new(path).ok(), SocketAddr::new(client.0.parse().unwrap(), 1));
+    let sent = ClientCredentials::from_header(&format!("Bearer {}", client.1));
+    let (path, credentials) = (path.as_ref(), sent.as_ref().map(Credentials::from));
+    manager
+        .check(&AuthRequest { action, path, query: "", protocol: "", peer, credentials, id: None, user_agent: "" })
+        .await
 }
 
-const JOE: OneUser = OneUser { name: "joe", password: "s3cret", token: "t0ken" };
+const INSIDE: &str = "10.1.2.3";
+const OUTSIDE: &str = "192.0.2.1";
 
-fn ask(auth: &dyn Authenticator, action: Action, credentials: Option<Credentials<'_>>) -> AuthDecision {
-    let path = PathName::new("cam").unwrap();
-    let peer = "192.0.2.1:5000".parse().unwrap();
-    auth.check(&AuthRequest { action, path: Some(&path), query: "", protocol: "RTSP", peer, credentials })
-        .now_or_never()
-        .unwrap()
-}
-
-fn joe() -> AuthDecision {
-    AuthDecision::Allow { user: Some("joe".into()), lease: None }
-}
-
-#[test]
-fn basic() {
-    let password = |user, password| Some(Credentials::Password { user, password });
-    assert_eq!(ask(&JOE, Action::Read, None), AuthDecision::Challenge);
-    assert_eq!(ask(&JOE, Action::Read, password("joe", "wrong")), AuthDecision::Challenge);
-    assert_eq!(ask(&JOE, Action::Read, password("ann", "s3cret")), AuthDecision::Challenge);
-    assert_eq!(ask(&JOE, Action::Read, password("joe", "s3cret")), joe());
-    assert_eq!(ask(&JOE, Action::Api, password("joe", "s3cret")), AuthDecision::Deny);
-    assert_eq!(ask(&JOE, Action::Read, Some(Credentials::Token("t0ken"))), joe());
-}
-
-/// Stands for MD5 or SHA-256: the structure of the proof matters here, not its strength.
-fn hash(text: &str) -> String {
-    let mut hasher = DefaultHasher::new();
-    text.hash(&mut hasher);
-    format!("{:016x}", hasher.finish())
-}
-
-/// RFC 7616 section 3.4.1, as RTSP uses it without `qop`.
-fn response(user: &str, realm: &str, password: &str, nonce: &str, method: &str, uri: &str) -> String {
-    let a1 = hash(&format!("{user}:{realm}:{password}"));
-    let a2 = hash(&format!("{method}:{uri}"));
-    hash(&format!("{a1}:{nonce}:{a2}"))
-}
-
-#[test]
-fn digest() {
-    let (nonce, uri) = ("dcd98b7102dd", "rtsp://host/cam");
-    let sent = response("joe", "weft", "s3cret", nonce, "DESCRIBE", uri);
-    // The server knows everything but the password.
-    let proof_for = |nonce: &'static str| {
-        let sent = sent.clone();
-        move |password: &str| {
-            same(sent.as_bytes(), response("joe", "weft", password, nonce, "DESCRIBE", uri).as_bytes())
-        }
-    };
-    let (good, stale) = (proof_for(nonce), proof_for("another"));
-    let proof = |user, proof| Some(Credentials::Proof { user, proof });
-    assert_eq!(ask(&JOE, Action::Publish, proof("joe", &good)), joe());
-    assert_eq!(ask(&JOE, Action::Publish, proof("joe", &stale)), AuthDecision::Challenge);
-    assert_eq!(ask(&JOE, Action::Publish, proof("ann", &good)), AuthDecision::Challenge);
-    let other = OneUser { password: "other", ..JOE };
-    assert_eq!(ask(&other, Action::Publish, proof("joe", &good)), AuthDecision::Challenge);
-}
-
-#[test]
-fn without_users_media_is_open_and_the_api_is_local() {
-    let nobody = AuthDecision::Allow { user: None, lease: None };
-    for (peer, action, decision) in [
-        ("192.0.2.1:1", Action::Publish, &nobody),
-        ("192.0.2.1:1", Action::Read, &nobody),
-        ("192.0.2.1:1", Action::Api, &AuthDecision::Challenge),
-        ("192.0.2.1:1", Action::Metrics, &AuthDecision::Challenge),
-        ("127.0.0.1:1", Action::Api, &nobody),
-        ("127.8.9.1:1", Action::Pprof, &nobody),
-        ("[::1]:1", Action::Api, &nobody),
-        ("[::ffff:127.0.0.1]:1", Action::Metrics, &nobody),
-        ("[::ffff:192.0.2.1]:1", Action::Metrics, &AuthDecision::Challenge),
+#[tokio::test]
+async fn users_get_what_their_entries_say() {
+    use {Action::*, AuthError::*};
+    let manager = manager();
+    for (client, action, path, expected) in [
+        ((INSIDE, "ann:pä:ss"), Read, "cam1", Ok(Some("ann"))),
+        ((INSIDE, "ann:pä:ss"), Read, "cam12", Err(Forbidden)),
+        ((OUTSIDE, "ann:pä:ss"), Read, "cam1", Err(Forbidden)),
+        ((OUTSIDE, "ann:pä:ss"), Publish, "own", Ok(Some("ann"))),
+        ((OUTSIDE, "ann:pä:ss"), Publish, "own/x", Err(Forbidden)),
+        ((INSIDE, "ann:"), Read, "cam1", Err(WrongCredentials)),
+        ((INSIDE, "bob:secret"), Read, "x", Ok(Some("bob"))),
+        ((INSIDE, "bob:sha256:K7gNU3sdo+OL0wNhqoVWhr3g6s1xYv72ol/pe/Unols="), Read, "x", Err(WrongCredentials)),
+        ((INSIDE, "eve:secret"), Read, "x", Ok(Some("eve"))),
+        ((INSIDE, "eve:other"), Read, "x", Err(WrongCredentials)),
+        ((INSIDE, ""), Read, "x", Err(NoCredentials)),
+        ((INSIDE, ""), Read, "lobby", Ok(None)),
+        ((INSIDE, "bob:made up"), Read, "lobby", Ok(None)),
+        ((INSIDE, "bob:secret"), Read, "lobby", Ok(Some("bob"))),
+        (("::1", ""), Api, "", Err(NoCredentials)),
+        (("::1", "t0ken"), Api, "", Ok(Some("local"))),
+        (("::1", "t0ken"), Read, "x", Err(NoCredentials)),
     ] {
-        let peer = peer.parse().unwrap();
-        let request = AuthRequest { action, path: None, query: "", protocol: "HTTP", peer, credentials: None };
-        assert_eq!(&DefaultAuthenticator.check(&request).now_or_never().unwrap(), decision, "{peer} {action:?}");
+        let got = match ask(&manager, client, action, path).await {
+            AuthDecision::Allow { user, .. } => Ok(user),
+            AuthDecision::Refuse(error) => Err(error),
+        };
+        assert_eq!(got, expected.map(|user| user.map(Arc::from)), "{client:?} {action:?} {path}");
+    }
+    assert_eq!((manager.counters().accepted, manager.counters().failed), (5, 7));
+}
+
+#[tokio::test]
+async fn only_a_change_of_its_own_right_ends_a_lease() {
+    for (from, to, ends) in [
+        ("user: eve", "user: eva", false),
+        ("cam[0-9]", "cam[0-5]", false),
+        ("cam[0-9]", "cam[2-9]", true),
+        ("10.0.0.0/8", "10.9.0.0/16", true),
+        ("pä:ss", "new", true),
+        ("user: ann", "user: anne", true),
+        ("authInternalUsers", "authMethod: jwt\nauthJWTJWKS: http://localhost/\nauthInternalUsers", true),
+    ] {
+        let manager = manager();
+        let decision = ask(&manager, (INSIDE, "ann:pä:ss"), Action::Read, "cam1").await;
+        let AuthDecision::Allow { lease: Some(lease), .. } = decision else { panic!("{decision:?}") };
+        assert!(lease.clone().revoked().now_or_never().is_none());
+        manager.reconfigure(&AuthConfig::from_yaml(&USERS.replace(from, to)));
+        let path = PathName::new("cam1").unwrap();
+        let access = Access { action: Action::Read, path: Some(&path), address: INSIDE.parse().unwrap() };
+        assert_eq!(manager.resume(lease.grant.clone(), &access).is_none(), ends, "{to}");
+        assert_eq!(lease.revoked().now_or_never().is_some(), ends, "{to}");
     }
 }
 
 #[test]
 fn secrets_do_not_show() {
-    let text =
-        format!("{:?} {:?}", Credentials::Password { user: "joe", password: "s3cret" }, Credentials::Token("s3cret"));
-    assert!(text.contains("joe") && !text.contains("s3cret"), "{text}");
+    let shown = [Credentials::Password { user: "joe", password: "pä:ss" }, Credentials::Token("pä:ss")];
+    let text = format!("{shown:?} {:?}", AuthConfig::from_yaml(USERS));
+    assert!(text.contains("joe") && !text.contains("pä:ss"), "{text}");
 }

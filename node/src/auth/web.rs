@@ -1,60 +1,55 @@
-//! What all HTTP servers have in common: credentials out of headers, and which web origins may ask.
+//! What all HTTP servers have in common: how they refuse, and which web origins may ask.
 
-use axum::http::header::AUTHORIZATION;
-use axum::http::{HeaderMap, HeaderValue};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use axum::http::header::{ACCEPT, RETRY_AFTER, WWW_AUTHENTICATE};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 
-use super::Credentials;
+use super::AuthError;
 
-/// What an `Authorization` header shows.
-#[derive(PartialEq, Eq)]
-pub enum AuthorizationHeader {
-    /// A name and a password.
-    Password {
-        /// Name.
-        user: String,
-        /// Password.
-        password: String,
-    },
-    /// A token.
-    Token(String),
+/// Who asks the person for a password.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LoginPrompt {
+    /// The client, if it is challenged with Basic.
+    Client,
+    /// A browser opens the URL. Where that is one of our pages, the page's form does.
+    Navigation,
+    /// The request comes from one of our pages.
+    Form,
 }
 
-impl AuthorizationHeader {
-    /// Reads the header; `None` when there is none, or it makes no sense.
-    pub fn of(headers: &HeaderMap) -> Option<Self> {
-        Self::parse(headers.get(AUTHORIZATION)?.to_str().ok()?)
-    }
-
-    /// Reads what stands in the header.
-    pub fn parse(header: &str) -> Option<Self> {
-        let (scheme, rest) = header.split_once(' ')?;
-        let password = |text: &str| {
-            let (user, password) = text.split_once(':')?;
-            Some(Self::Password { user: user.to_owned(), password: password.to_owned() })
-        };
-        if scheme.eq_ignore_ascii_case("basic") {
-            password(&String::from_utf8(STANDARD.decode(rest.trim()).ok()?).ok()?)
-        } else if scheme.eq_ignore_ascii_case("bearer") {
-            password(rest).or_else(|| Some(Self::Token(rest.to_owned())))
-        } else {
-            None
+impl LoginPrompt {
+    /// What a request's `Accept` tells.
+    pub fn of(headers: &HeaderMap) -> Self {
+        match headers.get(ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or_default() {
+            accept if accept.contains("login=form") => Self::Form,
+            accept if accept.starts_with("text/html") => Self::Navigation,
+            _ => Self::Client,
         }
     }
 
-    /// As the authenticator is asked.
-    pub fn credentials(&self) -> Credentials<'_> {
+    /// A browser that is refused a page gets it all the same, with the refusal's status, so that the form can ask.
+    pub fn refused_page<B>(self, error: AuthError, mut page: Response<B>) -> Result<Response<B>, AuthError> {
+        *page.status_mut() = error.http_status().0;
+        Self::Form.apply(&mut page);
+        if self == Self::Navigation { Ok(page) } else { Err(error) }
+    }
+
+    /// Keeps the browser's own dialog from covering the form.
+    pub fn apply<B>(self, response: &mut Response<B>) {
+        if self == Self::Form && response.status() == StatusCode::UNAUTHORIZED {
+            response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer realm=\"mediamtx\""));
+        }
+    }
+}
+
+impl AuthError {
+    /// The status, and the header that goes with it. As in MediaMTX, a lacking permission is 401 too: another user may have it.
+    pub const fn http_status(self) -> (StatusCode, Option<(HeaderName, &'static str)>) {
         match self {
-            Self::Password { user, password } => Credentials::Password { user, password },
-            Self::Token(token) => Credentials::Token(token),
+            Self::Throttled => (StatusCode::TOO_MANY_REQUESTS, Some((RETRY_AFTER, "1"))),
+            Self::Busy | Self::Unavailable => (StatusCode::SERVICE_UNAVAILABLE, Some((RETRY_AFTER, "1"))),
+            Self::SessionOver | Self::ApiClosed => (StatusCode::UNAUTHORIZED, None),
+            _ => (StatusCode::UNAUTHORIZED, Some((WWW_AUTHENTICATE, "Basic realm=\"mediamtx\""))),
         }
-    }
-}
-
-impl std::fmt::Debug for AuthorizationHeader {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.credentials().fmt(f)
     }
 }
 
@@ -87,21 +82,6 @@ fn fits(pattern: &str, origin: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn shown(header: &str) -> Option<AuthorizationHeader> {
-        AuthorizationHeader::of(&HeaderMap::from_iter([(AUTHORIZATION, header.parse().unwrap())]))
-    }
-
-    #[test]
-    fn credentials_come_out_of_headers() {
-        let joe = || Some(AuthorizationHeader::Password { user: "joe".into(), password: "pa:ss".into() });
-        assert_eq!(shown("Basic am9lOnBhOnNz"), joe());
-        assert_eq!(shown("bearer joe:pa:ss"), joe());
-        assert_eq!(shown("Bearer abc.def"), Some(AuthorizationHeader::Token("abc.def".into())));
-        for bad in ["Basic", "Basic !!!", "Basic am9l", "Digest x", ""] {
-            assert_eq!(shown(bad), None, "{bad}");
-        }
-    }
 
     #[test]
     fn origins_fit_exactly_or_below_a_star() {

@@ -190,7 +190,10 @@ fn body_of(response: &Response<Bytes>, advice: &str) -> Result<Vec<u8>, ApiClien
     }
     let said = serde_json::from_slice::<Value>(response.body()).ok();
     // `/ready` gives a reason.
-    let said = said.as_ref().and_then(|said| said["error"].as_str().or(said["reason"].as_str())).map(str::to_owned);
+    let said = said
+        .as_ref()
+        .and_then(|said| ["hint", "error", "reason"].iter().find_map(|field| said[field].as_str()))
+        .map(str::to_owned);
     let said = said.unwrap_or_else(|| format!("the node responded with {status}"));
     Err(match status {
         StatusCode::BAD_REQUEST | StatusCode::NOT_FOUND => ApiClientError::Wrong(said),

@@ -29,7 +29,7 @@ pub(super) fn tokens(url: &Url, source: &LoadSource) -> Vec<HeaderValue> {
     let token = |folder: PathBuf| {
         let listens: SocketAddr = only_line(&folder.join(API_ADDRESS_FILE)).ok()?.parse().ok()?;
         let is_asked = listens == asked || listens.ip().is_unspecified() && listens.port() == asked.port();
-        bearer(&only_line(&folder.join("api.token")).ok()?).ok().filter(|_| is_asked)
+        bearer(&only_line(&folder.join(crate::auth::local_token::FILE)).ok()?).ok().filter(|_| is_asked)
     };
     let mut tokens: Vec<HeaderValue> = folders(source).into_iter().filter_map(token).collect();
     tokens.dedup();

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use weft_cluster::stream::StartMode;
 
 use super::acme::AcmeConfig;
+use super::auth;
 use super::http_server::HttpServerConfig;
 use super::key_set::KeySet;
 use super::keys::{self, Key};
@@ -20,7 +21,10 @@ use super::sources::{self, OnDemandConfig, SourceConfig};
 /// Builds the configuration. Every key has a value of its kind, for the layers hold checked values only.
 pub(crate) fn build(layers: &Layers) -> Config {
     let view = KeySet::of(&keys::GLOBAL, &[&layers.global]);
+    let paths = paths(layers);
     Config {
+        // What is wrong with it is said by the rules.
+        auth: auth::read(layers, &paths).0,
         mode: mode(layers, &view.text("mode")),
         cluster: cluster(layers),
         chaos: view.bool("chaos"),
@@ -42,7 +46,7 @@ pub(crate) fn build(layers: &Layers) -> Config {
             log_budget: view.budget("logBudget"),
             cadence: sections().find_map(|section| section.declaration(&view).cadence).unwrap_or_default(),
         },
-        paths: paths(layers),
+        paths,
     }
 }
 

@@ -89,6 +89,8 @@ fn deprecated(page: &mut String, title: &str, table: &KeyTable) {
     for old in table.deprecated {
         let now = match old.now {
             Replacement::Is(new) => format!("`{new}`"),
+            Replacement::Kept(_, new) => format!("still works; replaced by `{new}`"),
+            Replacement::AuthEndpoint => "`authHTTPAddress`, with `authMethod: http`".to_owned(),
             Replacement::IsNot(new) => format!("`{new}`, with the opposite value"),
             Replacement::OneOf(new) => format!("`{new}`, a list"),
             Replacement::PathDefault(new) => format!("`pathDefaults`: `{new}`"),

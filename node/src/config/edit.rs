@@ -262,7 +262,8 @@ pub(crate) fn all(
         let value = set.or_else(default).unwrap_or_default();
         (key.name.to_owned(), json::shown(&key.kind, &value))
     };
-    keys.map(value).collect()
+    let kept = table.kept().filter(|key| layered.iter().any(|values| values.contains_key(key.name)));
+    keys.chain(kept).map(value).collect()
 }
 
 /// Whether a key belongs to the node, for what is said of a file that is imported.

@@ -326,7 +326,7 @@ mod tests {
 
     #[test]
     fn an_import_takes_what_is_shared() {
-        let imported = import("f.yml", "logLevel: debug\nauthMethod: jwt\npaths: {cam: {}}\n").unwrap();
+        let imported = import("f.yml", "logLevel: debug\nauthJWTIssuer: a\npaths: {cam: {}}\n").unwrap();
         assert_eq!(
             (imported.own, imported.shared.global.len(), imported.shared.paths.len()),
             (vec!["logLevel".to_owned()], 1, 1)

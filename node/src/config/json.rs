@@ -90,9 +90,22 @@ pub(crate) fn with_secrets(kind: &Kind, written: &Json, old: Option<&Json>) -> O
     let (Kind::Records(_), Json::Array(records), Json::Array(before)) = (kind, written, old) else { return None };
     let known = |record: &Json| {
         let looks = |old: &&Json| shown(kind, &Json::Array(vec![(*old).clone()]))[0] == *record;
-        if holds_redacted(record) { before.iter().find(looks).cloned() } else { Some(record.clone()) }
+        if !holds_redacted(record) {
+            return Some(record.clone());
+        }
+        before.iter().find(looks).cloned().or_else(|| with_password_of_user(record, before))
     };
     records.iter().map(known).collect::<Option<_>>().map(Json::Array)
+}
+
+/// A user whose other fields have changed keeps the password, if the name had only one.
+fn with_password_of_user(record: &Json, before: &[Json]) -> Option<Json> {
+    let name = record.get("user").filter(|_| record["pass"] == REDACTED)?;
+    let mut passwords = before.iter().filter(|old| old["user"] == *name).map(|old| &old["pass"]);
+    let password = passwords.next().filter(|first| first.is_string() && passwords.all(|other| other == *first))?;
+    let mut record = record.clone();
+    record["pass"] = password.clone();
+    (!holds_redacted(&record)).then_some(record)
 }
 
 fn holds_redacted(value: &Json) -> bool {
@@ -231,6 +244,9 @@ mod tests {
         let fewer = json!([seen[1], {"user": "c", "pass": "z"}]);
         let expected = json!([{"user": "b", "pass": "y"}, {"user": "c", "pass": "z"}]);
         assert_eq!(with_secrets(&users, &fewer, Some(&kept)), Some(expected));
+        let moved = |user, pass| json!([{"user": user, "pass": pass, "ips": ["::1"]}]);
+        assert_eq!(with_secrets(&users, &moved("b", REDACTED), Some(&kept)), Some(moved("b", "y")));
+        assert_eq!(with_secrets(&users, &moved("c", REDACTED), Some(&kept)), None);
         let url = json!("rtsp://me:secret@cam/one?a=b@c");
         let hidden = shown(&Kind::Text, &url);
         assert_eq!(hidden, "rtsp://me:<redacted>@cam/one?a=b@c");

@@ -133,18 +133,24 @@ impl Layers {
         let YamlValue::Map(entries) = &node.body else {
             return self.problem(&node.origin, misplaced::no_map(level, node));
         };
-        // Deprecated keys first, so that a current key beside them wins.
-        let is_old = |entry: &&YamlEntry| level.table().find_deprecated(&entry.key).is_some();
-        for entry in entries.iter().filter(is_old).chain(entries.iter().filter(|entry| !is_old(entry))) {
+        // Deprecated keys first, so that a current key beside them wins. But a left-over `authMethod: internal` must not switch an
+        // endpoint off.
+        let mut entries: Vec<&YamlEntry> = entries.iter().collect();
+        entries.sort_by_key(|entry| match level.table().find_deprecated(&entry.key) {
+            Some(DeprecatedKey { now: Replacement::AuthEndpoint, .. }) => 2,
+            None => 1,
+            Some(_) => 0,
+        });
+        for entry in entries {
             self.apply_entry(level, &entry.key, &entry.origin, &entry.value);
         }
     }
 
     pub(crate) fn apply_entry(&mut self, level: KeyLevel<'_>, name: &str, origin: &Origin, node: &Arc<YamlNode>) {
-        if let Some(key) = level.table().find(name) {
-            self.apply(level, key, origin, node);
-        } else if let Some(old) = level.table().find_deprecated(name) {
+        if let Some(old) = level.table().find_deprecated(name) {
             self.apply_deprecated(level, old, origin, node);
+        } else if let Some(key) = level.table().find(name) {
+            self.apply(level, key, origin, node);
         } else {
             let message = format!("unknown key `{name}`{}", misplaced::hint(level, name, node));
             self.problem(origin, message);
@@ -250,7 +256,12 @@ impl Layers {
                     self.set(level, key.name, Value::Bool(!is), origin);
                 }
             }
-            Replacement::See(_) | Replacement::Gone => {}
+            Replacement::Kept(key, _) if !node.is_null() => self.apply(level, key, origin, node),
+            Replacement::AuthEndpoint if !node.is_empty() => {
+                self.set(level, "authMethod", Value::Text("http".into()), origin);
+                self.apply_entry(level, "authHTTPAddress", origin, node);
+            }
+            Replacement::Kept(..) | Replacement::AuthEndpoint | Replacement::See(_) | Replacement::Gone => {}
         }
     }
 

@@ -7,6 +7,7 @@
 //! a key is served: each protocol brings its keys and rules as a [`section`].
 
 pub mod acme;
+pub mod auth;
 mod build;
 mod check;
 pub mod docs;

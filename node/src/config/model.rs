@@ -8,6 +8,7 @@ use weft_proto::id::PathName;
 use weft_proto::media::marks::Cadence;
 
 use super::acme::AcmeConfig;
+use super::auth::AuthConfig;
 use super::http_server::HttpServerConfig;
 use super::key_set::KeySet;
 use super::paths::Paths;
@@ -35,6 +36,8 @@ pub struct Config {
     pub udp_read_buffer_size: Option<usize>,
     /// The `cluster:` section, for a node that is in a cluster.
     pub cluster: ClusterConfig,
+    /// Who may do what.
+    pub auth: AuthConfig,
     /// `chaos`: faults may be injected through the API.
     pub chaos: bool,
     /// The HTTP API.

@@ -1,4 +1,4 @@
-//! Blocks of addresses, as lists of trusted proxies have them.
+//! Blocks of addresses, as users and lists of trusted proxies have them.
 
 use std::net::IpAddr;
 
@@ -17,6 +17,11 @@ impl IpRange {
         let most = if address.is_ipv4() { 32 } else { 128 };
         let bits = bits.map_or(Some(most), |bits| bits.trim().parse().ok().filter(|bits| *bits <= most))?;
         Some(Self { address, bits })
+    }
+
+    /// Whether all its addresses are this machine's own.
+    pub const fn is_loopback(&self) -> bool {
+        self.address.is_loopback() && self.bits >= if self.address.is_ipv4() { 8 } else { 128 }
     }
 
     /// Whether an address belongs to it.

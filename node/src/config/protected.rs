@@ -1,6 +1,6 @@
 //! Keys that the API changes only for a caller with credentials, never because of the caller's address.
 //!
-//! They run a command, name a file, or decide who has credentials. The values in effect before and after a change are compared, so it
+//! They run a command, name a file, or could give the caller credentials for the API. The values in effect before and after a change are compared, so it
 //! does not matter by which route or under which deprecated name the change comes.
 
 use std::collections::BTreeSet;
@@ -12,18 +12,25 @@ use super::key_set::default_value;
 use super::keys::{GLOBAL, KeyTable, PATH};
 use super::shared::{KeyValues, SharedConfig};
 
+const USERS: &str = "authInternalUsers";
+
 /// Whether a key is protected. The name decides, so new keys and those of a newer release are covered too.
 pub fn is_protected(key: &str) -> bool {
-    let login = key.strip_prefix("publish").or_else(|| key.strip_prefix("read"));
-    ["runOn", "auth", "acme"].iter().any(|prefix| key.starts_with(prefix))
+    let is_harmless =
+        key == USERS || ["Exclude", "Duration", "Interval", "Refresh"].iter().any(|end| key.ends_with(end));
+    ["runOn", "acme"].iter().any(|prefix| key.starts_with(prefix))
+        || key.starts_with("auth") && !is_harmless
         || ["File", "Path", "Dir", "Directory", "ServerKey", "ServerCert"].iter().any(|suffix| key.ends_with(suffix))
-        || matches!(login, Some("User" | "Pass" | "IPs"))
 }
 
 /// The dotted names of the protected keys that differ. A path that is not there counts as one with the defaults.
 pub fn shared_changes(before: &SharedConfig, after: &SharedConfig) -> Vec<String> {
     let mut found = changes(&GLOBAL, "", [&before.global, &after.global], None);
     found.extend(changes(&PATH, "pathDefaults.", [&before.path_defaults, &after.path_defaults], None));
+    // Backends manage publishers and readers by their address.
+    if !api_logins(after).is_subset(&api_logins(before)) {
+        found.push(USERS.to_owned());
+    }
     let none = KeyValues::new();
     for name in before.paths.keys().chain(after.paths.keys()).collect::<BTreeSet<_>>() {
         let sides = [before, after].map(|shared| shared.paths.get(name).unwrap_or(&none));
@@ -36,9 +43,17 @@ pub fn shared_changes(before: &SharedConfig, after: &SharedConfig) -> Vec<String
 
 /// Whether somebody could prove to be a user: there is a password, or another server is asked.
 pub fn has_users(shared: &SharedConfig) -> bool {
-    let mut users = shared.global.get("authInternalUsers").and_then(Json::as_array).into_iter().flatten();
+    let mut users = shared.global.get(USERS).and_then(Json::as_array).into_iter().flatten();
     users.any(|user| !normalized(&user["pass"]).is_null())
         || shared.global.get("authMethod").is_some_and(|method| method != "internal")
+}
+
+/// Name, password and networks of each user with a password who may use the API.
+fn api_logins(shared: &SharedConfig) -> BTreeSet<[String; 3]> {
+    let users = shared.global.get(USERS).and_then(Json::as_array).into_iter().flatten();
+    let has_api = |user: &&Json| user["permissions"].as_array().into_iter().flatten().any(|one| one["action"] == "api");
+    let logins = users.filter(has_api).filter(|user| !normalized(&user["pass"]).is_null());
+    logins.map(|user| ["user", "pass", "ips"].map(|field| normalized(&user[field]).to_string())).collect()
 }
 
 fn changes(table: &KeyTable, prefix: &str, sides: [&KeyValues; 2], inherited: Option<&KeyValues>) -> Vec<String> {
@@ -81,6 +96,19 @@ mod tests {
             let mut words = doc.split(|c: char| !c.is_alphabetic());
             let is_sensitive = words.any(|word| ["file", "folder", "command"].contains(&word));
             assert!(!is_sensitive || is_protected(key.name), "name `{}` so that it is protected", key.name);
+        }
+    }
+
+    #[test]
+    fn of_the_users_only_new_logins_to_the_api_are_protected() {
+        let before = "authInternalUsers: [{user: a, pass: x, permissions: [{action: api}]}, \
+            {user: b, pass: y1, permissions: [{action: read}]}]";
+        let shared = |text: &str| import("f", text).unwrap().shared;
+        for (from, to, is_protected) in
+            [("y1", "z", false), ("api", "read", false), ("x", "z", true), ("read", "api", true)]
+        {
+            let changes = shared_changes(&shared(before), &shared(&before.replace(from, to)));
+            assert_eq!(!changes.is_empty(), is_protected, "{from} to {to}");
         }
     }
 

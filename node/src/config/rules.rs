@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::auth;
 use super::error::{Origin, Problem};
 use super::json;
 use super::key_set::default_value;
@@ -21,6 +22,7 @@ pub(crate) fn check(layers: &mut Layers, config: &Config) {
     listeners::check(layers, config);
     trusted_proxies(layers, config);
     super::acme::check(config).into_iter().for_each(|violation| report(layers, None, violation));
+    auth::check(layers, config);
     catch_alls(layers);
     sources(layers, config);
     cluster(layers, config);
@@ -95,7 +97,7 @@ pub(super) fn origin(layers: &Layers, key: &str) -> Origin {
     layers.global.get(key).map_or(Origin::Default, |setting| setting.origin.clone())
 }
 
-fn warn(layers: &mut Layers, key: &str, message: &str) {
+pub(super) fn warn(layers: &mut Layers, key: &str, message: &str) {
     let origin = origin(layers, key);
     layers.warnings.push(Problem::new(&origin, message));
 }
@@ -256,10 +258,6 @@ fn without_effect<'a>(table: &'a KeyTable, values: &'a Values) -> impl Iterator<
 fn without_effect_text(name: &str, times: usize) -> String {
     let again = if times > 1 { format!(" (set {times} times)") } else { String::new() };
     match name {
-        "authInternalUsers" | "authMethod" => format!(
-            "security: `{name}` is accepted, but this version does not support it yet: everybody may publish and \
-             read{again}"
-        ),
         "writeQueueSize" => {
             format!("`{name}` has no effect: Weft bounds readers by `groupMaxBytes` and `groupMaxAge`{again}")
         }

@@ -64,6 +64,10 @@ fn entry(file: &mut String, indent: &str, key: &Key) {
             let _ = writeln!(file, "{indent}# {}:", key.name);
             inner.iter().for_each(|key| entry(file, &format!("{indent}#   "), key));
         }
+        // Not the same as its default, see `AuthConfig::is_api_explicit`.
+        _ if key.name == "api" => {
+            file.push_str("# It is on by default. Writing `yes` lets exclusions and endpoints open it to other hosts.\n# api: yes\n");
+        }
         kind => {
             let _ = writeln!(file, "{indent}{}: {}", key.name, value(kind, key.default));
         }
@@ -104,7 +108,7 @@ mod tests {
         for key in
             keys::GLOBAL.keys().filter(|key| !matches!(key.kind, Kind::Section(_) | Kind::PathKeys | Kind::Paths))
         {
-            assert!(loaded.settings.is_set(key.name), "{} is missing", key.name);
+            assert_eq!(loaded.settings.is_set(key.name), key.name != "api", "{}", key.name);
         }
         for key in keys::PATH.keys() {
             assert!(loaded.settings.is_set(&format!("pathDefaults.{}", key.name)), "{} is missing", key.name);

@@ -240,9 +240,9 @@ rtspDisable: yes
 cluster: {node: a, bootstrap: {expect: 3, peers: [\"a:8700\"]}}
 paths:
   a: {record: yes}
-  b: {record: yes, source: 'srt://host:12', publishUser: joe}
+  b: {record: yes, source: 'srt://host:12', publishUser: joe, publishPass: x}
 ";
-    let case = case(text).env(&[("MTX_AUTHINTERNALUSERS_0_USER", "joe"), ("MTX_LOGLEVLE", "x")]);
+    let case = case(text).env(&[("MTX_LOGLEVLE", "x")]);
     assert_eq!(
         case.warnings(),
         [
@@ -252,11 +252,10 @@ paths:
             "weft.yml:9:7: `record` is accepted, but this version does not support it yet: it has no effect (set 2 \
              times)",
             "weft.yml:10:20: path `b`: this version does not pull `srt` sources yet; it stays empty",
-            "weft.yml:10:45: `publishUser` has no effect any more and protects nothing; write `authInternalUsers`",
+            "weft.yml:10:45: `publishUser` is deprecated; write `authInternalUsers`",
+            "weft.yml:10:63: `publishPass` is deprecated; write `authInternalUsers`",
             "environment variable MTX_LOGLEVLE: this variable matches no configuration key; it has no effect; did \
              you mean `logLevel`?",
-            "environment variable MTX_AUTHINTERNALUSERS_0_USER: security: `authInternalUsers` is accepted, but this \
-             version does not support it yet: everybody may publish and read",
             "RTSP: not supported yet, set to the defaults: srtpAddress",
         ]
     );
@@ -337,7 +336,7 @@ authInternalUsers: [{user: joe, pass: x}]
 }
 
 #[test]
-fn the_users_of_the_stock_file_are_the_default_and_others_are_a_warning() {
+fn the_users_of_the_stock_file_are_the_default() {
     let stock = "
 authInternalUsers:
   - user: any
@@ -352,9 +351,9 @@ authInternalUsers:
 apiAllowOrigins: ['*']
 webrtcAllowOrigins: ['*']
 ";
-    assert_eq!(case(stock).warnings(), ["Authentication: not supported yet, set to the defaults: authInternalUsers",]);
-    let closed = case(&stock.replace("pass:", "pass: secret")).warnings();
-    assert!(closed[0].starts_with("weft.yml:2:1: security: `authInternalUsers` is accepted"), "{closed:?}");
+    assert_eq!(case(stock).warnings(), [""; 0]);
+    let with_old_keys = case(&format!("{stock}pathDefaults: {{readUser: a, readPass: b}}")).load().config.auth;
+    assert!(with_old_keys.is_open(auth::Action::Publish) && !with_old_keys.is_open(auth::Action::Read));
     assert_eq!(case(stock).load().config.api.allow_origins, ["*"]);
 }
 

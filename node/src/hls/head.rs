@@ -12,6 +12,7 @@ use axum::http::header::{
 use axum::http::{HeaderMap, Method, Request};
 
 use super::server::HlsServer;
+use crate::auth::web::LoginPrompt;
 use crate::web;
 
 /// Who asks, and with what.
@@ -25,6 +26,7 @@ pub(super) struct RequestHead {
     pub(super) path: Box<str>,
     pub(super) query: Box<str>,
     pub(super) authorization: Option<Box<str>>,
+    pub(super) login_prompt: LoginPrompt,
     pub(super) user_agent: Option<Box<str>>,
     pub(super) origin: Option<HeaderValue>,
     /// The token that is shown as a cookie.
@@ -49,6 +51,7 @@ impl RequestHead {
             path: request.uri().path().into(),
             query: request.uri().query().unwrap_or_default().into(),
             authorization: text(headers, &AUTHORIZATION),
+            login_prompt: LoginPrompt::of(headers),
             user_agent: text(headers, &USER_AGENT),
             origin: headers.get(ORIGIN).and_then(|origin| HeaderValue::from_bytes(origin.as_bytes()).ok()),
             cookie: cookie(headers, "hlsSession").map(Box::from),

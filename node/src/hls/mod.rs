@@ -14,5 +14,6 @@ mod session;
 mod source;
 mod token;
 mod token_key;
+mod viewer;
 
 pub use server::HlsServer;

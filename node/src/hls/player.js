@@ -29,14 +29,15 @@ function index() {
  * @param {AbortSignal} signal
  */
 async function whatThereIs(signal) {
+  const headers = loginHeaders(login.credentials);
   let response;
   try {
-    response = await get(index(), signal);
+    response = await get(index(), signal, headers);
   } catch (error) {
     // Nobody by this name is known any more: as somebody else, then.
-    if (!session.text || !(error instanceof Trouble) || error.kind !== 'refused') throw error;
+    if (!session.text || !(error instanceof Trouble) || !error.needsLogin) throw error;
     session.text = '';
-    response = await get(index(), signal);
+    response = await get(index(), signal, headers);
   }
   const list = parseMultivariant(await response.text(), new URL(response.url));
   session.text = (list.variants[0] && list.variants[0].url.searchParams.get('session')) || '';
@@ -227,8 +228,9 @@ async function keepPlaying(play) {
       const trouble = error instanceof Trouble ? error : Trouble.of('other');
       if (!(error instanceof Trouble)) console.error(error);
       stage.tell(trouble);
-      if (trouble.final) return;
-      await patience.pause(trouble);
+      if (trouble.needsLogin) await login.ask();
+      else if (trouble.final) return;
+      else await patience.pause(trouble);
     }
   }
 }

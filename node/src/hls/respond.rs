@@ -2,10 +2,13 @@
 
 use axum::http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ALLOW, CACHE_CONTROL, CONTENT_TYPE, LOCATION,
-    RETRY_AFTER, WWW_AUTHENTICATE,
+    RETRY_AFTER,
 };
 use axum::http::{HeaderName, HeaderValue, Response, StatusCode};
+use weft_cluster::SubscribeError;
 
+use crate::auth::AuthError;
+use crate::session::permit::Refusal;
 use crate::web::Body;
 
 pub(super) type HttpResponse = Response<Body>;
@@ -15,11 +18,8 @@ pub(super) type HttpResponse = Response<Body>;
 pub(super) enum HttpError {
     /// 400: it cannot be meant so.
     Bad(Box<str>),
-    /// 401, with or without being asked for credentials.
-    Unauthorized {
-        /// Whether other credentials could help.
-        ask: bool,
-    },
+    /// 401, 429 or 503.
+    Auth(AuthError),
     /// 404.
     NotFound(&'static str),
     /// 405.
@@ -34,8 +34,8 @@ impl HttpError {
         match self {
             Self::Bad(why) | Self::Later(why) => Some(why),
             Self::NotFound(why) => Some(why),
-            Self::Unauthorized { ask: false } => Some("not allowed"),
-            Self::Unauthorized { ask: true } | Self::Method => None,
+            Self::Auth(error) => (*error != AuthError::NoCredentials).then_some(error.as_str()),
+            Self::Method => None,
         }
     }
 }
@@ -103,9 +103,10 @@ impl From<HttpError> for HttpResponse {
         let mut extra: Option<(HeaderName, &'static str)> = None;
         let (status, text) = match failure {
             HttpError::Bad(text) => (StatusCode::BAD_REQUEST, text.into_string()),
-            HttpError::Unauthorized { ask } => {
-                extra = ask.then_some((WWW_AUTHENTICATE, "Basic realm=\"mediamtx\""));
-                (StatusCode::UNAUTHORIZED, "authentication error".into())
+            HttpError::Auth(error) => {
+                let status;
+                (status, extra) = error.http_status();
+                (status, error.to_string())
             }
             HttpError::NotFound(text) => (StatusCode::NOT_FOUND, text.into()),
             HttpError::Method => {
@@ -123,5 +124,16 @@ impl From<HttpError> for HttpResponse {
             response.headers_mut().insert(name, HeaderValue::from_static(value));
         }
         response
+    }
+}
+
+/// A refusal in HTTP's words.
+pub(super) fn refusal(refusal: impl Into<Refusal>) -> HttpError {
+    match refusal.into() {
+        Refusal::Malformed(why) | Refusal::Unsupported(why) => HttpError::Bad(why.into()),
+        Refusal::Auth(error) => HttpError::Auth(error),
+        Refusal::Subscribe(SubscribeError::NoStream) => HttpError::NotFound("no one is publishing to this path"),
+        Refusal::Subscribe(SubscribeError::NotConfigured) => HttpError::NotFound("the path is not configured"),
+        other => HttpError::Later(other.to_string().into()),
     }
 }

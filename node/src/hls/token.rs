@@ -3,18 +3,24 @@
 //!
 //! A token says until when it is good, so that a viewer may come from another address, as phones do between Wi-Fi and mobile networks.
 //! Nodes of the first release know only tokens without that, which are good for one address; these are made while there may be such nodes.
+//!
+//! A viewer that needed credentials has its [`Grant`] behind a dot. That is encrypted, because it would allow guessing the password offline.
 
+use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
 use aws_lc_rs::hmac::{HMAC_SHA256, Key, sign};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use crate::auth::same;
+use crate::auth::{Grant, same};
 
 /// Bytes of the proof that are shown: 128 bits cannot be guessed.
 const PROOF_BYTES: usize = 16;
@@ -47,6 +53,8 @@ pub(super) struct TokenSubject {
     pub(super) id: Uuid,
     /// Who logged in; empty for anybody.
     pub(super) user: String,
+    /// Why it may watch, see [`TokenSigner::seal`].
+    pub(super) sealed_grant: String,
 }
 
 /// What a token says.
@@ -64,7 +72,7 @@ const SHARED_WITHIN: Duration = Duration::from_secs(2);
 
 impl std::fmt::Debug for TokenSigner {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Seal(<redacted>)")
+        f.write_str("TokenSigner(<redacted>)")
     }
 }
 
@@ -105,23 +113,49 @@ impl TokenSigner {
 
     /// A token for who asks from this address.
     pub(super) fn token(&self, subject: &TokenSubject, address: IpAddr, path: &str, now: SystemTime) -> String {
-        let key = self.shared.get().unwrap_or(&self.own);
-        match self.roams.load(Ordering::Relaxed) {
+        let (key, path) = (self.shared.get().unwrap_or(&self.own), &*scope(path, &subject.sealed_grant));
+        let signed = match self.roams.load(Ordering::Relaxed) {
             true => roaming(key, subject, seconds(now).saturating_add(GOOD_FOR.as_secs() as u32), path),
             false => bound(key, subject.id, address, path),
+        };
+        if subject.sealed_grant.is_empty() { signed } else { format!("{signed}.{}", subject.sealed_grant) }
+    }
+
+    /// A grant, encrypted for one session. Empty for anonymous viewers, whose tokens older nodes thus understand.
+    pub(super) fn seal(&self, id: Uuid, grant: &Grant) -> String {
+        let sealed = || {
+            let (key, mut bytes) =
+                (sealing_key(self.shared.get().unwrap_or(&self.own), id)?, serde_json::to_vec(grant).ok()?);
+            let nonce = key.seal_in_place_append_tag(Aad::empty(), &mut bytes).ok()?;
+            Some(URL_SAFE_NO_PAD.encode([&nonce.as_ref()[..], &bytes].concat()))
+        };
+        if matches!(grant, Grant::Anonymous) { String::new() } else { sealed().unwrap_or_default() }
+    }
+
+    /// The grant, if it was sealed for this session.
+    pub(super) fn unseal(&self, subject: &TokenSubject) -> Option<Grant> {
+        if subject.sealed_grant.is_empty() {
+            return Some(Grant::Anonymous);
         }
+        let bytes = URL_SAFE_NO_PAD.decode(&subject.sealed_grant).ok()?;
+        let (nonce, sealed) = bytes.split_first_chunk::<NONCE_LEN>()?;
+        self.shared.get().into_iter().chain([&self.own]).find_map(|key| {
+            let (key, mut bytes) = (sealing_key(key, subject.id)?, sealed.to_vec());
+            serde_json::from_slice(key.open_in_place(Nonce::from(nonce), Aad::empty(), &mut bytes).ok()?).ok()
+        })
     }
 
     /// What a token says, if it was made for this path, and for this address where it names one.
     pub(super) fn check(&self, token: &str, address: IpAddr, path: &str, now: SystemTime) -> Option<TokenClaims> {
-        let bytes = from_hex(token)?;
+        let (token, sealed) = token.split_once('.').unwrap_or((token, ""));
+        let (bytes, sealed_grant, path) = (from_hex(token)?, sealed.to_owned(), &*scope(path, sealed));
         let id = Uuid::from_bytes(*bytes.first_chunk()?);
         let is_good = |made: &dyn Fn(&Key) -> String| {
             let is_by = |key| same(made(key).as_bytes(), token.as_bytes());
             self.shared.get().is_some_and(is_by) || is_by(&self.own)
         };
         if bytes.len() == ID_BYTES + PROOF_BYTES {
-            let subject = TokenSubject { id, user: String::new() };
+            let subject = TokenSubject { id, user: String::new(), sealed_grant };
             let is_old = self.roams.load(Ordering::Relaxed);
             return is_good(&|key| bound(key, id, address, path)).then_some(TokenClaims {
                 subject,
@@ -132,7 +166,7 @@ impl TokenSigner {
         let said = bytes.get(ID_BYTES..bytes.len().checked_sub(PROOF_BYTES)?)?;
         let (expiry, user) = said.split_first_chunk::<EXPIRY_BYTES>()?;
         let expiry = u32::from_be_bytes(*expiry);
-        let subject = TokenSubject { id, user: String::from_utf8(user.to_vec()).ok()? };
+        let subject = TokenSubject { id, user: String::from_utf8(user.to_vec()).ok()?, sealed_grant };
         let left = expiry.saturating_sub(seconds(now));
         let is_old = u64::from(left) < GOOD_FOR.as_secs() / 2;
         is_good(&|key| roaming(key, &subject, expiry, path)).then_some(TokenClaims {
@@ -141,6 +175,11 @@ impl TokenSigner {
             subject,
         })
     }
+}
+
+/// What a proof covers as its path. No path has a space.
+fn scope<'a>(path: &'a str, sealed_grant: &str) -> Cow<'a, str> {
+    if sealed_grant.is_empty() { path.into() } else { format!("{path} {sealed_grant}").into() }
 }
 
 /// A token that is good for one address: the id and its proof.
@@ -159,6 +198,11 @@ fn roaming(key: &Key, subject: &TokenSubject, expiry: u32, path: &str) -> String
     let length = (user.len() as u32).to_be_bytes();
     let proof = proof(key, &[id, MARK, &expiry, &length, user, path.as_bytes()]);
     hex(&[id, &expiry, user, &proof])
+}
+
+/// A key for each session: a grant fits no other one.
+fn sealing_key(key: &Key, id: Uuid) -> Option<RandomizedNonceKey> {
+    RandomizedNonceKey::new(&AES_256_GCM, sign(key, &[id.as_bytes(), &b"\0grant\0"[..]].concat()).as_ref()).ok()
 }
 
 fn proof(key: &Key, message: &[&[u8]]) -> [u8; PROOF_BYTES] {
@@ -191,7 +235,7 @@ mod tests {
     const NOW: SystemTime = UNIX_EPOCH;
 
     fn subject(user: &str) -> TokenSubject {
-        TokenSubject { id: Uuid::from_u128(1), user: user.into() }
+        TokenSubject { id: Uuid::from_u128(1), user: user.into(), sealed_grant: String::new() }
     }
 
     fn address(text: &str) -> IpAddr {
@@ -241,6 +285,20 @@ mod tests {
                 other.replace_range(at..=at, if &token[at..=at] == "0" { "1" } else { "0" });
                 assert_eq!(signer.check(&other, here, "cam", NOW), None, "{at}");
             }
+        }
+    }
+
+    #[test]
+    fn a_grant_fits_only_its_session() {
+        let (signer, here) = (TokenSigner::new(&[7; 32]), address("10.0.0.1"));
+        let sealed_grant = signer.seal(subject("").id, &Grant::User(5));
+        let token = signer.token(&TokenSubject { sealed_grant, ..subject("") }, here, "cam", NOW);
+        let shown = signer.check(&token, here, "cam", NOW).unwrap().subject;
+        assert!(matches!(signer.unseal(&shown), Some(Grant::User(5))));
+        assert!(TokenSigner::new(&[8; 32]).unseal(&shown).is_none());
+        assert!(signer.unseal(&TokenSubject { id: Uuid::from_u128(2), ..shown }).is_none());
+        for other in [format!("{token}A"), token.split('.').next().unwrap().to_owned()] {
+            assert_eq!(signer.check(&other, here, "cam", NOW), None);
         }
     }
 

@@ -21,6 +21,8 @@ static KEYS: &[Key] = &[
     key("rtmpsAddress", Address, ":1936", "RTMPS over TCP.").served(),
     key("rtmpServerKey", Text, "server.key", "File with the private key, for RTMPS.").served(),
     key("rtmpServerCert", Text, "server.crt", "File with the certificate, for RTMPS.").served(),
+    key("rtmpAuthChallenge", Bool, "no", "Ask for passwords with Adobe's challenge, instead of in the stream key.")
+        .served(),
     key("rtmpTrustedProxies", Texts, "[]", "Proxies trusted to report the client's address (PROXY protocol).").served(),
 ];
 

@@ -6,6 +6,7 @@
 mod api;
 mod colors;
 mod config;
+mod login;
 mod parse_errors;
 mod play;
 mod publish;

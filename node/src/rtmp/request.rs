@@ -2,8 +2,9 @@
 
 use tracing::info;
 use weft_cluster::{PublishError, SubscribeError, Subscription};
-use weft_proto::rtmp::{self, ClientCapabilities, Outcome, PendingRequest, query_value};
+use weft_proto::rtmp::{self, AdobeLogin, ClientCapabilities, Outcome, PendingRequest};
 
+use super::api::PLAIN;
 use super::play::{Player, choose};
 use super::publish::Publisher;
 use super::session::{Activity, Session};
@@ -67,26 +68,25 @@ impl Session {
         Ok(())
     }
 
-    /// Asks for a permit and grants it to the session. RTMP cannot ask for credentials: they stand in the query, `user` and `pass` or
-    /// `token` (formerly `jwt`).
+    /// Asks for a permit and grants it to the session.
     fn permit(&self, role: Role, path: String, query: String) -> impl Future<Output = Result<Permit, Refusal>> + use<> {
         if let Some(client) = self.machine.client() {
             self.record.set_user_agent(&client.version);
         }
         let (services, record) = (self.connection.services.clone(), self.record.clone());
+        let login = self.machine.client().and_then(|client| client.login.clone());
         async move {
-            let value = |name: &str| query_value(&query, name);
-            let (user, password, token) = (value("user"), value("pass"), value("token").or_else(|| value("jwt")));
-            let credentials = match (&user, &password, &token) {
-                // A token may stand where the password does.
-                (.., Some(token)) | (None, Some(token), None) => Some(Credentials::Token(token)),
-                (Some(user), password, None) => {
-                    Some(Credentials::Password { user, password: password.as_deref().unwrap_or_default() })
+            let proof;
+            let credentials = match &login {
+                Some(AdobeLogin::Response(response)) => {
+                    proof = |password: &str| response.verify(password);
+                    Some(Credentials::Proof { user: &response.user, proof: &proof })
                 }
-                (None, None, None) => None,
+                _ => None,
             };
-            let (protocol, peer) = (record.kind.protocol, record.peer);
-            let request = PermitRequest { role, path: &path, query: &query, protocol, peer, credentials };
+            let (path, query, user_agent) = (&*path, &*query, &*record.status().user_agent);
+            let (protocol, peer, id) = (PLAIN.protocol, record.peer, Some(record.id));
+            let request = PermitRequest { role, path, query, protocol, peer, credentials, id, user_agent };
             services.permit(request).await.inspect(|permit| record.grant(permit))
         }
     }
@@ -129,12 +129,13 @@ impl Session {
 pub(super) const fn status_of(refusal: &Refusal) -> rtmp::RejectReason {
     match refusal {
         Refusal::Malformed(_) => rtmp::RejectReason::BadName,
-        Refusal::NoCredentials | Refusal::WrongCredentials | Refusal::Forbidden => rtmp::RejectReason::Denied,
+        // Encoders stop trying when they are denied.
+        Refusal::Auth(error) if !error.is_temporary() => rtmp::RejectReason::Denied(error.as_str()),
         Refusal::Publish(PublishError::AlreadyPublished | PublishError::Pulled) => rtmp::RejectReason::Taken,
         Refusal::Publish(PublishError::NotConfigured)
         | Refusal::Subscribe(SubscribeError::NoStream | SubscribeError::NotConfigured) => rtmp::RejectReason::NotFound,
         Refusal::Unsupported(_) | Refusal::Publish(PublishError::NoRandomAccess(_)) => rtmp::RejectReason::NoTracks,
         Refusal::Subscribe(SubscribeError::TooManyReaders) => rtmp::RejectReason::Full,
-        Refusal::Undecided | Refusal::Publish(_) | Refusal::Subscribe(_) => rtmp::RejectReason::Unavailable,
+        Refusal::Auth(_) | Refusal::Publish(_) | Refusal::Subscribe(_) => rtmp::RejectReason::Unavailable,
     }
 }

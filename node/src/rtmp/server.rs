@@ -2,12 +2,17 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::future::LocalBoxFuture;
+use parking_lot::Mutex;
+use uuid::Uuid;
+use weft_proto::time::Now;
 
 use super::colors::ColorRegistry;
 use super::session::Session;
 use super::{api, config};
+use crate::auth::RecentMap;
 use crate::config::Config;
 use crate::config::section::ProtocolSection;
 use crate::egress::chunks::ChunkEgresses;
@@ -25,22 +30,36 @@ pub struct RtmpServer {
     pub(super) egresses: ChunkEgresses,
     /// What publishers and sources say of their pictures.
     pub(super) colors: Arc<ColorRegistry>,
+    /// `rtmpAuthChallenge`.
+    pub(super) challenges_clients: AtomicBool,
+    /// Challenges that wait for their response, and since when.
+    pub(super) nonces: Mutex<RecentMap<Uuid, Now>>,
 }
 
 impl ProtocolServer for RtmpServer {
     const SECTION: &'static ProtocolSection = &config::SECTION;
 
-    type Settings = ();
+    /// `rtmpAuthChallenge`.
+    type Settings = bool;
 
-    fn prepare(_: &Config, _: &Sockets) -> Result<(), ServerError> {
-        Ok(())
+    fn prepare(config: &Config, _: &Sockets) -> Result<bool, ServerError> {
+        Ok(config.protocol_keys.bool("rtmpAuthChallenge"))
     }
 
-    fn new(services: Arc<Services>, (): ()) -> Result<Self, ServerError> {
-        Ok(Self { services, sessions: Arc::default(), egresses: ChunkEgresses::default(), colors: Arc::default() })
+    fn new(services: Arc<Services>, challenges_clients: bool) -> Result<Self, ServerError> {
+        Ok(Self {
+            services,
+            sessions: Arc::default(),
+            egresses: ChunkEgresses::default(),
+            colors: Arc::default(),
+            challenges_clients: challenges_clients.into(),
+            nonces: Mutex::default(),
+        })
     }
 
-    fn commit(&self, (): ()) {}
+    fn commit(&self, challenges_clients: bool) {
+        self.challenges_clients.store(challenges_clients, Ordering::Relaxed);
+    }
 
     fn listen(self: Arc<Self>, worker: Rc<Worker>, mut listeners: Listeners) {
         for key in ["rtmpAddress", "rtmpsAddress"] {

@@ -218,6 +218,9 @@ impl StreamSession for Session {
             self.send_all(last_words);
             return Err(SessionEnd::Protocol(error.to_string()));
         }
+        if self.machine.take_connect() {
+            self.challenge()?;
+        }
         self.actions.reverse();
         Ok(true)
     }

@@ -5,8 +5,9 @@ use weft_proto::rtsp::auth::{self, Algorithm, basic_challenge, digest_challenge}
 use weft_proto::rtsp::machine::Outcome;
 use weft_proto::rtsp::{Method, StatusCode};
 
+use super::api::PLAIN;
 use super::session::Session;
-use crate::auth::Credentials;
+use crate::auth::{AuthError, Credentials};
 use crate::session::permit::{Permit, PermitRequest, Refusal, Role};
 
 /// The realm of challenges, as MediaMTX names it.
@@ -29,49 +30,64 @@ impl Session {
         request: AccessRequest,
     ) -> impl Future<Output = Result<Permit, Refusal>> + use<> {
         let (services, nonce) = (self.connection.services.clone(), self.nonce.clone());
-        let (protocol, peer) = (self.record.kind.protocol, self.record.peer);
+        let (protocol, peer, id) = (PLAIN.protocol, self.record.peer, self.record.parent);
+        let (user_agent, (has_basic, has_digest)) = (self.record.status().user_agent, self.auth_methods());
         async move {
             let AccessRequest { method, path, query, authorization } = &request;
             let proof;
             let credentials = match authorization {
-                None => None,
-                Some(auth::Credentials::Basic { user, password }) => Some(Credentials::Password { user, password }),
-                Some(auth::Credentials::Digest(digest)) => {
+                Some(auth::Credentials::Basic { user, password }) if has_basic => {
+                    Some(Credentials::Password { user, password })
+                }
+                // A client that reconnects answers the nonce of its last connection first.
+                Some(auth::Credentials::Digest(digest)) if has_digest && digest.nonce == nonce => {
                     proof = |password: &str| digest.verify(method, &digest.user, password, REALM, &nonce);
                     Some(Credentials::Proof { user: &digest.user, proof: &proof })
                 }
+                _ => None,
             };
-            services.permit(PermitRequest { role, path, query, protocol, peer, credentials }).await
+            services
+                .permit(PermitRequest { role, path, query, protocol, peer, credentials, id, user_agent: &user_agent })
+                .await
         }
     }
 
     /// Logs a refusal and says it in RTSP.
     pub(super) fn refuse(&self, role: Role, path: &str, refusal: &Refusal) -> Outcome {
         // Every client asks without credentials first.
-        if *refusal != Refusal::NoCredentials {
+        if *refusal != Refusal::Auth(AuthError::NoCredentials) {
             self.record.log_refusal(role.as_str(), path, refusal);
         }
         Outcome::refused(match refusal {
-            Refusal::NoCredentials | Refusal::WrongCredentials => return self.challenge(),
+            Refusal::Auth(error) => return self.refuse_login(*error),
             Refusal::Malformed(_) => StatusCode::BAD_REQUEST,
-            Refusal::Forbidden | Refusal::Publish(PublishError::AlreadyPublished | PublishError::Pulled) => {
-                StatusCode::FORBIDDEN
-            }
+            Refusal::Publish(PublishError::AlreadyPublished | PublishError::Pulled) => StatusCode::FORBIDDEN,
             Refusal::Publish(PublishError::NotConfigured)
             | Refusal::Subscribe(SubscribeError::NoStream | SubscribeError::NotConfigured) => StatusCode::NOT_FOUND,
             Refusal::Unsupported(_) | Refusal::Publish(PublishError::NoRandomAccess(_)) => {
                 StatusCode::UNSUPPORTED_MEDIA_TYPE
             }
             Refusal::Subscribe(SubscribeError::TooManyReaders) => StatusCode::NOT_ENOUGH_BANDWIDTH,
-            Refusal::Undecided | Refusal::Publish(_) | Refusal::Subscribe(_) => StatusCode::SERVICE_UNAVAILABLE,
+            Refusal::Publish(_) | Refusal::Subscribe(_) => StatusCode::SERVICE_UNAVAILABLE,
         })
     }
 
-    fn challenge(&self) -> Outcome {
-        let settings = self.local.server.settings.load();
-        let digest = settings.digest.then(|| digest_challenge(REALM, &self.nonce, Algorithm::Md5));
-        let basic = settings.basic.then(|| basic_challenge(REALM));
-        let headers = digest.into_iter().chain(basic).map(|value| ("WWW-Authenticate", value)).collect();
+    fn refuse_login(&self, error: AuthError) -> Outcome {
+        let why = ("Warning", format!("199 weft \"{error}\""));
+        if error.is_temporary() {
+            let headers = vec![("Retry-After", "1".to_owned()), why];
+            return Outcome::Refused { status: StatusCode::SERVICE_UNAVAILABLE, headers };
+        }
+        let (has_basic, has_digest) = self.auth_methods();
+        let digest = has_digest.then(|| digest_challenge(REALM, &self.nonce, Algorithm::Md5));
+        let basic = has_basic.then(|| basic_challenge(REALM));
+        let headers = digest.into_iter().chain(basic).map(|value| ("WWW-Authenticate", value)).chain([why]).collect();
         Outcome::Refused { status: StatusCode::UNAUTHORIZED, headers }
+    }
+
+    /// Whether Basic and Digest are offered. The cluster may have hashed its users although this node's file asks for Digest.
+    fn auth_methods(&self) -> (bool, bool) {
+        let settings = self.local.server.settings.load();
+        (settings.basic, settings.digest && self.connection.services.config.load().auth.accepts_proofs())
     }
 }

@@ -3,16 +3,18 @@
 //! The answer may take seconds, so a session waits for it beside its other work. Once it is
 //! [granted](super::record::SessionRecord::grant) to a session, revoking it stops that session.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU8;
 
+use uuid::Uuid;
 use weft_cluster::path::STANDBY_RANK;
 use weft_cluster::{PublishError, SubscribeError};
+use weft_proto::credentials::ClientCredentials;
 use weft_proto::id::PathName;
 use weft_proto::query::StandbyRequest;
 
 use super::Services;
-use crate::auth::{Action, AuthDecision, AuthRequest, Credentials, Lease};
+use crate::auth::{Access, Action, AuthDecision, AuthError, AuthRequest, Credentials, Grant, Lease};
 use crate::config::KeySet;
 use crate::limits::{PERMIT_TIMEOUT, QUERY_CHARS_MAX};
 
@@ -34,12 +36,16 @@ pub struct PermitRequest<'a> {
     pub path: &'a str,
     /// What follows `?` in the URL.
     pub query: &'a str,
-    /// The protocol, as logs name it.
+    /// The protocol, without regard to TLS.
     pub protocol: &'static str,
     /// The client.
     pub peer: SocketAddr,
-    /// What it shows, if anything.
+    /// What it shows by the protocol's own means. Without that, the query may hold credentials.
     pub credentials: Option<Credentials<'a>>,
+    /// The connection or session, as the API lists it; none for a page.
+    pub id: Option<Uuid>,
+    /// The client's name for itself.
+    pub user_agent: &'a str,
 }
 
 /// The right to publish or read one path.
@@ -63,18 +69,9 @@ pub enum Refusal {
     /// The path's name, the query or the description is malformed.
     #[error("{0}")]
     Malformed(String),
-    /// Credentials are needed and none were shown. Protocols that can ask for them do.
-    #[error("authentication required")]
-    NoCredentials,
-    /// Other credentials might help.
-    #[error("wrong user or password")]
-    WrongCredentials,
-    /// No credentials would help.
-    #[error("not allowed")]
-    Forbidden,
-    /// The authenticator gave no answer in time.
-    #[error("authentication timed out")]
-    Undecided,
+    /// The authenticator does not let the client in.
+    #[error(transparent)]
+    Auth(#[from] AuthError),
     /// The client and the stream have no codec in common.
     #[error("{0}")]
     Unsupported(String),
@@ -84,6 +81,13 @@ pub enum Refusal {
     /// The fabric does not take the reader.
     #[error(transparent)]
     Subscribe(#[from] SubscribeError),
+}
+
+impl Permit {
+    /// What a client that comes back must prove, for [`Services::resume_permit`].
+    pub fn grant(&self) -> &Grant {
+        self.lease.as_ref().map_or(&Grant::Anonymous, |lease| &lease.grant)
+    }
 }
 
 impl Role {
@@ -99,24 +103,31 @@ impl Role {
 impl Services {
     /// Asks the authenticator, for [`PERMIT_TIMEOUT`] at most.
     pub async fn permit(&self, request: PermitRequest<'_>) -> Result<Permit, Refusal> {
-        let PermitRequest { role, path, query, protocol, peer, credentials } = request;
+        let PermitRequest { role, path, query, protocol, peer, credentials, id, user_agent } = request;
         let path = PathName::new(path).map_err(|error| Refusal::Malformed(error.to_string()))?;
         let action = if role == Role::Reader { Action::Read } else { Action::Publish };
-        let request = AuthRequest { action, path: Some(&path), query, protocol, peer, credentials };
+        let in_query = ClientCredentials::from_query(query);
+        let credentials = credentials.or(in_query.as_ref().map(Credentials::from));
+        let request = AuthRequest { action, path: Some(&path), query, protocol, peer, credentials, id, user_agent };
         let decision = tokio::time::timeout(PERMIT_TIMEOUT, self.authenticator.check(&request)).await;
-        match decision.map_err(|_| Refusal::Undecided)? {
+        match decision.map_err(|_| AuthError::Unavailable)? {
             AuthDecision::Allow { user, lease } => {
-                let permit = self.renew_permit(path, query, user.as_deref().unwrap_or_default());
+                let permit = self.unchecked_permit(path, query, user.as_deref().unwrap_or_default());
                 Ok(Permit { lease, ..permit })
             }
-            AuthDecision::Challenge if request.credentials.is_none() => Err(Refusal::NoCredentials),
-            AuthDecision::Challenge => Err(Refusal::WrongCredentials),
-            AuthDecision::Deny => Err(Refusal::Forbidden),
+            AuthDecision::Refuse(error) => Err(error.into()),
         }
     }
 
-    /// The permit of a client that proves an earlier decision, as with a signed token. The authenticator is not asked.
-    pub fn renew_permit(&self, path: PathName, query: &str, user: &str) -> Permit {
+    /// Puts a reader's permit under an earlier decision, which the client has proved with a signed token.
+    pub fn resume_permit(&self, permit: Permit, grant: Grant, address: IpAddr) -> Result<Permit, AuthError> {
+        let access = Access { action: Action::Read, path: Some(&permit.path), address };
+        let lease = self.authenticator.resume(grant, &access).ok_or(AuthError::SessionOver)?;
+        Ok(Permit { lease: Some(lease), ..permit })
+    }
+
+    /// The permit of a client that the protocol has checked itself. Nothing revokes it.
+    pub fn unchecked_permit(&self, path: PathName, query: &str, user: &str) -> Permit {
         let path_keys = self.config.load().path(&path).map(|(_, config)| config.protocol_keys.clone());
         let query = query.chars().take(QUERY_CHARS_MAX).collect();
         Permit { path, query, user: user.to_owned(), path_keys, lease: None }

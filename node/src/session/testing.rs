@@ -22,7 +22,7 @@ use super::record::{SessionCounters, SessionKind, SessionRecord};
 use super::stream_loop::{Accepted, StreamLoop, StreamSession};
 use super::{Services, SessionEnd};
 use crate::app::policy::ConfigPolicy;
-use crate::auth::{AuthDecision, AuthRequest, Authenticator, Credentials, Revoker};
+use crate::auth::{AuthDecision, AuthError, AuthRequest, Authenticator, Credentials, Grant, Lease};
 use crate::config::{Config, LoadSource};
 use crate::server::{ProtocolServer, Sockets};
 use crate::worker::Worker;
@@ -54,7 +54,7 @@ pub(crate) struct TestBackend {
     pub(crate) claim_delay: Mutex<Duration>,
     /// What users must know; `None` lets anybody in.
     pub(crate) password: Mutex<Option<&'static str>>,
-    pub(crate) revoker: Mutex<Revoker>,
+    pub(crate) revoker: tokio::sync::watch::Sender<()>,
 }
 
 /// The client's end of a session.
@@ -143,9 +143,12 @@ impl Authenticator for TestBackend {
             (None, _) => None,
             (Some(wanted), Some(Credentials::Password { user, password })) if *password == wanted => Some(*user),
             (Some(wanted), Some(Credentials::Proof { user, proof })) if proof.fits(wanted) => Some(*user),
-            _ => return AuthDecision::Challenge,
+            (_, None) => return AuthDecision::Refuse(AuthError::NoCredentials),
+            _ => return AuthDecision::Refuse(AuthError::WrongCredentials),
         };
-        AuthDecision::Allow { user: user.map(Arc::from), lease: Some(self.revoker.lock().lease()) }
+        let mut revoked = self.revoker.subscribe();
+        let lease = Lease::new(Grant::Anonymous, async move { revoked.changed().await.unwrap_or(()) });
+        AuthDecision::Allow { user: user.map(Arc::from), lease: Some(lease) }
     }
 }
 

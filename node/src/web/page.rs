@@ -13,9 +13,11 @@ pub const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'unsa
 pub const SCREEN: [&str; 3] =
     [include_str!("page/ways.js"), include_str!("page/controls.js"), include_str!("page/screen.js")];
 
-/// A page in the common style, for which `{{style}}` stands in it.
+/// A page in the common style, for which `{{style}}` stands in it, as `{{login}}` does for the log-in form.
 pub fn page(html: &str) -> Body {
-    Body::from(html.replace("{{style}}", include_str!("page/style.css")))
+    Body::from(
+        html.replace("{{style}}", include_str!("page/style.css")).replace("{{login}}", include_str!("page/login.html")),
+    )
 }
 
 /// The page that plays a path, by a script of this name beside it.
@@ -25,7 +27,7 @@ pub fn player(script: &str) -> Body {
 
 /// One script of these, which see each other's names. Nobody else does, for a page may have several scripts.
 pub fn script(own: &[&'static str]) -> Body {
-    let common = [include_str!("page/trouble.js"), include_str!("page/page.js")];
+    let common = [include_str!("page/trouble.js"), include_str!("page/page.js"), include_str!("page/login.js")];
     let parts = ["'use strict';\n(() => {\n"].into_iter().chain(common).chain(own.iter().copied()).chain(["})();\n"]);
     Body::pieces(parts.map(|part| Bytes::from_static(part.as_bytes())))
 }

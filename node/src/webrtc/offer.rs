@@ -199,7 +199,8 @@ fn new_record(
 ) -> (SessionRecord<Details>, IceCredentials) {
     let local = new_credentials();
     let ice = IceSession::new(&local, offer.transport.credentials.clone());
-    let record = SessionRecord::new(&KIND, head.peer, Details::new(ice, local_server.server.ice_servers.permits()));
+    let mut record = SessionRecord::new(&KIND, head.peer, Details::new(ice, local_server.server.ice_servers.permits()));
+    record.id = head.id;
     record.set_user_agent(&head.user_agent);
     record.set_role(Some(role));
     record.grant(permit);

@@ -11,6 +11,7 @@ use bytes::Buf as _;
 use tokio::sync::oneshot;
 use uuid::Uuid;
 use weft_cluster::Fabric;
+use weft_proto::credentials::ClientCredentials;
 use weft_proto::id::PathName;
 use weft_proto::webrtc::answer::Candidate;
 use weft_proto::webrtc::description::{self, DESCRIPTION_BYTES_MAX, IceCredentials};
@@ -26,7 +27,8 @@ use super::respond::{
 };
 use super::server::{LocalServer, WebrtcServer};
 use super::session::IceRestart;
-use crate::auth::web::AuthorizationHeader;
+use crate::auth::Credentials;
+use crate::auth::web::LoginPrompt;
 use crate::session::permit::{Permit, PermitRequest, Refusal, Role};
 use crate::session::record::{SessionRecord, StopReason};
 use crate::telemetry::refusals::RefusedClient;
@@ -64,7 +66,10 @@ pub(super) struct RequestHead {
     path: String,
     pub(super) query: String,
     content_type: String,
-    authorization: Option<String>,
+    credentials: Option<ClientCredentials>,
+    login_prompt: LoginPrompt,
+    /// Of the session that an offer opens.
+    pub(super) id: Uuid,
     /// Which ICE session is meant.
     if_match: Option<String>,
     pub(super) user_agent: String,
@@ -85,6 +90,7 @@ where
 {
     let head = RequestHead::new(&local_server.server, &request, peer, secure);
     let mut response = head.serve(&local_server, request.into_body()).await.unwrap_or_else(HttpResponse::from);
+    head.login_prompt.apply(&mut response);
     finish(response.headers_mut(), &local_server.server.settings.load().allow_origins, head.origin.as_ref());
     response
 }
@@ -135,7 +141,9 @@ impl RequestHead {
             path: request.uri().path().to_owned(),
             query: request.uri().query().unwrap_or_default().to_owned(),
             content_type: text(CONTENT_TYPE).unwrap_or_default(),
-            authorization: text(AUTHORIZATION),
+            credentials: text(AUTHORIZATION).as_deref().and_then(ClientCredentials::from_header),
+            login_prompt: LoginPrompt::of(headers),
+            id: Uuid::new_v4(),
             if_match: text(IF_MATCH),
             user_agent: text(USER_AGENT).unwrap_or_default(),
             takes_reordered: headers.get(TAKES_REORDERED).is_some_and(|value| value == "1"),
@@ -174,14 +182,8 @@ impl RequestHead {
             Route::Script(Role::Reader) if is_get => Ok(page::reader_script()),
             Route::Script(Role::Publisher) if is_get => Ok(page::publisher_script()),
             Route::Bare if is_get => Ok(located(StatusCode::FOUND, &web::folder(&self.path, &self.query))),
-            Route::Reader(path) if is_get => {
-                self.permit(&local_server.server, &path, Role::Reader).await?;
-                Ok(page::reader())
-            }
-            Route::Publisher(path) if is_get => {
-                self.permit(&local_server.server, &path, Role::Publisher).await?;
-                Ok(page::publisher())
-            }
+            Route::Reader(path) if is_get => self.page(&local_server.server, &path, Role::Reader).await,
+            Route::Publisher(path) if is_get => self.page(&local_server.server, &path, Role::Publisher).await,
             _ if self.method == Method::OPTIONS => {
                 let mut response = nothing();
                 preflight(response.headers_mut());
@@ -191,14 +193,23 @@ impl RequestHead {
         }
     }
 
+    async fn page(&self, server: &WebrtcServer, path: &PathName, role: Role) -> Result<HttpResponse, HttpError> {
+        let page = if role == Role::Reader { page::reader } else { page::publisher };
+        match self.permit(server, path, role).await {
+            Err(Refusal::Auth(error)) => self.login_prompt.refused_page(error, page()).map_err(HttpError::Auth),
+            permit => Ok(permit.map(|_| page())?),
+        }
+    }
+
     /// What a browser may ask, and for whoever may go on which servers help.
     async fn options(&self, server: &WebrtcServer, path: &PathName, role: Role) -> HttpResponse {
         let mut response = nothing();
         preflight(response.headers_mut());
         response.headers_mut().insert("accept-post", HeaderValue::from_static(SDP));
         // Not to everybody: there may be passwords in them. Browsers show pages no headers of what they ask in advance.
-        if self.permit(server, path, role).await.is_ok() {
-            link_ice_servers(response.headers_mut(), &server.settings.load().ice_servers);
+        let settings = server.settings.load_full();
+        if !settings.ice_servers.is_empty() && self.permit(server, path, role).await.is_ok() {
+            link_ice_servers(response.headers_mut(), &settings.ice_servers);
         }
         response
     }
@@ -312,13 +323,17 @@ impl RequestHead {
     }
 
     async fn permit(&self, server: &WebrtcServer, path: &PathName, role: Role) -> Result<Permit, Refusal> {
-        let shown = self.authorization.as_deref().and_then(AuthorizationHeader::parse);
-        let (path, query, credentials) =
-            (path.as_str(), &self.query, shown.as_ref().map(AuthorizationHeader::credentials));
-        server
-            .services
-            .permit(PermitRequest { role, path, query, protocol: KIND.protocol, peer: self.peer, credentials })
-            .await
+        let request = PermitRequest {
+            role,
+            path: path.as_str(),
+            query: &self.query,
+            protocol: KIND.protocol,
+            peer: self.peer,
+            credentials: self.credentials.as_ref().map(Credentials::from),
+            id: (self.method == Method::POST).then_some(self.id),
+            user_agent: &self.user_agent,
+        };
+        server.services.permit(request).await
     }
 }
 

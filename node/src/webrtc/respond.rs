@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use aws_lc_rs::hmac;
 use axum::http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_EXPOSE_HEADERS, ALLOW, CACHE_CONTROL,
-    CONTENT_TYPE, LINK, LOCATION, RETRY_AFTER, WWW_AUTHENTICATE,
+    CONTENT_TYPE, LINK, LOCATION, RETRY_AFTER,
 };
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 use base64::Engine;
@@ -13,6 +13,7 @@ use base64::engine::general_purpose::STANDARD;
 use weft_cluster::{PublishError, SubscribeError};
 
 use super::config::IceServer;
+use crate::auth::AuthError;
 use crate::session::permit::Refusal;
 use crate::web::{self, Body};
 
@@ -23,11 +24,8 @@ pub(super) type HttpResponse = Response<Body>;
 pub(super) enum HttpError {
     /// 400: it cannot be meant so.
     Bad(String),
-    /// 401, with or without being asked for credentials.
-    Unauthorized {
-        /// Whether other credentials could help.
-        ask: bool,
-    },
+    /// 401, 429 or 503.
+    Auth(AuthError),
     /// 404.
     NotFound(&'static str),
     /// 405.
@@ -54,10 +52,10 @@ impl HttpError {
         match self {
             Self::Bad(why) | Self::Unusable(why) | Self::Taken(why) | Self::Later(why) => Some(why),
             Self::NotFound(why) => Some(why),
-            Self::Unauthorized { ask: false } => Some("not allowed"),
+            Self::Auth(error) => (*error != AuthError::NoCredentials).then_some(error.as_str()),
             Self::TooLarge => Some("the offer is too long"),
             Self::Format(_) => Some("the offer has the wrong Content-Type"),
-            Self::Unauthorized { ask: true } | Self::Method | Self::Stale | Self::Unnamed => None,
+            Self::Method | Self::Stale | Self::Unnamed => None,
         }
     }
 }
@@ -67,8 +65,7 @@ impl From<Refusal> for HttpError {
         let why = refusal.to_string();
         match refusal {
             Refusal::Malformed(_) => Self::Bad(why),
-            Refusal::NoCredentials | Refusal::WrongCredentials => Self::Unauthorized { ask: true },
-            Refusal::Forbidden => Self::Unauthorized { ask: false },
+            Refusal::Auth(error) => Self::Auth(error),
             Refusal::Subscribe(SubscribeError::NoStream) => Self::NotFound("no one is publishing to this path"),
             Refusal::Subscribe(SubscribeError::NotConfigured) | Refusal::Publish(PublishError::NotConfigured) => {
                 Self::NotFound("the path is not configured")
@@ -77,7 +74,7 @@ impl From<Refusal> for HttpError {
                 PublishError::AlreadyPublished | PublishError::PublishedElsewhere | PublishError::Pulled,
             ) => Self::Taken(why),
             Refusal::Unsupported(_) | Refusal::Publish(PublishError::NoRandomAccess(_)) => Self::Unusable(why),
-            Refusal::Undecided | Refusal::Publish(_) | Refusal::Subscribe(_) => Self::Later(why),
+            Refusal::Publish(_) | Refusal::Subscribe(_) => Self::Later(why),
         }
     }
 }
@@ -130,9 +127,10 @@ impl From<HttpError> for HttpResponse {
         let mut extra: Option<(HeaderName, &'static str)> = None;
         let (status, text) = match failure {
             HttpError::Bad(text) => (StatusCode::BAD_REQUEST, text),
-            HttpError::Unauthorized { ask } => {
-                extra = ask.then_some((WWW_AUTHENTICATE, "Basic realm=\"mediamtx\""));
-                (StatusCode::UNAUTHORIZED, "authentication error".into())
+            HttpError::Auth(error) => {
+                let status;
+                (status, extra) = error.http_status();
+                (status, error.to_string())
             }
             HttpError::NotFound(text) => (StatusCode::NOT_FOUND, text.into()),
             HttpError::Method => {

@@ -9,20 +9,23 @@ use parking_lot::Mutex;
 use weft_proto::time::Now;
 
 use crate::limits::{
-    BEGUN_BYTES, BEGUN_SHARED_BYTES_MAX, BEGUN_WITHIN, CONNECTIONS_MAX, HALF_OPEN_ADDRESS_MAX, HALF_OPEN_NODE_MAX,
+    AUTH_WAITING_ADDRESS_MAX, AUTH_WAITING_NODE_MAX, BEGUN_BYTES, BEGUN_SHARED_BYTES_MAX, BEGUN_WITHIN,
+    CONNECTIONS_MAX, HALF_OPEN_ADDRESS_MAX, HALF_OPEN_NODE_MAX,
 };
 
 /// Counts the connections of a node.
 #[derive(Debug, Default)]
 pub struct Admission {
-    half_open: Mutex<HalfOpen>,
+    half_open: Mutex<AddressCounts>,
+    /// Clients that wait for the authenticator. Each makes room for another half-open one. Locked after `half_open`.
+    waiting: Mutex<AddressCounts>,
     all: AtomicU32,
     /// Bytes that publishers have begun beyond what each has for itself.
     begun: AtomicUsize,
 }
 
 #[derive(Debug, Default)]
-struct HalfOpen {
+struct AddressCounts {
     total: u32,
     by_address: HashMap<IpAddr, u32>,
 }
@@ -37,35 +40,75 @@ pub struct AdmissionGuard {
     begun: (usize, Option<Now>),
 }
 
+/// A place among the clients that wait for the authenticator; counts until dropped.
+#[derive(Debug)]
+pub struct WaitGuard {
+    admission: Arc<Admission>,
+    address: IpAddr,
+}
+
+impl AddressCounts {
+    fn of(&self, address: IpAddr) -> u32 {
+        self.by_address.get(&address).copied().unwrap_or(0)
+    }
+
+    fn add(&mut self, address: IpAddr) {
+        self.total += 1;
+        *self.by_address.entry(address).or_default() += 1;
+    }
+
+    fn remove(&mut self, address: IpAddr) {
+        self.total -= 1;
+        match self.of(address) {
+            ..=1 => self.by_address.remove(&address),
+            count => self.by_address.insert(address, count - 1),
+        };
+    }
+}
+
 impl Admission {
     /// Admits a connection that has proven nothing yet, if the bounds allow it.
     pub fn admit(self: &Arc<Self>, address: IpAddr) -> Option<AdmissionGuard> {
         let mut half_open = self.half_open.lock();
-        let of_address = half_open.by_address.get(&address).copied().unwrap_or(0);
-        let full = half_open.total >= HALF_OPEN_NODE_MAX
-            || of_address >= HALF_OPEN_ADDRESS_MAX
+        let waiting = self.waiting.lock();
+        let full = half_open.total >= HALF_OPEN_NODE_MAX + waiting.total
+            || half_open.of(address) >= HALF_OPEN_ADDRESS_MAX + waiting.of(address)
             || self.all.load(Ordering::Relaxed) >= CONNECTIONS_MAX;
         if full {
             return None;
         }
-        half_open.total += 1;
-        half_open.by_address.insert(address, of_address + 1);
+        half_open.add(address);
         self.all.fetch_add(1, Ordering::Relaxed);
         Some(AdmissionGuard { admission: self.clone(), half_open: Some(address), begun: (0, None) })
+    }
+
+    /// Lets a client wait for a slow decision, if the bounds allow it.
+    pub fn wait(self: &Arc<Self>, address: IpAddr) -> Option<WaitGuard> {
+        let mut waiting = self.waiting.lock();
+        if waiting.total >= AUTH_WAITING_NODE_MAX || waiting.of(address) >= AUTH_WAITING_ADDRESS_MAX {
+            return None;
+        }
+        waiting.add(address);
+        Some(WaitGuard { admission: self.clone(), address })
+    }
+
+    /// How many clients wait.
+    pub fn waiting(&self) -> u32 {
+        self.waiting.lock().total
+    }
+}
+
+impl Drop for WaitGuard {
+    fn drop(&mut self) {
+        self.admission.waiting.lock().remove(self.address);
     }
 }
 
 impl AdmissionGuard {
     /// The connection got past handshake and authentication: it no longer counts against its address.
     pub fn establish(&mut self) {
-        let Some(address) = self.half_open.take() else { return };
-        let mut half_open = self.admission.half_open.lock();
-        half_open.total -= 1;
-        if let Some(count) = half_open.by_address.get_mut(&address) {
-            *count -= 1;
-            if *count == 0 {
-                half_open.by_address.remove(&address);
-            }
+        if let Some(address) = self.half_open.take() {
+            self.admission.half_open.lock().remove(address);
         }
     }
 
@@ -131,6 +174,21 @@ mod tests {
         assert!(modest.hold(BEGUN_BYTES + (1 << 20), || at(3)));
         assert!(modest.hold(0, || at(4)) && !modest.is_endless(at(90)), "it was ended");
         assert_eq!(admission.begun.load(Ordering::Relaxed), 0);
+    }
+
+    #[test]
+    fn clients_that_wait_have_a_pool_of_their_own() {
+        let admission = Arc::new(Admission::default());
+        let host = |number: u32| IpAddr::from(number.to_be_bytes());
+        let wait = |address| admission.admit(address).zip(admission.wait(address));
+        let mut held: Vec<_> = std::iter::from_fn(|| wait(host(0))).collect();
+        assert_eq!(admission.waiting(), AUTH_WAITING_ADDRESS_MAX);
+        held.extend((1..).map_while(|number| wait(host(number))));
+        assert_eq!(admission.waiting(), AUTH_WAITING_NODE_MAX);
+        let others: Vec<_> = std::iter::from_fn(|| admission.admit(host(0))).collect();
+        assert_eq!(others.len() as u32, HALF_OPEN_ADDRESS_MAX);
+        drop(held);
+        assert!(admission.waiting.lock().by_address.is_empty());
     }
 
     #[test]

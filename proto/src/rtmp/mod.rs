@@ -12,11 +12,12 @@ pub mod message;
 mod receiver;
 pub mod tag;
 
+pub use crate::query::query_value;
 pub use body::MessageBody;
 pub use chunk::{ChunkError, ChunkReader};
 pub use machine::{
-    Action, ClientCapabilities, ClientEvent, ClientMachine, ConnectInfo, LOGIN_QUESTIONS, MachineError, MediaMessage,
-    Outcome, PendingRequest, RejectReason, ServerMachine, log_in, query_value,
+    Action, AdobeChallenge, AdobeLogin, AdobeResponse, ClientCapabilities, ClientEvent, ClientMachine, ConnectInfo,
+    LOGIN_QUESTIONS, MachineError, MediaMessage, Outcome, PendingRequest, RejectReason, ServerMachine, log_in,
 };
 pub use message::{Message, OutboundMessage};
 pub use receiver::{GATHER, ReceivedUnit, Receiver, ReceiverError};

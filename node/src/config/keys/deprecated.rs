@@ -1,5 +1,7 @@
 //! Keys of older MediaMTX files. They are accepted with a warning, and act through the key that replaced them.
 
+use super::{Key, auth};
+
 /// A key of an older version.
 #[derive(Debug)]
 pub struct DeprecatedKey {
@@ -10,7 +12,7 @@ pub struct DeprecatedKey {
 }
 
 /// What became of a key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub enum Replacement {
     /// Another name, same meaning.
     Is(&'static str),
@@ -22,6 +24,10 @@ pub enum Replacement {
     IceServers(&'static str),
     /// A key of `pathDefaults`.
     PathDefault(&'static str),
+    /// It keeps its own value and effect; new files use the top-level key that is named.
+    Kept(&'static Key, &'static str),
+    /// `authHTTPAddress` together with `authMethod: http`.
+    AuthEndpoint,
     /// Replaced by something else that has to be written anew.
     See(&'static str),
     /// Removed without replacement.
@@ -33,13 +39,16 @@ impl DeprecatedKey {
     pub fn advice(&self) -> String {
         let name = self.name;
         match self.now {
-            Replacement::Is(new) | Replacement::OneOf(new) | Replacement::IceServers(new) => {
+            Replacement::Is(new)
+            | Replacement::OneOf(new)
+            | Replacement::IceServers(new)
+            | Replacement::Kept(_, new) => {
                 format!("`{name}` is deprecated; write `{new}`")
             }
             Replacement::IsNot(new) => format!("`{name}` is deprecated; write `{new}` with the opposite value"),
             Replacement::PathDefault(new) => format!("`{name}` is deprecated here; write `{new}` under `pathDefaults`"),
-            Replacement::See("authInternalUsers") => {
-                format!("`{name}` has no effect any more and protects nothing; write `authInternalUsers`")
+            Replacement::AuthEndpoint => {
+                format!("`{name}` is deprecated; write `authMethod: http` and `authHTTPAddress`")
             }
             Replacement::See(new) => format!("`{name}` has no effect any more; see `{new}`"),
             Replacement::Gone => format!("`{name}` has no effect any more"),
@@ -65,7 +74,7 @@ pub(super) static GLOBAL: &[DeprecatedKey] = &[
     old("serverKey", Replacement::Is("rtspServerKey")),
     old("serverCert", Replacement::Is("rtspServerCert")),
     old("protocols", Replacement::Is("rtspTransports")),
-    old("externalAuthenticationURL", Replacement::Is("authHTTPAddress")),
+    old("externalAuthenticationURL", Replacement::AuthEndpoint),
     old("readBufferCount", Replacement::Is("writeQueueSize")),
     old("rtspDisable", Replacement::IsNot("rtsp")),
     old("rtmpDisable", Replacement::IsNot("rtmp")),
@@ -88,12 +97,12 @@ pub(super) static GLOBAL: &[DeprecatedKey] = &[
 
 /// Of paths.
 pub(super) static PATH: &[DeprecatedKey] = &[
-    old("publishUser", Replacement::See("authInternalUsers")),
-    old("publishPass", Replacement::See("authInternalUsers")),
-    old("publishIPs", Replacement::See("authInternalUsers")),
-    old("readUser", Replacement::See("authInternalUsers")),
-    old("readPass", Replacement::See("authInternalUsers")),
-    old("readIPs", Replacement::See("authInternalUsers")),
+    old("publishUser", Replacement::Kept(&auth::PUBLISH_USER, "authInternalUsers")),
+    old("publishPass", Replacement::Kept(&auth::PUBLISH_PASS, "authInternalUsers")),
+    old("publishIPs", Replacement::Kept(&auth::PUBLISH_IPS, "authInternalUsers")),
+    old("readUser", Replacement::Kept(&auth::READ_USER, "authInternalUsers")),
+    old("readPass", Replacement::Kept(&auth::READ_PASS, "authInternalUsers")),
+    old("readIPs", Replacement::Kept(&auth::READ_IPS, "authInternalUsers")),
     old("disablePublisherOverride", Replacement::IsNot("overridePublisher")),
     old("fallback", Replacement::Gone),
     old("playback", Replacement::Gone),

@@ -1,8 +1,8 @@
-//! General, authentication and Weft's own keys.
+//! General keys and Weft's own.
 
 use super::Kind::{
-    Address, Bool, Budget, Choice, Choices, Duration, Int, PathKeys, Paths, PowerOfTwo, Records, Secret, Section, Size,
-    Text, Texts,
+    Address, Bool, Budget, Choice, Choices, Duration, Int, PathKeys, Paths, PowerOfTwo, Secret, Section, Size, Text,
+    Texts,
 };
 use super::{DAY, Key, key};
 
@@ -163,29 +163,6 @@ pub static BOOTSTRAP: &[Key] = &[
     key("expect", Int(1, 7), "1", "How many nodes form the cluster.").alike().served(),
     key("peers", Texts, "[]", "Addresses of the nodes that form the cluster.").alike().served(),
     key("secretFile", Text, "", "The file with the secret that the nodes share.").served(),
-];
-
-const OPEN_MEDIA: &str = "[{user: any, permissions: [{action: publish}, {action: read}, {action: playback}]}, \
-    {user: any, ips: ['127.0.0.1', '::1'], permissions: [{action: api}, {action: metrics}, {action: pprof}]}]";
-
-pub(super) static AUTH: &[Key] = &[
-    key("authMethod", Choice(&["internal", "http", "jwt"]), "internal", "Authentication method.").shared(),
-    key(
-        "authInternalUsers",
-        Records(&["user", "pass", "ips", "permissions"]),
-        OPEN_MEDIA,
-        "Users and permissions. By default everybody may publish and read; API and metrics only from this machine.",
-    )
-    .shared(),
-    key("authHTTPAddress", Secret, "", "URL of the authentication server, for `http`.").shared(),
-    key("authHTTPFingerprint", Text, "", "Fingerprint of that server's certificate.").shared(),
-    key("authHTTPExclude", Records(&["action", "path"]), "[]", "Actions that skip HTTP authentication.").shared(),
-    key("authJWTJWKS", Text, "", "URL of the JWKS, for `jwt`.").shared(),
-    key("authJWTJWKSFingerprint", Text, "", "Fingerprint of that server's certificate.").shared(),
-    key("authJWTClaimKey", Text, "mediamtx_permissions", "The claim that holds the permissions.").shared(),
-    key("authJWTExclude", Records(&["action", "path"]), "[]", "Actions that need no token.").shared(),
-    key("authJWTIssuer", Text, "", "Required issuer of tokens.").shared(),
-    key("authJWTAudience", Text, "", "Required audience of tokens.").shared(),
 ];
 
 pub(super) static PATHS: &[Key] = &[

@@ -3,6 +3,7 @@
 //! What the loader accepts, what the documentation says and what a key is when nobody sets it all come from here, so they
 //! cannot differ. A key without `since` is accepted and named in a warning.
 
+mod auth;
 mod camera;
 mod deprecated;
 mod global;
@@ -125,9 +126,14 @@ pub struct KeyTable {
 }
 
 impl KeyTable {
-    /// Finds a key.
+    /// Finds a key, also a deprecated one that keeps its own value.
     pub fn find(&self, name: &str) -> Option<&'static Key> {
-        self.keys().find(|key| key.name == name)
+        self.keys().chain(self.kept()).find(|key| key.name == name)
+    }
+
+    /// The deprecated keys that keep their own values.
+    pub fn kept(&self) -> impl Iterator<Item = &'static Key> + use<> {
+        self.deprecated.iter().filter_map(|old| if let Replacement::Kept(key, _) = old.now { Some(key) } else { None })
     }
 
     /// Finds a key of an older version.
@@ -143,7 +149,7 @@ impl KeyTable {
 
 /// The top level of the file.
 pub static GLOBAL: LazyLock<KeyTable> = LazyLock::new(|| {
-    let first = [group("General", global::GENERAL), group("Weft", global::WEFT), group("Authentication", global::AUTH)];
+    let first = [group("General", global::GENERAL), group("Weft", global::WEFT), group("Authentication", auth::AUTH)];
     let groups = first.into_iter().chain(server_groups()).chain([group("Paths", global::PATHS)]);
     KeyTable { groups: groups.collect::<Vec<_>>().leak(), deprecated: deprecated::GLOBAL }
 });
@@ -303,8 +309,8 @@ mod tests {
                 | Replacement::OneOf(name)
                 | Replacement::IceServers(name) => table.find(name).is_some(),
                 Replacement::PathDefault(name) => PATH.find(name).is_some(),
-                Replacement::See(name) => GLOBAL.find(name).is_some(),
-                Replacement::Gone => true,
+                Replacement::See(name) | Replacement::Kept(_, name) => GLOBAL.find(name).is_some(),
+                Replacement::AuthEndpoint | Replacement::Gone => true,
             };
             assert!(exists, "what replaces {} does not exist", old.name);
         }

@@ -8,11 +8,12 @@ const KEEP_BEHIND = 10;
 /**
  * @param {URL} url
  * @param {AbortSignal} signal
+ * @param {Record<string, string>} [headers]
  */
-async function get(url, signal) {
+async function get(url, signal, headers = {}) {
   let response;
   try {
-    response = await fetch(url, { signal, cache: 'no-store', credentials: 'same-origin' });
+    response = await fetch(url, { signal, headers, cache: 'no-store', credentials: 'same-origin' });
   } catch (error) {
     throw signal.aborted ? error : Trouble.unanswered(url);
   }
@@ -21,7 +22,7 @@ async function get(url, signal) {
   if (response.ok) return response;
   // Only whoever begins is asked who it is; later it means that the session is over.
   if (response.status === 401 && !url.pathname.endsWith('/index.m3u8')) throw Trouble.of('ended');
-  throw Trouble.answered(response.status, await response.text());
+  throw Trouble.answered(response.status, await response.text(), 'Authorization' in headers);
 }
 
 /** @typedef {{ url: URL, segment: Segment, isPart: boolean }} Next */

@@ -9,7 +9,6 @@ use tokio::time::{Instant, sleep, timeout};
 use weft_cluster::Occupants;
 use weft_cluster::path::EndReason;
 
-use crate::auth::Revoker;
 use crate::limits::{HANDSHAKE_TIMEOUT, PERMIT_TIMEOUT};
 use crate::session::SessionEnd;
 use crate::session::permit::Role::{self, Publisher, Reader};
@@ -185,7 +184,7 @@ pub(crate) async fn a_revoked_permit_ends_the_session<C: TestClient>() {
     let node = TestNode::start("");
     let _publication = node.publish().await;
     let mut reader: C = begun(&node, Reader).await;
-    *node.backend.revoker.lock() = Revoker::default();
+    node.backend.revoker.send_replace(());
     assert!(matches!(reader.connection().ended_within(1).await, SessionEnd::Stopped(StopReason::Revoked)));
     assert_eq!(reader.next_frame().await, None);
     assert_eq!(node.services.fabric.occupants().readers, 0);

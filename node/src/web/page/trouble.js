@@ -17,6 +17,7 @@ const CAUSES = {
   unknown: ['There is no path of this name', 'The server does not know it. Is there a typing error in the address?'],
   refused: ['This needs a user and a password, or a token', ''],
   wrong: ['User and password, or the token, are not accepted here', ''],
+  throttled: ['Too many failed attempts to log in', 'Trying again…'],
   silent: ['The server does not answer', 'Trying again…'],
   insecure: ['The browser does not ask this server', 'This page came by HTTPS and the server is named with HTTP, which browsers refuse to mix. '
     + 'Open the page by HTTP, or give the server a certificate.'],
@@ -71,8 +72,9 @@ class Trouble extends Error {
    * What an answer means that is none.
    * @param {number} status
    * @param {string} said the server's own words
+   * @param {boolean} [hasCredentials] whether the request had any
    */
-  static answered(status, said) {
+  static answered(status, said, hasCredentials = false) {
     const words = said.trim().replace(/\.$/, '');
     if (/^path name/.test(words)) return Trouble.of('unknown', { more: `The server says: ${words}.` });
     switch (status) {
@@ -81,11 +83,26 @@ class Trouble extends Error {
         const trouble = Trouble.of('unplayable', { more: codecs ? '' : `The server says: ${words || status}.` });
         return codecs ? Object.assign(trouble, { codecs: codecs.split(', ') }) : trouble;
       }
-      case 401: case 403: return Trouble.of('refused', { final: true });
+      case 401: case 403: return Trouble.unauthorized(words, hasCredentials);
+      case 429: return Trouble.of('throttled');
       case 404: return Trouble.of(/not configured/.test(words) ? 'unknown' : 'nobody');
       case 503: return Trouble.unready(words);
       default: return new Trouble(`The server answers ${status}${words ? `: ${words}` : ''}`, { more: 'Trying again…', elsewhere: true });
     }
+  }
+
+  /**
+   * @param {string} words
+   * @param {boolean} hasCredentials
+   */
+  static unauthorized(words, hasCredentials) {
+    const isTelling = hasCredentials && /token|permission/.test(words);
+    return Trouble.of(hasCredentials ? 'wrong' : 'refused', { final: true, more: isTelling ? `The server says: ${words}.` : '' });
+  }
+
+  /** Whether other credentials may help. */
+  get needsLogin() {
+    return this.kind === 'refused' || this.kind === 'wrong';
   }
 
   /** @param {string} words */

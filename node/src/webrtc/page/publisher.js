@@ -168,9 +168,7 @@ class PublisherPage {
     endpoint.search = location.search;
     window.publisher = new WeftPublisher({
       url: endpoint.href,
-      user: this.query.get('user'),
-      pass: this.query.get('pass'),
-      token: this.query.get('token'),
+      ...login.credentials,
       nodes: (this.query.get('nodes') || '').split(',').filter(Boolean),
       stream,
       videoCodec: part('video-codec', 'select').value,
@@ -182,6 +180,7 @@ class PublisherPage {
         if (trouble && state === 'failed') this.stop(trouble.words, trouble.more);
         else if (trouble) say(trouble.words, trouble.more);
         else say(state === 'connecting' ? 'Connecting…' : 'Live', remark);
+        if (trouble && trouble.needsLogin) login.ask().then(() => this.begin());
         document.body.classList.toggle('live', state === 'connected' || state === 'playing');
       },
     });
@@ -246,4 +245,4 @@ async function runPublisherPage() {
   return say('');
 }
 
-if (document.currentScript && 'page' in document.currentScript.dataset) runPublisherPage();
+if (IS_PAGE) runPublisherPage();

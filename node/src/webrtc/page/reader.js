@@ -206,11 +206,10 @@ function runPlayerPage() {
     if (!video.videoWidth) show();
   }
 
-  window.reader = new WeftReader({
+  /** @returns {WeftReader} */
+  const connect = () => new WeftReader({
     url: beside('whep').href,
-    user: query.get('user'),
-    pass: query.get('pass'),
-    token: query.get('token'),
+    ...login.credentials,
     nodes: (query.get('nodes') || '').split(',').filter(Boolean),
     onTracks: come,
     onTrack({ track }) {
@@ -223,8 +222,10 @@ function runPlayerPage() {
     onState(state, words, trouble) {
       if (trouble) stage.tell(trouble);
       else if (state === 'playing') stage.well();
+      if (trouble && trouble.needsLogin) login.ask().then(() => { window.reader = connect(); });
     },
   });
+  window.reader = connect();
 }
 
-if (document.currentScript && 'page' in document.currentScript.dataset) runPlayerPage();
+if (IS_PAGE) runPlayerPage();

@@ -54,12 +54,6 @@ const iceServers = (header) => links(header).filter(({ rel }) => rel === 'ice-se
 ));
 
 /**
- * `Basic` takes bytes: those of UTF-8 (RFC 7617 section 2.1).
- * @param {string} text
- */
-const base64 = (text) => btoa(String.fromCharCode(...new TextEncoder().encode(text)));
-
-/**
  * Asks a node; a node that does not answer is Trouble.
  * @param {URL} url
  * @param {number} milliseconds
@@ -91,7 +85,7 @@ async function refusal(response, kind, isKnown) {
     // Not JSON: as it is.
   }
   const { status } = response;
-  if ([401, 403].includes(status)) return Trouble.of(isKnown ? 'wrong' : 'refused', { final: true });
+  if ([401, 403, 429].includes(status)) return Trouble.answered(status, words, isKnown);
   const isDeclined = kind === 'whip' && status >= 400 && status < 500;
   return isDeclined ? new Trouble('The server does not take this', { more: `It says: ${words || status}.` }) : Trouble.answered(status, words);
 }
@@ -404,8 +398,7 @@ class WeftSession {
     this.#options = options;
     this.#endpoints = [new URL(options.url || `./${roles.kind}`, location.href)];
     for (const node of options.nodes || []) this.#know(node);
-    if (options.token) this.#headers.Authorization = `Bearer ${options.token}`;
-    else if (options.user) this.#headers.Authorization = `Basic ${base64(`${options.user}:${options.pass || ''}`)}`;
+    this.#headers = loginHeaders(options);
     this.start();
   }
 

@@ -75,8 +75,8 @@ pub enum Outcome {
 /// Why a request is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RejectReason {
-    /// Credentials are missing or wrong, or not good enough.
-    Denied,
+    /// Credentials are missing or wrong, or not good enough; with a sentence for the user.
+    Denied(&'static str),
     /// Nobody publishes the path.
     NotFound,
     /// Somebody else publishes the path.
@@ -95,8 +95,8 @@ impl RejectReason {
     /// The code of the status message, as clients know them, and a sentence.
     pub(super) const fn status(self, publish: bool) -> (&'static str, &'static str) {
         match (self, publish) {
-            (Self::Denied, true) => ("NetStream.Publish.Denied", "authentication failed"),
-            (Self::Denied, false) => ("NetStream.Play.Failed", "authentication failed"),
+            (Self::Denied(why), true) => ("NetStream.Publish.Denied", why),
+            (Self::Denied(why), false) => ("NetStream.Play.Failed", why),
             (Self::Taken, _) => ("NetStream.Publish.BadName", "someone is already publishing to this path"),
             (Self::BadName, true) => ("NetStream.Publish.BadName", "this name cannot be a path"),
             (Self::BadName, false) => ("NetStream.Play.StreamNotFound", "this name cannot be a path"),

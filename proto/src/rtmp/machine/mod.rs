@@ -13,9 +13,8 @@ mod url;
 pub use action::{Action, MediaMessage, Outcome, PendingRequest, RejectReason};
 pub use capabilities::ClientCapabilities;
 pub use client::{ClientEvent, ClientMachine};
-pub use login::{LOGIN_QUESTIONS, log_in};
+pub use login::{AdobeChallenge, AdobeLogin, AdobeResponse, LOGIN_QUESTIONS, log_in};
 pub use server::{ConnectInfo, ServerMachine};
-pub use url::query_value;
 
 use super::amf0::AmfError;
 

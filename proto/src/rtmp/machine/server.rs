@@ -4,7 +4,8 @@ use super::super::amf0::Value;
 use super::super::message::{Message, OutboundMessage, event, kind};
 use super::action::{Action, MediaMessage, Outcome, PendingRequest, RejectReason};
 use super::command::{Command, command, data, info, status};
-use super::{ClientCapabilities, MachineError, WINDOW_BYTES, capabilities, url};
+use super::{AdobeChallenge, AdobeLogin, ClientCapabilities, MachineError, WINDOW_BYTES, capabilities, url};
+use crate::credentials::ClientCredentials;
 
 /// The server's side of one connection.
 #[derive(Debug, Default)]
@@ -12,6 +13,8 @@ pub struct ServerMachine {
     client: Option<ConnectInfo>,
     /// The message stream of the publisher or reader.
     active: Option<ActiveStream>,
+    /// A `connect` has come that the caller has not looked at.
+    has_new_client: bool,
     created: u32,
     /// After so many bytes the client wants to be told.
     window: u32,
@@ -35,13 +38,36 @@ pub struct ConnectInfo {
     pub version: String,
     /// What it understands.
     pub capabilities: ClientCapabilities,
+    /// What it has said to Adobe's challenge.
+    pub login: Option<AdobeLogin>,
+    transaction: f64,
+    /// Encoders send `type: "nonprivate"`.
+    has_type: bool,
+}
+
+impl ConnectInfo {
+    /// Whether it looks as if it will publish.
+    pub fn is_encoder(&self) -> bool {
+        self.has_type || self.version.starts_with("FME") || self.version.starts_with("FMLE")
+    }
+
+    /// Whether the server's URL has credentials in its query.
+    pub fn has_credentials(&self) -> bool {
+        ClientCredentials::from_query(&url::join(&self.app, &self.tc_url, "").1).is_some()
+    }
+
+    /// To be sent instead of the machine's answer to `connect`. The connection is then to be closed.
+    pub fn reject(&self, challenge: &AdobeChallenge<'_>) -> OutboundMessage {
+        let info = info("error", "NetConnection.Connect.Rejected", &challenge.to_string());
+        command(0, "_error", self.transaction, &[Value::Null, info])
+    }
 }
 
 /// Message streams of one connection; clients use one or two.
 const STREAMS_MAX: u32 = 64;
 
-/// Characters of texts that are kept.
-const TEXT_CHARS_MAX: usize = 1024;
+/// Characters of texts that are kept. Keycloak's JWTs have about 1,500.
+const TEXT_CHARS_MAX: usize = 4096;
 
 impl ServerMachine {
     /// A connection behind its handshake.
@@ -52,6 +78,11 @@ impl ServerMachine {
     /// What the client said of itself, once it has.
     pub const fn client(&self) -> Option<&ConnectInfo> {
         self.client.as_ref()
+    }
+
+    /// True once after each `connect`: the moment to [reject](ConnectInfo::reject) it.
+    pub fn take_connect(&mut self) -> bool {
+        core::mem::take(&mut self.has_new_client)
     }
 
     /// The client has sent `total` bytes so far; acknowledges them when it wants that.
@@ -230,9 +261,14 @@ impl ServerMachine {
             let text = object.get(name).and_then(Value::as_str).unwrap_or_default();
             text.chars().take(TEXT_CHARS_MAX).collect::<String>()
         };
+        let (app, tc_url) = (text("app"), text("tcUrl"));
+        let ((app, in_app), (tc_url, in_url)) = (AdobeLogin::split(&app), AdobeLogin::split(&tc_url));
         let client = ConnectInfo {
-            app: text("app"),
-            tc_url: text("tcUrl"),
+            app: app.to_owned(),
+            tc_url: tc_url.to_owned(),
+            login: in_app.or(in_url),
+            transaction: asked.transaction,
+            has_type: object.get("type").is_some(),
             version: text("flashVer"),
             capabilities: ClientCapabilities::of(object),
         };
@@ -257,6 +293,7 @@ impl ServerMachine {
         let values = [Value::object(about), Value::object(info)];
         out.push(Action::Send(command(0, "_result", asked.transaction, &values)));
         self.client = Some(client);
+        self.has_new_client = true;
     }
 
     fn begin(

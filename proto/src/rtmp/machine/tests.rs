@@ -106,7 +106,7 @@ fn a_reader_reads_pauses_and_stops() {
 fn refusals_have_the_codes_that_clients_know() {
     for (name, refusal, code) in [
         ("publish", RejectReason::Taken, "NetStream.Publish.BadName"),
-        ("publish", RejectReason::Denied, "NetStream.Publish.Denied"),
+        ("publish", RejectReason::Denied("no"), "NetStream.Publish.Denied"),
         ("play", RejectReason::NotFound, "NetStream.Play.StreamNotFound"),
         ("play", RejectReason::NoTracks, "NetStream.Play.NoSupportedTrackFound"),
     ] {

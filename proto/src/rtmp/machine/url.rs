@@ -48,42 +48,10 @@ fn split(text: &str) -> (&str, &str) {
     text.split_once('?').unwrap_or((text, ""))
 }
 
-/// The value of a name in a query, decoded.
-pub fn query_value(query: &str, name: &str) -> Option<String> {
-    query.split('&').find_map(|pair| {
-        let (key, value) = pair.split_once('=')?;
-        (key == name).then(|| decode(value))
-    })
-}
-
-/// Percent signs with two digits, and plus signs (application/x-www-form-urlencoded).
-fn decode(text: &str) -> String {
-    let mut bytes = text.as_bytes().iter();
-    let mut decoded = Vec::with_capacity(text.len());
-    while let Some(&byte) = bytes.next() {
-        let escaped = || {
-            let digits =
-                bytes.as_slice().first_chunk::<2>().filter(|digits| digits.iter().all(u8::is_ascii_hexdigit))?;
-            u8::from_str_radix(core::str::from_utf8(digits).ok()?, 16).ok()
-        };
-        match byte {
-            b'%' => match escaped() {
-                Some(value) => {
-                    decoded.push(value);
-                    bytes.nth(1);
-                }
-                None => decoded.push(byte),
-            },
-            b'+' => decoded.push(b' '),
-            _ => decoded.push(byte),
-        }
-    }
-    String::from_utf8_lossy(&decoded).into_owned()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::query::query_value;
 
     fn joined(app: &str, tc_url: &str, key: &str) -> (String, String) {
         join(app, tc_url, key)

@@ -109,8 +109,10 @@ fn what_is_written_on_one_node_is_in_force_on_all() {
     // The defaults of all paths, and users.
     write(&cluster.nodes[2], "PATCH", "/v3/config/pathdefaults/patch", &json!({"readerHold": "7s"}));
     let before = revision(&cluster.nodes[2]).expect("a revision");
-    let users =
-        json!({"authInternalUsers": [{"user": "me", "pass": "secret", "permissions": [{"action": "publish"}]}]});
+    let users = json!({"authInternalUsers": [
+        {"user": "me", "pass": "secret", "permissions": [{"action": "read"}]},
+        {"user": "any", "permissions": [{"action": "publish"}, {"action": "api"}]},
+    ]});
     write(&cluster.nodes[0], "PATCH", "/v3/config/global/patch", &users);
     cluster.wait("the keys on all nodes", |cluster| {
         cluster.nodes.iter().all(|node| {

@@ -1,0 +1,103 @@
+//! Routes about authentication, for the whole cluster.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use utoipa::ToSchema;
+
+use super::aggregate::{MissingNodes, PeerNodes, WITHIN};
+use super::openapi::{Routes, Schema, get, post};
+use crate::auth::{AuthCounters, AuthManager};
+
+/// Who answers these routes.
+#[derive(Clone)]
+pub(super) struct AuthRoutes {
+    pub(super) node: String,
+    pub(super) manager: Arc<AuthManager>,
+    pub(super) others: Option<Arc<dyn PeerNodes>>,
+}
+
+/// What one node asks another. The answer is its [`AuthCounters`].
+#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum AuthPeerRequest {
+    AuthCounters,
+    RefreshJwks,
+}
+
+/// Each node's counters.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct AuthView {
+    items: Vec<NodeAuthView>,
+    #[serde(skip_serializing_if = "MissingNodes::is_empty")]
+    #[schema(value_type = Vec<String>)]
+    missing_nodes: MissingNodes,
+}
+
+#[derive(Serialize, ToSchema)]
+struct NodeAuthView {
+    node: String,
+    #[serde(flatten)]
+    counters: AuthCounters,
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct RefreshBody {
+    status: &'static str,
+    /// These keep their keys.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    missing_nodes: Vec<String>,
+}
+
+/// Answers another node, if its question is one of these.
+pub fn answer_auth(manager: &AuthManager, question: &[u8]) -> Option<Vec<u8>> {
+    serde_json::to_vec(&handle(manager, serde_json::from_slice(question).ok()?)).ok()
+}
+
+impl AuthRoutes {
+    pub(super) fn routes<S>(self) -> Routes<S> {
+        let refreshed = Schema::of::<RefreshBody>();
+        Routes::default()
+            .route(post("/v3/auth/jwks/refresh", "Make all nodes fetch the JWKS again").returns(refreshed), refresh)
+            .route(get("/cluster/auth", "Count each node's logins").returns(Schema::of::<AuthView>()), counters)
+            .with_state(self)
+    }
+
+    async fn ask_all(self, request: AuthPeerRequest) -> AuthView {
+        let mut items = vec![NodeAuthView { node: self.node, counters: handle(&self.manager, request) }];
+        let mut missing_nodes = MissingNodes::new();
+        if let Some(others) = self.others {
+            let responses = others.ask_all(json!(request).to_string().into(), WITHIN).await;
+            missing_nodes.extend(responses.missing);
+            for part in responses.parts {
+                match serde_json::from_slice(&part.answer) {
+                    Ok(counters) => items.push(NodeAuthView { node: part.name, counters }),
+                    Err(_) => drop(missing_nodes.insert(part.name)),
+                }
+            }
+        }
+        items.sort_by(|a, b| a.node.cmp(&b.node));
+        AuthView { items, missing_nodes }
+    }
+}
+
+async fn refresh(State(routes): State<AuthRoutes>) -> Json<RefreshBody> {
+    let missing = routes.ask_all(AuthPeerRequest::RefreshJwks).await.missing_nodes;
+    Json(RefreshBody { status: "ok", missing_nodes: missing.into_iter().collect() })
+}
+
+async fn counters(State(routes): State<AuthRoutes>) -> Json<AuthView> {
+    Json(routes.ask_all(AuthPeerRequest::AuthCounters).await)
+}
+
+fn handle(manager: &AuthManager, request: AuthPeerRequest) -> AuthCounters {
+    if request == AuthPeerRequest::RefreshJwks {
+        manager.refresh();
+    }
+    manager.counters()
+}

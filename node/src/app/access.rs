@@ -1,0 +1,93 @@
+//! Starts the authenticator, and tells the operator who may do what.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use tracing::{debug, info, warn};
+
+use crate::auth::{Action, AuthManager, local_token};
+use crate::config::Config;
+use crate::config::auth::AuthMethod;
+use crate::worker::admission::Admission;
+
+/// The node's authenticator.
+pub(super) fn start(config: &Config, admission: Arc<Admission>) -> Arc<AuthManager> {
+    // A data folder that cannot be written has been warned of.
+    let token = local_token::load_or_create(&config.data_dir)
+        .inspect_err(|error| debug!("cannot write {}: {error}", local_token::FILE));
+    Arc::new(AuthManager::new(config.auth.clone(), admission, token.ok()))
+}
+
+/// Who may do what, in one line.
+pub(super) fn summary(config: &Config) -> String {
+    let auth = &config.auth;
+    let (others, has_api_users) = match &auth.method {
+        AuthMethod::Internal(users) => ("configured users", users.iter().any(|user| user.rule.mentions(Action::Api))),
+        AuthMethod::Http(_) => ("clients that the authentication server accepts", true),
+        AuthMethod::Jwt(_) => ("clients with a JWT", true),
+    };
+    let who = |action| match (auth.is_open_on_all_paths(action), auth.is_open(action)) {
+        (true, _) => "everybody".to_owned(),
+        (false, true) => format!("{others}, and on some paths everybody,"),
+        (false, false) => others.to_owned(),
+    };
+    let media = match (who(Action::Publish), who(Action::Read)) {
+        (publishers, readers) if publishers == readers => format!("{readers} may publish and read"),
+        (publishers, readers) => format!("{publishers} may publish; {readers} may read"),
+    };
+    let mut api_networks =
+        auth.anonymous.iter().filter(|rule| rule.mentions(Action::Api)).flat_map(|rule| &rule.networks);
+    let is_closed = matches!(auth.method, AuthMethod::Http(_)) && !auth.is_api_explicit;
+    let api = if !config.api.enabled {
+        "the API is off".to_owned()
+    } else if auth.is_open(Action::Api) && auth.is_api_explicit {
+        "everybody may use the API".to_owned()
+    } else if !is_closed && (has_api_users || api_networks.any(|network| !network.is_loopback())) {
+        format!("{others} may use the API")
+    } else {
+        "only this machine may use the API".to_owned()
+    };
+    let way_out =
+        auth.is_open_on_all_paths(Action::Publish).then(|| format!("; `{}` restricts that", auth.anonymous_key()));
+    format!("{media}; {api}{}", way_out.unwrap_or_default())
+}
+
+/// Logs the summary if a configuration changes it.
+pub(super) fn report_change(before: &Config, now: &Config) {
+    if summary(before) != summary(now) {
+        info!("access has changed: {}", summary(now));
+    }
+}
+
+/// Warns if anybody may publish through a public address.
+pub(super) fn warn_if_exposed(config: &Config) {
+    if !config.auth.is_open_on_all_paths(Action::Publish) {
+        return;
+    }
+    let is_media = |key: &str| key != "apiAddress" && !key.starts_with("cluster");
+    let listeners = config.listeners();
+    for address in if_addrs::get_if_addrs().unwrap_or_default().iter().map(if_addrs::Interface::ip).filter(is_public) {
+        let is_bound = |host: &str| {
+            host.is_empty() || host.parse::<IpAddr>().is_ok_and(|host| host.is_unspecified() || host == address)
+        };
+        if let Some(listener) = listeners.iter().find(|one| is_media(one.key) && is_bound(&one.address.host)) {
+            return warn!(
+                "port {} is open on the public address {address}, and anybody may publish; to close it, write \
+                 `authInternalUsers: [{{user: NAME, pass: PASSWORD, permissions: [{{action: publish}}, {{action: read}}]}}]`",
+                listener.address.port
+            );
+        }
+    }
+}
+
+fn is_public(address: &IpAddr) -> bool {
+    match address {
+        IpAddr::V4(v4) => {
+            // Carriers' NAT and Tailscale (RFC 6598).
+            let is_shared = matches!(v4.octets(), [100, 64..128, ..]);
+            !(v4.is_private() || v4.is_loopback() || v4.is_link_local() || v4.is_documentation() || is_shared)
+        }
+        // 2000::/3 (RFC 4291 section 2.4).
+        IpAddr::V6(v6) => v6.segments()[0] >> 13 == 1,
+    }
+}

@@ -1,0 +1,75 @@
+//! Requests to the operator's authentication server.
+
+use std::fmt::Display;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use hyper::header::{CONTENT_TYPE, LOCATION};
+use hyper::{Method, Request, Response};
+use parking_lot::Mutex;
+use tracing::warn;
+use url::Url;
+
+use super::AuthError;
+use crate::config::auth::AuthServerConfig;
+use crate::limits::{AUTH_RESPONSE_BYTES_MAX, AUTH_SERVER_TIMEOUT};
+use crate::outbound::{HttpClient, HttpClientError};
+
+/// Asks one URL, and logs its failures.
+pub(super) struct AuthServerClient {
+    url: Url,
+    http: HttpClient,
+    warned_at: Mutex<Option<Instant>>,
+}
+
+impl AuthServerClient {
+    pub(super) fn new(config: &AuthServerConfig) -> Self {
+        let http = HttpClient::new(config.fingerprint.into()).with_trust_setting(config.fingerprint_key);
+        Self { url: config.url.clone(), http, warned_at: Mutex::default() }
+    }
+
+    /// The response, whatever its status.
+    pub(super) async fn send(&self, method: Method, json: Bytes) -> Result<Response<Bytes>, AuthError> {
+        match tokio::time::timeout(AUTH_SERVER_TIMEOUT, self.follow_redirects(method, json)).await {
+            Ok(response) => response.map_err(|error| self.failed(error)),
+            Err(_) => Err(self.failed(format_args!("no response within {} s", AUTH_SERVER_TIMEOUT.as_secs()))),
+        }
+    }
+
+    /// Tells the operator what clients are not told.
+    pub(super) fn failed(&self, why: impl Display) -> AuthError {
+        let mut warned_at = self.warned_at.lock();
+        if warned_at.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
+            *warned_at = Some(Instant::now());
+            warn!(
+                server = self.url.origin().ascii_serialization(),
+                "request to the authentication server failed: {why}"
+            );
+        }
+        AuthError::Unavailable
+    }
+
+    /// Frameworks redirect `/auth` to `/auth/`. Passwords never follow to another host or out of TLS, and a POST never becomes a GET:
+    /// a log-in page would answer that with 200.
+    async fn follow_redirects(&self, method: Method, json: Bytes) -> Result<Response<Bytes>, HttpClientError> {
+        let (mut url, mut redirects) = (self.url.clone(), 0);
+        loop {
+            let request = Request::builder().method(&method).uri(url.as_str()).header(CONTENT_TYPE, "application/json");
+            let request = request.body(json.clone()).map_err(|_| HttpClientError::Url)?;
+            let response = self.http.send(request, AUTH_RESPONSE_BYTES_MAX).await?;
+            let status = response.status();
+            let follows = matches!(status.as_u16(), 307 | 308) || status.is_redirection() && method == Method::GET;
+            let next = response.headers().get(LOCATION).and_then(|to| url.join(to.to_str().ok()?).ok());
+            match next.filter(|next| next.host() == url.host() && [url.scheme(), "https"].contains(&next.scheme())) {
+                Some(next) if follows && redirects < REDIRECTS_MAX => (url, redirects) = (next, redirects + 1),
+                _ => return Ok(response),
+            }
+        }
+    }
+}
+
+/// To HTTPS, to a slash, and one to spare.
+const REDIRECTS_MAX: u32 = 3;
+
+/// An outage fails every client alike.
+const WARN_EVERY: Duration = Duration::from_secs(10);

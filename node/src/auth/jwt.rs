@@ -1,0 +1,95 @@
+//! `authMethod: jwt`: a signed token (RFC 7519) lists the client's permissions.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use jsonwebtoken::errors::ErrorKind;
+use jsonwebtoken::{Header, Validation};
+use serde_json::Value as Json;
+
+use super::jwks::{Jwks, JwksCache};
+use super::{AuthError, Grant};
+use crate::config::auth::{Access, IssuerConfig, Permission};
+use crate::worker::admission::Admission;
+
+/// An issuer and its keys.
+pub(super) struct JwtIssuer {
+    pub(super) config: IssuerConfig,
+    keys: Arc<JwksCache>,
+}
+
+/// The token's subject, if the token allows the access.
+pub(super) async fn verify(
+    issuers: &[JwtIssuer],
+    token: &str,
+    access: &Access<'_>,
+    admission: &Arc<Admission>,
+) -> Result<(Arc<str>, Grant), AuthError> {
+    // Unverified, it only chooses the keys: one issuer cannot sign for another.
+    let unverified = jsonwebtoken::dangerous::insecure_decode::<Json>(token).map_err(|_| AuthError::InvalidToken)?;
+    let mut error = AuthError::ForeignToken;
+    for issuer in issuers {
+        if issuer.config.issuer.as_ref().is_some_and(|name| unverified.claims["iss"] != **name) {
+            continue;
+        }
+        let jwks = issuer.keys.get(&unverified.header, || admission.wait(access.address)).await;
+        match jwks.and_then(|jwks| issuer.claims(token, &unverified.header, &jwks)) {
+            Ok(claims) => return issuer.authorize(&claims, access),
+            Err(first) if error == AuthError::ForeignToken => error = first,
+            Err(_) => {}
+        }
+    }
+    Err(error)
+}
+
+/// The time until a second after 1970; zero once it has come.
+pub(super) fn time_until(expires: u64) -> Duration {
+    Duration::from_secs(expires).saturating_sub(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
+}
+
+impl JwtIssuer {
+    pub(super) fn new(config: &IssuerConfig) -> Self {
+        Self { config: config.clone(), keys: JwksCache::new(config) }
+    }
+
+    fn claims(&self, token: &str, header: &Header, jwks: &Jwks) -> Result<Json, AuthError> {
+        let mut validation = Validation::new(header.alg);
+        validation.required_spec_claims.clear();
+        validation.leeway = CLOCK_SKEW_SECONDS;
+        validation.validate_nbf = true;
+        validation.validate_aud = self.config.audience.is_some();
+        if let Some(audience) = &self.config.audience {
+            validation.set_audience(&[audience]);
+            validation.set_required_spec_claims(&["aud"]);
+        }
+        for key in jwks.candidates(header) {
+            return match jsonwebtoken::decode(token, key, &validation).map_err(|error| error.into_kind()) {
+                Ok(data) => Ok(data.claims),
+                Err(ErrorKind::ExpiredSignature | ErrorKind::ImmatureSignature) => Err(AuthError::ExpiredToken),
+                Err(ErrorKind::InvalidAudience | ErrorKind::MissingRequiredClaim(_)) => Err(AuthError::ForeignToken),
+                Err(_) => continue,
+            };
+        }
+        Err(AuthError::InvalidToken)
+    }
+
+    fn authorize(&self, claims: &Json, access: &Access<'_>) -> Result<(Arc<str>, Grant), AuthError> {
+        let expires = claims["exp"].as_f64().map(|seconds| seconds as u64);
+        if expires.is_some_and(|at| time_until(at).is_zero()) {
+            return Err(AuthError::ExpiredToken);
+        }
+        let permissions = match &claims[&self.config.claim_key] {
+            // Some providers can only put texts into claims.
+            Json::String(text) => serde_json::from_str(text).ok(),
+            claim => claim.as_array().cloned(),
+        };
+        let permissions: Vec<Json> = permissions.ok_or(AuthError::NoPermissionsClaim)?;
+        if !permissions.iter().flat_map(Permission::parse).any(|permission| permission.allows(access)) {
+            return Err(AuthError::Forbidden);
+        }
+        Ok((claims["sub"].as_str().unwrap_or_default().into(), Grant::Jwt { issuer: self.config.revision, expires }))
+    }
+}
+
+/// A fresh token is valid although the issuer's clock is this far ahead. Expiry is exact.
+const CLOCK_SKEW_SECONDS: u64 = 5;

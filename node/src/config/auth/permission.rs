@@ -1,0 +1,171 @@
+//! Actions, and rules that allow them by path and network.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::sync::Arc;
+
+use regex::Regex;
+use serde_json::Value as Json;
+use weft_proto::id::PathName;
+
+use crate::config::network::IpRange;
+use crate::config::{Paths, suggestion};
+use crate::text::harmless;
+
+/// What somebody wants to do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Action {
+    /// Feed a path.
+    Publish,
+    /// Take from a path.
+    Read,
+    /// Take a recording.
+    Playback,
+    /// Use the HTTP API.
+    Api,
+    /// Read metrics.
+    Metrics,
+    /// Read profiles.
+    Pprof,
+}
+
+/// What rules are asked about.
+#[derive(Clone, Copy, Debug)]
+pub struct Access<'a> {
+    /// What is wanted.
+    pub action: Action,
+    /// Of which path, if the action is about one.
+    pub path: Option<&'a PathName>,
+    /// From where.
+    pub address: IpAddr,
+}
+
+/// Permissions that hold for some networks.
+#[derive(Clone, Debug, PartialEq)]
+pub struct AccessRule {
+    /// Empty for all.
+    pub networks: Vec<IpRange>,
+    /// Any of them suffices.
+    pub permissions: Vec<Permission>,
+}
+
+/// An action on some paths.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Permission {
+    pub(super) action: Action,
+    pub(super) paths: PathPattern,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum PathPattern {
+    All,
+    Exact(String),
+    Regex(Regex),
+    /// The paths that take their settings from this entry of `paths`. An open `all_others` thus opens no path with a password.
+    Entry(String, Arc<Paths>),
+}
+
+impl Action {
+    const ALL: [Self; 6] = [Self::Publish, Self::Read, Self::Playback, Self::Api, Self::Metrics, Self::Pprof];
+
+    /// Its name in files, tokens and requests to an endpoint.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Publish => "publish",
+            Self::Read => "read",
+            Self::Playback => "playback",
+            Self::Api => "api",
+            Self::Metrics => "metrics",
+            Self::Pprof => "pprof",
+        }
+    }
+}
+
+impl AccessRule {
+    /// Whether network and a permission fit.
+    pub fn allows(&self, access: &Access<'_>) -> bool {
+        self.covers(access.address) && self.permissions.iter().any(|permission| permission.allows(access))
+    }
+
+    /// Whether it holds for this address.
+    pub fn covers(&self, address: IpAddr) -> bool {
+        self.networks.is_empty() || self.networks.iter().any(|network| network.contains(address))
+    }
+
+    /// Whether it allows the action on all paths.
+    pub(super) fn is_blanket(&self, action: Action) -> bool {
+        self.permissions.iter().filter(|one| one.action == action).any(|one| match &one.paths {
+            PathPattern::All => true,
+            PathPattern::Regex(expression) => matches!(expression.as_str(), ".*" | "^.*$"),
+            PathPattern::Exact(_) | PathPattern::Entry(..) => false,
+        })
+    }
+
+    /// Whether it allows the action on any path at all.
+    pub fn mentions(&self, action: Action) -> bool {
+        self.permissions.iter().any(|permission| permission.action == action)
+    }
+}
+
+impl Permission {
+    /// Reads `{action, path}`. Strict, because a misspelled `path` would allow all paths.
+    pub fn parse(record: &Json) -> Result<Self, String> {
+        let fields = record.as_object().ok_or("a permission is a map like `{action: read, path: cam}`")?;
+        if let Some(unknown) = fields.keys().find(|field| !["action", "path"].contains(&field.as_str())) {
+            return Err(format!("a permission has `action` and `path`, not `{}`", harmless(unknown)));
+        }
+        let (name, names) = (record["action"].as_str().unwrap_or_default(), Action::ALL.map(Action::as_str));
+        let action = Action::ALL.into_iter().find(|action| action.as_str() == name).ok_or_else(|| {
+            let hint = suggestion(name, names);
+            format!("`action` expects one of {}, found `{}`{hint}", names.join(", "), harmless(name))
+        })?;
+        let paths = match &record["path"] {
+            Json::Null => PathPattern::All,
+            Json::String(path) => PathPattern::parse(path)?,
+            _ => return Err("`path` expects one name, or `~` and a regular expression".into()),
+        };
+        Ok(Self { action, paths })
+    }
+
+    /// Whether action and path fit. The address is its rule's affair.
+    pub fn allows(&self, access: &Access<'_>) -> bool {
+        self.action == access.action && access.path.is_none_or(|path| self.paths.matches(path))
+    }
+}
+
+impl PathPattern {
+    fn parse(text: &str) -> Result<Self, String> {
+        match text.strip_prefix('~') {
+            Some(expression) => Regex::new(expression)
+                .map(Self::Regex)
+                .map_err(|_| format!("`{}` is not a regular expression", harmless(text))),
+            None if text.is_empty() => Ok(Self::All),
+            None => Ok(Self::Exact(text.to_owned())),
+        }
+    }
+
+    fn matches(&self, path: &PathName) -> bool {
+        match self {
+            Self::All => true,
+            Self::Exact(name) => name == path.as_str(),
+            Self::Regex(expression) => expression.is_match(path.as_str()),
+            Self::Entry(name, paths) => paths.lookup(path).is_some_and(|(found, _)| found == name),
+        }
+    }
+}
+
+impl PartialEq for PathPattern {
+    fn eq(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::All, Self::All) => true,
+            // A change among the other entries shows in the rules that are made of those.
+            (Self::Exact(a), Self::Exact(b)) | (Self::Entry(a, _), Self::Entry(b, _)) => a == b,
+            (Self::Regex(a), Self::Regex(b)) => a.as_str() == b.as_str(),
+            _ => false,
+        }
+    }
+}
+
+/// Whether it is an address from which programs on this machine reach `localhost`.
+pub fn is_localhost(address: IpAddr) -> bool {
+    address.to_canonical() == Ipv4Addr::LOCALHOST || address == Ipv6Addr::LOCALHOST
+}

@@ -1,0 +1,62 @@
+//! What must hold between the keys of authentication, and where they may not do what their owner means.
+
+use std::time::Duration;
+
+use super::read::{path_credentials, read};
+use super::{Action, AuthMethod};
+use crate::config::layers::Layers;
+use crate::config::rules::{origin, warn};
+use crate::config::{Config, KeySet, Problem, keys};
+
+/// Adds problems and warnings to the layers.
+pub(in crate::config) fn check(layers: &mut Layers, config: &Config) {
+    let (_, problems) = read(layers, &config.paths);
+    layers.problems.extend(problems);
+    let keys = KeySet::of(&keys::GLOBAL, &[&layers.global]);
+    if keys.bool("rtsp") && keys.lists("rtspAuthMethods", "digest") && !config.auth.accepts_proofs() {
+        let message = "`digest` needs `authMethod: internal` and users that are not hashed: write `[basic]`";
+        layers.problem(&origin(layers, "rtspAuthMethods"), message);
+    }
+    if keys.bool("rtmpAuthChallenge") && !config.auth.accepts_proofs() {
+        let message = "`rtmpAuthChallenge` needs `authMethod: internal` and users that are not hashed";
+        layers.problem(&origin(layers, "rtmpAuthChallenge"), message);
+    }
+    match &config.auth.method {
+        AuthMethod::Internal(users) if users.iter().any(|user| user.password.is_none()) => {
+            let message = "a user has no password, so any is accepted; a password that begins with `#` needs quotes";
+            warn(layers, "authInternalUsers", message);
+        }
+        AuthMethod::Http(endpoint) if endpoint.recheck_interval.is_some_and(|every| every < Duration::from_secs(1)) => {
+            let key = "authHTTPRecheckInterval";
+            layers.problem(&origin(layers, key), format!("`{key}` expects 0s, or at least 1s"));
+        }
+        _ => {}
+    }
+    keys_of_other_methods(layers, &keys);
+    open_api(layers, config);
+}
+
+fn keys_of_other_methods(layers: &mut Layers, keys: &KeySet) {
+    let method = keys.text("authMethod");
+    for (key, needed) in [("authHTTPAddress", "http"), ("authJWTJWKS", "jwt")] {
+        if method != needed && !keys.text(key).is_empty() {
+            warn(layers, key, &format!("`{key}` has no effect without `authMethod: {needed}`"));
+        }
+    }
+    if let Some((key, setting)) = path_credentials(layers).filter(|_| method != "internal") {
+        let warning = Problem::new(&setting.origin, format!("`{key}` has no effect with `authMethod: {method}`"));
+        layers.warnings.push(warning);
+    }
+}
+
+fn open_api(layers: &mut Layers, config: &Config) {
+    if !config.api.enabled || !config.auth.is_open(Action::Api) {
+        return;
+    }
+    let key = config.auth.anonymous_key();
+    let effect = match config.auth.is_api_explicit {
+        true => "with `api: yes`, every host that reaches the API may use it; remove the action to close it",
+        false => "this holds only for this machine, unless the configuration also says `api: yes`",
+    };
+    warn(layers, key, &format!("`{key}` allows the action `api` without credentials: {effect}"));
+}

@@ -1,0 +1,49 @@
+//! Keys that say who may do what.
+
+use super::Kind::{Choice, Duration, Records, Secret, Text, Texts};
+use super::{DAY, Key, Kind, key};
+
+const OPEN_MEDIA: &str = "[{user: any, permissions: [{action: publish}, {action: read}, {action: playback}]}, \
+    {user: any, ips: ['127.0.0.1', '::1'], permissions: [{action: api}, {action: metrics}, {action: pprof}]}]";
+
+const PERMISSIONS: Kind = Records(&["action", "path"]);
+
+pub(super) static AUTH: &[Key] = &[
+    shared("authMethod", Choice(&["internal", "http", "jwt"]), "internal", "Authentication method."),
+    shared(
+        "authInternalUsers",
+        Records(&["user", "pass", "ips", "permissions"]),
+        OPEN_MEDIA,
+        "Users and permissions. By default everybody may publish and read; API and metrics only from this machine.",
+    ),
+    shared("authHTTPAddress", Secret, "", "URL of the authentication server, for `http`."),
+    shared("authHTTPFingerprint", Text, "", "Fingerprint of that server's certificate."),
+    shared("authHTTPExclude", PERMISSIONS, "[]", "Actions that skip HTTP authentication."),
+    shared("authHTTPCacheDuration", Duration(0, 600_000), "5s", "How long its answers are reused; 0s asks each time."),
+    shared("authHTTPRecheckInterval", Duration(0, DAY), "0s", "Ask it again about each session this often; 0s never."),
+    shared("authJWTJWKS", Text, "", "URL of the JWKS, for `jwt`."),
+    shared("authJWTJWKSFingerprint", Text, "", "Fingerprint of that server's certificate."),
+    shared("authJWTJWKSRefresh", Duration(1_000, DAY), "1h", "Fetch the keys again when they are this old."),
+    shared("authJWTClaimKey", Text, "mediamtx_permissions", "The claim that holds the permissions."),
+    shared("authJWTExclude", PERMISSIONS, "[]", "Actions that need no token."),
+    shared("authJWTIssuer", Text, "", "Required issuer of tokens."),
+    shared("authJWTAudience", Text, "", "Required audience of tokens."),
+    shared(
+        "authJWTIssuers",
+        Records(&["issuer", "jwks", "fingerprint", "audience", "claimKey"]),
+        "[]",
+        "Further issuers, each with its own JWKS. Audience and claim default to the keys above.",
+    ),
+];
+
+/// A path's credentials, from before `authInternalUsers`. They work, and the reference leaves them out.
+pub(super) const PUBLISH_USER: Key = shared("publishUser", Text, "", "");
+pub(super) const PUBLISH_PASS: Key = shared("publishPass", Secret, "", "");
+pub(super) const PUBLISH_IPS: Key = shared("publishIPs", Texts, "[]", "");
+pub(super) const READ_USER: Key = shared("readUser", Text, "", "");
+pub(super) const READ_PASS: Key = shared("readPass", Secret, "", "");
+pub(super) const READ_IPS: Key = shared("readIPs", Texts, "[]", "");
+
+const fn shared(name: &'static str, kind: Kind, default: &'static str, doc: &'static str) -> Key {
+    key(name, kind, default, doc).shared().served()
+}

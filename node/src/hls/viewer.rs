@@ -1,0 +1,238 @@
+//! Who a request comes from: a new viewer with credentials, a known one with a token, or a content delivery network.
+
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use axum::http::header::{HeaderValue, SET_COOKIE};
+use futures_util::future::LocalBoxFuture;
+use uuid::Uuid;
+use weft_proto::credentials::ClientCredentials;
+use weft_proto::hls::PlaylistTemplate;
+use weft_proto::id::PathName;
+use weft_proto::query::parameter;
+
+use super::head::RequestHead;
+use super::respond::{HttpError, HttpResponse, ok, refusal};
+use super::server::HlsServer;
+use super::session::{Details, KIND, Session, SessionLookup};
+use super::token::{TokenClaims, TokenSubject};
+use crate::auth::{AuthError, Credentials, same};
+use crate::egress::segments::Muxer;
+use crate::session::attending::Attending;
+use crate::session::permit::{Permit, PermitRequest, Role};
+use crate::session::record::SessionRecord;
+use crate::web::Body;
+
+const PLAYLIST: &str = "application/vnd.apple.mpegurl";
+
+const SESSION_OVER: HttpError = HttpError::Auth(AuthError::SessionOver);
+
+/// Under what name a viewer is served.
+pub(super) struct Viewer {
+    pub(super) session: Arc<Session>,
+    /// What is put behind each URI.
+    words: String,
+    /// The token, where it is shown as a cookie and this is another one.
+    cookie: Option<String>,
+    pub(super) is_cdn: bool,
+}
+
+impl RequestHead {
+    /// Checks the credentials, and opens a session.
+    pub(super) async fn new_viewer(&self, server: &HlsServer, path: &PathName) -> Result<Viewer, HttpError> {
+        let id = Uuid::new_v4();
+        let permit = self.permit(server, path, Some(id)).await?;
+        server.signer.ready().await;
+        let subject =
+            TokenSubject { id, user: permit.user.clone(), sealed_grant: server.signer.seal(id, permit.grant()) };
+        let session = self.attend(server, id, permit).await?;
+        let token = server.signer.token(&subject, self.peer.ip(), path.as_str(), SystemTime::now());
+        Ok(Viewer::new(session, token, self.secure && self.keeps_cookies, true))
+    }
+
+    /// The viewer that a request for the multivariant playlist continues, if any.
+    pub(super) async fn returning_viewer(
+        &self,
+        server: &HlsServer,
+        path: &PathName,
+    ) -> Result<Option<Viewer>, HttpError> {
+        match self.viewer(server, path).await {
+            // A browser cannot drop the cookie of a session that is over: it must be able to log in beside it.
+            Err(HttpError::Auth(_)) if self.token().is_none_or(|(_, by_cookie)| by_cookie) => Ok(None),
+            viewer => viewer.map(Some),
+        }
+    }
+
+    /// Whoever asks must be known: by a token that it was given, or as a content delivery network.
+    pub(super) async fn viewer(&self, server: &HlsServer, path: &PathName) -> Result<Viewer, HttpError> {
+        if self.is_cdn(server) {
+            return Box::pin(self.network(server, path)).await;
+        }
+        let (token, by_cookie) = self.token().ok_or(SESSION_OVER)?;
+        Box::pin(server.signer.ready()).await;
+        let (address, now) = (self.peer.ip(), SystemTime::now());
+        let TokenClaims { subject, is_over, is_old } =
+            server.signer.check(token, address, path.as_str(), now).ok_or(SESSION_OVER)?;
+        let session = match server.sessions.find(&subject.id) {
+            SessionLookup::Here(session) if session.record.peer.ip() == address => session,
+            // The right may hold for some networks only.
+            SessionLookup::Here(session) => self.resume(server, path, &subject).map(|_| session)?,
+            SessionLookup::Kicked => return Err(SESSION_OVER),
+            SessionLookup::Left(session) => {
+                let back = self.attend_again(server, subject.id, self.resume(server, path, &subject)?).await;
+                self.or_rest(server, path, session, back)?
+            }
+            SessionLookup::No if is_over => return Err(SESSION_OVER),
+            // It was here before, or on a node with the same key.
+            SessionLookup::No => self.attend_again(server, subject.id, self.resume(server, path, &subject)?).await?,
+        };
+        let token = if is_old { server.signer.token(&subject, address, path.as_str(), now) } else { token.to_owned() };
+        Ok(Viewer::new(session, token, by_cookie, is_old))
+    }
+
+    async fn network(&self, server: &HlsServer, path: &PathName) -> Result<Viewer, HttpError> {
+        let permit = || server.services.unchecked_permit(path.clone(), &self.query, "");
+        let known = server.sessions.network(self.peer.ip(), path).map(|id| server.sessions.find(&id));
+        let session = match known {
+            Some(SessionLookup::Here(session)) => session,
+            Some(SessionLookup::Left(session)) => {
+                let back = self.attend_again(server, session.record.id, permit()).await;
+                self.or_rest(server, path, session, back)?
+            }
+            Some(SessionLookup::Kicked) | Some(SessionLookup::No) | None => {
+                self.attend_again(server, Uuid::new_v4(), permit()).await?
+            }
+        };
+        Ok(Viewer { session, words: String::new(), cookie: None, is_cdn: true })
+    }
+
+    /// While nobody publishes, a viewer goes on with what is left of the path.
+    fn or_rest(
+        &self,
+        server: &HlsServer,
+        path: &PathName,
+        left: Arc<Session>,
+        back: Result<Arc<Session>, HttpError>,
+    ) -> Result<Arc<Session>, HttpError> {
+        match back {
+            Err(HttpError::NotFound(_)) if server.muxers.rest(path).is_some() => Ok(left),
+            back => back,
+        }
+    }
+
+    /// The permit that a token stands for, if the right still holds.
+    fn resume(&self, server: &HlsServer, path: &PathName, subject: &TokenSubject) -> Result<Permit, HttpError> {
+        let grant = server.signer.unseal(subject).ok_or(SESSION_OVER)?;
+        let permit = server.services.unchecked_permit(path.clone(), &self.query, &subject.user);
+        server.services.resume_permit(permit, grant, self.peer.ip()).map_err(HttpError::Auth)
+    }
+
+    /// The same as [`Self::attend`] for a client that has proven its right by a token or a secret. Boxed, for few requests need it.
+    fn attend_again<'a>(
+        &'a self,
+        server: &'a HlsServer,
+        id: Uuid,
+        permit: Permit,
+    ) -> LocalBoxFuture<'a, Result<Arc<Session>, HttpError>> {
+        Box::pin(self.attend(server, id, permit))
+    }
+
+    /// Takes a place among the path's readers.
+    async fn attend(&self, server: &HlsServer, id: Uuid, mut permit: Permit) -> Result<Arc<Session>, HttpError> {
+        if !server.sessions.has_room(self.peer.ip()) {
+            return Err(HttpError::Later("too many HLS viewers on this node, in total or from one address".into()));
+        }
+        let mut record = SessionRecord::new(&KIND, self.peer, Details { is_cdn: self.is_cdn(server) });
+        record.id = id;
+        record.set_user_agent(self.user_agent.as_deref().unwrap_or_default());
+        permit.query = shown_query(&permit.query);
+        record.grant(&permit);
+        let record = Arc::new(record);
+        let attending =
+            Attending::begin(&server.services.fabric, permit.path, record.clone()).await.map_err(refusal)?;
+        Ok(server.sessions.add(record, attending))
+    }
+
+    pub(super) async fn permit(
+        &self,
+        server: &HlsServer,
+        path: &PathName,
+        id: Option<Uuid>,
+    ) -> Result<Permit, HttpError> {
+        let shown = self.authorization.as_deref().and_then(ClientCredentials::from_header);
+        let request = PermitRequest {
+            role: Role::Reader,
+            path: path.as_str(),
+            query: &self.query,
+            protocol: KIND.protocol,
+            peer: self.peer,
+            credentials: shown.as_ref().map(Credentials::from),
+            id,
+            user_agent: self.user_agent.as_deref().unwrap_or_default(),
+        };
+        server.services.permit(request).await.map_err(refusal)
+    }
+
+    fn is_cdn(&self, server: &HlsServer) -> bool {
+        let secret = &server.settings.load().cdn_secret;
+        let shown = self.authorization.as_deref().and_then(|value| value.strip_prefix("Bearer "));
+        !secret.is_empty() && shown.is_some_and(|shown| same(shown.as_bytes(), secret.as_bytes()))
+    }
+
+    /// The token that is shown, and whether as a cookie.
+    pub(super) fn token(&self) -> Option<(&str, bool)> {
+        let in_query = parameter(&self.query, "session").map(|token| (token, false));
+        in_query.or_else(|| Some((self.cookie.as_deref().filter(|_| self.secure)?, true)))
+    }
+}
+
+impl Viewer {
+    /// One that shows this token, in each URI or as a cookie. `is_new`: it has not been told yet.
+    fn new(session: Arc<Session>, token: String, by_cookie: bool, is_new: bool) -> Self {
+        let words = if by_cookie { String::new() } else { format!("?session={token}") };
+        Self { session, words, cookie: (by_cookie && is_new).then_some(token), is_cdn: false }
+    }
+
+    pub(super) fn count(&self, muxer: &Muxer, bytes: u64) {
+        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+        muxer.count_sent(bytes);
+        self.session.count_sent(bytes);
+    }
+
+    pub(super) fn playlist(&self, muxer: &Muxer, playlist: &PlaylistTemplate, cache: &'static str) -> HttpResponse {
+        let body = Body::from(playlist.fill(&self.words));
+        self.count(muxer, body.len());
+        let mut response = ok(PLAYLIST, cache, body);
+        if let Some(token) = &self.cookie {
+            set_cookie(&mut response, &format!("hlsSession={token}"));
+        }
+        response
+    }
+}
+
+/// The query as the API shows it: without our own words.
+fn shown_query(query: &str) -> String {
+    let own = ["cookieCheck=", "session=", "_HLS_"];
+    let others = query.split('&').filter(|pair| !own.iter().any(|word| pair.starts_with(word)));
+    others.collect::<Vec<_>>().join("&")
+}
+
+/// Only over TLS: browsers keep such a cookie for each site that embeds the player apart (CHIPS). It names no path: then it is good for
+/// the folder that was asked, which may be below a proxy's own.
+pub(super) fn set_cookie(response: &mut HttpResponse, cookie: &str) {
+    let value = format!("{cookie}; Secure; HttpOnly; SameSite=None; Partitioned");
+    if let Ok(value) = HeaderValue::from_str(&value) {
+        response.headers_mut().append(SET_COOKIE, value);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_query_is_shown_without_our_own_words() {
+        assert_eq!(shown_query("token=a&cookieCheck=1&_HLS_msn=3&session=x&b=c"), "token=a&b=c");
+        assert_eq!(parameter("asession=1&session=2", "session"), Some("2"));
+    }
+}

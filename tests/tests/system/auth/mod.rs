@@ -1,0 +1,10 @@
+//! Users, endpoints and JWTs.
+
+mod clients_are_let_in_and_refused;
+mod defaults_are_safe;
+mod endpoints_decide;
+mod jwts_are_verified;
+mod people_log_in_in_a_browser;
+mod setup;
+mod users_are_the_clusters;
+mod who_guesses_gets_nowhere;

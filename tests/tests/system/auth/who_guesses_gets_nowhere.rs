@@ -1,0 +1,55 @@
+//! Wrong passwords are soon not judged any more, and neither a weaker method nor a recorded login is taken.
+
+use std::time::{Duration, Instant};
+
+use weft_proto::rtmp::{ClientEvent, log_in};
+use weft_proto::rtsp::Method::Describe;
+use weft_tests::deadline::Deadline;
+use weft_tests::raw::Raw;
+use weft_tests::{rtmp, rtsp};
+
+use super::setup::{Method, PATH, Protected, assert_answer, get_from};
+
+#[test]
+fn of_a_thousand_guesses_one_a_second_is_judged() {
+    let _limit = Deadline::seconds(120);
+    for method in [Method::Internal, Method::Http] {
+        let (node, began) = (Protected::start(method, ""), Instant::now());
+        let statuses: Vec<u16> =
+            (0..1000).map(|guess| node.open_page(2, &format!("user=read&pass={guess}")).0).collect();
+        let [judged, throttled] = [401, 429].map(|status| statuses.iter().filter(|one| **one == status).count() as u64);
+        assert!((20..=21 + began.elapsed().as_secs()).contains(&judged), "{judged} were judged");
+        assert_eq!((node.counted("failed"), node.counted("throttled"), judged + throttled), (judged, throttled, 1000));
+        assert_answer(node.open_page(3, "user=read&pass=s3cret"), 200, "");
+        let other_user = get_from(2, node.server.api_address(), "/v3/info", "Authorization: Bearer api:s3cret\r\n");
+        assert_answer(other_user, 200, "");
+        assert!(node.server.process.log().matches("refused").count() < 10, "repeats are folded");
+    }
+}
+
+#[test]
+fn basic_is_not_taken_where_only_digest_is_offered() {
+    let _limit = Deadline::seconds(60);
+    let node = Protected::start(Method::Internal, "rtspAuthMethods: [digest]");
+    let request = rtsp::request(&Describe, &node.server.rtsp(PATH), 1, "Authorization: Basic cmVhZDpzM2NyZXQ=\r\n");
+    assert_answer(Raw::connect(node.server.rtsp_address()).unwrap().ask(&request), 401, "WWW-Authenticate: Digest");
+}
+
+#[test]
+fn a_response_to_adobes_challenge_is_good_once() {
+    let _limit = Deadline::seconds(60);
+    let node = Protected::start(Method::Internal, "");
+    let publish = |login: &str| {
+        let path = format!("live?{login}/cam");
+        let mut connection = rtmp::Connection::open(node.server.rtmp_address(), &path, true, None).unwrap();
+        match connection.next(Instant::now() + Duration::from_secs(20)).unwrap() {
+            Some(ClientEvent::Begun { .. }) => Ok(()),
+            Some(ClientEvent::Ended { description, .. }) => Err(description),
+            other => panic!("{other:?}"),
+        }
+    };
+    let challenge = publish("authmod=adobe&user=publish").unwrap_err();
+    let response = log_in(&challenge, "publish", "s3cret", "0").unwrap();
+    assert_eq!(publish(&response), Ok(()));
+    assert!(publish(&response).unwrap_err().contains("reason=needauth"));
+}
