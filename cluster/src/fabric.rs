@@ -22,8 +22,8 @@ use crate::clock::Clock;
 use crate::membership::OwnershipEvents;
 use crate::ownership::OwnershipClient;
 use crate::path::{
-    Assignment, Assignments, Directory, EndReason, Identity, Policy, PublishError, PublishRequest, ReaderRole,
-    Reconfigured, RegistryHandle, SessionInfo, SubscribeError, TakeSource,
+    Assignment, Assignments, Directory, EndReason, Identity, Policy, PublishError, PublishRequest, PublisherObserver,
+    PublisherOrigin, ReaderRole, Reconfigured, RegistryHandle, SessionInfo, SubscribeError, TakeSource,
 };
 use crate::publication::Publication;
 use crate::relay::Relays;
@@ -80,6 +80,7 @@ impl Fabric {
             policy: config.policy,
             paths: RwLock::default(),
             assignments: Assignments::default(),
+            observer: OnceLock::new(),
         });
         let inner = Arc::new(Inner {
             node: config.node,
@@ -114,11 +115,11 @@ impl Fabric {
         if self.is_draining() {
             return Err(PublishError::Draining);
         }
-        if self.inner.directory.policy.path(&path).is_some_and(|policy| policy.source.is_some()) {
+        if self.inner.directory.policy.path(&path).is_some_and(|policy| policy.is_pulled()) {
             return Err(PublishError::Pulled);
         }
         let standby = standby.map(NonZeroU8::get);
-        self.push(PublishRequest { path, info, tracks, standby, pulled: false }).await
+        self.push(PublishRequest { path, info, tracks, standby, origin: PublisherOrigin::Client }).await
     }
 
     /// Publishes what a source of this node's [`assignments`](Self::assignments) gives.
@@ -131,7 +132,15 @@ impl Fabric {
         if self.is_draining() {
             return Err(PublishError::Draining);
         }
-        self.push(PublishRequest { path, info, tracks, standby: None, pulled: true }).await
+        self.push(PublishRequest { path, info, tracks, standby: None, origin: PublisherOrigin::Source }).await
+    }
+
+    /// Publishes to a path of this node's [`assignments`](Self::assignments) that has no publisher. Any other publisher replaces this
+    /// one, whatever the path's settings say.
+    pub async fn publish_filler(&self, path: PathName, tracks: Tracks) -> Result<Publication, PublishError> {
+        let identity = Identity { user: String::new(), address: None };
+        let info = SessionInfo { kind: "filler", id: String::new(), identity };
+        self.push(PublishRequest { path, info, tracks, standby: None, origin: PublisherOrigin::Filler }).await
     }
 
     async fn push(&self, request: PublishRequest) -> Result<Publication, PublishError> {
@@ -145,20 +154,20 @@ impl Fabric {
             return Err(PublishError::Draining);
         }
         let policy = self.inner.directory.policy.path(path).ok_or(PublishError::NotConfigured)?;
-        if policy.source.is_some() {
+        if policy.is_pulled() {
             return Err(PublishError::Pulled);
         }
         if stands_by || policy.life.standby {
             return Ok(());
         }
         let elsewhere = self.inner.directory.ownership.owner(path).is_some_and(|(node, _)| node != self.inner.node);
-        if elsewhere && !policy.life.override_publisher {
+        if elsewhere && !policy.life.override_publisher && !policy.is_always_hosted() {
             return Err(PublishError::PublishedElsewhere);
         }
         let Some(shared) = self.inner.directory.find(path) else { return Ok(()) };
         let silent_for = shared.silent_for(self.inner.directory.clock.now());
-        match &*shared.publisher.lock() {
-            Some(slot) if !slot.relayed && !policy.life.may_replace(&slot.info.identity, identity, silent_for) => {
+        match shared.active() {
+            Some(slot) if !policy.life.may_replace(&slot.info.identity, identity, silent_for) => {
                 Err(PublishError::AlreadyPublished)
             }
             _ => Ok(()),
@@ -169,6 +178,16 @@ impl Fabric {
     pub fn is_published_here(&self, path: &PathName) -> bool {
         let shared = self.inner.directory.find(path);
         shared.is_some_and(|shared| shared.publisher.lock().as_ref().is_some_and(|slot| !slot.relayed))
+    }
+
+    /// The same, but a filler does not count.
+    pub fn is_online_here(&self, path: &PathName) -> bool {
+        self.inner.directory.find(path).is_some_and(|shared| shared.active().is_some())
+    }
+
+    /// Reports this node's publishers from now on. Only the first observer counts.
+    pub fn set_publisher_observer(&self, observer: Arc<dyn PublisherObserver>) {
+        self.inner.directory.observer.get_or_init(|| observer);
     }
 
     /// Reads a path. `waker` is woken when there is something to read.

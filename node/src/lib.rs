@@ -4,7 +4,7 @@
 //!
 //! 0. [`limits`], [`clock`], [`text`], [`exit`]
 //! 1. [`sys`], [`config`], [`telemetry`], [`worker`], [`outbound`], [`auth`], [`egress`], [`ingress`], [`web`]
-//! 2. [`source`], [`session`], [`server`]
+//! 2. [`hooks`], [`source`], [`session`], [`server`]
 //! 3. [`api`], [`acme`] and the protocols, none of which uses another
 //! 4. [`app`], whose `servers.rs` is the one list of protocols
 //! 5. [`cli`]
@@ -19,6 +19,7 @@ pub mod config;
 pub mod egress;
 pub mod exit;
 pub mod hls;
+pub mod hooks;
 pub mod ingress;
 pub mod limits;
 pub mod outbound;

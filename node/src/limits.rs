@@ -98,6 +98,27 @@ pub const HLS_SESSIONS_MAX: usize = 100_000;
 /// takes all places.
 pub const HLS_NEW_VIEWERS_MAX: u32 = 1000;
 
+/// Commands of `runOnConnect` and `runOnDisconnect` that run at once. Anybody can cause them, without credentials.
+pub const CONNECTION_COMMANDS_MAX: usize = 256;
+
+/// Commands of `runOnRead` and `runOnUnread` that run at once.
+pub const READER_COMMANDS_MAX: usize = 1024;
+
+/// Commands of all other hooks that run at once.
+pub const PATH_COMMANDS_MAX: usize = 2048;
+
+/// Commands that wait behind each of these three limits. More are dropped and counted.
+pub const COMMANDS_WAITING_MAX: usize = 4096;
+
+/// Entries of `webhooks`.
+pub const WEBHOOKS_MAX: usize = 16;
+
+/// Events that wait for one webhook, usually 400 bytes each. More are dropped and counted.
+pub const WEBHOOK_QUEUE_MAX: usize = 4096;
+
+/// Bytes of a webhook's response, which is read only to keep the connection.
+pub const WEBHOOK_RESPONSE_BYTES_MAX: usize = 1 << 20;
+
 /// Characters that are kept of a client's own name.
 pub const USER_AGENT_CHARS_MAX: usize = 128;
 

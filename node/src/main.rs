@@ -10,6 +10,9 @@ use weft_node::{app, cli};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    if weft_node::sys::reaper::run_if_requested() {
+        return ExitCode::SUCCESS;
+    }
     // For tests of rolling upgrades. The name does not begin with `WEFT_`, because those are keys of the configuration.
     #[cfg(debug_assertions)]
     if std::env::var_os("TEST_WEFT_NEXT_LEVEL").is_some() {

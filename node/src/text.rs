@@ -18,6 +18,33 @@ pub fn escape(into: &mut String, text: &str) {
     }
 }
 
+/// A URL's query without the values of passwords, tokens and signatures.
+pub fn redact_query(query: &str) -> String {
+    const SECRETS: [&str; 12] = [
+        "pass",
+        "password",
+        "pwd",
+        "token",
+        "jwt",
+        "access_token",
+        "auth",
+        "key",
+        "secret",
+        "sig",
+        "signature",
+        "hdnts",
+    ];
+    let is_secret = |name: &str| {
+        let name = percent_encoding::percent_decode_str(name).decode_utf8_lossy();
+        SECRETS.iter().any(|secret| secret.eq_ignore_ascii_case(&name))
+    };
+    let shown = query.split('&').map(|pair| match pair.split_once('=') {
+        Some((name, _)) if is_secret(name) => format!("{name}=<redacted>"),
+        _ => pair.to_owned(),
+    });
+    shown.collect::<Vec<_>>().join("&")
+}
+
 /// Control characters, line and paragraph separators, and what turns the direction of writing.
 fn is_dangerous(c: char) -> bool {
     c.is_control() || matches!(c, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')

@@ -95,6 +95,7 @@ impl Fabric {
         let Epoch(epoch) = description.epoch;
         let publisher = match &description.publisher {
             Some(publisher) => format!("{} {} publishes", publisher.kind, publisher.id),
+            None if self.is_published_here(path) => "nobody publishes and its filler plays".to_owned(),
             None => "its publisher disconnected and its readers are waiting".to_owned(),
         };
         format!("{path}: node {} owns it under epoch {epoch}; {publisher}", description.node)
@@ -102,7 +103,7 @@ impl Fabric {
 
     /// The source that this node pulls for a path.
     fn source_of(&self, path: &PathName) -> Option<SessionDescription> {
-        let source = self.inner.directory.assignments.of(path)?;
+        let source = self.inner.directory.assignments.of(path).filter(|source| !source.is_hosted())?;
         Some(SessionDescription { kind: source.kind, id: String::new() })
     }
 
@@ -112,7 +113,7 @@ impl Fabric {
 
     fn description(&self, shared: &PathShared) -> PathDescription {
         let describe = |info: &SessionInfo| SessionDescription { kind: info.kind, id: info.id.clone() };
-        let publisher = shared.publisher.lock().clone();
+        let publisher = shared.publisher.lock().clone().filter(|slot| !slot.is_filler);
         let (stream, now) = (&shared.stream, self.clock().now());
         let standby = |slot: &Arc<PublisherSlot>| StandbyDescription {
             session: describe(&slot.info),

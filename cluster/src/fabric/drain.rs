@@ -2,8 +2,10 @@
 
 use std::sync::atomic::Ordering;
 
+use weft_proto::id::PathName;
+
 use super::Fabric;
-use crate::path::{EndReason, ReaderRole};
+use crate::path::{EndReason, PulledSource, ReaderRole};
 
 /// Who is still here of those that a drain asks to go. Other nodes that take paths from here are none of them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -39,11 +41,16 @@ impl Fabric {
         self.inner.directory.ownership.elsewhere()
     }
 
+    /// Whether another node can go on with an assigned path. One with a filler stays while a client publishes to it.
+    pub fn is_movable(&self, path: &PathName) -> bool {
+        self.inner.directory.assignments.of(path) != Some(PulledSource::FILLER) || !self.is_online_here(path)
+    }
+
     /// Who is here.
     pub fn occupants(&self) -> Occupants {
         let mut all = Occupants::default();
         for shared in self.inner.directory.paths.read().values() {
-            all.publishers += usize::from(shared.publisher.lock().as_ref().is_some_and(|slot| !slot.relayed));
+            all.publishers += usize::from(shared.active().is_some());
             all.publishers += shared.standbys.lock().len();
             all.readers += shared.readers.lock().values().filter(|slot| slot.role == ReaderRole::Viewer).count();
         }
@@ -55,7 +62,7 @@ impl Fabric {
         for shared in self.inner.directory.paths.read().values() {
             // Those that wait first, or they would take over.
             shared.standbys.lock().iter().for_each(|slot| slot.end(EndReason::Drained));
-            if let Some(slot) = shared.publisher.lock().as_ref().filter(|slot| !slot.relayed) {
+            if let Some(slot) = shared.active() {
                 slot.end(EndReason::Drained);
             }
             for slot in shared.readers.lock().values().filter(|slot| slot.role == ReaderRole::Viewer) {

@@ -34,6 +34,9 @@ impl OwnershipEvents for Inner {
     }
 
     fn passed(&self, path: &PathName) {
+        if self.directory.assignments.take(path) {
+            self.registry.notify(SourceUnassigned { path: path.clone() });
+        }
         self.registry.notify(TakenOver { path: path.clone() });
     }
 

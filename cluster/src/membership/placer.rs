@@ -1,7 +1,7 @@
 //! Sees to it that somebody pulls each source that is always to be pulled. Pure: what is agreed and what is wanted in, who
 //! is to pull what out. Where a dead node's sources go is not decided here: the entry that says it is down says that too.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use weft_proto::id::PathName;
@@ -21,17 +21,20 @@ pub(super) struct SourcePlacer {
 }
 
 /// The last node that a source was given to.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 struct LastPlacement {
     node: NodeId,
     incarnation: u64,
     at: Now,
+    /// The nodes that were tried before it.
+    declined: BTreeSet<NodeId>,
 }
 
 /// Nodes that start together are waited for, so that the first one is not given everything.
 const SETTLE: Duration = Duration::from_secs(2);
 
-/// A node that was given a source and lets it go within this time cannot pull it: its configuration lacks the path.
+/// A node that was given a source and lets it go within this time cannot pull it: its configuration lacks the path, or its
+/// release is too old for it.
 const TRIED_FOR: Duration = Duration::from_secs(1);
 
 /// Such a node is not given the source again for so long.
@@ -76,7 +79,9 @@ impl SourcePlacer {
         let taken = found.into_iter().filter_map(|(node, source)| {
             let node = node?;
             let incarnation = state.members().get(node)?.incarnation;
-            self.placed.insert(source.path.clone(), LastPlacement { node, incarnation, at: now });
+            let before = self.placed.remove(&source.path).into_iter();
+            let declined = before.flat_map(|before| before.declined.into_iter().chain([before.node])).collect();
+            self.placed.insert(source.path.clone(), LastPlacement { node, incarnation, at: now, declined });
             Some((source.path, node, incarnation))
         });
         taken.collect()
@@ -105,8 +110,8 @@ impl SourcePlacer {
         if serves && now.since(placed.at) < TRIED_FOR {
             return None;
         }
-        let others: Vec<PlacementCandidate> =
-            all.iter().filter(|candidate| candidate.node != placed.node).cloned().collect();
+        let is_untried = |node| node != placed.node && !placed.declined.contains(&node);
+        let others: Vec<PlacementCandidate> = all.iter().filter(|it| is_untried(it.node)).cloned().collect();
         Some(place(&source(path), &others))
     }
 }

@@ -72,6 +72,8 @@ fn a_node_that_lets_a_source_go_at_once_is_not_given_it_again() {
     assert_eq!(placer.place(&state, &leads(3), &wanted, at(500)), []);
     let second = placer.place(&state, &leads(3), &wanted, at(1000));
     assert!(second.len() == 1 && second[0].1 != first[0].1);
+    let third = placer.place(&state, &leads(3), &wanted, at(2000));
+    assert!(third[0].1 != first[0].1 && third[0].1 != second[0].1, "two old nodes do not pass it back and forth");
 }
 
 #[test]

@@ -74,6 +74,8 @@ pub(crate) enum PublisherRole {
     Standby { rank: u8, owned: bool },
     /// It is another node's.
     Relayed,
+    /// To stand in while there is no other.
+    Filler,
 }
 
 /// A reader for this path.
@@ -140,6 +142,7 @@ impl PathActor {
     pub(super) fn feed(&mut self, event: Event, ctx: &mut Context<Self>) {
         let commands = self.core.handle(event, self.clock.now());
         self.carry_out(commands, ctx);
+        self.directory.report_publisher(&self.shared);
     }
 
     fn carry_out(&mut self, commands: Vec<Command>, ctx: &mut Context<Self>) {
@@ -218,6 +221,7 @@ impl PathActor {
             ended: Default::default(),
             stall_detector: StallDetector::begin(self.clock.now()),
             relayed: role == PublisherRole::Relayed,
+            is_filler: role == PublisherRole::Filler,
             rank: role.rank(),
             target: Mutex::new(target),
         });
@@ -277,7 +281,7 @@ impl PublisherRole {
     const fn rank(self) -> u8 {
         match self {
             Self::Standby { rank, .. } => rank,
-            Self::Active | Self::Relayed => 0,
+            Self::Active | Self::Relayed | Self::Filler => 0,
         }
     }
 }
@@ -303,12 +307,19 @@ impl Handler<Publish> for PathActor {
     fn handle(&mut self, message: Publish, ctx: &mut Self::Context) -> Self::Result {
         self.arrived();
         let Publish { id, info, tracks, role } = message;
+        match role {
+            PublisherRole::Filler if self.core.publisher().is_some() && !self.core.relayed => {
+                return Box::pin(std::future::ready(Err(PublishError::AlreadyPublished)));
+            }
+            PublisherRole::Filler | PublisherRole::Standby { owned: false, .. } => {}
+            _ => self.end_filler(ctx),
+        }
         let identity = info.identity.clone();
         let (reply, answer) = oneshot::channel();
         self.publishing.insert(id, PendingPublisher { info, tracks, role, reply });
         let silent_for = self.shared.silent_for(self.clock.now());
         let event = match role {
-            PublisherRole::Active => Event::Publish { id, identity, silent_for },
+            PublisherRole::Active | PublisherRole::Filler => Event::Publish { id, identity, silent_for },
             PublisherRole::Standby { rank, owned } => Event::StandBy { id, identity, rank, owned },
             PublisherRole::Relayed => Event::Relay { id },
         };

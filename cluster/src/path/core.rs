@@ -485,7 +485,9 @@ impl Core {
     fn subscribe(&mut self, id: SessionId, role: ReaderRole, elsewhere: bool, now: Now, commands: &mut Vec<Command>) {
         let wants = role != ReaderRole::Internal;
         let start_timeout = match self.settings.on_demand {
-            _ if elsewhere && wants => Some(RELAY_START),
+            // The owner may still be waiting for the publisher itself.
+            Some(on_demand) if elsewhere && wants => Some(on_demand.start_timeout.max(RELAY_START)),
+            None if elsewhere && wants => Some(RELAY_START),
             Some(on_demand) if wants => Some(on_demand.start_timeout),
             _ => None,
         };

@@ -8,7 +8,7 @@ use weft_proto::id::PathName;
 
 use super::assignments::Assignments;
 use super::core::PathSettings;
-use super::shared::PathShared;
+use super::shared::{PathShared, SessionInfo};
 use crate::clock::Clock;
 use crate::ownership::{OwnedBy, OwnershipClient};
 use crate::stream::{Budget, StartLimits, StreamSettings};
@@ -24,7 +24,7 @@ pub struct PathPolicy {
     pub stream: StreamSettings,
     /// With what players start.
     pub start: StartLimits,
-    /// What a node pulls for it. Then nobody else may publish to it.
+    /// What a node pulls for it. Then nobody else may publish to it, unless it [is hosted](PulledSource::is_hosted).
     pub source: Option<PulledSource>,
 }
 
@@ -37,6 +37,37 @@ pub struct PulledSource {
     pub url: String,
     /// Only while the node is part of a quorum: never by two nodes, not even by two halves of a split network.
     pub exclusive: bool,
+}
+
+impl PulledSource {
+    /// The path's owner runs a command that may publish to it.
+    pub const COMMAND: Self = Self { kind: "command", url: String::new(), exclusive: false };
+
+    /// The path's owner plays a filler while nobody publishes.
+    pub const FILLER: Self = Self { kind: "filler", url: String::new(), exclusive: false };
+
+    /// Whether nothing is pulled: the path is placed on a node like a source, but clients publish to it.
+    pub fn is_hosted(&self) -> bool {
+        *self == Self::COMMAND || *self == Self::FILLER
+    }
+}
+
+impl PathPolicy {
+    /// Whether a node pulls the stream, so that no client may publish.
+    pub(crate) fn is_pulled(&self) -> bool {
+        self.source.as_ref().is_some_and(|source| !source.is_hosted())
+    }
+
+    /// Whether the path has an owner even without a publisher or reader, and clients publish to it.
+    pub(crate) fn is_always_hosted(&self) -> bool {
+        self.life.on_demand.is_none() && self.source.as_ref().is_some_and(PulledSource::is_hosted)
+    }
+}
+
+/// Hears of the active publishers of this node. Relays, fillers and waiting standbys are not reported.
+pub trait PublisherObserver: Send + Sync + 'static {
+    /// The path has another publisher, or none. Called in order, on the control thread; must not wait.
+    fn publisher_changed(&self, path: &PathName, publisher: Option<&SessionInfo>);
 }
 
 /// Answers for the configuration.
@@ -71,9 +102,20 @@ pub(crate) struct Directory {
     pub(crate) paths: RwLock<BTreeMap<PathName, Arc<PathShared>>>,
     /// What this node pulls.
     pub(crate) assignments: Assignments,
+    pub(crate) observer: OnceLock<Arc<dyn PublisherObserver>>,
 }
 
 impl Directory {
+    /// Tells the observer if the path's publisher is not the one that it knows.
+    pub(super) fn report_publisher(&self, shared: &PathShared) {
+        let Some(observer) = self.observer.get() else { return };
+        let active = shared.active();
+        let id = active.as_ref().map(|slot| slot.id);
+        if std::mem::replace(&mut *shared.reported.lock(), id) != id {
+            observer.publisher_changed(shared.stream.path(), active.as_ref().map(|slot| &slot.info));
+        }
+    }
+
     pub(crate) fn find(&self, path: &PathName) -> Option<Arc<PathShared>> {
         self.paths.read().get(path).cloned()
     }

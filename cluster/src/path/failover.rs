@@ -233,6 +233,7 @@ impl Registry {
             return;
         }
         shared.stream.set_epoch(epoch);
+        self.host_if_owned(shared.stream.path(), ctx);
         let reaching = self.reach(&shared);
         let reached = reaching.into_actor(self).map(move |before, this, ctx| {
             shared.stream.go_on_after(&before, this.directory.clock.now());

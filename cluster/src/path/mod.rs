@@ -6,6 +6,7 @@ mod claim_tracker;
 mod core;
 mod directory;
 mod failover;
+mod hosting;
 mod pulling;
 mod refusal;
 mod registry;
@@ -18,7 +19,7 @@ mod takeover;
 
 pub use self::core::{Command, Core, Event, Identity, OnDemand, PathSettings, ReaderRefusal, ReaderRole, SessionId};
 pub use assignments::Assignment;
-pub use directory::{PathPolicy, Policy, PulledSource};
+pub use directory::{PathPolicy, Policy, PublisherObserver, PulledSource};
 pub use refusal::{PublishError, SubscribeError};
 pub use registry::STANDBY_RANK;
 pub use shared::{EndReason, PublisherEvent, SessionInfo};
@@ -30,7 +31,7 @@ pub(crate) use claim_tracker::ClaimTracker;
 pub(crate) use directory::{Directory, RelayControl};
 pub(crate) use failover::{Promoted, TakenOver};
 pub(crate) use pulling::{SourceAssigned, SourceUnassigned, TakeSource};
-pub(crate) use registry::{PublishRequest, Reconfigured, RelayRequest, SubscribeRequest};
+pub(crate) use registry::{PublishRequest, PublisherOrigin, Reconfigured, RelayRequest, SubscribeRequest};
 pub(crate) use registry_handle::RegistryHandle;
 pub(crate) use shared::{PathShared, PublisherSlot, ReaderSlot};
 #[cfg(test)]

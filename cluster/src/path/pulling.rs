@@ -58,7 +58,7 @@ pub(super) fn soon(claim: ClaimFuture) -> ClaimFuture {
 
 impl Registry {
     /// The path lives from now on, whether its source answers or not.
-    fn keep(&mut self, path: &PathName, epoch: Epoch, ctx: &Context<Self>) {
+    pub(super) fn keep(&mut self, path: &PathName, epoch: Epoch, ctx: &Context<Self>) {
         let Some(shared) = self.find_or_make(path, Some(epoch)) else { return };
         shared.pulled.store(true, Ordering::Release);
         let addr = self.actor(&shared, &ctx.address());
@@ -67,10 +67,11 @@ impl Registry {
     }
 
     /// The path lives no longer than it has a publisher or readers.
-    fn release(&mut self, path: &PathName) {
+    pub(super) fn release(&mut self, path: &PathName) {
         let Some(shared) = self.directory.find(path) else { return };
         shared.pulled.store(false, Ordering::Release);
         if shared.is_unused() {
+            self.directory.report_publisher(&shared);
             self.directory.paths.write().remove(path);
             self.actors.remove(path);
         }
@@ -78,8 +79,12 @@ impl Registry {
 
     /// This node's own word: the source is pulled no more, and the path is anybody's.
     fn give_up(&mut self, path: &PathName) {
-        if self.directory.assignments.take(path) {
-            self.release(path);
+        let Some(source) = self.directory.assignments.of(path) else { return };
+        self.directory.assignments.take(path);
+        self.release(path);
+        // A client that publishes to a hosted path keeps it until it leaves.
+        let has_client = source.is_hosted() && self.directory.find(path).is_some_and(|it| it.active().is_some());
+        if !has_client {
             self.directory.ownership.let_go(path);
         }
     }
@@ -146,6 +151,9 @@ impl Handler<TakeSource> for Registry {
     fn handle(&mut self, TakeSource { path }: TakeSource, ctx: &mut Self::Context) {
         let source = self.directory.policy.path(&path).and_then(|policy| policy.source);
         let (Some(source), None) = (source, self.directory.assignments.of(&path)) else { return };
+        if source.is_hosted() {
+            return self.take_hosted(path, ctx);
+        }
         self.taking.insert(path.clone());
         self.directory.assignments.give(&path, &source);
         ctx.run_later(TAKE_WITHIN, move |this, _| {

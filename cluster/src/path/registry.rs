@@ -63,8 +63,18 @@ pub(crate) struct PublishRequest {
     pub(crate) tracks: Tracks,
     /// It waits for its turn where another one is active; with which rank.
     pub(crate) standby: Option<u8>,
-    /// It is a source that this node was given: the path is its own already, or somebody else's.
-    pub(crate) pulled: bool,
+    pub(crate) origin: PublisherOrigin,
+}
+
+/// Where a publisher's media comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PublisherOrigin {
+    /// A client, for which the path is claimed.
+    Client,
+    /// A source that this node was given: the path is its own already, or somebody else's.
+    Source,
+    /// The filler of a path that this node was given.
+    Filler,
 }
 
 /// A reader for a path.
@@ -160,6 +170,7 @@ impl Registry {
         info: SessionInfo,
         tracks: Tracks,
         standby: Option<u8>,
+        origin: PublisherOrigin,
     ) -> ResponseActFuture<Self, Result<(Arc<PathShared>, AcceptedPublisher), PublishError>> {
         self.claim_tracker.answered(path);
         let epoch = match (claimed, standby) {
@@ -174,8 +185,11 @@ impl Registry {
         };
         // Until it is let in nobody hears that the path is another node's by now: it is looked at once more afterwards.
         self.standby_paths.add(path);
-        let role =
-            standby.map_or(PublisherRole::Active, |rank| PublisherRole::Standby { rank, owned: epoch.is_some() });
+        let role = match standby {
+            Some(rank) => PublisherRole::Standby { rank, owned: epoch.is_some() },
+            None if origin == PublisherOrigin::Filler => PublisherRole::Filler,
+            None => PublisherRole::Active,
+        };
         let reaching = if epoch.is_some() { self.reach(&shared) } else { Box::pin(ready(PriorProgress::Nothing)) };
         let id = self.session();
         let make = move || Publish { id, info: info.clone(), tracks: tracks.clone(), role };
@@ -338,25 +352,34 @@ impl Handler<PublishRequest> for Registry {
         let Some(policy) = self.directory.policy.path(&request.path) else {
             return Box::pin(fut::err(PublishError::NotConfigured));
         };
-        let PublishRequest { path, info, tracks, standby, pulled } = request;
-        let standby = standby.or_else(|| policy.life.standby.then_some(STANDBY_RANK.get())).filter(|_| !pulled);
+        let PublishRequest { path, info, tracks, standby, origin } = request;
+        let pulled = origin != PublisherOrigin::Client;
+        // Only the owner of a hosted path knows whether it has a publisher to keep. If not, it hands the path to a standby.
+        let asks_owner =
+            policy.is_always_hosted() && !policy.life.override_publisher && self.directory.is_elsewhere(&path);
+        let stands_by = policy.life.standby || asks_owner;
+        let standby = standby.or_else(|| stands_by.then_some(STANDBY_RANK.get())).filter(|_| !pulled);
         if let Some(track) = standby.and_then(|_| unspliceable(&tracks)) {
             return Box::pin(fut::err(PublishError::NoRandomAccess(track)));
         }
         // Owned before it is published, on whichever node.
         let take_over = self.claim_tracker.ask(&path, &policy.life) && standby.is_none();
-        let is_taken = pulled && self.taking.remove(&path);
+        let is_taken = origin == PublisherOrigin::Source && self.taking.remove(&path);
         let ownership = &self.directory.ownership;
         let claim = match pulled {
             true if is_taken => soon(ownership.claim_source(&path, true)),
             true => ownership.held(&path),
+            false if policy.is_always_hosted() => ownership.claim_source(&path, take_over),
             false => ownership.claim(&path, take_over),
         };
         Box::pin(claim.into_actor(self).then(move |claimed, this, ctx| {
             if is_taken {
                 this.taken(&path, claimed, ctx);
             }
-            this.claimed(&path, claimed, info, tracks, standby)
+            if claimed.is_ok() && !pulled {
+                this.host_if_owned(&path, ctx);
+            }
+            this.claimed(&path, claimed, info, tracks, standby, origin)
         }))
     }
 }
@@ -415,6 +438,7 @@ impl Handler<Reconfigured> for Registry {
                 Some(policy) => {
                     if shared.set_policy(policy) {
                         self.tell(&shared, SettingsChanged, ctx);
+                        self.host_if_owned(shared.stream.path(), ctx);
                     }
                 }
                 None => shared.end_all(EndReason::NotConfigured),
@@ -445,6 +469,9 @@ impl Handler<PathClosed> for Registry {
     type Result = ();
 
     fn handle(&mut self, closed: PathClosed, _: &mut Self::Context) {
+        if let Some(shared) = self.directory.find(&closed.path) {
+            self.directory.report_publisher(&shared);
+        }
         let mut paths = self.directory.paths.write();
         let forget =
             paths.get(&closed.path).is_some_and(|shared| shared.stream.key() == closed.key && shared.is_unused());

@@ -84,6 +84,8 @@ pub(crate) struct PublisherSlot {
     pub(crate) stall_detector: StallDetector,
     /// It is another node's, heard here.
     pub(crate) relayed: bool,
+    /// It only stands in, and yields to any other publisher.
+    pub(crate) is_filler: bool,
     /// The lower the sooner its turn comes.
     pub(crate) rank: u8,
     /// Where its units go: into the path's stream, or as long as it waits into one of its own.
@@ -139,6 +141,8 @@ pub(crate) struct PathShared {
     /// What the configuration says of it; replaced when that changes.
     policy: Mutex<Arc<PathPolicy>>,
     pub(crate) publisher: Mutex<Option<Arc<PublisherSlot>>>,
+    /// The publisher that the observer was last told of.
+    pub(super) reported: Mutex<Option<SessionId>>,
     /// Publishers of this node that wait for their turn.
     pub(crate) standbys: Mutex<Vec<Arc<PublisherSlot>>>,
     pub(crate) readers: Mutex<HashMap<SessionId, Arc<ReaderSlot>>>,
@@ -157,6 +161,7 @@ impl PathShared {
             stream,
             policy: Mutex::new(Arc::new(policy)),
             publisher: Mutex::default(),
+            reported: Mutex::default(),
             standbys: Mutex::default(),
             readers: Mutex::default(),
             pending: AtomicUsize::new(0),

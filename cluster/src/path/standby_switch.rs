@@ -51,9 +51,9 @@ impl PathShared {
         ready
     }
 
-    /// The publisher of this node that is active.
+    /// The publisher of this node that is active. A filler does not count.
     pub(crate) fn active(&self) -> Option<Arc<PublisherSlot>> {
-        self.publisher.lock().clone().filter(|slot| !slot.relayed)
+        self.publisher.lock().clone().filter(|slot| !slot.relayed && !slot.is_filler)
     }
 }
 
@@ -135,6 +135,7 @@ impl Handler<ActivateStandby> for PathActor {
     fn handle(&mut self, _: ActivateStandby, ctx: &mut Self::Context) {
         self.arrived();
         self.tell_ready(ctx);
+        self.end_filler(ctx);
         self.feed(Event::Turn, ctx);
     }
 }
@@ -146,6 +147,7 @@ impl Handler<Demoted> for PathActor {
         self.arrived();
         // Meanwhile it may have come back.
         if self.is_elsewhere() {
+            self.end_filler(ctx);
             self.feed(Event::Passed, ctx);
         }
     }

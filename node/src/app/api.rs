@@ -112,7 +112,7 @@ impl NodeApi {
 impl NodeApi {
     /// What is to be pulled for a path, as MediaMTX shows it: whether it is there or not.
     fn pulled(&self, path: &PathName) -> Option<PeerRef> {
-        let source = self.policy.path(path)?.source?;
+        let source = self.policy.path(path)?.source.filter(|source| !source.is_hosted())?;
         Some(PeerRef { kind: source.kind, id: String::new() })
     }
 

@@ -8,6 +8,7 @@ mod configuration;
 mod control;
 mod drain;
 mod faults;
+mod hooks;
 mod peer_queries;
 pub(crate) mod policy;
 mod preflight;
@@ -38,6 +39,7 @@ use crate::acme::AcmeService;
 use crate::auth::AuthManager;
 use crate::config::{EffectiveConfig, LoadSource, LoadedConfig};
 use crate::exit::Exit;
+use crate::hooks::Hooks;
 use crate::limits::{HAND_OVER_WITHIN, SHUTDOWN_TIMEOUT};
 use crate::server::{RunningServer, ServerError};
 use crate::sys::{machine, signal};
@@ -106,6 +108,7 @@ struct Node {
     control: control::ApiServer,
     acme: AcmeService,
     sources: sources::SourceManager,
+    hooks: Arc<Hooks>,
     cluster: Cluster,
     /// Told when the node takes no part in its cluster any more.
     ended: tokio::sync::oneshot::Receiver<MemberExit>,
@@ -150,6 +153,7 @@ impl Node {
         if let Ok(Ok(paths @ 1..)) = tokio::time::timeout(HAND_OVER_WITHIN, hand_over).await {
             info!(paths, "paths handed over to standbys on other nodes");
         }
+        self.hooks.stop_paths();
         self.sources.stop().await;
         self.fabric.shut_down();
         let deadline = tokio::time::Instant::now() + SHUTDOWN_TIMEOUT;
@@ -161,6 +165,7 @@ impl Node {
         self.fabric.close_relays().await;
         self.cluster.leave().await;
         self.pool.stop();
+        self.hooks.finish().await;
         info!("stopped");
         Exit::Ok
     }

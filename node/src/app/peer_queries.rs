@@ -15,6 +15,7 @@ use super::api::NodeApi;
 use crate::acme::AcmeState;
 use crate::api::{self, PeerNodes};
 use crate::auth::AuthManager;
+use crate::hooks::Hooks;
 
 /// The other nodes, over the mesh.
 pub(super) struct MeshPeers {
@@ -44,7 +45,13 @@ impl PeerNodes for MeshPeers {
 
 /// Answers the others, on this thread, for as long as the node lives. One question after the other: each is answered
 /// without waiting for anything.
-pub(super) fn answer(source: Arc<NodeApi>, acme: Rc<AcmeState>, auth: Arc<AuthManager>, cluster: &Cluster) {
+pub(super) fn answer(
+    source: Arc<NodeApi>,
+    acme: Rc<AcmeState>,
+    auth: Arc<AuthManager>,
+    hooks: Arc<Hooks>,
+    cluster: &Cluster,
+) {
     let mut queries = cluster.queries();
     actix_rt::spawn(async move {
         while let Some(inquiry) = queries.recv().await {
@@ -53,6 +60,7 @@ pub(super) fn answer(source: Arc<NodeApi>, acme: Rc<AcmeState>, auth: Arc<AuthMa
                 continue;
             }
             let answer = api::answer(&*source, &inquiry.question).await.or_else(|| acme.answer(&inquiry.question));
+            let answer = answer.or_else(|| super::hooks::answer(&hooks, &inquiry.question));
             if let Some(answer) = answer.or_else(|| api::answer_auth(&auth, &inquiry.question)) {
                 inquiry.answer(answer);
             }

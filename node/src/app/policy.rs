@@ -8,13 +8,14 @@ use weft_cluster::stream::{LogLimits, StartLimits, StreamSettings};
 use weft_cluster::{PathPolicy, Policy, PulledSource};
 use weft_proto::id::PathName;
 
+use crate::config::hooks::HookKind;
 use crate::config::{Config, PathConfig, PathSource};
 
 /// Answers from the configuration in force.
 pub(crate) struct ConfigPolicy {
     /// Sessions read it too.
     pub(crate) config: Arc<ArcSwap<Config>>,
-    /// The paths whose sources are always to be pulled.
+    /// The paths that always have an owner.
     always: ArcSwap<Arc<[PathName]>>,
     /// The paths that somebody named, in order.
     named: ArcSwap<Arc<[PathName]>>,
@@ -22,14 +23,14 @@ pub(crate) struct ConfigPolicy {
 
 impl ConfigPolicy {
     pub(crate) fn new(config: Config) -> Self {
-        let always = ArcSwap::from_pointee(always_pulled(&config));
+        let always = ArcSwap::from_pointee(always_placed(&config));
         let named = ArcSwap::from_pointee(named(&config, |_| true));
         Self { config: Arc::new(ArcSwap::from_pointee(config)), always, named }
     }
 
     /// Answers from another configuration from now on.
     pub(super) fn set(&self, config: Config) {
-        self.always.store(Arc::new(always_pulled(&config)));
+        self.always.store(Arc::new(always_placed(&config)));
         self.named.store(Arc::new(named(&config, |_| true)));
         self.config.store(Arc::new(config));
     }
@@ -41,8 +42,8 @@ impl ConfigPolicy {
 }
 
 /// What expressions stand for is pulled on demand.
-fn always_pulled(config: &Config) -> Arc<[PathName]> {
-    named(config, |path| matches!(&path.source, PathSource::Pulled(source) if source.on_demand.is_none()))
+fn always_placed(config: &Config) -> Arc<[PathName]> {
+    named(config, PathConfig::is_always_placed)
 }
 
 /// Paths by their configured names; expressions are no names.
@@ -52,6 +53,12 @@ fn named(config: &Config, is_wanted: impl Fn(&PathConfig) -> bool) -> Arc<[PathN
     let mut names: Vec<PathName> = names.filter_map(|name| PathName::new(name).ok()).collect();
     names.sort_unstable();
     names.into()
+}
+
+/// Why a path that clients publish to is placed on a node, if it is.
+fn hosted(path: &PathConfig) -> Option<PulledSource> {
+    let has_command = path.hooks.get(HookKind::Init).is_some() || path.hooks.on_demand.is_some();
+    has_command.then_some(PulledSource::COMMAND)
 }
 
 impl Policy for ConfigPolicy {
@@ -75,7 +82,7 @@ impl Policy for ConfigPolicy {
                 reader_hold: found.reader_hold,
                 standby: found.standby,
                 standby_return: found.standby_return,
-                on_demand: pulled.and_then(|source| source.on_demand).map(|on_demand| OnDemand {
+                on_demand: found.on_demand().map(|on_demand| OnDemand {
                     start_timeout: on_demand.start_timeout,
                     close_after: on_demand.close_after,
                 }),
@@ -94,11 +101,14 @@ impl Policy for ConfigPolicy {
                 age_max: stream.start_max_age,
                 beginning: found.reader_start,
             },
-            source: pulled.map(|source| PulledSource {
-                kind: source.kind.name,
-                url: source.url_for(path.as_str(), &config.paths.groups(conf_name, path)),
-                exclusive: source.exclusive,
-            }),
+            source: match pulled {
+                Some(source) => Some(PulledSource {
+                    kind: source.kind.name,
+                    url: source.url_for(path.as_str(), &config.paths.groups(conf_name, path))?,
+                    exclusive: source.exclusive,
+                }),
+                None => hosted(found),
+            },
         })
     }
 

@@ -101,6 +101,7 @@ impl Node {
         access::report_change(&self.effective.config, &effective.config);
         self.policy.set(effective.config.clone());
         self.fabric.reconfigured();
+        self.hooks.reconfigure();
         self.sources.change(&effective.config);
         self.cluster.sources_changed();
         self.configuration.set(effective.clone());

@@ -11,8 +11,10 @@ use weft_cluster::{Assignment, Fabric};
 use weft_proto::id::PathName;
 
 use crate::config::{Config, PathSource, SourceConfig};
+use crate::hooks::Hooks;
 use crate::server::ProtocolClient;
-use crate::source::{CancelHandle, PullContext, SourceRegistry, keep};
+use crate::session::Services;
+use crate::source::{CancelHandle, CancelToken, PullContext, SourceRegistry, keep};
 use crate::worker::WorkerPool;
 
 /// The clients, by the name of the kind of source that each pulls.
@@ -37,7 +39,7 @@ impl SourceManager {
     /// Pulls what is assigned from now on.
     pub(super) fn start(
         config: &Config,
-        fabric: &Fabric,
+        services: &Services,
         pool: &WorkerPool,
         clients: ProtocolClients,
         registry: SourceRegistry,
@@ -45,7 +47,8 @@ impl SourceManager {
         let (config, changes) = watch::channel(Arc::new(config.clone()));
         let (stop, stopped) = oneshot::channel();
         let workers = pool.handles().into_iter().map(|handle| (handle, 0)).collect();
-        let pulling = SourceTasks { fabric: fabric.clone(), workers, clients, registry, running: BTreeMap::new() };
+        let (fabric, hooks) = (services.fabric.clone(), services.hooks.clone());
+        let pulling = SourceTasks { fabric, hooks, workers, clients, registry, running: BTreeMap::new() };
         actix_rt::spawn(pulling.run(changes, stopped));
         Self { config, stop }
     }
@@ -67,6 +70,7 @@ impl SourceManager {
 
 struct SourceTasks {
     fabric: Fabric,
+    hooks: Arc<Hooks>,
     /// The workers, and how many sources each has.
     workers: Vec<(ArbiterHandle, usize)>,
     clients: ProtocolClients,
@@ -157,9 +161,7 @@ impl SourceTasks {
         let Some(worker) = least.map(|(index, _)| index) else { return };
         let (stopper, stop) = CancelHandle::new();
         let (tell, ended) = oneshot::channel();
-        let SourceSpec { url, config, read_timeout } = spec.clone();
-        let (record, fabric) = (self.registry.record(&path, &url), self.fabric.clone());
-        let pull = PullContext { path: path.clone(), url, config, read_timeout, fabric, stop, record };
+        let pull = self.context(path.clone(), spec.clone(), stop);
         let (handle, sources) = &mut self.workers[worker];
         *sources += 1;
         handle.spawn_fn(move || {
@@ -168,12 +170,30 @@ impl SourceTasks {
                     // Two connections at once are more than some cameras allow.
                     let _ = tokio::time::timeout(FOLLOW_AFTER, before).await;
                 }
-                keep(pull, async |pull: &PullContext| client.pull(pull).await).await;
+                keep(pull.await, async |pull: &PullContext| client.pull(pull).await).await;
                 // Nobody may want to know.
                 let _ = tell.send(());
             });
         });
         self.running.insert(path, SourceTask { spec, worker, stopper, ended });
+    }
+
+    /// What a task pulls. It may have to ask other nodes for `$MTX_QUERY` first.
+    fn context(
+        &self,
+        path: PathName,
+        spec: SourceSpec,
+        stop: CancelToken,
+    ) -> impl Future<Output = PullContext> + use<> {
+        let (registry, fabric, hooks) = (self.registry.clone(), self.fabric.clone(), self.hooks.clone());
+        async move {
+            let SourceSpec { mut url, config, read_timeout } = spec;
+            if config.needs_query() {
+                url = SourceConfig::with_query(&url, &hooks.reader_query(&path).await);
+            }
+            let record = registry.record(&path, &url);
+            PullContext { path, url, config, read_timeout, fabric, stop, record }
+        }
     }
 
     async fn end(self, tell: Option<oneshot::Sender<()>>) {
@@ -190,7 +210,8 @@ impl SourceTasks {
 
 /// What the configuration says of an assigned source.
 fn spec(assignment: &Assignment, config: &Config) -> Option<SourceSpec> {
-    let (_, found) = config.path(&assignment.path)?;
+    // Just after a reload the assignment may still be that of a path without a source.
+    let (_, found) = config.path(&assignment.path).filter(|_| !assignment.source.is_hosted())?;
     let PathSource::Pulled(source) = &found.source else { return None };
     // When it is pulled is not this task's: it need not begin anew for that.
     let settings = SourceConfig { on_demand: None, exclusive: false, ..source.as_ref().clone() };

@@ -15,10 +15,11 @@ use weft_cluster::{Clock, Fabric, FabricConfig, NodeState, Storage};
 use super::configuration::{self, CommitObserver, ConfigManager, DeferredOwnershipEvents};
 use super::policy::ConfigPolicy;
 use super::servers::PROTOCOLS;
-use super::{Node, StartError, access, api, cluster, cluster_api, control, faults, peer_queries, sources};
+use super::{Node, StartError, access, api, cluster, cluster_api, control, faults, hooks, peer_queries, sources};
 use crate::acme::AcmeService;
 use crate::auth::AuthManager;
 use crate::config::{Config, LoadSource, LoadedConfig, Mode};
+use crate::hooks::HookAuthenticator;
 use crate::server::{RunningServer, Sockets};
 use crate::session::Services;
 use crate::source::SourceRegistry;
@@ -77,11 +78,12 @@ impl Node {
         let servers = servers.collect::<Result<Vec<_>, _>>()?;
         let (registry, clients) =
             (SourceRegistry::default(), servers.iter().filter_map(RunningServer::client).collect());
-        let sources = sources::SourceManager::start(config, &fabric, &pool, clients, registry.clone());
+        let sources = sources::SourceManager::start(config, &services, &pool, clients, registry.clone());
 
-        let collections = servers.iter().flat_map(RunningServer::collections).collect();
+        let collections = servers.iter().flat_map(RunningServer::collections);
+        let collections = collections.chain([hooks::collection(services.hooks.clone())]).collect();
         let api = Arc::new(api::NodeApi::new(fabric.clone(), cluster.clone(), registry, policy.clone(), collections));
-        peer_queries::answer(api.clone(), acme.state(), auth.clone(), &cluster);
+        peer_queries::answer(api.clone(), acme.state(), auth.clone(), services.hooks.clone(), &cluster);
         acme.start(config, &cluster);
         let label = cluster::name(config);
         let (configuration, edit_requests) =
@@ -115,6 +117,7 @@ impl Node {
             control,
             acme,
             sources,
+            hooks: services.hooks.clone(),
             cluster,
             ended,
         })
@@ -165,9 +168,11 @@ fn start_services(
     });
     let admission = Arc::default();
     let auth = access::start(config, Arc::clone(&admission));
+    let hooks = hooks::start(policy.config.clone(), &fabric, cluster);
     let services = Services {
         fabric,
-        authenticator: auth.clone(),
+        authenticator: Arc::new(HookAuthenticator::new(hooks.clone(), auth.clone())),
+        hooks,
         config: policy.config.clone(),
         admission,
         faults: config.chaos.then(|| Faults::new(clock)),

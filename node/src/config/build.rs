@@ -6,6 +6,7 @@ use weft_cluster::stream::StartMode;
 
 use super::acme::AcmeConfig;
 use super::auth;
+use super::hooks::{HookConfig, HookKind, PathHooks};
 use super::http_server::HttpServerConfig;
 use super::key_set::KeySet;
 use super::keys::{self, Key};
@@ -17,6 +18,7 @@ use super::model::{
 use super::paths::Paths;
 use super::section::{SourceKind, sections};
 use super::sources::{self, OnDemandConfig, SourceConfig};
+use super::webhooks::WebhookConfig;
 
 /// Builds the configuration. Every key has a value of its kind, for the layers hold checked values only.
 pub(crate) fn build(layers: &Layers) -> Config {
@@ -47,6 +49,8 @@ pub(crate) fn build(layers: &Layers) -> Config {
             cadence: sections().find_map(|section| section.declaration(&view).cadence).unwrap_or_default(),
         },
         paths,
+        connect_hook: HookConfig::of(&view, HookKind::Connect),
+        webhooks: WebhookConfig::all(&view),
     }
 }
 
@@ -135,6 +139,7 @@ fn path(layers: &Layers, own: &Values) -> PathConfig {
         standby: view.bool("standby"),
         standby_return: view.bool("standbyReturn"),
         log_keep: view.duration("logKeep"),
+        hooks: PathHooks::of(&view),
         protocol_keys: view.only(sections().flat_map(|section| section.path_keys)),
     }
 }

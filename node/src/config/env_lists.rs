@@ -111,7 +111,9 @@ fn array(list: &mut Json) -> Option<&mut Vec<Json>> {
 fn leaf(key: &str, steps: &[ListPathSegment], text: String) -> Json {
     let numbers = matches!(env::list_kind(key), Some(Kind::Numbers(_)));
     match steps.last() {
-        Some(ListPathSegment::Field("ips")) => text.split(',').map(str::trim).filter(|ip| !ip.is_empty()).collect(),
+        Some(ListPathSegment::Field("ips" | "events")) => {
+            text.split(',').map(str::trim).filter(|ip| !ip.is_empty()).collect()
+        }
         Some(ListPathSegment::At(_)) if numbers => text.parse::<f64>().map_or(Json::String(text), Json::from),
         _ => text.into(),
     }

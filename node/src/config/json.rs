@@ -52,12 +52,12 @@ pub(crate) fn shown(kind: &Kind, value: &Json) -> Json {
 /// A field of a record: what is not there has its default.
 fn field(name: &str, value: &Json) -> Json {
     match (name, value) {
-        ("pass" | "password" | "whipBearerToken", Json::String(text)) if !text.is_empty() => REDACTED.into(),
+        ("pass" | "password" | "secret" | "whipBearerToken", Json::String(text)) if !text.is_empty() => REDACTED.into(),
         ("permissions", Json::Array(permissions)) => {
             let permission = |one: &Json| serde_json::json!({"action": one["action"].as_str().unwrap_or_default(), "path": one["path"].as_str().unwrap_or_default()});
             Json::Array(permissions.iter().map(permission).collect())
         }
-        ("ips" | "permissions", Json::Null) => Json::Array(Vec::new()),
+        ("ips" | "permissions" | "events", Json::Null) => Json::Array(Vec::new()),
         ("sampleRate" | "channelCount", Json::Null) => 0.into(),
         ("muLaw" | "clientOnly", Json::Null) => false.into(),
         (_, Json::Null) => "".into(),

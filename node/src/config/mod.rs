@@ -18,6 +18,7 @@ pub mod encoding;
 mod env;
 mod env_lists;
 mod error;
+pub mod hooks;
 mod http_server;
 mod json;
 mod key_set;
@@ -36,11 +37,13 @@ pub mod sample;
 pub mod section;
 mod settings;
 mod shared;
+mod source_url;
 mod sources;
 #[cfg(test)]
 mod tests;
 mod tree;
 pub mod value;
+pub mod webhooks;
 
 pub use document::{Document, RevisionInfo};
 pub use edit::{Edit, EditError, EditFields, check_own, split};

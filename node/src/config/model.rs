@@ -9,11 +9,13 @@ use weft_proto::media::marks::Cadence;
 
 use super::acme::AcmeConfig;
 use super::auth::AuthConfig;
+use super::hooks::{HookConfig, HookKind, PathHooks};
 use super::http_server::HttpServerConfig;
 use super::key_set::KeySet;
 use super::paths::Paths;
-use super::sources::SourceConfig;
+use super::sources::{OnDemandConfig, SourceConfig};
 use super::value::{Address, Budget};
+use super::webhooks::WebhookConfig;
 
 /// Everything that is configured and served.
 #[derive(Clone, Debug, PartialEq)]
@@ -48,6 +50,10 @@ pub struct Config {
     pub protocol_keys: KeySet,
     /// Bounds of every stream.
     pub stream: StreamConfig,
+    /// `runOnConnect` and `runOnDisconnect`.
+    pub connect_hook: HookConfig,
+    /// `webhooks`.
+    pub webhooks: Vec<WebhookConfig>,
     /// `paths`.
     pub paths: Paths,
 }
@@ -201,8 +207,30 @@ pub struct PathConfig {
     pub standby_return: bool,
     /// `logKeep`: how much media the stream's log keeps, beside the newest group.
     pub log_keep: Duration,
+    /// The `runOn…` keys.
+    pub hooks: PathHooks,
     /// The path keys of the protocols; a session gets them with its permit.
     pub protocol_keys: KeySet,
+}
+
+impl PathConfig {
+    /// The times of `sourceOnDemand` or `runOnDemand`, if the path has one of them.
+    pub fn on_demand(&self) -> Option<OnDemandConfig> {
+        match &self.source {
+            PathSource::Pulled(source) => source.on_demand,
+            _ => self.hooks.on_demand,
+        }
+    }
+
+    /// Whether some node owns the path all the time, because there is always work to do for it.
+    pub fn is_always_placed(&self) -> bool {
+        let has_work = match self.source {
+            PathSource::Pulled(_) => true,
+            PathSource::Publisher => self.hooks.get(HookKind::Init).is_some(),
+            PathSource::NotServed(_) => false,
+        };
+        has_work && self.on_demand().is_none()
+    }
 }
 
 /// Where a path's stream comes from.

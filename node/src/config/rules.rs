@@ -25,6 +25,8 @@ pub(crate) fn check(layers: &mut Layers, config: &Config) {
     auth::check(layers, config);
     catch_alls(layers);
     sources(layers, config);
+    super::hooks::check(layers, config);
+    super::webhooks::check(layers);
     cluster(layers, config);
     if let Some(Setting { value: Value::List(words), .. }) = layers.global.get("logDestinations")
         && words.contains(&Value::Text("syslog".into()))
@@ -113,7 +115,7 @@ fn protocols(layers: &mut Layers, config: &Config) {
 }
 
 /// Places a violation at the first of its keys that is set: for `path`, or else at the top level.
-fn report(layers: &mut Layers, path: Option<&str>, violation: Violation) {
+pub(super) fn report(layers: &mut Layers, path: Option<&str>, violation: Violation) {
     let setting = |key: &&str| path.map_or_else(|| layers.global.get(*key), |path| path_setting(layers, path, key));
     let origin = violation.keys.iter().find_map(setting).map_or(Origin::Default, |setting| setting.origin.clone());
     let list = if violation.is_error { &mut layers.problems } else { &mut layers.warnings };

@@ -7,6 +7,7 @@ use url::Url;
 use super::key_set::KeySet;
 use super::keys::Key;
 use super::section::{SourceKind, sections};
+use super::source_url;
 
 /// What is pulled for a path, and by what rules.
 #[derive(Clone, Debug, PartialEq)]
@@ -42,22 +43,30 @@ pub(super) fn pulled_by(url: &str) -> Option<(&'static SourceKind, &'static [Key
 }
 
 impl SourceConfig {
-    /// The URL for a path whose name matched an expression: `$G1` is the text of its first group, and so on; `$MTX_PATH` is
-    /// the whole name.
-    pub fn url_for(&self, name: &str, groups: &[String]) -> String {
-        let mut url = self.url.replace("$MTX_PATH", name);
-        // From the last on: `$G1` is the beginning of `$G10`.
-        for (number, text) in groups.iter().enumerate().rev() {
-            url = url.replace(&format!("$G{}", number + 1), text);
-        }
-        url
+    /// The URL for a path: `$G1` is the text of its expression's first group, and so on; `$MTX_PATH` is the whole name. `None` if the
+    /// name would lead to another host or folder than the URL means. `$MTX_QUERY` stays for [`Self::with_query`].
+    pub fn url_for(&self, name: &str, groups: &[String]) -> Option<String> {
+        source_url::with_path(&self.url, name, groups)
+    }
+
+    /// Whether the URL contains `$MTX_QUERY`.
+    pub fn needs_query(&self) -> bool {
+        self.url.contains(source_url::QUERY)
+    }
+
+    /// Puts a reader's query into a result of [`Self::url_for`].
+    pub fn with_query(url: &str, query: &str) -> String {
+        source_url::with_query(url, query)
     }
 }
 
 /// What keeps a URL from being pulled, without repeating it: it may hold a password.
 pub(super) fn mistake(config: &SourceConfig) -> Option<String> {
     // Whatever a path's name brings in.
-    let url = config.url_for("a", &vec!["1".to_owned(); 99]);
+    let url = config.url_for("a", &vec!["1".to_owned(); 99])?;
+    if source_url::has_query_in_authority(&url) {
+        return Some("`$MTX_QUERY` in `source` would let readers choose the host: put it after `?`".to_owned());
+    }
     let (_, rest) = url.split_once("://")?;
     let end = rest.find(['/', '?', '#']);
     let parsed = Url::parse(&url);
@@ -149,7 +158,7 @@ mod tests {
     fn groups_of_an_expression_go_into_the_url() {
         let config = source("rtsp://host/$G1/$G10$G2?path=$MTX_PATH");
         let groups: Vec<String> = "abcdefghij".chars().map(String::from).collect();
-        assert_eq!(config.url_for("x/y", &groups), "rtsp://host/a/jb?path=x/y");
+        assert_eq!(config.url_for("x/y", &groups).unwrap(), "rtsp://host/a/jb?path=x/y");
     }
 
     #[test]

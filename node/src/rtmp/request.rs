@@ -37,11 +37,11 @@ impl Session {
             if self.capabilities().is_enhanced() { ClientLibrary::Otherwise } else { ClientLibrary::Libavformat };
         let join = made.join(&query, None);
         let permit = self.permit(Role::Reader, path.clone(), query);
-        let (fabric, record, worker) =
-            (self.connection.services.fabric.clone(), self.record.clone(), self.worker.clone());
+        let (services, record, worker) = (self.connection.services.clone(), self.record.clone(), self.worker.clone());
         let work = async move {
             let permit = permit.await?;
-            Ok(fabric.subscribe(permit.path, record.info(), join, worker.gate()).await?)
+            let _demand = services.hooks.demand(&permit.path, &permit.query);
+            Ok(services.fabric.subscribe(permit.path, record.info(), join, worker.gate()).await?)
         };
         self.answer_later(pending, Role::Reader, path, work, Self::start_playing);
     }

@@ -132,10 +132,11 @@ impl Session {
         request: AccessRequest,
     ) -> impl Future<Output = Result<(Permit, Tracks), Refusal>> + use<> {
         let (permit, info) = (self.permit(Role::Reader, request), self.record.info());
-        let fabric = self.connection.services.fabric.clone();
+        let services = self.connection.services.clone();
         async move {
             let permit = permit.await?;
-            let tracks = fabric.tracks(&permit.path, info).await?;
+            let _demand = services.hooks.demand(&permit.path, &permit.query);
+            let tracks = services.fabric.tracks(&permit.path, info).await?;
             Ok((permit, tracks))
         }
     }

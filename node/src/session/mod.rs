@@ -27,6 +27,7 @@ pub use self::end::SessionEnd;
 pub use self::timer::SessionTimer;
 use crate::auth::Authenticator;
 use crate::config::Config;
+use crate::hooks::Hooks;
 use crate::worker::admission::Admission;
 
 /// What a node gives every protocol server and its sessions.
@@ -39,6 +40,8 @@ pub struct Services {
     pub config: Arc<ArcSwap<Config>>,
     /// Bounds on the connections of all protocols together.
     pub admission: Arc<Admission>,
+    /// Commands and webhooks for events.
+    pub hooks: Arc<Hooks>,
     /// What chaos experiments do to the datagrams of clients.
     pub faults: Option<Faults>,
 }

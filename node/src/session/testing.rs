@@ -97,8 +97,9 @@ impl TestNode {
             policy,
             clock,
         });
+        let hooks = crate::hooks::Hooks::new(config.clone(), "a", actix_rt::Arbiter::current(), None);
         let services =
-            Services { fabric, authenticator: backend.clone(), config, admission: Arc::default(), faults: None };
+            Services { fabric, authenticator: backend.clone(), config, admission: Arc::default(), hooks, faults: None };
         Self { services: Arc::new(services), worker: Worker::start(0), backend }
     }
 

@@ -101,7 +101,8 @@ fn without_secrets(text: &str, url: &str) -> String {
     let Ok(url) = Url::parse(url) else { return text.to_owned() };
     let raw = url.password().unwrap_or_default().to_owned();
     let (_, decoded) = login(&url).unwrap_or_default();
-    let mut out = text.to_owned();
+    let query = url.query().unwrap_or_default();
+    let mut out = text.replace(query, &crate::text::redact_query(query));
     for secret in [raw, decoded] {
         out = struck(&out, &secret);
     }

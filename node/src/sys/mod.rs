@@ -3,5 +3,7 @@
 pub mod fs;
 pub mod machine;
 pub mod ports;
+pub mod process;
+pub mod reaper;
 pub mod signal;
 pub mod socket;

@@ -54,6 +54,26 @@ pub fn overlap(a: IpAddr, b: IpAddr) -> bool {
     a == b || covers(a, b) || covers(b, a)
 }
 
+/// Whether these processes have made the TCP connection from `client` to one of this machine's `server_ports`.
+pub(super) fn is_connected_by(client: SocketAddr, server_ports: &[u16], pids: &[u32]) -> bool {
+    const ESTABLISHED: &str = "01";
+    let inode = |line: &str| {
+        let (ip, inode) = socket(line, client.port(), ESTABLISHED)?;
+        let remote_port = u16::from_str_radix(line.split_whitespace().nth(2)?.rsplit_once(':')?.1, 16).ok()?;
+        (ip.to_canonical() == client.ip().to_canonical() && server_ports.contains(&remote_port)).then_some(inode)
+    };
+    let read = || {
+        let tables =
+            ["/proc/net/tcp", "/proc/net/tcp6"].map(|table| std::fs::read_to_string(table).unwrap_or_default());
+        tables.iter().flat_map(|table| table.lines()).filter_map(inode).collect::<Vec<u64>>()
+    };
+    // The kernel may skip a line while other sockets come and go.
+    let inodes = std::iter::repeat_with(read).take(2).find(|inodes| !inodes.is_empty());
+    // Connections to different servers can share a local address, so one of them is no proof.
+    let is_theirs = |inode: u64| pids.iter().any(|pid| holds(&format!("/proc/{pid}"), &[inode]));
+    inodes.is_some_and(|inodes| inodes.into_iter().all(is_theirs))
+}
+
 /// The sockets that keep an address from being bound.
 fn in_the_way(address: SocketAddr, proto: IpProtocol) -> Vec<u64> {
     let sockets = sockets(address.port(), proto).into_iter();

@@ -97,6 +97,7 @@ pub(super) async fn read(
     let fabric = &local_server.server.services.fabric;
     let (record, local) = new_record(local_server, head, &permit, Role::Reader, offer);
     let path = permit.path;
+    let _demand = local_server.server.services.hooks.demand(&path, &permit.query);
     let join = Join { from: Start::NewestGroup, times: Times::Squeezed, pace: Some(BURST_BYTES_PER_SECOND) };
     let subscribed = fabric.subscribe(path.clone(), record.info(), join, local_server.worker.gate()).await;
     let subscription = subscribed.map_err(Refusal::from)?;
@@ -237,6 +238,7 @@ fn open(
     // It was asked before the description was read; many may have been read at once.
     let registered = register(&server.sessions, record).ok_or_else(full)?;
     let record = registered.clone();
+    record.attach_hooks(&server.services.hooks);
     // Who names no address but that of its own network is seen as it is seen here.
     record.details.permits.lock().add([record.peer.ip()].iter().chain(&offer.transport.addresses));
     let session = Session::new(SessionParts {

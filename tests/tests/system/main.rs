@@ -8,6 +8,7 @@ mod cluster;
 mod docs;
 mod failover;
 mod hls;
+mod hooks;
 mod limits;
 mod operations;
 mod sources;

@@ -31,9 +31,9 @@ pub(super) static GENERAL: &[Key] = &[
         "Receive buffer of UDP sockets in bytes; 0 keeps the system default.",
     )
     .served(),
-    key("runOnConnect", Text, "", "A command run when a client connects."),
-    key("runOnConnectRestart", Bool, "no", "Restart the command when it exits."),
-    key("runOnDisconnect", Text, "", "A command run when a client disconnects."),
+    key("runOnConnect", Text, "", "A command run when a client connects.").served(),
+    key("runOnConnectRestart", Bool, "no", "Restart the command when it exits.").served(),
+    key("runOnDisconnect", Text, "", "A command run when a client disconnects.").served(),
 ];
 
 pub(super) static WEFT: &[Key] = &[

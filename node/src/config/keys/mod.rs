@@ -150,7 +150,10 @@ impl KeyTable {
 /// The top level of the file.
 pub static GLOBAL: LazyLock<KeyTable> = LazyLock::new(|| {
     let first = [group("General", global::GENERAL), group("Weft", global::WEFT), group("Authentication", auth::AUTH)];
-    let groups = first.into_iter().chain(server_groups()).chain([group("Paths", global::PATHS)]);
+    let groups = first
+        .into_iter()
+        .chain(server_groups())
+        .chain([group("Webhooks", super::webhooks::KEYS), group("Paths", global::PATHS)]);
     KeyTable { groups: groups.collect::<Vec<_>>().leak(), deprecated: deprecated::GLOBAL }
 });
 

@@ -119,29 +119,40 @@ pub(super) static PARTICULAR: &[Key] = &[
 ];
 
 pub(super) static HOOKS: &[Key] = &[
-    key("runOnInit", Text, "", "A command run when the path is set up; not for regular expressions.").shared(),
-    key("runOnInitRestart", Bool, "no", "Restart the command when it exits.").shared(),
-    key("runOnDemand", Text, "", "A command run while somebody reads.").shared(),
-    key("runOnDemandRestart", Bool, "no", "Restart the command when it exits.").shared(),
+    key(
+        "runOnInit",
+        Text,
+        "",
+        "A command that one node runs while the path is configured; not for regular expressions.",
+    )
+    .shared()
+    .served(),
+    key("runOnInitRestart", Bool, "no", "Restart the command when it exits.").shared().served(),
+    key("runOnDemand", Text, "", "A command that starts the publisher when a reader asks for the path.")
+        .shared()
+        .served(),
+    key("runOnDemandRestart", Bool, "no", "Restart the command when it exits.").shared().served(),
     key("runOnDemandStartTimeout", Duration(1, DAY), "10s", "How long readers wait for the command to publish.")
-        .shared(),
+        .shared()
+        .served(),
     key(
         "runOnDemandCloseAfter",
         Duration(0, CENTURY),
         "10s",
         "How long it keeps running after the last reader has left.",
     )
-    .shared(),
-    key("runOnUnDemand", Text, "", "A command run when nobody reads any more.").shared(),
-    key("runOnAvailable", Text, "", "A command run while the stream can be read.").shared(),
-    key("runOnAvailableRestart", Bool, "no", "Restart the command when it exits.").shared(),
-    key("runOnUnavailable", Text, "", "A command run when the stream cannot be read any more.").shared(),
-    key("runOnOnline", Text, "", "A command run while the source is online.").shared(),
-    key("runOnOnlineRestart", Bool, "no", "Restart the command when it exits.").shared(),
-    key("runOnOffline", Text, "", "A command run when the source goes offline.").shared(),
-    key("runOnRead", Text, "", "A command run when somebody begins to read.").shared(),
-    key("runOnReadRestart", Bool, "no", "Restart the command when it exits.").shared(),
-    key("runOnUnread", Text, "", "A command run when a reader has gone.").shared(),
+    .shared()
+    .served(),
+    key("runOnUnDemand", Text, "", "A command run when nobody reads any more.").shared().served(),
+    key("runOnAvailable", Text, "", "A command run while the stream can be read.").shared().served(),
+    key("runOnAvailableRestart", Bool, "no", "Restart the command when it exits.").shared().served(),
+    key("runOnUnavailable", Text, "", "A command run when the stream cannot be read any more.").shared().served(),
+    key("runOnOnline", Text, "", "A command run while the source is online.").shared().served(),
+    key("runOnOnlineRestart", Bool, "no", "Restart the command when it exits.").shared().served(),
+    key("runOnOffline", Text, "", "A command run when the source goes offline.").shared().served(),
+    key("runOnRead", Text, "", "A command run for each reader, while it reads.").shared().served(),
+    key("runOnReadRestart", Bool, "no", "Restart the command when it exits.").shared().served(),
+    key("runOnUnread", Text, "", "A command run when a reader has gone.").shared().served(),
     key("runOnRecordSegmentCreate", Text, "", "A command run when a recorded file is begun.").shared(),
     key("runOnRecordSegmentComplete", Text, "", "A command run when a recorded file is complete.").shared(),
 ];

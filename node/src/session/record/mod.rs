@@ -2,6 +2,7 @@
 
 mod collection;
 mod counters;
+mod hooks;
 mod table;
 
 use std::any::Any;
@@ -22,6 +23,7 @@ pub use self::collection::{Collection, CollectionKind, CollectionRow, FieldType,
 pub use self::counters::SessionCounters;
 pub use self::table::{Registration, SessionRecords, SessionTable};
 use super::permit::{Permit, Role};
+use crate::hooks::SessionHooks;
 use crate::limits::USER_AGENT_CHARS_MAX;
 use crate::telemetry::refusals::RefusedClient;
 
@@ -50,6 +52,7 @@ pub struct SessionRecord<D: ?Sized = dyn Any + Send + Sync> {
     /// What it counts.
     pub counters: Arc<SessionCounters>,
     status: Mutex<SessionStatus>,
+    hooks: Mutex<Option<SessionHooks>>,
     stop: Arc<StopSignal>,
     /// The task that stops the session when its permit is revoked.
     revocation: Mutex<Option<AbortHandle>>,
@@ -100,6 +103,7 @@ impl<D> SessionRecord<D> {
             peer,
             counters: Arc::default(),
             status: Mutex::default(),
+            hooks: Mutex::default(),
             stop: Arc::default(),
             revocation: Mutex::default(),
             details,
@@ -120,7 +124,9 @@ impl<D: ?Sized> SessionRecord<D> {
 
     /// It begins to read or publish, or becomes idle.
     pub fn set_role(&self, role: Option<Role>) {
-        self.status.lock().role = role;
+        if std::mem::replace(&mut self.status.lock().role, role) != role {
+            self.update_hooks();
+        }
     }
 
     /// Keeps the first name that the client gives itself.
@@ -138,6 +144,7 @@ impl<D: ?Sized> SessionRecord<D> {
         status.query.clone_from(&permit.query);
         status.user.clone_from(&permit.user);
         drop(status);
+        self.update_hooks();
         self.replace_revocation(permit.lease.clone().map(|lease| {
             let stop = self.stop.clone();
             let task = tokio::spawn(async move {

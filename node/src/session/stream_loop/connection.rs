@@ -7,6 +7,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use weft_proto::time::Now;
 
+use crate::hooks::ActiveHook;
 use crate::session::record::SessionRecord;
 use crate::session::{Services, SessionEnd};
 use crate::worker::tcp::WriteQueue;
@@ -41,6 +42,7 @@ pub struct Connection<S> {
     pub(super) blocked_since: Option<Now>,
     pub(super) is_throttled: bool,
     pub(super) is_established: bool,
+    _connect_hook: Option<Box<ActiveHook>>,
 }
 
 impl<S: 'static> Connection<S> {
@@ -48,7 +50,9 @@ impl<S: 'static> Connection<S> {
     pub fn new(services: Arc<Services>, record: Arc<SessionRecord>, accepted: Accepted) -> Self {
         let read_at = services.fabric.clock().now();
         let write_queue = WriteQueue::default();
+        record.attach_hooks(&services.hooks);
         Self {
+            _connect_hook: record.connect_hook(&services.hooks),
             services,
             accepted,
             write_queue,

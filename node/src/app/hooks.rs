@@ -1,0 +1,64 @@
+//! Connects the hooks to the cluster and the API.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use arc_swap::ArcSwap;
+use async_trait::async_trait;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+use weft_cluster::Fabric;
+use weft_cluster::membership::Cluster;
+use weft_proto::id::PathName;
+
+use crate::config::Config;
+use crate::hooks::{HookPeers, Hooks};
+use crate::session::record::{Collection, CollectionKind, CollectionRow};
+
+/// Asks another node for the query of one of its readers. The answer is a JSON string or `null`; older nodes give none.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ReaderQueryRequest {
+    reader_query_of: String,
+}
+
+/// How long a command or source waits for nodes that do not answer.
+const ANSWER_WITHIN: Duration = Duration::from_secs(2);
+
+/// Starts the hooks on a thread of their own.
+pub(super) fn start(config: Arc<ArcSwap<Config>>, fabric: &Fabric, cluster: &Cluster) -> Arc<Hooks> {
+    let hooks = Hooks::new(config, fabric.node(), actix_rt::Arbiter::new().handle(), Some(Box::new(cluster.clone())));
+    hooks.follow(fabric);
+    hooks
+}
+
+/// `/v3/hooks/list`: one item per node, with its counters since the start.
+pub(super) fn collection(hooks: Arc<Hooks>) -> Collection {
+    let (created, id) = (SystemTime::now(), Uuid::new_v4());
+    Collection::read_only(CollectionKind::by_id("hooks", "item"), "apiAddress", move || {
+        let mut status = hooks.status();
+        status["id"] = id.to_string().into();
+        vec![CollectionRow::dated(created, id, move || status.clone())]
+    })
+}
+
+/// The answer to another node's question, if that is meant for the hooks.
+pub(super) fn answer(hooks: &Hooks, question: &[u8]) -> Option<Vec<u8>> {
+    let request: ReaderQueryRequest = serde_json::from_slice(question).ok()?;
+    serde_json::to_vec(&hooks.local_query(&PathName::new(&request.reader_query_of).ok()?)).ok()
+}
+
+#[async_trait]
+impl HookPeers for Cluster {
+    async fn reader_query(&self, path: &PathName) -> Option<String> {
+        let question = serde_json::to_vec(&ReaderQueryRequest { reader_query_of: path.to_string() }).ok()?;
+        let responses = self.query_client().ask_all(&question, ANSWER_WITHIN).await;
+        let mut queries = responses.parts.iter().filter_map(|part| serde_json::from_slice::<String>(&part.answer).ok());
+        queries.find(|query| !query.is_empty())
+    }
+
+    fn is_first_node(&self) -> bool {
+        let state = self.state().read();
+        state.members().iter().filter(|(_, member)| member.is_serving()).map(|(id, _)| id).min() == Some(self.id())
+    }
+}

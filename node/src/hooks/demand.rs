@@ -1,0 +1,75 @@
+//! `$MTX_QUERY` for `runOnDemand` and for sources on demand.
+//!
+//! The node with the first reader claims the path, so it knows the query. After a failover or a move the new owner may have no
+//! reader, and asks the other nodes. Queries can contain credentials, so they never enter Raft's log.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use weft_proto::id::PathName;
+
+use super::Hooks;
+
+/// What hooks need to know of the other nodes.
+#[async_trait]
+pub trait HookPeers: Send + Sync {
+    /// The [`Hooks::local_query`] of any other node.
+    async fn reader_query(&self, path: &PathName) -> Option<String>;
+
+    /// Whether this is the one node that runs `runOnInit` for paths without a permanent owner.
+    fn is_first_node(&self) -> bool;
+}
+
+/// Keeps a reader's query known until it is dropped.
+#[derive(Debug)]
+pub struct ReaderDemand {
+    hooks: Arc<Hooks>,
+    key: (PathName, u64),
+}
+
+/// The queries of this node's readers, by path and order of arrival.
+#[derive(Default)]
+pub(super) struct DemandTable {
+    queries: BTreeMap<(PathName, u64), String>,
+    arrivals: u64,
+}
+
+impl Hooks {
+    /// A permitted reader is about to ask the fabric for a path. Keep the result until the fabric has answered.
+    #[must_use]
+    pub fn demand(self: &Arc<Self>, path: &PathName, query: &str) -> Option<ReaderDemand> {
+        let demand = self.remember_query(path, query)?;
+        self.restart_finished_demand(path);
+        Some(demand)
+    }
+
+    /// The query of this node's newest reader of an on-demand path. Older ones may be left over from an earlier demand.
+    pub fn local_query(&self, path: &PathName) -> Option<String> {
+        let demands = self.demands.lock();
+        demands.queries.range((path.clone(), 0)..(path.clone(), u64::MAX)).next_back().map(|(_, query)| query.clone())
+    }
+
+    /// The query of a reader on any node; empty if there is none.
+    pub async fn reader_query(&self, path: &PathName) -> String {
+        match (self.local_query(path), &self.peers) {
+            (None, Some(peers)) => peers.reader_query(path).await.unwrap_or_default(),
+            (local, _) => local.unwrap_or_default(),
+        }
+    }
+
+    pub(super) fn remember_query(self: &Arc<Self>, path: &PathName, query: &str) -> Option<ReaderDemand> {
+        self.config.load().path(path)?.1.on_demand()?;
+        let mut demands = self.demands.lock();
+        demands.arrivals += 1;
+        let key = (path.clone(), demands.arrivals);
+        demands.queries.insert(key.clone(), query.to_owned());
+        Some(ReaderDemand { hooks: self.clone(), key })
+    }
+}
+
+impl Drop for ReaderDemand {
+    fn drop(&mut self) {
+        self.hooks.demands.lock().queries.remove(&self.key);
+    }
+}

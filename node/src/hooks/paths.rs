@@ -1,0 +1,155 @@
+//! The hooks of paths, which run on the path's owner.
+//!
+//! `runOnInit` and `runOnDemand` follow the fabric's assignments. `runOnAvailable` and `runOnOnline` follow its publishers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use weft_cluster::Fabric;
+use weft_cluster::path::{PublisherObserver, SessionInfo};
+use weft_proto::id::PathName;
+
+use super::runner::{CommandHandle, CurrentGroup};
+use super::subject::HookSubject;
+use super::{ActiveHook, HookClient, Hooks};
+use crate::config::Config;
+use crate::config::hooks::HookKind;
+
+/// The states of the paths that this node owns.
+#[derive(Default)]
+pub(super) struct PathStates {
+    /// States that last as long as an assignment; `None` while the other nodes are asked for a query.
+    assigned: BTreeMap<(PathName, HookKind), Option<ActiveHook>>,
+    /// States that last as long as a publisher, in the order in which they end.
+    published: BTreeMap<PathName, Vec<ActiveHook>>,
+    /// Paths whose publisher has come and gone since `runOnDemand` was started.
+    abandoned: BTreeSet<PathName>,
+    is_stopped: bool,
+}
+
+struct PublisherHooks(Arc<Hooks>);
+
+/// How often the node checks whether it is the first one of its cluster.
+const MEMBERS_POLL: Duration = Duration::from_secs(1);
+
+impl Hooks {
+    /// Runs the hooks of the fabric's paths from now on. Call it on the control thread.
+    pub fn follow(self: &Arc<Self>, fabric: &Fabric) {
+        fabric.set_publisher_observer(Arc::new(PublisherHooks(self.clone())));
+        let (hooks, mut assignments) = (self.clone(), fabric.assignments());
+        actix_rt::spawn(async move {
+            let mut unplaced = Vec::new();
+            loop {
+                let is_reconfigured = tokio::select! {
+                    biased;
+                    () = hooks.reconfigured.notified() => true,
+                    changed = assignments.changed() => if changed.is_ok() { false } else { return },
+                    () = tokio::time::sleep(MEMBERS_POLL), if !unplaced.is_empty() => false,
+                };
+                let config = hooks.config.load_full();
+                if is_reconfigured {
+                    unplaced = unplaced_with_init(&config);
+                    hooks.paths.lock().reconfigure(&config);
+                }
+                let mut wanted: BTreeSet<_> =
+                    assignments.borrow_and_update().iter().flat_map(|it| assigned_states(&config, &it.path)).collect();
+                if hooks.peers.as_ref().is_none_or(|peers| peers.is_first_node()) {
+                    wanted.extend(unplaced.iter().map(|path| (path.clone(), HookKind::Init)));
+                }
+                hooks.set_assigned(wanted);
+            }
+        });
+    }
+
+    /// Ends the hooks of all paths, because the node stops.
+    pub fn stop_paths(&self) {
+        *self.paths.lock() = PathStates { is_stopped: true, ..PathStates::default() };
+    }
+
+    /// The commands that may publish to a path.
+    pub(super) fn publishing_commands(&self, path: &PathName) -> Vec<CurrentGroup> {
+        let paths = self.paths.lock();
+        let command = |kind| paths.assigned.get(&(path.clone(), kind))?.as_ref()?.command.as_ref();
+        [HookKind::Init, HookKind::Demand].into_iter().filter_map(command).map(|it| it.group.clone()).collect()
+    }
+
+    /// Runs `runOnDemand` again for a new reader, if it has published and exited. Each new reader prolongs the demand, so players that
+    /// reconnect would otherwise keep the path empty for ever.
+    pub(super) fn restart_finished_demand(&self, path: &PathName) {
+        let PathStates { assigned, abandoned, .. } = &mut *self.paths.lock();
+        if let Some(Some(hook)) = assigned.get_mut(&(path.clone(), HookKind::Demand))
+            && hook.command.as_ref().is_some_and(CommandHandle::has_finished)
+            && abandoned.remove(path)
+        {
+            hook.start_command();
+        }
+    }
+
+    fn set_assigned(self: &Arc<Self>, mut wanted: BTreeSet<(PathName, HookKind)>) {
+        let PathStates { assigned, abandoned, is_stopped: false, .. } = &mut *self.paths.lock() else { return };
+        abandoned.retain(|path| wanted.contains(&(path.clone(), HookKind::Demand)));
+        assigned.retain(|key, _| wanted.remove(key));
+        for (path, kind) in wanted {
+            let hook = if kind == HookKind::Demand {
+                actix_rt::spawn(self.clone().begin_demand(path.clone()));
+                None
+            } else {
+                Some(self.begin(HookSubject::new(kind, Some(path.clone()), HookClient::default())))
+            };
+            assigned.insert((path, kind), hook);
+        }
+    }
+
+    async fn begin_demand(self: Arc<Self>, path: PathName) {
+        let client = HookClient { query: self.reader_query(&path).await, ..HookClient::default() };
+        if let Some(hook @ None) = self.paths.lock().assigned.get_mut(&(path.clone(), HookKind::Demand)) {
+            *hook = Some(self.begin(HookSubject::new(HookKind::Demand, Some(path), client)));
+        }
+    }
+}
+
+impl PathStates {
+    fn reconfigure(&mut self, config: &Config) {
+        let hooks = self.assigned.values_mut().flatten().chain(self.published.values_mut().flatten());
+        hooks.for_each(|hook| hook.reconfigure(config));
+    }
+}
+
+impl PublisherObserver for PublisherHooks {
+    fn publisher_changed(&self, path: &PathName, publisher: Option<&SessionInfo>) {
+        let Self(hooks) = self;
+        let mut paths = hooks.paths.lock();
+        paths.published.remove(path);
+        let Some(publisher) = publisher.filter(|_| !paths.is_stopped) else {
+            if paths.assigned.contains_key(&(path.clone(), HookKind::Demand)) {
+                paths.abandoned.insert(path.clone());
+            }
+            return;
+        };
+        paths.abandoned.remove(path);
+        // A source has no session.
+        let session = hooks.publishers.lock().get(&publisher.id).cloned().unwrap_or_default();
+        let client = HookClient { kind: publisher.kind.to_owned(), id: publisher.id.clone(), ..session };
+        let begin = |kind| hooks.begin(HookSubject::new(kind, Some(path.clone()), client.clone()));
+        let available = begin(HookKind::Available);
+        paths.published.insert(path.clone(), vec![begin(HookKind::Online), available]);
+    }
+}
+
+/// The states that a path is in while it is assigned to this node.
+fn assigned_states(config: &Config, name: &PathName) -> Vec<(PathName, HookKind)> {
+    let Some((_, path)) = config.path(name) else { return Vec::new() };
+    let states = [
+        (HookKind::Init, path.is_always_placed() && path.hooks.get(HookKind::Init).is_some()),
+        (HookKind::Demand, path.on_demand().is_some()),
+    ];
+    states.into_iter().filter(|(_, holds)| *holds).map(|(kind, _)| (name.clone(), kind)).collect()
+}
+
+/// Paths that have `runOnInit` but not always an owner, such as those on demand.
+fn unplaced_with_init(config: &Config) -> Vec<PathName> {
+    let paths =
+        config.paths.iter().filter(|(_, path)| path.hooks.get(HookKind::Init).is_some() && !path.is_always_placed());
+    paths.filter_map(|(name, _)| PathName::new(name).ok()).collect()
+}

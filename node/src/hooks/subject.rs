@@ -1,0 +1,90 @@
+//! What a hook is about, as variables for commands and as JSON for webhooks.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use serde_json::{Value, json};
+use weft_proto::id::PathName;
+
+use super::command_line::escape_query;
+use crate::config::Config;
+use crate::config::hooks::{HookConfig, HookKind};
+use crate::text::redact_query;
+
+/// The connection, reader or publisher that causes an event. What is unknown is empty.
+#[derive(Clone, Default)]
+pub struct HookClient {
+    /// Its type, as the API names it.
+    pub kind: String,
+    /// Its id in the API.
+    pub id: String,
+    /// Its address.
+    pub peer: Option<SocketAddr>,
+    /// The user that it has authenticated as.
+    pub user: String,
+    /// The query of its URL, which may contain credentials.
+    pub query: String,
+}
+
+/// One occurrence of a state.
+pub(super) struct HookSubject {
+    pub(super) kind: HookKind,
+    /// None for a connection.
+    pub(super) path: Option<PathName>,
+    /// What the groups of the path's regular expression have matched.
+    pub(super) groups: Vec<String>,
+    pub(super) client: HookClient,
+}
+
+impl HookSubject {
+    pub(super) const fn new(kind: HookKind, path: Option<PathName>, client: HookClient) -> Self {
+        Self { kind, path, groups: Vec::new(), client }
+    }
+
+    /// Its commands.
+    pub(super) fn hook<'a>(&self, config: &'a Config) -> Option<&'a HookConfig> {
+        match &self.path {
+            Some(path) => config.path(path)?.1.hooks.get(self.kind),
+            None => Some(&config.connect_hook),
+        }
+    }
+
+    /// MediaMTX's variables. No value contains a character that means something to a shell.
+    pub(super) fn variables(&self, config: &Config) -> BTreeMap<String, String> {
+        let port = config.protocol_keys.optional_address("rtspAddress").map(|address| address.port.to_string());
+        let mut variables = BTreeMap::from([("RTSP_PORT".to_owned(), port.unwrap_or_default())]);
+        if let Some(path) = &self.path {
+            variables.insert("MTX_PATH".to_owned(), path.to_string());
+            variables.insert("MTX_QUERY".to_owned(), escape_query(&self.client.query));
+        }
+        variables.extend((1..).zip(&self.groups).map(|(number, text)| (format!("G{number}"), text.clone())));
+        if let Some((prefix, _)) = self.client_names() {
+            variables.insert(format!("{prefix}_TYPE"), self.client.kind.clone());
+            variables.insert(format!("{prefix}_ID"), self.client.id.clone());
+        }
+        variables
+    }
+
+    /// The `data` of a webhook's event.
+    pub(super) fn to_json(&self) -> Value {
+        let HookClient { kind, id, peer, user, query } = &self.client;
+        let mut data = match &self.path {
+            Some(path) => json!({"path": path.as_str(), "groups": self.groups, "query": redact_query(query)}),
+            None => json!({}),
+        };
+        if let Some((_, field)) = self.client_names().filter(|_| !kind.is_empty()) {
+            data[field] = json!({"type": kind, "id": id, "remoteAddr": peer, "user": user});
+        }
+        data
+    }
+
+    /// What variables and JSON call the client.
+    const fn client_names(&self) -> Option<(&'static str, &'static str)> {
+        match self.kind {
+            HookKind::Connect => Some(("MTX_CONN", "connection")),
+            HookKind::Available | HookKind::Online => Some(("MTX_SOURCE", "source")),
+            HookKind::Read => Some(("MTX_READER", "reader")),
+            HookKind::Init | HookKind::Demand => None,
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! Child processes, each in a process group of its own, so that whatever they start ends with them.
+
+use std::io;
+use std::net::SocketAddr;
+use std::process::ExitStatus;
+use std::time::Duration;
+
+use tokio::process::{Child, Command};
+
+use super::{ports, reaper};
+
+/// A child and its descendants. All are killed when this is dropped, or when the node dies.
+#[derive(Debug)]
+pub struct ProcessGroup {
+    leader: Child,
+    id: ProcessGroupId,
+}
+
+/// The number of a process group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ProcessGroupId(pub(super) i32);
+
+/// How often descendants are looked for after the child has exited. The system reports only the end of children.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+impl ProcessGroup {
+    /// Starts a command. Blocks until the program is loaded.
+    pub fn spawn(command: &mut Command) -> io::Result<Self> {
+        reaper::start()?;
+        let leader = command.process_group(0).spawn()?;
+        let id = ProcessGroupId(leader.id().ok_or(io::ErrorKind::NotFound)?.cast_signed());
+        reaper::watch(id);
+        Ok(Self { leader, id })
+    }
+
+    /// Its number.
+    pub const fn id(&self) -> ProcessGroupId {
+        self.id
+    }
+
+    /// Waits until the child itself has exited. Cancel safe.
+    pub async fn exited(&mut self) -> io::Result<ExitStatus> {
+        self.leader.wait().await
+    }
+
+    /// Waits until its descendants have exited too. Cancel safe.
+    pub async fn emptied(&mut self) {
+        // The status is for `exited`.
+        let _ = self.leader.wait().await;
+        while self.id.signal(0)
+            && let Some(member) = self.id.members().pop()
+        {
+            while group_of(member) == Some(self.id) {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        }
+        // Orphans become the node's children where it is process 1, as in a container.
+        // SAFETY: `waitpid` accepts a null pointer for the status, and touches no other memory.
+        while unsafe { libc::waitpid(-self.id.0, std::ptr::null_mut(), libc::WNOHANG) } > 0 {}
+    }
+
+    /// Sends `SIGINT` to all, and `SIGKILL` to those that are left after `grace`. Returns whether none was left.
+    pub async fn stop(mut self, grace: Duration) -> bool {
+        self.id.signal(libc::SIGINT);
+        let has_ended = tokio::time::timeout(grace, self.emptied()).await.is_ok();
+        if !has_ended {
+            self.id.signal(libc::SIGKILL);
+            // A process that hangs in the kernel, or belongs to another user, survives even that.
+            let _ = tokio::time::timeout(grace, self.emptied()).await;
+        }
+        has_ended
+    }
+}
+
+impl Drop for ProcessGroup {
+    fn drop(&mut self) {
+        self.id.signal(libc::SIGKILL);
+        reaper::forget(self.id);
+    }
+}
+
+impl ProcessGroupId {
+    /// Whether a member has made the TCP connection from `client` to one of `server_ports`; false where the system does not tell.
+    /// Blocks while it reads `/proc`.
+    pub fn has_connection(self, client: SocketAddr, server_ports: &[u16]) -> bool {
+        ports::is_connected_by(client, server_ports, &self.members())
+    }
+
+    /// Signals all members, and returns whether there are any.
+    pub(super) fn signal(self, signal: i32) -> bool {
+        // SAFETY: `kill` takes only numbers. 0 and 1 are excluded, because they would mean this group and all processes.
+        self.0 > 1 && unsafe { libc::kill(-self.0, signal) } == 0
+    }
+
+    fn members(self) -> Vec<u32> {
+        let processes = std::fs::read_dir("/proc").into_iter().flatten().flatten();
+        let pids = processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+        pids.filter(|pid| group_of(*pid) == Some(self)).collect()
+    }
+}
+
+/// The group of a process that has not exited, from `pid (name) state parent group …`.
+fn group_of(pid: u32) -> Option<ProcessGroupId> {
+    let stat = std::fs::read(format!("/proc/{pid}/stat")).ok()?;
+    let after_name = stat.rsplit(|byte| *byte == b')').next()?;
+    let mut fields = str::from_utf8(after_name).ok()?.split_whitespace();
+    fields.next().filter(|state| *state != "Z")?;
+    fields.nth(1)?.parse().ok().map(ProcessGroupId)
+}

@@ -1,0 +1,91 @@
+//! A helper process that ends the node's process groups when the node dies, even by `SIGKILL`.
+//!
+//! `PR_SET_PDEATHSIG` would reach only direct children, not what a script has started. The reaper is this program under another
+//! name, started with the first command. It reads group numbers from a pipe, which the system closes when the node is gone.
+
+use std::collections::BTreeSet;
+use std::io::{self, Write as _};
+use std::os::unix::process::CommandExt as _;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use super::process::ProcessGroupId;
+
+/// The reaper's `argv[0]`.
+const NAME: &str = "hook-reaper";
+
+/// From `SIGINT` to `SIGKILL`. It is short, because another node is about to start the same commands.
+const GRACE: Duration = Duration::from_secs(1);
+
+static REAPER: Mutex<Reaper> = Mutex::new(Reaper { process: None, groups: BTreeSet::new() });
+
+struct Reaper {
+    process: Option<Child>,
+    groups: BTreeSet<ProcessGroupId>,
+}
+
+/// Does the reaper's work if this process was started as one, and returns whether it was. `main` calls it first.
+pub fn run_if_requested() -> bool {
+    if std::env::args_os().next().is_none_or(|name| name != NAME) {
+        return false;
+    }
+    let mut groups = BTreeSet::new();
+    for number in io::stdin().lines().map_while(Result::ok).filter_map(|line| line.parse::<i32>().ok()) {
+        if number > 0 {
+            groups.insert(ProcessGroupId(number));
+        } else {
+            groups.remove(&ProcessGroupId(number.saturating_neg()));
+        }
+    }
+    groups.retain(|group| group.signal(libc::SIGINT));
+    let deadline = Instant::now() + GRACE;
+    while !groups.is_empty() && Instant::now() < deadline {
+        std::thread::sleep(GRACE / 50);
+        groups.retain(|group| group.signal(0));
+    }
+    for group in groups {
+        group.signal(libc::SIGKILL);
+    }
+    true
+}
+
+/// Starts the reaper unless it runs.
+pub(super) fn start() -> io::Result<()> {
+    let mut reaper = REAPER.lock();
+    if reaper.process.as_mut().is_some_and(|process| matches!(process.try_wait(), Ok(None))) {
+        return Ok(());
+    }
+    // This link works even after an upgrade has replaced the file.
+    let link = Path::new("/proc/self/exe");
+    let mut command = Command::new(if link.exists() { link.to_owned() } else { std::env::current_exe()? });
+    command.arg0(NAME).process_group(0).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+    reaper.process = Some(command.spawn()?);
+    reaper.groups.iter().for_each(|group| reaper.send(group.0));
+    Ok(())
+}
+
+/// The group is to end with the node.
+pub(super) fn watch(group: ProcessGroupId) {
+    let mut reaper = REAPER.lock();
+    reaper.groups.insert(group);
+    reaper.send(group.0);
+}
+
+/// The group has ended, and the system may reuse its number.
+pub(super) fn forget(group: ProcessGroupId) {
+    let mut reaper = REAPER.lock();
+    reaper.groups.remove(&group);
+    reaper.send(-group.0);
+}
+
+impl Reaper {
+    fn send(&self, number: i32) {
+        if let Some(mut pipe) = self.process.as_ref().and_then(|process| process.stdin.as_ref()) {
+            // One write, so that no half of a number arrives. If the reaper is gone, the next `start` replaces it.
+            let _ = pipe.write_all(format!("{number}\n").as_bytes());
+        }
+    }
+}
