@@ -29,11 +29,11 @@ writeQueueSize: 512
 udpMaxPayloadSize: 1452
 # Receive buffer of UDP sockets in bytes; 0 keeps the system default.
 udpReadBufferSize: 0
-# A command run when a client connects. (not yet)
+# A command run when a client connects.
 runOnConnect: ''
-# Restart the command when it exits. (not yet)
+# Restart the command when it exits.
 runOnConnectRestart: no
-# A command run when a client disconnects. (not yet)
+# A command run when a client disconnects.
 runOnDisconnect: ''
 
 ###############################################
@@ -384,6 +384,9 @@ acmeAddress: ''
 acmeEABKeyID: ''
 # Its HMAC key, in base64.
 acmeEABKey: ''
+# Webhooks
+# Endpoints that get the events of hooks as signed JSON; without `events`, all of them.
+webhooks: []
 
 ###############################################
 # Paths
@@ -395,7 +398,7 @@ pathDefaults:
   ###############################################
   # Source
 
-  # Where the stream comes from: `publisher`, or a URL that a node pulls (`rtsp`, `rtmp`, HLS over `http`).
+  # Where the stream comes from: `publisher`, `redirect`, or a URL that a node pulls (`rtsp`, `rtmp`, HLS over `http`).
   source: publisher
   # SHA-256 of the source's certificate; without it the certificate must be trusted.
   sourceFingerprint: ''
@@ -415,12 +418,14 @@ pathDefaults:
   overridePublisher: yes
   # Passphrase for SRT publishers; 10 to 79 characters. (not yet)
   srtPublishPassphrase: ''
-  # The path can be read even without a publisher. (not yet)
+  # The path can be read even without a publisher.
   alwaysAvailable: no
-  # Tracks of the path while it has no publisher. (not yet)
+  # Tracks of the built-in picture and silence that play while the path has no publisher.
   alwaysAvailableTracks: []
-  # File to play while the path has no publisher. (not yet)
+  # MP4 file to repeat while the path has no publisher.
   alwaysAvailableFile: ''
+  # Where readers are sent while nobody publishes: `/path` or a URL.
+  fallback: ''
   # Destinations to forward the stream to. (not yet)
   forward: []
 
@@ -495,7 +500,7 @@ pathDefaults:
   rtpSDP: ''
   # How to pull MoQ. (not yet)
   moqTransport: quic
-  # Where readers are sent when `source` is `redirect`. (not yet)
+  # Where readers are sent when `source` is `redirect`: `/path` or a URL.
   sourceRedirect: ''
 
   ###############################################
@@ -579,37 +584,37 @@ pathDefaults:
   ###############################################
   # Hooks
 
-  # A command run when the path is set up; not for regular expressions. (not yet)
+  # A command that one node runs while the path is configured; not for regular expressions.
   runOnInit: ''
-  # Restart the command when it exits. (not yet)
+  # Restart the command when it exits.
   runOnInitRestart: no
-  # A command run while somebody reads. (not yet)
+  # A command that starts the publisher when a reader asks for the path.
   runOnDemand: ''
-  # Restart the command when it exits. (not yet)
+  # Restart the command when it exits.
   runOnDemandRestart: no
-  # How long readers wait for the command to publish. (not yet)
+  # How long readers wait for the command to publish.
   runOnDemandStartTimeout: 10s
-  # How long it keeps running after the last reader has left. (not yet)
+  # How long it keeps running after the last reader has left.
   runOnDemandCloseAfter: 10s
-  # A command run when nobody reads any more. (not yet)
+  # A command run when nobody reads any more.
   runOnUnDemand: ''
-  # A command run while the stream can be read. (not yet)
+  # A command run while the stream can be read.
   runOnAvailable: ''
-  # Restart the command when it exits. (not yet)
+  # Restart the command when it exits.
   runOnAvailableRestart: no
-  # A command run when the stream cannot be read any more. (not yet)
+  # A command run when the stream cannot be read any more.
   runOnUnavailable: ''
-  # A command run while the source is online. (not yet)
+  # A command run while the source is online.
   runOnOnline: ''
-  # Restart the command when it exits. (not yet)
+  # Restart the command when it exits.
   runOnOnlineRestart: no
-  # A command run when the source goes offline. (not yet)
+  # A command run when the source goes offline.
   runOnOffline: ''
-  # A command run when somebody begins to read. (not yet)
+  # A command run for each reader, while it reads.
   runOnRead: ''
-  # Restart the command when it exits. (not yet)
+  # Restart the command when it exits.
   runOnReadRestart: no
-  # A command run when a reader has gone. (not yet)
+  # A command run when a reader has gone.
   runOnUnread: ''
   # A command run when a recorded file is begun. (not yet)
   runOnRecordSegmentCreate: ''

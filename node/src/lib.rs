@@ -4,7 +4,7 @@
 //!
 //! 0. [`limits`], [`clock`], [`text`], [`exit`]
 //! 1. [`sys`], [`config`], [`telemetry`], [`worker`], [`outbound`], [`auth`], [`egress`], [`ingress`], [`web`]
-//! 2. [`hooks`], [`source`], [`session`], [`server`]
+//! 2. [`filler`], [`hooks`], [`source`], [`session`], [`server`]
 //! 3. [`api`], [`acme`] and the protocols, none of which uses another
 //! 4. [`app`], whose `servers.rs` is the one list of protocols
 //! 5. [`cli`]
@@ -18,6 +18,7 @@ pub mod clock;
 pub mod config;
 pub mod egress;
 pub mod exit;
+pub mod filler;
 pub mod hls;
 pub mod hooks;
 pub mod ingress;

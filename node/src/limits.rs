@@ -110,6 +110,9 @@ pub const PATH_COMMANDS_MAX: usize = 2048;
 /// Commands that wait behind each of these three limits. More are dropped and counted.
 pub const COMMANDS_WAITING_MAX: usize = 4096;
 
+/// Bytes of an `alwaysAvailableFile`, which is held in memory: two minutes of 4 Mbit/s.
+pub const FILLER_FILE_BYTES_MAX: u64 = 64 << 20;
+
 /// Entries of `webhooks`.
 pub const WEBHOOKS_MAX: usize = 16;
 

@@ -174,7 +174,7 @@ fn modules_of_the_node_use_only_lower_floors() {
         "config outbound",
         "telemetry worker",
         "auth",
-        "egress hooks ingress web",
+        "egress filler hooks ingress web",
         "source session",
         "server",
         &servers,

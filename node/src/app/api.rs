@@ -20,6 +20,7 @@ use crate::api::{
     ApiFuture, ApiSource, CodecProps, DrainCommand, DrainView, NodeInfo, PathInfo, PeerRef, ReaderRef, Readiness,
     RelayRef, StandbyRef, Timestamp, TrackInfo,
 };
+use crate::config::PathSource;
 use crate::session::record::Collection;
 use crate::source::SourceRegistry;
 
@@ -112,6 +113,9 @@ impl NodeApi {
 impl NodeApi {
     /// What is to be pulled for a path, as MediaMTX shows it: whether it is there or not.
     fn pulled(&self, path: &PathName) -> Option<PeerRef> {
+        if self.policy.config.load().path(path)?.1.source == PathSource::Redirect {
+            return Some(PeerRef { kind: "redirect", id: String::new() });
+        }
         let source = self.policy.path(path)?.source.filter(|source| !source.is_hosted())?;
         Some(PeerRef { kind: source.kind, id: String::new() })
     }

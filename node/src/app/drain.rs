@@ -160,7 +160,8 @@ impl DrainContext {
 
     /// Other nodes connect to the sources first, then the paths become theirs.
     async fn move_sources(&self) {
-        let questions: Vec<_> = self.cluster.sources_elsewhere();
+        let mut questions: Vec<_> = self.cluster.sources_elsewhere();
+        questions.retain(|(path, _)| self.fabric.is_movable(path));
         if !questions.is_empty() {
             info!(sources = questions.len(), "moving sources to other nodes");
             let questions = questions.iter().map(|(path, to)| (*to, take_source(path))).collect();

@@ -1,6 +1,7 @@
 //! The configuration as the fabric asks it.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use weft_cluster::path::{OnDemand, PathSettings};
@@ -10,6 +11,9 @@ use weft_proto::id::PathName;
 
 use crate::config::hooks::HookKind;
 use crate::config::{Config, PathConfig, PathSource};
+
+/// The least `readerHold` of a path that is always available: its readers wait until some node plays the filler.
+const FILLER_HOLD: Duration = Duration::from_secs(10);
 
 /// Answers from the configuration in force.
 pub(crate) struct ConfigPolicy {
@@ -58,14 +62,14 @@ fn named(config: &Config, is_wanted: impl Fn(&PathConfig) -> bool) -> Arc<[PathN
 /// Why a path that clients publish to is placed on a node, if it is.
 fn hosted(path: &PathConfig) -> Option<PulledSource> {
     let has_command = path.hooks.get(HookKind::Init).is_some() || path.hooks.on_demand.is_some();
-    has_command.then_some(PulledSource::COMMAND)
+    if has_command { Some(PulledSource::COMMAND) } else { path.filler.is_some().then_some(PulledSource::FILLER) }
 }
 
 impl Policy for ConfigPolicy {
     fn path(&self, path: &PathName) -> Option<PathPolicy> {
         let config = self.config.load();
         let (conf_name, found) = config.path(path)?;
-        if matches!(found.source, PathSource::NotServed(_)) {
+        if matches!(found.source, PathSource::Redirect | PathSource::NotServed(_)) {
             return None;
         }
         let pulled = match &found.source {
@@ -79,7 +83,11 @@ impl Policy for ConfigPolicy {
             life: PathSettings {
                 max_readers: found.max_readers.map_or(0, bytes),
                 override_publisher: found.override_publisher,
-                reader_hold: found.reader_hold,
+                reader_hold: if found.filler.is_some() {
+                    found.reader_hold.max(FILLER_HOLD)
+                } else {
+                    found.reader_hold
+                },
                 standby: found.standby,
                 standby_return: found.standby_return,
                 on_demand: found.on_demand().map(|on_demand| OnDemand {

@@ -55,6 +55,9 @@ pub fn missing(loaded: &LoadedConfig) -> Vec<Problem> {
         missing.push(problem("acmeCAFile", format!("`acmeCAFile`: {error}")));
     }
     missing.extend(challenge_port(loaded).and_then(|(problem, is_certain)| is_certain.then_some(problem)));
+    for (name, mistake) in crate::filler::unplayable(config) {
+        missing.push(problem(&format!("paths.{name}.alwaysAvailableFile"), format!("path `{name}`: {mistake}")));
+    }
     missing.dedup();
     missing
 }

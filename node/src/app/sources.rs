@@ -1,4 +1,4 @@
-//! The sources that this node pulls: one task each, on the workers, as the fabric's assignments and the configuration say.
+//! The sources that this node pulls and the fillers that it plays: one task each, on the workers, as the fabric's assignments and the configuration say.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use weft_cluster::{Assignment, Fabric};
 use weft_proto::id::PathName;
 
 use crate::config::{Config, PathSource, SourceConfig};
+use crate::filler::Fillers;
 use crate::hooks::Hooks;
 use crate::server::ProtocolClient;
 use crate::session::Services;
@@ -48,7 +49,8 @@ impl SourceManager {
         let (stop, stopped) = oneshot::channel();
         let workers = pool.handles().into_iter().map(|handle| (handle, 0)).collect();
         let (fabric, hooks) = (services.fabric.clone(), services.hooks.clone());
-        let pulling = SourceTasks { fabric, hooks, workers, clients, registry, running: BTreeMap::new() };
+        let fillers = Fillers::new(fabric.clone(), pool.handles());
+        let pulling = SourceTasks { fillers, fabric, hooks, workers, clients, registry, running: BTreeMap::new() };
         actix_rt::spawn(pulling.run(changes, stopped));
         Self { config, stop }
     }
@@ -71,6 +73,7 @@ impl SourceManager {
 struct SourceTasks {
     fabric: Fabric,
     hooks: Arc<Hooks>,
+    fillers: Fillers,
     /// The workers, and how many sources each has.
     workers: Vec<(ArbiterHandle, usize)>,
     clients: ProtocolClients,
@@ -100,9 +103,10 @@ impl SourceTasks {
         loop {
             self.bury();
             let mut now = assignments.borrow_and_update().clone();
+            let settings = config.borrow_and_update().clone();
+            self.fillers.follow(&now, &settings);
             let has_quorum = *quorum.borrow_and_update();
             now.retain(|assignment| has_quorum || !assignment.source.exclusive);
-            let settings = config.borrow_and_update().clone();
             self.follow(&now, &settings);
             tokio::select! {
                 biased;
@@ -197,6 +201,7 @@ impl SourceTasks {
     }
 
     async fn end(self, tell: Option<oneshot::Sender<()>>) {
+        drop(self.fillers);
         self.running.values().for_each(|it| it.stopper.stop());
         for (path, it) in self.running {
             if it.ended.await.is_err() {

@@ -6,6 +6,7 @@ use weft_cluster::stream::StartMode;
 
 use super::acme::AcmeConfig;
 use super::auth;
+use super::filler::FillerConfig;
 use super::hooks::{HookConfig, HookKind, PathHooks};
 use super::http_server::HttpServerConfig;
 use super::key_set::KeySet;
@@ -16,6 +17,7 @@ use super::model::{
     StreamConfig,
 };
 use super::paths::Paths;
+use super::redirect::RedirectTarget;
 use super::section::{SourceKind, sections};
 use super::sources::{self, OnDemandConfig, SourceConfig};
 use super::webhooks::WebhookConfig;
@@ -125,12 +127,16 @@ fn path(layers: &Layers, own: &Values) -> PathConfig {
     let view = KeySet::of(&keys::PATH, &[own, &layers.path_defaults]);
     let source = match view.text("source") {
         source if source == "publisher" => PathSource::Publisher,
+        source if source == "redirect" => PathSource::Redirect,
         url => match sources::pulled_by(&url) {
             Some((kind, keys)) => PathSource::Pulled(Box::new(source(&view, url, kind, view.only(keys)))),
             None => PathSource::NotServed(url),
         },
     };
     PathConfig {
+        // The rules report mistakes in these two.
+        filler: FillerConfig::of(&view).ok().flatten(),
+        redirect: RedirectTarget::of(&view, &source).ok().flatten(),
         source,
         max_readers: some_unless_zero(view.int("maxReaders")),
         override_publisher: view.bool("overridePublisher"),

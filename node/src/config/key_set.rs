@@ -48,6 +48,12 @@ impl KeySet {
         Self { defaults: Defaults::Table(table), set: set.collect() }
     }
 
+    /// The keys of a configured path.
+    pub(super) fn of_path(layers: &Layers, name: &str) -> Self {
+        let own = layers.paths.get(name).map_or(&layers.path_defaults, |layer| &layer.values);
+        Self::of(&super::keys::PATH, &[own, &layers.path_defaults])
+    }
+
     /// A section such as `cluster.bootstrap`.
     pub(super) fn of_section(layers: &Layers, section: &str, keys: &'static [Key]) -> Self {
         let value =

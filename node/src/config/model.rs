@@ -9,10 +9,12 @@ use weft_proto::media::marks::Cadence;
 
 use super::acme::AcmeConfig;
 use super::auth::AuthConfig;
+use super::filler::FillerConfig;
 use super::hooks::{HookConfig, HookKind, PathHooks};
 use super::http_server::HttpServerConfig;
 use super::key_set::KeySet;
 use super::paths::Paths;
+use super::redirect::RedirectTarget;
 use super::sources::{OnDemandConfig, SourceConfig};
 use super::value::{Address, Budget};
 use super::webhooks::WebhookConfig;
@@ -209,6 +211,10 @@ pub struct PathConfig {
     pub log_keep: Duration,
     /// The `runOn…` keys.
     pub hooks: PathHooks,
+    /// What `alwaysAvailable` plays, if that is on.
+    pub filler: Option<FillerConfig>,
+    /// `sourceRedirect` or `fallback`; see [`Config::redirect`].
+    pub redirect: Option<RedirectTarget>,
     /// The path keys of the protocols; a session gets them with its permit.
     pub protocol_keys: KeySet,
 }
@@ -226,8 +232,8 @@ impl PathConfig {
     pub fn is_always_placed(&self) -> bool {
         let has_work = match self.source {
             PathSource::Pulled(_) => true,
-            PathSource::Publisher => self.hooks.get(HookKind::Init).is_some(),
-            PathSource::NotServed(_) => false,
+            PathSource::Publisher => self.hooks.get(HookKind::Init).is_some() || self.filler.is_some(),
+            PathSource::Redirect | PathSource::NotServed(_) => false,
         };
         has_work && self.on_demand().is_none()
     }
@@ -240,6 +246,8 @@ pub enum PathSource {
     Publisher,
     /// A node of the cluster pulls it.
     Pulled(Box<SourceConfig>),
+    /// Nowhere: readers are sent to `sourceRedirect`.
+    Redirect,
     /// A source that this version does not pull yet; nobody may publish in its place.
     NotServed(String),
 }

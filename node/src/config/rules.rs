@@ -25,6 +25,8 @@ pub(crate) fn check(layers: &mut Layers, config: &Config) {
     auth::check(layers, config);
     catch_alls(layers);
     sources(layers, config);
+    super::filler::check(layers, config);
+    super::redirect::check(layers, config);
     super::hooks::check(layers, config);
     super::webhooks::check(layers);
     cluster(layers, config);
@@ -161,7 +163,7 @@ const UNSERVED_SCHEMES: &[&str] = &[
 fn sources(layers: &mut Layers, config: &Config) {
     for (name, path) in config.paths.iter() {
         let (source, mistake) = match &path.source {
-            PathSource::Publisher => continue,
+            PathSource::Publisher | PathSource::Redirect => continue,
             PathSource::Pulled(pulled) => {
                 pulled_source(layers, name, pulled);
                 (&pulled.url, sources::mistake(pulled))
@@ -172,7 +174,7 @@ fn sources(layers: &mut Layers, config: &Config) {
         let kind = source.split_once("://").map_or(source.as_str(), |(scheme, _)| scheme);
         let is_pulled = matches!(path.source, PathSource::Pulled(_));
         let is_url = is_pulled || source.contains("://") && UNSERVED_SCHEMES.contains(&kind);
-        let problem = if !is_url && !matches!(kind, "redirect" | "rpiCamera") {
+        let problem = if !is_url && kind != "rpiCamera" {
             // Not repeated: it may hold a password.
             Some("`source` expects `publisher`, `redirect`, `rpiCamera` or a URL like `rtsp://host/stream`".to_owned())
         } else if (name.starts_with('~') || is_catch_all(name)) && is_url && !on_demand {

@@ -18,7 +18,7 @@ use super::respond::{
     redirect, refusal,
 };
 use super::server::{HlsServer, LocalServer};
-use super::viewer::set_cookie;
+use super::viewer::{set_cookie, shown_query};
 use crate::egress::segments::{Muxer, MuxerResponse, OpenError};
 use crate::telemetry::refusals::RefusedClient;
 use crate::web::{self, Body};
@@ -115,7 +115,10 @@ impl RequestHead {
             },
             Route::Script(_) => Ok(page::script()),
             // Asked for once a viewer: what it takes is not to be room that each waiting request has.
-            Route::Multivariant(path) => Box::pin(self.multivariant(local_server, path)).await,
+            Route::Multivariant(path) => {
+                let response = Box::pin(self.multivariant(local_server, path.clone())).await;
+                response.or_else(|failure| self.fall_back(server, &path, failure))
+            }
             Route::Playlist(path, rendition) => {
                 let reload =
                     BlockingReload::parse(&self.query).map_err(|error| HttpError::Bad(error.to_string().into()))?;
@@ -137,6 +140,12 @@ impl RequestHead {
             }
             Route::File(path, file) => self.file(local_server, path, file).await,
         }
+    }
+
+    /// Redirects a viewer that has found no stream, if the path says where to.
+    fn fall_back(&self, server: &HlsServer, path: &PathName, failure: HttpError) -> Result<HttpResponse, HttpError> {
+        let to = web::redirect::location(&server.services.config.load(), path, "index.m3u8", &shown_query(&self.query));
+        to.filter(|_| matches!(failure, HttpError::NotFound(_))).map(|to| redirect(&to)).ok_or(failure)
     }
 
     /// A viewer says that it goes: its place is free at once. Its token stays good, for a page that is loaded again has it still.

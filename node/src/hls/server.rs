@@ -145,7 +145,9 @@ fn with_http2(acceptor: &TlsAcceptor) -> TlsAcceptor {
 async fn remux_always(server: Arc<HlsServer>, worker: Rc<Worker>) {
     loop {
         let (fabric, muxers) = (&server.services.fabric, &server.muxers);
-        for path in fabric.list().iter().filter(|path| path.online_since.is_some()) {
+        for path in
+            fabric.list().iter().filter(|path| path.online_since.is_some() || fabric.is_published_here(&path.name))
+        {
             if let Err(error) = muxers.open(fabric, &worker, &path.name).await {
                 debug!(path = %path.name, "no HLS muxer: {error}");
             }

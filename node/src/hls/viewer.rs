@@ -213,7 +213,7 @@ impl Viewer {
 }
 
 /// The query as the API shows it: without our own words.
-fn shown_query(query: &str) -> String {
+pub(super) fn shown_query(query: &str) -> String {
     let own = ["cookieCheck=", "session=", "_HLS_"];
     let others = query.split('&').filter(|pair| !own.iter().any(|word| pair.starts_with(word)));
     others.collect::<Vec<_>>().join("&")

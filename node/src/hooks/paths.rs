@@ -1,6 +1,7 @@
 //! The hooks of paths, which run on the path's owner.
 //!
-//! `runOnInit` and `runOnDemand` follow the fabric's assignments. `runOnAvailable` and `runOnOnline` follow its publishers.
+//! `runOnInit` and `runOnDemand` follow the fabric's assignments. `runOnAvailable` and `runOnOnline` follow its publishers,
+//! except that a path with a filler is available as long as it is assigned.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -58,6 +59,9 @@ impl Hooks {
                     wanted.extend(unplaced.iter().map(|path| (path.clone(), HookKind::Init)));
                 }
                 hooks.set_assigned(wanted);
+                if is_reconfigured {
+                    hooks.restore_available(&config);
+                }
             }
         });
     }
@@ -101,6 +105,18 @@ impl Hooks {
         }
     }
 
+    /// A path that has lost its filler in a reload is still available while its publisher stays.
+    fn restore_available(self: &Arc<Self>, config: &Config) {
+        for (path, states) in &mut self.paths.lock().published {
+            if let [online] = &states[..]
+                && config.path(path).is_some_and(|(_, path)| path.filler.is_none())
+            {
+                let client = online.subject.client.clone();
+                states.push(self.begin(HookSubject::new(HookKind::Available, Some(path.clone()), client)));
+            }
+        }
+    }
+
     async fn begin_demand(self: Arc<Self>, path: PathName) {
         let client = HookClient { query: self.reader_query(&path).await, ..HookClient::default() };
         if let Some(hook @ None) = self.paths.lock().assigned.get_mut(&(path.clone(), HookKind::Demand)) {
@@ -111,6 +127,11 @@ impl Hooks {
 
 impl PathStates {
     fn reconfigure(&mut self, config: &Config) {
+        for (path, hooks) in &mut self.published {
+            if config.path(path).is_some_and(|(_, path)| path.filler.is_some()) {
+                hooks.retain(|hook| hook.subject.kind != HookKind::Available);
+            }
+        }
         let hooks = self.assigned.values_mut().flatten().chain(self.published.values_mut().flatten());
         hooks.for_each(|hook| hook.reconfigure(config));
     }
@@ -132,8 +153,9 @@ impl PublisherObserver for PublisherHooks {
         let session = hooks.publishers.lock().get(&publisher.id).cloned().unwrap_or_default();
         let client = HookClient { kind: publisher.kind.to_owned(), id: publisher.id.clone(), ..session };
         let begin = |kind| hooks.begin(HookSubject::new(kind, Some(path.clone()), client.clone()));
-        let available = begin(HookKind::Available);
-        paths.published.insert(path.clone(), vec![begin(HookKind::Online), available]);
+        let has_filler = hooks.config.load().path(path).is_some_and(|(_, config)| config.filler.is_some());
+        let available = (!has_filler).then(|| begin(HookKind::Available));
+        paths.published.insert(path.clone(), [begin(HookKind::Online)].into_iter().chain(available).collect());
     }
 }
 
@@ -143,6 +165,7 @@ fn assigned_states(config: &Config, name: &PathName) -> Vec<(PathName, HookKind)
     let states = [
         (HookKind::Init, path.is_always_placed() && path.hooks.get(HookKind::Init).is_some()),
         (HookKind::Demand, path.on_demand().is_some()),
+        (HookKind::Available, path.filler.is_some()),
     ];
     states.into_iter().filter(|(_, holds)| *holds).map(|(kind, _)| (name.clone(), kind)).collect()
 }

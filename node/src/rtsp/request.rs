@@ -20,6 +20,7 @@ use super::auth::AccessRequest;
 use super::multicast::MulticastGroup;
 use super::play::{MediaTransport, Player, UdpTarget};
 use super::record::{Publisher, announced};
+use super::redirect::is_missing_stream;
 use super::session::{Activity, Session};
 use crate::egress::reader_start::ClientLibrary;
 use crate::egress::rtp::{RtpEgress, RtpStream};
@@ -56,7 +57,7 @@ impl Session {
                 return Err(SessionEnd::Teardown);
             }
             Action::Describe { pending, path, query, authorization } => {
-                self.describe(pending, AccessRequest { method, path, query, authorization });
+                self.describe(pending, &request.uri, AccessRequest { method, path, query, authorization });
             }
             Action::Announce { pending, path, query, authorization, sdp } => {
                 self.announce(pending, AccessRequest { method, path, query, authorization }, sdp);
@@ -142,17 +143,22 @@ impl Session {
     }
 
     /// Leaves the session's own permit alone: a client may describe one path while it plays another.
-    fn describe(&mut self, pending: PendingRequest, request: AccessRequest) {
+    fn describe(&mut self, pending: PendingRequest, uri: &str, request: AccessRequest) {
+        let fallback = self.fallback(uri, &request);
         let (path, readable) = (request.path.clone(), self.readable_tracks(request));
         let delivery = WriteDelivery::Unicast(unspecified(self.record.peer.ip()));
         let work = async move {
-            let (permit, tracks) = readable.await?;
+            let (permit, tracks) = match readable.await {
+                Err(refusal) if is_missing_stream(&refusal) => return fallback.ok_or(refusal),
+                readable => readable?,
+            };
             if !tracks.iter().any(|(_, track)| sdp::is_described(&track.codec)) {
                 return Err(Refusal::Unsupported(format!("RTSP can carry none of the tracks ({})", labels(&tracks))));
             }
-            Ok(sdp::write(&WriteParams { title: permit.path.as_str(), tracks: &tracks, delivery }))
+            let sdp = sdp::write(&WriteParams { title: permit.path.as_str(), tracks: &tracks, delivery });
+            Ok(Outcome::Described { sdp })
         };
-        self.reply_later(pending, Role::Reader, path, work, |_, sdp| Outcome::Described { sdp });
+        self.reply_later(pending, Role::Reader, path, work, |_, outcome| outcome);
     }
 
     fn announce(&mut self, pending: PendingRequest, request: AccessRequest, body: Bytes) {

@@ -50,7 +50,7 @@ async fn watched(pull: &PullContext, attempt: impl Future<Output = SourceEnd>) -
             () = tokio::time::sleep(LOOK_EVERY) => {}
         }
         let by_now = received();
-        if by_now != 0 && by_now != before {
+        if by_now != 0 && by_now != before && pull.fabric.is_online_here(&pull.path) {
             pull.record.mend();
             if pull.record.logged.lock().is_well(Instant::now()) {
                 info!(path = %pull.path, source = pull.config.kind.name, "source recovered");

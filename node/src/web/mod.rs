@@ -15,6 +15,7 @@ mod body;
 mod listener;
 pub mod page;
 mod plain_request;
+pub mod redirect;
 mod write_timeout;
 
 pub use body::Body;

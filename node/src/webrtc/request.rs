@@ -251,6 +251,11 @@ impl RequestHead {
             Role::Reader => offer::read(local_server, self, permit, &offer).await,
             Role::Publisher => offer::publish(local_server, self, permit, &offer),
         };
+        if let (Role::Reader, Err(HttpError::NotFound(_))) = (role, &opened)
+            && let Some(to) = web::redirect::location(&server.services.config.load(), &path, "whep", &self.query)
+        {
+            return Ok(located(StatusCode::TEMPORARY_REDIRECT, &to));
+        }
         let OpenedSession { record, answer, entity_tag, left_out } = opened?;
         let mut response = ok(SDP, Body::from(answer));
         *response.status_mut() = StatusCode::CREATED;

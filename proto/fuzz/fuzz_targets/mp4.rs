@@ -1,4 +1,4 @@
-//! Any bytes as fragmented MP4 behind an initialisation segment of ours, in any portions.
+//! Any bytes as an MP4 file, and as fragmented MP4 behind an initialisation segment of ours, in any portions.
 #![no_main]
 
 use arbitrary::Arbitrary;
@@ -16,6 +16,9 @@ struct Input<'a> {
 }
 
 fuzz_target!(|input: Input<'_>| {
+    if let Ok(mut file) = Mp4Demuxer::of_file(input.bytes) {
+        drain(&mut file);
+    }
     let mut reader = Mp4Demuxer::new();
     if input.with_init {
         let rate = ClockRate::new(48_000).expect("not zero");

@@ -104,7 +104,6 @@ pub(super) static PATH: &[DeprecatedKey] = &[
     old("readPass", Replacement::Kept(&auth::READ_PASS, "authInternalUsers")),
     old("readIPs", Replacement::Kept(&auth::READ_IPS, "authInternalUsers")),
     old("disablePublisherOverride", Replacement::IsNot("overridePublisher")),
-    old("fallback", Replacement::Gone),
     old("playback", Replacement::Gone),
     old("sourceProtocol", Replacement::Is("rtspTransport")),
     old("sourceAnyPortEnable", Replacement::Is("rtspAnyPort")),

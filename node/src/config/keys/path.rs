@@ -8,7 +8,7 @@ pub(super) static SOURCE: &[Key] = &[
         "source",
         Text,
         "publisher",
-        "Where the stream comes from: `publisher`, or a URL that a node pulls (`rtsp`, `rtmp`, HLS over `http`).",
+        "Where the stream comes from: `publisher`, `redirect`, or a URL that a node pulls (`rtsp`, `rtmp`, HLS over `http`).",
     )
     .shared()
     .served(),
@@ -42,15 +42,16 @@ pub(super) static SOURCE: &[Key] = &[
     key("useAbsoluteTimestamp", Bool, "no", "Keep the source's absolute timestamps.").shared(),
     key("overridePublisher", Bool, "yes", "A new publisher replaces the current one.").shared().served(),
     key("srtPublishPassphrase", Secret, "", "Passphrase for SRT publishers; 10 to 79 characters.").shared(),
-    key("alwaysAvailable", Bool, "no", "The path can be read even without a publisher.").shared(),
+    key("alwaysAvailable", Bool, "no", "The path can be read even without a publisher.").shared().served(),
     key(
         "alwaysAvailableTracks",
         Records(&["codec", "sampleRate", "channelCount", "muLaw"]),
         "[]",
-        "Tracks of the path while it has no publisher.",
+        "Tracks of the built-in picture and silence that play while the path has no publisher.",
     )
-    .shared(),
-    key("alwaysAvailableFile", Text, "", "File to play while the path has no publisher.").shared(),
+    .shared().served(),
+    key("alwaysAvailableFile", Text, "", "MP4 file to repeat while the path has no publisher.").shared().served(),
+    key("fallback", Text, "", "Where readers are sent while nobody publishes: `/path` or a URL.").shared().served(),
     key(
         "forward",
         Records(&["dest", "destFingerprint", "whipBearerToken"]),
@@ -115,7 +116,9 @@ pub(super) static RECORD: &[Key] = &[
 pub(super) static PARTICULAR: &[Key] = &[
     key("rtpSDP", Text, "", "The SDP of a plain RTP source.").shared(),
     key("moqTransport", Choice(&["quic", "webtransport"]), "quic", "How to pull MoQ.").shared(),
-    key("sourceRedirect", Text, "", "Where readers are sent when `source` is `redirect`.").shared(),
+    key("sourceRedirect", Text, "", "Where readers are sent when `source` is `redirect`: `/path` or a URL.")
+        .shared()
+        .served(),
 ];
 
 pub(super) static HOOKS: &[Key] = &[

@@ -52,13 +52,18 @@ pub(super) fn parse(moov: &[u8]) -> Result<(InitTracks, Vec<String>), Mp4Error> 
     Ok((tracks, foreign))
 }
 
-type TrakResult = Result<(TrackHeader, Codec), String>;
-
-fn track(trak: &[u8], movie_rate: u32) -> Result<TrakResult, Mp4Error> {
+/// `track_ID`.
+pub(super) fn track_number(trak: &[u8]) -> Result<u32, Mp4Error> {
     let mut header = FieldReader::new(b"tkhd", need(trak, b"tkhd")?);
     let (version, _) = header.version()?;
     header.skip(if version == 1 { 16 } else { 8 })?;
-    let number = header.u32()?;
+    header.u32()
+}
+
+type TrakResult = Result<(TrackHeader, Codec), String>;
+
+fn track(trak: &[u8], movie_rate: u32) -> Result<TrakResult, Mp4Error> {
+    let number = track_number(trak)?;
     let mdia = need(trak, b"mdia")?;
     let mut fields = FieldReader::new(b"mdhd", need(mdia, b"mdhd")?);
     let (version, _) = fields.version()?;

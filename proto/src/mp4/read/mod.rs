@@ -6,6 +6,7 @@
 
 mod boxes;
 mod entry;
+mod file;
 mod fragment;
 mod init;
 mod sample;

@@ -1,6 +1,8 @@
-//! Hooks and webhooks.
+//! Hooks, webhooks, and what paths do without a publisher.
 
 mod commands_follow_clients_and_paths;
 mod commands_move_with_their_nodes;
+mod fillers_stand_in;
+mod readers_are_redirected;
 mod scripts;
 mod webhooks_are_signed_and_retried;
