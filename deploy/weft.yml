@@ -384,7 +384,10 @@ acmeAddress: ''
 acmeEABKeyID: ''
 # Its HMAC key, in base64.
 acmeEABKey: ''
+
+###############################################
 # Webhooks
+
 # Endpoints that get the events of hooks as signed JSON; without `events`, all of them.
 webhooks: []
 

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use uuid::Uuid;
 use weft_cluster::Fabric;
 use weft_cluster::membership::Cluster;
@@ -13,7 +14,7 @@ use weft_proto::id::PathName;
 
 use crate::config::Config;
 use crate::hooks::{HookPeers, Hooks};
-use crate::session::record::{Collection, CollectionKind, CollectionRow};
+use crate::session::record::{Collection, CollectionKind, CollectionRow, FieldType};
 
 /// Asks another node for the query of one of its readers. The answer is a JSON string or `null`; older nodes give none.
 #[derive(Serialize, Deserialize)]
@@ -25,6 +26,15 @@ struct ReaderQueryRequest {
 /// How long a command or source waits for nodes that do not answer.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 
+const COMMANDS: CollectionKind = CollectionKind::by_id("hooks", "item")
+    .with_fields(&[(FieldType::Text, "id"), (FieldType::Count, "running started failed dropped")]);
+
+const WEBHOOKS: CollectionKind = CollectionKind::by_id("webhooks", "webhook").with_fields(&[
+    (FieldType::Text, "id endpoint"),
+    (FieldType::OptionalText, "error"),
+    (FieldType::Count, "pending delivered retries failed dropped"),
+]);
+
 /// Starts the hooks on a thread of their own.
 pub(super) fn start(config: Arc<ArcSwap<Config>>, fabric: &Fabric, cluster: &Cluster) -> Arc<Hooks> {
     let hooks = Hooks::new(config, fabric.node(), actix_rt::Arbiter::new().handle(), Some(Box::new(cluster.clone())));
@@ -32,14 +42,18 @@ pub(super) fn start(config: Arc<ArcSwap<Config>>, fabric: &Fabric, cluster: &Clu
     hooks
 }
 
-/// `/v3/hooks/list`: one item per node, with its counters since the start.
-pub(super) fn collection(hooks: Arc<Hooks>) -> Collection {
+/// The counters: `/v3/hooks/list` has an item per node, and `/v3/webhooks/list` one per node and endpoint.
+pub(super) fn collections(hooks: &Arc<Hooks>) -> [Collection; 2] {
     let (created, id) = (SystemTime::now(), Uuid::new_v4());
-    Collection::read_only(CollectionKind::by_id("hooks", "item"), "apiAddress", move || {
-        let mut status = hooks.status();
+    let row = move |(id, mut status): (Uuid, Value)| {
         status["id"] = id.to_string().into();
-        vec![CollectionRow::dated(created, id, move || status.clone())]
-    })
+        CollectionRow::dated(created, id, move || status.clone())
+    };
+    let (commands, webhooks) = (hooks.clone(), hooks.clone());
+    [
+        Collection::read_only(COMMANDS, "apiAddress", move || vec![row((id, commands.command_status()))]),
+        Collection::read_only(WEBHOOKS, "apiAddress", move || webhooks.webhook_status().into_iter().map(row).collect()),
+    ]
 }
 
 /// The answer to another node's question, if that is meant for the hooks.

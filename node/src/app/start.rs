@@ -81,7 +81,7 @@ impl Node {
         let sources = sources::SourceManager::start(config, &services, &pool, clients, registry.clone());
 
         let collections = servers.iter().flat_map(RunningServer::collections);
-        let collections = collections.chain([hooks::collection(services.hooks.clone())]).collect();
+        let collections = collections.chain(hooks::collections(&services.hooks)).collect();
         let api = Arc::new(api::NodeApi::new(fabric.clone(), cluster.clone(), registry, policy.clone(), collections));
         peer_queries::answer(api.clone(), acme.state(), auth.clone(), services.hooks.clone(), &cluster);
         acme.start(config, &cluster);

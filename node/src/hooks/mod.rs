@@ -31,8 +31,9 @@ use std::time::Duration;
 use actix_rt::ArbiterHandle;
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::sync::Notify;
+use uuid::Uuid;
 
 pub use self::access::HookAuthenticator;
 pub use self::clients::SessionHooks;
@@ -99,9 +100,14 @@ impl Hooks {
         self.reconfigured.notify_one();
     }
 
-    /// The counters of commands and webhooks, for the API.
-    pub fn status(&self) -> Value {
-        json!({"commands": self.runner.status(), "webhooks": self.webhooks.status()})
+    /// The counters of commands, for the API.
+    pub fn command_status(&self) -> Value {
+        self.runner.status()
+    }
+
+    /// The id and the counters of each webhook.
+    pub fn webhook_status(&self) -> Vec<(Uuid, Value)> {
+        self.webhooks.status()
     }
 
     /// Waits briefly for the last commands and deliveries, when all sessions have ended. The reaper ends what still runs then.

@@ -23,7 +23,7 @@ async fn an_event_is_given_up_after_seven_attempts() {
     let (hooks, _endpoint) = with_silent_webhook();
     let _online = online(&hooks);
     tokio::time::sleep(Duration::from_secs(140)).await;
-    let status = &hooks.status()["webhooks"][0];
+    let status = &hooks.webhook_status()[0].1;
     assert_eq!([&status["retries"], &status["failed"], &status["pending"]], [6, 1, 0], "{status}");
 }
 
@@ -32,7 +32,7 @@ async fn a_flood_of_connections_leaves_room_for_the_events_of_paths() {
     let (hooks, _endpoint) = with_silent_webhook();
     let _clients: Vec<_> = (0..WEBHOOK_QUEUE_MAX).map(|_| hooks.connected(HookClient::default())).collect();
     let _online = online(&hooks);
-    let status = &hooks.status()["webhooks"][0];
+    let status = &hooks.webhook_status()[0].1;
     assert_eq!([&status["pending"], &status["dropped"]], [WEBHOOK_QUEUE_MAX / 4 * 3 + 1, WEBHOOK_QUEUE_MAX / 4]);
 }
 
@@ -45,7 +45,7 @@ async fn a_flood_of_connections_leaves_room_for_the_commands_of_paths() {
     let clients: Vec<_> = (0..CONNECTION_COMMANDS_MAX + COMMANDS_WAITING_MAX + 3).map(connect).collect();
     assert!(online(hooks).command.is_some());
     tokio::time::sleep(Duration::from_secs(1)).await;
-    let status = &hooks.status()["commands"];
+    let status = hooks.command_status();
     assert_eq!([&status["running"], &status["dropped"]], [CONNECTION_COMMANDS_MAX, 3]);
     drop(clients);
     tokio::time::sleep(Duration::from_secs(30)).await;

@@ -47,6 +47,7 @@ struct WebhookQueue {
 }
 
 struct WebhookEndpoint {
+    id: Uuid,
     origin: String,
     target: ArcSwap<(WebhookConfig, HttpClient)>,
     counters: Mutex<WebhookCounters>,
@@ -91,6 +92,7 @@ impl Webhooks {
                 continue;
             }
             let endpoint = Arc::new(WebhookEndpoint {
+                id: Uuid::new_v4(),
                 origin: config.origin(),
                 target: target.into(),
                 counters: Mutex::default(),
@@ -121,11 +123,11 @@ impl Webhooks {
         self.queues.read().iter().all(|queue| is_idle(&queue.endpoint.counters.lock()))
     }
 
-    pub(super) fn status(&self) -> Value {
+    pub(super) fn status(&self) -> Vec<(Uuid, Value)> {
         let status = |queue: &WebhookQueue| {
             let mut status = json!(*queue.endpoint.counters.lock());
             status["endpoint"] = queue.endpoint.origin.as_str().into();
-            status
+            (queue.endpoint.id, status)
         };
         self.queues.read().iter().map(status).collect()
     }

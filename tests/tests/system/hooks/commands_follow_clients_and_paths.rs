@@ -80,7 +80,7 @@ fn commands_restart_follow_a_reload_and_die_with_the_node() {
     wait_exited(&old);
     notes.wait("again", 1);
     assert_eq!([notes.all("once").len(), notes.all("stubborn").len()], [1, 1]);
-    let commands = &server.api("/v3/hooks/list").json()["items"][0]["commands"];
+    let commands = &server.api("/v3/hooks/list").json()["items"][0];
     assert!(commands["running"] == 3 && commands["failed"].as_u64() >= Some(2), "{commands}");
     server.process.signal(Signal::Kill);
     wait_exited(&new);
@@ -111,7 +111,7 @@ fn a_reader_waits_for_the_publisher_that_it_demands() {
 
     // A command that has finished runs again for the next reader.
     terminate(&pid(0));
-    let has_finished = || server.api("/v3/hooks/list").json()["items"][0]["commands"]["running"] == 0;
+    let has_finished = || server.api("/v3/hooks/list").json()["items"][0]["running"] == 0;
     let is_online = || server.path("file/a").is_some_and(|path| path["online"] == true);
     wait::until("the command's end", 30, || (has_finished() && !is_online()).then_some(()));
     let next = play("file/a?n=1");

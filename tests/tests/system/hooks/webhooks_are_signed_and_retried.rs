@@ -64,8 +64,11 @@ fn events_arrive_in_order_and_failures_are_counted() {
     let of_path: Vec<_> = events.iter().filter(|it| it["data"]["path"] == "cam").map(|it| &it["type"]).collect();
     assert_eq!(of_path, ["available", "online", "read", "unread", "offline", "unavailable"]);
     server.wait_log(&["webhook event given up", "404"]);
-    let status = &server.api("/v3/hooks/list").json()["items"][0]["webhooks"];
-    assert_eq!([&status[0]["retries"], &status[0]["failed"], &status[1]["failed"]], [1, 0, 1], "{status}");
+    let list = server.api("/v3/webhooks/list").json();
+    let endpoints = [flaky.address(), refusing.address()].map(|address| format!("http://{address}"));
+    let status =
+        endpoints.map(|url| list["items"].as_array().unwrap().iter().find(|it| it["endpoint"] == url).unwrap());
+    assert_eq!([&status[0]["retries"], &status[0]["failed"], &status[1]["failed"]], [1, 0, 1], "{list}");
     assert_eq!(refused.lock().unwrap().len(), 1);
     let shown = format!("{events:?} {} {}", server.process.log(), server.api("/v3/config/global/get").json());
     assert!(!shown.contains("hunter2"), "{shown}");
