@@ -2,6 +2,7 @@
 
 mod commands_follow_clients_and_paths;
 mod commands_move_with_their_nodes;
+mod commands_publish_without_credentials;
 mod fillers_stand_in;
 mod readers_are_redirected;
 mod scripts;
