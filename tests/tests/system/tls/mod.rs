@@ -1,6 +1,7 @@
 //! HTTPS, automatic certificates, and the commands that speak TLS.
 
 mod certificates_come_by_acme;
+mod commands_speak_https_and_log_in;
 mod https_ports_redirect_and_reload;
 mod pebble;
 

@@ -1,0 +1,75 @@
+//! Being on the node's machine is not enough to change a command, a file or the users, by any route.
+
+use serde_json::{Value, json};
+use weft_tests::deadline::Deadline;
+use weft_tests::server::Server;
+
+use super::send;
+
+const GLOBAL: &str = "PATCH /v3/config/global/patch";
+const DEFAULTS: &str = "PATCH /v3/config/pathdefaults/patch";
+const PATH: &str = "  cam: {runOnRead: 'true'}\n";
+
+fn token(server: &Server) -> String {
+    let token = std::fs::read_to_string(server.folder().join("data/api.token")).unwrap();
+    format!("Authorization: Bearer {}\r\n", token.trim())
+}
+
+#[test]
+fn every_route_refuses_an_address_and_takes_a_token() {
+    let _limit = Deadline::seconds(120);
+    let server = Server::with_paths("", PATH);
+    let import = |text| json!({"name": "f", "text": text});
+    let users = json!([{"user": "any", "permissions": [{"action": "api"}]}, {"user": "me", "pass": "mine"}]);
+    let state = || ["/v3/config/global/get", "/cluster/config"].map(|route| server.api(route).body);
+    for (route, body, key) in [
+        (GLOBAL, json!({"runOnDisconnect": "true", "hlsSegmentCount": 9}), "runOnDisconnect"),
+        (GLOBAL, json!({"logFile": "other.log"}), "logFile"),
+        (GLOBAL, json!({"logFile": null}), "logFile"),
+        (GLOBAL, json!({"rtspServerKey": "./server.key"}), "rtspServerKey"),
+        (GLOBAL, json!({"authJWTIssuer": "me"}), "authJWTIssuer"),
+        (DEFAULTS, json!({"recordPath": "other/%path/%s"}), "pathDefaults.recordPath"),
+        ("POST /v3/config/paths/add/a", json!({"runOnReady": "true"}), "paths.a.runOnAvailable"),
+        ("POST /v3/config/paths/add/b", json!({"publishUser": "me", "publishPass": "mine"}), "paths.b.publish"),
+        ("PATCH /v3/config/paths/patch/cam", json!({"runOnRead": "false"}), "paths.cam.runOnRead"),
+        ("POST /v3/config/paths/replace/cam", json!({}), "paths.cam.runOnRead"),
+        ("DELETE /v3/config/paths/delete/a", Value::Null, "paths.a.runOnAvailable"),
+        ("POST /cluster/config/rollback", json!({"revision": 0}), "needs credentials"),
+        ("POST /cluster/config/import", import("recordPath: x/%path/%s"), "pathDefaults.recordPath"),
+        (GLOBAL, json!({"authInternalUsers": users}), "authInternalUsers"),
+        ("GET /cluster/backup", Value::Null, "need credentials"),
+    ] {
+        let before = state();
+        // `any:x`: the user `any` takes whatever is sent, which proves nothing.
+        for headers in ["", "Authorization: Basic YW55Ong=\r\n"] {
+            let refused = send(&server, route, headers, &body);
+            assert!(refused.status == 401 && refused.body.contains(key), "{route} {body}: {refused:?}");
+        }
+        assert_eq!(state(), before, "{route} {body}");
+        let taken = send(&server, route, &token(&server), &body);
+        assert_eq!(taken.status, 200, "{route} {body}: {}", taken.body);
+    }
+    assert_eq!(send(&server, "POST /cluster/tokens", "", &Value::Null).status, 401);
+    for body in [json!({"serverKey": "x"}), json!({"dataDir": "x"}), json!({"paths": {"a": {"runOnRead": "true"}}})] {
+        assert_eq!(send(&server, GLOBAL, "", &body).status, 400, "{body}");
+    }
+}
+
+#[test]
+fn what_was_read_can_be_sent_back() {
+    let _limit = Deadline::seconds(120);
+    let server = Server::with_paths("pathDefaults: {runOnUnread: 'true'}", PATH);
+    for (from, route, key) in [
+        ("global/get", GLOBAL, "hlsSegmentCount"),
+        ("paths/get/cam", "POST /v3/config/paths/replace/cam", "maxReaders"),
+        ("pathdefaults/get", DEFAULTS, "maxReaders"),
+    ] {
+        let read = || server.api(&format!("/v3/config/{from}")).json();
+        let mut keys = read();
+        keys[key] = 9.into();
+        let answer = send(&server, route, "", &keys);
+        assert_eq!(answer.status, 200, "{route}: {}", answer.body);
+        assert_eq!(read(), keys);
+    }
+    assert_eq!(send(&server, "POST /v3/config/paths/add/heir", "", &json!({})).status, 200);
+}
