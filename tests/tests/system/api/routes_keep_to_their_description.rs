@@ -24,12 +24,23 @@ fn schemathesis_finds_no_server_error() {
         // The API must not be moved or switched off during the run.
         let global = document["components"]["schemas"]["GlobalConf"]["properties"].as_object_mut().unwrap();
         global.retain(|key, _| !key.starts_with("api"));
+        // `force` would remove the only node, and a random `If-Match` keeps every change from being tried.
+        for methods in document["paths"].as_object_mut().unwrap().values_mut() {
+            for operation in methods.as_object_mut().unwrap().values_mut() {
+                operation["parameters"]
+                    .as_array_mut()
+                    .unwrap()
+                    .retain(|one| one["name"] != "force" && one["in"] != "header");
+            }
+        }
         std::fs::write(server.folder().join("openapi.json"), document.to_string()).unwrap();
 
         let mut command = Command::new(tools::python());
         let checks = "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance";
         command.args(["-m", "schemathesis.cli", "run", "openapi.json", "--seed=1", "--checks", checks]);
         command.args(["--suppress-health-check=all", "--generation-with-security-parameters=false", "--warnings=off"]);
+        // After a drain its 503 is right.
+        command.arg("--exclude-path=/ready");
         match &long {
             Some(examples) => command.args(["--phases=coverage,fuzzing", "--max-examples", examples]),
             None => command.args(["--phases=fuzzing", "--mode=positive", "--max-examples=3"]),
