@@ -1,4 +1,4 @@
-//! Being on the node's machine is not enough to change a command, a file or the users, by any route.
+//! Being on the node's machine is not enough to change a command, a file or the API's users, by any route.
 
 use serde_json::{Value, json};
 use weft_tests::deadline::Deadline;
@@ -20,7 +20,8 @@ fn every_route_refuses_an_address_and_takes_a_token() {
     let _limit = Deadline::seconds(120);
     let server = Server::with_paths("", PATH);
     let import = |text| json!({"name": "f", "text": text});
-    let users = json!([{"user": "any", "permissions": [{"action": "api"}]}, {"user": "me", "pass": "mine"}]);
+    let api = json!([{"action": "api"}]);
+    let users = json!([{"user": "any", "permissions": api}, {"user": "me", "pass": "mine", "permissions": api}]);
     let state = || ["/v3/config/global/get", "/cluster/config"].map(|route| server.api(route).body);
     for (route, body, key) in [
         (GLOBAL, json!({"runOnDisconnect": "true", "hlsSegmentCount": 9}), "runOnDisconnect"),
@@ -30,7 +31,6 @@ fn every_route_refuses_an_address_and_takes_a_token() {
         (GLOBAL, json!({"authJWTIssuer": "me"}), "authJWTIssuer"),
         (DEFAULTS, json!({"recordPath": "other/%path/%s"}), "pathDefaults.recordPath"),
         ("POST /v3/config/paths/add/a", json!({"runOnReady": "true"}), "paths.a.runOnAvailable"),
-        ("POST /v3/config/paths/add/b", json!({"publishUser": "me", "publishPass": "mine"}), "paths.b.publish"),
         ("PATCH /v3/config/paths/patch/cam", json!({"runOnRead": "false"}), "paths.cam.runOnRead"),
         ("POST /v3/config/paths/replace/cam", json!({}), "paths.cam.runOnRead"),
         ("DELETE /v3/config/paths/delete/a", Value::Null, "paths.a.runOnAvailable"),
@@ -72,4 +72,26 @@ fn what_was_read_can_be_sent_back() {
         assert_eq!(read(), keys);
     }
     assert_eq!(send(&server, "POST /v3/config/paths/add/heir", "", &json!({})).status, 200);
+}
+
+#[test]
+fn users_that_an_address_may_add_are_no_credentials() {
+    let _limit = Deadline::seconds(120);
+    let server = Server::start();
+    let (api, read) = (json!([{"action": "api"}]), json!([{"action": "read"}]));
+    let publisher = json!({"publishUser": "me", "publishPass": "mine"});
+    let with = |user: Value| json!({"authInternalUsers": [user, {"user": "any", "permissions": api}]});
+    for (route, body) in [
+        ("POST /v3/config/paths/add/a", publisher),
+        ("DELETE /v3/config/paths/delete/a", Value::Null),
+        (GLOBAL, with(json!({"user": "me", "pass": "mine", "permissions": read}))),
+        (GLOBAL, with(json!({"user": "me", "permissions": api}))),
+    ] {
+        assert_eq!(send(&server, route, "", &body).status, 200, "{body}");
+        // `me:mine` and `me:`.
+        for login in ["bWU6bWluZQ==", "bWU6"] {
+            let headers = format!("Authorization: Basic {login}\r\n");
+            assert_eq!(send(&server, DEFAULTS, &headers, &json!({"runOnRead": "true"})).status, 401, "{body}");
+        }
+    }
 }
