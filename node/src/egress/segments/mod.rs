@@ -21,11 +21,12 @@ use std::time::{Duration, Instant};
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use weft_cluster::path::{Identity, SessionInfo};
-use weft_cluster::stream::{Join, Start, Times};
+use weft_cluster::stream::{Join, Start, Stream, Times};
 use weft_cluster::{Fabric, SubscribeError};
 use weft_proto::hls::{Variant, WindowLimits, left_out, renditions};
 use weft_proto::id::PathName;
 use weft_proto::media::Tracks;
+use weft_proto::time::Now;
 
 pub use muxer::{Muxer, MuxerResponse};
 pub use responder::WindowResponder;
@@ -69,6 +70,9 @@ pub struct Muxers {
 /// What a playlist has listed stays there for who watches it (RFC 8216bis section 6.2.1), and players that are told nothing else go
 /// on by themselves when the publisher is back: after an error many never ask again.
 const REST_FOR: Duration = Duration::from_secs(60);
+
+/// Players that wait for a publisher ask at least this often.
+const WATCHED_WITHIN: Duration = Duration::from_secs(5);
 
 impl Muxers {
     /// None yet.
@@ -125,7 +129,11 @@ impl Muxers {
         let config = self.config.load_full();
         let variant = config.variant;
         let peers = PeerClient::new(fabric.clone(), path.clone(), variant, config.segment_bytes_max);
-        let (chosen, before) = match peers.window().await {
+        let window = match self.watched_rest(subscription.stream(), variant, &tracks, fabric.clock().now()) {
+            Some(window) => Some(window),
+            None => peers.window().await,
+        };
+        let (chosen, before) = match window {
             Some(PeerWindow { renditions, snapshot }) => (renditions, Some(snapshot)),
             None => (renditions(variant, &tracks), None),
         };
@@ -145,6 +153,15 @@ impl Muxers {
         say_what_is_left_out(path, config.variant, &tracks);
         actix_rt::spawn(task::run(self.clone(), config, muxer.clone(), subscription, worker.clone(), fabric.clock()));
         Ok(muxer)
+    }
+
+    /// The window that viewers have waited at while the publisher was away. One that is rebuilt from the log would be shorter and lack the
+    /// last segment for a moment, which stalls players for seconds.
+    fn watched_rest(&self, stream: &Arc<Stream>, variant: Variant, tracks: &Tracks, now: Now) -> Option<PeerWindow> {
+        let (rest, renditions) = (self.rest(stream.path())?, renditions(variant, tracks));
+        let fits = Arc::ptr_eq(rest.stream(), stream) && rest.variant() == variant && rest.renditions() == renditions;
+        (fits && rest.idle(now) < WATCHED_WITHIN)
+            .then(|| PeerWindow { renditions, snapshot: rest.look(|state| state.window.snapshot()) })
     }
 
     /// Forgets a muxer that has ended, unless another one has its place already. `rests`: its publisher has gone.

@@ -13,11 +13,11 @@ use std::time::{Duration, Instant};
 use weft_tests::clients::Client::{self, Ffmpeg, Ffmpeg9};
 use weft_tests::clients::Transport::Tcp;
 use weft_tests::deadline::Deadline;
-use weft_tests::hls::{Contents, Viewer};
+use weft_tests::hls::{Contents, Playlist, Viewer};
 use weft_tests::media::{Audio, Media, Video};
 use weft_tests::process::Process;
 use weft_tests::server::Server;
-use weft_tests::{ffmpeg, wait};
+use weft_tests::{ffmpeg, http, wait};
 
 /// How long each kind of segments is watched.
 fn length() -> Duration {
@@ -152,4 +152,26 @@ fn of_fragmented_mp4() {
 #[test]
 fn of_transport_streams() {
     run("mpegts");
+}
+
+#[test]
+fn a_playlist_goes_on_where_it_stood_when_its_publisher_returns_late() {
+    let _deadline = Deadline::seconds(90);
+    let server = Server::with("hlsSegmentCount: 20\npathDefaults: {readerHold: 1s}");
+    let publish = || Ffmpeg.publish_for_ever(&server, Tcp, "cam", Media::new(Video::H264, Audio::Aac));
+    let get = |uri: &str| http::fetch(server.hls_address(), "GET", &format!("/cam/{uri}"), "", 20).unwrap().text();
+    let publisher = publish();
+    server.wait_ready("cam");
+    let index = get("index.m3u8?cookieCheck=1");
+    let uri = index.lines().find(|line| line.starts_with("main")).expect("a media playlist");
+    let listed = || Playlist::parse(&get(uri)).segments.into_iter().map(|segment| segment.uri).collect::<Vec<_>>();
+    wait::until("more segments than the log keeps", 30, || (listed().len() >= 6).then_some(()));
+    drop(publisher);
+    server.wait_log(&["HLS muxer stopped"]);
+    let (before, _publisher) = (listed(), publish());
+    wait::until("a new segment", 30, || {
+        let now = listed();
+        assert!(now.starts_with(&before), "{before:?} became {now:?}");
+        (now.len() > before.len()).then_some(())
+    });
 }
