@@ -353,7 +353,7 @@ webrtcAllowOrigins: ['*']
 ";
     assert_eq!(case(stock).warnings(), [""; 0]);
     let with_old_keys = case(&format!("{stock}pathDefaults: {{readUser: a, readPass: b}}")).load().config.auth;
-    assert!(with_old_keys.is_open(auth::Action::Publish) && !with_old_keys.is_open(auth::Action::Read));
+    assert!(with_old_keys.is_open_on_all_paths(auth::Action::Publish) && !with_old_keys.is_open(auth::Action::Read));
     assert_eq!(case(stock).load().config.api.allow_origins, ["*"]);
 }
 

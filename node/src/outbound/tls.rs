@@ -81,7 +81,7 @@ fn explain(error: &io::Error, setting: Option<&str>) -> String {
         // A certificate from `openssl req -x509` is refused as `Other(CaUsedAsEndEntity)`.
         CertificateError::UnknownIssuer | CertificateError::Other(_) => {
             let way_out = setting.map(|setting| format!("; set `{setting}` to accept it")).unwrap_or_default();
-            format!("{error}: the system does not trust it{way_out}")
+            format!("invalid peer certificate: the system does not trust it{way_out}")
         }
         _ => error.to_string(),
     }

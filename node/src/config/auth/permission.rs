@@ -8,6 +8,7 @@ use serde_json::Value as Json;
 use weft_proto::id::PathName;
 
 use crate::config::network::IpRange;
+use crate::config::paths::is_catch_all;
 use crate::config::{Paths, suggestion};
 use crate::text::harmless;
 
@@ -96,7 +97,8 @@ impl AccessRule {
         self.permissions.iter().filter(|one| one.action == action).any(|one| match &one.paths {
             PathPattern::All => true,
             PathPattern::Regex(expression) => matches!(expression.as_str(), ".*" | "^.*$"),
-            PathPattern::Exact(_) | PathPattern::Entry(..) => false,
+            PathPattern::Entry(name, paths) => is_catch_all(name) && paths.iter().len() == 1,
+            PathPattern::Exact(_) => false,
         })
     }
 
