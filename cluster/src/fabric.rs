@@ -6,6 +6,7 @@ mod description;
 mod drain;
 mod ownership_events;
 mod relays;
+mod samples;
 #[cfg(test)]
 mod shutdown_test;
 
@@ -32,6 +33,7 @@ use crate::subscription::{ReaderHandle, Subscription};
 
 pub use description::{PathDescription, SessionDescription, StandbyDescription};
 pub use drain::Occupants;
+pub use samples::PathSample;
 
 /// How a fabric begins.
 pub struct FabricConfig {

@@ -17,7 +17,7 @@
 //! | 3 | `publication`, `raft`, `subscription` |
 //! | 2 | `liveness`, `mesh`, `path`, `placement` |
 //! | 1 | `identity`, `ownership`, `stream` |
-//! | 0 | `clock`, `failpoints`, `limits`, `sys` |
+//! | 0 | `clock`, `failpoints`, `limits`, `metrics`, `sys` |
 #![forbid(unsafe_code)]
 
 mod clock;
@@ -28,6 +28,7 @@ pub mod limits;
 pub mod liveness;
 pub mod membership;
 pub mod mesh;
+pub mod metrics;
 pub mod ownership;
 pub mod path;
 pub mod placement;
@@ -43,7 +44,9 @@ mod subscription;
 mod sys;
 
 pub use clock::Clock;
-pub use fabric::{Fabric, FabricConfig, Occupants, PathDescription, SessionDescription, StandbyDescription};
+pub use fabric::{
+    Fabric, FabricConfig, Occupants, PathDescription, PathSample, SessionDescription, StandbyDescription,
+};
 pub use path::{Assignment, PathPolicy, Policy, PublishError, PulledSource, SubscribeError};
 pub use publication::Publication;
 /// Names a cluster that begins now.

@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering;
 use weft_proto::id::PathName;
 use weft_proto::media::{Kind, Track, TrackId, Tracks};
 
+use crate::metrics::{METRICS, SAMPLE_EVERY};
 use crate::path::{
     EndReason, PathShared, ReaderRole, ReaderSlot, RegistryHandle, SessionInfo, SubscribeError, SubscribeRequest,
 };
@@ -75,12 +76,14 @@ pub struct Subscription {
     relied: Vec<TrackId>,
     /// The publication that it was last compared with.
     generation: u32,
+    /// Batches until the next one is measured.
+    until_sample: u8,
 }
 
 impl Subscription {
     pub(crate) fn new(handle: Arc<ReaderHandle>, waker: &Arc<WorkerWaker>, cursor: Cursor, joined: Tracks) -> Self {
         handle.stream().wakers().add(waker);
-        Self { handle, waker: waker.clone(), cursor, joined, relied: Vec::new(), generation: 0 }
+        Self { handle, waker: waker.clone(), cursor, joined, relied: Vec::new(), generation: 0, until_sample: 0 }
     }
 
     /// The stream's name for the worker's pump.
@@ -135,7 +138,21 @@ impl Subscription {
         let state = shared.stream.read(&mut self.cursor, registry.now(), room, out);
         slot.skipped.fetch_add(self.cursor.take_skipped(), Ordering::Relaxed);
         self.compare(out);
+        self.sample(out);
         state
+    }
+
+    /// Measures the first batch, and then one in [`SAMPLE_EVERY`].
+    fn sample(&mut self, batch: &[Delivery]) {
+        let Some(Delivery { entry, .. }) = batch.first() else { return };
+        if self.until_sample == 0 {
+            self.until_sample = SAMPLE_EVERY;
+            if let Some(backlog) = self.cursor.backlog(entry, self.stream().bounds().1) {
+                METRICS.frame_latency.observe(self.handle.registry.now().since(entry.arrived));
+                METRICS.reader_queue.observe(backlog as f64 + batch.len() as f64);
+            }
+        }
+        self.until_sample -= 1;
     }
 
     /// Takes of the next batch only what depends on nothing before it: sound goes on while a reader has no room for pictures, which

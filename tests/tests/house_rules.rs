@@ -167,7 +167,7 @@ fn cluster_names_no_protocol() {
 #[test]
 fn modules_of_the_node_use_only_lower_floors() {
     // The API and the protocols share a floor, so none of them uses another.
-    let servers = format!("acme api {}", protocols().join(" "));
+    let servers = format!("acme api metrics {}", protocols().join(" "));
     let floors = [
         "limits clock text exit",
         "sys",
@@ -187,7 +187,7 @@ fn modules_of_the_node_use_only_lower_floors() {
 #[test]
 fn modules_of_the_cluster_use_only_lower_floors() {
     let floors = [
-        "clock failpoints limits sys",
+        "clock failpoints limits metrics sys",
         "identity ownership stream",
         "liveness mesh path placement",
         "publication raft subscription",

@@ -7,6 +7,7 @@ use weft_proto::time::Now;
 use weft_proto::wire::control::{Echo, HealthReport, Heartbeat};
 
 use crate::liveness::{FailureDetector, HealthVotes, LivenessTimings, PeerHealth};
+use crate::metrics::FalseAlarm;
 use crate::ownership::{MemberState, Members, NodeId};
 
 /// What this node knows of the others by their heartbeats.
@@ -133,6 +134,11 @@ impl Heartbeats {
         if self.window.incarnation(from).is_some_and(|known| beat.incarnation < known) {
             // Late messages of a process that is gone.
             return;
+        }
+        match self.window.health(from, beat.incarnation, now) {
+            PeerHealth::Lives => {}
+            PeerHealth::Suspect => FalseAlarm::Suspected.count(),
+            PeerHealth::Down => FalseAlarm::VotedDown.count(),
         }
         self.window.heard(from, beat.incarnation, now);
         self.heard.insert(from, (beat.number, beat.wall_micros, now));

@@ -26,7 +26,7 @@ use super::status::MemberStatus;
 use super::transport::NodeTransport;
 use super::voters::VoterPlanner;
 use crate::identity::{TlsIdentity, draw_token};
-use crate::mesh::{AddressBook, Incoming, IncomingQuery};
+use crate::mesh::{AddressBook, Incoming, IncomingQuery, PeerStatus};
 use crate::ownership::{
     ClaimError, ClaimFuture, Entry, EntryResponse, MemberState, NodeId, OwnershipClient, PathOwnership, ProgressFuture,
     PublisherKind, StandbyFuture,
@@ -102,6 +102,14 @@ impl Cluster {
     /// Where the other nodes are; none for a node that is alone.
     pub fn address_book(&self) -> Option<AddressBook> {
         self.query_client.transport().address_book()
+    }
+
+    /// The control connections to the other nodes.
+    pub fn mesh_peers(&self) -> Vec<PeerStatus> {
+        match self.query_client.transport() {
+            NodeTransport::Alone => Vec::new(),
+            NodeTransport::Mesh(mesh) => mesh.peers(),
+        }
     }
 
     /// What is agreed, as this node knows it.

@@ -8,6 +8,7 @@ use weft_proto::wire::control::{Goodbye, Signal};
 
 use super::member::{Member, MemberExit, MemberTask};
 use crate::mesh::Transport;
+use crate::metrics::FalseAlarm;
 use crate::ownership::{Entry, EntryRefusal, EntryResponse, MemberState, NodeId};
 
 /// What the members' list says of this process.
@@ -135,6 +136,7 @@ impl<T: Transport> Member<T> {
         match self.shared.incarnations.next().await {
             Ok(incarnation) => {
                 warn!(incarnation, "the cluster declared this node down; rejoining");
+                FalseAlarm::DeclaredDown.count();
                 let mut inner = self.shared.inner.lock();
                 let before = std::mem::replace(&mut inner.incarnation, incarnation);
                 inner.owned_paths.note_all();

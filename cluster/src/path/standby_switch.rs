@@ -11,6 +11,7 @@ use weft_proto::time::Now;
 use super::actor::PathActor;
 use super::core::{Event, SessionId};
 use super::shared::{PathShared, PublishTarget, PublisherSlot};
+use crate::metrics::METRICS;
 use crate::stream::Stream;
 
 /// A better publisher must have been well for so long to get its path back: one that comes and goes would take it to and fro.
@@ -86,6 +87,7 @@ impl PathActor {
         drop(target);
         let (path, epoch) = (stream.path(), stream.epoch().0);
         info!(%path, epoch, kind = slot.info.kind, session = slot.info.id, units, "a standby has taken over");
+        METRICS.takeovers.inc();
         *self.shared.publisher.lock() = Some(slot);
     }
 

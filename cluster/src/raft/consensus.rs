@@ -23,6 +23,7 @@ use super::state_machine::{Observer, SharedState, StateMachine, is_snapshot};
 use super::types::{self, Snapshot, SnapshotMeta, TypeConfig};
 use crate::limits::{LOG_BYTES_MAX, SNAPSHOT_BYTES_MAX};
 use crate::mesh::Transport;
+use crate::metrics::METRICS;
 
 /// How fast leaders are found and lost. All in one cluster should have the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -258,7 +259,9 @@ impl<T: Transport> Consensus<T> {
         if !is_kept() {
             return Err(ProposeError::NoDisk);
         }
-        let answer = self.propose_until(&entry, within).await?;
+        let begun = Instant::now();
+        let answer = self.propose_until(&entry, within).await.inspect_err(|_| METRICS.failed_proposals.inc())?;
+        METRICS.commit_duration.observe(begun.elapsed());
         if is_kept() { Ok(answer) } else { Err(ProposeError::NoDisk) }
     }
 

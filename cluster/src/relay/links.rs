@@ -10,6 +10,7 @@ use weft_proto::wire::entry::NodeId;
 
 use super::sender::RelaySender;
 use super::shard::Shard;
+use crate::metrics::METRICS;
 
 /// A connection over which paths go, as it was in the last second.
 #[derive(Clone, Debug, PartialEq)]
@@ -104,6 +105,10 @@ fn look(
     let id = connection.stable_id();
     let old = before.get(&id).copied().unwrap_or_default();
     now.insert(id, stats);
+    METRICS.relay_sent_bytes.inc_by(stats.udp_tx.bytes.saturating_sub(old.udp_tx.bytes));
+    METRICS.relay_received_bytes.inc_by(stats.udp_rx.bytes.saturating_sub(old.udp_rx.bytes));
+    METRICS.relay_sent_packets.inc_by(stats.path.sent_packets.saturating_sub(old.path.sent_packets));
+    METRICS.relay_lost_packets.inc_by(stats.path.lost_packets.saturating_sub(old.path.lost_packets));
     let bits = |now: u64, old: u64| now.saturating_sub(old) * 8 / EVERY.as_secs();
     let (waiting, longest_wait) = sender.map(|sender| sender.waiting()).unwrap_or_default();
     RelayLink {

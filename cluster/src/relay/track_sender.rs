@@ -17,6 +17,7 @@ use weft_proto::time::Now;
 use weft_proto::wire::relay::{DroppedGroup, GroupHead, UnitMeta, UnitWriter};
 
 use super::scheduler::SendPriority;
+use crate::metrics::{METRICS, SAMPLE_EVERY, SkipReason};
 use crate::stream::{Entry, Stream};
 
 /// Bytes of units that are read from the log at once; the rest stays there, where it can be dropped.
@@ -171,7 +172,7 @@ impl TrackSender {
             self.give_up_old(stream, sink, now, wait_max);
             if self.writing.is_some() {
                 match self.poll_write(cx) {
-                    Poll::Ready(WriteOutcome::All) => self.writing = None,
+                    Poll::Ready(WriteOutcome::All) => self.finish_unit(now),
                     Poll::Ready(WriteOutcome::Some) => {}
                     // The child does not want this group: it has been taken from elsewhere.
                     Poll::Ready(WriteOutcome::Stopped) => self.forget_unit(),
@@ -208,6 +209,15 @@ impl TrackSender {
         self.chunks.push(head.encode());
         self.out = Some(GroupStream { send, key, writer: UnitWriter::new(group) });
         Ok(())
+    }
+
+    fn finish_unit(&mut self, now: Now) {
+        if let Some(entry) = self.writing.take()
+            && entry.position.seq.is_multiple_of(SAMPLE_EVERY.into())
+            && entry.arrived >= self.begun
+        {
+            METRICS.relay_latency.observe(now.since(entry.arrived));
+        }
     }
 
     fn write_next(&mut self) {
@@ -282,6 +292,7 @@ impl TrackSender {
         let (target, newest) =
             stream.newest_group().map_or((head, None), |(index, entry)| (index, Some(key_of(&entry))));
         let mut note = |key| {
+            SkipReason::SlowRelay.count((Some(key) != newest).into());
             if given_up.last() != Some(&key) && Some(key) != newest {
                 given_up.push(key);
             }

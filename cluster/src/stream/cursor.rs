@@ -14,6 +14,7 @@ use super::entry::Entry;
 use super::log::{EntryPoint, Log};
 use super::start::{BURST, Join, Start, StartLimits, TimeCompression, Times};
 use crate::limits::BATCH_UNITS_MAX;
+use crate::metrics::SkipReason;
 
 /// One unit on its way to one reader.
 #[derive(Clone, Debug)]
@@ -124,6 +125,11 @@ impl Cursor {
     /// Units that this reader was not given although it was there, since the last call.
     pub const fn take_skipped(&mut self) -> u64 {
         core::mem::replace(&mut self.skipped, 0)
+    }
+
+    /// How many entries before `head` are still to be read; `None` while `given` belongs to a burst or replay, which is old on purpose.
+    pub(crate) fn backlog(&self, given: &Entry, head: u64) -> Option<u64> {
+        (self.replay.is_none() && given.arrived >= self.joined_at).then(|| head.saturating_sub(self.next))
     }
 
     /// Takes up to a batch of what comes next. `room`: where it is known, bytes of what depends on earlier units that
@@ -308,7 +314,7 @@ impl Cursor {
         }
         let late = self.next > self.burst_end && now.since(entry.arrived) > DISCARD_LAG;
         if late && entry.unit.discardable && self.join.times != Times::True && self.replay.is_none() {
-            self.skipped += 1;
+            self.skipped += SkipReason::Discardable.count(1);
             return false;
         }
         true

@@ -26,6 +26,7 @@ use weft_proto::media::{Tracks, Unit};
 use weft_proto::time::{Now, WallClock};
 use weft_proto::wire::relay::PathProgress;
 
+use crate::metrics::SkipReason;
 use wall_clock::SET_MICROS;
 
 pub use budget::{Budget, Holder};
@@ -290,7 +291,7 @@ impl Stream {
 
     /// Counts units that were lost on the way in and leaves a hole for them.
     pub(crate) fn lose(&self, generation: u32, units: u32) {
-        self.counters.inbound_units_in_error.fetch_add(u64::from(units), Ordering::Relaxed);
+        self.counters.inbound_units_in_error.fetch_add(SkipReason::InboundLoss.count(units.into()), Ordering::Relaxed);
         let mut writer = self.writer.lock();
         if writer.generation() == generation {
             writer.lose(units);

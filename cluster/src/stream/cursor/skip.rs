@@ -9,6 +9,7 @@ use super::super::entry::Entry;
 use super::super::log::{EntryPoint, Log};
 use super::super::start::{BURST, TimeCompression, Times};
 use super::{Cursor, Delivery, is_dependent};
+use crate::metrics::SkipReason;
 
 /// A waiting unit older than this is skipped or its times compressed: a player must not fall behind for ever.
 const LAG_MAX: Duration = Duration::from_secs(1);
@@ -39,14 +40,16 @@ impl Cursor {
             Some(point) => self.start_at(log, point.index, now),
             None if is_gone => self.start_live(log, now),
             None if is_measured && waited > MEASURED_LAG_MAX => {
-                self.skipped += log.from(from).filter(|entry| is_dependent(entry)).count() as u64;
+                let pictures = log.from(from).filter(|entry| is_dependent(entry)).count();
+                self.skipped += SkipReason::SlowReader.count(pictures as u64);
                 self.wait_for_group(log, now);
             }
             // Who looks at times gets what waits as it is: it comes late, and is all there.
             None if from >= self.burst_end && self.join.times == Times::Squeezed => self.begin_burst(log, now),
             None => return false,
         }
-        self.skipped += self.count_skipped(log, from);
+        let reason = if is_gone { SkipReason::Evicted } else { SkipReason::SlowReader };
+        self.skipped += reason.count(self.count_skipped(log, from));
         self.waiting != 0
     }
 
@@ -80,7 +83,7 @@ impl Cursor {
         if point.index < from {
             self.squeeze = log.live_micros(now).and_then(|live| TimeCompression::new(point.dts_micros, live, room));
         } else {
-            self.skipped += self.count_skipped(log, from);
+            self.skipped += SkipReason::Repair.count(self.count_skipped(log, from));
         }
         true
     }
