@@ -152,20 +152,22 @@ apiTrustedProxies: []
 ###############################################
 # Metrics
 
-# Metrics for Prometheus. (not yet)
+# Metrics for Prometheus.
 metrics: no
-# Listen address. (not yet)
+# Listen address.
 metricsAddress: :9998
-# Serve HTTPS. (not yet)
+# Serve HTTPS.
 metricsEncryption: no
-# File with the private key, for HTTPS. (not yet)
+# File with the private key, for HTTPS.
 metricsServerKey: server.key
-# File with the certificate, for HTTPS. (not yet)
+# File with the certificate, for HTTPS.
 metricsServerCert: server.crt
-# Allowed origins (CORS). (not yet)
+# Web origins whose pages may read metrics. `*` allows any page that sends a token.
 metricsAllowOrigins: ['*']
-# Proxies trusted to report the client's address. (not yet)
+# Proxies trusted to report the client's address.
 metricsTrustedProxies: []
+# Series for each session and connection, not only their number.
+metricsPerSession: yes
 
 ###############################################
 # Profiling

@@ -5,7 +5,7 @@
 //! 0. [`limits`], [`clock`], [`text`], [`exit`]
 //! 1. [`sys`], [`config`], [`telemetry`], [`worker`], [`outbound`], [`auth`], [`egress`], [`ingress`], [`web`]
 //! 2. [`filler`], [`hooks`], [`source`], [`session`], [`server`]
-//! 3. [`api`], [`acme`] and the protocols, none of which uses another
+//! 3. [`api`], [`acme`], [`metrics`] and the protocols, none of which uses another
 //! 4. [`app`], whose `servers.rs` is the one list of protocols
 //! 5. [`cli`]
 
@@ -23,6 +23,7 @@ pub mod hls;
 pub mod hooks;
 pub mod ingress;
 pub mod limits;
+pub mod metrics;
 pub mod outbound;
 pub mod rtmp;
 pub mod rtsp;

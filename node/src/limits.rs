@@ -161,6 +161,9 @@ pub const HTTP_BODY_SMALL_BYTES: u64 = 64 << 10;
 /// Larger ones at a time; others wait.
 pub const HTTP_LARGE_BODIES_MAX: usize = 3;
 
+/// Pages of metrics that are in memory at once, 4 MB each at 10,000 paths. Further scrapes wait, and are then refused.
+pub const METRICS_PAGES_MAX: usize = 4;
+
 /// A request's body must have come in this time.
 pub const HTTP_BODY_WITHIN: Duration = Duration::from_secs(10);
 

@@ -64,7 +64,7 @@ pub(super) fn warn_if_exposed(config: &Config) {
     if !config.auth.is_open_on_all_paths(Action::Publish) {
         return;
     }
-    let is_media = |key: &str| key != "apiAddress" && !key.starts_with("cluster");
+    let is_media = |key: &str| !matches!(key, "apiAddress" | "metricsAddress") && !key.starts_with("cluster");
     let listeners = config.listeners();
     for address in if_addrs::get_if_addrs().unwrap_or_default().iter().map(if_addrs::Interface::ip).filter(is_public) {
         let is_bound = |host: &str| {

@@ -41,6 +41,7 @@ use crate::config::{EffectiveConfig, LoadSource, LoadedConfig};
 use crate::exit::Exit;
 use crate::hooks::Hooks;
 use crate::limits::{HAND_OVER_WITHIN, SHUTDOWN_TIMEOUT};
+use crate::metrics::MetricsServer;
 use crate::server::{RunningServer, ServerError};
 use crate::sys::{machine, signal};
 use crate::telemetry::logs::LogLevels;
@@ -107,6 +108,7 @@ struct Node {
     servers: Vec<RunningServer>,
     control: control::ApiServer,
     acme: AcmeService,
+    metrics: MetricsServer,
     sources: sources::SourceManager,
     hooks: Arc<Hooks>,
     cluster: Cluster,

@@ -11,6 +11,7 @@ use weft_proto::id::PathName;
 
 use crate::config::hooks::HookKind;
 use crate::config::{Config, PathConfig, PathSource};
+use crate::metrics::ConfiguredPaths;
 
 /// The least `readerHold` of a path that is always available: its readers wait until some node plays the filler.
 const FILLER_HOLD: Duration = Duration::from_secs(10);
@@ -63,6 +64,12 @@ fn named(config: &Config, is_wanted: impl Fn(&PathConfig) -> bool) -> Arc<[PathN
 fn hosted(path: &PathConfig) -> Option<PulledSource> {
     let has_command = path.hooks.get(HookKind::Init).is_some() || path.hooks.on_demand.is_some();
     if has_command { Some(PulledSource::COMMAND) } else { path.filler.is_some().then_some(PulledSource::FILLER) }
+}
+
+impl ConfiguredPaths for ConfigPolicy {
+    fn names(&self) -> Arc<[PathName]> {
+        self.named()
+    }
 }
 
 impl Policy for ConfigPolicy {

@@ -18,6 +18,7 @@ pub(super) struct PreparedReload {
     servers: Vec<PreparedServer>,
     api: Sockets,
     acme: Sockets,
+    metrics: Sockets,
 }
 
 impl Node {
@@ -74,6 +75,7 @@ impl Node {
             servers: servers.collect::<Result<_, _>>()?,
             api: control::bind(config, self.control.sockets())?,
             acme: self.acme.prepare(config)?,
+            metrics: self.metrics.prepare(config)?,
         })
     }
 
@@ -91,6 +93,7 @@ impl Node {
         for (server, prepared) in self.servers.iter_mut().zip(prepared.servers) {
             server.commit(prepared, &self.pool);
         }
+        self.metrics.commit(config, prepared.metrics);
         self.control.change(config, prepared.api);
         self.levels.set(config.log.level);
     }

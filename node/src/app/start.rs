@@ -20,6 +20,7 @@ use crate::acme::AcmeService;
 use crate::auth::AuthManager;
 use crate::config::{Config, LoadSource, LoadedConfig, Mode};
 use crate::hooks::HookAuthenticator;
+use crate::metrics::{MetricSources, MetricsServer};
 use crate::server::{RunningServer, Sockets};
 use crate::session::Services;
 use crate::source::SourceRegistry;
@@ -41,6 +42,7 @@ impl Node {
         let sockets = PROTOCOLS.iter().map(|protocol| protocol.bind(config, &acme.unbound(), workers));
         let sockets = sockets.collect::<Result<Vec<_>, _>>()?;
         let api_sockets = control::bind(config, &acme.unbound())?;
+        let metrics_sockets = MetricsServer::bind(config, &acme.unbound())?;
 
         let clock = Clock::start();
         let storage = node_state(config, clock).await?;
@@ -56,7 +58,7 @@ impl Node {
         let mut effective = configuration::begin(&loaded, &cluster, &agrees);
         let config = &effective.config;
         levels.set(config.log.level);
-        sockets.iter().chain([&api_sockets]).for_each(Sockets::announce);
+        sockets.iter().chain([&api_sockets, &metrics_sockets]).for_each(Sockets::announce);
         let policy = Arc::new(ConfigPolicy::new(config.clone()));
         let (services, auth) = start_services(config, &policy, &cluster, clock);
         let fabric = services.fabric.clone();
@@ -79,6 +81,8 @@ impl Node {
         let (registry, clients) =
             (SourceRegistry::default(), servers.iter().filter_map(RunningServer::client).collect());
         let sources = sources::SourceManager::start(config, &services, &pool, clients, registry.clone());
+        let measured = MetricSources::new(&services, &servers, &cluster, relays.clone(), &auth, policy.clone());
+        let metrics = MetricsServer::start(config, measured, metrics_sockets);
 
         let collections = servers.iter().flat_map(RunningServer::collections);
         let collections = collections.chain(hooks::collections(&services.hooks)).collect();
@@ -116,6 +120,7 @@ impl Node {
             servers,
             control,
             acme,
+            metrics,
             sources,
             hooks: services.hooks.clone(),
             cluster,

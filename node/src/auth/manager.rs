@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use utoipa::ToSchema;
+use weft_cluster::metrics::DurationHistogram;
 
 use super::endpoint::{AuthEndpoint, EndpointRequest};
 use super::policy::{AuthPolicy, Verifier, lease};
@@ -27,6 +28,7 @@ pub struct AuthManager {
     throttle: Throttle,
     argon2: Argon2Pool,
     counters: Mutex<AuthCounters>,
+    durations: DurationHistogram,
 }
 
 /// Checks of credentials since the node's start.
@@ -60,6 +62,7 @@ impl AuthManager {
             throttle: Throttle::default(),
             argon2: Argon2Pool::default(),
             counters: Mutex::default(),
+            durations: DurationHistogram::new("weft_auth_duration_seconds", "Time to decide on a client's access."),
         }
     }
 
@@ -78,6 +81,11 @@ impl AuthManager {
     /// What it has counted.
     pub fn counters(&self) -> AuthCounters {
         AuthCounters { waiting: self.admission.waiting(), ..*self.counters.lock() }
+    }
+
+    /// How long its decisions took.
+    pub const fn durations(&self) -> &DurationHistogram {
+        &self.durations
     }
 
     async fn decide(&self, request: &AuthRequest<'_>) -> VerifyResult {
@@ -149,7 +157,13 @@ impl Authenticator for AuthManager {
         {
             return AuthDecision::Allow { user: Some(local_token::USER.into()), lease: None };
         }
-        match self.decide(request).await {
+        let begun = Instant::now();
+        let decision = self.decide(request).await;
+        // Scrapes would drown the clients of a quiet node.
+        if request.action != Action::Metrics {
+            self.durations.observe(begun.elapsed());
+        }
+        match decision {
             Ok((user, grant)) => {
                 let lease = lease(self.policy.subscribe(), grant, &request.access(), Some(Instant::now()));
                 AuthDecision::Allow { user, lease: Some(lease) }

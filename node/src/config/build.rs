@@ -40,6 +40,8 @@ pub(crate) fn build(layers: &Layers) -> Config {
         udp_max_payload_size: some_unless_zero(view.int("udpMaxPayloadSize")).unwrap_or_default(),
         udp_read_buffer_size: some_unless_zero(view.int("udpReadBufferSize")),
         api: HttpServerConfig::of(&view, "api", "API"),
+        metrics: HttpServerConfig::of(&view, "metrics", "metrics"),
+        metrics_per_session: view.bool("metricsPerSession"),
         acme: AcmeConfig::of(&view),
         protocol_keys: view.only(sections().flat_map(|section| section.keys)),
         stream: StreamConfig {

@@ -56,7 +56,9 @@ impl Config {
     }
 
     pub(super) fn server_declarations(&self) -> impl Iterator<Item = Declaration> {
-        sections().map(|section| section.declaration(&self.protocol_keys)).chain([self.api.declaration()])
+        sections()
+            .map(|section| section.declaration(&self.protocol_keys))
+            .chain([self.api.declaration(), self.metrics.declaration()])
     }
 
     /// All that the node listens on, as it is configured.

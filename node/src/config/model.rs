@@ -46,6 +46,10 @@ pub struct Config {
     pub chaos: bool,
     /// The HTTP API.
     pub api: HttpServerConfig,
+    /// The server of metrics.
+    pub metrics: HttpServerConfig,
+    /// Whether each session has series of its own.
+    pub metrics_per_session: bool,
     /// Automatic certificates, if `acme` is on.
     pub acme: Option<AcmeConfig>,
     /// The top-level keys of the protocols; each server reads its own.

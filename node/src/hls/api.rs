@@ -18,7 +18,7 @@ pub(super) fn muxers(muxers: Arc<Muxers>) -> Collection {
 }
 
 pub(super) fn sessions(sessions: Arc<Sessions>) -> Collection {
-    let row = |one: Arc<SessionRecord<Details>>| CollectionRow::dated(one.created, one.id, move || session(&one));
+    let row = |one: Arc<SessionRecord<Details>>| CollectionRow::of_session(one.id, one, session);
     let listed = sessions.clone();
     Collection {
         kind: CollectionKind {

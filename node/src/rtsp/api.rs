@@ -55,7 +55,7 @@ fn has_session(record: &SessionRecord<Details>) -> bool {
 }
 
 fn connection_row(record: Arc<SessionRecord<Details>>) -> Option<CollectionRow> {
-    Some(CollectionRow::dated(record.created, record.parent?, move || connection(&record)))
+    Some(CollectionRow::of_session(record.parent?, record, connection))
 }
 
 const CONNECTION_FIELDS: RowFields = &[

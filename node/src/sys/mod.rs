@@ -7,3 +7,4 @@ pub mod process;
 pub mod reaper;
 pub mod signal;
 pub mod socket;
+pub mod usage;

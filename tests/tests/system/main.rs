@@ -10,6 +10,7 @@ mod failover;
 mod hls;
 mod hooks;
 mod limits;
+mod metrics;
 mod operations;
 mod sources;
 mod streams;

@@ -1,4 +1,4 @@
-//! Keys of the API, and of MediaMTX's servers that this version does not have. A protocol server brings its own.
+//! Keys of the API, of metrics, and of MediaMTX's servers that this version does not have. A protocol server brings its own.
 
 use super::Kind::{Address, Bool, Text, Texts};
 use super::{Key, key};
@@ -37,7 +37,24 @@ pub(super) static API: &[Key] = &{
         proxies.served(),
     ]
 };
-pub(super) static METRICS: &[Key] = &http_server!("metrics", ":9998", "no", "Metrics for Prometheus.");
+pub(super) static METRICS: &[Key] = &{
+    let sessions =
+        key("metricsPerSession", Bool, "yes", "Series for each session and connection, not only their number.");
+    let [on, address, encryption, key, cert, origins, proxies] =
+        http_server!("metrics", ":9998", "no", "Metrics for Prometheus.");
+    let origins =
+        Key { doc: "Web origins whose pages may read metrics. `*` allows any page that sends a token.", ..origins };
+    [
+        on.served(),
+        address.served(),
+        encryption.served(),
+        key.served(),
+        cert.served(),
+        origins.served(),
+        proxies.served(),
+        sessions.served(),
+    ]
+};
 pub(super) static PPROF: &[Key] = &http_server!("pprof", ":9999", "no", "Profiles for developers.");
 pub(super) static PLAYBACK: &[Key] = &http_server!("playback", ":9996", "no", "Serves recordings.");
 

@@ -72,6 +72,8 @@ pub struct CollectionRow {
     pub key: (u64, String),
     /// Makes its JSON. Called only for the page that is asked for.
     pub render: Box<dyn Fn() -> Value + Send + Sync>,
+    /// The session behind it, which metrics read without making JSON.
+    pub record: Option<Arc<SessionRecord>>,
 }
 
 impl Collection {
@@ -86,9 +88,7 @@ impl Collection {
         let table = table.clone();
         let listed = move || table.scan(|all| all.filter(|record| is_listed(record)).cloned().collect::<Vec<_>>());
         let kickable = listed.clone();
-        let row = move |record: Arc<SessionRecord<D>>| {
-            CollectionRow::dated(record.created, record.id, move || render(&record))
-        };
+        let row = move |record: Arc<SessionRecord<D>>| CollectionRow::of_session(record.id, record, render);
         let kick = move |id| {
             let found = kickable().into_iter().find(|record| record.id == id);
             found.inspect(|record| record.stop(StopReason::Kicked)).is_some()
@@ -124,14 +124,23 @@ impl CollectionKind {
 }
 
 impl CollectionRow {
+    /// A session, or its connection, under this id.
+    pub fn of_session<D: Send + Sync + 'static>(
+        id: Uuid,
+        record: Arc<SessionRecord<D>>,
+        render: fn(&SessionRecord<D>) -> Value,
+    ) -> Self {
+        Self { record: Some(record.clone()), ..Self::dated(record.created, id, move || render(&record)) }
+    }
+
     /// An item of a list that begins with the oldest.
     pub fn dated(created: SystemTime, id: Uuid, render: impl Fn() -> Value + Send + Sync + 'static) -> Self {
         let nanos = created.duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
-        Self { key: (u64::try_from(nanos).unwrap_or(u64::MAX), id.to_string()), render: Box::new(render) }
+        Self { key: (u64::try_from(nanos).unwrap_or(u64::MAX), id.to_string()), render: Box::new(render), record: None }
     }
 
     /// An item of a list in the order of names.
     pub fn named(name: String, render: impl Fn() -> Value + Send + Sync + 'static) -> Self {
-        Self { key: (0, name), render: Box::new(render) }
+        Self { key: (0, name), render: Box::new(render), record: None }
     }
 }

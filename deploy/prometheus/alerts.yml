@@ -1,0 +1,131 @@
+# Alerts for Weft. One job is one cluster.
+groups:
+  - name: weft
+    rules:
+      - alert: WeftUnreachable
+        expr: up{job=~"weft.*"} == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot be scraped"
+          description: "Check that the node runs, and that the user has the permission `metrics`."
+
+      - alert: WeftNoQuorum
+        expr: weft_cluster_quorum == 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has no quorum"
+          description: "Streams continue, but new publishers are refused. Bring back a majority of the voters."
+
+      - alert: WeftDiskFailed
+        expr: weft_raft_stalled == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write its data folder"
+          description: "Free some space. The node then recovers by itself."
+
+      - alert: WeftNodeDown
+        expr: max by (job) (weft_cluster_nodes{state="down"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Nodes of {{ $labels.job }} are down"
+          description: "`weft cluster status` names them. Start or remove them."
+
+      - alert: WeftFrequentElections
+        expr: max by (job) (changes(weft_raft_term[15m])) > 5
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The leader of {{ $labels.job }} keeps changing"
+          description: "Look for overloaded voters and lossy links."
+
+      - alert: WeftSlowCommits
+        expr: histogram_quantile(0.99, rate(weft_raft_commit_duration_seconds_bucket[5m])) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Commits from {{ $labels.instance }} take over a second"
+          description: "Publishers wait that long. Check the voters' disks and links."
+
+      - alert: WeftFalseAlarms
+        expr: increase(weft_false_alarms_total{stage="declared_down"}[1h]) > 2
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is often declared down while it runs"
+          description: "If weft_cluster_pauses_total grows too, it lacks processor time. Otherwise check its network."
+
+      - alert: WeftLinkDown
+        expr: weft_mesh_connected == 0 unless on (job, instance) weft_cluster_nodes{state="down"} > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach {{ $labels.peer }}"
+          description: "Both nodes are up. Check the firewall between them."
+
+      - alert: WeftLinkLoss
+        expr: rate(weft_mesh_lost_packets_total[5m]) / rate(weft_mesh_sent_packets_total[5m]) > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} loses over 5 % of its packets to {{ $labels.peer }}"
+          description: "Check the network and the UDP buffers."
+
+      - alert: WeftRelayCongested
+        expr: rate(weft_frames_skipped_total{reason="slow_relay"}[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} drops media on its way to other nodes"
+          description: "weft_relay_wait_seconds shows which link is too narrow."
+
+      - alert: WeftFramesLate
+        expr: histogram_quantile(0.5, rate(weft_frame_latency_seconds_bucket[5m])) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Most frames wait over 100 ms in {{ $labels.instance }}"
+          description: "The node or its uplink is saturated. Move readers to other nodes."
+
+      - alert: WeftMediaMemoryFull
+        expr: weft_media_memory_bytes / weft_media_memory_limit_bytes > 0.9
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is near its memory limit for media"
+          description: "Raise `logBudget`, or move paths to other nodes."
+
+      - alert: WeftDescriptorsLow
+        expr: process_open_fds{job=~"weft.*"} / process_max_fds > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is running out of file descriptors"
+          description: "Raise the hard limit (LimitNOFILE in systemd)."
+
+      - alert: WeftAuthUnavailable
+        expr: rate(weft_auth_checks_total{result=~"unavailable|busy"}[2m]) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot check credentials"
+          description: "Clients are refused. Check the authentication server."
+
+      - alert: WeftCommandsFail
+        expr: rate(weft_hook_commands_total{event=~"failed|dropped"}[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Hooks fail on {{ $labels.instance }}"
+          description: "The node's log names the hook and the cause."
+
+      - alert: WeftWebhooksFail
+        expr: rate(weft_webhooks_total{result=~"failed|dropped"}[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} loses webhook events"
+          description: "/v3/webhooks/list names the endpoint and the cause."

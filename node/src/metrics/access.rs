@@ -1,0 +1,100 @@
+//! Who may scrape.
+//!
+//! As in the API, an address is weak evidence. A proxy on this machine asks for everybody, and a browser for whatever page is open in it.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+
+use hyper::header::{AUTHORIZATION, AsHeaderName, HOST, HeaderValue, ORIGIN, USER_AGENT};
+use hyper::http::request::Parts;
+use hyper::http::uri::Authority;
+use hyper::{Method, Version};
+use weft_proto::credentials::ClientCredentials;
+
+use crate::auth::web::is_named;
+use crate::auth::{Action, AuthDecision, AuthError, AuthRequest, Authenticator, Credentials};
+use crate::config::network::IpRange;
+use crate::telemetry::refusals::RefusedClient;
+use crate::web;
+
+/// What requests are judged by.
+pub(super) struct ScrapeRules {
+    pub(super) allow_origins: Vec<String>,
+    pub(super) trusted_proxies: Vec<IpRange>,
+}
+
+/// Why a request gets no page.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ScrapeRefusal {
+    #[error("{0}; metrics need the permission `metrics`, which by default only this machine has")]
+    Auth(AuthError),
+    #[error("a browser without a user must ask for metrics at localhost or an IP address")]
+    ForeignHost,
+}
+
+impl ScrapeRules {
+    /// Lets a request pass, and says whether it has proved a user with a token, which no browser adds by itself.
+    pub(super) async fn check(
+        &self,
+        authenticator: &dyn Authenticator,
+        request: &Parts,
+        peer: SocketAddr,
+    ) -> Result<bool, ScrapeRefusal> {
+        let (authorization, user_agent) = (text(request, AUTHORIZATION), text(request, USER_AGENT));
+        let (shown, peer) = (ClientCredentials::from_header(authorization), self.client(request, peer));
+        let question = AuthRequest {
+            action: Action::Metrics,
+            path: None,
+            query: request.uri.query().unwrap_or_default(),
+            protocol: "",
+            peer,
+            credentials: shown.as_ref().map(Credentials::from),
+            id: None,
+            user_agent,
+        };
+        let refusal = match authenticator.check(&question).await {
+            AuthDecision::Refuse(error) => ScrapeRefusal::Auth(error),
+            AuthDecision::Allow { user: None, .. } if user_agent.starts_with("Mozilla/") && may_be_rebound(request) => {
+                ScrapeRefusal::ForeignHost
+            }
+            AuthDecision::Allow { user, .. } => {
+                let is_token = authorization.get(..6).is_some_and(|scheme| scheme.eq_ignore_ascii_case("bearer"));
+                return Ok(user.is_some() && is_token);
+            }
+        };
+        RefusedClient { who: "metrics client", protocol: "HTTP", path: "/metrics", peer }.because(&refusal);
+        Err(refusal)
+    }
+
+    /// The request's origin, if its pages may read the answer (CORS).
+    pub(super) fn allowed_origin(&self, request: &Parts, has_token: bool) -> Option<HeaderValue> {
+        let allows_any =
+            (has_token || request.method == Method::OPTIONS) && self.allow_origins.iter().any(|origin| origin == "*");
+        request.headers.get(ORIGIN).filter(|origin| allows_any || is_named(&self.allow_origins, origin)).cloned()
+    }
+
+    /// Nobody is on this machine through a proxy.
+    fn client(&self, request: &Parts, peer: SocketAddr) -> SocketAddr {
+        let is_proxy_header =
+            |name: &str| name.starts_with("x-forwarded-") || ["forwarded", "via", "x-real-ip"].contains(&name);
+        // nginx 1.22 forwards by HTTP/1.0 and adds no header unless it is told to.
+        if request.version >= Version::HTTP_11 && !request.headers.keys().any(|name| is_proxy_header(name.as_str())) {
+            return peer;
+        }
+        let client = web::client(peer.ip(), &request.headers, &self.trusted_proxies);
+        if client.to_canonical().is_loopback() {
+            (Ipv4Addr::UNSPECIFIED, 0).into()
+        } else {
+            (client, peer.port()).into()
+        }
+    }
+}
+
+/// A page can point its own name at this node (DNS rebinding), but cannot take an address or `localhost`.
+fn may_be_rebound(request: &Parts) -> bool {
+    let is_fixed = |host: &str| host == "localhost" || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
+    request.headers.contains_key(HOST) && !text(request, HOST).parse::<Authority>().is_ok_and(|at| is_fixed(at.host()))
+}
+
+fn text(request: &Parts, name: impl AsHeaderName) -> &str {
+    request.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
+}

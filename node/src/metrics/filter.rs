@@ -1,0 +1,58 @@
+//! MediaMTX's query parameters that select a part of the page, such as `type=paths` and `path=cam`.
+
+use super::groups::GROUPS;
+
+/// What a scrape asks for.
+#[derive(Default)]
+pub(super) struct ScrapeFilter {
+    group: Option<String>,
+    /// Parameters that name one item. Each is the singular of its group.
+    items: Vec<(String, String)>,
+}
+
+/// Which items of a group are asked for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ItemFilter<'a> {
+    All,
+    /// The one with this id or name.
+    Only(&'a str),
+}
+
+impl ScrapeFilter {
+    /// Ignores parameters that are empty or unknown.
+    pub(super) fn parse(query: &str) -> Self {
+        let mut filter = Self::default();
+        for (name, value) in url::form_urlencoded::parse(query.as_bytes()).filter(|(_, value)| !value.is_empty()) {
+            if name == "type" {
+                filter.group.get_or_insert(value.into());
+            } else if name == "path" || GROUPS.iter().any(|group| is_singular(&name, group.name)) {
+                filter.items.push((name.into(), value.into()));
+            }
+        }
+        filter
+    }
+
+    /// What is wanted of a group, if anything.
+    pub(super) fn of(&self, group: &str) -> Option<ItemFilter<'_>> {
+        if self.group.as_ref().is_some_and(|wanted| wanted != group) {
+            return None;
+        }
+        let item = self.items.iter().find(|(name, _)| is_singular(name, group));
+        item.map(|(_, value)| ItemFilter::Only(value)).or(self.items.is_empty().then_some(ItemFilter::All))
+    }
+
+    /// Whether the series that MediaMTX lacks are wanted.
+    pub(super) fn wants_own(&self) -> bool {
+        self.of("weft").is_some()
+    }
+}
+
+impl ItemFilter<'_> {
+    pub(super) fn matches(self, key: &str) -> bool {
+        self == Self::All || self == ItemFilter::Only(key)
+    }
+}
+
+fn is_singular(parameter: &str, group: &str) -> bool {
+    group.strip_suffix('s') == Some(parameter)
+}

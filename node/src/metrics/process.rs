@@ -1,0 +1,62 @@
+//! The series of the process and its services: memory, authentication and hooks.
+
+use std::time::UNIX_EPOCH;
+
+use super::MetricSources;
+use super::page::MetricsPage;
+use crate::auth::AuthManager;
+use crate::hooks::Hooks;
+use crate::sys::usage::ProcessUsage;
+
+pub(super) fn write(page: &mut MetricsPage, sources: &MetricSources) {
+    let started = sources.started.duration_since(UNIX_EPOCH).unwrap_or_default();
+    page.gauge("process_start_time_seconds", "When the node began to serve, since 1970.").value(started.as_secs());
+    if let Some(usage) = ProcessUsage::read() {
+        write_usage(page, &usage);
+    }
+    let budget = sources.services.fabric.budget();
+    page.gauge("weft_media_memory_bytes", "Media held in memory.").value(budget.held());
+    page.gauge("weft_media_memory_limit_bytes", "Above this, old media is dropped early.").value(budget.max());
+    write_auth(page, &sources.auth);
+    write_hooks(page, &sources.services.hooks);
+}
+
+fn write_usage(page: &mut MetricsPage, usage: &ProcessUsage) {
+    page.counter("process_cpu_seconds_total", "User and system time.").value(usage.cpu_seconds);
+    page.gauge("process_resident_memory_bytes", "Memory in RAM.").value(usage.resident_bytes);
+    page.gauge("process_virtual_memory_bytes", "Address space.").value(usage.virtual_bytes);
+    page.gauge("process_threads", "Threads.").value(usage.threads);
+    if let Some((open, max)) = usage.descriptors.zip(usage.descriptors_max) {
+        page.gauge("process_open_fds", "Open file descriptors.").value(open);
+        page.gauge("process_max_fds", "Limit of file descriptors.").value(max);
+    }
+}
+
+fn write_auth(page: &mut MetricsPage, auth: &AuthManager) {
+    let counters = auth.counters();
+    let results = [
+        ("accepted", counters.accepted),
+        ("failed", counters.failed),
+        ("throttled", counters.throttled),
+        ("busy", counters.busy),
+        ("unavailable", counters.unavailable),
+    ];
+    page.counter("weft_auth_checks_total", "Checks of credentials.").by("result", results);
+    page.gauge("weft_auth_waiting", "Clients that wait for a decision.").value(counters.waiting);
+    page.encode(&auth.durations().gather());
+}
+
+fn write_hooks(page: &mut MetricsPage, hooks: &Hooks) {
+    let commands = hooks.command_status();
+    let count = |field: &str| commands[field].as_u64().unwrap_or(0);
+    page.gauge("weft_hook_commands_running", "Commands that run.").value(count("running"));
+    page.counter("weft_hook_commands_total", "Commands of hooks.")
+        .by("event", ["started", "failed", "dropped"].map(|event| (event, count(event))));
+    // Summed, because a URL may be a secret. The API lists each endpoint.
+    let webhooks = hooks.webhook_status();
+    let sum = |field: &str| webhooks.iter().filter_map(|(_, status)| status[field].as_u64()).sum::<u64>();
+    page.gauge("weft_webhooks_pending", "Events that wait for delivery.").value(sum("pending"));
+    page.counter("weft_webhook_retries_total", "Deliveries that were tried again.").value(sum("retries"));
+    page.counter("weft_webhooks_total", "Events for webhooks.")
+        .by("result", ["delivered", "failed", "dropped"].map(|result| (result, sum(result))));
+}
