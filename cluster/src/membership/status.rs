@@ -73,18 +73,25 @@ impl<T: Transport> Member<T> {
         let raft_status = self.shared.consensus.raft_status();
         let state = self.shared.consensus.state().read();
         let inner = self.shared.inner.lock();
+        let quorum = self.reaches_quorum(&raft_status, &state, &inner, now);
+        let is_suspect = |id: NodeId, incarnation: u64| {
+            // A verdict needs voters. Where they are missing, this node's own view tells which.
+            let is_missing = id != self.shared.id && !inner.heartbeats.lives(id, incarnation, now);
+            (!quorum && is_missing && raft_status.voters.contains(&id))
+                || inner.heartbeats.verdict(id, incarnation, &raft_status.voters, now) != PeerHealth::Lives
+        };
         let node = |(id, member): (NodeId, &crate::ownership::MemberRecord)| NodeStatus {
             id,
             facts: member.facts.clone(),
             incarnation: member.incarnation,
             state: member.state,
-            suspect: inner.heartbeats.verdict(id, member.incarnation, &raft_status.voters, now) != PeerHealth::Lives,
+            suspect: is_suspect(id, member.incarnation),
             voter: raft_status.voters.contains(&id),
             owned: state.paths().owned_count(id),
             link: inner.heartbeats.link(id),
         };
         MemberStatus {
-            quorum: self.reaches_quorum(&raft_status, &state, &inner, now),
+            quorum,
             nodes: state.members().iter().map(node).collect(),
             level: state.level(),
             interruptions: inner.heartbeats.interruptions(),

@@ -124,6 +124,7 @@ impl<T: Transport> Member<T> {
                     sleep(AGAIN).await;
                 }
                 Ok((_, EntryResponse::Refused(EntryRefusal::TooOld))) => return self.end(MemberExit::TooOld),
+                Ok((_, EntryResponse::Done)) => return info!(incarnation, "the node is up"),
                 Ok((_, answer)) => return info!(incarnation, %answer, "the node is up"),
                 // Without a quorum nobody says anything about it; it is tried again with the next tick.
                 Err(_) => return,
