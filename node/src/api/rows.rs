@@ -13,6 +13,7 @@ use weft_proto::id::PathName;
 use super::drain::DrainCommand;
 use super::source::{ApiError, ApiSource};
 use crate::session::record::{Collection, CollectionKind};
+use crate::text::redact_query;
 
 /// The one list that is the API's own.
 pub(super) const PATHS: CollectionKind = CollectionKind::by_path("paths", "path");
@@ -99,25 +100,11 @@ impl LocalRow {
         if let Some(fields) = value.as_object_mut() {
             fields.insert("node".into(), node.into());
             if let Some(Value::String(query)) = fields.get_mut("query") {
-                *query = without_secrets(query);
+                *query = redact_query(query);
             }
         }
         Ok(Some(value))
     }
-}
-
-/// Names of what clients show in a query and nobody else is to read, as MediaMTX and those that sign URLs have them.
-const SECRETS: [&str; 12] =
-    ["pass", "password", "pwd", "token", "jwt", "access_token", "auth", "key", "secret", "sig", "signature", "hdnts"];
-
-/// A query as operators see it.
-fn without_secrets(query: &str) -> String {
-    let is_secret = |name: &str| SECRETS.iter().any(|secret| secret.eq_ignore_ascii_case(name));
-    let shown = query.split('&').map(|pair| match pair.split_once('=') {
-        Some((name, _)) if is_secret(name) => format!("{name}=<redacted>"),
-        _ => pair.to_owned(),
-    });
-    shown.collect::<Vec<_>>().join("&")
 }
 
 async fn path(source: &dyn ApiSource, name: &str) -> Result<Option<Value>, ApiError> {
@@ -262,10 +249,11 @@ mod tests {
     #[test]
     fn queries_are_shown_without_their_secrets() {
         assert_eq!(
-            without_secrets("user=joe&pass=a%26b&Token=x&standby=1"),
+            redact_query("user=joe&pass=a%26b&Token=x&standby=1"),
             "user=joe&pass=<redacted>&Token=<redacted>&standby=1"
         );
-        assert_eq!(without_secrets("a=b&passage=7&key"), "a=b&passage=7&key");
-        assert_eq!(without_secrets(""), "");
+        assert_eq!(redact_query("a=b&passage=7&key"), "a=b&passage=7&key");
+        assert_eq!(redact_query("%70ass=x"), "%70ass=<redacted>");
+        assert_eq!(redact_query(""), "");
     }
 }
