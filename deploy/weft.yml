@@ -9,14 +9,20 @@
 
 # Log verbosity.
 logLevel: info
-# Where the log goes (syslog: not yet).
+# Where the log goes.
 logDestinations: [stdout]
 # Log one JSON object per line instead of text.
 logStructured: no
 # The log file, when `logDestinations` has `file`.
 logFile: mediamtx.log
-# The name in the system log. (not yet)
+# Rotate the log file at this size; 0B never does.
+logFileMaxSize: 0B
+# How many rotated log files are kept.
+logFileKeep: 5
+# The name in syslog and journald.
 sysLogPrefix: mediamtx
+# Host and UDP port of a syslog server; empty for this machine's.
+sysLogAddress: ''
 # Write all packets to disk. (not yet)
 dumpPackets: no
 # Disconnect a peer that sends nothing for this long.

@@ -3,7 +3,7 @@
 //! A module uses only those on lower floors, and those before it on its own:
 //!
 //! 0. [`limits`], [`clock`], [`text`], [`exit`]
-//! 1. [`sys`], [`config`], [`telemetry`], [`worker`], [`outbound`], [`auth`], [`egress`], [`ingress`], [`web`]
+//! 1. [`sys`], [`config`], [`telemetry`], [`worker`], [`outbound`], [`auth`], [`egress`], [`ingress`], [`inspect`], [`web`]
 //! 2. [`filler`], [`hooks`], [`source`], [`session`], [`server`]
 //! 3. [`api`], [`acme`], [`metrics`] and the protocols, none of which uses another
 //! 4. [`app`], whose `servers.rs` is the one list of protocols
@@ -22,6 +22,7 @@ pub mod filler;
 pub mod hls;
 pub mod hooks;
 pub mod ingress;
+pub mod inspect;
 pub mod limits;
 pub mod metrics;
 pub mod outbound;

@@ -174,7 +174,7 @@ fn modules_of_the_node_use_only_lower_floors() {
         "config outbound",
         "telemetry worker",
         "auth",
-        "egress filler hooks ingress web",
+        "egress filler hooks ingress inspect web",
         "source session",
         "server",
         &servers,

@@ -61,6 +61,8 @@ pub struct Counters {
     pub outbound_bytes: AtomicU64,
     /// Units lost or damaged on the way in.
     pub inbound_units_in_error: AtomicU64,
+    /// How often a publisher's timestamps leapt, and were corrected.
+    pub clock_leaps: AtomicU64,
     /// How often a standby has taken over here.
     pub takeovers: AtomicU64,
 }
@@ -281,6 +283,7 @@ impl Stream {
             self.budget.note(before, log.bytes())
         };
         self.counters.inbound_units_in_error.fetch_add(u64::from(writer.take_strays()), Ordering::Relaxed);
+        self.counters.clock_leaps.fetch_add(u64::from(writer.take_leaps()), Ordering::Relaxed);
         drop(writer);
         self.wakers.wake();
         if overdrawn {

@@ -24,6 +24,7 @@ pub(super) struct TimestampMapper {
     /// The last unit of any track that was where it should be: what a track's first one is held against.
     last: Option<TimeSample>,
     strays: u32,
+    leaps: u32,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -67,7 +68,13 @@ impl TimeSample {
 impl TimestampMapper {
     /// Nothing is tied yet.
     pub(super) fn new(tracks: usize) -> Self {
-        Self { offset_micros: None, tracks: SmallVec::from_elem(TrackOffset::default(), tracks), last: None, strays: 0 }
+        Self {
+            offset_micros: None,
+            tracks: SmallVec::from_elem(TrackOffset::default(), tracks),
+            last: None,
+            strays: 0,
+            leaps: 0,
+        }
     }
 
     /// Whether a unit has fixed it.
@@ -78,6 +85,11 @@ impl TimestampMapper {
     /// Units since the last call whose timestamps were nobody's.
     pub(super) const fn take_strays(&mut self) -> u32 {
         core::mem::replace(&mut self.strays, 0)
+    }
+
+    /// Leaps since the last call, be they strays or a clock that was set.
+    pub(super) const fn take_leaps(&mut self) -> u32 {
+        core::mem::replace(&mut self.leaps, 0)
     }
 
     /// Gives a unit its time in path time. `first`: where the first one of the publisher stands, microseconds.
@@ -107,6 +119,7 @@ impl TimestampMapper {
                     self.offset_micros = Some(track.offset_micros);
                 } else {
                     self.strays += u32::from(track.leapt.is_some());
+                    self.leaps += 1;
                     track.leapt = Some(TimeSample { micros, path_micros: arrived, at: now });
                     return track.give(unit, rate.from_micros(arrived), shift);
                 }

@@ -259,6 +259,11 @@ impl Writer {
         self.session.as_mut().map_or(0, |session| session.timestamps.take_strays())
     }
 
+    /// Leaps of the publisher's clock since the last call.
+    pub(super) fn take_leaps(&mut self) -> u32 {
+        self.session.as_mut().map_or(0, |session| session.timestamps.take_leaps())
+    }
+
     /// Gives a unit its place; `None` for what cannot be decoded because its track has not had a random access point.
     pub fn admit(&mut self, mut unit: Unit, now: Now) -> Option<Entry> {
         let session = self.session.as_mut()?;

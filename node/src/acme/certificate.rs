@@ -55,8 +55,12 @@ impl IssuedCertificate {
         self.validity().map(|[_, until]| until)
     }
 
+    pub(super) fn leaf(&self) -> Option<CertificateDer<'static>> {
+        CertificateDer::from_pem_slice(self.chain.as_bytes()).ok()
+    }
+
     fn validity(&self) -> Option<[SystemTime; 2]> {
-        let leaf = CertificateDer::from_pem_slice(self.chain.as_bytes()).ok()?;
+        let leaf = self.leaf()?;
         let (_, leaf) = X509Certificate::from_der(&leaf).ok()?;
         let ends = [leaf.validity().not_before, leaf.validity().not_after];
         Some(ends.map(|at| SystemTime::UNIX_EPOCH + Duration::from_secs(at.timestamp().try_into().unwrap_or(0))))

@@ -11,9 +11,11 @@ mod renewal;
 mod store;
 
 use std::cell::RefCell;
+use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use rustls::pki_types::CertificateDer;
 use tokio::task::JoinHandle;
 use tracing::error;
 use weft_cluster::membership::Cluster;
@@ -40,6 +42,11 @@ pub struct AcmeState {
     store: AcmeStore,
     issued: RefCell<Option<IssuedCertificate>>,
     wanted: RefCell<Option<(CertificateSpec, RenewalPhase)>>,
+}
+
+/// The certificate that ACME left in a data folder.
+pub fn stored_certificate(folder: &Path) -> Option<CertificateDer<'static>> {
+    AcmeStore::in_folder(folder).read::<IssuedCertificate>(store::CERTIFICATE)?.leaf()
 }
 
 impl AcmeService {

@@ -19,6 +19,7 @@ mod faults;
 #[cfg(test)]
 mod faults_test;
 mod forwards;
+mod inspect;
 mod list;
 mod move_path;
 mod openapi;
@@ -86,6 +87,8 @@ pub struct RouterOptions {
     pub config: Option<Arc<dyn ConfigSource>>,
     /// The other nodes, whose part belongs into each answer; without them the node is alone.
     pub others: Option<Arc<dyn PeerNodes>>,
+    /// Has the streams; without it, `/cluster/inspect` is not there.
+    pub fabric: Option<weft_cluster::Fabric>,
     /// Keeps injected faults; without it, `/cluster/faults` is not there.
     pub faults: Option<Arc<dyn FaultSource>>,
     /// The keys of the listeners that are open: a server's lists have routes only while it listens.
@@ -109,6 +112,7 @@ impl Default for RouterOptions {
             cluster: None,
             config: None,
             others: None,
+            fabric: None,
             faults: None,
             listeners: Vec::new(),
         }
@@ -123,6 +127,7 @@ pub fn router(source: Arc<dyn ApiSource>, access: RouterOptions) -> Router {
     let routes = v3::routes(source.clone(), &access)
         .merge(auth.unwrap_or_default())
         .merge(cluster.unwrap_or_default())
+        .merge(access.fabric.map(inspect::routes).unwrap_or_default())
         .merge(access.config.map(config::routes).unwrap_or_default())
         .merge(access.faults.map(faults::routes).unwrap_or_default());
     let rules = Arc::new(access::AccessRules {

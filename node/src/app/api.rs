@@ -26,7 +26,7 @@ use crate::source::SourceRegistry;
 
 /// Answers for this node.
 pub(super) struct NodeApi {
-    fabric: Fabric,
+    pub(super) fabric: Fabric,
     cluster: Cluster,
     sources: SourceRegistry,
     policy: Arc<ConfigPolicy>,

@@ -145,6 +145,7 @@ fn serve(config: &Config, answers: &ApiBackends, sockets: &mut Sockets, admissio
         cluster: Some(answers.cluster.clone()),
         config: Some(answers.config.clone()),
         others: Some(answers.others.clone()),
+        fabric: Some(answers.node.fabric.clone()),
         faults: answers.faults.clone().map(|faults| faults as Arc<dyn FaultSource>),
         allow_origins: config.api.allow_origins.clone(),
         hosts: hosts(config),

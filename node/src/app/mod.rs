@@ -9,6 +9,7 @@ mod control;
 mod drain;
 mod faults;
 mod hooks;
+mod inspect_url;
 mod peer_queries;
 pub(crate) mod policy;
 mod preflight;
@@ -30,6 +31,7 @@ use weft_cluster::membership::{Cluster, MemberExit};
 
 pub(crate) use self::cluster::secret;
 pub(crate) use self::control::API_ADDRESS_FILE;
+pub use self::inspect_url::inspect_source;
 pub use self::preflight::{doubtful, missing};
 pub use self::servers::register_protocols;
 pub use self::startup_log::greet;

@@ -130,7 +130,7 @@ impl Node {
 }
 
 fn log_start(config: &Config, state: &NodeState) {
-    info!(node = %cluster::name(config), id = %state.id, incarnation = state.incarnation, "node starting");
+    info!(id = %state.id, incarnation = state.incarnation, "node starting");
     if config.mode != Mode::Standalone && machine::ends_with_its_container(&config.data_dir) {
         warn!(
             folder = %config.data_dir.display(),

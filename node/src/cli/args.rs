@@ -7,6 +7,10 @@ use std::time::Duration;
 use clap::{Arg, ArgMatches, Args, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use super::credentials::CredentialArgs;
+use super::inspect::InspectArgs;
+use super::paths::PathFilter;
+use super::sessions::SessionFilter;
+use super::top::TopArgs;
 use super::trust::TrustArgs;
 use crate::config::value::parse_duration;
 use crate::config::{LoadSource, Override, OverrideValue, suggestion};
@@ -31,7 +35,45 @@ pub(super) enum CliCommand {
     #[command(subcommand)]
     Cluster(ClusterCommand),
     /// List the paths of the cluster with their publishers and readers
-    Paths(ApiArgs),
+    Paths {
+        #[command(flatten)]
+        filter: PathFilter,
+        #[command(flatten)]
+        ask: ApiArgs,
+    },
+    /// List the clients of all protocols and nodes
+    Sessions {
+        #[command(flatten)]
+        filter: SessionFilter,
+        #[command(flatten)]
+        ask: ApiArgs,
+    },
+    /// Watch nodes and paths with their bitrates, live
+    Top {
+        #[command(flatten)]
+        args: TopArgs,
+        #[command(flatten)]
+        ask: ApiArgs,
+    },
+    /// Measure a stream, and say who cannot play it and what to set in the encoder
+    Inspect {
+        #[command(flatten)]
+        args: InspectArgs,
+        #[command(flatten)]
+        ask: ApiArgs,
+    },
+    /// Check this machine for what keeps a node from starting or working well
+    Doctor(ApiArgs),
+    /// Print the completion script for a shell
+    Completions {
+        /// The shell
+        shell: clap_complete::Shell,
+    },
+    /// Write the man pages
+    Man {
+        /// Where to, such as /usr/local/share/man/man1
+        folder: PathBuf,
+    },
     /// Check whether a node is up: exit code 0 or 1, for health checks
     Health {
         /// Also check that it accepts publishers: its cluster has a quorum and it is not shutting down
@@ -131,7 +173,7 @@ pub(super) enum ClusterCommand {
 #[derive(Debug, Args)]
 pub(super) struct ApiArgs {
     /// The API of any node
-    #[arg(long, value_name = "URL", env = "WEFT_API", default_value = "http://127.0.0.1:9997")]
+    #[arg(long, value_name = "URL", env = "WEFT_API", default_value = API_DEFAULT)]
     pub(super) api: String,
     /// Print JSON
     #[arg(long)]
@@ -142,7 +184,9 @@ pub(super) struct ApiArgs {
     pub(super) trust: TrustArgs,
 }
 
-fn duration(text: &str) -> Result<Duration, String> {
+pub(super) const API_DEFAULT: &str = "http://127.0.0.1:9997";
+
+pub(super) fn duration(text: &str) -> Result<Duration, String> {
     parse_duration(text).ok_or_else(|| "expected a duration like 30s or 2m".to_owned())
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use axum::http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use bytes::Bytes;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use url::{Position, Url};
 
@@ -33,7 +34,7 @@ pub(super) enum ApiClientError {
     BadAnswer(String),
 }
 
-/// Nothing that a node is asked takes longer.
+/// Only an inspection takes longer.
 const ANSWER_WITHIN: Duration = Duration::from_secs(15);
 
 /// The longest answer: a backup of the largest cluster.
@@ -63,6 +64,27 @@ impl ApiClient {
 
     /// Asks with the given credentials, or else with the token of a node on this machine, and waits for the whole answer.
     pub(super) fn ask(&self, method: Method, path: &str, body: Option<Value>) -> Result<Vec<u8>, ApiClientError> {
+        self.ask_within(method, path, body, ANSWER_WITHIN)
+    }
+
+    /// Asks for JSON.
+    pub(super) fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ApiClientError> {
+        self.get_within(path, ANSWER_WITHIN)
+    }
+
+    /// The same for a route that takes its time.
+    pub(super) fn get_within<T: DeserializeOwned>(&self, path: &str, within: Duration) -> Result<T, ApiClientError> {
+        let body = self.ask_within(Method::GET, path, None, within)?;
+        serde_json::from_slice(&body).map_err(|error| ApiClientError::BadAnswer(error.to_string()))
+    }
+
+    fn ask_within(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<Value>,
+        within: Duration,
+    ) -> Result<Vec<u8>, ApiClientError> {
         let (url, given) = (self.url()?, self.given()?.authorization.clone());
         let mut request = Request::new(body.map(|body| Bytes::from(body.to_string())).unwrap_or_default());
         *request.method_mut() = method;
@@ -70,7 +92,7 @@ impl ApiClient {
         let send = |authorization: Option<HeaderValue>| {
             let mut request = request.clone();
             request.headers_mut().extend(authorization.map(|value| (header::AUTHORIZATION, value)));
-            self.send(&url, path, &request, ANSWER_WITHIN)
+            self.send(&url, path, &request, within)
         };
         if given.is_some() || !url.username().is_empty() {
             return body_of(&send(given)?, "check the credentials, and that they have the `api` permission");

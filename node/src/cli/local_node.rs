@@ -37,7 +37,7 @@ pub(super) fn tokens(url: &Url, source: &LoadSource) -> Vec<HeaderValue> {
 }
 
 /// Where a node with these flags, variables and file has its data; then where the service and the image have it.
-fn folders(source: &LoadSource) -> Vec<PathBuf> {
+pub(super) fn folders(source: &LoadSource) -> Vec<PathBuf> {
     // The file may be in the middle of an edit, or not readable by this user.
     let without_file = |_| Config::load(&LoadSource { file: None, search: Vec::new(), ..source.clone() });
     let mut folders = Vec::new();

@@ -6,13 +6,20 @@ mod cluster;
 mod config;
 mod configuration;
 mod credentials;
+mod doctor;
 mod drain;
+mod filter;
+mod generate;
 mod health;
+mod inspect;
+mod list;
 mod local_node;
 mod paths;
+mod sessions;
 mod table;
 #[cfg(test)]
 mod tests;
+mod top;
 mod trust;
 
 use std::ffi::OsString;
@@ -23,7 +30,7 @@ use clap::error::ErrorKind;
 use crate::config::{Config, ConfigErrors, LoadSource, LoadedConfig};
 use crate::exit::Exit;
 use args::{CliCommand, ConfigCommand};
-use client::ApiClient;
+use client::{ApiClient, ApiClientError};
 
 /// Runs a command line, the program's name first. Without a task, loads the configuration and serves with it.
 ///
@@ -58,7 +65,13 @@ where
         Some(CliCommand::Config(ConfigCommand::Sample)) => config::sample(),
         Some(CliCommand::Config(ConfigCommand::Docs)) => config::docs(),
         Some(CliCommand::Cluster(task)) => cluster::run(task, &source),
-        Some(CliCommand::Paths(how)) => paths::run(&api(how)),
+        Some(CliCommand::Paths { filter, ask }) => finish(paths::run(&filter, &api(ask))),
+        Some(CliCommand::Sessions { filter, ask }) => finish(sessions::run(&filter, &api(ask))),
+        Some(CliCommand::Top { args, ask }) => finish(top::run(args, api(ask))),
+        Some(CliCommand::Inspect { args, ask }) => inspect::run(&args, &api(ask), &source),
+        Some(CliCommand::Doctor(ask)) => doctor::run(ask, &source),
+        Some(CliCommand::Completions { shell }) => generate::completions(shell),
+        Some(CliCommand::Man { folder }) => generate::man_pages(&folder),
         Some(CliCommand::Health { ready, ask }) => health::run(&api(ask), ready),
         None => match Config::load(&source) {
             Ok(loaded) => serve(loaded, source),
@@ -74,6 +87,13 @@ fn usage(error: &clap::Error) -> Exit {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => Exit::Ok,
         _ => Exit::Configuration,
     }
+}
+
+/// The end of a command that only looks. Its error may quote a camera.
+fn finish(result: Result<(), ApiClientError>) -> Exit {
+    let Err(error) = result else { return Exit::Ok };
+    error.to_string().lines().for_each(|line| complain(&crate::text::harmless(line)));
+    Exit::Failure
 }
 
 fn refuse(errors: &ConfigErrors) -> Exit {

@@ -8,6 +8,7 @@ use comfy_table::{ColumnConstraint, ContentArrangement, Table, presets};
 use serde_json::Value;
 
 use crate::clock;
+use crate::text::harmless;
 
 /// A value as it stands in a table.
 pub(super) fn text(value: &Value) -> String {
@@ -23,9 +24,10 @@ pub(super) fn table(heads: &[&str], rows: impl IntoIterator<Item = Vec<String>>)
     let mut table = Table::new();
     table.load_style(presets::NOTHING).set_header(heads);
     for row in rows {
-        table.add_row(row);
+        table.add_row(row.iter().map(|cell| harmless(cell)));
     }
-    if std::io::stdout().is_terminal() {
+    // A serial line or a new pseudo-terminal has no size.
+    if std::io::stdout().is_terminal() && table.width().is_some_and(|width| width > 0) {
         table.set_content_arrangement(ContentArrangement::Dynamic);
     }
     for column in table.column_iter_mut() {
@@ -40,9 +42,29 @@ pub(super) fn table(heads: &[&str], rows: impl IntoIterator<Item = Vec<String>>)
 
 /// Bytes with a unit.
 pub(super) fn bytes(value: &Value) -> String {
-    let Some(bytes) = value.as_f64() else { return text(value) };
-    let units = ["B", "KB", "MB", "GB", "TB", "PB"];
-    let (mut amount, mut unit) = (bytes, 0);
+    value.as_f64().map_or_else(|| text(value), |bytes| scaled(bytes, &["B", "KB", "MB", "GB", "TB", "PB"]))
+}
+
+/// Bits per second with a unit.
+pub(super) fn bit_rate(bits: f64) -> String {
+    scaled(bits, &["bit/s", "kbit/s", "Mbit/s", "Gbit/s"])
+}
+
+/// A text behind a prefix, broken at 80 columns and indented as far.
+pub(super) fn wrapped(prefix: &str, text: &str) -> String {
+    let mut lines = vec![String::new()];
+    for word in text.split_whitespace().map(harmless) {
+        match lines.last_mut() {
+            Some(line) if line.is_empty() => *line = word,
+            Some(line) if prefix.len() + line.len() + word.len() < 80 => line.extend([" ", &word]),
+            _ => lines.push(word),
+        }
+    }
+    format!("{prefix}{}", lines.join(&format!("\n{}", " ".repeat(prefix.len()))))
+}
+
+fn scaled(mut amount: f64, units: &[&str]) -> String {
+    let mut unit = 0;
     while amount >= 1000.0 && unit + 1 < units.len() {
         amount /= 1000.0;
         unit += 1;

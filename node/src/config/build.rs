@@ -13,8 +13,8 @@ use super::key_set::KeySet;
 use super::keys::{self, Key};
 use super::layers::{Layers, Values};
 use super::model::{
-    BootstrapConfig, ClusterConfig, ClusterTimings, Config, LogConfig, LogLevel, Mode, PathConfig, PathSource,
-    StreamConfig,
+    BootstrapConfig, ClusterConfig, ClusterTimings, Config, LogConfig, LogLevel, LogRotation, Mode, PathConfig,
+    PathSource, StreamConfig,
 };
 use super::paths::Paths;
 use super::redirect::RedirectTarget;
@@ -34,7 +34,7 @@ pub(crate) fn build(layers: &Layers) -> Config {
         chaos: view.bool("chaos"),
         data_dir: view.path("dataDir"),
         workers: some_unless_zero(view.int("workers")),
-        log: log(&view),
+        log: log(&view, cluster(layers).node),
         read_timeout: view.duration("readTimeout"),
         write_timeout: view.duration("writeTimeout"),
         udp_max_payload_size: some_unless_zero(view.int("udpMaxPayloadSize")).unwrap_or_default(),
@@ -58,7 +58,7 @@ pub(crate) fn build(layers: &Layers) -> Config {
     }
 }
 
-fn log(view: &KeySet) -> LogConfig {
+fn log(view: &KeySet, node: Option<String>) -> LogConfig {
     let destinations = view.texts("logDestinations");
     let has = |name: &str| destinations.iter().any(|destination| destination == name);
     let level = match view.text("logLevel").as_str() {
@@ -68,7 +68,18 @@ fn log(view: &KeySet) -> LogConfig {
         _ => LogLevel::Info,
     };
     let file = has("file").then(|| view.path("logFile"));
-    LogConfig { level, stdout: has("stdout"), file, structured: view.bool("logStructured") }
+    let (bytes_max, keep) = (view.size("logFileMaxSize"), some_unless_zero(view.int("logFileKeep")).unwrap_or(1));
+    LogConfig {
+        level,
+        stdout: has("stdout"),
+        file,
+        structured: view.bool("logStructured"),
+        rotation: (bytes_max > 0).then_some(LogRotation { bytes_max, keep }),
+        syslog: has("syslog").then(|| view.text("sysLogAddress")),
+        journald: has("journald"),
+        identifier: view.text("sysLogPrefix").replace(|c: char| !c.is_ascii_graphic(), "_"),
+        node: node.unwrap_or_else(crate::sys::machine::host_name),
+    }
 }
 
 /// A file with a `cluster` section means a cluster, unless it says otherwise.

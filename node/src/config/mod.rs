@@ -57,8 +57,8 @@ pub use key_set::KeySet;
 pub use listeners::Listener;
 pub use load::{LoadSource, LoadedConfig, Override, OverrideValue};
 pub use model::{
-    BootstrapConfig, ClusterConfig, ClusterTimings, Config, Encryption, LogConfig, LogLevel, Mode, PathConfig,
-    PathSource, StreamConfig,
+    BootstrapConfig, ClusterConfig, ClusterTimings, Config, Encryption, LogConfig, LogLevel, LogRotation, Mode,
+    PathConfig, PathSource, StreamConfig,
 };
 pub use paths::Paths;
 pub use settings::{ChangedKey, FlatSettings};

@@ -151,6 +151,25 @@ pub struct LogConfig {
     pub file: Option<PathBuf>,
     /// `logStructured`: JSON lines.
     pub structured: bool,
+    /// When the file is rotated, if ever.
+    pub rotation: Option<LogRotation>,
+    /// `sysLogAddress`, if `logDestinations` has `syslog`; empty for this machine's.
+    pub syslog: Option<String>,
+    /// `logDestinations` has `journald`.
+    pub journald: bool,
+    /// `sysLogPrefix`, as one word.
+    pub identifier: String,
+    /// The node's name, which each line has.
+    pub node: String,
+}
+
+/// `logFileMaxSize` and `logFileKeep`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogRotation {
+    /// The size that the file does not pass.
+    pub bytes_max: u64,
+    /// Older files that are kept; at least one.
+    pub keep: u32,
 }
 
 /// How much is logged.

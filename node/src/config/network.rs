@@ -39,6 +39,19 @@ impl IpRange {
     }
 }
 
+/// Whether the internet routes to an address.
+pub fn is_public(address: &IpAddr) -> bool {
+    match address {
+        IpAddr::V4(v4) => {
+            // Carriers' NAT and Tailscale (RFC 6598).
+            let is_shared = matches!(v4.octets(), [100, 64..128, ..]);
+            !(v4.is_private() || v4.is_loopback() || v4.is_link_local() || v4.is_documentation() || is_shared)
+        }
+        // 2000::/3 (RFC 4291 section 2.4).
+        IpAddr::V6(v6) => v6.segments()[0] >> 13 == 1,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -13,7 +13,7 @@ use super::model::{Config, Mode, PathConfig, PathSource};
 use super::paths::is_catch_all;
 use super::section::{TrustedProxies, Violation, sections};
 use super::sources::{self, SourceConfig};
-use super::value::Value;
+use super::value::{Address, Value};
 
 /// Adds what is wrong with the whole, now that each key alone is right.
 pub(crate) fn check(layers: &mut Layers, config: &Config) {
@@ -30,10 +30,13 @@ pub(crate) fn check(layers: &mut Layers, config: &Config) {
     super::hooks::check(layers, config);
     super::webhooks::check(layers);
     cluster(layers, config);
-    if let Some(Setting { value: Value::List(words), .. }) = layers.global.get("logDestinations")
-        && words.contains(&Value::Text("syslog".into()))
-    {
-        warn(layers, "logDestinations", "`syslog` is accepted, but this version does not support it yet");
+    let is_server =
+        |text: &str| Address::parse(text).is_some_and(|address| !address.host.is_empty() && !text.contains('/'));
+    if config.log.syslog.as_deref().is_some_and(|address| !address.is_empty() && !is_server(address)) {
+        layers.problem(
+            &origin(layers, "sysLogAddress"),
+            "`sysLogAddress` expects a host and port like `logs.example:514`",
+        );
     }
     unserved(layers);
 }

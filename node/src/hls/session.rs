@@ -180,7 +180,7 @@ impl Sessions {
     /// Lists a viewer that attends its path.
     pub(super) fn add(&self, record: Arc<SessionRecord<Details>>, attending: Attending) -> Arc<Session> {
         let (id, peer) = (record.id, record.peer);
-        info!(path = %attending.stream().path(), %peer, protocol = KIND.protocol, "reader joined");
+        info!(path = %attending.stream().path(), session = %id, %peer, protocol = KIND.protocol, "reader joined");
         let new_viewer = Mutex::new((!record.details.is_cdn).then(|| self.place(peer.ip())));
         let seen_micros = AtomicU64::new(self.clock.now().micros());
         let session = Arc::new(Session { record, attending, seen_micros, new_viewer });

@@ -56,9 +56,9 @@ impl Session {
         }
         self.accept(pending, Role::Reader);
         let (path, peer) = (subscription.stream().path(), self.record.peer);
-        info!(%path, %peer, protocol = self.record.kind.protocol, "reader joined");
+        info!(%path, session = %self.record.id, %peer, protocol = self.record.kind.protocol, "reader joined");
         if !left_out.is_empty() {
-            info!(%path, %peer, tracks = left_out, "skipping tracks that the reader cannot receive");
+            info!(%path, session = %self.record.id, %peer, tracks = left_out, "skipping tracks that the reader cannot receive");
         }
         let egress = self.server.egresses.of(subscription.stream());
         let player = Player::new(subscription, &self.worker, egress, outputs, pending.stream_id());

@@ -144,10 +144,10 @@ impl Session {
         }
         let (now, peer, protocol) = (self.connection.now(), self.record.peer, self.record.kind.protocol);
         while let Some(codec) = publishing.take_foreign() {
-            warn!(path = %publishing.path(), %peer, codec, "skipping a track: its codec is not supported");
+            warn!(path = %publishing.path(), session = %self.record.id, %peer, codec, "skipping a track: its codec is not supported");
         }
         if let Some(parse_errors) = publishing.take_unreadable(now) {
-            warn!(path = %publishing.path(), %peer, protocol, "{parse_errors}");
+            warn!(path = %publishing.path(), session = %self.record.id, %peer, protocol, "{parse_errors}");
         }
         match publishing.advance(now) {
             Ok(Some(tracks)) => {
@@ -164,11 +164,11 @@ impl Session {
     fn on_claimed(&mut self, claimed: Result<Publication, PublishError>, tracks: &Tracks) -> Result<(), SessionEnd> {
         let (peer, protocol) = (self.record.peer, self.record.kind.protocol);
         let publication = claimed.map_err(|error| {
-            info!(%peer, protocol, "publisher refused: {error}");
+            info!(path = self.record.status().path, session = %self.record.id, %peer, protocol, "publisher refused: {error}");
             self.end_stream(Some(status_of(&error.into())));
             SessionEnd::Refused
         })?;
-        info!(path = %publication.path(), %peer, protocol, tracks = %labels(tracks), "publisher joined");
+        info!(path = %publication.path(), session = %self.record.id, %peer, protocol, tracks = %labels(tracks), "publisher joined");
         if let Activity::Publishing(publishing) = &mut self.activity {
             publishing.begin(publication);
         }
@@ -257,7 +257,8 @@ impl StreamSession for Session {
         let (who, mut actions) = (role.as_str(), Vec::new());
         let elsewhere = self.connection.services.fabric.elsewhere();
         if self.machine.ask_to_reconnect(elsewhere.as_deref(), &mut actions) {
-            info!(peer = %self.record.peer, protocol = self.record.kind.protocol, "{who} asked to reconnect");
+            let (path, protocol) = (self.record.status().path, self.record.kind.protocol);
+            info!(path, session = %self.record.id, peer = %self.record.peer, protocol, "{who} asked to reconnect");
         }
         self.send_all(actions);
     }
@@ -284,7 +285,7 @@ impl StreamSession for Session {
         let limit = self.connection.services.config.load().read_timeout;
         if publishing.waits_since().is_some_and(|since| now.since(since) > limit) {
             let (peer, protocol) = (self.record.peer, self.record.kind.protocol);
-            info!(path = %publishing.path(), %peer, protocol, "publisher refused: none of its tracks can be read");
+            info!(path = %publishing.path(), session = %self.record.id, %peer, protocol, "publisher refused: none of its tracks can be read");
             self.end_stream(Some(RejectReason::NoTracks));
             return Err(SessionEnd::Refused);
         }

@@ -45,7 +45,7 @@ impl Session {
         // An IPv6 address stands in brackets (RFC 3986 section 3.2.2).
         let host = if host.contains(':') { format!("[{host}]") } else { host };
         let location = format!("{scheme}://{host}:{port}/{path}");
-        info!(path, peer = %self.record.peer, %location, "{who} redirected to another node");
+        info!(path, session = %self.record.id, peer = %self.record.peer, %location, "{who} redirected to another node");
         let request = Request::new(Method::Redirect, location.clone())
             .with("CSeq", CSEQ)
             .with("Session", self.machine.session_id())

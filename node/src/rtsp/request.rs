@@ -260,7 +260,7 @@ impl Session {
         self.reply_later(pending, Role::Publisher, name, work, move |session, publication| {
             let (path, peer, protocol) = (publication.path(), session.record.peer, session.record.kind.protocol);
             let who = if publication.is_active() { "publisher" } else { "standby" };
-            info!(%path, %peer, protocol, tracks = %codecs, transport = session.transport(), "{who} joined");
+            info!(%path, session = %session.record.id, %peer, protocol, tracks = %codecs, transport = session.transport(), "{who} joined");
             let (counters, now) = (session.record.counters.clone(), session.connection.now());
             let recording = Publisher::new(publication, &session.media, &sections, !session.uses_udp(), counters, now);
             session.activity = Activity::Recording(Box::new(recording));
@@ -291,7 +291,7 @@ impl Session {
         self.activity = Activity::Playing(Box::new(player));
         self.report_soon();
         let (path, peer, protocol) = (self.machine.path(), self.record.peer, self.record.kind.protocol);
-        info!(%path, %peer, protocol, transport = self.transport(), "reader joined");
+        info!(%path, session = %self.record.id, %peer, protocol, transport = self.transport(), "reader joined");
         Outcome::Playing { rtp_info, range: None }
     }
 
@@ -301,7 +301,7 @@ impl Session {
         self.activity = Activity::Attending(Attending::at(place, self.record.clone()));
         group.welcome();
         let (path, peer, protocol) = (self.machine.path(), self.record.peer, self.record.kind.protocol);
-        info!(%path, %peer, protocol, group = %group.address, transport = self.transport(), "reader joined");
+        info!(%path, session = %self.record.id, %peer, protocol, group = %group.address, transport = self.transport(), "reader joined");
         self.reply(pending, Outcome::Playing { rtp_info, range: None });
     }
 

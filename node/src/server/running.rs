@@ -6,7 +6,7 @@ use weft_cluster::membership::Cluster;
 
 use super::{Generation, ProtocolClient, ProtocolServer, ServerError, Sockets};
 use crate::config::Config;
-use crate::config::section::ProtocolSection;
+use crate::config::section::{ProtocolSection, SourceKind};
 use crate::session::Services;
 use crate::session::record::Collection;
 use crate::worker::WorkerPool;
@@ -50,6 +50,12 @@ impl Protocol {
     /// Binds its ports. A node does so first of all: one that cannot serve is not to join a cluster.
     pub fn bind(&self, config: &Config, unbound: &Sockets, workers: usize) -> Result<Sockets, ServerError> {
         unbound.reopen(self.section.declaration(&config.protocol_keys), config, workers)
+    }
+
+    /// Its client, if it pulls this kind of source, for a program that serves nothing.
+    pub fn client_for(&self, kind: &SourceKind, services: &Arc<Services>) -> Option<Arc<dyn ProtocolClient>> {
+        self.section.source.as_ref().filter(|own| own.name == kind.name)?;
+        (self.create)(services, &Sockets::default()).ok()?.client()
     }
 
     /// Serves on all workers.

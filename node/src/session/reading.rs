@@ -112,7 +112,7 @@ impl Reading {
         let skipped = std::mem::take(&mut self.skipped);
         if skipped > 0 {
             record.counters.outbound_discarded.fetch_add(skipped, Ordering::Relaxed);
-            warn!(path = %record.status().path, peer = %record.peer, skipped, "reader is too slow, units skipped");
+            warn!(path = %record.status().path, session = %record.id, peer = %record.peer, skipped, "reader is too slow, units skipped");
         }
     }
 }

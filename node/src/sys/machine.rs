@@ -17,12 +17,16 @@ pub fn memory_bytes() -> u64 {
     machine.unwrap_or(1 << 30).min(container.unwrap_or(u64::MAX))
 }
 
+/// Whether this process runs in Docker or Podman.
+pub fn is_container() -> bool {
+    ["/.dockerenv", "/run/.containerenv"].iter().any(|file| Path::new(file).exists())
+}
+
 /// Whether a folder is part of a container, and ends with it, for want of a volume.
 pub fn ends_with_its_container(folder: &Path) -> bool {
     use std::os::unix::fs::MetadataExt as _;
     let device = |path: &Path| std::fs::metadata(path).map(|metadata| metadata.dev()).ok();
-    let is_container = ["/.dockerenv", "/run/.containerenv"].iter().any(|file| Path::new(file).exists());
-    is_container && device(folder).is_some() && device(folder) == device(Path::new("/"))
+    is_container() && device(folder).is_some() && device(folder) == device(Path::new("/"))
 }
 
 /// Each connection is a descriptor: the soft limit of 1,024 is a relic, the hard one is what the administrator meant.

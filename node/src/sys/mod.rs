@@ -1,10 +1,12 @@
 //! All that differs by operating system. Nothing outside this module uses `std::os`, `libc` or `/proc`.
 
 pub mod fs;
+pub mod log_socket;
 pub mod machine;
 pub mod ports;
 pub mod process;
 pub mod reaper;
+pub mod resources;
 pub mod signal;
 pub mod socket;
 pub mod usage;

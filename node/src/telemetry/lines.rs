@@ -13,8 +13,23 @@ use tracing::field::{Field, Visit};
 use crate::clock::{rfc3339, rfc3339_millis};
 use crate::text::{escape, harmless};
 
+/// An event on its way to the log thread.
+#[derive(Debug)]
+pub(super) struct LogRecord {
+    pub(super) time: SystemTime,
+    pub(super) level: Level,
+    pub(super) fields: LogFields,
+}
+
+impl LogRecord {
+    /// What the log says of itself.
+    pub(super) fn warning(message: String) -> Self {
+        Self { time: SystemTime::now(), level: Level::WARN, fields: LogFields { message, others: Vec::new() } }
+    }
+}
+
 /// Fields of an event or span, in order; `message` apart.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Hash)]
 pub(super) struct LogFields {
     message: String,
     others: Vec<(&'static str, Value)>,
@@ -26,14 +41,28 @@ impl LogFields {
         self.others.extend(other.others.iter().cloned());
     }
 
+    /// Sets a field, as the last one.
+    pub(super) fn set(&mut self, name: &'static str, value: Value) {
+        self.others.retain(|(have, _)| *have != name);
+        self.others.push((name, value));
+    }
+
+    /// Says which node writes the line. An event's own `node` is another member of the cluster.
+    pub(super) fn set_node(&mut self, node: &str) {
+        self.others.iter_mut().filter(|(name, _)| *name == "node").for_each(|(name, _)| *name = "member");
+        self.set("node", node.into());
+    }
+
+    /// All but the message.
+    pub(super) fn iter(&self) -> impl Iterator<Item = &(&'static str, Value)> {
+        self.others.iter()
+    }
+
     fn add(&mut self, field: &Field, value: Value) {
         match (field.name(), value) {
             ("message", Value::String(text)) => self.message = text,
             ("message", other) => self.message = other.to_string(),
-            (name, value) => {
-                self.others.retain(|(have, _)| *have != name);
-                self.others.push((name, value));
-            }
+            (name, value) => self.set(name, value),
         }
     }
 }
@@ -93,9 +122,13 @@ fn word(level: Level) -> &'static str {
 }
 
 /// `2026-11-23T22:30:00.123Z INF message key=value`.
-pub(super) fn text(time: SystemTime, level: Level, fields: &LogFields) -> String {
-    let mut line = format!("{} {} ", rfc3339_millis(time), word(level));
-    escape(&mut line, &fields.message);
+pub(super) fn text(record: &LogRecord) -> String {
+    format!("{} {} {}\n", rfc3339_millis(record.time), word(record.level), body(&record.fields))
+}
+
+/// `message key=value`.
+pub(super) fn body(fields: &LogFields) -> String {
+    let mut line = harmless(&fields.message);
     for (name, value) in &fields.others {
         let _ = write!(line, " {name}=");
         match value {
@@ -110,15 +143,14 @@ pub(super) fn text(time: SystemTime, level: Level, fields: &LogFields) -> String
             }
         }
     }
-    line.push('\n');
     line
 }
 
 /// `{"timestamp":…,"level":"INF","message":…,"key":value}`.
-pub(super) fn json(time: SystemTime, level: Level, fields: &LogFields) -> String {
+pub(super) fn json(LogRecord { time, level, fields }: &LogRecord) -> String {
     let mut object = Map::new();
-    object.insert("timestamp".into(), rfc3339(time).into());
-    object.insert("level".into(), word(level).into());
+    object.insert("timestamp".into(), rfc3339(*time).into());
+    object.insert("level".into(), word(*level).into());
     object.insert("message".into(), harmless(&fields.message).into());
     for (name, value) in &fields.others {
         let value = if let Value::String(text) = value { harmless(text).into() } else { value.clone() };

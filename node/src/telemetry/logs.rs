@@ -1,4 +1,4 @@
-//! Logs by `tracing`: text or JSON lines, to standard output and a file, at the configured level.
+//! Logs by `tracing`: text or JSON lines, to standard output, a file, syslog and journald, at the configured level.
 //!
 //! Each event is one line, with the fields of the spans around it. [`init`] is called once, before anything is logged.
 
@@ -14,9 +14,12 @@ use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 use tracing_subscriber::registry::{LookupSpan, Registry};
 use tracing_subscriber::reload;
 
-use super::lines::{self, LogFields};
-use super::writer::{LogFile, LogSink, LogWriter};
+use super::lines::{LogFields, LogRecord};
+use super::log_file::LogFile;
+use super::system_log::RemoteSyslog;
+use super::writer::{LogSink, LogWriter};
 use crate::config::{LogConfig, LogLevel};
+use crate::sys::log_socket::{JOURNAL, LogSocket, SYSLOG};
 
 /// Why nothing can be logged.
 #[derive(Debug, thiserror::Error)]
@@ -30,6 +33,9 @@ pub enum LogError {
         /// Why.
         source: std::io::Error,
     },
+    /// The system gives no socket.
+    #[error("cannot open a socket for the system's log: {0}")]
+    Socket(std::io::Error),
     /// The system gives no thread.
     #[error("cannot start the log thread: {0}")]
     Thread(std::io::Error),
@@ -82,15 +88,23 @@ fn sinks(config: &LogConfig) -> Result<Vec<LogSink>, LogError> {
         sinks.push(LogSink::Stdout);
     }
     if let Some(path) = &config.file {
-        let opened = LogFile::open(path);
+        let opened = LogFile::open(path, config.rotation);
         sinks.push(LogSink::File(opened.map_err(|source| LogError::File { path: path.clone(), source })?));
+    }
+    match config.syslog.as_deref() {
+        Some("") => sinks.push(LogSink::Syslog(LogSocket::new(SYSLOG).map_err(LogError::Socket)?)),
+        Some(address) => sinks.push(LogSink::RemoteSyslog(RemoteSyslog::new(address))),
+        None => {}
+    }
+    if config.journald {
+        sinks.push(LogSink::Journal(LogSocket::new(JOURNAL).map_err(LogError::Socket)?));
     }
     Ok(sinks)
 }
 
 fn subscriber(config: &LogConfig, sinks: Vec<LogSink>) -> Result<(impl Subscriber + use<>, LogGuard), LogError> {
-    let lines = LogWriter::start(sinks).map_err(LogError::Thread)?;
-    let layer = LineLayer { lines: lines.clone(), structured: config.structured };
+    let lines = LogWriter::start(config, sinks).map_err(LogError::Thread)?;
+    let layer = LineLayer { lines: lines.clone() };
     let (filter, handle) = reload::Layer::new(targets(config.level));
     let subscriber = Registry::default().with(layer.with_filter(filter));
     // It fails only when the subscriber is gone, and then nobody logs.
@@ -112,7 +126,6 @@ fn targets(level: LogLevel) -> Targets {
 
 struct LineLayer {
     lines: LogWriter,
-    structured: bool,
 }
 
 impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for LineLayer {
@@ -140,8 +153,7 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for LineLayer {
                 fields.extend(outer);
             }
         }
-        let format = if self.structured { lines::json } else { lines::text };
-        self.lines.send(format(SystemTime::now(), *event.metadata().level(), &fields));
+        self.lines.send(LogRecord { time: SystemTime::now(), level: *event.metadata().level(), fields });
     }
 }
 
@@ -150,9 +162,13 @@ mod tests {
     use super::*;
     use parking_lot::Mutex;
 
+    fn config() -> LogConfig {
+        crate::session::testing::config("cluster: {node: a}").log
+    }
+
     fn logged(level: LogLevel, structured: bool, log: impl FnOnce()) -> Vec<String> {
         let memory = Arc::new(Mutex::new(Vec::new()));
-        let config = LogConfig { level, stdout: false, file: None, structured };
+        let config = LogConfig { level, structured, ..config() };
         let (subscriber, guard) = subscriber(&config, vec![LogSink::Memory(memory.clone())]).unwrap();
         tracing::subscriber::with_default(subscriber, log);
         drop(guard);
@@ -160,9 +176,9 @@ mod tests {
         text.lines().map(str::to_owned).collect()
     }
 
-    /// The lines without their time.
+    /// The lines without their time and node.
     fn timeless(lines: &[String]) -> Vec<&str> {
-        lines.iter().map(|line| line.split_once(' ').unwrap().1).collect()
+        lines.iter().map(|line| line.split_once(' ').unwrap().1.strip_suffix(" node=a").unwrap()).collect()
     }
 
     #[test]
@@ -174,6 +190,35 @@ mod tests {
         });
         let expected = r#"INF reads path=cam/front agent="VLC media player" live=true id=7 peer=192.0.2.1:5"#;
         assert_eq!(timeless(&lines), [expected]);
+    }
+
+    #[test]
+    fn lines_that_repeat_are_folded_with_their_count() {
+        let lines = logged(LogLevel::Info, false, || {
+            for number in 0..100 {
+                tracing::warn!(node = if number == 50 { "c" } else { "b" }, "unreachable");
+            }
+        });
+        let last = ["WAR unreachable member=b", "WAR unreachable member=c", "WAR unreachable member=b times=94"];
+        assert_eq!(timeless(&lines)[4..], last);
+    }
+
+    #[test]
+    fn the_systems_daemons_get_level_and_fields() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("socket");
+        let daemon = crate::sys::log_socket::LocalDatagramSocket::bind(&path).unwrap();
+        let sinks = [LogSink::Syslog, LogSink::Journal].map(|sink| sink(LogSocket::new(&path).unwrap()));
+        let (subscriber, _guard) = subscriber(&config(), sinks.into()).unwrap();
+        tracing::subscriber::with_default(subscriber, || tracing::warn!(path = "x\nPRIORITY=0", "slow"));
+        let (body, mut buffer) = (r#"slow path="x\nPRIORITY=0" node=a"#, [0; 512]);
+        for expected in [
+            format!("<28>mediamtx[{}]: {body}", std::process::id()),
+            format!("MESSAGE={body}\nPRIORITY=4\nSYSLOG_IDENTIFIER=mediamtx\nWEFT_PATH=x\\nPRIORITY=0\nWEFT_NODE=a\n"),
+        ] {
+            let length = daemon.recv(&mut buffer).unwrap();
+            assert_eq!(String::from_utf8_lossy(&buffer[..length]), expected);
+        }
     }
 
     #[test]
@@ -203,14 +248,14 @@ mod tests {
         let lines = logged(LogLevel::Debug, true, || tracing::debug!(bytes = 5u64, level = "x", "done"));
         let mut json: serde_json::Value = serde_json::from_str(&lines[0]).unwrap();
         json["timestamp"] = "t".into();
-        let expected = r#"{"timestamp":"t","level":"DEB","message":"done","bytes":5,"field_level":"x"}"#;
+        let expected = r#"{"timestamp":"t","level":"DEB","message":"done","bytes":5,"field_level":"x","node":"a"}"#;
         assert_eq!(json.to_string(), expected);
     }
 
     #[test]
     fn the_level_can_be_changed_while_it_runs() {
         let memory = Arc::new(Mutex::new(Vec::new()));
-        let config = LogConfig { level: LogLevel::Warn, stdout: false, file: None, structured: false };
+        let config = LogConfig { level: LogLevel::Warn, ..config() };
         let (subscriber, guard) = subscriber(&config, vec![LogSink::Memory(memory.clone())]).unwrap();
         tracing::subscriber::with_default(subscriber, || {
             tracing::info!("before");
@@ -230,6 +275,6 @@ mod tests {
             tracing::info!("{}", "é".repeat(10_000));
         });
         assert_eq!(timeless(&lines)[0], "WAR trouble");
-        assert!(lines[1].len() < 4200 && lines[1].ends_with("é…"), "{}", lines[1].len());
+        assert!(lines[1].len() < 4200 && lines[1].ends_with("é… node=a"), "{}", lines[1].len());
     }
 }

@@ -1,6 +1,9 @@
 //! What the node tells about itself.
 
 mod lines;
+mod log_file;
 pub mod logs;
 pub mod refusals;
+mod repeats;
+mod system_log;
 mod writer;

@@ -1,63 +1,31 @@
-//! A thread that writes lines, so that a slow terminal or disk never holds up a worker.
+//! A thread that folds, formats and writes lines, so that a slow terminal or disk never holds up a worker.
 
-use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
-use std::time::{Duration, Instant, SystemTime};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync_channel};
+use std::time::{Duration, Instant};
 
-use crate::clock::rfc3339_millis;
+use super::lines::{self, LogRecord};
+use super::log_file::LogFile;
+use super::repeats::RepeatFolder;
+use super::system_log::{RemoteSyslog, send_journal, send_syslog};
+use crate::config::LogConfig;
+use crate::sys::log_socket::LogSocket;
 
 /// Where lines go.
 pub(super) enum LogSink {
-    /// Standard output.
     Stdout,
-    /// A file, at its end.
     File(LogFile),
-    /// For tests.
+    Syslog(LogSocket),
+    RemoteSyslog(RemoteSyslog),
+    Journal(LogSocket),
     #[cfg(test)]
     Memory(Arc<parking_lot::Mutex<Vec<u8>>>),
 }
 
-/// A file that is opened anew when somebody has moved it away, as logrotate does.
-pub(super) struct LogFile {
-    path: PathBuf,
-    file: File,
-    looked_at: Instant,
-}
-
-impl LogFile {
-    /// Opens it at its end, and makes it if it is not there.
-    pub(super) fn open(path: &Path) -> io::Result<Self> {
-        let file = OpenOptions::new().append(true).create(true).open(path)?;
-        Ok(Self { path: path.to_owned(), file, looked_at: Instant::now() })
-    }
-
-    fn write(&mut self, line: &[u8]) -> io::Result<()> {
-        if self.looked_at.elapsed() >= MOVED_EVERY {
-            self.looked_at = Instant::now();
-            // Where no other can be opened, the old one is better than none.
-            if self.is_moved()
-                && let Ok(new) = Self::open(&self.path)
-            {
-                *self = new;
-            }
-        }
-        self.file.write_all(line)
-    }
-
-    fn is_moved(&self) -> bool {
-        let known = self.file.metadata();
-        known.is_ok_and(|known| {
-            !std::fs::metadata(&self.path).is_ok_and(|there| crate::sys::fs::is_same_file(&known, &there))
-        })
-    }
-}
-
 enum LogCommand {
-    Line(String),
+    Line(LogRecord),
     /// Answered once everything before it is written.
     Flush(SyncSender<()>),
 }
@@ -71,16 +39,17 @@ pub(super) struct LogWriter {
 
 impl LogWriter {
     /// Starts the thread.
-    pub(super) fn start(sinks: Vec<LogSink>) -> io::Result<Self> {
+    pub(super) fn start(config: &LogConfig, sinks: Vec<LogSink>) -> io::Result<Self> {
         let (queue, messages) = sync_channel(LINES_MAX);
         let lost = Arc::new(AtomicU64::new(0));
         let count = lost.clone();
-        std::thread::Builder::new().name("log".into()).spawn(move || write_all(&messages, sinks, &count))?;
+        let thread = LogThread { config: config.clone(), sinks: sinks.into_iter().map(|sink| (sink, false)).collect() };
+        std::thread::Builder::new().name("log".into()).spawn(move || thread.run(&messages, &count))?;
         Ok(Self { queue, lost })
     }
 
     /// Queues a line; when the queue is full it is lost, and counted.
-    pub(super) fn send(&self, line: String) {
+    pub(super) fn send(&self, line: LogRecord) {
         if self.queue.try_send(LogCommand::Line(line)).is_err() {
             self.lost.fetch_add(1, Ordering::Relaxed);
         }
@@ -104,57 +73,60 @@ impl LogWriter {
     }
 }
 
-fn write_all(messages: &Receiver<LogCommand>, mut sinks: Vec<LogSink>, lost: &AtomicU64) {
-    while let Ok(message) = messages.recv() {
-        match message {
-            LogCommand::Line(line) => write(&mut sinks, &line),
-            LogCommand::Flush(done) => {
-                let _ = done.try_send(());
+struct LogThread {
+    config: LogConfig,
+    /// With whether its last write failed.
+    sinks: Vec<(LogSink, bool)>,
+}
+
+impl LogThread {
+    fn run(mut self, commands: &Receiver<LogCommand>, lost: &AtomicU64) {
+        let mut repeats = RepeatFolder::new(Instant::now());
+        loop {
+            let command = commands.recv_timeout(repeats.ends_at().saturating_duration_since(Instant::now()));
+            if !matches!(command, Ok(LogCommand::Line(_))) || Instant::now() >= repeats.ends_at() {
+                repeats.end_period(Instant::now()).into_iter().for_each(|record| self.write(record));
+                if let count @ 1.. = lost.swap(0, Ordering::Relaxed) {
+                    self.write(LogRecord::warning(format!("{count} log lines were lost: the destination is too slow")));
+                }
+            }
+            match command {
+                Ok(LogCommand::Line(record)) => repeats.pass(record).into_iter().for_each(|record| self.write(record)),
+                Ok(LogCommand::Flush(done)) => drop(done.try_send(())),
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => return,
             }
         }
-        let count = lost.swap(0, Ordering::Relaxed);
-        if count > 0 {
-            let time = rfc3339_millis(SystemTime::now());
-            write(&mut sinks, &format!("{time} WAR {count} log lines were lost: the destination is too slow\n"));
+    }
+
+    /// A destination that fails loses the line. It may be the only one, so standard error is told, once for each outage.
+    fn write(&mut self, mut record: LogRecord) {
+        let LogConfig { structured, node, identifier, .. } = &self.config;
+        record.fields.set_node(node);
+        let format = if *structured { lines::json } else { lines::text };
+        let line = format(&record);
+        // Syslog has its own time and level.
+        let body = || if *structured { line.trim_end().to_owned() } else { lines::body(&record.fields) };
+        for (sink, is_failing) in &mut self.sinks {
+            let (name, written) = match sink {
+                LogSink::Stdout => ("stdout", io::stdout().lock().write_all(line.as_bytes())),
+                LogSink::File(file) => ("file", file.write(line.as_bytes())),
+                LogSink::Syslog(socket) => ("syslog", send_syslog(socket, identifier, record.level, &body())),
+                LogSink::RemoteSyslog(server) => ("syslog", server.send(identifier, &record, &body())),
+                LogSink::Journal(socket) => ("journald", send_journal(socket, identifier, &record)),
+                #[cfg(test)]
+                LogSink::Memory(memory) => ("memory", memory.lock().write_all(line.as_bytes())),
+            };
+            if let (false, Err(error)) = (std::mem::replace(is_failing, written.is_err()), written) {
+                let warning = LogRecord::warning(format!("the log destination `{name}` loses its lines: {error}"));
+                let _ = io::stderr().write_all(format(&warning).as_bytes());
+            }
         }
     }
 }
-
-/// A destination that fails loses the line: there is nowhere left to say so.
-fn write(sinks: &mut [LogSink], line: &str) {
-    for sink in sinks {
-        let _ = match sink {
-            LogSink::Stdout => io::stdout().lock().write_all(line.as_bytes()),
-            LogSink::File(file) => file.write(line.as_bytes()),
-            #[cfg(test)]
-            LogSink::Memory(memory) => memory.lock().write_all(line.as_bytes()),
-        };
-    }
-}
-
-/// How often it is looked whether a log file was moved: a line more in the old one does no harm.
-const MOVED_EVERY: Duration = Duration::from_secs(1);
 
 /// Lines that wait to be written: a burst of one second at 4,000 lines.
 const LINES_MAX: usize = 4096;
 
 /// How long an ending node waits for its last lines.
 const FLUSH_MAX: Duration = Duration::from_secs(1);
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_file_that_was_moved_away_is_begun_anew() {
-        let folder = tempfile::tempdir().unwrap();
-        let (path, old) = (folder.path().join("weft.log"), folder.path().join("weft.log.1"));
-        let mut log = LogFile::open(&path).unwrap();
-        log.write(b"one\n").unwrap();
-        std::fs::rename(&path, &old).unwrap();
-        log.looked_at -= MOVED_EVERY;
-        log.write(b"two\n").unwrap();
-        let read = |path: &Path| std::fs::read_to_string(path).unwrap();
-        assert_eq!((read(&old).as_str(), read(&path).as_str()), ("one\n", "two\n"));
-    }
-}

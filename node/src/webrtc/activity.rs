@@ -80,7 +80,7 @@ impl Activity {
         let (heard, silent, held) = gathering.finish();
         if !silent.is_empty() {
             let tracks = labels(silent.iter().map(|mapping| &mapping.track));
-            info!(path = record.status().path, peer = %record.peer, protocol = "WebRTC", tracks, "skipping tracks that sent no media");
+            info!(path = record.status().path, session = %record.id, peer = %record.peer, protocol = "WebRTC", tracks, "skipping tracks that sent no media");
         }
         pending.negotiated = heard;
         let within = server.settings.load().handshake_timeout;
@@ -90,7 +90,7 @@ impl Activity {
         let waits = !publication.is_active();
         let negotiated = core::mem::take(&mut pending.negotiated);
         let tracks = labels(negotiated.iter().map(|mapping| &mapping.track));
-        info!(path = record.status().path, peer = %record.peer, protocol = "WebRTC", tracks, "{} joined", if waits { "standby" } else { "publisher" });
+        info!(path = record.status().path, session = %record.id, peer = %record.peer, protocol = "WebRTC", tracks, "{} joined", if waits { "standby" } else { "publisher" });
         let mut publishing = Box::new(Publisher::new(publication, negotiated, now));
         publishing.take_held(held, &record.counters).map_err(|_| CloseReason::Fabric(EndReason::Replaced))?;
         *self = Self::Publishing(publishing);

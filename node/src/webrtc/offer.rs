@@ -112,7 +112,7 @@ pub(super) async fn read(
     let reordered = reordered(&subscription, &agreed.negotiated, head)?;
     let left_out = labels(agreed.left_out.iter().filter_map(|id| tracks.get(*id)));
     if !left_out.is_empty() {
-        info!(%path, peer = %head.peer, protocol = "WebRTC", "skipping tracks that the client does not support: {left_out}");
+        info!(%path, session = %head.id, peer = %head.peer, protocol = "WebRTC", "skipping tracks that the client does not support: {left_out}");
     }
     let reader = reader(local_server, &subscription, &tracks, &agreed.negotiated);
     name_sources(&mut agreed.sections, &agreed.negotiated, &reader);

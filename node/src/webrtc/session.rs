@@ -308,7 +308,7 @@ impl Session {
                 player.begin(now);
                 self.report_at = now.after(FIRST_REPORT);
                 let record = &self.record;
-                info!(path = record.status().path, peer = %record.peer, protocol = "WebRTC", "reader joined");
+                info!(path = record.status().path, session = %record.id, peer = %record.peer, protocol = "WebRTC", "reader joined");
             }
             Activity::Waiting(pending, gathering) => {
                 let within = self.local_server.server.settings.load().track_timeout;

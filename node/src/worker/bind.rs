@@ -9,7 +9,7 @@ use crate::sys::ports::{self, IpProtocol};
 use crate::sys::socket::allow_reuse;
 
 /// Connections that wait to be accepted; the kernel cuts it to `somaxconn`.
-const BACKLOG: i32 = 4096;
+pub const BACKLOG: i32 = 4096;
 
 /// A port could not be bound.
 #[derive(Debug, thiserror::Error)]
@@ -106,7 +106,7 @@ pub fn udp(
 pub const MULTICAST_TTL: u32 = 16;
 
 /// Buffer of UDP sockets: 4 MB are 16 ms of 2 Gbit/s, and what Linux commonly allows.
-const UDP_BUFFER_BYTES: usize = 4 << 20;
+pub const UDP_BUFFER_BYTES: usize = 4 << 20;
 
 fn socket(address: SocketAddr, kind: Type, protocol: Protocol, share: bool) -> io::Result<Socket> {
     let socket = Socket::new(Domain::for_address(address), kind, Some(protocol))?;

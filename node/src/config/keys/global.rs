@@ -8,12 +8,17 @@ use super::{DAY, Key, key};
 
 pub(super) static GENERAL: &[Key] = &[
     key("logLevel", Choice(&["error", "warn", "info", "debug"]), "info", "Log verbosity.").served(),
-    key("logDestinations", Choices(&["stdout", "file", "syslog"]), "[stdout]", "Where the log goes (syslog: not yet).")
+    key("logDestinations", Choices(&["stdout", "file", "syslog", "journald"]), "[stdout]", "Where the log goes.")
         .served()
         .at_restart(),
     key("logStructured", Bool, "no", "Log one JSON object per line instead of text.").served().at_restart(),
     key("logFile", Text, "mediamtx.log", "The log file, when `logDestinations` has `file`.").served().at_restart(),
-    key("sysLogPrefix", Text, "mediamtx", "The name in the system log."),
+    key("logFileMaxSize", Size, "0B", "Rotate the log file at this size; 0B never does.").served().at_restart(),
+    key("logFileKeep", Int(1, 1000), "5", "How many rotated log files are kept.").served().at_restart(),
+    key("sysLogPrefix", Text, "mediamtx", "The name in syslog and journald.").served().at_restart(),
+    key("sysLogAddress", Text, "", "Host and UDP port of a syslog server; empty for this machine's.")
+        .served()
+        .at_restart(),
     key("dumpPackets", Bool, "no", "Write all packets to disk."),
     key("readTimeout", Duration(1, DAY), "10s", "Disconnect a peer that sends nothing for this long.").served(),
     key("writeTimeout", Duration(1, DAY), "10s", "Disconnect a peer that accepts no data for this long.").served(),

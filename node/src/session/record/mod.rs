@@ -186,9 +186,9 @@ impl<D: ?Sized> SessionRecord<D> {
     pub fn log_end(&self, end: impl Display) {
         let (SessionStatus { role, path, .. }, peer, protocol) = (self.status(), self.peer, self.kind.protocol);
         match role {
-            Some(Role::Reader) => info!(%path, %peer, protocol, "reader left: {end}"),
-            Some(Role::Publisher) => info!(%path, %peer, protocol, "publisher left: {end}"),
-            None => debug!(%peer, "{protocol} connection ended: {end}"),
+            Some(Role::Reader) => info!(%path, session = %self.id, %peer, protocol, "reader left: {end}"),
+            Some(Role::Publisher) => info!(%path, session = %self.id, %peer, protocol, "publisher left: {end}"),
+            None => debug!(session = %self.id, %peer, "{protocol} connection ended: {end}"),
         }
     }
 

@@ -1,0 +1,85 @@
+//! Pulls one URL with a node's own clients and inspects it. No port is served and nothing is stored.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use weft_cluster::ownership::{ClaimFuture, OwnershipClient};
+use weft_cluster::{Clock, Fabric, FabricConfig};
+use weft_proto::id::{Epoch, PathName};
+
+use super::policy::ConfigPolicy;
+use super::servers::PROTOCOLS;
+use crate::auth::AuthManager;
+use crate::config::{Config, PathSource};
+use crate::hooks::Hooks;
+use crate::inspect::{self, StreamReport};
+use crate::session::Services;
+use crate::source::{CancelHandle, PullContext, SourceRegistry};
+
+/// Inspects the source that `config` has for `path`. The error says why it cannot be pulled.
+pub fn inspect_source(config: &Config, path: PathName, duration: Duration) -> Result<StreamReport, String> {
+    const NO_CLIENT: &str = "this version has no client for such URLs";
+    let Some(PathSource::Pulled(source)) = config.path(&path).map(|(_, path)| path.source.clone()) else {
+        return Err(NO_CLIENT.into());
+    };
+    actix_rt::System::new().block_on(async {
+        let services = services(config);
+        let client = PROTOCOLS.iter().find_map(|protocol| protocol.client_for(source.kind, &services)).ok_or(NO_CLIENT)?;
+        let ((stopper, stop), fabric) = (CancelHandle::new(), services.fabric.clone());
+        let (url, record) = (source.url.clone(), SourceRegistry::default().record(&path, &source.url));
+        let pull = PullContext { path, url, config: *source, read_timeout: config.read_timeout, fabric, stop, record };
+        let mut pulling = client.pull(&pull);
+        while !pull.fabric.is_online_here(&pull.path) {
+            if let Ok(end) = tokio::time::timeout(LOOK_EVERY, &mut pulling).await {
+                return Err(pull.record.fail(&end));
+            }
+        }
+        let mut watching = pin!(inspect::watch(&pull.fabric, pull.path.clone(), duration));
+        tokio::select! {
+            end = &mut pulling => {
+                pull.fabric.shut_down();
+                let why = pull.record.fail(&end);
+                watching.await.ok().filter(|report| report.seconds > 0.0).map(|report| report.ended_early(&why)).ok_or(why)
+            }
+            report = &mut watching => {
+                // A camera has few sessions, and frees one at once only when it is told.
+                stopper.stop();
+                let _ = tokio::time::timeout(GOODBYE_WITHIN, pulling).await;
+                report.map_err(|error| error.to_string())
+            }
+        }
+    })
+}
+
+fn services(config: &Config) -> Arc<Services> {
+    let policy = Arc::new(ConfigPolicy::new(config.clone()));
+    let (claimant, clock, shared) = (Arc::new(SoleOwner), Clock::start(), policy.config.clone());
+    Arc::new(Services {
+        fabric: Fabric::start(FabricConfig { node: String::new(), claimant, budget_bytes: 256 << 20, policy, clock }),
+        authenticator: Arc::new(AuthManager::new(config.auth.clone(), Arc::default(), None)),
+        hooks: Hooks::new(shared.clone(), "", actix_rt::Arbiter::current(), None),
+        config: shared,
+        admission: Arc::default(),
+        faults: None,
+    })
+}
+
+/// Ownership without a cluster.
+struct SoleOwner;
+
+impl OwnershipClient for SoleOwner {
+    fn claim(&self, _: &PathName, _take_over: bool) -> ClaimFuture {
+        Box::pin(std::future::ready(Ok(Epoch(1))))
+    }
+
+    fn let_go(&self, _: &PathName) {}
+
+    fn owner(&self, _: &PathName) -> Option<(String, Epoch)> {
+        None
+    }
+}
+
+const LOOK_EVERY: Duration = Duration::from_millis(20);
+
+const GOODBYE_WITHIN: Duration = Duration::from_millis(500);

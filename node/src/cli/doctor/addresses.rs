@@ -1,0 +1,104 @@
+//! Addresses that browsers or other nodes cannot reach, as far as that shows from this machine.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr, TcpStream, ToSocketAddrs};
+use std::time::Duration;
+
+use super::{CheckStatus, Diagnosis, or_ok};
+use crate::config::network::is_public;
+use crate::config::value::Address;
+use crate::config::{Config, Mode};
+use crate::sys::machine;
+
+/// Where this configuration's API answers on this machine.
+pub(super) fn own_api(config: &Config) -> String {
+    let address = &config.api.listener.address;
+    format!("http://{}", SocketAddr::new(bound_ip(address).unwrap_or([127, 0, 0, 1].into()), address.port))
+}
+
+pub(super) fn for_browsers(config: &Config) -> Vec<Diagnosis> {
+    const HOSTS: &str = "webrtcAdditionalHosts";
+    let (keys, public_host) = (&config.protocol_keys, &config.cluster.public_host);
+    let mut found = Vec::new();
+    if !public_host.is_empty() && resolved((public_host.as_str(), 0)).is_empty() {
+        found.push((CheckStatus::Warning, format!("`cluster.publicHost`: {public_host} cannot be resolved here")));
+    }
+    if !keys.bool("webrtc") {
+        return found;
+    }
+    let mut offered = Vec::new();
+    for host in keys.texts(HOSTS) {
+        match &resolved((host.as_str(), 0))[..] {
+            [] => found
+                .push((CheckStatus::Error, format!("`{HOSTS}`: cannot resolve {host}; write a host without a port"))),
+            addresses => offered.extend(addresses.iter().map(SocketAddr::ip)),
+        }
+    }
+    let is_hidden = offered.is_empty() && machine::is_container();
+    match keys.optional_address("webrtcLocalUDPAddress").as_ref().and_then(bound_ip) {
+        Some(ip) => offered.push(ip),
+        None if keys.bool("webrtcIPsFromInterfaces") => {
+            let (names, all) =
+                (keys.texts("webrtcIPsFromInterfacesList"), if_addrs::get_if_addrs().unwrap_or_default());
+            offered.extend(all.iter().filter(|one| names.is_empty() || names.contains(&one.name)).map(|one| one.ip()));
+        }
+        None => {}
+    }
+    let way_out = format!("add the address that they can reach to `{HOSTS}`");
+    found.push(match offered.iter().find(|ip| is_public(ip)).or(offered.iter().find(|ip| !ip.is_loopback())) {
+        Some(ip) if is_public(ip) => (CheckStatus::Ok, format!("WebRTC offers the public address {ip}")),
+        _ if !keys.records("webrtcICEServers2").is_empty() => {
+            (CheckStatus::Note, "WebRTC relies on STUN or TURN; the node's log says whether they answer".into())
+        }
+        Some(ip) if is_hidden => {
+            (CheckStatus::Warning, format!("WebRTC offers the container's address {ip}: {way_out}"))
+        }
+        Some(ip) => (CheckStatus::Note, format!("WebRTC offers the private address {ip}; for the internet, {way_out}")),
+        None => (CheckStatus::Warning, format!("WebRTC offers no address to other machines: {way_out}")),
+    });
+    found
+}
+
+/// Connects to the configured peers by TCP. Whether UDP passes shows only in a running cluster.
+pub(super) fn for_nodes(config: &Config) -> Vec<Diagnosis> {
+    if config.mode == Mode::Standalone {
+        return Vec::new();
+    }
+    let (cluster, mut found, mut has_remote_peer) = (&config.cluster, Vec::new(), false);
+    let advertised = cluster.advertise.as_ref().map(resolved);
+    let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
+    let is_here = |ip: IpAddr| ip.is_loopback() || interfaces.iter().any(|interface| interface.ip() == ip);
+    let is_own = |peer: &SocketAddr| {
+        advertised.iter().flatten().any(|own| own == peer) || is_here(peer.ip()) && peer.port() == cluster.address.port
+    };
+    for peer in BTreeSet::from_iter(&cluster.peers) {
+        let addresses = resolved(peer);
+        has_remote_peer |= addresses.iter().any(|address| !is_here(address.ip()));
+        if addresses.is_empty() {
+            found.push((CheckStatus::Warning, format!("the peer {peer} cannot be resolved: write HOST:PORT")));
+        } else if !addresses.iter().any(|to| is_own(to) || TcpStream::connect_timeout(to, CONNECT_WITHIN).is_ok()) {
+            found.push((CheckStatus::Warning, format!("cannot connect to the peer {peer}: {OPEN_PORTS}")));
+        }
+    }
+    let mut own = advertised.iter().flatten().map(SocketAddr::ip).chain(bound_ip(&cluster.address));
+    if advertised.as_ref().is_some_and(Vec::is_empty) {
+        found.push((CheckStatus::Error, "`cluster.advertise` cannot be resolved: write HOST:PORT".into()));
+    } else if let Some(ip) = own.find(|ip| has_remote_peer && (ip.is_loopback() || ip.is_unspecified())) {
+        let way_out = "set `cluster.address` and `cluster.advertise` to addresses on their network";
+        found.push((CheckStatus::Warning, format!("other machines cannot reach this node at {ip}: {way_out}")));
+    }
+    or_ok(found, "no configured peer is out of reach".into())
+}
+
+pub(super) const OPEN_PORTS: &str = "start it, or open that port for TCP and UDP, and the next one for UDP";
+
+/// None where it listens on all addresses.
+fn bound_ip(address: &Address) -> Option<IpAddr> {
+    address.resolve().ok().map(|address| address.ip()).filter(|ip| !ip.is_unspecified())
+}
+
+fn resolved(address: impl ToSocketAddrs) -> Vec<SocketAddr> {
+    address.to_socket_addrs().into_iter().flatten().collect()
+}
+
+const CONNECT_WITHIN: Duration = Duration::from_secs(2);

@@ -1,0 +1,84 @@
+//! `weft inspect URL|PATH`.
+
+use std::time::Duration;
+
+use clap::Args;
+use weft_proto::id::PathName;
+
+use super::client::{ApiClient, ApiClientError};
+use super::table::{bit_rate, wrapped};
+use super::{finish, say};
+use crate::app;
+use crate::config::{Config, LoadSource, Override, OverrideValue};
+use crate::exit::Exit;
+use crate::inspect::{SECONDS_DEFAULT, SECONDS_MAX, StreamReport, TrackReport};
+
+#[derive(Debug, Args)]
+pub(super) struct InspectArgs {
+    /// The URL of a camera or server, or a path of the cluster
+    #[arg(value_name = "URL|PATH")]
+    stream: String,
+    /// How long to read it
+    #[arg(long, default_value_t = SECONDS_DEFAULT, value_parser = clap::value_parser!(u64).range(1..=SECONDS_MAX))]
+    seconds: u64,
+}
+
+pub(super) fn run(args: &InspectArgs, api: &ApiClient, source: &LoadSource) -> Exit {
+    let report = if args.stream.contains("://") { of_url(args, source) } else { of_path(args, api) };
+    finish(report.map(|report| say(&if api.json { serde_json::json!(report).to_string() } else { describe(&report) })))
+}
+
+fn of_path(args: &InspectArgs, api: &ApiClient) -> Result<StreamReport, ApiClientError> {
+    let route = format!("/cluster/inspect/{}?seconds={}", path_name(args.stream.trim_matches('/'))?, args.seconds);
+    // A source on demand has to start first.
+    api.get_within(&route, Duration::from_secs(args.seconds + 60))
+}
+
+/// Of the configuration only `--set` counts.
+fn of_url(args: &InspectArgs, source: &LoadSource) -> Result<StreamReport, ApiClientError> {
+    let url =
+        Override { flag: "URL".into(), change: OverrideValue::Set("paths.url.source".into(), args.stream.clone()) };
+    let overrides = source.overrides.iter().cloned().chain([url]).collect();
+    let loaded = Config::load(&LoadSource { overrides, ..LoadSource::default() });
+    let config = loaded.map_err(|errors| ApiClientError::Wrong(errors.to_string()))?.config;
+    app::inspect_source(&config, path_name("url")?, Duration::from_secs(args.seconds)).map_err(ApiClientError::Refused)
+}
+
+fn path_name(name: &str) -> Result<PathName, ApiClientError> {
+    PathName::new(name).map_err(|error| ApiClientError::Wrong(error.to_string()))
+}
+
+fn describe(report: &StreamReport) -> String {
+    let mut lines: Vec<String> = report.tracks.iter().map(describe_track).collect();
+    let jumps = report.clock_leaps + report.tracks.iter().map(|track| track.gaps).sum::<u64>();
+    lines.push(format!("in {:.1} s: frames lost {}, timestamp jumps {jumps}", report.seconds, report.lost_frames));
+    if report.findings.is_empty() {
+        lines.push("\nNo problems found for browsers, phones and TVs.".into());
+    }
+    for finding in &report.findings {
+        lines.extend([
+            wrapped("\n", &finding.audience),
+            wrapped("  ", &finding.problem),
+            wrapped("  fix: ", &finding.fix),
+        ]);
+    }
+    lines.join("\n")
+}
+
+fn describe_track(track: &TrackReport) -> String {
+    let facts = [
+        Some(track.codec.replace("MPEG-4 Audio", "AAC")),
+        track.profile.as_ref().map(|profile| format!("profile {profile}")),
+        track.level.as_ref().map(|level| format!("level {level}")),
+        track.width.zip(track.height).map(|(width, height)| format!("{width}x{height}")),
+        track.frame_rate.map(|rate| format!("{rate} fps")),
+        track.sample_rate.map(|rate| format!("{rate} Hz")),
+        track.channel_count.map(|count| if count == 1 { "mono".to_owned() } else { format!("{count} channels") }),
+        track.bits_per_second.map(|bits| bit_rate(bits as f64)),
+    ];
+    let first = wrapped(&format!("{:<7}", track.kind), &facts.into_iter().flatten().collect::<Vec<_>>().join(", "));
+    let b_frames = if track.b_frames { "B-frames" } else { "no B-frames" };
+    let second =
+        track.keyframe_interval.map(|seconds| format!("\n       keyframe interval {seconds:.1} s, {b_frames}"));
+    first + &second.unwrap_or_default()
+}

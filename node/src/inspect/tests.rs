@@ -1,0 +1,80 @@
+//! Made-up frames through the meter and the advice.
+
+use bytes::Bytes;
+use weft_proto::media::{Codec, H264Config, Payload, Track, TrackId, Unit};
+use weft_proto::time::ClockRate;
+
+use super::meter::TrackMeter;
+use super::*;
+
+/// 160 frames of 1,000 bytes at 25 a second, with keyframes of 11,000. `times` gives a frame's dts and pts, in frames.
+fn video(group: i64, times: impl Fn(i64) -> (i64, i64)) -> TrackReport {
+    let track = Track { codec: Codec::H264(H264Config::default()), clock_rate: ClockRate::VIDEO };
+    let mut meter = TrackMeter::default();
+    for number in 0..160 {
+        let ((dts, pts), random_access) = (times(number), number % group == 0);
+        let payload = Payload::single(Bytes::from(vec![0; if random_access { 11_000 } else { 1000 }]));
+        let (dts, pts, captured) = (dts * 3600, pts * 3600, None);
+        meter.add(
+            &track,
+            &Unit { track: TrackId(0), pts, dts, captured, random_access, discardable: false, marker: false, payload },
+        );
+    }
+    meter.report(&track)
+}
+
+fn audio(codec: &str) -> TrackReport {
+    TrackReport { kind: "audio".into(), codec: codec.into(), frames: 1, ..TrackReport::default() }
+}
+
+#[test]
+fn rates_are_those_of_whole_groups() {
+    for squeezed in [0, 40] {
+        let report = video(50, |n| (n.max(squeezed), n.max(squeezed)));
+        assert_eq!((report.frame_rate, report.keyframe_interval, report.stuck_frames), (Some(25.0), Some(2.0), 0));
+        assert_eq!(report.bits_per_second, Some(240_000));
+    }
+}
+
+#[test]
+fn each_fault_gets_one_finding() {
+    let good = || video(50, |n| (n, n));
+    let both = |n| (n, n);
+    for (tracks, expected) in [
+        (vec![good(), audio("MPEG-4 Audio"), audio("Opus")], ""),
+        (vec![audio("MPEG-4 Audio")], "WebRTC cannot carry AAC"),
+        (vec![audio("G711")], "cannot play G711"),
+        (vec![video(500, both)], "6.4 s pass without a keyframe"),
+        (vec![video(50, |n| (n, (n ^ 1) + 1))], "B-frames"),
+        (vec![video(50, |n| both(if n < 70 { n } else { n + 24 }))], "jump ahead by up to 1.0 s"),
+        (vec![video(50, |n| both(if n < 70 { n } else { (n - 10).max(69) }))], "10 video frames stand still"),
+        (vec![TrackReport { profile: Some("High 4:2:2".into()), ..good() }], "profile High 4:2:2"),
+        (vec![TrackReport { width: Some(3840), height: Some(2160), ..good() }], "3840x2160"),
+        (vec![TrackReport { codec: "M-JPEG".into(), ..good() }], "no picture"),
+        (vec![TrackReport { frames: 0, ..good() }], "announced"),
+    ] {
+        let found = advice::findings(&StreamReport { tracks, ..StreamReport::default() });
+        assert_eq!(found.len(), usize::from(!expected.is_empty()), "{expected}: {found:?}");
+        assert!(found.iter().all(|finding| finding.problem.contains(expected)), "{expected}: {found:?}");
+    }
+}
+
+#[test]
+fn loss_and_leaps_of_a_running_stream_are_counted() {
+    use crate::session::testing::{TestNode, cam, frame};
+    actix_rt::System::new().block_on(async {
+        let node = TestNode::start("");
+        let mut publication = node.publish().await;
+        let publish = async {
+            for number in 0..20 {
+                sleep(Duration::from_millis(20)).await;
+                publication.lose(u32::from(number == 5) * 3);
+                let (unit, leap) = (frame(number), if number < 10 { 0 } else { 100_000_000 });
+                publication.push(Unit { dts: unit.dts + leap, pts: unit.pts + leap, ..unit });
+                publication.flush().unwrap();
+            }
+        };
+        let report = tokio::join!(watch(&node.services.fabric, cam(), Duration::from_secs(1)), publish).0.unwrap();
+        assert_eq!((report.tracks[0].frames, report.lost_frames, report.clock_leaps), (20, 3, 1));
+    });
+}
