@@ -409,7 +409,7 @@ fn every_served_list_of_proxies_is_checked() {
 #[test]
 fn every_served_address_is_a_declared_listener() {
     let optional = "rtspEncryption: optional\nrtmpEncryption: optional\nwebrtcLocalTCPAddress: :8189\n";
-    let config = case(&format!("{optional}acme: yes\nacmeDomains: [a.test]\n")).load().config;
+    let config = case(&format!("{optional}metrics: yes\nacme: yes\nacmeDomains: [a.test]\n")).load().config;
     let declared: Vec<_> = config.listeners().iter().map(|listener| listener.key).collect();
     for key in keys::GLOBAL.keys().filter(|key| key.since.is_some()) {
         let is_address = matches!(key.kind, keys::Kind::Address | keys::Kind::OptionalAddress);
