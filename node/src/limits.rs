@@ -164,6 +164,18 @@ pub const HTTP_LARGE_BODIES_MAX: usize = 3;
 /// Pages of metrics that are in memory at once, 4 MB each at 10,000 paths. Further scrapes wait, and are then refused.
 pub const METRICS_PAGES_MAX: usize = 4;
 
+/// Open event streams of the console on one node; more get 503. Each holds one frame.
+pub const CONSOLE_VIEWERS_MAX: usize = 32;
+
+/// Rows of one list in a frame of the console.
+pub const CONSOLE_ROWS_MAX: usize = 200;
+
+/// A console's search and path as JSON. Those of all viewers, twice, fit into a query to other nodes, which has 64 KB.
+pub const CONSOLE_SEARCH_BYTES_MAX: usize = 900;
+
+/// The paths, and likewise the sessions, in a node's report to the console: about 6,000. Both fit into a query's response.
+pub const CONSOLE_LIST_BYTES_MAX: usize = 1900 << 10;
+
 /// A request's body must have come in this time.
 pub const HTTP_BODY_WITHIN: Duration = Duration::from_secs(10);
 

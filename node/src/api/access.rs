@@ -21,7 +21,7 @@ use axum::response::{IntoResponse, Response};
 use weft_proto::credentials::ClientCredentials;
 
 use super::{ErrorBody, failure};
-use crate::auth::web::is_named;
+use crate::auth::web::{LoginPrompt, is_named};
 use crate::auth::{Action, AuthDecision, AuthError, AuthRequest, Authenticator, Credentials};
 use crate::config::auth::is_localhost;
 use crate::config::network::IpRange;
@@ -77,8 +77,9 @@ pub(super) async fn authenticate(State(rules): State<Arc<AccessRules>>, mut requ
         id: None,
         user_agent: text(request.headers(), &USER_AGENT),
     };
-    match rules.authenticator.check(&question).await {
-        AuthDecision::Allow { user, .. } => {
+    let prompt = LoginPrompt::of(request.headers());
+    let mut response = match rules.authenticator.check(&question).await {
+        AuthDecision::Allow { user, lease } => {
             // A browser adds a password that it remembers by itself, and `Bearer` never.
             let is_own_will =
                 user.is_some() && authorization.get(..6).is_some_and(|scheme| scheme.eq_ignore_ascii_case("bearer"));
@@ -89,6 +90,7 @@ pub(super) async fn authenticate(State(rules): State<Arc<AccessRules>>, mut requ
                 return failure(StatusCode::FORBIDDEN, FOREIGN_HOST);
             }
             request.extensions_mut().insert(User(user));
+            request.extensions_mut().insert(lease);
             let mut response = next.run(request).await;
             if is_own_will {
                 response.extensions_mut().insert(TokenAuthenticated);
@@ -99,7 +101,9 @@ pub(super) async fn authenticate(State(rules): State<Arc<AccessRules>>, mut requ
             RefusedClient { who: "API client", protocol: "HTTP", path: "/", peer }.because(hint(error));
             refusal(error)
         }
-    }
+    };
+    prompt.apply(&mut response);
+    response
 }
 
 /// MediaMTX's error, which clients compare, and beside it what to do.

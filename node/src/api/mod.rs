@@ -1,4 +1,4 @@
-//! The HTTP API: MediaMTX's `/v3` with the same shapes, beside it `/cluster`, `/health` and `/ready`.
+//! The HTTP API: MediaMTX's `/v3` with the same shapes, beside it `/cluster`, `/health`, `/ready` and the console.
 //!
 //! [`router`] asks an [`ApiSource`] and turns answers into JSON; it holds no state and knows sessions as rows, and names no protocol.
 //! Whoever serves it must use `into_make_service_with_connect_info::<SocketAddr>()`: a request whose peer is not known is
@@ -13,6 +13,7 @@ mod aggregate_test;
 mod auth;
 mod cluster;
 mod config;
+mod console;
 mod drain;
 mod fan_out;
 mod faults;
@@ -58,6 +59,7 @@ pub use cluster::{
     ClusterError, ClusterFuture, ClusterSource, NodeView, PathView, RelayLinkView, StatusView, TokenView, WhyView,
 };
 pub use config::{ConfigError, ConfigFuture, ConfigSource, DryRunResponse, Revision, WriteRequest, WriteResponse};
+pub use console::{Console, ConsoleBackends, ConsoleSource, PathOwnerView, PathOwners, PathTraffic};
 pub use drain::{DrainCommand, DrainView, NamedNode};
 pub use faults::{
     Direction, FaultBandwidth, FaultBursts, FaultError, FaultKind, FaultRequest, FaultSource, FaultView, Plane,
@@ -71,7 +73,7 @@ pub use startup::{WaitReason, waiting};
 /// Who may use the API, and which parts of it there are.
 #[derive(Clone)]
 pub struct RouterOptions {
-    /// Asked for every request except those for `/health` and `/ready`.
+    /// Asked for every request except those for `/health`, `/ready` and the console's files.
     pub authenticator: Arc<dyn Authenticator>,
     /// Counts logins and holds the keys of JWTs; without it, their routes are not there.
     pub auth: Option<Arc<AuthManager>>,
@@ -85,6 +87,8 @@ pub struct RouterOptions {
     pub cluster: Option<Arc<dyn ClusterSource>>,
     /// Knows the configuration; without it, `/v3/config` and `/cluster/config` are not there.
     pub config: Option<Arc<dyn ConfigSource>>,
+    /// Gathers live data; without it, the page and `/cluster/live` are not there.
+    pub console: Option<Arc<Console>>,
     /// The other nodes, whose part belongs into each answer; without them the node is alone.
     pub others: Option<Arc<dyn PeerNodes>>,
     /// Has the streams; without it, `/cluster/inspect` is not there.
@@ -111,6 +115,7 @@ impl Default for RouterOptions {
             auth: None,
             cluster: None,
             config: None,
+            console: None,
             others: None,
             fabric: None,
             faults: None,
@@ -129,6 +134,7 @@ pub fn router(source: Arc<dyn ApiSource>, access: RouterOptions) -> Router {
         .merge(cluster.unwrap_or_default())
         .merge(access.fabric.map(inspect::routes).unwrap_or_default())
         .merge(access.config.map(config::routes).unwrap_or_default())
+        .merge(access.console.clone().map(console::routes).unwrap_or_default())
         .merge(access.faults.map(faults::routes).unwrap_or_default());
     let rules = Arc::new(access::AccessRules {
         authenticator: access.authenticator,
@@ -148,6 +154,7 @@ pub fn router(source: Arc<dyn ApiSource>, access: RouterOptions) -> Router {
         .layer(from_fn_with_state(rules.clone(), access::authenticate));
     probes
         .router
+        .merge(access.console.map(console::assets).unwrap_or_default())
         .merge(protected)
         .layer(from_fn_with_state(rules, access::cross_origin))
         .layer(map_response(no_sniffing))

@@ -225,7 +225,7 @@ fn shortened(mut item: Value) -> Value {
 }
 
 /// Bytes of a value as JSON.
-fn size(value: &Value) -> usize {
+pub(super) fn size(value: &impl Serialize) -> usize {
     struct ByteCounter(usize);
     impl std::io::Write for ByteCounter {
         fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {

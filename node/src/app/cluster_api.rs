@@ -18,8 +18,8 @@ use crate::api::{
 
 /// Answers for the cluster, from this node's view of it.
 pub(super) struct ClusterApi {
-    cluster: Cluster,
-    history: Arc<OwnershipHistory>,
+    pub(super) cluster: Cluster,
+    pub(super) history: Arc<OwnershipHistory>,
     node: String,
     /// None on a node that is alone.
     relays: Option<Relays>,
@@ -124,7 +124,7 @@ fn before(state: &State, path_history: &PathHistory) -> Option<String> {
 }
 
 /// What people call a node; its id, where it is not a member any more.
-fn label(state: &State, node: NodeId) -> String {
+pub(super) fn label(state: &State, node: NodeId) -> String {
     state.members().get(node).map_or_else(|| node.to_string(), |member| member.facts.name.clone())
 }
 

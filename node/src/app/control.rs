@@ -19,7 +19,7 @@ use tracing::debug;
 
 use super::configuration::ConfigManager;
 use super::{api, cluster_api, faults, peer_queries};
-use crate::api::{FaultSource, RouterOptions, WaitReason, router, waiting};
+use crate::api::{Console, FaultSource, RouterOptions, WaitReason, router, waiting};
 use crate::auth::AuthManager;
 use crate::config::Config;
 use crate::server::{Generation, ServerError, Sockets};
@@ -44,6 +44,7 @@ pub(super) struct ApiBackends {
 /// The API, serving on the control thread.
 pub(super) struct ApiServer {
     answers: ApiBackends,
+    console: Arc<Console>,
     sockets: Sockets,
     address_file: PathBuf,
     /// Its own, so that whoever takes all places of media does not keep the operator out.
@@ -95,12 +96,12 @@ pub(super) fn bind(config: &Config, old: &Sockets) -> Result<Sockets, ServerErro
 
 impl ApiServer {
     /// Serves.
-    pub(super) fn start(config: &Config, answers: ApiBackends, mut sockets: Sockets) -> Self {
+    pub(super) fn start(config: &Config, answers: ApiBackends, console: Arc<Console>, mut sockets: Sockets) -> Self {
         let admission = Arc::default();
-        let generation = serve(config, &answers, &mut sockets, &admission);
+        let generation = serve(config, &answers, &console, &mut sockets, &admission);
         let address_file = config.data_dir.join(API_ADDRESS_FILE);
         record_address(&address_file, &sockets);
-        Self { answers, sockets, address_file, admission, _generation: generation }
+        Self { answers, console, sockets, address_file, admission, _generation: generation }
     }
 
     /// What is listened on now.
@@ -110,7 +111,7 @@ impl ApiServer {
 
     /// Goes on with other settings and sockets.
     pub(super) fn change(&mut self, config: &Config, mut sockets: Sockets) {
-        self._generation = serve(config, &self.answers, &mut sockets, &self.admission);
+        self._generation = serve(config, &self.answers, &self.console, &mut sockets, &self.admission);
         if sockets.local_addr("apiAddress") != self.sockets.local_addr("apiAddress") {
             record_address(&self.address_file, &sockets);
         }
@@ -138,12 +139,19 @@ fn hosts(config: &Config) -> Vec<String> {
     names.filter(|name| !name.is_empty()).collect()
 }
 
-fn serve(config: &Config, answers: &ApiBackends, sockets: &mut Sockets, admission: &Arc<Admission>) -> Generation {
+fn serve(
+    config: &Config,
+    answers: &ApiBackends,
+    console: &Arc<Console>,
+    sockets: &mut Sockets,
+    admission: &Arc<Admission>,
+) -> Generation {
     let access = RouterOptions {
         authenticator: answers.auth.clone(),
         auth: Some(answers.auth.clone()),
         cluster: Some(answers.cluster.clone()),
         config: Some(answers.config.clone()),
+        console: Some(console.clone()),
         others: Some(answers.others.clone()),
         fabric: Some(answers.node.fabric.clone()),
         faults: answers.faults.clone().map(|faults| faults as Arc<dyn FaultSource>),

@@ -5,6 +5,7 @@ mod api;
 mod cluster;
 mod cluster_api;
 mod configuration;
+mod console;
 mod control;
 mod drain;
 mod faults;

@@ -11,10 +11,9 @@ use weft_cluster::ownership::{NodeId, OwnershipClient as _};
 use weft_cluster::query::QueryResponses;
 use weft_proto::id::PathName;
 
-use super::api::NodeApi;
+use super::control::ApiBackends;
 use crate::acme::AcmeState;
-use crate::api::{self, PeerNodes};
-use crate::auth::AuthManager;
+use crate::api::{self, Console, PeerNodes};
 use crate::hooks::Hooks;
 
 /// The other nodes, over the mesh.
@@ -44,19 +43,24 @@ impl PeerNodes for MeshPeers {
 }
 
 /// Answers the others, on this thread, for as long as the node lives. One question after the other: each is answered
-/// without waiting for anything.
+/// without waiting for anything. Only the console's reports take longer, and are made aside.
 pub(super) fn answer(
-    source: Arc<NodeApi>,
+    backends: &ApiBackends,
+    console: Arc<Console>,
     acme: Rc<AcmeState>,
-    auth: Arc<AuthManager>,
     hooks: Arc<Hooks>,
     cluster: &Cluster,
 ) {
+    let (source, auth) = (backends.node.clone(), backends.auth.clone());
     let mut queries = cluster.queries();
     actix_rt::spawn(async move {
         while let Some(inquiry) = queries.recv().await {
             // Who has given up waiting would not read the answer.
             if !inquiry.is_wanted() {
+                continue;
+            }
+            if let Some(report) = console.answer(&inquiry.question) {
+                actix_rt::spawn(report.map(|answer| answer.map(|answer| inquiry.answer(answer))));
                 continue;
             }
             let answer = api::answer(&*source, &inquiry.question).await.or_else(|| acme.answer(&inquiry.question));

@@ -87,7 +87,6 @@ impl Node {
         let collections = servers.iter().flat_map(RunningServer::collections);
         let collections = collections.chain(hooks::collections(&services.hooks)).collect();
         let api = Arc::new(api::NodeApi::new(fabric.clone(), cluster.clone(), registry, policy.clone(), collections));
-        peer_queries::answer(api.clone(), acme.state(), auth.clone(), services.hooks.clone(), &cluster);
         acme.start(config, &cluster);
         let label = cluster::name(config);
         let (configuration, edit_requests) =
@@ -102,7 +101,9 @@ impl Node {
             faults: chaos.zip(services.faults.clone()).map(injected),
             auth: auth.clone(),
         };
-        let control = control::ApiServer::start(config, answers, api_sockets);
+        let console = super::console::start(&answers, &fabric);
+        peer_queries::answer(&answers, console.clone(), acme.state(), services.hooks.clone(), &cluster);
+        let control = control::ApiServer::start(config, answers, console, api_sockets);
         cluster.sources_changed();
         actix_rt::spawn(configuration::import(configuration.clone()));
         Ok(Self {

@@ -28,6 +28,8 @@ pub(in crate::api) enum Schema {
     Page(Box<Self>),
     /// Bytes that are not JSON.
     Binary,
+    /// Server-sent events, each with such data.
+    Events(Box<Self>),
 }
 
 impl Schema {
@@ -44,7 +46,11 @@ impl Schema {
 
     /// The body by its media type.
     pub(super) fn content(&self, components: &mut Map<String, Value>) -> Value {
-        let media_type = if matches!(self, Self::Binary) { "application/octet-stream" } else { "application/json" };
+        let media_type = match self {
+            Self::Binary => "application/octet-stream",
+            Self::Events(_) => "text/event-stream",
+            _ => "application/json",
+        };
         json!({media_type: {"schema": self.render(components)}})
     }
 
@@ -79,6 +85,7 @@ impl Schema {
                 },
             }),
             Self::Binary => scalar("binary"),
+            Self::Events(data) => data.render(components),
         }
     }
 }

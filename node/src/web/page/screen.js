@@ -124,5 +124,14 @@ class PlayerScreen {
     radio.hidden = !(isRadio && video.controls);
     // It has a button to play of its own.
     classList.toggle('radio', !radio.hidden);
+    this.#report();
+  }
+
+  /** Tells the console around this page whether it plays. `#console=` names its origin, which must be on this host. */
+  #report() {
+    const origin = new URLSearchParams(location.hash.slice(1)).get('console');
+    if (!origin || origin.replace(/^https?:\/\/|:\d+$/g, '') !== location.hostname) return;
+    const cause = this.#leftOut.some(isPictureName) ? 'unplayable' : document.body.dataset.cause;
+    window.parent.postMessage({ cause }, origin);
   }
 }

@@ -41,6 +41,8 @@ fn schemathesis_finds_no_server_error() {
         command.args(["--suppress-health-check=all", "--generation-with-security-parameters=false", "--warnings=off"]);
         // After a drain its 503 is right.
         command.arg("--exclude-path=/ready");
+        // It never ends.
+        command.arg("--exclude-path=/cluster/live");
         match &long {
             Some(examples) => command.args(["--phases=coverage,fuzzing", "--max-examples", examples]),
             None => command.args(["--phases=fuzzing", "--mode=positive", "--max-examples=3"]),

@@ -1,0 +1,116 @@
+//! Turns this node's byte counters into bitrates, and keeps its load of the last minutes.
+
+use std::collections::{HashMap, VecDeque};
+use std::iter::Sum;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use weft_proto::id::PathName;
+
+use super::ConsoleSource;
+
+/// Between two points of a chart.
+pub(super) const HISTORY_STEP: Duration = Duration::from_secs(5);
+
+/// Points of a chart: five minutes.
+pub(super) const HISTORY_POINTS: usize = 61;
+
+/// Over a shorter time, a bitrate only tells whether there was a keyframe.
+const RATE_WINDOW_MIN: Duration = Duration::from_millis(1900);
+
+/// A live path's counters on this node.
+#[derive(Clone, Debug)]
+pub struct PathTraffic {
+    /// The path.
+    pub name: PathName,
+    /// This node owns it. Otherwise its inbound bytes come from a relay, and the owner has counted them already.
+    pub is_owned: bool,
+    /// Its readers here.
+    pub readers: usize,
+    /// Received.
+    pub inbound_bytes: u64,
+    /// Sent to readers.
+    pub outbound_bytes: u64,
+}
+
+/// The load of a path, a node or the cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default)]
+pub(super) struct MediaLoad {
+    /// Live paths, counted at their owners.
+    pub(super) paths: u64,
+    pub(super) readers: u64,
+    /// Bits per second from publishers.
+    pub(super) inbound: u64,
+    /// Bits per second to readers.
+    pub(super) outbound: u64,
+}
+
+impl Sum for MediaLoad {
+    fn sum<I: Iterator<Item = Self>>(loads: I) -> Self {
+        loads.fold(Self::default(), |a, b| Self {
+            paths: a.paths.saturating_add(b.paths),
+            readers: a.readers.saturating_add(b.readers),
+            inbound: a.inbound.saturating_add(b.inbound),
+            outbound: a.outbound.saturating_add(b.outbound),
+        })
+    }
+}
+
+/// This node's load.
+pub(super) struct Meter {
+    measured: Instant,
+    /// Inbound and outbound bytes at that time.
+    counters: HashMap<PathName, (u64, u64)>,
+    loads: Arc<HashMap<PathName, MediaLoad>>,
+    history: VecDeque<MediaLoad>,
+}
+
+impl Meter {
+    pub(super) fn new(now: Instant) -> Self {
+        Self { measured: now, counters: HashMap::new(), loads: Arc::default(), history: VecDeque::new() }
+    }
+
+    /// The load of each path; measured anew unless that was just done.
+    pub(super) fn measure(&mut self, source: &dyn ConsoleSource, now: Instant) -> Arc<HashMap<PathName, MediaLoad>> {
+        let elapsed = now.saturating_duration_since(self.measured);
+        if elapsed < RATE_WINDOW_MIN {
+            return self.loads.clone();
+        }
+        // A counter that has fallen belongs to a new stream of the same name.
+        let rate = |bytes: u64, before| {
+            (bytes.checked_sub(before).unwrap_or(bytes) as f64 * 8.0 / elapsed.as_secs_f64()) as u64
+        };
+        let load = |path: &PathTraffic| {
+            let (inbound, outbound) = self.counters.get(&path.name).copied().unwrap_or_default();
+            MediaLoad {
+                paths: path.is_owned.into(),
+                readers: path.readers as u64,
+                inbound: if path.is_owned { rate(path.inbound_bytes, inbound) } else { 0 },
+                outbound: rate(path.outbound_bytes, outbound),
+            }
+        };
+        let traffic = source.traffic();
+        self.loads = Arc::new(traffic.iter().map(|path| (path.name.clone(), load(path))).collect());
+        self.counters =
+            traffic.into_iter().map(|path| (path.name, (path.inbound_bytes, path.outbound_bytes))).collect();
+        self.measured = now;
+        self.loads.clone()
+    }
+
+    /// Adds a point to the history. To be called every [`HISTORY_STEP`].
+    pub(super) fn record(&mut self, source: &dyn ConsoleSource, now: Instant) {
+        let total = self.measure(source, now).values().copied().sum();
+        if self.history.len() == HISTORY_POINTS {
+            self.history.pop_front();
+        }
+        self.history.push_back(total);
+    }
+
+    /// Oldest first.
+    pub(super) fn history(&self) -> Vec<MediaLoad> {
+        self.history.iter().copied().collect()
+    }
+}

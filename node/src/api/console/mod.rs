@@ -1,0 +1,225 @@
+//! The console: a page, and the live data that it shows. What it changes goes through the API's other routes.
+//!
+//! Two things run all the time, so that a page that was just opened has a past: the `journal` of events and the `meter` of this node's
+//! load. Only while somebody watches, each node's `report` is fetched once a second and merged into an `inventory`. Each viewer's `stream`
+//! cuts a `frame` from that. Whatever grows with the number of paths or sessions runs on the blocking pool, not on the control thread.
+
+mod assets;
+mod frame;
+mod inventory;
+mod journal;
+mod meter;
+mod report;
+mod stream;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant, SystemTime};
+
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+use tokio::task::spawn_blocking;
+use tokio::time::{sleep, timeout_at};
+use weft_proto::id::PathName;
+
+pub(super) use self::assets::router as assets;
+use self::frame::LiveQuery;
+use self::inventory::{Inventory, ReportCache};
+use self::journal::{ClusterEvent, Journal};
+use self::meter::Meter;
+pub use self::meter::PathTraffic;
+use self::report::{NodeReport, ReportRequest};
+pub(super) use self::stream::routes;
+use super::{ApiSource, ClusterSource, ConfigSource, PeerNodes, StatusView};
+
+/// What the console needs beyond the API's other sources. Called on the blocking pool.
+pub trait ConsoleSource: Send + Sync {
+    /// The counters of this node's live paths.
+    fn traffic(&self) -> Vec<PathTraffic>;
+
+    /// The owners of all paths that have one.
+    fn owners(&self) -> PathOwners;
+
+    /// The label of a path's previous owner, and why it lost the path.
+    fn previous_owner(&self, path: &PathName) -> Option<(String, &'static str)>;
+}
+
+/// Owners by path.
+pub type PathOwners = BTreeMap<PathName, PathOwnerView>;
+
+/// Who owns a path.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PathOwnerView {
+    /// The node's label.
+    pub node: Arc<str>,
+    /// It pulls a source, so the path can be moved.
+    pub is_pulled: bool,
+}
+
+/// Whom the console asks.
+pub struct ConsoleBackends {
+    /// This node's paths and sessions.
+    pub node: Arc<dyn ApiSource>,
+    /// The members.
+    pub cluster: Arc<dyn ClusterSource>,
+    /// The configuration.
+    pub config: Arc<dyn ConfigSource>,
+    /// The other nodes.
+    pub others: Arc<dyn PeerNodes>,
+    /// Traffic and owners.
+    pub paths: Arc<dyn ConsoleSource>,
+}
+
+/// Gathers live data, once for all viewers. It outlives reloads.
+pub struct Console {
+    backends: ConsoleBackends,
+    meter: Mutex<Meter>,
+    journal: Mutex<Journal>,
+    reports: Mutex<ReportCache>,
+    live: watch::Sender<LiveState>,
+    /// What each open stream asks for.
+    viewers: Mutex<Vec<Weak<LiveQuery>>>,
+    viewer_joined: Notify,
+    /// Held while a report is made: however many nodes ask, reports take one thread.
+    reporting: tokio::sync::Mutex<()>,
+}
+
+/// The newest of all that viewers see.
+#[derive(Clone, Default)]
+struct LiveState {
+    status: Option<Arc<StatusView>>,
+    /// Oldest first.
+    events: Arc<[ClusterEvent]>,
+    /// None while nobody watches.
+    inventory: Option<Arc<Inventory>>,
+}
+
+/// How often the cluster is checked for events. An event reaches viewers at once, without waiting for reports.
+const JOURNAL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// How often reports are gathered, and how long other nodes have for theirs.
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The least pause between two rounds of reports, however many viewers join.
+const REPORT_PAUSE: Duration = Duration::from_millis(200);
+
+impl Console {
+    /// Starts its tasks on this thread, for as long as the node lives.
+    pub fn start(backends: ConsoleBackends) -> Arc<Self> {
+        let console = Arc::new(Self {
+            backends,
+            meter: Mutex::new(Meter::new(Instant::now())),
+            journal: Mutex::default(),
+            reports: Mutex::default(),
+            live: watch::Sender::default(),
+            viewers: Mutex::default(),
+            viewer_joined: Notify::new(),
+            reporting: tokio::sync::Mutex::default(),
+        });
+        actix_rt::spawn(console.clone().keep_journal());
+        actix_rt::spawn(console.clone().keep_history());
+        actix_rt::spawn(console.clone().keep_inventory());
+        console
+    }
+
+    /// If another node asks for this one's report: the work of answering, which ends in nothing if this node is too busy.
+    pub fn answer(self: &Arc<Self>, question: &[u8]) -> Option<impl Future<Output = Option<Vec<u8>>> + use<>> {
+        let (console, request) = (self.clone(), serde_json::from_slice(question).ok()?);
+        Some(async move {
+            let report = console.report(request).await?;
+            spawn_blocking(move || serde_json::to_vec(&report).ok()).await.ok()?
+        })
+    }
+
+    async fn report(self: &Arc<Self>, request: ReportRequest) -> Option<NodeReport> {
+        let _turn = tokio::time::timeout(REPORT_INTERVAL, self.reporting.lock()).await.ok()?;
+        let runtime = tokio::runtime::Handle::current();
+        self.off_thread(move |console| runtime.block_on(NodeReport::of(console, &request))).await
+    }
+
+    async fn keep_journal(self: Arc<Self>) {
+        loop {
+            if let Ok(status) = self.backends.cluster.status().await {
+                self.off_thread(|console| console.observe(Arc::new(status))).await;
+            }
+            sleep(JOURNAL_INTERVAL).await;
+        }
+    }
+
+    fn observe(&self, status: Arc<StatusView>) {
+        let (mut journal, config, now) = (self.journal.lock(), self.backends.config.in_force(), SystemTime::now());
+        journal.observe_cluster(&status, &*self.backends.paths, now);
+        journal.observe_configuration(&config, now);
+        self.live.send_if_modified(|live| {
+            live.status = Some(status);
+            let has_news = live.events.last() != journal.events().last();
+            if has_news {
+                live.events = journal.events().into();
+            }
+            has_news
+        });
+    }
+
+    async fn keep_history(self: Arc<Self>) {
+        let mut ticks = tokio::time::interval(meter::HISTORY_STEP);
+        loop {
+            ticks.tick().await;
+            self.off_thread(|console| console.meter.lock().record(&*console.backends.paths, Instant::now())).await;
+        }
+    }
+
+    async fn keep_inventory(self: Arc<Self>) {
+        loop {
+            let viewers: Vec<_> = self.viewers.lock().iter().filter_map(Weak::upgrade).collect();
+            let Some(request) = ReportRequest::for_viewers(viewers) else {
+                self.off_thread(|console| {
+                    console.reports.lock().forget_reports();
+                    console.publish(None);
+                })
+                .await;
+                self.viewer_joined.notified().await;
+                continue;
+            };
+            let next = tokio::time::Instant::now() + REPORT_INTERVAL;
+            self.gather(request).await;
+            sleep(REPORT_PAUSE).await;
+            let _ = timeout_at(next, self.viewer_joined.notified()).await;
+        }
+    }
+
+    async fn gather(self: &Arc<Self>, request: ReportRequest) {
+        let (question, has_sessions) = (serde_json::to_vec(&request).unwrap_or_default(), request.wants_sessions());
+        let (own, others) = tokio::join!(self.report(request), self.backends.others.ask_all(question, REPORT_INTERVAL));
+        self.off_thread(move |console| {
+            let Some(status) = console.live.borrow().status.clone() else { return };
+            let others = others.parts.into_iter();
+            let others = others.filter_map(|part| Some((part.name, serde_json::from_slice(&part.answer).ok()?)));
+            let owners = console.journal.lock().owners();
+            let mut reports = console.reports.lock();
+            reports.update(
+                others.chain(own.map(|own| (status.node.clone(), own))),
+                &status,
+                console.backends.node.info().uptime,
+            );
+            let inventory = reports.merge(&owners, console.backends.node.configured_paths());
+            console.publish(Some(Arc::new(Inventory { has_sessions, ..inventory })));
+        })
+        .await;
+    }
+
+    /// The old inventory is freed outside the channel's lock, which the control thread takes too.
+    fn publish(&self, mut inventory: Option<Arc<Inventory>>) {
+        self.live.send_modify(|live| std::mem::swap(&mut live.inventory, &mut inventory));
+    }
+
+    /// Runs `work` on the blocking pool; `None` if it panics.
+    async fn off_thread<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Self) -> T + Send + 'static,
+    ) -> Option<T> {
+        let console = self.clone();
+        spawn_blocking(move || work(&console)).await.ok()
+    }
+}

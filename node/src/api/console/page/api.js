@@ -1,0 +1,100 @@
+// @ts-check
+// Requests to the node, with the viewer's credentials. They are sent as a header, never in an address, and last as long as the tab.
+
+/** @import { Frame } from './types.js' */
+import { sentence } from './format.js';
+
+const CREDENTIALS = `weft-console ${location.pathname}`;
+
+/** Milliseconds without a frame after which the node counts as lost. A machine that loses power closes no connection. */
+const SILENCE = 6000;
+
+/** Milliseconds for any other request; moving a source takes up to ten seconds. */
+const REQUEST_TIMEOUT = 20000;
+
+/** An answer that is no success. */
+export class ApiError extends Error {
+  constructor(/** @type {number} */ status, /** @type {string} */ message) {
+    super(sentence(message));
+    this.status = status;
+  }
+}
+
+export const explain = (/** @type {unknown} */ error) => (error instanceof ApiError ? error.message : 'The node does not answer.');
+
+/**
+ * Reads a stored text, after writing it if one is given. A browser may forbid storage; then nothing is remembered.
+ * @param {'sessionStorage' | 'localStorage'} place
+ * @param {string} key
+ * @param {string} [text]
+ */
+export function stored(place, key, text) {
+  try {
+    if (text !== undefined) window[place].setItem(key, text);
+    return window[place].getItem(key) || '';
+  } catch {
+    return text || '';
+  }
+}
+
+let authorization = stored('sessionStorage', CREDENTIALS);
+
+export const hasCredentials = () => authorization !== '';
+
+/** Without a user the secret is a token; without both, the viewer is logged out. */
+export function setCredentials(user = '', secret = '') {
+  const utf8 = (/** @type {string} */ text) => String.fromCharCode(...new TextEncoder().encode(text));
+  const header = user ? `Basic ${btoa(utf8(`${user}:${secret}`))}` : secret && `Bearer ${utf8(secret.trim())}`;
+  authorization = stored('sessionStorage', CREDENTIALS, header);
+}
+
+/** @type {(path: string) => Promise<any>} */
+export const get = async (path) => (await request(path, {})).json();
+
+/** @type {(path: string, body?: object, headers?: Record<string, string>) => Promise<any>} */
+export async function post(path, body = {}, headers = {}) {
+  return (await request(path, { method: 'POST', body: JSON.stringify(body), headers: { 'Content-Type': 'application/json', ...headers } })).json();
+}
+
+/**
+ * Yields the frames of one event stream. `EventSource` cannot send credentials.
+ * @param {string} query
+ * @param {AbortSignal} signal
+ * @returns {AsyncGenerator<Frame>}
+ */
+export async function* frames(query, signal) {
+  const connection = new AbortController();
+  const close = () => connection.abort();
+  signal.addEventListener('abort', close, { signal: connection.signal });
+  let timer = setTimeout(close, REQUEST_TIMEOUT);
+  try {
+    const { body } = await request(`cluster/live${query}`, { signal: connection.signal });
+    if (!body) return;
+    const reader = body.pipeThrough(new TextDecoderStream()).getReader();
+    for (let rest = ''; ;) {
+      const { done, value } = await reader.read();
+      if (done || signal.aborted) return;
+      clearTimeout(timer);
+      timer = setTimeout(close, SILENCE);
+      const events = (rest + value).split('\n\n');
+      rest = events.pop() || '';
+      // Each frame is complete, so only the newest counts.
+      const newest = events.findLast((event) => event.startsWith('data:'));
+      if (newest) yield JSON.parse(newest.slice('data:'.length));
+    }
+  } finally {
+    clearTimeout(timer);
+    close();
+  }
+}
+
+/** @type {(path: string, options: RequestInit) => Promise<Response>} */
+async function request(path, options) {
+  // `login=form` keeps the browser's own dialog away.
+  const headers = { Accept: '*/*; login=form', ...(authorization && { Authorization: authorization }), ...options.headers };
+  const url = new URL(`../${path}`, location.origin + location.pathname);
+  const response = await fetch(url, { cache: 'no-store', signal: AbortSignal.timeout(REQUEST_TIMEOUT), ...options, headers });
+  if (response.ok) return response;
+  const { hint, error } = await response.json().catch(() => ({}));
+  throw new ApiError(response.status, hint || error || `the answer has status ${response.status}`);
+}

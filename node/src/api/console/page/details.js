@@ -1,0 +1,114 @@
+// @ts-check
+// The page of one path, and that of one node.
+
+/** @import { Child, Frame, Load, Member, Path, View } from './types.js' */
+import { alternatives, drain, move, undrain } from './actions.js';
+import { POINTS, STEP, charts } from './charts.js';
+import { badge, empty, h, panel } from './dom.js';
+import { age, bitrate, count, milliseconds, number, percent, sentence } from './format.js';
+import { eventList, pathTable, sessionTable, sourceOf, table } from './lists.js';
+import { player, resetPlayer } from './player.js';
+import { href, nodeLink, route } from './route.js';
+import { LOSSY, topology } from './topology.js';
+
+/** The load of the open path. Nodes keep no history for single paths. */
+const recorded = { step: 0, loads: /** @type {Load[]} */ ([]) };
+
+/** @type {View} */
+export const pathView = {
+  section: 'Paths',
+  wants: { paths: 1, sessions: 10, events: 12 },
+  leave() {
+    recorded.loads = [];
+    resetPlayer();
+  },
+  render(frame) {
+    const [name, { nodes }] = [route().parameters.path, frame.status];
+    const path = frame.paths.find((path) => path.name === name);
+    if (!path) return absent(name, 'Nobody publishes or reads this path.', frame);
+    const canMove = path.pulled && alternatives(path.node, nodes).length > 0;
+    return [
+      h('div.title', {}, h('h1', {}, name), badge(path.state), canMove && h('button.end', { onclick: () => move(path, nodes) }, 'Move…')),
+      path.error && h('p.alert', { 'data-state': 'error' }, h('strong', {}, 'The source fails. '), sentence(path.error)),
+      h('div.columns', {}, panel('Route through the cluster', null, topology(frame, path)), panel('Stream', null, pathFacts(path, frame))),
+      h('div.columns', {}, player(frame, path), events(frame)),
+      charts(record(path.load, frame), [path.load], ['readers', 'inbound', 'outbound']),
+      panel('Sessions', h('a', { href: href('sessions', { path: name }) }, `All (${number(frame.sessionCount)})`), sessionTable(frame)),
+    ];
+  },
+};
+
+/** @type {View} */
+export const nodeView = {
+  section: 'Overview',
+  wants: { paths: 10, sessions: 10, events: 6 },
+  render(frame) {
+    const [{ node }, { nodes, leader }] = [route().parameters, frame.status];
+    // A machine that was set up anew has the name of a dead member.
+    const named = nodes.filter(({ name }) => name === node);
+    const [member, load] = [named.find(({ state }) => state !== 'down') || named[0], frame.loads[node]];
+    if (!member) return absent(node, 'The cluster has no node of this name.', frame);
+    const note = member.state === 'down' ? '' : !load ? 'This node sends no figures: it is unreachable, busy, or runs an older release.'
+      : member.state === 'draining' && `Draining: ${count(member.paths, 'path')} and ${count(load.readers, 'reader')} are left.`;
+    return [
+      h('div.title', {}, h('h1', {}, `Node ${node}`), badge(member.state), leader === node && badge('leader'),
+        member.state === 'up' && h('button.end', { onclick: () => drain(member, nodes) }, 'Drain…'),
+        member.state === 'draining' && h('button.end', { onclick: () => undrain(member) }, 'End drain…')),
+      note && h('p.alert', { 'data-state': 'warning' }, note),
+      (load || member.state === 'down') && charts(frame.history, load ? [load] : []),
+      h('div.columns', {}, panel('Links', null, linkTable(node, frame)), panel('Member', null, nodeFacts(member))),
+      panel('Paths owned or relayed', h('a', { href: href('paths', { node }) }, `All (${number(frame.pathCount)})`), pathTable(frame, true)),
+      panel('Sessions', h('a', { href: href('sessions', { node }) }, `All (${number(frame.sessionCount)})`), sessionTable(frame)),
+      events(frame),
+    ];
+  },
+};
+
+/** @type {(name: string, text: string, frame: Frame) => Child} */
+const absent = (name, text, frame) => [h('div.title', {}, h('h1', {}, name)), h('p.alert', {}, text), events(frame)];
+
+const events = (/** @type {Frame} */ frame) => panel('Events', null, h('div.scroll', { tabindex: 0 }, eventList(frame.events)));
+
+function facts(/** @type {Record<string, Child>} */ all) {
+  return h('dl', {}, Object.entries(all).map(([name, value]) => h('div', {}, h('dt', {}, name), h('dd', {}, value || '–'))));
+}
+
+/** @type {(path: Path, frame: Frame) => Child} */
+function pathFacts(path, frame) {
+  return facts({
+    Owner: nodeLink(path.node),
+    Source: sourceOf(path),
+    'Live for': path.state === 'live' && path.since && age(path.since, frame.time),
+    ...Object.fromEntries(path.tracks.map((track, at) => [`Track ${at + 1}`, track])),
+    'Relayed to': path.relays.map(([, to]) => to).sort().join(', '),
+    'Standby on': path.standbys.join(', '),
+  });
+}
+
+function nodeFacts(/** @type {Member} */ { zone, role, address, version, id, clockOffsetMs }) {
+  return facts({ Zone: zone, Role: role, Address: address, Version: version, 'Clock offset': milliseconds(clockOffsetMs), Id: id });
+}
+
+/** @type {(node: string, frame: Frame) => Child} */
+function linkTable(node, frame) {
+  const links = frame.links.filter(({ from, to, paths }) => from === node || (to === node && paths > 0));
+  if (!links.length) return empty('No links to other nodes.');
+  return table(links, ({ from, to }) => `${from} ${to}`, [
+    { title: 'Direction', kind: 'wide', cell: ({ from, to }) => (from === node ? ['To ', nodeLink(to)] : ['From ', nodeLink(from)]) },
+    { title: 'Paths', kind: 'number', cell: ({ paths }) => number(paths) },
+    { title: 'Bitrate', kind: 'number', cell: ({ bitsPerSecond }) => bitrate(bitsPerSecond) },
+    { title: 'Round trip', kind: 'number', cell: ({ roundTripMs }) => milliseconds(roundTripMs) },
+    { title: 'Loss', kind: 'number', cell: ({ lossPercent }) => h((lossPercent || 0) >= LOSSY ? 'b.problem' : 'span', {}, percent(lossPercent)) },
+  ]);
+}
+
+/**
+ * Adds to the path's history. After a gap, as when the tab was hidden, it begins anew.
+ * @type {(load: Load, frame: Frame) => Load[]}
+ */
+function record(load, frame) {
+  const step = Math.floor(Date.parse(frame.time) / STEP);
+  if (step === recorded.step) recorded.loads.pop();
+  else if (step !== recorded.step + 1) recorded.loads = [];
+  return Object.assign(recorded, { step, loads: [...recorded.loads, load].slice(-POINTS) }).loads;
+}

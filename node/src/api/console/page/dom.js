@@ -1,0 +1,95 @@
+// @ts-check
+// Builds elements and updates the page in place. Strings only ever become text nodes or attribute values, never markup.
+
+/** @import { Child } from './types.js' */
+
+const SVG_TAGS = new Set(['svg', 'g', 'path']);
+const HANDLERS = ['onclick', 'oninput', 'onsubmit', 'onclose', 'onpointermove', 'onpointerleave'];
+
+/**
+ * An element. `data-key` gives it an identity among its siblings; attributes that are `false` are left out.
+ * @param {string} selector a tag and its classes: `p.soft`
+ * @param {Record<string, string | number | boolean | ((event: any) => unknown)>} attributes
+ * @param {Child[]} children
+ */
+export function h(selector, attributes = {}, ...children) {
+  const [tag, ...classes] = selector.split('.');
+  const element = SVG_TAGS.has(tag) ? document.createElementNS('http://www.w3.org/2000/svg', tag) : document.createElement(tag);
+  element.classList.add(...classes);
+  for (const [name, value] of Object.entries(attributes)) {
+    if (HANDLERS.includes(name)) Reflect.set(element, name, value);
+    else if (value !== false) setAttribute(element, name, String(value));
+  }
+  element.append(...nodes(children));
+  return /** @type {HTMLElement} */ (element);
+}
+
+export const byId = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id));
+
+/** Has the page drawn again, after a change that did not come with a frame. */
+export const redraw = () => window.dispatchEvent(new Event('redraw'));
+
+/**
+ * Gives an element these children. What is unchanged stays, and with it focus, selection and a playing video.
+ * @param {Element} parent
+ * @param {Child} children
+ */
+export function patch(parent, children) {
+  const old = identify([...parent.childNodes]);
+  const wanted = identify(nodes(children));
+  for (const [key, node] of old) if (!wanted.has(key)) parent.removeChild(node);
+  let next = parent.firstChild;
+  for (const [key, fresh] of wanted) {
+    const kept = old.get(key);
+    if (kept) update(kept, fresh);
+    if (kept === next) next = kept.nextSibling;
+    else parent.insertBefore(kept || fresh, next);
+  }
+}
+
+/**
+ * A box with a heading.
+ * @param {string} title
+ * @param {Child} aside stands beside the heading
+ * @param {Child[]} content
+ */
+export const panel = (title, aside, ...content) => h('section.panel', { 'data-key': title }, h('div.heading', {}, h('h2', {}, title), aside), content);
+
+/** A state as a word in its colour. */
+export const badge = (/** @type {string} */ state) => h('span.badge', { 'data-state': state }, state);
+
+export const empty = (/** @type {string} */ text) => h('p.empty', {}, text);
+
+/** @type {(child: Child) => Node[]} */
+function nodes(child) {
+  if (Array.isArray(child)) return child.flatMap(nodes);
+  return child ? [typeof child === 'string' ? new Text(child) : child] : [];
+}
+
+/** Siblings by tag, class and key; those that are alike in these, by their order. */
+function identify(/** @type {Node[]} */ siblings) {
+  const seen = new Map();
+  return new Map(siblings.map((node) => {
+    const kind = node instanceof Element ? `${node.tagName} ${node.classList} ${node.getAttribute('data-key')}` : '';
+    seen.set(kind, (seen.get(kind) || 0) + 1);
+    return [`${seen.get(kind)} ${kind}`, node];
+  }));
+}
+
+/** @type {(node: Node, fresh: Node) => void} */
+function update(node, fresh) {
+  if (node.nodeValue !== fresh.nodeValue) node.nodeValue = fresh.nodeValue;
+  if (!(node instanceof Element && fresh instanceof Element)) return;
+  for (const name of node.getAttributeNames()) if (!fresh.hasAttribute(name)) node.removeAttribute(name);
+  for (const { name, value } of fresh.attributes) if (node.getAttribute(name) !== value) setAttribute(node, name, value);
+  for (const name of HANDLERS) Reflect.set(node, name, Reflect.get(fresh, name));
+  if (node instanceof HTMLInputElement && node !== document.activeElement) node.value = node.defaultValue;
+  patch(node, [...fresh.childNodes]);
+}
+
+/** @type {(element: Element, name: string, value: string) => void} */
+function setAttribute(element, name, value) {
+  // The Content-Security-Policy forbids the attribute, but not the property.
+  if (name === 'style') /** @type {HTMLElement} */ (element).style.cssText = value;
+  else element.setAttribute(name, value);
+}

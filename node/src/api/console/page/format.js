@@ -1,0 +1,44 @@
+// @ts-check
+// Numbers, times and names for people.
+
+const NUMBERS = new Intl.NumberFormat('en');
+const TIMES = new Intl.DateTimeFormat(undefined, { timeStyle: 'medium', hourCycle: 'h23' });
+const DAYS = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric' });
+
+export const number = (/** @type {number} */ value) => NUMBERS.format(value);
+
+/** @type {(value: number, noun: string) => string} */
+export const count = (value, noun) => `${number(value)} ${noun}${value === 1 ? '' : 's'}`;
+
+const rounded = (/** @type {number} */ value) => Number(value.toFixed(value < 10 ? 1 : 0));
+
+/** @type {(value: number, unit: string) => string} */
+function scaled(value, unit) {
+  const power = Math.min(4, Math.floor(Math.log10(Math.max(1, value)) / 3));
+  return `${rounded(value / 1000 ** power)}\u00a0${['', 'k', 'M', 'G', 'T'][power]}${unit}`;
+}
+
+export const bitrate = (/** @type {number} */ value) => scaled(value, 'bit/s');
+export const bytes = (/** @type {number} */ value) => scaled(value, 'B');
+export const milliseconds = (/** @type {number | null} */ value) => (value === null ? '–' : `${rounded(value)}\u00a0ms`);
+export const percent = (/** @type {number | null} */ value) => (value === null ? '–' : `${rounded(value)}%`);
+
+/** The local time, with the day unless it is today. */
+export function time(/** @type {string | number} */ at) {
+  const date = new Date(at);
+  return `${date.toDateString() === new Date().toDateString() ? '' : `${DAYS.format(date)}, `}${TIMES.format(date)}`;
+}
+
+/** @type {(since: string, now: string) => string} */
+export function age(since, now) {
+  const seconds = Math.max(0, (Date.parse(now) - Date.parse(since)) / 1000);
+  const units = Object.entries({ d: 86400, h: 3600, min: 60 });
+  const [unit, length] = units.find(([, length]) => seconds >= 2 * length) || ['s', 1];
+  return `${Math.floor(seconds / length)}\u00a0${unit}`;
+}
+
+/** `RTSP` of `rtspSession`, `rtspSource` or `rtspsessions`. */
+export const protocol = (/** @type {string} */ kind) => kind.replace(/(session|conn|source)s?$/i, '').toUpperCase().replace('WEB', 'Web');
+
+/** A message of the API as a sentence. */
+export const sentence = (/** @type {string} */ text) => text.replace(/^./, (first) => first.toUpperCase()).replace(/([^.])$/, '$1.');

@@ -1,0 +1,46 @@
+// @ts-check
+// The first page: whether all is well, and if not, where and why.
+
+/** @import { Frame, View } from './types.js' */
+import { charts } from './charts.js';
+import { h, panel } from './dom.js';
+import { count, number, sentence } from './format.js';
+import { eventList, pathTable } from './lists.js';
+import { href } from './route.js';
+import { legend, topology } from './topology.js';
+
+/** @type {View} */
+export const overviewView = {
+  section: 'Overview',
+  // The drawing takes names from more paths than the table shows.
+  wants: { paths: 30, events: 12, sort: 'readers' },
+  render: (frame) => [
+    summary(frame),
+    charts(frame.history, Object.values(frame.loads)),
+    h('div.columns', {},
+      panel('Cluster', legend(), topology(frame)),
+      panel('Events', h('a', { href: href('events') }, 'All events'), h('div.scroll', { tabindex: 0 }, eventList(frame.events)))),
+    panel('Most watched', h('a', { href: href('paths') }, `All paths (${number(frame.pathCount)})`), pathTable({ ...frame, paths: frame.paths.slice(0, 6) }, false)),
+  ],
+};
+
+/** What needs attention, each with the page that says more. */
+export function problems(/** @type {Frame} */ { status, loads, failing }) {
+  const found = status.nodes.filter(({ name, state }) => state !== 'up' || !loads[name]).map(({ name, state }) => {
+    const words = { up: 'sends no figures', suspect: 'is suspected', joined: 'has not come up yet' }[state] || `is ${state}`;
+    return { text: `Node ${name} ${words}`, state: state === 'down' ? 'error' : 'warning', link: href('node', { node: name }) };
+  });
+  if (failing) found.push({ text: `${count(failing, 'source')} failing`, state: 'error', link: href('paths', { search: 'failing' }) });
+  return [...found, ...status.troubles.map((text) => ({ text: sentence(text), state: 'error', link: href('node', { node: status.node }) }))];
+}
+
+function summary(/** @type {Frame} */ frame) {
+  const { nodes, leader, term } = frame.status;
+  const up = nodes.filter(({ state }) => state === 'up').length;
+  const title = nodes.length === 1 ? `Node ${nodes[0].name} is ${nodes[0].state}`
+    : up === nodes.length ? `All ${up} nodes are up` : `${up} of ${nodes.length} nodes in service`;
+  return h('div.title', {},
+    h('h1', {}, title),
+    problems(frame).map(({ text, state, link }) => h('a.badge', { href: link, 'data-state': state }, text)),
+    nodes.length > 1 && h('span.soft.end', {}, leader ? `Leader ${leader} · term ${term}` : 'No leader'));
+}

@@ -1,0 +1,54 @@
+// @ts-check
+// Plays a path in a frame with the node's own player page: WebRTC, and HLS if that does not play. The frame has another origin, so it
+// cannot see the console's credentials; where reading needs a log-in, it asks.
+
+/** @import { Frame, Path } from './types.js' */
+import { h, panel, redraw } from './dom.js';
+
+/** Milliseconds that a live path may take to play before the next protocol is tried. */
+const FALL_BACK_AFTER = 8000;
+
+/** What a player page reports when its protocol will never do, and when it plays or waits for a password. */
+const [HOPELESS, FINE] = [['unplayable', 'incapable', 'undecodable'], ['', 'refused', 'wrong']];
+
+const stopped = () => ({ index: -1, isChosen: false, cause: 'connecting', fineAt: performance.now() });
+
+let state = stopped();
+
+export function resetPlayer() {
+  state = stopped();
+}
+
+/**
+ * It starts only when asked: a reader opens a relay and starts an on-demand source, which changes what the page is there to show.
+ * @type {(frame: Frame, path: Path) => HTMLElement}
+ */
+export function player({ players, status }, path) {
+  if (!players.length) return panel('Player', null, h('div.screen', {}, `WebRTC and HLS are off on node ${status.node}.`));
+  if (!players[state.index]) return panel('Player', null, h('div.screen', {}, h('button.play', { onclick: () => play(0, false) }, 'Play')));
+  if (FINE.includes(state.cause) || ['idle', 'waiting', 'failing'].includes(path.state)) state.fineAt = performance.now();
+  const hasFailed = HOPELESS.includes(state.cause) || performance.now() - state.fineAt > FALL_BACK_AFTER;
+  if (hasFailed && !state.isChosen && players[state.index + 1]) state = { ...stopped(), index: state.index + 1 };
+
+  const { scheme, port } = players[state.index];
+  const address = `${scheme}://${location.hostname}:${port}/${path.name.split('/').map(encodeURIComponent).join('/')}/`;
+  const src = `${address}#console=${location.origin}`;
+  const buttons = h('div.buttons', {},
+    players.map(({ name }, index) => h('button', { 'aria-pressed': String(index === state.index), onclick: () => play(index, true) }, name)),
+    h('button', { onclick: () => play(-1, false) }, 'Stop'));
+  const sandbox = 'allow-scripts allow-same-origin allow-forms';
+  return panel('Player', buttons,
+    h('iframe.screen', { 'data-key': src, src, sandbox, allow: 'autoplay; fullscreen', title: `Player of ${path.name}` }),
+    h('small.caption', {}, state.index > 0 && !state.isChosen && `${players[0].name} did not play. `,
+      h('a', { href: address, target: '_blank' }, address)));
+}
+
+/** @type {(index: number, isChosen: boolean) => void} */
+function play(index, isChosen) {
+  state = { ...stopped(), index, isChosen };
+  redraw();
+}
+
+window.addEventListener('message', ({ source, data }) => {
+  if (source === document.querySelector('iframe')?.contentWindow && typeof data?.cause === 'string') state.cause = data.cause;
+});

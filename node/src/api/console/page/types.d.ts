@@ -1,0 +1,49 @@
+// What the node sends, for checking the scripts. It is not served; `/openapi.json` explains the fields.
+
+export interface Load { paths: number; readers: number; inbound: number; outbound: number }
+
+export interface Member {
+  id: string; name: string; zone: string; state: string; role: string; version: string; address: string;
+  paths: number; clockOffsetMs: number | null;
+}
+
+export interface Link { from: string; to: string; roundTripMs: number | null; lossPercent: number | null; bitsPerSecond: number; paths: number }
+
+export interface Path {
+  name: string; node: string; state: string; source: string; pulled: boolean; since: string | null; error: string | null;
+  tracks: string[]; load: Load; readers: Record<string, number>; relays: [string, string][]; standbys: string[];
+}
+
+export interface Session {
+  list: string; id: string; node: string; created: string; remoteAddr: string; state: string; path: string; query: string;
+  user: string; userAgent: string; inboundBytes: number; outboundBytes: number;
+}
+
+export interface ClusterEvent { id: number; time: string; level: string; text: string; detail: string }
+
+export interface Frame {
+  time: string; user: string | null; revision: number; failing: number; omitted: number;
+  status: { node: string; leader: string | null; quorum: boolean; term: number; nodes: Member[]; troubles: string[] };
+  players: { name: string; scheme: string; port: number }[];
+  loads: Record<string, Load>; history: Load[]; links: Link[];
+  paths: Path[]; pathCount: number; sessions: Session[]; sessionCount: number; events: ClusterEvent[]; eventCount: number;
+}
+
+export interface Revision { revision: number; time: string | null; node: string; user: string | null; what: string }
+
+export interface Difference { key: string; from: unknown; to: unknown }
+
+export type Child = Node | string | false | null | undefined | Child[];
+
+export type Parameters = Record<string, string | number>;
+
+/** A page of the console. */
+export interface View {
+  /** The entry of the menu that it belongs to. */
+  section: string;
+  /** What it asks of `/cluster/live`, beside the parameters of its address. */
+  wants: Parameters;
+  render(frame: Frame): Child;
+  /** Forgets what it has kept. */
+  leave?(): void;
+}

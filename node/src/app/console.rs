@@ -1,0 +1,64 @@
+//! The console, put together, and what it reads from the fabric and the cluster.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use weft_cluster::membership::{Cluster, OwnershipHistory};
+use weft_cluster::ownership::{NodeId, PublisherKind};
+use weft_cluster::{Fabric, PathDescription};
+use weft_proto::id::PathName;
+
+use super::cluster_api::label;
+use super::control::ApiBackends;
+use crate::api::{Console, ConsoleBackends, ConsoleSource, PathOwnerView, PathOwners, PathTraffic};
+
+/// Starts the console's tasks on this thread.
+pub(super) fn start(api: &ApiBackends, fabric: &Fabric) -> Arc<Console> {
+    let (cluster, history) = (api.cluster.cluster.clone(), api.cluster.history.clone());
+    Console::start(ConsoleBackends {
+        node: api.node.clone(),
+        cluster: api.cluster.clone(),
+        config: api.config.clone(),
+        others: api.others.clone(),
+        paths: Arc::new(ConsolePaths { fabric: fabric.clone(), cluster, history }),
+    })
+}
+
+struct ConsolePaths {
+    fabric: Fabric,
+    cluster: Cluster,
+    history: Arc<OwnershipHistory>,
+}
+
+impl ConsoleSource for ConsolePaths {
+    fn traffic(&self) -> Vec<PathTraffic> {
+        let traffic = |path: PathDescription| PathTraffic {
+            is_owned: path.node == self.fabric.node() && path.online_since.is_some(),
+            name: path.name,
+            readers: path.readers.len(),
+            inbound_bytes: path.inbound_bytes,
+            outbound_bytes: path.outbound_bytes,
+        };
+        self.fabric.names().iter().filter_map(|name| self.fabric.describe(name)).map(traffic).collect()
+    }
+
+    fn owners(&self) -> PathOwners {
+        // Commits wait for this lock, so under it the owners are only copied.
+        let state = self.cluster.state().read();
+        let labels: BTreeMap<NodeId, Arc<str>> =
+            state.members().iter().map(|(id, member)| (id, member.facts.name.as_str().into())).collect();
+        let owners: Vec<_> =
+            state.paths().iter().filter_map(|(path, record)| Some((path.clone(), record.owner?))).collect();
+        drop(state);
+        let views = owners.into_iter().filter_map(|(path, owner)| {
+            let node = labels.get(&owner.claim.node)?.clone();
+            Some((path, PathOwnerView { node, is_pulled: owner.kind == PublisherKind::Pulled }))
+        });
+        views.collect()
+    }
+
+    fn previous_owner(&self, path: &PathName) -> Option<(String, &'static str)> {
+        let (node, reason) = self.history.of(path)?.before?;
+        Some((label(&self.cluster.state().read(), node), reason.as_str()))
+    }
+}
