@@ -4,6 +4,7 @@ mod commands_and_files_need_credentials;
 mod readers_count_from_setup;
 mod routes_keep_to_their_description;
 mod sessions_are_kicked;
+mod the_console_shows_the_cluster;
 
 use std::time::Duration;
 

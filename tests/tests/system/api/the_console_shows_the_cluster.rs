@@ -1,0 +1,116 @@
+//! The console in Chromium, whose steps are in `tests/browser/console.mjs`, and its event stream by itself.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpStream;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+use weft_tests::camera::Cameras;
+use weft_tests::cluster::{Cluster, Setup};
+use weft_tests::deadline::Deadline;
+use weft_tests::process::Process;
+use weft_tests::rtsp::Player;
+use weft_tests::server::Server;
+use weft_tests::urls::Urls as _;
+use weft_tests::{http, media, publisher, rust_files, tools, wait};
+
+use super::send;
+
+const HOSTILE: &str = r#""'><img src=x onerror=alert(1)>"#;
+
+/// The harness asks the API without credentials. The browser must log in, because it says that it comes through a proxy.
+const USERS: &str = "authInternalUsers:
+  - {user: admin, pass: sécret, permissions: [{action: api}]}
+  - {user: any, ips: [127.0.0.1], permissions: [{action: api}]}
+  - {user: any, permissions: [{action: read}, {action: publish}]}";
+
+#[test]
+#[expect(clippy::print_stdout, reason = "figures are for people")]
+fn an_operator_uses_it_in_a_browser() {
+    let _limit = Deadline::seconds(400);
+    let cameras = Cameras::start();
+    let setup = |(name, zone)| {
+        let setup = Setup::new(name).in_zone(zone).with_all_protocols().with(USERS);
+        let setup = setup.with_path("door", &format!("source: '{}'", cameras.url("door")));
+        (0..1000).fold(setup, |setup, number| setup.with_path(&format!("many/{number}"), ""))
+    };
+    let mut cluster = Cluster::with(&[("a", "west"), ("b", "west"), ("c", "east")].map(setup));
+    let _stage = cluster.publish(2, "stage");
+    cluster.wait_owner("stage", Some("c"));
+    let mut reader = Player::start(cluster.nodes[1].rtsp_address(), &cluster.nodes[1].rtsp("stage"));
+    // WebRTC cannot carry AAC.
+    let mut aac = Command::new(tools::ffmpeg());
+    aac.args(media::QUIET).args("-re -f lavfi -i anullsrc -c:a aac -f rtsp -rtsp_transport tcp -user_agent".split(' '));
+    aac.arg(HOSTILE).arg(cluster.nodes[0].rtsp("aac"));
+    let _aac = Process::start("ffmpeg", aac);
+    // No live path can have such a name, but a configured pattern can.
+    let escaped: String = HOSTILE.bytes().map(|byte| format!("%{byte:02X}")).collect();
+    assert!(cluster.try_publish(0, &escaped).is_err());
+    cluster.wait("the pattern to be added", |cluster| {
+        cluster.nodes[0].send("POST", &format!("/v3/config/paths/add/~{escaped}"), &json!({})).status != 503
+    });
+
+    let mut command = Command::new(tools::node());
+    command.arg(rust_files::root().join("tests/browser/console.mjs"));
+    command.arg(format!("http://{}/", cluster.nodes[0].api_address())).arg(HOSTILE);
+    command.arg(tools::target().join("screenshots")).env("WEFT_CHROMIUM", tools::chromium());
+    let mut browser = Process::start("the browser", command);
+    while reader.next(Instant::now() + Duration::from_secs(1)).is_ok() {
+        browser.assert_running();
+    }
+    let mut after = |step: &str| browser.wait_said(step, 200, |log| log.contains(&format!("done: {step}")));
+    after("all are up");
+    assert!(cluster.nodes[1].log().contains("kicked"));
+    let killed = cluster.nodes[2].kill();
+    after("c is drawn as down");
+    println!("the drawing changed {:?} after the kill", killed.elapsed());
+    after("the cause is told");
+    cluster.nodes[1].kill();
+    after("no quorum");
+    cluster.nodes[0].kill();
+    after("no connection");
+    cluster.nodes[0].start();
+    browser.wait(90);
+    assert!(browser.log().contains("done: reconnect"), "{}", browser.log());
+    println!("{}", browser.log());
+}
+
+const ADMIN: &str = "Authorization: Bearer admin:secret\r\n";
+
+/// The lines of an event stream, unless it is refused.
+fn open_stream(server: &Server, query: &str) -> Option<impl Iterator<Item = String> + use<>> {
+    let mut stream = TcpStream::connect(server.api_address()).unwrap();
+    write!(stream, "GET /cluster/live?{query} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{ADMIN}\r\n")
+        .unwrap();
+    let mut lines = BufReader::new(stream).lines().map(Result::unwrap);
+    lines.next().unwrap().contains("200").then_some(lines)
+}
+
+#[test]
+fn its_stream_is_bounded_and_ends_with_the_permission() {
+    let _limit = Deadline::seconds(120);
+    let users = |pass| json!([{"user": "admin", "pass": pass, "permissions": [{"action": "api"}]}, {"user": "any", "permissions": [{"action": "publish"}]}]);
+    let server = Server::with(&format!("authInternalUsers: {}", users("secret")));
+    let page = http::get(server.api_address(), "/console/").unwrap();
+    assert!(page.status == 200 && page.head.contains("frame-ancestors 'none'"), "{}", page.head);
+    let refusal = send(&server, "GET /cluster/live", "Accept: */*; login=form\r\n", &Value::Null);
+    assert!(refusal.status == 401 && !refusal.head.to_lowercase().contains("basic"), "{}", refusal.head);
+    assert!(open_stream(&server, &format!("search={}", "x".repeat(1000))).is_none());
+
+    let _publisher = publisher::Publisher::start(server.rtsp_address(), "cam?token=hidden").unwrap();
+    let lines = open_stream(&server, "paths=1&sessions=1").unwrap();
+    let mut frames = lines.filter_map(|line| serde_json::from_str::<Value>(line.strip_prefix("data: ")?).ok());
+    let frame = frames.find(|frame| frame["paths"][0]["load"]["inbound"].as_u64() > Some(0)).unwrap();
+    assert_eq!(frame["sessions"][0]["query"], "token=<redacted>");
+
+    let others: Vec<_> = (0..40).map_while(|_| open_stream(&server, "")).collect();
+    assert_eq!(others.len(), 31);
+    drop(others);
+    wait::until("a place for another viewer", 30, || open_stream(&server, "").map(drop));
+
+    let change = json!({"authInternalUsers": users("changed")});
+    assert_eq!(send(&server, "PATCH /v3/config/global/patch", ADMIN, &change).status, 200);
+    // Returns when the node has ended the stream.
+    frames.for_each(drop);
+}
