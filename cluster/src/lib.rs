@@ -17,7 +17,7 @@
 //! | 3 | `publication`, `raft`, `subscription` |
 //! | 2 | `liveness`, `mesh`, `path`, `placement` |
 //! | 1 | `identity`, `ownership`, `stream` |
-//! | 0 | `clock`, `failpoints`, `limits`, `metrics`, `sys` |
+//! | 0 | `clock`, `failpoints`, `limits`, `metrics`, `sys`, `trace` |
 #![forbid(unsafe_code)]
 
 mod clock;
@@ -42,6 +42,7 @@ mod storage;
 pub mod stream;
 mod subscription;
 mod sys;
+pub mod trace;
 
 pub use clock::Clock;
 pub use fabric::{

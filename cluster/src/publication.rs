@@ -13,6 +13,7 @@ use crate::path::{
     RelayRequest, SessionInfo,
 };
 use crate::stream::{RelayedUnit, Replaced, Stream};
+use crate::trace::{FirstFrame, Trace, Waiter};
 
 /// What a publisher pushes into.
 #[derive(Debug)]
@@ -22,6 +23,7 @@ pub struct Publication {
     slot: Arc<PublisherSlot>,
     tracks: Tracks,
     staged: Vec<Unit>,
+    first_frame: Option<FirstFrame>,
     events: mpsc::Receiver<PublisherEvent>,
 }
 
@@ -29,15 +31,24 @@ impl Publication {
     /// Asks the registry to accept a publisher.
     pub(crate) async fn open(registry: Arc<RegistryHandle>, request: PublishRequest) -> Result<Self, PublishError> {
         let tracks = request.tracks.clone();
-        let handle = |registry, (shared, AcceptedPublisher { slot, events })| Self {
+        let PublishRequest { path, info, .. } = &request;
+        let span = Trace::Path(path).span("publish").session(info.kind, &info.id).waiting_as(Waiter::Publisher, path);
+        let key = span.key();
+        let handle = move |registry, (shared, AcceptedPublisher { slot, events })| Self {
             registry,
             shared,
             slot,
             tracks,
             staged: Vec::new(),
+            first_frame: key.map(FirstFrame::after),
             events,
         };
-        registry.open(request, handle).await.ok_or(PublishError::Unavailable)?
+        let opened = registry.open(request, handle).await.unwrap_or(Err(PublishError::Unavailable));
+        match &opened {
+            Ok(publication) => span.set("weft.result", if publication.is_active() { "active" } else { "standby" }),
+            Err(error) => span.fail(error),
+        };
+        opened
     }
 
     /// The path.
@@ -69,6 +80,9 @@ impl Publication {
     pub fn flush_arrived(&mut self, at: Now) -> Result<(), Replaced> {
         if self.staged.is_empty() {
             return Ok(());
+        }
+        if let Some(wait) = self.first_frame.take() {
+            wait.finish("first frame", self.path());
         }
         let (now, wall) = self.registry.clocks();
         self.slot.stall_detector.note_activity(now);
@@ -121,6 +135,8 @@ impl Publication {
 impl Drop for Publication {
     fn drop(&mut self) {
         let _ = self.flush();
+        let (info, reason) = (&self.slot.info, self.slot.ended.get().map_or("it left", |reason| reason.as_str()));
+        Trace::Path(self.path()).span("unpublish").session(info.kind, &info.id).set("weft.reason", reason);
         self.shared.publisher.lock().take_if(|slot| slot.id == self.slot.id);
         self.shared.standbys.lock().retain(|slot| slot.id != self.slot.id);
         self.registry.notice(self.path().clone(), true, self.slot.id);

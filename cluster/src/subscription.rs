@@ -14,6 +14,7 @@ use crate::path::{
     EndReason, PathShared, ReaderRole, ReaderSlot, RegistryHandle, SessionInfo, SubscribeError, SubscribeRequest,
 };
 use crate::stream::{Cursor, Delivery, Join, ReadState, Start, StartLimits, Stream, StreamKey, Times, WorkerWaker};
+use crate::trace::{FirstFrame, SpanKey, TraceSpan};
 
 /// A place among the readers of a path. Ends when dropped.
 #[derive(Debug)]
@@ -21,6 +22,8 @@ pub struct ReaderHandle {
     registry: Arc<RegistryHandle>,
     shared: Arc<PathShared>,
     slot: Arc<ReaderSlot>,
+    /// The span in which it was opened, if that was recorded.
+    span_key: Option<SpanKey>,
 }
 
 impl ReaderHandle {
@@ -31,9 +34,18 @@ impl ReaderHandle {
         info: SessionInfo,
         role: ReaderRole,
     ) -> Result<Self, SubscribeError> {
+        let span = match role {
+            // The relay has a span already.
+            ReaderRole::Relay => TraceSpan::NONE,
+            ReaderRole::Asking => TraceSpan::of_reader("describe", &path),
+            _ => TraceSpan::of_reader("subscribe", &path),
+        };
+        let (span_key, span) = (span.key(), span.session(info.kind, &info.id).fail("the client left while it waited"));
         let request = SubscribeRequest { path, info, role };
-        let handle = |registry, (shared, slot)| Self { registry, shared, slot };
-        registry.open(request, handle).await.ok_or(SubscribeError::Unavailable)?
+        let handle = move |registry, (shared, slot)| Self { registry, shared, slot, span_key };
+        let opened = registry.open(request, handle).await.unwrap_or(Err(SubscribeError::Unavailable));
+        span.outcome(&opened);
+        opened
     }
 
     /// The stream that is read.
@@ -78,12 +90,23 @@ pub struct Subscription {
     generation: u32,
     /// Batches until the next one is measured.
     until_sample: u8,
+    first_frame: Option<FirstFrame>,
 }
 
 impl Subscription {
     pub(crate) fn new(handle: Arc<ReaderHandle>, waker: &Arc<WorkerWaker>, cursor: Cursor, joined: Tracks) -> Self {
         handle.stream().wakers().add(waker);
-        Self { handle, waker: waker.clone(), cursor, joined, relied: Vec::new(), generation: 0, until_sample: 0 }
+        let first_frame = handle.span_key.map(FirstFrame::after);
+        Self {
+            handle,
+            waker: waker.clone(),
+            cursor,
+            joined,
+            relied: Vec::new(),
+            generation: 0,
+            until_sample: 0,
+            first_frame,
+        }
     }
 
     /// The stream's name for the worker's pump.
@@ -134,7 +157,7 @@ impl Subscription {
     /// none comes pictures are left out after three seconds, and the publisher is asked for one. Not before: narrow ways of few must not
     /// cost all others the quality that keyframes take.
     pub fn read_within(&mut self, room: Option<usize>, out: &mut Vec<Delivery>) -> ReadState {
-        let ReaderHandle { registry, shared, slot } = &*self.handle;
+        let ReaderHandle { registry, shared, slot, .. } = &*self.handle;
         let state = shared.stream.read(&mut self.cursor, registry.now(), room, out);
         slot.skipped.fetch_add(self.cursor.take_skipped(), Ordering::Relaxed);
         self.compare(out);
@@ -147,6 +170,9 @@ impl Subscription {
         let Some(Delivery { entry, .. }) = batch.first() else { return };
         if self.until_sample == 0 {
             self.until_sample = SAMPLE_EVERY;
+            if let Some(wait) = self.first_frame.take() {
+                wait.finish("first frame out", self.stream().path());
+            }
             if let Some(backlog) = self.cursor.backlog(entry, self.stream().bounds().1) {
                 METRICS.frame_latency.observe(self.handle.registry.now().since(entry.arrived));
                 METRICS.reader_queue.observe(backlog as f64 + batch.len() as f64);
@@ -168,7 +194,7 @@ impl Subscription {
     /// `startMax`, nor again before pictures have waited for a tenth of a second, into which their times are
     /// compressed. Says whether it was done.
     pub fn repair(&mut self, again: bool, bytes_max: usize) -> bool {
-        let ReaderHandle { registry, shared, slot } = &*self.handle;
+        let ReaderHandle { registry, shared, slot, .. } = &*self.handle;
         let is_done = shared.stream.repair(&mut self.cursor, registry.now(), again, bytes_max);
         slot.skipped.fetch_add(self.cursor.take_skipped(), Ordering::Relaxed);
         is_done

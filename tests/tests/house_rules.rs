@@ -187,7 +187,7 @@ fn modules_of_the_node_use_only_lower_floors() {
 #[test]
 fn modules_of_the_cluster_use_only_lower_floors() {
     let floors = [
-        "clock failpoints limits metrics sys",
+        "clock failpoints limits metrics sys trace",
         "identity ownership stream",
         "liveness mesh path placement",
         "publication raft subscription",

@@ -7,12 +7,14 @@ use tokio::sync::Notify;
 use weft_proto::id::PathName;
 
 use crate::ownership::{Entry, EntryResponse, NodeId, State};
-use crate::raft::Observer;
+use crate::raft::{Observer, trace_failover};
 
 /// Wakes the member when something has been agreed, says what, and lets others look.
 pub(super) struct ApplyNotifier {
     pub(super) notify: Notify,
     id: NodeId,
+    /// The incarnation that this process began in.
+    incarnation: u64,
     agreed: Mutex<AppliedChanges>,
     observer: Option<Arc<dyn Observer>>,
 }
@@ -47,8 +49,8 @@ impl AppliedChanges {
 }
 
 impl ApplyNotifier {
-    pub(super) fn new(id: NodeId, observer: Option<Arc<dyn Observer>>) -> Self {
-        Self { notify: Notify::new(), id, agreed: Mutex::new(AppliedChanges::everything()), observer }
+    pub(super) fn new(id: NodeId, incarnation: u64, observer: Option<Arc<dyn Observer>>) -> Self {
+        Self { notify: Notify::new(), id, incarnation, agreed: Mutex::new(AppliedChanges::everything()), observer }
     }
 
     /// What has been agreed since the last time.
@@ -62,6 +64,7 @@ impl Observer for ApplyNotifier {
         if let Some(observer) = &self.observer {
             observer.applied(index, entry, answer, state);
         }
+        trace_failover((self.id, self.incarnation), index, entry, answer, state);
         self.agreed.lock().add(self.id, entry, state);
         self.notify.notify_one();
     }

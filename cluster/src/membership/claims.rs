@@ -9,6 +9,7 @@ use super::owned_paths::ReconcileView;
 use crate::mesh::Transport;
 use crate::ownership::{ClaimError, ClaimId, Entry, EntryRefusal, EntryResponse, MemberState, PublisherKind};
 use crate::raft::ProposeError;
+use crate::trace::{SpanKey, Trace, Waiter};
 
 impl<T: Transport> Member<T> {
     /// Claims a path for a publisher that this node has. Without a commit when the node holds the path already.
@@ -48,7 +49,10 @@ impl<T: Transport> Member<T> {
             let now_micros = self.wall_micros();
             let entry = Entry::Claim { id, path: path.clone(), kind, now_micros, take_over };
             let left = deadline.saturating_duration_since(tokio::time::Instant::now());
+            let span = Trace::Path(path).span("claim").keyed(SpanKey::of_claim(id));
+            let span = span.on_behalf_of(Waiter::Publisher, path);
             let answer = self.shared.consensus.propose(entry, left).await;
+            span.outcome(&answer);
             let (index, stopped) = match &answer {
                 Ok((index, _)) => (*index, false),
                 Err(error) => (0, *error == ProposeError::Stopped),

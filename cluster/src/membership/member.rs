@@ -127,7 +127,7 @@ pub(super) enum MemberTask {
 impl<T: Transport> Member<T> {
     /// Starts with what is on the disk; `image` is what [`Disk::load`] gave. [`Self::run`] must follow.
     pub async fn start(config: MemberConfig<T>, image: &DiskImage) -> Result<Self, StartError> {
-        let wake = Arc::new(ApplyNotifier::new(config.id, config.observer));
+        let wake = Arc::new(ApplyNotifier::new(config.id, config.incarnation, config.observer));
         let consensus = Consensus::start(
             ConsensusConfig {
                 id: config.id,

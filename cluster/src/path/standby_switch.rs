@@ -13,6 +13,7 @@ use super::core::{Event, SessionId};
 use super::shared::{PathShared, PublishTarget, PublisherSlot};
 use crate::metrics::METRICS;
 use crate::stream::Stream;
+use crate::trace::Trace;
 
 /// A better publisher must have been well for so long to get its path back: one that comes and goes would take it to and fro.
 pub(super) const RETURN_AFTER: Duration = Duration::from_secs(5);
@@ -88,6 +89,7 @@ impl PathActor {
         let (path, epoch) = (stream.path(), stream.epoch().0);
         info!(%path, epoch, kind = slot.info.kind, session = slot.info.id, units, "a standby has taken over");
         METRICS.takeovers.inc();
+        Trace::Path(path).span("takeover").session(slot.info.kind, &slot.info.id).epoch(stream.epoch());
         *self.shared.publisher.lock() = Some(slot);
     }
 
@@ -122,6 +124,7 @@ impl Handler<FailoverTick> for PathActor {
             if self.core.publisher() != Some(active.id) {
                 let (path, silent_for) = (self.shared.stream.path(), active.stall_detector.silent_for(now));
                 warn!(%path, session = active.info.id, ?silent_for, "publisher stalled: no media received");
+                Trace::Path(path).span("stall").session(active.info.kind, &active.info.id).took(silent_for);
             }
         } else if let Some(better) =
             self.shared.ready(now).first().filter(|slot| slot.stall_detector.well_for(now) >= RETURN_AFTER)

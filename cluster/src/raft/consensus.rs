@@ -19,6 +19,7 @@ use super::clock;
 use super::disk::{Disk, DiskImage};
 use super::log::LogStore;
 use super::network::NetworkFactory;
+use super::spans::trace_commit;
 use super::state_machine::{Observer, SharedState, StateMachine, is_snapshot};
 use super::types::{self, Snapshot, SnapshotMeta, TypeConfig};
 use crate::limits::{LOG_BYTES_MAX, SNAPSHOT_BYTES_MAX};
@@ -321,8 +322,13 @@ impl<T: Transport> Consensus<T> {
     }
 
     async fn propose_here(&self, entry: &Entry) -> Result<ProposeResponse, ProposeError> {
+        let begun = Instant::now();
         match tokio::time::timeout(ATTEMPT, self.raft.client_write(entry.clone())).await {
-            Ok(Ok(written)) => Ok(ProposeResponse::Done { index: written.log_id.index, answer: written.data }),
+            Ok(Ok(written)) => {
+                let (index, answer) = (written.log_id.index, written.data);
+                trace_commit(index, entry, answer, &self.state.read(), begun.elapsed());
+                Ok(ProposeResponse::Done { index, answer })
+            }
             Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward)))) => {
                 Ok(ProposeResponse::NotLeader(forward.leader_id.filter(|leader| *leader != self.id)))
             }

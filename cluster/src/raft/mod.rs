@@ -14,6 +14,7 @@ mod log;
 mod network;
 mod rewrite;
 mod runtime;
+mod spans;
 mod state_machine;
 #[cfg(test)]
 mod tests;
@@ -24,6 +25,7 @@ pub use consensus::{Consensus, ConsensusConfig, ProposeError, RaftStatus, RaftTi
 pub use disk::{Disk, DiskFailure, DiskImage, MemoryDisk, Write, WriteCallback};
 pub use rewrite::{backup, begin_alone, everything, read_backup};
 pub use runtime::seed;
+pub(crate) use spans::trace_failover;
 pub use state_machine::{Observer, SharedState};
 
 /// The released name of [`WriteCallback`].

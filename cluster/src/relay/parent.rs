@@ -17,6 +17,7 @@ use super::shard::Shard;
 use super::{framing, request, tree};
 use crate::limits::{RELAY_DEADLINE, RELAY_HANDED_ON_MAX};
 use crate::subscription::ReaderHandle;
+use crate::trace::{SpanKey, Trace, Waiter};
 
 /// Control messages for a child that wait: each is about a group that was given up.
 const CONTROL_QUEUE_MAX: usize = 256;
@@ -65,7 +66,12 @@ async fn subscription(
         }
         _ => return None,
     };
-    let (handle, accepted) = match accept(shard, child, &request).await {
+    let parent = Subscribe::span_key(&first).map_or(SpanKey::ROOT, SpanKey);
+    let span = Trace::Path(&request.path).span("serve relay").child_of(parent).set("weft.peer", child);
+    let span = span.waiting_as(Waiter::Reader, &request.path);
+    let answer = accept(shard, child, &request).await;
+    span.outcome(&answer);
+    let (handle, accepted) = match answer {
         Ok(accepted) => accepted,
         Err(refusal) => {
             debug!(%child, path = %request.path, %refusal, "relay subscription refused");

@@ -31,6 +31,7 @@ use crate::limits::RELAY_DEADLINE;
 use crate::path::{Identity, PathShared, PublisherEvent, SessionInfo};
 use crate::publication::RelayPublication;
 use crate::stream::RelayedUnit;
+use crate::trace::{FirstFrame, SpanKey, Trace, Waiter};
 
 /// How long readers wait at most for the rest of what a parent had when it was asked, if it has not said where its live edge is.
 const CATCH_UP: Duration = Duration::from_millis(150);
@@ -57,6 +58,7 @@ pub(super) struct Upstream {
     /// From whom it came last.
     parent: Cell<Option<NodeId>>,
     ended: Cell<bool>,
+    first_frame: Cell<Option<FirstFrame>>,
 }
 
 struct State {
@@ -105,6 +107,7 @@ impl Upstream {
             route: Cell::new(None),
             parent: Cell::new(None),
             ended: Cell::new(false),
+            first_frame: Cell::new(None),
         })
     }
 
@@ -218,7 +221,15 @@ impl Upstream {
         route: Route,
     ) -> Result<(UpstreamSession, SubscribeOk), Option<RelayRefusal>> {
         let ask = |node, wait_max| async move {
-            timeout(wait_max, self.subscribe(shard, route, node)).await.unwrap_or(Err(None))
+            let span = Trace::Path(self.name()).span("open relay").on_behalf_of(Waiter::Reader, self.name());
+            let span = span.set("weft.peer", node).epoch(route.epoch).fail("the node did not answer");
+            let answer = timeout(wait_max, self.subscribe(shard, route, node, span.key())).await.unwrap_or(Err(None));
+            match &answer {
+                Ok(_) => self.first_frame.set(span.succeed().key().map(FirstFrame::after)),
+                Err(Some(refusal)) => drop(span.fail(refusal)),
+                Err(None) => {}
+            }
+            answer
         };
         let others = match ask(route.parent, RELAY_DEADLINE).await {
             Err(Some(RelayRefusal::Busy(others))) => others,
@@ -241,6 +252,7 @@ impl Upstream {
         shard: &Rc<Shard>,
         route: Route,
         node: NodeId,
+        span: Option<SpanKey>,
     ) -> Result<(UpstreamSession, SubscribeOk), Option<RelayRefusal>> {
         let peer = shard.peer(node).await.ok_or(None)?;
         let connection = peer.connection().ok_or(None)?.clone();
@@ -253,9 +265,9 @@ impl Upstream {
         let mut session = PendingSession(Some(session));
         let from = self.path.stream.newest().map_or(SubscribeFrom::NewestGroup, SubscribeFrom::After);
         let (path, epoch, hops) = (self.name().clone(), route.epoch, vec![shard.relays.0.me]);
-        let request = ToParent::Subscribe(Subscribe { path, from, epoch, hops });
+        let request = Subscribe { path, from, epoch, hops }.encode_traced(span.map(|key| key.0));
         let send = &mut session.0.as_mut().ok_or(None)?.send;
-        framing::write(send, request.encode()).await.map_err(|_| None)?;
+        framing::write(send, request).await.map_err(|_| None)?;
         #[cfg(debug_assertions)]
         if let Some(message) = weft_proto::wire::next_level::unknown_message() {
             framing::write(send, message).await.map_err(|_| None)?;
@@ -370,6 +382,9 @@ impl Upstream {
 
     /// A unit has come, as the parent places it.
     pub(super) fn arrived(&self, key: GroupStreamKey, relayed: ReceivedUnit, now: Now) {
+        if let Some(wait) = self.first_frame.take() {
+            wait.finish("first frame relayed", self.name());
+        }
         let mut state = self.state.borrow_mut();
         if state.tracks.as_ref().is_none_or(|known| !known.is_same_list(&relayed.tracks)) {
             state.tracks = Some(relayed.tracks.clone());

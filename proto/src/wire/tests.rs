@@ -297,3 +297,19 @@ fn every_cut_of_a_message_is_refused_or_read_and_never_panics() {
         }
     }
 }
+
+#[test]
+fn a_traced_subscription_is_an_ordinary_one_to_older_nodes() {
+    let request = Subscribe {
+        path: PathName::new("cam").unwrap(),
+        from: SubscribeFrom::NewestGroup,
+        epoch: Epoch(7),
+        hops: vec![NodeId(2)],
+    };
+    is_as_kept("subscribe-traced.bin", &request.clone().encode_traced(Some(u64::MAX)));
+    for key in [None, Some(u64::MAX)] {
+        let frame = frame(&request.clone().encode_traced(key));
+        assert_eq!(ToParent::decode(&frame), Ok(Some(ToParent::Subscribe(request.clone()))));
+        assert_eq!(Subscribe::span_key(&frame), key);
+    }
+}

@@ -19,7 +19,7 @@ pub use group::{GroupError, GroupHead, GroupReader, ReceivedUnit, UnitHead, Unit
 pub use tracks::{decode_tracks, encode_tracks};
 
 use super::entry::NodeId;
-use super::messages;
+use super::{WireFrame, from_bytes, messages};
 use crate::id::{Epoch, PathName, Position};
 use crate::media::marks::Numbers;
 
@@ -65,6 +65,19 @@ pub struct Subscribe {
     pub epoch: Epoch,
     /// The child, and those that get the path through it: none of them may be above it.
     pub hops: Vec<NodeId>,
+}
+
+impl Subscribe {
+    /// The frame of [`ToParent::Subscribe`], with the key of the child's span behind the request. Older nodes ignore that.
+    pub fn encode_traced(self, span_key: Option<u64>) -> Vec<u8> {
+        let message = ToParent::Subscribe(self.clone());
+        span_key.map_or_else(|| message.encode(), |key| WireFrame::write(message.kind(), &(self, key)))
+    }
+
+    /// The key in such a frame, if it has one.
+    pub fn span_key(frame: &WireFrame) -> Option<u64> {
+        from_bytes::<(Self, u64)>(&frame.body).map(|(_, key)| key)
+    }
 }
 
 /// Where a subscription begins.

@@ -1,0 +1,55 @@
+//! How a span finds what caused it, across the tasks, actors and threads of one node.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt::Display;
+
+use parking_lot::Mutex;
+use weft_proto::id::PathName;
+
+use super::{SpanKey, recorder};
+
+/// Sessions whose caller is remembered. The oldest makes room, and its span then has no link.
+const CALLERS_MAX: usize = 256;
+
+/// The length of a `traceparent` (W3C Trace Context section 3.2). Later versions only append to it.
+const TRACEPARENT_BYTES: usize = 55;
+
+/// The first open span of each kind for a path. A claim or relay serves all who wait, and becomes the child of that one.
+pub(super) static WAITING: Mutex<BTreeMap<(Waiter, PathName), SpanKey>> = Mutex::new(BTreeMap::new());
+
+/// Session ids, and the `traceparent` of the requests that opened them.
+static CALLERS: Mutex<VecDeque<(String, Box<str>)>> = Mutex::new(VecDeque::new());
+
+tokio::task_local!(static CALLER: Option<Box<str>>);
+
+/// Who waits for a path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Waiter {
+    Publisher,
+    Reader,
+}
+
+/// Answers a request. Spans that begin meanwhile link to its `traceparent`.
+pub fn with_caller<F: Future>(traceparent: Option<&str>, answer: F) -> impl Future<Output = F::Output> + use<F> {
+    let traceparent = traceparent.filter(|_| recorder::is_installed()).and_then(|text| text.get(..TRACEPARENT_BYTES));
+    CALLER.scope(traceparent.map(Box::from), answer)
+}
+
+/// Keeps the caller for a session that publishes after its request is answered.
+pub fn remember_caller(session: impl Display) {
+    if let Some(traceparent) = caller() {
+        let mut callers = CALLERS.lock();
+        callers.truncate(CALLERS_MAX - 1);
+        callers.push_front((session.to_string(), traceparent));
+    }
+}
+
+pub(super) fn caller() -> Option<Box<str>> {
+    CALLER.try_with(Clone::clone).ok().flatten()
+}
+
+pub(super) fn take_caller_of(session: &str) -> Option<Box<str>> {
+    let mut callers = CALLERS.lock();
+    let index = callers.iter().position(|(id, _)| id == session)?;
+    callers.remove(index).map(|(_, traceparent)| traceparent)
+}

@@ -1,0 +1,85 @@
+//! Whether a span is recorded: there must be a subscriber, and room within the limits.
+
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tracing::Dispatch;
+
+/// Spans of paths in a second. Within 2 % of a core, that leaves 20 µs for each.
+pub(super) static PATH_SPANS: SpanLimit = SpanLimit::per_second(1000);
+
+/// Readers that get spans in a second, so that a crowd leaves room for a failover.
+pub(super) static READERS: SpanLimit = SpanLimit::per_second(100);
+
+static SUBSCRIBER: OnceLock<Dispatch> = OnceLock::new();
+static IS_PAUSED: AtomicBool = AtomicBool::new(false);
+static DROPPED: AtomicU64 = AtomicU64::new(0);
+
+/// Spans go there from now on. Only the first call counts.
+pub fn install(subscriber: Dispatch) {
+    SUBSCRIBER.get_or_init(|| subscriber);
+}
+
+/// While nobody takes spans, they are only counted.
+pub fn set_paused(is_paused: bool) {
+    IS_PAUSED.store(is_paused, Ordering::Relaxed);
+}
+
+/// Counts spans that will never reach the collector.
+pub fn count_dropped(spans: usize) {
+    DROPPED.fetch_add(spans as u64, Ordering::Relaxed);
+}
+
+/// How many those are.
+pub fn dropped() -> u64 {
+    DROPPED.load(Ordering::Relaxed)
+}
+
+pub(super) fn is_installed() -> bool {
+    SUBSCRIBER.get().is_some()
+}
+
+/// The subscriber for one more span, if each of the limits has room.
+pub(super) fn admit(limits: &[&SpanLimit]) -> Option<&'static Dispatch> {
+    let subscriber = SUBSCRIBER.get()?;
+    if IS_PAUSED.load(Ordering::Relaxed) || !limits.iter().all(|limit| limit.take(Instant::now())) {
+        count_dropped(1);
+        return None;
+    }
+    Some(subscriber)
+}
+
+/// Allows so many in each second.
+pub(super) struct SpanLimit {
+    max: u32,
+    /// When the present second began, and how many have asked in it.
+    window: Mutex<Option<(Instant, u32)>>,
+}
+
+impl SpanLimit {
+    const fn per_second(max: u32) -> Self {
+        Self { max, window: Mutex::new(None) }
+    }
+
+    fn take(&self, now: Instant) -> bool {
+        let mut window = self.window.lock();
+        window.take_if(|(since, _)| now - *since >= Duration::from_secs(1));
+        let (_, count) = window.get_or_insert((now, 0));
+        *count += 1;
+        *count <= self.max
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_second_has_its_own_allowance() {
+        let (limit, start) = (SpanLimit::per_second(2), Instant::now());
+        let taken = [0, 1, 2, 999, 1000].map(|millis| limit.take(start + Duration::from_millis(millis)));
+        assert_eq!(taken, [true, true, false, false, true]);
+    }
+}
