@@ -9,6 +9,7 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::MemberState;
+use weft_cluster::trace::{SpanKey, Trace};
 use weft_cluster::{Fabric, Occupants};
 
 use crate::api::{DrainCommand, DrainView, take_source};
@@ -28,15 +29,16 @@ struct DrainContext {
 }
 
 /// What was asked for last.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 enum DrainTarget {
     /// Nothing yet.
     Nothing,
     Empty {
         /// Then whoever stays is sent away.
         until: Option<Instant>,
+        trace: Trace<'static>,
     },
-    Full,
+    Full(Trace<'static>),
 }
 
 /// How long an agreement may take before it is tried again.
@@ -59,18 +61,21 @@ impl Drain {
 
     /// Begins, or ends, or says how far it is. A drain that is asked for again gets the new deadline.
     pub(super) fn handle(&self, request: DrainCommand) -> DrainView {
-        let fabric = &self.shared.fabric;
+        let (fabric, trace) = (&self.shared.fabric, Trace::Local(SpanKey::random()));
         match request {
             DrainCommand::Begin { deadline_seconds } => {
                 let within = deadline_seconds.map(Duration::from_secs_f64);
                 info!(deadline = ?within, again = fabric.is_draining(), "draining the node");
+                let _span = trace.root("drain");
                 fabric.drain();
-                self.wanted.send_replace(DrainTarget::Empty { until: within.map(|within| Instant::now() + within) });
+                let until = within.map(|within| Instant::now() + within);
+                self.wanted.send_replace(DrainTarget::Empty { until, trace });
             }
             DrainCommand::End => {
                 info!("node undrained: accepting publishers and readers");
+                let _span = trace.root("undrain");
                 fabric.undrain();
-                self.wanted.send_replace(DrainTarget::Full);
+                self.wanted.send_replace(DrainTarget::Full(trace));
             }
             DrainCommand::Look => {}
         }
@@ -81,8 +86,8 @@ impl Drain {
         let DrainContext { fabric, cluster, .. } = &*self.shared;
         let Occupants { publishers, readers } = fabric.occupants();
         let until = match *self.wanted.borrow() {
-            DrainTarget::Empty { until } => until,
-            DrainTarget::Nothing | DrainTarget::Full => None,
+            DrainTarget::Empty { until, .. } => until,
+            DrainTarget::Nothing | DrainTarget::Full(_) => None,
         };
         let state = cluster.state().read();
         let agreed = state.members().get(cluster.id()).is_some_and(|me| me.state == MemberState::Draining);
@@ -114,14 +119,17 @@ impl DrainContext {
     async fn follow(&self, wanted: DrainTarget) {
         match wanted {
             DrainTarget::Nothing => {}
-            DrainTarget::Empty { until } => drop(tokio::join!(self.hand_over(), self.send_away(until))),
-            DrainTarget::Full => self.agree(false).await,
+            DrainTarget::Empty { until, trace } => {
+                tokio::join!(self.hand_over(trace), self.send_away(until, trace));
+            }
+            DrainTarget::Full(trace) => self.agree(false, trace).await,
         }
         std::future::pending::<()>().await;
     }
 
     /// Until the others have agreed: without a majority that may take long, and people are asked to go meanwhile.
-    async fn agree(&self, drained: bool) {
+    async fn agree(&self, drained: bool, trace: Trace<'_>) {
+        let _span = trace.span("commit");
         loop {
             let (cluster, agreeing) = (self.cluster.clone(), self.agreeing.clone());
             // On its own, and one after the other: what was given up half-way would be agreed on after what was asked for next.
@@ -138,32 +146,40 @@ impl DrainContext {
     }
 
     /// What goes on elsewhere without anybody who publishes or reads doing anything.
-    async fn hand_over(&self) {
-        self.agree(true).await;
-        if !self.cluster.resign().await {
+    async fn hand_over(&self, trace: Trace<'_>) {
+        self.agree(true, trace).await;
+        let span = trace.span("resign");
+        if self.cluster.resign().await {
+            drop(span);
+        } else {
+            span.fail("leadership not transferred yet");
             warn!("Raft leadership not transferred yet");
         }
         let mut asked: Option<Instant> = None;
         loop {
             match self.cluster.hand_to_standbys(AGREE).await {
                 Ok(0) => {}
-                Ok(paths) => info!(paths, "paths handed over to standbys on other nodes"),
+                Ok(paths) => {
+                    info!(paths, "paths handed over to standbys on other nodes");
+                    trace.span("hand over").set_number("weft.count", paths as u64);
+                }
                 Err(error) => warn!(%error, "standbys cannot be promoted yet"),
             }
             if asked.is_none_or(|asked| asked.elapsed() >= ASK_AGAIN) {
                 asked = Some(Instant::now());
-                self.move_sources().await;
+                self.move_sources(trace).await;
             }
             sleep(LOOK).await;
         }
     }
 
     /// Other nodes connect to the sources first, then the paths become theirs.
-    async fn move_sources(&self) {
+    async fn move_sources(&self, trace: Trace<'_>) {
         let mut questions: Vec<_> = self.cluster.sources_elsewhere();
         questions.retain(|(path, _)| self.fabric.is_movable(path));
         if !questions.is_empty() {
             info!(sources = questions.len(), "moving sources to other nodes");
+            let _span = trace.span("move sources").set_number("weft.count", questions.len() as u64);
             let questions = questions.iter().map(|(path, to)| (*to, take_source(path))).collect();
             // Who does not answer, or is not willing, is asked again.
             let _ = self.cluster.query_client().ask_each(questions, AGREE).await;
@@ -171,16 +187,18 @@ impl DrainContext {
     }
 
     /// Whoever stays is sent away when the time is over.
-    async fn send_away(&self, until: Option<Instant>) {
-        let mut said = false;
+    async fn send_away(&self, until: Option<Instant>, trace: Trace<'_>) {
+        let (begun, mut said) = (Instant::now(), false);
         loop {
             let left = self.fabric.occupants();
             if left != Occupants::default() && until.is_some_and(|until| until <= Instant::now()) {
                 warn!(left.publishers, left.readers, "drain deadline reached: disconnecting the remaining clients");
+                trace.span("evict").set_number("weft.count", (left.publishers + left.readers) as u64);
                 self.fabric.evict();
             }
             if !said && left == Occupants::default() {
                 said = true;
+                trace.span("drained").took(begun.elapsed());
                 info!("drain complete: no publishers or readers left");
             }
             sleep(LOOK).await;

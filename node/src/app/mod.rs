@@ -48,6 +48,7 @@ use crate::metrics::MetricsServer;
 use crate::server::{RunningServer, ServerError};
 use crate::sys::{machine, signal};
 use crate::telemetry::logs::LogLevels;
+use crate::telemetry::traces::Traces;
 use crate::worker::WorkerPool;
 use crate::worker::bind::BindError;
 
@@ -112,6 +113,7 @@ struct Node {
     control: control::ApiServer,
     acme: AcmeService,
     metrics: MetricsServer,
+    traces: Traces,
     sources: sources::SourceManager,
     hooks: Arc<Hooks>,
     cluster: Cluster,
@@ -171,6 +173,7 @@ impl Node {
         self.cluster.leave().await;
         self.pool.stop();
         self.hooks.finish().await;
+        self.traces.finish().await;
         info!("stopped");
         Exit::Ok
     }

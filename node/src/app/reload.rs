@@ -8,6 +8,7 @@ use std::path::PathBuf;
 
 use tracing::{error, info, warn};
 use weft_cluster::ownership::OwnershipClient as _;
+use weft_cluster::trace::{SpanKey, Trace};
 
 use super::{Node, access, control};
 use crate::config::{ChangedKey, Config, EffectiveConfig, keys::Reload};
@@ -34,6 +35,7 @@ impl Node {
 
     /// Loads the configuration again and goes on with it, or says why not.
     pub(super) async fn reload(&mut self) {
+        let span = Trace::Local(SpanKey::random()).root("reload configuration").fail("not reloaded: see the log");
         let source = self.source.clone();
         let loaded = match tokio::task::spawn_blocking(move || Config::load(&source)).await {
             Ok(Ok(loaded)) => loaded,
@@ -52,6 +54,7 @@ impl Node {
                 loaded.warnings.iter().chain(&told.collect::<Vec<_>>()).for_each(|warning| warn!("{warning}"));
                 let was = self.effective.file_differs();
                 self.take(effective, prepared, "configuration reloaded");
+                span.succeed();
                 if self.effective.file_differs() != was {
                     self.report_file();
                 }

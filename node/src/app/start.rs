@@ -26,6 +26,7 @@ use crate::session::Services;
 use crate::source::SourceRegistry;
 use crate::sys::machine;
 use crate::telemetry::logs::LogLevels;
+use crate::telemetry::traces::Traces;
 use crate::worker::WorkerPool;
 
 impl Node {
@@ -54,6 +55,7 @@ impl Node {
         let (chaos, progress) = (config.chaos.then(|| Faults::new(clock)), BootstrapProgress::default());
         let joining = cluster::start(config, (storage, progress.clone()), clock, host.clone(), observer, chaos.clone());
         let (cluster, ended) = answering_probes(joining, config, &api_sockets, progress).await?;
+        let traces = Traces::start(&cluster::name(config), &cluster);
 
         let mut effective = configuration::begin(&loaded, &cluster, &agrees);
         let config = &effective.config;
@@ -122,6 +124,7 @@ impl Node {
             control,
             acme,
             metrics,
+            traces,
             sources,
             hooks: services.hooks.clone(),
             cluster,

@@ -17,6 +17,8 @@ pub(super) fn write(page: &mut MetricsPage, sources: &MetricSources) {
     let budget = sources.services.fabric.budget();
     page.gauge("weft_media_memory_bytes", "Media held in memory.").value(budget.held());
     page.gauge("weft_media_memory_limit_bytes", "Above this, old media is dropped early.").value(budget.max());
+    page.counter("weft_spans_dropped_total", "Spans lost to limits or to a failing collector.")
+        .value(weft_cluster::trace::dropped());
     write_auth(page, &sources.auth);
     write_hooks(page, &sources.services.hooks);
 }

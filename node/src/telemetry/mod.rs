@@ -6,4 +6,5 @@ pub mod logs;
 pub mod refusals;
 mod repeats;
 mod system_log;
+pub mod traces;
 mod writer;

@@ -19,6 +19,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tracing::debug;
+use weft_cluster::trace;
 
 use super::plain_request::redirect_unless_tls;
 use super::write_timeout::WriteTimeout;
@@ -119,7 +120,9 @@ fn answer<S: HttpHandler>(
     request: Request<Incoming>,
 ) -> impl Future<Output = Result<Response<S::Body>, Infallible>> + use<S> {
     let connection = connection.clone();
+    let traceparent = request.headers().get("traceparent").cloned();
     let answer = connection.handler.clone().answer(request, connection.peer, connection.secure);
+    let answer = trace::with_caller(traceparent.as_ref().and_then(|value| value.to_str().ok()), answer);
     async move {
         let response = answer.await;
         if response.status().is_success() || response.status().is_redirection() {

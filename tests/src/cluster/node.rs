@@ -28,13 +28,24 @@ pub struct Setup {
     machine: Option<Arc<Machine>>,
     all_protocols: bool,
     workers: usize,
+    variables: Vec<(String, String)>,
 }
 
 impl Setup {
     /// A node with this label and the defaults.
     pub fn new(name: &str) -> Self {
         let (name, more, paths, zone) = (name.to_owned(), String::new(), String::new(), String::new());
-        Self { name, more, paths, zone, disk_megabytes: None, machine: None, all_protocols: false, workers: 1 }
+        Self {
+            name,
+            more,
+            paths,
+            zone,
+            disk_megabytes: None,
+            machine: None,
+            all_protocols: false,
+            workers: 1,
+            variables: Vec::new(),
+        }
     }
 
     /// On a machine of its own.
@@ -93,6 +104,13 @@ impl Setup {
         self
     }
 
+    /// With an environment variable.
+    #[must_use]
+    pub fn with_variable(mut self, name: &str, value: &str) -> Self {
+        self.variables.push((name.to_owned(), value.to_owned()));
+        self
+    }
+
     /// With more lines of YAML.
     #[must_use]
     pub fn with(mut self, more: &str) -> Self {
@@ -116,6 +134,7 @@ pub struct Node {
     rtmp: u16,
     optional_ports: Option<OptionalPorts>,
     workers: usize,
+    variables: Vec<(String, String)>,
     api: u16,
     mesh: u16,
     folder: PathBuf,
@@ -148,6 +167,7 @@ impl Node {
             rtmp: ports::tcp(),
             optional_ports: setup.all_protocols.then(OptionalPorts::free),
             workers: setup.workers,
+            variables: setup.variables.clone(),
             api: ports::tcp(),
             mesh: ports::tcp_and_udp(),
             folder,
@@ -211,6 +231,7 @@ impl Node {
             Some(megabytes) => self.on_small_disk(megabytes),
         };
         command.envs(self.optional_ports.into_iter().flat_map(OptionalPorts::variables));
+        command.envs(self.variables.iter().cloned());
         command.envs(self.is_upgraded.then_some(("TEST_WEFT_NEXT_LEVEL", "1")));
         command.arg("--config").arg("weft.yml").env("WEFT_DATADIR", self.data()).current_dir(&self.folder);
         command

@@ -15,4 +15,5 @@ mod operations;
 mod sources;
 mod streams;
 mod tls;
+mod traces;
 mod webrtc;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 use weft_cluster::membership::Cluster;
+use weft_cluster::trace::Trace;
 
 use super::agreed;
 use crate::app::Node;
@@ -46,6 +47,7 @@ impl Node {
     pub(in crate::app) async fn follow(&mut self) {
         let agreed = agreed(&self.cluster.state().read());
         let Some((revision, text)) = agreed.filter(|(revision, _)| *revision > self.effective.revision) else { return };
+        let span = Trace::Configuration(revision).span("apply configuration");
         let local = self.effective.local.clone();
         let made = tokio::task::spawn_blocking(move || {
             Document::parse(&text).map(|document| EffectiveConfig::of(local, revision, document))
@@ -54,6 +56,9 @@ impl Node {
             Ok(Some(effective)) => self.take_agreed(effective),
             Ok(None) => error!(revision, "cannot read the configuration revision: keeping the previous one"),
             Err(error) => error!(revision, "configuration revision not applied: {error}"),
+        }
+        if self.effective.revision < revision {
+            span.fail("not applied: see the log");
         }
     }
 

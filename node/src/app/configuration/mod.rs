@@ -22,6 +22,7 @@ use weft_cluster::limits::DOCUMENT_BYTES_MAX;
 use weft_cluster::membership::{Cluster, OwnershipHistory};
 use weft_cluster::ownership::{Entry, EntryRefusal, EntryResponse, State};
 use weft_cluster::raft::{Observer, ProposeError};
+use weft_cluster::trace::Trace;
 
 use crate::api::{ConfigError, ConfigFuture, ConfigSource, DryRunResponse, Revision, WriteRequest, WriteResponse};
 use crate::config::{Difference, Document, Edit, EditError, EffectiveConfig, KeyValues, RevisionInfo, protected};
@@ -116,7 +117,7 @@ impl ConfigManager {
     ) -> Result<WriteResponse, ConfigError> {
         let left = || deadline.saturating_duration_since(Instant::now());
         let id = write_request.id.unwrap_or_else(|| Uuid::new_v4().simple().to_string());
-        let edit = Arc::new(edit);
+        let (edit, begun) = (Arc::new(edit), Instant::now());
         loop {
             self.cluster.catch_up(left()).await.map_err(|error| unavailable(error, false))?;
             let now = self.newest().await?;
@@ -158,7 +159,11 @@ impl ConfigManager {
             }
             let entry = Entry::Configure { expected: revision, document: text };
             match self.cluster.propose(entry, left()).await {
-                Ok((_, EntryResponse::Revision(revision))) => return Ok(WriteResponse { revision, warnings }),
+                Ok((_, EntryResponse::Revision(revision))) => {
+                    let span = Trace::Configuration(revision).root("change configuration");
+                    span.set_number("weft.revision", revision).took(begun.elapsed());
+                    return Ok(WriteResponse { revision, warnings });
+                }
                 // Somebody else was first, or this was agreed already and the answer lost: the next round tells.
                 Ok((_, EntryResponse::Refused(EntryRefusal::OtherRevision(_)))) => {}
                 Ok((_, answer)) => {

@@ -18,6 +18,7 @@ use tokio::task::AbortHandle;
 use tracing::{debug, info};
 use uuid::Uuid;
 use weft_cluster::path::{EndReason, Identity, SessionInfo};
+use weft_cluster::trace;
 
 pub use self::collection::{Collection, CollectionKind, CollectionRow, FieldType, KickScope, RowFields};
 pub use self::counters::SessionCounters;
@@ -144,6 +145,7 @@ impl<D: ?Sized> SessionRecord<D> {
         status.query.clone_from(&permit.query);
         status.user.clone_from(&permit.user);
         drop(status);
+        trace::remember_caller(self.id);
         self.update_hooks();
         self.replace_revocation(permit.lease.clone().map(|lease| {
             let stop = self.stop.clone();

@@ -1,0 +1,119 @@
+//! The queue of finished spans, and the loop that sends them.
+//!
+//! The SDK's batch processor would do neither of two things that are needed: wait for a path's birth, and stop recording while the
+//! collector is down.
+
+use std::time::Duration;
+
+use opentelemetry::Context;
+use opentelemetry_sdk::error::OTelSdkResult;
+use opentelemetry_sdk::trace::{Span, SpanData, SpanProcessor};
+use tokio::sync::{mpsc, watch};
+use tokio::time::timeout;
+use tracing::{info, warn};
+use weft_cluster::raft::SharedState;
+use weft_cluster::trace;
+
+use super::ids;
+use super::settings::TraceSettings;
+use super::transport::OtlpTransport;
+
+/// A follower learns that its claim is granted before it applies the entry. It is given this long to do so.
+const BIRTH_WITHIN: Duration = Duration::from_millis(500);
+
+/// After a failed export, nothing is recorded for this long.
+const FAILURE_PAUSE: Duration = Duration::from_secs(5);
+
+/// Takes spans on any thread and never waits.
+#[derive(Debug)]
+pub(super) struct SpanQueue(pub(super) mpsc::Sender<SpanData>);
+
+impl SpanProcessor for SpanQueue {
+    fn on_start(&self, _: &mut Span, _: &Context) {}
+
+    fn on_end(&self, span: SpanData) {
+        if self.0.try_send(span).is_err() {
+            trace::count_dropped(1);
+        }
+    }
+
+    // The provider lives as long as the process and calls neither of these; `Traces::finish` flushes.
+    fn force_flush(&self) -> OTelSdkResult {
+        Ok(())
+    }
+
+    fn shutdown_with_timeout(&self, _: Duration) -> OTelSdkResult {
+        Ok(())
+    }
+}
+
+/// The other end of the queue.
+pub(super) struct ExportLoop {
+    pub(super) transport: OtlpTransport,
+    pub(super) queue: mpsc::Receiver<SpanData>,
+    pub(super) settings: TraceSettings,
+    pub(super) state: SharedState,
+    pub(super) stopping: watch::Receiver<bool>,
+    /// The last export failed, and the log has said so.
+    pub(super) is_failing: bool,
+}
+
+impl ExportLoop {
+    /// Runs until the node stops and the queue is empty.
+    pub(super) async fn run(mut self) {
+        while let Some(spans) = self.gather().await {
+            let mut spans: Vec<_> =
+                spans.into_iter().filter_map(|span| ids::assign(span, &self.state, self.settings.ratio)).collect();
+            while !spans.is_empty() {
+                let unsent = spans.len();
+                self.send(spans.drain(..unsent.min(self.settings.batch_max)).collect()).await;
+                if self.is_failing {
+                    trace::count_dropped(unsent);
+                    trace::set_paused(true);
+                    self.sleep(FAILURE_PAUSE).await;
+                    trace::set_paused(false);
+                    break;
+                }
+            }
+        }
+    }
+
+    async fn gather(&mut self) -> Option<Vec<SpanData>> {
+        let first = tokio::select! {
+            biased;
+            span = self.queue.recv() => span?,
+            _ = self.stopping.wait_for(|is_stopping| *is_stopping) => return None,
+        };
+        self.sleep(self.settings.delay).await;
+        let mut spans = vec![first];
+        spans.extend(std::iter::from_fn(|| self.queue.try_recv().ok()).take(self.settings.queue_max));
+        if spans.iter().any(|span| ids::lacks_birth(span, &self.state)) {
+            self.sleep(BIRTH_WITHIN).await;
+        }
+        // A collector that is down does not delay the node's end.
+        (!(self.is_failing && *self.stopping.borrow())).then_some(spans)
+    }
+
+    async fn send(&mut self, batch: Vec<SpanData>) {
+        let error = match timeout(self.settings.timeout, self.transport.send(batch)).await {
+            Ok(result) => result.err().map(|error| self.settings.redact(&error)),
+            Err(_) => Some("no answer in time".to_owned()),
+        };
+        let collector = self.settings.collector();
+        match (std::mem::replace(&mut self.is_failing, error.is_some()), error) {
+            (false, Some(error)) => warn!(
+                collector,
+                error,
+                "cannot export traces, so they are dropped: check the collector, OTEL_EXPORTER_OTLP_ENDPOINT and \
+                 OTEL_EXPORTER_OTLP_PROTOCOL"
+            ),
+            (true, None) => info!(collector, "traces are exported again"),
+            _ => {}
+        }
+    }
+
+    /// Ends early when the node stops.
+    async fn sleep(&mut self, duration: Duration) {
+        let _ = timeout(duration, self.stopping.wait_for(|is_stopping| *is_stopping)).await;
+    }
+}

@@ -1,0 +1,106 @@
+//! Exports the spans of [`weft_cluster::trace`] over OTLP, if the `OTEL_*` variables ask for it.
+//!
+//! `tracing-opentelemetry` hands each finished span to a bounded queue. A thread of its own (`export`) gives it its `ids`, samples it, and
+//! sends it by the `transport` that the `settings` name.
+
+mod export;
+mod ids;
+mod settings;
+mod transport;
+
+use std::error::Error;
+use std::time::Duration;
+
+use opentelemetry::KeyValue;
+use opentelemetry::trace::TracerProvider as _;
+use opentelemetry_sdk::Resource;
+use opentelemetry_sdk::resource::{EnvResourceDetector, TelemetryResourceDetector};
+use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
+use tokio::sync::{mpsc, watch};
+use tracing::{info, warn};
+use tracing_subscriber::layer::SubscriberExt as _;
+use weft_cluster::membership::Cluster;
+
+use self::export::{ExportLoop, SpanQueue};
+use self::settings::TraceSettings;
+use self::transport::OtlpTransport;
+
+/// How long a node that stops waits for its last spans to be sent.
+const FINISH_WITHIN: Duration = Duration::from_secs(1);
+
+/// The export of traces, whether it is on or not.
+pub struct Traces {
+    stopping: watch::Sender<bool>,
+}
+
+impl Traces {
+    /// Starts the export. A mistake in the variables is logged and stops no node.
+    pub fn start(node: &str, cluster: &Cluster) -> Self {
+        let stopping = watch::Sender::new(false);
+        match TraceSettings::read(|name| std::env::var(name).ok()) {
+            Ok(None) => {}
+            Ok(Some(settings)) => match spawn(settings.clone(), node, cluster, stopping.subscribe()) {
+                Ok(()) => info!(collector = settings.collector(), ratio = settings.ratio, "exporting traces"),
+                Err(error) => warn!("traces are off: {}", settings.redact(&error)),
+            },
+            Err(error) => warn!("traces are off: {error}"),
+        }
+        Self { stopping }
+    }
+
+    /// Sends what is queued, and ends the export.
+    pub async fn finish(self) {
+        self.stopping.send_replace(true);
+        // What a slow collector has not taken by then is lost.
+        let _ = tokio::time::timeout(FINISH_WITHIN, self.stopping.closed()).await;
+    }
+}
+
+fn spawn(
+    settings: TraceSettings,
+    node: &str,
+    cluster: &Cluster,
+    stopping: watch::Receiver<bool>,
+) -> Result<(), Box<dyn Error>> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let built = {
+        // gRPC spawns its tasks on the runtime that it is built in.
+        let _inside = runtime.enter();
+        OtlpTransport::new(&settings, &resource(&settings, node, cluster))
+    };
+    let transport = match built {
+        Ok(transport) => transport,
+        Err(error) => {
+            runtime.shutdown_background();
+            return Err(error);
+        }
+    };
+    let (sender, queue) = mpsc::channel(settings.queue_max);
+    let export = ExportLoop { transport, queue, settings, state: cluster.state().clone(), stopping, is_failing: false };
+    std::thread::Builder::new().name("traces".into()).spawn(move || runtime.block_on(export.run()))?;
+
+    // Sampling needs the trace id, which only the export knows.
+    let provider = SdkTracerProvider::builder().with_sampler(Sampler::AlwaysOn).with_max_attributes_per_span(u32::MAX);
+    let layer = tracing_opentelemetry::layer()
+        .with_tracer(provider.with_span_processor(SpanQueue(sender)).build().tracer("weft"))
+        .with_location(false)
+        .with_threads(false)
+        .with_target(false)
+        .with_tracked_inactivity(false);
+    weft_cluster::trace::install(
+        tracing_subscriber::registry().with(layer).with(tracing::level_filters::LevelFilter::INFO).into(),
+    );
+    Ok(())
+}
+
+/// Which process the spans are from. Later attributes override earlier ones.
+fn resource(settings: &TraceSettings, node: &str, cluster: &Cluster) -> Resource {
+    Resource::builder_empty()
+        .with_service_name("weft")
+        .with_attribute(KeyValue::new("service.version", env!("CARGO_PKG_VERSION")))
+        .with_attribute(KeyValue::new("service.instance.id", cluster.id().to_string()))
+        .with_attribute(KeyValue::new("weft.node", node.to_owned()))
+        .with_detectors(&[Box::new(TelemetryResourceDetector), Box::new(EnvResourceDetector::new())])
+        .with_attributes(settings.service_name.clone().map(|name| KeyValue::new("service.name", name)))
+        .build()
+}

@@ -1,0 +1,167 @@
+//! OpenTelemetry's environment variables. The exporter itself reads the headers, and completes the endpoint.
+
+use std::fmt::Display;
+use std::ops::RangeInclusive;
+use std::str::FromStr;
+use std::time::Duration;
+
+use url::{Position, Url};
+
+/// How traces are exported.
+#[derive(Clone)]
+pub(super) struct TraceSettings {
+    pub(super) endpoint: Url,
+    pub(super) is_grpc: bool,
+    /// A file with the authorities to trust instead of the system's.
+    pub(super) certificate: Option<String>,
+    pub(super) timeout: Duration,
+    pub(super) service_name: Option<String>,
+    /// The share of traces that is kept.
+    pub(super) ratio: f64,
+    /// How long spans are gathered. Shorter than the standard 5 s, because a killed node loses them.
+    pub(super) delay: Duration,
+    /// Spans that wait; further ones are dropped.
+    pub(super) queue_max: usize,
+    pub(super) batch_max: usize,
+}
+
+/// Looks up variables; an empty one counts as unset.
+struct OtelVariables<F>(F);
+
+impl TraceSettings {
+    /// `None` if traces are not asked for.
+    pub(super) fn read(lookup: impl Fn(&str) -> Option<String>) -> Result<Option<Self>, String> {
+        let variables = OtelVariables(lookup);
+        let is_asked_for = variables.otlp("ENDPOINT").is_some();
+        match variables.word("OTEL_TRACES_EXPORTER").as_deref() {
+            _ if variables.word("OTEL_SDK_DISABLED").is_some_and(|word| word == "true") => return Ok(None),
+            Some("otlp") => {}
+            None if is_asked_for => {}
+            Some("none") | None => return Ok(None),
+            Some(other) => return Err(format!("OTEL_TRACES_EXPORTER is `{other}`: use `otlp` or `none`")),
+        }
+        let is_grpc = match variables.otlp("PROTOCOL").as_deref() {
+            Some("grpc") => true,
+            Some("http/protobuf") | None => false,
+            Some(other) => {
+                return Err(format!("OTEL_EXPORTER_OTLP_PROTOCOL is `{other}`: use `grpc` or `http/protobuf`"));
+            }
+        };
+        if variables.otlp("COMPRESSION").is_some_and(|compression| compression != "none") {
+            return Err("compression is not supported: unset OTEL_EXPORTER_OTLP_COMPRESSION".into());
+        }
+        let settings = Self {
+            endpoint: variables.endpoint(is_grpc)?,
+            is_grpc,
+            certificate: variables.otlp("CERTIFICATE"),
+            timeout: Duration::from_millis(variables.number(&variables.otlp_name("TIMEOUT"), 10_000, 1..=600_000)?),
+            service_name: variables.text("OTEL_SERVICE_NAME"),
+            ratio: variables.ratio()?,
+            // The cluster forgets an unused path, and with it the id of its trace, after a minute.
+            delay: Duration::from_millis(variables.number("OTEL_BSP_SCHEDULE_DELAY", 250, 0..=30_000)?),
+            queue_max: variables.number("OTEL_BSP_MAX_QUEUE_SIZE", 2048, 1..=1 << 20)?,
+            batch_max: variables.number("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", 512, 1..=1 << 20)?,
+        };
+        Ok((settings.ratio > 0.0).then_some(settings))
+    }
+
+    /// Host and port, for the log.
+    pub(super) fn collector(&self) -> &str {
+        &self.endpoint[Position::BeforeHost..Position::AfterPort]
+    }
+
+    /// An error of the exporter, without the secrets that the endpoint may hold.
+    pub(super) fn redact(&self, error: &impl Display) -> String {
+        let secrets =
+            [&self.endpoint[Position::BeforeUsername..Position::BeforeHost], &self.endpoint[Position::AfterPath..]];
+        secrets.iter().fold(error.to_string(), |text, secret| text.replace(secret, ""))
+    }
+}
+
+impl<F: Fn(&str) -> Option<String>> OtelVariables<F> {
+    fn text(&self, name: &str) -> Option<String> {
+        self.0(name).filter(|value| !value.is_empty())
+    }
+
+    fn word(&self, name: &str) -> Option<String> {
+        self.text(name).map(|value| value.to_ascii_lowercase())
+    }
+
+    /// The variable for traces if it is set, else the one for all signals.
+    fn otlp_name(&self, suffix: &str) -> String {
+        let own = format!("OTEL_EXPORTER_OTLP_TRACES_{suffix}");
+        if self.text(&own).is_some() { own } else { format!("OTEL_EXPORTER_OTLP_{suffix}") }
+    }
+
+    fn otlp(&self, suffix: &str) -> Option<String> {
+        self.text(&self.otlp_name(suffix))
+    }
+
+    fn number<T: FromStr + PartialOrd + Display>(
+        &self,
+        name: &str,
+        default: T,
+        range: RangeInclusive<T>,
+    ) -> Result<T, String> {
+        let Some(text) = self.text(name) else { return Ok(default) };
+        let number = text.parse().ok().filter(|number| range.contains(number));
+        number.ok_or_else(|| format!("{name} is `{text}`: use a number from {} to {}", range.start(), range.end()))
+    }
+
+    fn endpoint(&self, is_grpc: bool) -> Result<Url, String> {
+        let default = if is_grpc { "http://localhost:4317" } else { "http://localhost:4318" };
+        let mut text = self.otlp("ENDPOINT").unwrap_or_else(|| default.into());
+        if is_grpc && !text.contains("://") {
+            let is_plain = self.otlp("INSECURE").is_some_and(|value| value.eq_ignore_ascii_case("true"));
+            text.insert_str(0, if is_plain { "http://" } else { "https://" });
+        }
+        let url = Url::parse(&text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+        url.ok_or_else(|| format!("{} must be a URL such as {default}", self.otlp_name("ENDPOINT")))
+    }
+
+    /// Callers are linked and never become parents, so `parentbased_` changes nothing.
+    fn ratio(&self) -> Result<f64, String> {
+        match self.word("OTEL_TRACES_SAMPLER").as_deref().map(|name| name.trim_start_matches("parentbased_")) {
+            Some("always_on") | None => Ok(1.0),
+            Some("always_off") => Ok(0.0),
+            Some("traceidratio") => self.number("OTEL_TRACES_SAMPLER_ARG", 1.0, 0.0..=1.0),
+            Some(other) => Err(format!("OTEL_TRACES_SAMPLER is `{other}`: use `always_on` or `traceidratio`")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// From `NAME=value` pairs, without the `OTEL_`.
+    fn read(pairs: &str) -> Result<Option<TraceSettings>, String> {
+        TraceSettings::read(|name| {
+            pairs.split(' ').find_map(|pair| Some(pair.strip_prefix(&name[5..])?.strip_prefix('=')?.to_owned()))
+        })
+    }
+
+    #[test]
+    fn traces_are_off_unless_they_are_asked_for() {
+        assert!(read("EXPORTER_OTLP_ENDPOINT=").unwrap().is_none());
+        for off in ["SDK_DISABLED=TRUE", "TRACES_EXPORTER=none", "TRACES_SAMPLER=parentbased_always_off"] {
+            assert!(read(&format!("EXPORTER_OTLP_ENDPOINT=http://a {off}")).unwrap().is_none(), "{off}");
+        }
+        let both =
+            read("EXPORTER_OTLP_ENDPOINT=http://a EXPORTER_OTLP_TRACES_ENDPOINT=b:1 EXPORTER_OTLP_PROTOCOL=grpc");
+        assert_eq!(both.unwrap().unwrap().endpoint.as_str(), "https://b:1/");
+    }
+
+    #[test]
+    fn mistakes_name_their_variable() {
+        for (name, value) in [
+            ("EXPORTER_OTLP_PROTOCOL", "http/json"),
+            ("EXPORTER_OTLP_ENDPOINT", "a:4318"),
+            ("BSP_MAX_QUEUE_SIZE", "0"),
+            ("TRACES_SAMPLER_ARG", "NaN"),
+        ] {
+            let result = read(&format!("TRACES_EXPORTER=otlp TRACES_SAMPLER=traceidratio {name}={value}"));
+            assert!(result.is_err_and(|error| error.contains(name)), "{name}");
+        }
+    }
+}

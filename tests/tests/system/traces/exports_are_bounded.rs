@@ -1,0 +1,62 @@
+//! Sampling keeps whole traces, and a collector that is down harms nobody.
+
+use std::collections::BTreeSet;
+
+use weft_tests::cluster::Cluster;
+use weft_tests::deadline::Deadline;
+use weft_tests::{publisher, rtmp, wait};
+
+use super::collector::{Collector, attribute};
+
+#[test]
+fn sampling_keeps_whole_traces_and_a_node_that_stops_sends_its_last() {
+    let _limit = Deadline::seconds(120);
+    let collector = Collector::start();
+    let setup = collector
+        .node("a", "grpc")
+        .with_variable("OTEL_TRACES_SAMPLER", "parentbased_traceidratio")
+        .with_variable("OTEL_TRACES_SAMPLER_ARG", "0.5")
+        .with_variable("OTEL_BSP_SCHEDULE_DELAY", "30000");
+    let mut cluster = Cluster::with(&[setup]);
+    for number in 0..30 {
+        publisher::claim(cluster.nodes[0].rtsp_address(), &format!("cam{number}")).unwrap();
+    }
+    cluster.nodes[0].terminate();
+    wait::until(format_args!("some whole traces:\n{collector}"), 30, || {
+        let spans = collector.spans();
+        let paths = |name: &str| -> BTreeSet<_> {
+            spans.iter().filter(|span| span.name == name).map(|span| attribute(span, "weft.path")).collect()
+        };
+        let roots = paths("path");
+        ((1..30).contains(&roots.len()) && paths("publish") == roots && paths("claim") == roots).then_some(())
+    });
+}
+
+#[test]
+fn a_collector_that_is_down_is_named_once_and_used_when_it_is_back() {
+    let _limit = Deadline::seconds(120);
+    let collector = Collector::down();
+    let endpoint = format!("http://user:hunter2@{}", collector.address);
+    let cluster =
+        Cluster::with(&[collector.node("a", "http/protobuf").with_variable("OTEL_EXPORTER_OTLP_ENDPOINT", &endpoint)]);
+    let node = &cluster.nodes[0];
+    // Each look makes a span: a reader of a path that nobody publishes.
+    let make_span = || {
+        drop(rtmp::Connection::open(node.rtmp_address(), "none", false, None).map(|mut reader| reader.begun().is_ok()));
+    };
+    let wait_for = |what: &str, is: &dyn Fn() -> bool| {
+        cluster.wait(what, |_| {
+            make_span();
+            is()
+        });
+    };
+    wait_for("the warning", &|| node.log().contains("cannot export traces"));
+    let _publisher = cluster.publish(0, "cam");
+
+    collector.refuse_next();
+    collector.listen();
+    wait_for("the recovery", &|| node.log().contains("traces are exported again"));
+    let log = node.log();
+    assert!(log.contains(&format!("cannot connect to {}", collector.address)), "{log}");
+    assert!(log.matches("cannot export traces").count() == 1 && !log.contains("hunter2"), "{log}");
+}

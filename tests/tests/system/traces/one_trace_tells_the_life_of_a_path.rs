@@ -1,0 +1,52 @@
+//! ffmpeg publishes on one node, Chromium reads on another, the first is killed, and a standby on the third takes over.
+
+use weft_tests::browser::{Browser, Role, number, screenshot};
+use weft_tests::clients::Client::Ffmpeg;
+use weft_tests::clients::Transport::Tcp;
+use weft_tests::cluster::Cluster;
+use weft_tests::deadline::Deadline;
+use weft_tests::figures::tell;
+use weft_tests::media::{Audio, Media, Video};
+use weft_tests::urls::Urls as _;
+use weft_tests::wait;
+
+use super::collector::{Collector, ancestors, attribute};
+
+#[test]
+fn across_three_nodes_and_the_death_of_its_owner() {
+    let _limit = Deadline::seconds(240);
+    let collector = Collector::start();
+    let nodes = [("a", "grpc"), ("b", "http/protobuf"), ("c", "grpc")];
+    let mut cluster = Cluster::with(&nodes.map(|(name, protocol)| collector.node(name, protocol).with_all_protocols()));
+    let media = Media::new(Video::Vp8, Audio::Opus);
+    let _publisher = Ffmpeg.publish_for_ever(&cluster.nodes[0], Tcp, "cam?key=hunter2", media);
+    collector.wait("path > publish@a > claim@a > commit");
+    collector.wait("path > publish@a > first frame@a");
+
+    let reader =
+        Browser::open_webrtc(Role::Read, &format!("{}/cam/", cluster.nodes[2].webrtc()), &screenshot("traced"));
+    reader.wait_for("pictures", 60, |state| number(state, "shown") > 0.0);
+    collector.wait("path > subscribe@c > open relay@c > serve relay@a");
+    collector.wait("path > subscribe@c > first frame out@c");
+
+    let _standby = Ffmpeg.publish_for_ever(&cluster.nodes[1], Tcp, "cam?standby=1", media);
+    collector.wait_where("path > commit", |span| attribute(span, "weft.entry").contains("waits for"));
+    cluster.nodes[0].kill();
+    collector.wait("path > takeover@b");
+    collector.wait("path > open relay@c > serve relay@b");
+    collector.wait("path > open relay@c > first frame relayed@c");
+    let shown = number(&reader.state().unwrap(), "shown");
+    reader.wait_for("the standby's pictures", 60, |state| number(state, "shown") > shown + 10.0);
+
+    let (life, failover) = (collector.wait("path"), collector.wait("failover > new owner@b"));
+    assert_eq!((&failover.links[0].trace_id, &failover.links[0].span_id), (&life.trace_id, &life.span_id));
+    collector.wait_where("path > new owner@b", |span| span.links.iter().any(|link| link.trace_id == failover.trace_id));
+    wait::until(format_args!("one connected trace:\n{collector}"), 30, || {
+        let spans = collector.spans();
+        let mut of_path = spans.iter().filter(|span| attribute(span, "weft.path") == "cam" && span.name != "new owner");
+        of_path.all(|span| span.trace_id == life.trace_id && ancestors(span, &spans)[0] != "?").then_some(())
+    });
+    let everything = format!("{:?}", collector.spans());
+    assert!(!everything.contains("hunter2") && !everything.contains("place."), "{everything}");
+    tell(&collector.to_string());
+}
