@@ -4,7 +4,7 @@
 //! this machine for everybody. So nobody is on this machine through a proxy; and a browser without a user must ask under a name of this
 //! machine, from no page of another origin that `apiAllowOrigins` does not name.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use axum::Json;
@@ -15,7 +15,7 @@ use axum::http::header::{
     ORIGIN, USER_AGENT, VARY,
 };
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Version};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use weft_proto::credentials::ClientCredentials;
@@ -45,17 +45,6 @@ pub(super) struct AccessRules {
     pub(super) hosts: Vec<String>,
     pub(super) trusted_proxies: Vec<IpRange>,
 }
-
-/// What proxies add to a request. Browsers and scripts add none of these.
-const FORWARDED: [HeaderName; 7] = [
-    HeaderName::from_static("forwarded"),
-    HeaderName::from_static("via"),
-    HeaderName::from_static("x-forwarded-for"),
-    HeaderName::from_static("x-forwarded-host"),
-    HeaderName::from_static("x-forwarded-proto"),
-    HeaderName::from_static("x-forwarded-server"),
-    HeaderName::from_static("x-real-ip"),
-];
 
 /// What browsers say of the page that asks (Fetch Metadata): `same-origin`, `same-site`, `cross-site`, or `none` for their user.
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
@@ -135,23 +124,11 @@ const FOREIGN_HOST: &str = "API request refused because its Host header is not a
      add the name to apiAllowOrigins";
 
 impl AccessRules {
-    /// Who asks. Whoever comes through a proxy is a stranger, unless the proxy is trusted to say who it is; and nobody is on this machine
-    /// because a proxy says so.
+    /// Who asks. Without an address it is a stranger: fail closed.
     fn client(&self, request: &Request) -> SocketAddr {
-        // Without an address it is a stranger: fail closed.
-        let stranger = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
-        let Some(ConnectInfo(peer)) = request.extensions().get::<ConnectInfo<SocketAddr>>().copied() else {
-            return stranger;
-        };
-        let headers = request.headers();
-        // nginx 1.22 forwards by HTTP/1.0 and adds nothing where it is not told to.
-        let is_forwarded =
-            request.version() < Version::HTTP_11 || FORWARDED.iter().any(|name| headers.contains_key(name));
-        if !is_forwarded {
-            return peer;
-        }
-        let client = web::client(peer.ip(), headers, &self.trusted_proxies);
-        if client.to_canonical().is_loopback() { stranger } else { SocketAddr::new(client, peer.port()) }
+        request.extensions().get::<ConnectInfo<SocketAddr>>().map_or(web::STRANGER, |ConnectInfo(peer)| {
+            web::admin_client(*peer, request.version(), request.headers(), &self.trusted_proxies)
+        })
     }
 
     /// Whether a page asks that is not the API's own, and not of an origin that is named.

@@ -2,12 +2,12 @@
 //!
 //! As in the API, an address is weak evidence. A proxy on this machine asks for everybody, and a browser for whatever page is open in it.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 
+use hyper::Method;
 use hyper::header::{AUTHORIZATION, AsHeaderName, HOST, HeaderValue, ORIGIN, USER_AGENT};
 use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
-use hyper::{Method, Version};
 use weft_proto::credentials::ClientCredentials;
 
 use crate::auth::web::is_named;
@@ -40,7 +40,8 @@ impl ScrapeRules {
         peer: SocketAddr,
     ) -> Result<bool, ScrapeRefusal> {
         let (authorization, user_agent) = (text(request, AUTHORIZATION), text(request, USER_AGENT));
-        let (shown, peer) = (ClientCredentials::from_header(authorization), self.client(request, peer));
+        let shown = ClientCredentials::from_header(authorization);
+        let peer = web::admin_client(peer, request.version, &request.headers, &self.trusted_proxies);
         let question = AuthRequest {
             action: Action::Metrics,
             path: None,
@@ -70,22 +71,6 @@ impl ScrapeRules {
         let allows_any =
             (has_token || request.method == Method::OPTIONS) && self.allow_origins.iter().any(|origin| origin == "*");
         request.headers.get(ORIGIN).filter(|origin| allows_any || is_named(&self.allow_origins, origin)).cloned()
-    }
-
-    /// Nobody is on this machine through a proxy.
-    fn client(&self, request: &Parts, peer: SocketAddr) -> SocketAddr {
-        let is_proxy_header =
-            |name: &str| name.starts_with("x-forwarded-") || ["forwarded", "via", "x-real-ip"].contains(&name);
-        // nginx 1.22 forwards by HTTP/1.0 and adds no header unless it is told to.
-        if request.version >= Version::HTTP_11 && !request.headers.keys().any(|name| is_proxy_header(name.as_str())) {
-            return peer;
-        }
-        let client = web::client(peer.ip(), &request.headers, &self.trusted_proxies);
-        if client.to_canonical().is_loopback() {
-            (Ipv4Addr::UNSPECIFIED, 0).into()
-        } else {
-            (client, peer.port()).into()
-        }
     }
 }
 

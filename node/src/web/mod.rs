@@ -1,12 +1,12 @@
 //! HTTP for browsers and players: on the workers, within bounds, each server with its own answers.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use axum::http::header::{
     ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_ORIGIN, HOST, VARY, X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, HeaderValue, Request};
+use axum::http::{HeaderMap, HeaderValue, Request, Version};
 
 use crate::auth::web::allow_origin;
 use crate::config::network::IpRange;
@@ -35,6 +35,33 @@ pub fn client(peer: IpAddr, headers: &HeaderMap, trusted_proxies: &[IpRange]) ->
         client = address.to_canonical();
     }
     client
+}
+
+/// An address that has no rights of its own.
+pub const STRANGER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
+
+/// Like [`client`], for servers that give this machine more rights than others: nobody is on this machine through a proxy.
+pub fn admin_client(
+    peer: SocketAddr,
+    version: Version,
+    headers: &HeaderMap,
+    trusted_proxies: &[IpRange],
+) -> SocketAddr {
+    const FORWARDED: [&str; 7] = [
+        "forwarded",
+        "via",
+        "x-forwarded-for",
+        "x-forwarded-host",
+        "x-forwarded-proto",
+        "x-forwarded-server",
+        "x-real-ip",
+    ];
+    // nginx 1.22 forwards by HTTP/1.0 and adds no header unless it is told to.
+    if version >= Version::HTTP_11 && !FORWARDED.iter().any(|name| headers.contains_key(*name)) {
+        return peer;
+    }
+    let client = client(peer.ip(), headers, trusted_proxies);
+    if client.to_canonical().is_loopback() { STRANGER } else { SocketAddr::new(client, peer.port()) }
 }
 
 /// The port under which the client knows this node.
