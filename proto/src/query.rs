@@ -23,7 +23,8 @@ pub enum StandbyQueryError {
 impl StandbyRequest {
     /// What a query says; `None` where it says nothing of standing by.
     pub fn of(query: &str) -> Result<Option<Self>, StandbyQueryError> {
-        match parameter(query, "standby") {
+        let bare = query.split('&').any(|pair| pair == "standby").then_some("1");
+        match parameter(query, "standby").or(bare) {
             None | Some("0" | "no" | "false") => Ok(None),
             Some("1" | "yes" | "true") => {
                 let rank = parameter(query, "rank")
@@ -89,6 +90,7 @@ mod tests {
         assert_eq!(of("standby=1&rank=0"), Err(StandbyQueryError::Rank));
         assert_eq!(of("standby=1&rank=256"), Err(StandbyQueryError::Rank));
         assert_eq!(of("standby=maybe"), Err(StandbyQueryError::Standby));
+        assert_eq!(of("user=a&standby"), of("standby=1"));
         assert_eq!(of("xstandby=1"), Ok(None));
     }
 }
