@@ -31,7 +31,12 @@ pub(super) struct SessionFilter {
 
 pub(super) fn run(filter: &SessionFilter, api: &ApiClient) -> Result<(), ApiClientError> {
     // Sessions are what can be kicked, whichever protocols the node serves.
-    let routes: Value = api.get("/openapi.json")?;
+    let routes: Value = api.get("/openapi.json").map_err(|error| match error {
+        ApiClientError::Wrong(_) => {
+            ApiClientError::Refused("this node is too old: name an upgraded one with --api".into())
+        }
+        other => other,
+    })?;
     let routes = routes["paths"].as_object().into_iter().flat_map(|routes| routes.keys());
     let mut kinds: Vec<&str> =
         routes.filter_map(|route| route.strip_prefix("/v3/")?.strip_suffix("/kick/{id}")).collect();
