@@ -113,7 +113,7 @@ async fn handle_incoming(shared: Arc<Shared>, incoming: quinn::Incoming, from: S
         Err(refusal) => {
             // A cluster that has just formed calls those that are about to join it: that is nobody's fault.
             let is_ordinary = refusal == ConnectionRefusal::Cluster && shared.me.read().cluster == ClusterId::NONE;
-            if !is_ordinary {
+            if !is_ordinary && !shared.table.lock().is_leaving() {
                 shared.refusal_log.note(refusal, from, "control");
             }
             refusal.close(&connection);

@@ -211,6 +211,11 @@ impl<C: Clone> PeerTable<C> {
         Ok(attempt)
     }
 
+    /// Whether this node is stopping, and so refuses members too.
+    pub(crate) fn is_leaving(&self) -> bool {
+        self.is_leaving
+    }
+
     fn has_room_for_guest(&self) -> bool {
         let guests = self.slots.values().filter(|slot| slot.guest).count();
         !self.is_leaving && guests < MEMBERS_MAX && !crate::failpoints::NO_GUESTS.is_on()

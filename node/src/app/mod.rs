@@ -164,9 +164,17 @@ impl Node {
         self.sources.stop().await;
         self.fabric.shut_down();
         let deadline = tokio::time::Instant::now() + SHUTDOWN_TIMEOUT;
-        while !self.fabric.list().iter().all(|path| path.online_since.is_none() && path.readers.is_empty())
-            && tokio::time::Instant::now() < deadline
+        // Relays are not waited for: they reopen for as long as anything reads them.
+        while self
+            .fabric
+            .list()
+            .iter()
+            .any(|path| self.fabric.is_published_here(&path.name) || !path.readers.is_empty())
         {
+            if tokio::time::Instant::now() >= deadline {
+                warn!("some sessions did not end in time; closing their connections");
+                break;
+            }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         self.fabric.close_relays().await;

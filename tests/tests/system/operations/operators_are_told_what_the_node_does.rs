@@ -5,11 +5,13 @@ use std::process::Command;
 
 use serde_json::json;
 use tempfile::TempDir;
-use weft_tests::cluster::Cluster;
+use weft_tests::clients::{Client, Transport};
+use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
+use weft_tests::media::{Audio, Media, Video};
 use weft_tests::process::code;
 use weft_tests::server::{Ports, Server, certificate, launch};
-use weft_tests::{ffmpeg, tools};
+use weft_tests::{ffmpeg, http, tools};
 
 #[test]
 fn health_readiness_and_info_are_answered() {
@@ -108,6 +110,26 @@ fn sigterm_ends_sessions_and_the_node_in_time() {
     assert_eq!(code(status), Ok(0));
     assert!(took.as_secs() < 5, "{took:?}");
     publisher.wait(10);
+}
+
+#[test]
+fn a_stopping_node_does_not_wait_for_its_relays() {
+    let _limit = Deadline::seconds(90);
+    let mut cluster = Cluster::with(&["a", "b"].map(|name| Setup::new(name).with_all_protocols()));
+    let media = Media::new(Video::H264Reordered, Audio::Aac);
+    let _publisher = Client::Ffmpeg.publish_for_ever(&cluster.nodes[0], Transport::Tcp, "cam", media);
+    cluster.wait("an HLS viewer on the other node", |it| {
+        let playlist = http::fetch(it.nodes[1].hls_address(), "GET", "/cam/index.m3u8", "", 20);
+        playlist.is_ok_and(|playlist| playlist.text().contains("#EXTM3U"))
+    });
+    cluster.nodes[1].terminate();
+    let log = cluster.nodes[1].log();
+    let (_, stop) = log.split_once("INF stopping").expect("the node stops");
+    assert!(stop.contains("INF stopped") && stop.contains("reader left"), "{stop}");
+    assert!(
+        !stop.contains("did not end in time") && !stop.contains("cluster connection refused: the peer is not"),
+        "{stop}"
+    );
 }
 
 #[test]
