@@ -36,6 +36,9 @@ pub const ALL: [Kind; 4] = [
 /// Seconds within which they get on.
 const PATIENCE: f64 = 20.0;
 
+/// Seconds within which a player notices that there is something again.
+const NOTICED_WITHIN: f64 = 5.0;
+
 /// The page.
 #[derive(Debug)]
 pub struct Players {
@@ -58,8 +61,18 @@ impl Players {
 
     /// Each plays, near live, what was published in this size after `since`. Who does not is written down, and has sound successors.
     pub fn play_on(&mut self, over: &str, since: Instant, size: Size) {
+        self.go_on(over, since, size, 0.0);
+    }
+
+    /// The same after an absence of the publisher. Players begin with the first that comes then, and none catches up: each stays as far
+    /// behind as it noticed that late.
+    pub fn come_back(&mut self, over: &str, since: Instant, size: Size) {
+        self.go_on(over, since, size, NOTICED_WITHIN);
+    }
+
+    fn go_on(&mut self, over: &str, since: Instant, size: Size, late: f64) {
         let is_new = |state: &Value| number(state, "behind") < since.elapsed().as_secs_f64();
-        if !self.expect(over, |kind, state, held| is_live(kind, state, held, size) && is_new(state)) {
+        if !self.expect(over, |kind, state, held| is_live(kind, state, held + late, size) && is_new(state)) {
             self.begin(&format!("who opens it anew after {over}"), size);
         }
     }
@@ -78,7 +91,6 @@ impl Players {
     }
 
     /// Waits until all are well, by their state and the seconds that the machine held them up. Writes down who is not in time.
-    #[expect(clippy::print_stdout, reason = "figures are for people")]
     fn expect(&mut self, what: &str, is_well: impl Fn(&Kind, &Value, f64) -> bool) -> bool {
         let begun = Instant::now();
         loop {
@@ -86,8 +98,6 @@ impl Players {
             let held = number(&state, "held");
             let unwell = |kind: &&Kind| !is_well(kind, &state["players"][kind.name], held);
             if !ALL.iter().any(|kind| unwell(&kind)) {
-                let behind = ALL.map(|kind| (kind.name, number(&state["players"][kind.name], "behind")));
-                println!("{what}: seconds behind live {behind:?}, of which the machine caused up to {held:.1}");
                 return true;
             }
             // Who has given up is not waited for.

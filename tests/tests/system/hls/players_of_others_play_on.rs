@@ -34,11 +34,11 @@ fn over_pauses_other_sizes_and_publishers_that_come_back() {
     players.play_on("a pause of the publisher", Instant::now(), SMALL);
 
     // Within `readerHold`, which is 10 s, and after it.
-    for (over, seconds) in [("a publisher that comes back soon", 5), ("a publisher that comes back late", 30)] {
+    for (over, seconds) in [("a publisher that comes back soon", 7), ("a publisher that comes back late", 12)] {
         drop(publisher);
         sleep(Duration::from_secs(seconds));
         publisher = publish();
-        players.play_on(over, Instant::now(), SMALL);
+        players.come_back(over, Instant::now(), SMALL);
     }
     players.assert_content();
 }
