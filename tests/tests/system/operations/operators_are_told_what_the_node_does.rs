@@ -119,7 +119,7 @@ fn a_stopping_node_does_not_wait_for_its_relays() {
     let media = Media::new(Video::H264Reordered, Audio::Aac);
     let _publisher = Client::Ffmpeg.publish_for_ever(&cluster.nodes[0], Transport::Tcp, "cam", media);
     cluster.wait("an HLS viewer on the other node", |it| {
-        let playlist = http::fetch(it.nodes[1].hls_address(), "GET", "/cam/index.m3u8", "", 20);
+        let playlist = http::fetch(it.nodes[1].hls_address(), "GET", "/cam/index.m3u8?cookieCheck=1", "", 20);
         playlist.is_ok_and(|playlist| playlist.text().contains("#EXTM3U"))
     });
     cluster.nodes[1].terminate();
