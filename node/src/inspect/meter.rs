@@ -49,6 +49,10 @@ impl StreamMeter {
         }
     }
 
+    pub(super) fn forget_losses(&mut self) {
+        self.lost = 0;
+    }
+
     /// Whether some track's keyframe interval is not known yet.
     pub(super) fn lacks_keyframes(&self) -> bool {
         self.each().any(|(track, meter)| track.codec.has_dependent_units() && meter.keyframes().nth(1).is_none())

@@ -114,9 +114,15 @@ pub async fn watch(fabric: &Fabric, path: PathName, duration: Duration) -> Resul
     let leaps = || stream.counters().clock_leaps.load(Ordering::Relaxed);
     let (mut meter, mut batch) = (StreamMeter::new(subscription.tracks().clone()), Vec::new());
     let (began, leaps_before) = (Instant::now(), leaps());
+    let mut is_live = false;
     loop {
         let has_more = subscription.read(&mut batch).more;
         batch.drain(..).for_each(|delivery| meter.add(&delivery.entry));
+        if !is_live {
+            // A reader's start leaves out some of the stored units, which is no loss.
+            meter.forget_losses();
+            is_live = !has_more;
+        }
         let limit = if meter.lacks_keyframes() { duration.max(KEYFRAME_WITHIN) } else { duration };
         if began.elapsed() >= limit || subscription.ended().is_some() {
             break;
