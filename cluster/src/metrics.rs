@@ -8,6 +8,7 @@ use std::time::Duration;
 use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
 use prometheus::{Histogram, HistogramOpts, IntCounter, IntCounterVec, Opts, Registry};
+use tokio::time::Instant;
 
 /// The media path measures one batch in so many. A prime, so that it does not fall in step with keyframes.
 pub(crate) const SAMPLE_EVERY: u8 = 31;
@@ -38,6 +39,19 @@ impl DurationHistogram {
     /// The present values.
     pub fn gather(&self) -> Vec<MetricFamily> {
         self.0.collect()
+    }
+}
+
+/// A frame that is timed on its way through this node. It travels behind the frame's bytes; dropped, it counts nothing.
+#[derive(Debug)]
+pub struct LatencySample {
+    pub(crate) arrived: Instant,
+}
+
+impl LatencySample {
+    /// The socket has taken the frame.
+    pub fn finish(self) {
+        METRICS.frame_latency.observe(self.arrived.elapsed());
     }
 }
 
@@ -94,7 +108,7 @@ pub(crate) struct FabricMetrics {
     registry: Registry,
     skipped: [IntCounter; 6],
     false_alarms: [IntCounter; 3],
-    pub(crate) frame_latency: DurationHistogram,
+    frame_latency: DurationHistogram,
     pub(crate) reader_queue: Histogram,
     pub(crate) relay_latency: DurationHistogram,
     pub(crate) relay_sent_bytes: IntCounter,
@@ -123,7 +137,7 @@ impl FabricMetrics {
             false_alarms: FalseAlarm::LABELS.map(|stage| alarms.with_label_values(&[stage])),
             frame_latency: duration(
                 "weft_frame_latency_seconds",
-                "From a frame's arrival until a reader takes it to send it; sampled.",
+                "From a frame's arrival until it is written to a reader's socket; sampled.",
             ),
             reader_queue: register(&registry, queue),
             relay_latency: duration(

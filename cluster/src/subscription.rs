@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use weft_proto::id::PathName;
 use weft_proto::media::{Kind, Track, TrackId, Tracks};
 
-use crate::metrics::{METRICS, SAMPLE_EVERY};
+use crate::metrics::{LatencySample, METRICS, SAMPLE_EVERY};
 use crate::path::{
     EndReason, PathShared, ReaderRole, ReaderSlot, RegistryHandle, SessionInfo, SubscribeError, SubscribeRequest,
 };
@@ -90,6 +90,7 @@ pub struct Subscription {
     generation: u32,
     /// Batches until the next one is measured.
     until_sample: u8,
+    latency_sample: Option<LatencySample>,
     first_frame: Option<FirstFrame>,
 }
 
@@ -105,6 +106,7 @@ impl Subscription {
             relied: Vec::new(),
             generation: 0,
             until_sample: 0,
+            latency_sample: None,
             first_frame,
         }
     }
@@ -165,6 +167,11 @@ impl Subscription {
         state
     }
 
+    /// The sample of a batch that was read, if it is one of the few that are timed. Finish it when the batch is written.
+    pub const fn take_latency_sample(&mut self) -> Option<LatencySample> {
+        self.latency_sample.take()
+    }
+
     /// Measures the first batch, and then one in [`SAMPLE_EVERY`].
     fn sample(&mut self, batch: &[Delivery]) {
         let Some(Delivery { entry, .. }) = batch.first() else { return };
@@ -174,7 +181,8 @@ impl Subscription {
                 wait.finish("first frame out", self.stream().path());
             }
             if let Some(backlog) = self.cursor.backlog(entry, self.stream().bounds().1) {
-                METRICS.frame_latency.observe(self.handle.registry.now().since(entry.arrived));
+                let arrived = self.handle.registry.instant(entry.arrived).into();
+                self.latency_sample.get_or_insert(LatencySample { arrived });
                 METRICS.reader_queue.observe(backlog as f64 + batch.len() as f64);
             }
         }

@@ -66,6 +66,10 @@ impl RegistryHandle {
         self.directory.clock.now()
     }
 
+    pub(crate) fn instant(&self, at: Now) -> std::time::Instant {
+        self.directory.clock.instant(at)
+    }
+
     pub(crate) fn clocks(&self) -> (Now, WallClock) {
         self.directory.clock.both()
     }

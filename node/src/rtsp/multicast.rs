@@ -177,6 +177,7 @@ async fn send(player: Option<Player>, path: PathName, address: Ipv4Addr, mut new
         if player.is_blocked() {
             let _ = poll_fn(|cx| player.poll_ready(cx)).await;
         }
+        player.reading.note_written();
     }
     info!(%path, %address, "multicast ended");
 }

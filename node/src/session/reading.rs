@@ -99,6 +99,13 @@ impl Reading {
         }
     }
 
+    /// The socket has taken all that was read.
+    pub fn note_written(&mut self) {
+        if let Some(sample) = self.subscription.take_latency_sample() {
+            sample.finish();
+        }
+    }
+
     /// Whether units were skipped since the last call.
     pub fn note_skips(&mut self) -> bool {
         let skipped = self.subscription.take_skipped();

@@ -16,6 +16,7 @@ use weft_proto::webrtc::ice::{CandidatePair, LocalEndpoint};
 use weft_proto::webrtc::stun::{self, Class};
 
 use super::inbox::{IceDatagram, SessionInbox};
+use super::tcp::IceTcpWrite;
 use super::turn_relay::{TurnCommand, TurnRelay};
 use crate::worker::udp::UdpPort;
 
@@ -27,7 +28,7 @@ pub(crate) struct Mux {
     /// By addresses that are proven.
     addresses: RwLock<HashMap<SocketAddr, Arc<SessionInbox>>>,
     /// What waits to be written to connections, by their numbers.
-    connections: RwLock<HashMap<u64, Sender<Bytes>>>,
+    connections: RwLock<HashMap<u64, Sender<IceTcpWrite>>>,
     connected: AtomicU64,
     /// Allocations at TURN servers, by their numbers.
     relays: RwLock<HashMap<u32, Arc<TurnRelay>>>,
@@ -97,7 +98,7 @@ impl Mux {
     }
 
     /// A connection by TCP has come; its number.
-    pub(super) fn connect(&self, queue: Sender<Bytes>) -> u64 {
+    pub(super) fn connect(&self, queue: Sender<IceTcpWrite>) -> u64 {
         let id = self.connected.fetch_add(1, Ordering::Relaxed);
         self.connections.write().insert(id, queue);
         id
@@ -109,9 +110,9 @@ impl Mux {
     }
 
     /// Writes a packet to a connection. What it has no room for is lost.
-    pub(super) fn write(&self, id: u64, packet: &[u8]) {
+    pub(super) fn write(&self, id: u64, write: IceTcpWrite) {
         let queue = self.connections.read().get(&id).cloned();
-        let _ = queue.map(|queue| queue.try_send(Bytes::copy_from_slice(packet)));
+        let _ = queue.map(|queue| queue.try_send(write));
     }
 
     /// An allocation at a TURN server, with a number that none before had.

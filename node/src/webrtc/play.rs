@@ -112,6 +112,7 @@ impl Player {
         let mut batch = self.reading.empty_batch();
         let left = self.send_queue.send_held((dtls, out), now);
         self.count(left, counters, now);
+        self.pass_latency_sample(out);
         let (waiting, data_is_ahead) = (self.pictures_wait_until(now), self.sound_goes_on);
         let mut state = match waiting {
             Some(_) => self.reading.subscription.read_independent(&mut batch),
@@ -139,10 +140,18 @@ impl Player {
             self.count(left, counters, now);
         }
         self.reading.recycle(batch);
+        self.pass_latency_sample(out);
         let full = self.send_queue.pacer.full_until(now);
         self.sound_goes_on = self.has_independent && (!is_paced || self.is_repairing);
         self.reading.resume_at = state.resume_at.max(waiting).max(full);
         Some(state.more)
+    }
+
+    /// A sample follows its batch once the pacer holds nothing of that back.
+    fn pass_latency_sample(&mut self, out: &mut Transmitter) {
+        if !self.send_queue.is_holding() && out.latency_sample.is_none() {
+            out.latency_sample = self.reading.subscription.take_latency_sample();
+        }
     }
 
     /// Whether it may be read now: nothing has to wait, or sound goes on, or a new random access point ends the waiting.

@@ -17,6 +17,7 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tracing::debug;
+use weft_cluster::metrics::LatencySample;
 use weft_proto::webrtc::ice::{CandidatePair, LocalEndpoint};
 use weft_proto::webrtc::stun;
 
@@ -39,6 +40,14 @@ const LENGTH_BYTES: usize = 2;
 
 /// Bytes of a packet: what no network carries is no packet of media.
 const PACKET_BYTES_MAX: usize = 4096;
+
+/// What waits for a connection's socket.
+#[derive(Debug)]
+pub(super) enum IceTcpWrite {
+    Packet(Bytes),
+    /// Times the packets before it.
+    Sample(LatencySample),
+}
 
 /// Accepts for ever.
 pub(crate) async fn accept(local_server: Rc<LocalServer>, listener: StdListener) -> io::Result<()> {
@@ -69,8 +78,15 @@ async fn serve(local_server: Rc<LocalServer>, stream: TcpStream, peer: SocketAdd
     local_server.server.mux.disconnect(id);
 }
 
-async fn write(mut stream: OwnedWriteHalf, mut queued: mpsc::Receiver<Bytes>, limit: Duration) -> io::Result<()> {
-    while let Some(packet) = queued.recv().await {
+async fn write(mut stream: OwnedWriteHalf, mut queued: mpsc::Receiver<IceTcpWrite>, limit: Duration) -> io::Result<()> {
+    while let Some(next) = queued.recv().await {
+        let packet = match next {
+            IceTcpWrite::Packet(packet) => packet,
+            IceTcpWrite::Sample(sample) => {
+                sample.finish();
+                continue;
+            }
+        };
         let length = u16::try_from(packet.len()).map_err(io::Error::other)?;
         timeout(limit, async {
             stream.write_all(&length.to_be_bytes()).await?;

@@ -8,11 +8,13 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::{Buf as _, Bytes};
+use weft_cluster::metrics::LatencySample;
 use weft_proto::webrtc::ice::{CandidatePair, LocalEndpoint};
 
 use super::dtls::DtlsTransport;
 use super::mux::Mux;
 use super::srtp::PacketIndex;
+use super::tcp::IceTcpWrite;
 use crate::session::record::SessionCounters;
 use crate::worker::udp::{UdpPort, gso_runs};
 
@@ -26,6 +28,8 @@ pub(super) struct Transmitter {
     sizes: Vec<usize>,
     /// What the socket did not take yet.
     pending: VecDeque<PendingTransmit>,
+    /// Ends when all that was pushed has left.
+    pub(super) latency_sample: Option<LatencySample>,
 }
 
 struct PendingTransmit {
@@ -59,7 +63,7 @@ fn give_back(mut buffer: Vec<u8>, mut sizes: Vec<usize>) {
 
 impl Transmitter {
     pub(super) const fn new(port: Option<Rc<UdpPort>>, mux: Arc<Mux>) -> Self {
-        Self { port, mux, buffer: Vec::new(), sizes: Vec::new(), pending: VecDeque::new() }
+        Self { port, mux, buffer: Vec::new(), sizes: Vec::new(), pending: VecDeque::new(), latency_sample: None }
     }
 
     /// A packet for the candidate pair that media takes.
@@ -133,6 +137,11 @@ impl Transmitter {
             let bytes = Bytes::copy_from_slice(&bytes[sent..]);
             self.pending.push_back(PendingTransmit { pair, bytes, segment });
         }
+        if let LocalEndpoint::Tcp(id) = pair.from
+            && let Some(sample) = self.latency_sample.take()
+        {
+            self.mux.write(id, IceTcpWrite::Sample(sample));
+        }
         let sent = self.buffer.len();
         give_back(core::mem::take(&mut self.buffer), core::mem::take(&mut self.sizes));
         sent
@@ -144,7 +153,7 @@ impl Transmitter {
             LocalEndpoint::Udp(from) => from,
             LocalEndpoint::Tcp(id) => {
                 let packets = bytes.chunks(segment.unwrap_or(bytes.len()).max(1));
-                packets.for_each(|packet| self.mux.write(id, packet));
+                packets.for_each(|packet| self.mux.write(id, IceTcpWrite::Packet(Bytes::copy_from_slice(packet))));
                 return bytes.len();
             }
             LocalEndpoint::Relay(number) => {
@@ -165,6 +174,9 @@ impl Transmitter {
                 (Some(_), Some(pending)) if sent < pending.bytes.len() => pending.bytes.advance(sent),
                 _ => drop(self.pending.pop_front()),
             }
+        }
+        if let Some(sample) = self.latency_sample.take() {
+            sample.finish();
         }
         Poll::Ready(Ok(()))
     }

@@ -96,6 +96,9 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
         let before = connection.write_queue.written();
         if connection.write_queue.poll_drain(&mut self.writer, cx)?.is_ready() && datagrams.is_ready() {
             connection.blocked_since = None;
+            if let Some(reading) = self.session.reading() {
+                reading.note_written();
+            }
             return Poll::Ready(Ok(()));
         }
         if connection.blocked_since.is_none() || connection.write_queue.written() > before {

@@ -13,7 +13,7 @@ use crate::limits::{HANDSHAKE_TIMEOUT, PERMIT_TIMEOUT};
 use crate::session::SessionEnd;
 use crate::session::permit::Role::{self, Publisher, Reader};
 use crate::session::record::StopReason;
-use crate::session::testing::{FRAME_BYTES, TestClient, TestNode, cam, push_frame};
+use crate::session::testing::{FRAME_BYTES, TestClient, TestNode, cam, frame, push_frame};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -38,6 +38,7 @@ macro_rules! shared_cases {
             a_silent_client_is_dropped,
             a_silent_publisher_is_dropped,
             a_reader_that_takes_nothing_is_dropped,
+            latency_lasts_until_the_socket_takes_the_frame,
             readers_are_told_when_the_publisher_stays_away
         );
     };
@@ -253,6 +254,24 @@ pub(crate) async fn a_reader_that_takes_nothing_is_dropped<C: TestClient>() {
         sleep(SECOND / 50).await;
     }
     assert!(matches!(reader.connection().ended_within(4).await, SessionEnd::TimedOut(_)));
+}
+
+pub(crate) async fn latency_lasts_until_the_socket_takes_the_frame<C: TestClient>() {
+    let seconds = || {
+        let families = weft_cluster::metrics::gather();
+        let family = families.iter().find(|family| family.name() == "weft_frame_latency_seconds").unwrap();
+        family.get_metric()[0].get_histogram().get_sample_sum()
+    };
+    let node = TestNode::start("writeTimeout: 60s");
+    let mut publication = node.publish().await;
+    let (mut reader, before): (C, _) = (begun(&node, Reader).await, seconds());
+    sleep(SECOND).await;
+    // One batch, which is more than the connection holds.
+    (0..100).for_each(|number| publication.push(frame(number)));
+    publication.flush().unwrap();
+    sleep(21 * SECOND).await;
+    while reader.next_frame().await.unwrap() < 99 {}
+    assert!(seconds() - before > 20.0);
 }
 
 pub(crate) async fn readers_are_told_when_the_publisher_stays_away<C: TestClient>() {

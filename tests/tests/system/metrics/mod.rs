@@ -1,5 +1,6 @@
 //! The page for Prometheus.
 
+mod frames_are_timed;
 mod prometheus_scrapes_a_cluster;
 mod scrapes_are_guarded;
 mod series_are_those_of_mediamtx;
