@@ -211,6 +211,15 @@ impl RtpIngress {
         self.inputs.iter_mut().enumerate().filter_map(report).collect()
     }
 
+    /// For each track, the packet by which its receiver leaves (RFC 3550 section 6.6).
+    pub fn byes(&self) -> impl Iterator<Item = Bytes> {
+        self.inputs.iter().map(|input| {
+            let mut packet = Vec::new();
+            rtcp::write_bye(&mut packet, input.report_ssrc);
+            packet.into()
+        })
+    }
+
     /// Jitter of all tracks, the mean, in ticks.
     pub fn jitter(&self) -> f64 {
         let sum: f64 = self.inputs.iter().map(|input| f64::from(input.receiver.stats().jitter())).sum();

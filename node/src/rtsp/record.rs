@@ -103,6 +103,11 @@ impl Publisher {
         reports.map(|(track, packet)| (self.sections[usize::from(track.0)], packet)).collect()
     }
 
+    /// RTCP `BYE` for each media section.
+    pub(super) fn byes(&self) -> Vec<(usize, Bytes)> {
+        self.sections.iter().copied().zip(self.ingress.byes()).collect()
+    }
+
     /// Brings the API's figures of reception up to date.
     pub(super) fn count(&self) {
         self.counters.inbound_jitter.store(self.ingress.jitter().to_bits(), Ordering::Relaxed);

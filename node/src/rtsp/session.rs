@@ -129,13 +129,13 @@ impl Session {
             }
             Activity::Recording(recording) => {
                 let reports = recording.reports(now, CNAME);
-                reports.into_iter().for_each(|(track, packet)| self.send_receiver_report(track, &packet));
+                reports.into_iter().for_each(|(track, packet)| self.send_receiver_rtcp(track, &packet));
             }
             _ => {}
         }
     }
 
-    fn send_receiver_report(&mut self, track: usize, packet: &[u8]) {
+    fn send_receiver_rtcp(&mut self, track: usize, packet: &[u8]) {
         let set_up = self.machine.tracks().iter().find(|set_up| set_up.track == track);
         let Some(transport) = set_up.map(|set_up| &set_up.transport) else { return };
         SessionCounters::add(&self.record.counters.outbound_rtcp, 1);
@@ -293,8 +293,13 @@ impl StreamSession for Session {
     }
 
     fn say_goodbye(&mut self) {
-        if let Activity::Playing(player) = &mut self.activity {
-            player.send_byes(&mut self.connection.write_queue);
+        match &mut self.activity {
+            Activity::Playing(player) => player.send_byes(&mut self.connection.write_queue),
+            Activity::Recording(recording) => {
+                recording.byes().into_iter().for_each(|(track, packet)| self.send_receiver_rtcp(track, &packet));
+            }
+            // RTSP 1.0 has no TEARDOWN from a server, and a BYE to a group would end all its members.
+            Activity::Idle | Activity::Attending(_) => {}
         }
     }
 }

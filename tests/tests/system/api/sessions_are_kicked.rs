@@ -1,6 +1,7 @@
 //! Every kind of session is listed as `/openapi.json` describes it, and a kick ends it with its protocol's word.
 
 use std::collections::BTreeSet;
+use std::io::Read as _;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -10,7 +11,7 @@ use weft_proto::rtp::{RtcpItem, rtcp};
 use weft_proto::rtsp::machine::ClientMachine;
 use weft_tests::deadline::Deadline;
 use weft_tests::process::Process;
-use weft_tests::publisher::Publisher;
+use weft_tests::publisher::{Publisher, claim};
 use weft_tests::rtc::Aiortc;
 use weft_tests::server::Server;
 use weft_tests::urls::Urls as _;
@@ -112,4 +113,17 @@ fn rtsp_and_rtmp_clients_are_told() {
 
     kick(&server, "rtspsessions", "publish");
     wait::until("the publisher to notice", 30, || (!publisher.is_going()).then_some(()));
+
+    let mut publisher = claim(server.rtsp_address(), "rtsp").unwrap();
+    kick(&server, "rtspsessions", "publish");
+    assert!(
+        std::iter::from_fn(|| publisher.frame(limit).ok()?).any(|(channel, packet, _)| channel == 1 && is_bye(&packet))
+    );
+
+    let mut publisher = rtmp::Connection::open(server.rtmp_address(), "rtmp", true, None).unwrap();
+    publisher.begun().unwrap();
+    kick(&server, "rtmpconns", "publish");
+    let mut said = Vec::new();
+    publisher.stream().read_to_end(&mut said).unwrap();
+    assert!(String::from_utf8_lossy(&said).contains("NetStream.Unpublish.Success"));
 }
