@@ -32,6 +32,10 @@ use crate::web;
 #[derive(Clone, Debug)]
 pub(super) struct User(pub(super) Option<Arc<str>>);
 
+/// The request comes from this machine through no proxy. Not even a trusted one counts: an address may change who is trusted.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LocalCaller;
+
 /// A user has shown a token, which no browser adds by itself: the page that asks is meant to have the answer.
 #[derive(Clone, Copy, Debug)]
 struct TokenAuthenticated;
@@ -55,7 +59,7 @@ const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 /// Lets a request pass if the authenticator agrees, and if it is not somebody else who makes the client ask.
 pub(super) async fn authenticate(State(rules): State<Arc<AccessRules>>, mut request: Request, next: Next) -> Response {
     let authorization = text(request.headers(), &AUTHORIZATION);
-    let (shown, peer) = (ClientCredentials::from_header(authorization), rules.client(&request));
+    let (shown, peer) = (ClientCredentials::from_header(authorization), client(&request, &rules.trusted_proxies));
     let question = AuthRequest {
         action: Action::Api,
         path: None,
@@ -77,6 +81,9 @@ pub(super) async fn authenticate(State(rules): State<Arc<AccessRules>>, mut requ
             }
             if user.is_none() && may_be_browser(peer, request.headers()) && !rules.is_this_machine(&request) {
                 return failure(StatusCode::FORBIDDEN, FOREIGN_HOST);
+            }
+            if client(&request, &[]).ip().to_canonical().is_loopback() {
+                request.extensions_mut().insert(LocalCaller);
             }
             request.extensions_mut().insert(User(user));
             request.extensions_mut().insert(lease);
@@ -123,14 +130,14 @@ const FOREIGN_PAGE: &str = "cross-origin API request refused: add the page's ori
 const FOREIGN_HOST: &str = "API request refused because its Host header is not a name of this machine: use localhost or an IP address, or \
      add the name to apiAllowOrigins";
 
-impl AccessRules {
-    /// Who asks. Without an address it is a stranger: fail closed.
-    fn client(&self, request: &Request) -> SocketAddr {
-        request.extensions().get::<ConnectInfo<SocketAddr>>().map_or(web::STRANGER, |ConnectInfo(peer)| {
-            web::admin_client(*peer, request.version(), request.headers(), &self.trusted_proxies)
-        })
-    }
+/// Who asks. Without an address it is a stranger: fail closed.
+fn client(request: &Request, trusted_proxies: &[IpRange]) -> SocketAddr {
+    request.extensions().get::<ConnectInfo<SocketAddr>>().map_or(web::STRANGER, |ConnectInfo(peer)| {
+        web::admin_client(*peer, request.version(), request.headers(), trusted_proxies)
+    })
+}
 
+impl AccessRules {
     /// Whether a page asks that is not the API's own, and not of an origin that is named.
     fn is_foreign_page(&self, headers: &HeaderMap) -> bool {
         let Some(origin) = headers.get(ORIGIN) else {

@@ -16,16 +16,16 @@ use utoipa::ToSchema;
 use weft_proto::id::PathName;
 
 use super::aggregate::Aggregator;
-use super::config::{Caller, ConfigSource};
+use super::config::ConfigSource;
 use super::drain::{self, NamedNode};
 use super::move_path::MoveTarget;
 use super::openapi::{Routes, Schema, delete, get, post};
 use super::revisions::ConfigStatus;
 use super::rows::PATHS;
+use super::secrets_guard::guard_secrets;
 use super::shapes::Timestamp;
 use super::source::ApiSource;
-use super::{RouterOptions, failure, move_path, needs_credentials};
-use crate::config::protected::has_users;
+use super::{RouterOptions, failure, move_path};
 
 /// An answer of the cluster.
 pub type ClusterFuture<'a, T> = BoxFuture<'a, Result<T, ClusterError>>;
@@ -221,27 +221,14 @@ pub(super) fn routes(
             get("/cluster/why/{*path}", "Explain a path's owner").returns(Schema::of::<WhyView>()),
             move |source, path| why(aggregator, source, path),
         )
-        .route(token.returns(Schema::of::<TokenView>()), move |source, caller, body| {
-            as_user(for_token, caller, invite(source, body))
+        .route(token.returns(Schema::of::<TokenView>()), move |source, caller, local, body| {
+            guard_secrets(for_token, caller, local, invite(source, body))
         })
         .route(post("/cluster/rekey", "Rotate the cluster's keys").returns(Schema::of::<RekeyBody>()), rekey)
-        .route(get("/cluster/backup", "The replicated state").returns(Schema::Binary), move |source, caller| {
-            as_user(for_backup, caller, backup(source))
+        .route(get("/cluster/backup", "The replicated state").returns(Schema::Binary), move |source, caller, local| {
+            guard_secrets(for_backup, caller, local, backup(source))
         })
         .with_state(source)
-}
-
-/// A backup holds the users' passwords, and a node that joins gets them. So where there are users, an address is not enough.
-async fn as_user(
-    config: Option<Arc<dyn ConfigSource>>,
-    caller: Caller,
-    answer: impl Future<Output: IntoResponse>,
-) -> Response {
-    if caller.is_none_or(|user| user.0.0.is_none()) && config.is_some_and(|config| has_users(&config.in_force().shared))
-    {
-        return needs_credentials("backups and join tokens need credentials once there are users");
-    }
-    answer.await.into_response()
 }
 
 #[derive(Serialize, ToSchema)]

@@ -39,6 +39,9 @@ pub enum ConfigError {
     /// The caller has no credentials, and this key needs them (401).
     #[error("changing `{0}` needs credentials")]
     Protected(String),
+    /// Callers without credentials may be guessing secrets (429).
+    #[error("too many requests without credentials have touched secrets or protected keys: wait, or send credentials")]
+    Throttled,
     /// It is not kept any more, or never was (404).
     #[error("revision {0} is not in the history")]
     NoRevision(u64),
@@ -109,8 +112,8 @@ pub trait ConfigSource: Send + Sync {
     /// Sets and takes back keys that are this node's own.
     fn write_own(&self, set: KeyValues, unset: Vec<String>) -> ConfigFuture<'_, ()>;
 
-    /// What a change would do, and whether it is right.
-    fn try_out(&self, edit: Edit) -> ConfigFuture<'_, DryRunResponse>;
+    /// What a change would do, and whether it is right. `is_privileged` as in [`WriteRequest`].
+    fn try_out(&self, edit: Edit, is_privileged: bool) -> ConfigFuture<'_, DryRunResponse>;
 
     /// The revisions that are kept, the oldest first.
     fn revisions(&self) -> ConfigFuture<'_, Vec<Revision>>;
@@ -302,6 +305,10 @@ impl IntoResponse for ConfigError {
             Self::Edit(EditError::Invalid(_)) => StatusCode::BAD_REQUEST,
             Self::Edit(EditError::NotFound) | Self::NoRevision(_) => StatusCode::NOT_FOUND,
             Self::Protected(_) => return needs_credentials(&self.to_string()),
+            Self::Throttled => {
+                return ([(header::RETRY_AFTER, "1")], failure(StatusCode::TOO_MANY_REQUESTS, &self.to_string()))
+                    .into_response();
+            }
             Self::OtherRevision(_) => StatusCode::PRECONDITION_FAILED,
             Self::OtherChange => StatusCode::UNPROCESSABLE_ENTITY,
             Self::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,

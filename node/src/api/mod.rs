@@ -27,6 +27,7 @@ mod openapi;
 mod recordings;
 mod revisions;
 mod rows;
+mod secrets_guard;
 mod shapes;
 mod source;
 mod startup;

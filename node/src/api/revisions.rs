@@ -249,7 +249,7 @@ async fn take_all(
     write_request: WriteRequest,
     (dry_run, own, mut warnings): (bool, Vec<String>, Vec<String>),
 ) -> ConfigResult {
-    let tried = source.try_out(edit.clone()).await?;
+    let tried = source.try_out(edit.clone(), write_request.is_privileged).await?;
     warnings.extend(
         tried
             .warnings

@@ -278,6 +278,11 @@ impl ClusterSource for ClusterApi {
         async move {
             let status = self.member_status().await?;
             let known = named(&status, &node)?;
+            if status.nodes.len() == 1 {
+                return Err(ClusterError::Conflict(format!(
+                    "{node} is the only node and cannot be removed: stop it instead"
+                )));
+            }
             if !force && !can_spare(&status, known) {
                 let message = format!("removing {node} would leave the cluster without a quorum");
                 return Err(ClusterError::Conflict(message + "; `--force` removes it anyway"));

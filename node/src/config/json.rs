@@ -108,7 +108,7 @@ fn with_password_of_user(record: &Json, before: &[Json]) -> Option<Json> {
     (!holds_redacted(&record)).then_some(record)
 }
 
-fn holds_redacted(value: &Json) -> bool {
+pub(super) fn holds_redacted(value: &Json) -> bool {
     match value {
         Json::String(text) => text.contains(REDACTED),
         Json::Array(items) => items.iter().any(holds_redacted),

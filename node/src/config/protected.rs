@@ -1,6 +1,6 @@
 //! Keys that the API changes only for a caller with credentials, never because of the caller's address.
 //!
-//! They run a command, name a file, or could give the caller credentials for the API. The values in effect before and after a change are compared, so it
+//! They run a command, name a file, send the hooks' events elsewhere, or could give the caller credentials for the API. The values in effect before and after a change are compared, so it
 //! does not matter by which route or under which deprecated name the change comes.
 
 use std::collections::BTreeSet;
@@ -18,7 +18,7 @@ const USERS: &str = "authInternalUsers";
 pub fn is_protected(key: &str) -> bool {
     let is_harmless =
         key == USERS || ["Exclude", "Duration", "Interval", "Refresh"].iter().any(|end| key.ends_with(end));
-    ["runOn", "acme"].iter().any(|prefix| key.starts_with(prefix))
+    ["runOn", "webhook", "acme"].iter().any(|prefix| key.starts_with(prefix))
         || key.starts_with("auth") && !is_harmless
         || ["File", "Path", "Dir", "Directory", "ServerKey", "ServerCert"].iter().any(|suffix| key.ends_with(suffix))
 }
@@ -28,7 +28,9 @@ pub fn shared_changes(before: &SharedConfig, after: &SharedConfig) -> Vec<String
     let mut found = changes(&GLOBAL, "", [&before.global, &after.global], None);
     found.extend(changes(&PATH, "pathDefaults.", [&before.path_defaults, &after.path_defaults], None));
     // Backends manage publishers and readers by their address.
-    if !api_logins(after).is_subset(&api_logins(before)) {
+    let (old, new) = (api_logins(before), api_logins(after));
+    // Without the last login, an address might get a join token again.
+    if !new.is_subset(&old) || new.is_empty() && !old.is_empty() {
         found.push(USERS.to_owned());
     }
     let none = KeyValues::new();
@@ -48,12 +50,17 @@ pub fn has_users(shared: &SharedConfig) -> bool {
         || shared.global.get("authMethod").is_some_and(|method| method != "internal")
 }
 
-/// Name, password and networks of each user with a password who may use the API.
-fn api_logins(shared: &SharedConfig) -> BTreeSet<[String; 3]> {
+/// Of each entry with a password, under a name that may use the API: name, password, networks, and whether this entry may. The name's
+/// other entries count because a guess that is stored in one could be compared with a copy of the real password.
+fn api_logins(shared: &SharedConfig) -> BTreeSet<([String; 3], bool)> {
     let users = shared.global.get(USERS).and_then(Json::as_array).into_iter().flatten();
+    let users = users.filter(|user| !normalized(&user["pass"]).is_null());
     let has_api = |user: &&Json| user["permissions"].as_array().into_iter().flatten().any(|one| one["action"] == "api");
-    let logins = users.filter(has_api).filter(|user| !normalized(&user["pass"]).is_null());
-    logins.map(|user| ["user", "pass", "ips"].map(|field| normalized(&user[field]).to_string())).collect()
+    let names: BTreeSet<_> = users.clone().filter(has_api).map(|user| user["user"].as_str()).collect();
+    let logins = users.filter(|user| names.contains(&user["user"].as_str()));
+    logins
+        .map(|user| (["user", "pass", "ips"].map(|field| normalized(&user[field]).to_string()), has_api(&user)))
+        .collect()
 }
 
 fn changes(table: &KeyTable, prefix: &str, sides: [&KeyValues; 2], inherited: Option<&KeyValues>) -> Vec<String> {
@@ -100,13 +107,18 @@ mod tests {
     }
 
     #[test]
-    fn of_the_users_only_new_logins_to_the_api_are_protected() {
+    fn of_the_users_only_logins_to_the_api_are_protected() {
         let before = "authInternalUsers: [{user: a, pass: x, permissions: [{action: api}]}, \
-            {user: b, pass: y1, permissions: [{action: read}]}]";
+            {user: c, pass: w, permissions: [{action: api }]}, {user: b, pass: y1, permissions: [{action: read}]}]";
         let shared = |text: &str| import("f", text).unwrap().shared;
-        for (from, to, is_protected) in
-            [("y1", "z", false), ("api", "read", false), ("x", "z", true), ("read", "api", true)]
-        {
+        for (from, to, is_protected) in [
+            ("y1", "z", false),
+            ("api}", "read}", false),
+            ("api", "read", true),
+            ("user: b", "user: a", true),
+            ("x", "z", true),
+            ("read", "api", true),
+        ] {
             let changes = shared_changes(&shared(before), &shared(&before.replace(from, to)));
             assert_eq!(!changes.is_empty(), is_protected, "{from} to {to}");
         }

@@ -42,6 +42,13 @@ pub struct Difference {
     pub to: Option<Json>,
 }
 
+impl Difference {
+    /// Whether the value before holds a secret.
+    pub fn changes_secret(&self) -> bool {
+        self.from.as_ref().is_some_and(json::holds_redacted)
+    }
+}
+
 /// Whether a key of the top level is the cluster's.
 pub(crate) fn is_shared(key: &Key) -> bool {
     key.scope == Scope::Cluster

@@ -6,6 +6,7 @@
 mod deferred;
 mod follow;
 mod forming;
+mod guesses;
 mod own;
 
 use std::sync::Arc;
@@ -24,6 +25,7 @@ use weft_cluster::ownership::{Entry, EntryRefusal, EntryResponse, State};
 use weft_cluster::raft::{Observer, ProposeError};
 use weft_cluster::trace::Trace;
 
+use self::guesses::GuessThrottle;
 use crate::api::{ConfigError, ConfigFuture, ConfigSource, DryRunResponse, Revision, WriteRequest, WriteResponse};
 use crate::config::{Difference, Document, Edit, EditError, EffectiveConfig, KeyValues, RevisionInfo, protected};
 
@@ -45,6 +47,7 @@ pub(super) struct ConfigManager {
     edit_requests: mpsc::Sender<LocalEditRequest>,
     /// One change at a time: those of one node need not be made twice because of each other.
     writing: Mutex<()>,
+    guesses: parking_lot::Mutex<GuessThrottle>,
 }
 
 /// Other values for this node's own keys.
@@ -77,7 +80,8 @@ impl ConfigManager {
         let (edit_requests, edit_rx) = mpsc::channel(EDIT_REQUESTS_MAX);
         revision.send_replace(in_force.revision);
         let in_force = ArcSwap::from_pointee(in_force);
-        (Arc::new(Self { cluster, clock, node, in_force, revision, edit_requests, writing: Mutex::new(()) }), edit_rx)
+        let (writing, guesses) = Default::default();
+        (Arc::new(Self { cluster, clock, node, in_force, revision, edit_requests, writing, guesses }), edit_rx)
     }
 
     /// This is in force from now on.
@@ -145,6 +149,9 @@ impl ConfigManager {
                 now.edited(&edit, whole, &its, write).map_err(ConfigError::Edit)
             })
             .await;
+            if !write_request.is_privileged {
+                self.guesses.lock().admit(matches!(made, Ok(Err(ConfigError::Protected(_)))), self.clock.now())?;
+            }
             let (document, warnings) = made.map_err(|error| ConfigError::Internal(error.to_string()))??;
             let warnings: Vec<String> = warnings.into_iter().map(|warning| warning.message).collect();
             if document.write.changed.is_empty() && was_whole == document.whole.is_some() {
@@ -264,7 +271,7 @@ impl ConfigSource for ConfigManager {
         .boxed()
     }
 
-    fn try_out(&self, edit: Edit) -> ConfigFuture<'_, DryRunResponse> {
+    fn try_out(&self, edit: Edit, is_privileged: bool) -> ConfigFuture<'_, DryRunResponse> {
         async move {
             // What is agreed may be old where there is no quorum; it is the best that is known.
             let _ = self.cluster.catch_up(FRESH_WITHIN).await;
@@ -279,7 +286,14 @@ impl ConfigSource for ConfigManager {
                     warnings: warnings.into_iter().map(|warning| warning.message).collect(),
                 })
             };
-            tokio::task::spawn_blocking(tried).await.map_err(|error| ConfigError::Internal(error.to_string()))?
+            let tried =
+                tokio::task::spawn_blocking(tried).await.map_err(|error| ConfigError::Internal(error.to_string()))?;
+            if let (Ok(tried), false) = (&tried, is_privileged) {
+                self.guesses
+                    .lock()
+                    .admit(tried.differences.iter().any(Difference::changes_secret), self.clock.now())?;
+            }
+            tried
         }
         .boxed()
     }

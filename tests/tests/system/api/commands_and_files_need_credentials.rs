@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 use weft_tests::deadline::Deadline;
 use weft_tests::server::Server;
+use weft_tests::wait;
 
 use super::send;
 
@@ -29,6 +30,11 @@ fn every_route_refuses_an_address_and_takes_a_token() {
         (GLOBAL, json!({"logFile": null}), "logFile"),
         (GLOBAL, json!({"rtspServerKey": "./server.key"}), "rtspServerKey"),
         (GLOBAL, json!({"authJWTIssuer": "me"}), "authJWTIssuer"),
+        (
+            GLOBAL,
+            json!({"webhooks": [{"url": format!("http://{}/", server.hls_address()), "secret": "s"}]}),
+            "webhooks",
+        ),
         (DEFAULTS, json!({"recordPath": "other/%path/%s"}), "pathDefaults.recordPath"),
         ("POST /v3/config/paths/add/a", json!({"runOnReady": "true"}), "paths.a.runOnAvailable"),
         ("PATCH /v3/config/paths/patch/cam", json!({"runOnRead": "false"}), "paths.cam.runOnRead"),
@@ -49,6 +55,7 @@ fn every_route_refuses_an_address_and_takes_a_token() {
         let taken = send(&server, route, &token(&server), &body);
         assert_eq!(taken.status, 200, "{route} {body}: {}", taken.body);
     }
+    assert_eq!(send(&server, GLOBAL, "", &json!({"authInternalUsers": [users[0]]})).status, 401, "the last login");
     assert_eq!(send(&server, "POST /cluster/tokens", "", &Value::Null).status, 401);
     for body in [json!({"serverKey": "x"}), json!({"dataDir": "x"}), json!({"paths": {"a": {"runOnRead": "true"}}})] {
         assert_eq!(send(&server, GLOBAL, "", &body).status, 400, "{body}");
@@ -93,5 +100,39 @@ fn users_that_an_address_may_add_are_no_credentials() {
             let headers = format!("Authorization: Basic {login}\r\n");
             assert_eq!(send(&server, DEFAULTS, &headers, &json!({"runOnRead": "true"})).status, 401, "{body}");
         }
+    }
+}
+
+#[test]
+fn without_users_only_this_machine_gets_backups_and_join_tokens() {
+    let _limit = Deadline::seconds(120);
+    let users = "authInternalUsers: [{user: any, ips: [127.0.0.1, 192.0.2.1], permissions: [{action: api}]}]";
+    let server = Server::with(&format!("apiTrustedProxies: [127.0.0.1]\n{users}"));
+    let status = |route, headers: &str| send(&server, route, headers, &json!({"validForSeconds": 1})).status;
+    // A standalone node has no token to give.
+    for (route, granted) in [("GET /cluster/backup", 200), ("POST /cluster/tokens", 409)] {
+        assert_eq!(status(route, ""), granted);
+        let remote = "X-Forwarded-For: 192.0.2.1\r\n";
+        assert_eq!([status("GET /v3/info", remote), status(route, remote)], [200, 401]);
+        assert_eq!(status(route, "X-Forwarded-For: 127.0.0.1\r\n"), 401);
+        assert_eq!(status(route, &(token(&server) + remote)), granted);
+    }
+}
+
+#[test]
+fn guessing_a_password_through_the_configuration_is_throttled() {
+    let _limit = Deadline::seconds(120);
+    let api = json!([{"action": "api"}]);
+    let users = |pass| json!([{"user": "any", "permissions": api}, {"user": "me", "pass": pass, "permissions": api}]);
+    let file = |pass| format!("authInternalUsers: {}", users(pass));
+    for (route, guess, judged) in [
+        ("POST /cluster/config/import", json!({"name": "f", "text": file("wrong"), "dryRun": true}), 200),
+        (GLOBAL, json!({"authInternalUsers": users("wrong")}), 401),
+    ] {
+        let server = Server::with(&file("right"));
+        let status = || send(&server, route, "", &guess).status;
+        assert_eq!((0..500).map(|_| status()).find(|status| *status != judged), Some(429), "{route}");
+        assert_eq!(send(&server, route, &token(&server), &guess).status, 200);
+        wait::until("the throttle to let go", 30, || (status() == 200).then_some(()));
     }
 }

@@ -5,6 +5,7 @@ mod readers_count_from_setup;
 mod routes_keep_to_their_description;
 mod sessions_are_kicked;
 mod the_console_shows_the_cluster;
+mod the_only_node_stays;
 
 use std::time::Duration;
 

@@ -1,0 +1,29 @@
+//! Who gets a backup or a join token. A backup holds every password; a node that joins gets them too, and can set commands.
+
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::response::{IntoResponse, Response};
+
+use super::access::LocalCaller;
+use super::config::{Caller, ConfigSource};
+use super::needs_credentials;
+use crate::config::protected::has_users;
+
+/// Answers a user. While there are none it also answers this machine, whose scripts have always asked without credentials.
+pub(super) async fn guard_secrets(
+    config: Option<Arc<dyn ConfigSource>>,
+    caller: Caller,
+    local: Option<Extension<LocalCaller>>,
+    answer: impl Future<Output: IntoResponse>,
+) -> Response {
+    if caller.is_none_or(|user| user.0.0.is_none()) {
+        if local.is_none() {
+            return needs_credentials("backups and join tokens need credentials from another host or through a proxy");
+        }
+        if config.is_some_and(|config| has_users(&config.in_force().shared)) {
+            return needs_credentials("backups and join tokens need credentials once there are users");
+        }
+    }
+    answer.await.into_response()
+}
