@@ -265,6 +265,20 @@ paths:
 }
 
 #[test]
+fn recording_and_playback_are_named_as_missing() {
+    let text = "
+playback: yes
+playbackAddress: :9000
+pathDefaults: {runOnRecordSegmentCreate: a}
+paths: {cam: {runOnRecordSegmentComplete: b}}
+";
+    let warnings = case(text).warnings().join("\n");
+    for key in ["playback", "playbackAddress", "runOnRecordSegmentCreate", "runOnRecordSegmentComplete"] {
+        assert!(warnings.contains(&format!("`{key}` is accepted, but this version does not support it")), "{warnings}");
+    }
+}
+
+#[test]
 fn what_concerns_nobody_stops_no_node() {
     let text = "
 hlsSegmentCount: 2
