@@ -53,9 +53,9 @@ impl StreamMeter {
         self.lost = 0;
     }
 
-    /// Whether some track's keyframe interval is not known yet.
-    pub(super) fn lacks_keyframes(&self) -> bool {
-        self.each().any(|(track, meter)| track.codec.has_dependent_units() && meter.keyframes().nth(1).is_none())
+    /// Whether each track that needs keyframes has had so many.
+    pub(super) fn has_keyframes(&self, count: usize) -> bool {
+        self.each().all(|(track, meter)| !track.codec.has_dependent_units() || meter.keyframes().count() >= count)
     }
 
     pub(super) fn report(&self) -> StreamReport {

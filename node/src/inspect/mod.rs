@@ -119,11 +119,11 @@ pub async fn watch(fabric: &Fabric, path: PathName, duration: Duration) -> Resul
         let has_more = subscription.read(&mut batch).more;
         batch.drain(..).for_each(|delivery| meter.add(&delivery.entry));
         if !is_live {
-            // A reader's start leaves out some of the stored units, which is no loss.
+            // A reader's start leaves out pictures up to a keyframe, which is no loss. That one may be still to come.
             meter.forget_losses();
-            is_live = !has_more;
+            is_live = !has_more && meter.has_keyframes(1);
         }
-        let limit = if meter.lacks_keyframes() { duration.max(KEYFRAME_WITHIN) } else { duration };
+        let limit = if meter.has_keyframes(2) { duration } else { duration.max(KEYFRAME_WITHIN) };
         if began.elapsed() >= limit || subscription.ended().is_some() {
             break;
         }

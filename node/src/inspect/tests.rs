@@ -1,11 +1,12 @@
 //! Made-up frames through the meter and the advice.
 
 use bytes::Bytes;
-use weft_proto::media::{Codec, H264Config, Payload, Track, TrackId, Unit};
+use weft_proto::media::{Codec, H264Config, Payload, Track, TrackId, Tracks, Unit};
 use weft_proto::time::ClockRate;
 
 use super::meter::TrackMeter;
 use super::*;
+use crate::session::testing::{SDP, TestNode, cam, frame, session_info};
 
 /// 160 frames of 1,000 bytes at 25 a second, with keyframes of 11,000. `times` gives a frame's dts and pts, in frames.
 fn video(group: i64, times: impl Fn(i64) -> (i64, i64)) -> TrackReport {
@@ -61,7 +62,6 @@ fn each_fault_gets_one_finding() {
 
 #[test]
 fn loss_and_leaps_of_a_running_stream_are_counted() {
-    use crate::session::testing::{TestNode, cam, frame};
     actix_rt::System::new().block_on(async {
         let node = TestNode::start("");
         let mut publication = node.publish().await;
@@ -77,4 +77,37 @@ fn loss_and_leaps_of_a_running_stream_are_counted() {
         let report = tokio::join!(watch(&node.services.fabric, cam(), Duration::from_secs(1)), publish).0.unwrap();
         assert_eq!((report.tracks[0].frames, report.lost_frames, report.clock_leaps), (20, 3, 1));
     });
+}
+
+#[test]
+fn pictures_before_the_first_keyframe_are_not_lost() {
+    // Of 20 pictures 10 are stored, so the keyframe is stored, or comes live.
+    for keyframe in [5, 15] {
+        actix_rt::System::new().block_on(async {
+            let node = TestNode::start("");
+            let sound = weft_proto::sdp::parse(SDP.as_bytes()).unwrap().media.remove(0).track;
+            let video = Track { codec: Codec::H264(H264Config::default()), ..sound };
+            let (fabric, tracks) = (&node.services.fabric, Tracks::new(vec![sound, video]).unwrap());
+            let mut publication = fabric.publish_source(cam(), session_info(), tracks).await.unwrap();
+            let mut publish = async |numbers: std::ops::Range<u8>| {
+                for number in numbers {
+                    publication.push(frame(number));
+                    publication.push(Unit {
+                        track: TrackId(1),
+                        random_access: [0, keyframe].contains(&number),
+                        ..frame(number)
+                    });
+                    publication.flush().unwrap();
+                    sleep(Duration::from_millis(50)).await;
+                }
+            };
+            publish(0..1).await;
+            // The group's head grows old, and the log then begins with sound.
+            sleep(Duration::from_secs(60)).await;
+            publish(1..10).await;
+            let report = tokio::join!(watch(fabric, cam(), Duration::from_secs(1)), publish(10..20)).0.unwrap();
+            assert_eq!([report.tracks[0].frames, report.tracks[1].frames], [19, 20 - u64::from(keyframe)]);
+            assert_eq!(report.lost_frames, 0);
+        });
+    }
 }
