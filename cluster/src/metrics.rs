@@ -79,6 +79,8 @@ impl SkipReason {
     /// Counts units, and returns their number.
     pub(crate) fn count(self, units: u64) -> u64 {
         METRICS.skipped[self as usize].inc_by(units);
+        #[cfg(test)]
+        SKIPPED.with_borrow_mut(|skipped| skipped[self as usize] += units);
         units
     }
 }
@@ -166,4 +168,19 @@ fn histogram(name: &str, help: &str, buckets: &[f64]) -> Histogram {
 fn register<C: Collector + Clone + 'static>(registry: &Registry, collector: C) -> C {
     registry.register(Box::new(collector.clone())).expect("a name of its own");
     collector
+}
+
+#[cfg(test)]
+thread_local! {
+    /// Tests share the process's counters, but each has its own thread.
+    static SKIPPED: std::cell::RefCell<[u64; 6]> = const { std::cell::RefCell::new([0; 6]) };
+}
+
+/// What this test has added to `weft_frames_skipped_total` under a reason.
+#[cfg(test)]
+pub(crate) fn skipped_on_this_thread(reason: &str) -> u64 {
+    let index = SkipReason::LABELS.iter().position(|label| *label == reason).expect("a reason");
+    let units = SKIPPED.with_borrow(|skipped| skipped[index]);
+    assert!(METRICS.skipped[index].get() >= units);
+    units
 }

@@ -87,7 +87,7 @@ pub fn claim_timed(server: SocketAddr, path: &str) -> Result<(Connection, Durati
 }
 
 /// The same for the one track that a description has.
-pub(crate) fn claim_with(server: SocketAddr, path: &str, sdp: &'static str) -> Result<(Connection, Duration), Refused> {
+pub fn claim_with(server: SocketAddr, path: &str, sdp: &'static str) -> Result<(Connection, Duration), Refused> {
     let uri = format!("rtsp://{server}/{path}");
     let mut connection = Connection::open(server, &uri, None)?;
     let offer = Transport {

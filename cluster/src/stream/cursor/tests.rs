@@ -3,6 +3,7 @@ use super::super::testing::{at, entry, entry_on};
 use weft_proto::id::{Epoch, Position};
 
 use super::*;
+use crate::metrics::skipped_on_this_thread;
 
 const PLAYER: Join = Join { from: Start::NewestGroup, times: Times::Squeezed, pace: None };
 
@@ -77,7 +78,7 @@ fn a_slow_reader_skips_to_the_newest_group_and_is_told_how_much() {
     (10..160).for_each(|n| log.push(entry(n, n % 50 == 0, 1000)));
     let seqs = read(&mut cursor, &log, at(160));
     assert_eq!(seqs.first(), Some(&150));
-    assert_eq!(cursor.take_skipped(), 140);
+    assert_eq!((cursor.take_skipped(), skipped_on_this_thread("evicted")), (140, 140), "the log keeps 4 of the 6 s");
     assert_eq!(cursor.take_skipped(), 0);
 }
 
@@ -108,7 +109,7 @@ fn a_reader_whose_units_are_gone_goes_on_at_a_random_access_point() {
     log.push(entry(201, true, 1000));
     log.push(entry(202, false, 1000));
     assert_eq!(read(&mut cursor, &log, at(202)), [201, 202]);
-    assert_eq!(cursor.take_skipped(), 190);
+    assert_eq!((cursor.take_skipped(), skipped_on_this_thread("evicted")), (190, 190));
 }
 
 /// Pictures and sound, a unit of each every 40 ms.
@@ -165,7 +166,7 @@ fn pictures_that_waited_too_long_are_skipped_and_sound_is_not_counted() {
     out.clear();
     cursor.read(&log, at(59), None, &mut out);
     assert_eq!(apart(&out), ((50..60).collect(), vec![]));
-    assert_eq!(cursor.take_skipped(), 40);
+    assert_eq!((cursor.take_skipped(), skipped_on_this_thread("slow_reader")), (40, 40));
 }
 
 #[test]
@@ -238,7 +239,7 @@ fn a_picture_that_is_lost_is_repaired_by_a_new_group() {
     let mut out = Vec::new();
     cursor.read(&log, at(33), None, &mut out);
     assert_eq!(apart(&out).0, [33]);
-    assert_eq!(cursor.take_skipped(), 6);
+    assert_eq!((cursor.take_skipped(), skipped_on_this_thread("repair")), (6, 6));
 }
 
 #[test]
@@ -253,7 +254,7 @@ fn a_late_reader_first_loses_what_nobody_refers_to() {
     }
     // 800 ms after the first of them: the discardable ones that waited more than 500 ms go.
     assert_eq!(read(&mut cursor, &log, at(20)), [1, 3, 5, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19]);
-    assert_eq!(cursor.take_skipped(), 3);
+    assert_eq!((cursor.take_skipped(), skipped_on_this_thread("discardable")), (3, 3));
 }
 
 #[test]
@@ -397,7 +398,7 @@ fn a_reader_far_behind_gets_no_pictures_until_there_is_a_random_access_point() {
     both(&mut log, 70..100, 1000);
     assert!(cursor.read(&log, at(99), Some(1), &mut out).keyframe_wanted);
     assert_eq!(apart(&out).0, [0; 0], "it is three seconds behind");
-    assert_eq!(cursor.take_skipped(), 97);
+    assert_eq!((cursor.take_skipped(), skipped_on_this_thread("slow_reader")), (97, 97));
     both(&mut log, 100..102, 101);
     both(&mut log, 102..104, 1000);
     cursor.read(&log, at(103), Some(100_000), &mut out);

@@ -1,5 +1,6 @@
 //! The page for Prometheus.
 
+mod failures_are_counted;
 mod frames_are_timed;
 mod prometheus_scrapes_a_cluster;
 mod scrapes_are_guarded;
