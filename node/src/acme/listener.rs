@@ -11,12 +11,10 @@ use axum::http::header::CONNECTION;
 use axum::http::{Request, StatusCode};
 use axum::response::{IntoResponse, Response};
 use hyper::body::Incoming;
-use tokio_rustls::TlsAcceptor;
 
 use crate::config::Config;
 use crate::server::{Generation, ManagedCertificate, ServerError, Sockets};
-use crate::web::{self, HttpHandler};
-use crate::worker::admission::Admission;
+use crate::web::{self, HttpHandler, HttpOptions};
 use crate::worker::bind::BindError;
 
 /// The ways out for a user who may not bind port 80 or 443.
@@ -39,34 +37,20 @@ pub(super) fn bind(config: &Config, old: &Sockets) -> Result<Sockets, ServerErro
 pub(super) fn serve(sockets: &mut Sockets, managed: Arc<ManagedCertificate>, write_timeout: Duration) -> Generation {
     let generation = Generation::default();
     let mut listeners = sockets.take_listeners(&generation);
-    let handler = ChallengeHandler { managed, admission: Arc::default(), tls: listeners.tls().cloned(), write_timeout };
-    listeners.accept("acmeAddress", |listener| web::accept(Rc::new(handler), listener));
+    let handler = ChallengeHandler { managed };
+    let options = HttpOptions { admission: Arc::default(), tls: listeners.tls().cloned(), write_timeout };
+    listeners.accept("acmeAddress", |listener| web::accept(Rc::new(handler), options, listener));
     generation
 }
 
 struct ChallengeHandler {
     managed: Arc<ManagedCertificate>,
-    admission: Arc<Admission>,
-    tls: Option<TlsAcceptor>,
-    write_timeout: Duration,
 }
 
 impl HttpHandler for ChallengeHandler {
     const NAME: &'static str = "ACME";
 
     type Body = Body;
-
-    fn admission(&self) -> &Arc<Admission> {
-        &self.admission
-    }
-
-    fn tls(&self) -> Option<&TlsAcceptor> {
-        self.tls.as_ref()
-    }
-
-    fn write_timeout(&self) -> Duration {
-        self.write_timeout
-    }
 
     async fn answer(self: Rc<Self>, request: Request<Incoming>, _: SocketAddr, _: bool) -> Response {
         let token = request.uri().path().strip_prefix("/.well-known/acme-challenge/");

@@ -6,14 +6,13 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use axum::Router;
 use axum::body::Body;
 use axum::extract::ConnectInfo;
 use hyper::body::Incoming;
 use hyper::{Request, Response};
-use tokio_rustls::TlsAcceptor;
 use tower::ServiceExt as _;
 use tracing::debug;
 
@@ -24,7 +23,7 @@ use crate::auth::AuthManager;
 use crate::config::Config;
 use crate::server::{Generation, ServerError, Sockets};
 use crate::sys::{self, machine};
-use crate::web::{self, HttpHandler};
+use crate::web::{self, HttpHandler, HttpOptions};
 use crate::worker::admission::Admission;
 
 /// In the data folder: where the API listens. The admin commands send the folder's token to no other address.
@@ -55,27 +54,12 @@ pub(super) struct ApiServer {
 /// The API as it is served over HTTP.
 struct ApiHandler {
     router: Router,
-    admission: Arc<Admission>,
-    tls: Option<TlsAcceptor>,
-    write_timeout: Duration,
 }
 
 impl HttpHandler for ApiHandler {
     const NAME: &'static str = "API";
 
     type Body = Body;
-
-    fn admission(&self) -> &Arc<Admission> {
-        &self.admission
-    }
-
-    fn tls(&self) -> Option<&TlsAcceptor> {
-        self.tls.as_ref()
-    }
-
-    fn write_timeout(&self) -> Duration {
-        self.write_timeout
-    }
 
     fn answer(
         self: Rc<Self>,
@@ -167,8 +151,9 @@ fn serve(
 fn accept(router: Router, admission: Arc<Admission>, config: &Config, sockets: &mut Sockets) -> Generation {
     let generation = Generation::default();
     let mut listeners = sockets.take_listeners(&generation);
-    let handler = ApiHandler { router, admission, tls: listeners.tls().cloned(), write_timeout: config.write_timeout };
-    listeners.accept("apiAddress", |listener| web::accept(Rc::new(handler), listener));
+    let handler = ApiHandler { router };
+    let options = HttpOptions { admission, tls: listeners.tls().cloned(), write_timeout: config.write_timeout };
+    listeners.accept("apiAddress", |listener| web::accept(Rc::new(handler), options, listener));
     generation
 }
 

@@ -24,8 +24,7 @@ use crate::server::{Listeners, ProtocolClient, ProtocolServer, ServerError, Sock
 use crate::session::Services;
 use crate::session::record::Collection;
 use crate::source::{PullContext, SourceEnd};
-use crate::web::{self, Body, HttpHandler};
-use crate::worker::admission::Admission;
+use crate::web::{self, Body, HttpHandler, HttpOptions};
 use crate::worker::{Worker, WorkerPool};
 
 /// How often viewers that have gone are looked for.
@@ -49,7 +48,6 @@ pub struct HlsServer {
 pub(super) struct LocalServer {
     pub(super) server: Arc<HlsServer>,
     pub(super) worker: Rc<Worker>,
-    tls: Option<TlsAcceptor>,
 }
 
 impl ProtocolServer for HlsServer {
@@ -78,8 +76,13 @@ impl ProtocolServer for HlsServer {
         if worker.index() == 0 && self.muxers.runs_always() && !listeners.is_empty() {
             listeners.spawn(remux_always(self.clone(), worker.clone()));
         }
-        let local_server = Rc::new(LocalServer { server: self, worker, tls: listeners.tls().map(with_http2) });
-        listeners.accept("hlsAddress", |listener| web::accept(local_server, listener));
+        let options = HttpOptions {
+            admission: self.services.admission.clone(),
+            tls: listeners.tls().map(with_http2),
+            write_timeout: listeners.write_timeout(),
+        };
+        let local_server = Rc::new(LocalServer { server: self, worker });
+        listeners.accept("hlsAddress", |listener| web::accept(local_server, options, listener));
     }
 
     fn collections(&self) -> Vec<Collection> {
@@ -111,18 +114,6 @@ impl HttpHandler for LocalServer {
     const NAME: &'static str = "HLS";
 
     type Body = Body;
-
-    fn admission(&self) -> &Arc<Admission> {
-        &self.server.services.admission
-    }
-
-    fn tls(&self) -> Option<&TlsAcceptor> {
-        self.tls.as_ref()
-    }
-
-    fn write_timeout(&self) -> Duration {
-        self.server.services.config.load().write_timeout
-    }
 
     fn answer(
         self: Rc<Self>,

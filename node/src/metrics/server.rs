@@ -12,7 +12,6 @@ use hyper::header::{self, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Response, StatusCode};
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio_rustls::TlsAcceptor;
 
 use super::MetricSources;
 use super::access::{ScrapeRefusal, ScrapeRules};
@@ -20,7 +19,7 @@ use super::filter::ScrapeFilter;
 use crate::config::Config;
 use crate::limits::METRICS_PAGES_MAX;
 use crate::server::{Generation, ServerError, Sockets};
-use crate::web::{self, Body, HttpHandler};
+use crate::web::{self, Body, HttpHandler, HttpOptions};
 use crate::worker::admission::Admission;
 
 /// How long a scrape waits for one of the [`METRICS_PAGES_MAX`] places: half of Prometheus's default timeout.
@@ -68,40 +67,26 @@ impl MetricsServer {
         if listeners.is_empty() {
             return;
         }
-        let handler = ScrapeHandler {
-            sources: self.sources.clone(),
+        let handler = ScrapeHandler { sources: self.sources.clone() };
+        let options = HttpOptions {
             admission: self.admission.clone(),
             tls: listeners.tls().cloned(),
             write_timeout: config.write_timeout,
         };
-        let accept = move || listeners.accept("metricsAddress", |listener| web::accept(Rc::new(handler), listener));
+        let accept =
+            move || listeners.accept("metricsAddress", |listener| web::accept(Rc::new(handler), options, listener));
         self.thread.get_or_insert_with(Arbiter::new).spawn_fn(accept);
     }
 }
 
 struct ScrapeHandler {
     sources: Arc<MetricSources>,
-    admission: Arc<Admission>,
-    tls: Option<TlsAcceptor>,
-    write_timeout: Duration,
 }
 
 impl HttpHandler for ScrapeHandler {
     const NAME: &'static str = "metrics";
 
     type Body = Body;
-
-    fn admission(&self) -> &Arc<Admission> {
-        &self.admission
-    }
-
-    fn tls(&self) -> Option<&TlsAcceptor> {
-        self.tls.as_ref()
-    }
-
-    fn write_timeout(&self) -> Duration {
-        self.write_timeout
-    }
 
     async fn answer(self: Rc<Self>, request: Request<Incoming>, peer: SocketAddr, _: bool) -> Response<Body> {
         // Prometheus keeps its connection for ever, so each request looks at the configuration in force.

@@ -32,6 +32,7 @@ pub struct Listeners {
     sockets: Vec<(Listener, Socket)>,
     tls: Option<TlsAcceptor>,
     trusted_proxies: Arc<[IpRange]>,
+    write_timeout: Duration,
     generation: watch::Receiver<()>,
 }
 
@@ -40,9 +41,10 @@ impl Listeners {
         sockets: Vec<(Listener, Socket)>,
         tls: Option<TlsAcceptor>,
         trusted_proxies: Arc<[IpRange]>,
+        write_timeout: Duration,
         generation: &Generation,
     ) -> Self {
-        Self { sockets, tls, trusted_proxies, generation: generation.0.subscribe() }
+        Self { sockets, tls, trusted_proxies, write_timeout, generation: generation.0.subscribe() }
     }
 
     /// Whether there is nothing to serve: the server is off.
@@ -53,6 +55,11 @@ impl Listeners {
     /// The server's certificate, if it has an encrypted listener.
     pub const fn tls(&self) -> Option<&TlsAcceptor> {
         self.tls.as_ref()
+    }
+
+    /// `writeTimeout` of their configuration, which [`Services`] may not have yet when a server begins to listen.
+    pub const fn write_timeout(&self) -> Duration {
+        self.write_timeout
     }
 
     /// Runs a task until the next reload.

@@ -4,6 +4,7 @@
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
+use std::time::Duration;
 
 use socket2::Socket;
 use tracing::info;
@@ -23,6 +24,7 @@ pub struct Sockets {
     certificate: Option<Certificate>,
     managed: Arc<ManagedCertificate>,
     trusted_proxies: Arc<[IpRange]>,
+    write_timeout: Duration,
 }
 
 /// One address with a socket for each worker.
@@ -49,7 +51,13 @@ impl Sockets {
             encrypted.map(|listener| Certificate::load(listener, files, config, managed.clone())).transpose()?;
         let bound = declared.listeners.into_iter().map(|listener| self.keep_or_bind(listener, config, workers));
         let trusted_proxies = declared.trusted_proxies.and_then(|proxies| proxies.ranges).unwrap_or_default().into();
-        Ok(Self { bound: bound.collect::<Result<_, _>>()?, certificate, managed, trusted_proxies })
+        Ok(Self {
+            bound: bound.collect::<Result<_, _>>()?,
+            certificate,
+            managed,
+            trusted_proxies,
+            write_timeout: config.write_timeout,
+        })
     }
 
     /// Where the listener of this key is bound, if it is open.
@@ -76,7 +84,7 @@ impl Sockets {
     pub fn take_listeners(&mut self, generation: &Generation) -> Listeners {
         let sockets = self.bound.iter_mut().filter_map(|bound| Some((bound.declared.clone(), bound.copies.pop()?)));
         let tls = self.certificate.as_ref().map(Certificate::acceptor);
-        Listeners::new(sockets.collect(), tls, self.trusted_proxies.clone(), generation)
+        Listeners::new(sockets.collect(), tls, self.trusted_proxies.clone(), self.write_timeout, generation)
     }
 
     fn find(&self, key: &str) -> Option<&BoundListener> {

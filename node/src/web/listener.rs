@@ -35,15 +35,6 @@ pub trait HttpHandler: 'static {
     /// What its answers are made of.
     type Body: http_body::Body<Data: Send, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + 'static;
 
-    /// Bounds on connections.
-    fn admission(&self) -> &Arc<Admission>;
-
-    /// For encrypted connections; without it they are plain.
-    fn tls(&self) -> Option<&TlsAcceptor>;
-
-    /// A client that takes nothing for so long is dropped.
-    fn write_timeout(&self) -> Duration;
-
     /// Answers a request. `secure`: it came encrypted.
     fn answer(
         self: Rc<Self>,
@@ -53,10 +44,20 @@ pub trait HttpHandler: 'static {
     ) -> impl Future<Output = Response<Self::Body>> + 'static;
 }
 
+/// How a listener treats its connections. A reload accepts anew, with new options.
+pub struct HttpOptions {
+    /// Bounds on connections.
+    pub admission: Arc<Admission>,
+    /// For encrypted connections; without it they are plain.
+    pub tls: Option<TlsAcceptor>,
+    /// A client that takes nothing for so long is dropped.
+    pub write_timeout: Duration,
+}
+
 /// Accepts for ever.
-pub async fn accept<S: HttpHandler>(handler: Rc<S>, listener: StdListener) -> io::Result<()> {
-    let admission = handler.admission().clone();
-    let serve = |stream, peer, admitted| serve(handler.clone(), stream, peer, admitted);
+pub async fn accept<S: HttpHandler>(handler: Rc<S>, options: HttpOptions, listener: StdListener) -> io::Result<()> {
+    let (admission, options) = (options.admission.clone(), Rc::new(options));
+    let serve = |stream, peer, admitted| serve(handler.clone(), options.clone(), stream, peer, admitted);
     accept::connections(S::NAME, listener, admission, serve).await
 }
 
@@ -69,27 +70,34 @@ struct HttpConnection<S> {
     admitted: RefCell<AdmissionGuard>,
 }
 
-async fn serve<S: HttpHandler>(handler: Rc<S>, stream: TcpStream, peer: SocketAddr, admitted: AdmissionGuard) {
+async fn serve<S: HttpHandler>(
+    handler: Rc<S>,
+    options: Rc<HttpOptions>,
+    stream: TcpStream,
+    peer: SocketAddr,
+    admitted: AdmissionGuard,
+) {
     // What only encrypted connections need is not to weigh on all others.
-    if handler.tls().is_some() {
-        return Box::pin(serve_encrypted(handler, stream, peer, admitted)).await;
+    if options.tls.is_some() {
+        return Box::pin(serve_encrypted(handler, &options, stream, peer, admitted)).await;
     }
-    let stream = WriteTimeout::new(stream, handler.write_timeout());
+    let stream = WriteTimeout::new(stream, options.write_timeout);
     let connection = HttpConnection { handler, peer, secure: false, admitted: RefCell::new(admitted) };
     report::<S>(first(stream, connection).await, peer);
 }
 
 async fn serve_encrypted<S: HttpHandler>(
     handler: Rc<S>,
+    options: &HttpOptions,
     stream: TcpStream,
     peer: SocketAddr,
     admitted: AdmissionGuard,
 ) {
-    let Some(tls) = handler.tls() else { return };
+    let Some(tls) = &options.tls else { return };
     let handshake = async { accept::handshake(tls, redirect_unless_tls(stream).await?, peer).await };
     let Ok(Some(stream)) = Box::pin(timeout(HANDSHAKE_TIMEOUT, handshake)).await else { return };
     let is_second = stream.get_ref().1.alpn_protocol() == Some(b"h2");
-    let stream = WriteTimeout::new(stream, handler.write_timeout());
+    let stream = WriteTimeout::new(stream, options.write_timeout);
     let connection = HttpConnection { handler, peer, secure: true, admitted: RefCell::new(admitted) };
     if is_second {
         let mut builder = http2::Builder::new(LocalExecutor);

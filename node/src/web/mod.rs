@@ -19,7 +19,7 @@ pub mod redirect;
 mod write_timeout;
 
 pub use body::Body;
-pub use listener::{HttpHandler, accept};
+pub use listener::{HttpHandler, HttpOptions, accept};
 
 /// The client that a proxy speaks for: the last address of `X-Forwarded-For` that is no trusted proxy's own. All lines of it are one
 /// list: HAProxy adds a line of its own behind whatever the client has sent.

@@ -9,7 +9,6 @@ use arc_swap::ArcSwap;
 use futures_util::future::LocalBoxFuture;
 use hyper::body::Incoming;
 use hyper::{Request, Response};
-use tokio_rustls::TlsAcceptor;
 use weft_cluster::membership::Cluster;
 use weft_proto::webrtc::answer::Candidate;
 use weft_proto::webrtc::ice::{CandidatePair, LocalEndpoint};
@@ -27,8 +26,7 @@ use crate::server::{Listeners, ProtocolClient, ProtocolServer, ServerError, Sock
 use crate::session::Services;
 use crate::session::record::{Collection, SessionTable};
 use crate::source::{PullContext, SourceEnd};
-use crate::web::{self, Body, HttpHandler};
-use crate::worker::admission::Admission;
+use crate::web::{self, Body, HttpHandler, HttpOptions};
 use crate::worker::udp::UdpPort;
 use crate::worker::{Worker, WorkerPool};
 
@@ -57,7 +55,6 @@ pub(super) struct LocalServer {
     pub(super) worker: Rc<Worker>,
     /// The media port, unless UDP is off.
     pub(super) udp: Option<Rc<UdpPort>>,
-    tls: Option<TlsAcceptor>,
 }
 
 impl ProtocolServer for WebrtcServer {
@@ -99,9 +96,14 @@ impl ProtocolServer for WebrtcServer {
         if let Some(port) = udp.clone().filter(|_| worker.index() == 0) {
             listeners.spawn(stun::ask(self.clone(), port));
         }
-        let local_server = Rc::new(LocalServer { server: self, worker, udp, tls: listeners.tls().cloned() });
+        let options = HttpOptions {
+            admission: self.services.admission.clone(),
+            tls: listeners.tls().cloned(),
+            write_timeout: listeners.write_timeout(),
+        };
+        let local_server = Rc::new(LocalServer { server: self, worker, udp });
         listeners.accept("webrtcLocalTCPAddress", |listener| tcp::accept(local_server.clone(), listener));
-        listeners.accept("webrtcAddress", |listener| web::accept(local_server, listener));
+        listeners.accept("webrtcAddress", |listener| web::accept(local_server, options, listener));
     }
 
     fn collections(&self) -> Vec<Collection> {
@@ -173,18 +175,6 @@ impl HttpHandler for LocalServer {
     const NAME: &'static str = "WebRTC";
 
     type Body = Body;
-
-    fn admission(&self) -> &Arc<Admission> {
-        &self.server.services.admission
-    }
-
-    fn tls(&self) -> Option<&TlsAcceptor> {
-        self.tls.as_ref()
-    }
-
-    fn write_timeout(&self) -> Duration {
-        self.server.services.config.load().write_timeout
-    }
 
     fn answer(
         self: Rc<Self>,
