@@ -10,7 +10,7 @@ use serde_json::Value;
 use url::{Position, Url};
 
 use super::args::ApiArgs;
-use super::{local_node, trust};
+use super::local_node;
 use crate::config::LoadSource;
 use crate::outbound::{HttpClient, HttpClientError, Trust};
 
@@ -153,7 +153,7 @@ impl ApiClient {
                 return exchange(&encrypted, path, request, trust).await;
             }
             // The user asked for plain HTTP within this machine, and TLS with any certificate is no less than that.
-            let presented = trust::presented_at(address).await.map_err(|error| unreachable(url, &error))?;
+            let presented = Trust::presented_at(address).await.map_err(|error| unreachable(url, &error))?;
             exchange(&encrypted, path, request, &[presented]).await
         };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();

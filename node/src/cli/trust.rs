@@ -1,19 +1,10 @@
 //! Which certificate an admin command expects of a node.
 
-use std::io;
-use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use aws_lc_rs::digest::{SHA256, digest};
 use clap::Args;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::aws_lc_rs::default_provider;
-use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
+use rustls::RootCertStore;
 
 use crate::config::{parse_fingerprint, pem};
 use crate::outbound::Trust;
@@ -43,65 +34,11 @@ impl TrustArgs {
             Self { ca: Some(file), .. } => {
                 let (certificates, mut roots) = (pem::certificates(file)?, RootCertStore::empty());
                 // `openssl req -x509` marks its certificate as an authority, and rustls lets no server use such a one.
-                let itself = certificates.first().and_then(pinned);
+                let itself = certificates.first().map(|certificate| Trust::only(certificate));
                 roots.add_parsable_certificates(certificates);
                 Ok([Trust::Roots(Arc::new(roots))].into_iter().chain(itself).collect())
             }
             _ => Ok(Vec::new()),
         }
-    }
-}
-
-/// Trusts whatever certificate a server presents now. Only for an address of this machine.
-pub(super) async fn presented_at(address: SocketAddr) -> io::Result<Trust> {
-    let verifier = Arc::new(AnyCertificate { algorithms: default_provider().signature_verification_algorithms });
-    let config = ClientConfig::builder().dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth();
-    let stream = TcpStream::connect(address).await?;
-    let stream = TlsConnector::from(Arc::new(config)).connect(address.ip().into(), stream).await?;
-    let presented = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-    presented.and_then(pinned).ok_or_else(|| io::Error::other("it presents no certificate"))
-}
-
-fn pinned(certificate: &CertificateDer<'_>) -> Option<Trust> {
-    digest(&SHA256, certificate).as_ref().try_into().ok().map(Trust::Fingerprint)
-}
-
-#[derive(Debug)]
-struct AnyCertificate {
-    algorithms: WebPkiSupportedAlgorithms,
-}
-
-impl ServerCertVerifier for AnyCertificate {
-    fn verify_server_cert(
-        &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, certificate, signature, &self.algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, certificate, signature, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
     }
 }

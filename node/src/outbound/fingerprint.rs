@@ -26,6 +26,13 @@ pub(super) fn config(hash: [u8; 32], is_old: bool) -> Result<ClientConfig, Error
     Ok(builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth())
 }
 
+/// The SHA-256 of a certificate.
+pub(super) fn of(certificate: &[u8]) -> [u8; 32] {
+    let mut hash = [0; 32];
+    hash.copy_from_slice(digest::digest(&digest::SHA256, certificate).as_ref());
+    hash
+}
+
 /// Why a handshake failed, if it was for the certificate.
 pub(super) fn refused(error: &io::Error) -> Option<&PinningError> {
     match error.get_ref()?.downcast_ref::<Error>()? {
@@ -46,11 +53,15 @@ struct FingerprintVerifier {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum PinningError {
     /// It is another one.
-    #[error("the certificate has the fingerprint {0}, which does not match")]
-    OtherFingerprint(String),
+    #[error("the certificate has the fingerprint {}, which does not match", hex(.0))]
+    OtherFingerprint([u8; 32]),
     /// It may be the one, but the server chose a proof that is not known for keys as short as its own.
     #[error("the certificate's key is too short")]
     ShortKey,
+}
+
+fn hex(hash: &[u8]) -> String {
+    hash.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 impl From<PinningError> for Error {
@@ -68,11 +79,11 @@ impl ServerCertVerifier for FingerprintVerifier {
         _ocsp_response: &[u8],
         _now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let found = digest::digest(&digest::SHA256, end_entity);
-        if bool::from(found.as_ref().ct_eq(&self.hash)) {
+        let found = of(end_entity);
+        if bool::from(found.ct_eq(&self.hash)) {
             return Ok(ServerCertVerified::assertion());
         }
-        Err(PinningError::OtherFingerprint(found.as_ref().iter().map(|byte| format!("{byte:02x}")).collect()).into())
+        Err(PinningError::OtherFingerprint(found).into())
     }
 
     fn verify_tls12_signature(
@@ -195,7 +206,7 @@ mod tests {
         let hash: [u8; 32] = digest::digest(&digest::SHA256, &decoded(CERTIFICATE)).as_ref().try_into().unwrap();
         connect(hash).await.unwrap();
         let error = connect([0; 32]).await.unwrap_err();
-        assert!(matches!(refused(&error), Some(PinningError::OtherFingerprint(_))), "{error}");
+        assert!(matches!(refused(&error), Some(PinningError::OtherFingerprint(found)) if *found == hash), "{error}");
         let short = io::Error::other(Error::from(PinningError::ShortKey));
         assert!(matches!(refused(&short), Some(PinningError::ShortKey)));
     }

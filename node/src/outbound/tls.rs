@@ -1,6 +1,7 @@
 //! TLS as a client.
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use rustls::pki_types::ServerName;
@@ -22,6 +23,25 @@ pub enum Trust {
     Fingerprint([u8; 32]),
     /// One that these authorities have issued.
     Roots(Arc<RootCertStore>),
+}
+
+impl Trust {
+    /// This certificate and no other.
+    pub fn only(certificate: &[u8]) -> Self {
+        Self::Fingerprint(fingerprint::of(certificate))
+    }
+
+    /// Whatever certificate a server presents now. Only for an address of this machine.
+    pub async fn presented_at(address: SocketAddr) -> io::Result<Self> {
+        // No certificate has this fingerprint, and the refusal names the one that was found.
+        let connector = TlsConnector::from(pinned_config([0; 32], false).map_err(io::Error::other)?);
+        let handshake = connector.connect(address.ip().into(), TcpStream::connect(address).await?).await;
+        let error = handshake.err().unwrap_or_else(|| io::Error::other("it presents no certificate"));
+        match fingerprint::refused(&error) {
+            Some(PinningError::OtherFingerprint(found)) => Ok(Self::Fingerprint(*found)),
+            _ => Err(error),
+        }
+    }
 }
 
 impl From<Option<[u8; 32]>> for Trust {
