@@ -17,7 +17,7 @@ use crate::config::acme::AcmeConfig;
 
 /// What was ordered, and from whom. Nodes that agree in it share one certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct CertificateSpec {
+pub(crate) struct CertificateSpec {
     directory: String,
     domains: Vec<String>,
 }

@@ -22,6 +22,7 @@ use weft_cluster::membership::Cluster;
 
 use self::certificate::{CertificateSpec, IssuedCertificate};
 pub use self::listener::PRIVILEGED_PORT_HINT;
+pub(crate) use self::peers::AcmeQuery;
 use self::peers::RenewalPhase;
 use self::store::AcmeStore;
 use crate::config::Config;

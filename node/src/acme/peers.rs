@@ -17,9 +17,10 @@ use crate::server::ChallengeResponse;
 /// No client waits for these answers, so a busy node gets more time than for the API's.
 const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 
+/// What one node asks another.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
-enum AcmeQuery {
+pub(crate) enum AcmeQuery {
     /// Answer this challenge.
     AcmeChallenge { domain: String, key_authorization: String },
     /// Do you have or want this certificate?
@@ -47,9 +48,9 @@ pub(super) struct CertificateReport {
 }
 
 impl AcmeState {
-    /// Answers another node; `None` if the query is about something else.
-    pub fn answer(&self, query: &[u8]) -> Option<Vec<u8>> {
-        match serde_json::from_slice(query).ok()? {
+    /// Answers another node.
+    pub(crate) fn answer(&self, query: AcmeQuery) -> Option<Vec<u8>> {
+        match query {
             AcmeQuery::AcmeChallenge { domain, key_authorization } => {
                 self.add_challenge(domain, key_authorization).ok().map(|()| b"true".to_vec())
             }

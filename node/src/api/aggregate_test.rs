@@ -190,7 +190,7 @@ async fn sessions_are_found_and_ended_wherever_they_are() {
 #[tokio::test]
 async fn questions_are_answered_within_their_bounds() {
     let answer = async |question: Value| {
-        let answer = super::answer(&FAKE, question.to_string().as_bytes()).await;
+        let answer = super::answer(&FAKE, serde_json::from_value(question).ok()?).await;
         answer.map(|answer| serde_json::from_slice::<Value>(&answer).unwrap())
     };
     let list = answer(json!({"list": {"kind": "paths", "after": null, "whole": 1}})).await.unwrap();

@@ -23,8 +23,10 @@ pub(super) struct AuthRoutes {
 /// What one node asks another. The answer is its [`AuthCounters`].
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-enum AuthPeerRequest {
+pub enum AuthPeerRequest {
+    /// Only count.
     AuthCounters,
+    /// Fetch the keys again.
     RefreshJwks,
 }
 
@@ -54,9 +56,9 @@ struct RefreshBody {
     missing_nodes: Vec<String>,
 }
 
-/// Answers another node, if its question is one of these.
-pub fn answer_auth(manager: &AuthManager, question: &[u8]) -> Option<Vec<u8>> {
-    serde_json::to_vec(&handle(manager, serde_json::from_slice(question).ok()?)).ok()
+/// Answers another node.
+pub fn answer_auth(manager: &AuthManager, request: AuthPeerRequest) -> Option<Vec<u8>> {
+    serde_json::to_vec(&handle(manager, request)).ok()
 }
 
 impl AuthRoutes {

@@ -55,18 +55,18 @@ use crate::config::network::IpRange;
 use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_BODY_SMALL_BYTES, HTTP_BODY_WITHIN, HTTP_LARGE_BODIES_MAX};
 
 pub use aggregate::PeerNodes;
-pub use auth::answer_auth;
+pub use auth::{AuthPeerRequest, answer_auth};
 pub use cluster::{
     ClusterError, ClusterFuture, ClusterSource, NodeView, PathView, RelayLinkView, StatusView, TokenView, WhyView,
 };
 pub use config::{ConfigError, ConfigFuture, ConfigSource, DryRunResponse, Revision, WriteRequest, WriteResponse};
-pub use console::{Console, ConsoleBackends, ConsoleSource, PathOwnerView, PathOwners, PathTraffic};
+pub use console::{Console, ConsoleBackends, ConsoleSource, PathOwnerView, PathOwners, PathTraffic, ReportRequest};
 pub use drain::{DrainCommand, DrainView, NamedNode};
 pub use faults::{
     Direction, FaultBandwidth, FaultBursts, FaultError, FaultKind, FaultRequest, FaultSource, FaultView, Plane,
 };
 pub use move_path::{MoveTarget, take_source};
-pub use rows::answer;
+pub use rows::{PeerRequest, answer};
 pub use shapes::{CodecProps, PathInfo, PeerRef, ReaderRef, RelayRef, StandbyRef, Timestamp, TrackInfo};
 pub use source::{ApiError, ApiFuture, ApiSource, NodeInfo, Readiness};
 pub use startup::{WaitReason, waiting};

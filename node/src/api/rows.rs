@@ -21,7 +21,8 @@ pub(super) const PATHS: CollectionKind = CollectionKind::by_path("paths", "path"
 /// What one node asks another. A `kind` is the name of a list.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) enum PeerRequest {
+#[expect(missing_docs, reason = "the variants describe their fields")]
+pub enum PeerRequest {
     /// All that there are, in order, and the first so many in full.
     List { kind: String, after: Option<SortKey>, whole: usize },
     /// These in full, if they are there.
@@ -130,9 +131,9 @@ pub(super) fn kick(source: &dyn ApiSource, kind: &str, name: &str) -> bool {
     collection(source, kind).zip(Uuid::try_parse(name).ok()).is_some_and(|(collection, id)| (collection.kick)(id))
 }
 
-/// Answers another node; `None` when this one does not understand, or cannot say.
-pub async fn answer(source: &dyn ApiSource, question: &[u8]) -> Option<Vec<u8>> {
-    let answered = match serde_json::from_slice(question).ok()? {
+/// Answers another node; `None` when this one cannot say.
+pub async fn answer(source: &dyn ApiSource, request: PeerRequest) -> Option<Vec<u8>> {
+    let answered = match request {
         PeerRequest::List { kind, after, whole } => {
             list(source, &kind, after, whole).await.map(|rows| serde_json::to_vec(&rows))
         }

@@ -19,7 +19,7 @@ use crate::session::record::{Collection, CollectionKind, CollectionRow, FieldTyp
 /// Asks another node for the query of one of its readers. The answer is a JSON string or `null`; older nodes give none.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct ReaderQueryRequest {
+pub(super) struct ReaderQueryRequest {
     reader_query_of: String,
 }
 
@@ -56,9 +56,8 @@ pub(super) fn collections(hooks: &Arc<Hooks>) -> [Collection; 2] {
     ]
 }
 
-/// The answer to another node's question, if that is meant for the hooks.
-pub(super) fn answer(hooks: &Hooks, question: &[u8]) -> Option<Vec<u8>> {
-    let request: ReaderQueryRequest = serde_json::from_slice(question).ok()?;
+/// The answer to another node's question.
+pub(super) fn answer(hooks: &Hooks, request: &ReaderQueryRequest) -> Option<Vec<u8>> {
     serde_json::to_vec(&hooks.local_query(&PathName::new(&request.reader_query_of).ok()?)).ok()
 }
 

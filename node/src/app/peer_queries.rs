@@ -6,15 +6,28 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use serde::Deserialize;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::{NodeId, OwnershipClient as _};
 use weft_cluster::query::QueryResponses;
 use weft_proto::id::PathName;
 
 use super::control::ApiBackends;
-use crate::acme::AcmeState;
-use crate::api::{self, Console, PeerNodes};
+use super::hooks::ReaderQueryRequest;
+use crate::acme::{AcmeQuery, AcmeState};
+use crate::api::{self, AuthPeerRequest, Console, PeerNodes, PeerRequest, ReportRequest};
 use crate::hooks::Hooks;
+
+/// Every question. Only the inner value is on the wire, so the inner names must differ.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum PeerQuery {
+    Api(PeerRequest),
+    Console(ReportRequest),
+    Acme(AcmeQuery),
+    Hooks(ReaderQueryRequest),
+    Auth(AuthPeerRequest),
+}
 
 /// The other nodes, over the mesh.
 pub(super) struct MeshPeers {
@@ -59,13 +72,20 @@ pub(super) fn answer(
             if !inquiry.is_wanted() {
                 continue;
             }
-            if let Some(report) = console.answer(&inquiry.question) {
-                actix_rt::spawn(report.map(|answer| answer.map(|answer| inquiry.answer(answer))));
-                continue;
-            }
-            let answer = api::answer(&*source, &inquiry.question).await.or_else(|| acme.answer(&inquiry.question));
-            let answer = answer.or_else(|| super::hooks::answer(&hooks, &inquiry.question));
-            if let Some(answer) = answer.or_else(|| api::answer_auth(&auth, &inquiry.question)) {
+            let answer = match serde_json::from_slice(&inquiry.question) {
+                Ok(PeerQuery::Api(request)) => api::answer(&*source, request).await,
+                Ok(PeerQuery::Console(request)) => {
+                    let report = console.clone().answer(request);
+                    actix_rt::spawn(report.map(|answer| answer.map(|answer| inquiry.answer(answer))));
+                    continue;
+                }
+                Ok(PeerQuery::Acme(query)) => acme.answer(query),
+                Ok(PeerQuery::Hooks(request)) => super::hooks::answer(&hooks, &request),
+                Ok(PeerQuery::Auth(request)) => api::answer_auth(&auth, request),
+                // A newer node's question.
+                Err(_) => None,
+            };
+            if let Some(answer) = answer {
                 inquiry.answer(answer);
             }
         }

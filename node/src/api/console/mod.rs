@@ -30,7 +30,8 @@ use self::inventory::{Inventory, ReportCache};
 use self::journal::{ClusterEvent, Journal};
 use self::meter::Meter;
 pub use self::meter::PathTraffic;
-use self::report::{NodeReport, ReportRequest};
+use self::report::NodeReport;
+pub use self::report::ReportRequest;
 pub(super) use self::stream::routes;
 use super::{ApiSource, ClusterSource, ConfigSource, PeerNodes, StatusView};
 
@@ -124,13 +125,10 @@ impl Console {
         console
     }
 
-    /// If another node asks for this one's report: the work of answering, which ends in nothing if this node is too busy.
-    pub fn answer(self: &Arc<Self>, question: &[u8]) -> Option<impl Future<Output = Option<Vec<u8>>> + use<>> {
-        let (console, request) = (self.clone(), serde_json::from_slice(question).ok()?);
-        Some(async move {
-            let report = console.report(request).await?;
-            spawn_blocking(move || serde_json::to_vec(&report).ok()).await.ok()?
-        })
+    /// This node's report for another one; nothing if it is too busy.
+    pub async fn answer(self: Arc<Self>, request: ReportRequest) -> Option<Vec<u8>> {
+        let report = self.report(request).await?;
+        spawn_blocking(move || serde_json::to_vec(&report).ok()).await.ok()?
     }
 
     async fn report(self: &Arc<Self>, request: ReportRequest) -> Option<NodeReport> {

@@ -19,9 +19,14 @@ use crate::limits::CONSOLE_LIST_BYTES_MAX;
 /// What one node asks another.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) enum ReportRequest {
+pub enum ReportRequest {
     /// The searches of the viewers who look at paths, and at sessions. If a list is too long, what they find goes first.
-    ConsoleReport { paths: Vec<String>, sessions: Vec<String> },
+    ConsoleReport {
+        /// In paths.
+        paths: Vec<String>,
+        /// In sessions.
+        sessions: Vec<String>,
+    },
 }
 
 /// One node's part.
