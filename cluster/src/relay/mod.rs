@@ -57,6 +57,7 @@ use crate::subscription::ReaderHandle;
 pub use self::links::{LinkDirection, RelayLink};
 pub use self::request::RequestHandler;
 pub use self::shard::RelaySocket;
+pub use self::upstream::RELAY_KIND;
 
 /// What relays are made of.
 #[derive(Clone)]
@@ -327,7 +328,7 @@ impl Relays {
     /// A child's place among the readers of a path here.
     async fn attend(&self, path: &PathName, child: NodeId) -> Option<ReaderHandle> {
         let identity = Identity { user: String::new(), address: None };
-        let info = SessionInfo { kind: upstream::RELAY_KIND, id: child.to_string(), identity };
+        let info = SessionInfo { kind: RELAY_KIND, id: child.to_string(), identity };
         ReaderHandle::open(self.registry()?, path.clone(), info, ReaderRole::Relay).await.ok()
     }
 }

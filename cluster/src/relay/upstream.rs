@@ -456,4 +456,4 @@ impl Upstream {
 }
 
 /// What a relay is called among publishers and readers.
-pub(super) const RELAY_KIND: &str = "relay";
+pub const RELAY_KIND: &str = "relay";

@@ -33,7 +33,9 @@ struct ConsolePaths {
 impl ConsoleSource for ConsolePaths {
     fn traffic(&self) -> Vec<PathTraffic> {
         let traffic = |path: PathDescription| PathTraffic {
-            is_owned: path.node == self.fabric.node() && path.online_since.is_some(),
+            is_owned: path.node == self.fabric.node()
+                && path.online_since.is_some()
+                && self.fabric.is_published_here(&path.name),
             name: path.name,
             readers: path.readers.len(),
             inbound_bytes: path.inbound_bytes,

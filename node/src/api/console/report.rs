@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+use weft_cluster::relay::RELAY_KIND;
 use weft_proto::id::PathName;
 
 use super::Console;
@@ -173,7 +174,11 @@ impl LinkSummary {
 }
 
 impl PathSummary {
-    fn of(path: PathInfo, load: MediaLoad, here: &str) -> Self {
+    fn of(mut path: PathInfo, load: MediaLoad, here: &str) -> Self {
+        // A path without an owner names this node, and the relay from a dead owner stays while its readers are held.
+        if path.node == here && path.source.take_if(|source| source.kind == RELAY_KIND).is_some() {
+            path.online = None;
+        }
         let state = match (path.online, &path.trouble) {
             (None, Some(_)) => "failing",
             _ if path.node != here => "unknown",

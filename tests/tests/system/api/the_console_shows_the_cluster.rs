@@ -1,7 +1,7 @@
 //! The console in Chromium, whose steps are in `tests/browser/console.mjs`, and its event stream by itself.
 
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -79,8 +79,8 @@ fn an_operator_uses_it_in_a_browser() {
 const ADMIN: &str = "Authorization: Bearer admin:secret\r\n";
 
 /// The lines of an event stream, unless it is refused.
-fn open_stream(server: &Server, query: &str) -> Option<impl Iterator<Item = String> + use<>> {
-    let mut stream = TcpStream::connect(server.api_address()).unwrap();
+fn open_stream(api: SocketAddr, query: &str) -> Option<impl Iterator<Item = String> + use<>> {
+    let mut stream = TcpStream::connect(api).unwrap();
     write!(stream, "GET /cluster/live?{query} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{ADMIN}\r\n")
         .unwrap();
     let mut lines = BufReader::new(stream).lines().map(Result::unwrap);
@@ -96,21 +96,39 @@ fn its_stream_is_bounded_and_ends_with_the_permission() {
     assert!(page.status == 200 && page.head.contains("frame-ancestors 'none'"), "{}", page.head);
     let refusal = send(&server, "GET /cluster/live", "Accept: */*; login=form\r\n", &Value::Null);
     assert!(refusal.status == 401 && !refusal.head.to_lowercase().contains("basic"), "{}", refusal.head);
-    assert!(open_stream(&server, &format!("search={}", "x".repeat(1000))).is_none());
+    assert!(open_stream(server.api_address(), &format!("search={}", "x".repeat(1000))).is_none());
 
     let _publisher = publisher::Publisher::start(server.rtsp_address(), "cam?token=hidden").unwrap();
-    let lines = open_stream(&server, "paths=1&sessions=1").unwrap();
+    let lines = open_stream(server.api_address(), "paths=1&sessions=1").unwrap();
     let mut frames = lines.filter_map(|line| serde_json::from_str::<Value>(line.strip_prefix("data: ")?).ok());
     let frame = frames.find(|frame| frame["paths"][0]["load"]["inbound"].as_u64() > Some(0)).unwrap();
     assert_eq!(frame["sessions"][0]["query"], "token=<redacted>");
 
-    let others: Vec<_> = (0..40).map_while(|_| open_stream(&server, "")).collect();
+    let others: Vec<_> = (0..40).map_while(|_| open_stream(server.api_address(), "")).collect();
     assert_eq!(others.len(), 31);
     drop(others);
-    wait::until("a place for another viewer", 30, || open_stream(&server, "").map(drop));
+    wait::until("a place for another viewer", 30, || open_stream(server.api_address(), "").map(drop));
 
     let change = json!({"authInternalUsers": users("changed")});
     assert_eq!(send(&server, "PATCH /v3/config/global/patch", ADMIN, &change).status, 200);
     // Returns when the node has ended the stream.
     frames.for_each(drop);
+}
+
+#[test]
+fn a_relayed_path_is_not_live_once_its_owner_is_dead() {
+    let _limit = Deadline::seconds(120);
+    let mut cluster = Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with_path("cam", "readerHold: 60s")));
+    let _publisher = cluster.publish(2, "cam");
+    cluster.wait_owner("cam", Some("c"));
+    let _reader = Player::start(cluster.nodes[0].rtsp_address(), &cluster.nodes[0].rtsp("cam"));
+    cluster.nodes[2].kill();
+    cluster.wait("the path to lose its owner", |cluster| cluster.is_nobodys(0, "cam"));
+    let lines = open_stream(cluster.nodes[0].api_address(), "paths=1").unwrap();
+    let frames = lines.filter_map(|line| serde_json::from_str::<Value>(line.strip_prefix("data: ")?).ok());
+    // Loads are measured every other frame.
+    for frame in frames.filter(|frame| frame["paths"][0].is_object()).take(4) {
+        let path = &frame["paths"][0];
+        assert_eq!(json!([path["state"], path["load"]["paths"]]), json!(["waiting", 0]), "{path}");
+    }
 }
