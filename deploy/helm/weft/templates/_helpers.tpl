@@ -1,0 +1,54 @@
+{{/* A StatefulSet's name has at most 52 characters, because a label holds it with a hash. */}}
+{{- define "weft.name" -}}
+{{ ternary .Release.Name (printf "%s-weft" .Release.Name) (contains "weft" .Release.Name) | trunc 52 | trimSuffix "-" }}
+{{- end }}
+
+{{- define "weft.selector" -}}
+app.kubernetes.io/name: weft
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{/* The metadata that all resources share. */}}
+{{- define "weft.metadata" -}}
+namespace: {{ .Release.Namespace | quote }}
+labels:
+  {{- include "weft.selector" . | nindent 2 }}
+  app.kubernetes.io/managed-by: {{ .Release.Service }}
+  helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
+{{- end }}
+
+{{/* The domain of the pods' names. The resolver's search list adds that of the Kubernetes cluster. */}}
+{{- define "weft.domain" -}}
+{{ include "weft.name" . }}-nodes.{{ .Release.Namespace }}.svc
+{{- end }}
+
+{{/* The TCP ports for publishers and readers, by name. */}}
+{{- define "weft.clientPorts" -}}
+rtsp: 8554
+rtmp: 1935
+hls: 8888
+webrtc: 8889
+{{- if has .Values.config.rtspEncryption (list "optional" "strict") }}
+rtsps: 8322
+{{- end }}
+{{- if has .Values.config.rtmpEncryption (list "optional" "strict") }}
+rtmps: 1936
+{{- end }}
+{{- end }}
+
+{{- define "weft.meshPorts" -}}
+- {port: 8700, protocol: TCP}
+- {port: 8700, protocol: UDP}
+- {port: 8701, protocol: UDP}
+{{- end }}
+
+{{/* weft.yml. It does not depend on `replicas`, so scaling restarts no pod. */}}
+{{- define "weft.config" -}}
+{{- $peers := list }}
+{{- range until 3 }}
+{{- $peers = append $peers (printf "%s-%d.%s:8700" (include "weft.name" $) . (include "weft.domain" $)) }}
+{{- end }}
+{{- $bootstrap := dict "expect" 3 "peers" $peers "secretFile" "/run/secrets/weft/cluster.key" }}
+{{- $own := dict "metrics" true "chaos" .Values.chaos "cluster" (dict "bootstrap" $bootstrap) }}
+{{- mergeOverwrite (deepCopy .Values.config) $own | toYaml }}
+{{- end }}

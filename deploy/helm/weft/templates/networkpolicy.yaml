@@ -1,0 +1,41 @@
+{{- if .Values.networkPolicy.enabled }}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "weft.name" . }}
+  {{- include "weft.metadata" . | nindent 2 }}
+spec:
+  podSelector:
+    matchLabels: {{- include "weft.selector" . | nindent 6 }}
+  policyTypes: [Ingress{{ if .Values.networkPolicy.egress }}, Egress{{ end }}]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels: {{- include "weft.selector" . | nindent 14 }}
+      ports: {{- include "weft.meshPorts" . | nindent 8 }}
+    {{- with .Values.networkPolicy.clientsFrom }}
+    - from: {{- toYaml . | nindent 8 }}
+      ports:
+        {{- range include "weft.clientPorts" $ | fromYaml }}
+        - {port: {{ . }}, protocol: TCP}
+        {{- end }}
+        - {port: 8189, protocol: UDP}
+    {{- end }}
+    {{- with .Values.networkPolicy.metricsFrom }}
+    - from: {{- toYaml . | nindent 8 }}
+      ports: [{port: 9998, protocol: TCP}]
+    {{- end }}
+    {{- with .Values.networkPolicy.apiFrom }}
+    - from: {{- toYaml . | nindent 8 }}
+      ports: [{port: 9997, protocol: TCP}]
+    {{- end }}
+  {{- with .Values.networkPolicy.egress }}
+  egress:
+    - to:
+        - podSelector:
+            matchLabels: {{- include "weft.selector" $ | nindent 14 }}
+      ports: {{- include "weft.meshPorts" $ | nindent 8 }}
+    - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+{{- end }}

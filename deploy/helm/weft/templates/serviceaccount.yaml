@@ -1,0 +1,7 @@
+# It has no role: Weft does not use the Kubernetes API.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ include "weft.name" . }}
+  {{- include "weft.metadata" . | nindent 2 }}
+automountServiceAccountToken: false

@@ -1,0 +1,146 @@
+{{- $name := include "weft.name" . }}
+{{- $image := required "set image.repository to an image built from deploy/Dockerfile" .Values.image.repository }}
+{{- $scheme := ternary "HTTPS" "HTTP" (default false .Values.config.apiEncryption) }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  {{- include "weft.metadata" . | nindent 2 }}
+spec:
+  serviceName: {{ $name }}-nodes
+  replicas: {{ .Values.replicas }}
+  # No pod is ready without a quorum, so none may wait for another. Upgrades still go one by one.
+  podManagementPolicy: Parallel
+  minReadySeconds: {{ .Values.minReadySeconds }}
+  updateStrategy:
+    type: RollingUpdate
+    rollingUpdate: {partition: {{ .Values.partition }}}
+  selector:
+    matchLabels: {{- include "weft.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "weft.selector" . | nindent 8 }}
+      annotations:
+        # Not a ConfigMap: all nodes would reload that at once, past any canary. Here it belongs to the pod's revision.
+        weft.yml: | {{- include "weft.config" . | nindent 10 }}
+        {{- with .Values.podAnnotations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+    spec:
+      serviceAccountName: {{ $name }}
+      automountServiceAccountToken: false
+      # Variables named WEFT_… are configuration keys.
+      enableServiceLinks: false
+      # The drain, then 5 s for closing sessions, and a margin.
+      terminationGracePeriodSeconds: {{ add .Values.drainSeconds 15 }}
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10554
+        runAsGroup: 10554
+        fsGroup: 10554
+        # Otherwise each start makes the node's keys readable by the group.
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+        - name: weft
+          image: "{{ $image }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          env:
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: HOST_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
+            - {name: WEFT_CLUSTER_NODE, value: $(POD_NAME)}
+            - {name: WEFT_CLUSTER_ADVERTISE, value: "$(POD_NAME).{{ include "weft.domain" . }}:8700"}
+            # After `weft cluster rekey`, a pod without data needs a token.
+            - {name: WEFT_JOIN, valueFrom: {secretKeyRef: {name: {{ $name }}-join, key: token, optional: true}}}
+            {{- with .Values.publicHost }}
+            - {name: WEFT_CLUSTER_PUBLICHOST, value: {{ quote . }}}
+            - {name: WEFT_WEBRTCADDITIONALHOSTS, value: {{ quote . }}}
+            {{- end }}
+            {{- with .Values.env }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          ports:
+            {{- range $port, $number := include "weft.clientPorts" . | fromYaml }}
+            - {name: {{ $port }}, containerPort: {{ $number }}{{ if $.Values.hostPorts }}, hostPort: {{ $number }}{{ end }}}
+            {{- end }}
+            - {name: webrtc-media, protocol: UDP, containerPort: 8189{{ if .Values.hostPorts }}, hostPort: 8189{{ end }}}
+            - {name: api, containerPort: 9997}
+            - {name: metrics, containerPort: 9998}
+            - {name: lifeline, containerPort: 8700}
+            - {name: control, protocol: UDP, containerPort: 8700}
+            - {name: relay, protocol: UDP, containerPort: 8701}
+          # Only readiness asks for a quorum. Streams continue without one, and a restart would end them.
+          startupProbe:
+            httpGet: {path: /health, port: api, scheme: {{ $scheme }}}
+            periodSeconds: 2
+            failureThreshold: 60
+          livenessProbe:
+            httpGet: {path: /health, port: api, scheme: {{ $scheme }}}
+            periodSeconds: 10
+            timeoutSeconds: 5
+          readinessProbe:
+            httpGet: {path: /ready, port: api, scheme: {{ $scheme }}}
+            periodSeconds: 2
+            timeoutSeconds: 2
+          lifecycle:
+            # The node's next start ends the drain.
+            preStop:
+              exec:
+                command: [weft, cluster, drain, --wait, --deadline, {{ .Values.drainSeconds }}s]
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/weft}
+            - {name: config, mountPath: /etc/weft, readOnly: true}
+            - {name: secret, mountPath: /run/secrets/weft, readOnly: true}
+            {{- with .Values.volumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+      volumes:
+        - name: config
+          downwardAPI:
+            items: [{path: weft.yml, fieldRef: {fieldPath: "metadata.annotations['weft.yml']"}}]
+        - name: secret
+          secret: {secretName: {{ .Values.existingSecret | default $name | quote }}, defaultMode: 0440}
+        {{- with .Values.volumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      affinity:
+        podAntiAffinity:
+          {{- if eq .Values.antiAffinity "required" }}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {{- include "weft.selector" . | nindent 18 }}
+          {{- else }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {{- include "weft.selector" . | nindent 20 }}
+          {{- end }}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{- include "weft.selector" . | nindent 14 }}
+      {{- range $key, $value := pick .Values "imagePullSecrets" "nodeSelector" "priorityClassName" "tolerations" }}
+      {{- if $value }}
+      {{ $key }}: {{ toJson $value }}
+      {{- end }}
+      {{- end }}
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.persistence.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: {storage: {{ quote .Values.persistence.size }}}
