@@ -1,0 +1,60 @@
+# Adds Prometheus, Grafana and an OpenTelemetry collector to the cluster:
+#
+#     docker-compose -f docker-compose.yml -f monitoring.yml up -d
+#
+# Their ports stay on loopback whatever WEFT_BIND says, because they ask for no password.
+
+x-monitored: &monitored
+  environment: ["OTEL_EXPORTER_OTLP_ENDPOINT=http://collector:4318"]
+  volumes: ["./monitoring/weft.yml:/etc/weft/weft.yml:ro"]
+
+x-tool: &tool
+  restart: unless-stopped
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+  logging:
+    driver: json-file
+    options: {max-size: 10m, max-file: "3"}
+
+services:
+  a: *monitored
+  b: *monitored
+  c: *monitored
+  d: *monitored
+
+  prometheus:
+    <<: *tool
+    image: prom/prometheus:v3.5.0
+    ports: ["127.0.0.1:9090:9090"]
+    volumes:
+      - ./monitoring/prometheus.yml:/etc/prometheus/prometheus.yml:ro
+      - ../prometheus/alerts.yml:/etc/prometheus/alerts.yml:ro
+      - prometheus:/prometheus
+
+  grafana:
+    <<: *tool
+    image: grafana/grafana:12.1.0
+    ports: ["127.0.0.1:3000:3000"]
+    environment:
+      # Everybody may look, and nobody can log in.
+      GF_AUTH_ANONYMOUS_ENABLED: "true"
+      GF_AUTH_DISABLE_LOGIN_FORM: "true"
+      GF_AUTH_BASIC_ENABLED: "false"
+      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/grafana/dashboards/weft.json
+      GF_ANALYTICS_REPORTING_ENABLED: "false"
+      GF_ANALYTICS_CHECK_FOR_UPDATES: "false"
+      GF_ANALYTICS_CHECK_FOR_PLUGIN_UPDATES: "false"
+      GF_PLUGINS_PREINSTALL_DISABLED: "true"
+    volumes:
+      - ./monitoring/datasources.yml:/etc/grafana/provisioning/datasources/weft.yml:ro
+      - ./monitoring/dashboards.yml:/etc/grafana/provisioning/dashboards/weft.yml:ro
+      - ../grafana:/etc/grafana/dashboards:ro
+
+  collector:
+    <<: *tool
+    image: otel/opentelemetry-collector:0.135.0
+    command: [--config=/etc/otelcol/config.yaml]
+    volumes: ["./monitoring/collector.yml:/etc/otelcol/config.yaml:ro"]
+
+volumes:
+  prometheus:

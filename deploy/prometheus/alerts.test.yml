@@ -1,0 +1,163 @@
+# For `promtool test rules`. Each alert fires for the job `weft`, and not for the near miss or short incident of `weft-2`.
+rule_files: [alerts.yml]
+tests:
+  - name: WeftUnreachable
+    interval: 1m
+    input_series:
+      - {series: 'up{job="weft", instance="bad"}', values: '0x20'}
+      - {series: 'up{job="weft-2", instance="good"}', values: '1x19 0'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftUnreachable", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftUnreachable", job="weft"}', value: 1}]
+  - name: WeftNoQuorum
+    interval: 1m
+    input_series:
+      - {series: 'weft_cluster_quorum{job="weft", instance="bad"}', values: '0x20'}
+      - {series: 'weft_cluster_quorum{job="weft-2", instance="good"}', values: '1x19 0'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftNoQuorum", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftNoQuorum", job="weft"}', value: 1}]
+  - name: WeftDiskFailed
+    interval: 1m
+    input_series:
+      - {series: 'weft_raft_stalled{job="weft", instance="bad"}', values: '1x20'}
+      - {series: 'weft_raft_stalled{job="weft-2", instance="good"}', values: '0x19 1'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftDiskFailed", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftDiskFailed", job="weft"}', value: 1}]
+  - name: WeftNodeDown
+    interval: 1m
+    input_series:
+      - {series: 'weft_cluster_nodes{job="weft", instance="bad", state="down"}', values: '1x20'}
+      - {series: 'weft_cluster_nodes{job="weft-2", instance="good", state="down"}', values: '0x19 1'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftNodeDown", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftNodeDown", job="weft"}', value: 1}]
+  - name: WeftFrequentElections
+    interval: 1m
+    input_series:
+      - {series: 'weft_raft_term{job="weft", instance="bad"}', values: '1+1x20'}
+      - {series: 'weft_raft_term{job="weft-2", instance="good"}', values: '1x10 2 3 4x7'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftFrequentElections", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftFrequentElections", job="weft"}', value: 1}]
+  - name: WeftSlowCommits
+    interval: 1m
+    input_series:
+      - {series: 'weft_raft_commit_duration_seconds_bucket{job="weft", instance="bad", le="0.5"}', values: '0x20'}
+      - {series: 'weft_raft_commit_duration_seconds_bucket{job="weft-2", instance="good", le="0.5"}', values: '0+60x20'}
+      - {series: 'weft_raft_commit_duration_seconds_bucket{job="weft", instance="bad", le="2.5"}', values: '0+60x20'}
+      - {series: 'weft_raft_commit_duration_seconds_bucket{job="weft-2", instance="good", le="2.5"}', values: '0+60x20'}
+      - {series: 'weft_raft_commit_duration_seconds_bucket{job="weft", instance="bad", le="+Inf"}', values: '0+60x20'}
+      - {series: 'weft_raft_commit_duration_seconds_bucket{job="weft-2", instance="good", le="+Inf"}', values: '0+60x20'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftSlowCommits", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftSlowCommits", job="weft"}', value: 1}]
+  - name: WeftFalseAlarms
+    interval: 1m
+    input_series:
+      - {series: 'weft_false_alarms_total{job="weft", instance="bad", stage="declared_down"}', values: '0+1x20'}
+      - {series: 'weft_false_alarms_total{job="weft-2", instance="good", stage="declared_down"}', values: '0x10 1x9'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftFalseAlarms", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftFalseAlarms", job="weft"}', value: 1}]
+  - name: WeftLinkDown
+    interval: 1m
+    input_series:
+      - {series: 'weft_mesh_connected{job="weft", instance="bad", peer="c"}', values: '0x20'}
+      - {series: 'weft_mesh_connected{job="weft-2", instance="good", peer="c"}', values: '0x20'}
+      - {series: 'weft_cluster_nodes{job="weft", instance="bad", state="down"}', values: '0x20'}
+      - {series: 'weft_cluster_nodes{job="weft-2", instance="good", state="down"}', values: '1x20'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftLinkDown", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftLinkDown", job="weft"}', value: 1}]
+  - name: WeftLinkLoss
+    interval: 1m
+    input_series:
+      - {series: 'weft_mesh_lost_packets_total{job="weft", instance="bad", peer="c"}', values: '0+6x20'}
+      - {series: 'weft_mesh_lost_packets_total{job="weft-2", instance="good", peer="c"}', values: '0+4x20'}
+      - {series: 'weft_mesh_sent_packets_total{job="weft", instance="bad", peer="c"}', values: '0+100x20'}
+      - {series: 'weft_mesh_sent_packets_total{job="weft-2", instance="good", peer="c"}', values: '0+100x20'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftLinkLoss", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftLinkLoss", job="weft"}', value: 1}]
+  - name: WeftRelayCongested
+    interval: 1m
+    input_series:
+      - {series: 'weft_frames_skipped_total{job="weft", instance="bad", reason="slow_relay"}', values: '0+9x20'}
+      - {series: 'weft_frames_skipped_total{job="weft-2", instance="good", reason="slow_relay"}', values: '0x17 9x2'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftRelayCongested", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftRelayCongested", job="weft"}', value: 1}]
+  - name: WeftFramesLate
+    interval: 1m
+    input_series:
+      - {series: 'weft_frame_latency_seconds_bucket{job="weft", instance="bad", le="0.1"}', values: '0x20'}
+      - {series: 'weft_frame_latency_seconds_bucket{job="weft-2", instance="good", le="0.1"}', values: '0+60x20'}
+      - {series: 'weft_frame_latency_seconds_bucket{job="weft", instance="bad", le="0.25"}', values: '0+60x20'}
+      - {series: 'weft_frame_latency_seconds_bucket{job="weft-2", instance="good", le="0.25"}', values: '0+60x20'}
+      - {series: 'weft_frame_latency_seconds_bucket{job="weft", instance="bad", le="+Inf"}', values: '0+60x20'}
+      - {series: 'weft_frame_latency_seconds_bucket{job="weft-2", instance="good", le="+Inf"}', values: '0+60x20'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftFramesLate", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftFramesLate", job="weft"}', value: 1}]
+  - name: WeftMediaMemoryFull
+    interval: 1m
+    input_series:
+      - {series: 'weft_media_memory_bytes{job="weft", instance="bad"}', values: '91x20'}
+      - {series: 'weft_media_memory_bytes{job="weft-2", instance="good"}', values: '89x20'}
+      - {series: 'weft_media_memory_limit_bytes{job="weft", instance="bad"}', values: '100x20'}
+      - {series: 'weft_media_memory_limit_bytes{job="weft-2", instance="good"}', values: '100x20'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftMediaMemoryFull", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftMediaMemoryFull", job="weft"}', value: 1}]
+  - name: WeftDescriptorsLow
+    interval: 1m
+    input_series:
+      - {series: 'process_open_fds{job="weft", instance="bad"}', values: '81x20'}
+      - {series: 'process_open_fds{job="weft-2", instance="good"}', values: '79x20'}
+      - {series: 'process_max_fds{job="weft", instance="bad"}', values: '100x20'}
+      - {series: 'process_max_fds{job="weft-2", instance="good"}', values: '100x20'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftDescriptorsLow", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftDescriptorsLow", job="weft"}', value: 1}]
+  - name: WeftAuthUnavailable
+    interval: 1m
+    input_series:
+      - {series: 'weft_auth_checks_total{job="weft", instance="bad", result="unavailable"}', values: '0+1x20'}
+      - {series: 'weft_auth_checks_total{job="weft-2", instance="good", result="unavailable"}', values: '0x19 1'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftAuthUnavailable", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftAuthUnavailable", job="weft"}', value: 1}]
+  - name: WeftCommandsFail
+    interval: 1m
+    input_series:
+      - {series: 'weft_hook_commands_total{job="weft", instance="bad", event="failed"}', values: '0+1x20'}
+      - {series: 'weft_hook_commands_total{job="weft-2", instance="good", event="failed"}', values: '0x17 1x2'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftCommandsFail", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftCommandsFail", job="weft"}', value: 1}]
+  - name: WeftWebhooksFail
+    interval: 1m
+    input_series:
+      - {series: 'weft_webhooks_total{job="weft", instance="bad", result="dropped"}', values: '0+1x20'}
+      - {series: 'weft_webhooks_total{job="weft-2", instance="good", result="dropped"}', values: '0x17 1x2'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftWebhooksFail", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftWebhooksFail", job="weft"}', value: 1}]
