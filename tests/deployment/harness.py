@@ -1,0 +1,107 @@
+"""Commands, servers and nodes for the checks. Each node has its own network, so its configuration runs unchanged."""
+
+import json
+import subprocess
+import time
+from collections.abc import Callable
+from contextlib import ExitStack
+from dataclasses import dataclass, field
+from pathlib import Path
+from tempfile import mkdtemp
+from typing import Any
+
+import yaml
+
+DEPLOY = Path(__file__).resolve().parents[2] / "deploy"
+CHART = DEPLOY / "helm/weft"
+# In the network of the Terraform example.
+OWN_ADDRESS = "10.87.255.1"
+
+
+def attempt(*command: str | Path, stdin: str = "") -> subprocess.CompletedProcess[str]:
+    return subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=180)
+
+
+def run(*command: str | Path, stdin: str = "") -> str:
+    done = attempt(*command, stdin=stdin)
+    assert done.returncode == 0, f"{command}:\n{done.stdout}{done.stderr}"
+    return done.stdout
+
+
+def load(path: str | Path) -> Any:
+    return yaml.safe_load((DEPLOY / path).read_text())
+
+
+def wait(what: str, holds: Callable[[], object]) -> None:
+    limit = time.monotonic() + 60
+    while not holds():
+        assert time.monotonic() < limit, f"timed out waiting for {what}"
+        time.sleep(0.2)
+
+
+def http_status(url: str) -> int:
+    return int(attempt("curl", "--max-time", "5", "--output", "/dev/null", "--write-out", "%{http_code}", url).stdout)
+
+
+def query(expression: str) -> list[float]:
+    url = "http://127.0.0.1:9090/api/v1/query"
+    answer = json.loads(run("curl", "--silent", "--fail-with-body", url, "--data-urlencode", f"query={expression}"))
+    return [float(series["value"][1]) for series in answer["data"]["result"]]
+
+
+@dataclass
+class Node:
+    host: str
+    address: str
+    config: str
+    secret_file: str
+    env: dict[str, str] = field(default_factory=dict)
+    folder: Path = field(default_factory=lambda: Path(mkdtemp()))
+
+    def inside(self, *command: str) -> list[str]:
+        variables = [f"{name}={value}" for name, value in self.env.items()]
+        named = ["unshare", "--uts", "sh", "-c", 'hostname "$0" && exec "$@"', self.host.split(".")[0]]
+        network = ["nsenter", f"--net=/run/netns/{self.address}"]
+        return [*network, *named, "env", f"--chdir={self.folder}", *variables, *command]
+
+    def status(self) -> Any:
+        return json.loads(run(*self.inside("weft", "cluster", "status", "--json")))
+
+    def wait_ready(self) -> None:
+        wait(f"{self.host} to be ready", lambda: http_status(f"http://{self.address}:9997/ready") == 200)
+
+
+class Servers(ExitStack):
+    """Kills what it has started when it is left. pytest shows their output if a test fails."""
+
+    def start(self, *command: str | Path) -> subprocess.Popen[bytes]:
+        process = self.enter_context(subprocess.Popen(command))
+        self.callback(process.kill)
+        return process
+
+    def start_cluster(self, nodes: list[Node]) -> list[subprocess.Popen[bytes]]:
+        for node in nodes:
+            connect(node)
+            (node.folder / "weft.yml").write_text(node.config)
+            secret = Path(node.secret_file)
+            assert secret.is_relative_to("/run"), "only /run is private"
+            secret.parent.mkdir(parents=True, exist_ok=True)
+            secret.write_text("0123456789abcdef" * 3)
+            run(*node.inside("weft", "config", "check", "weft.yml"))
+        processes = [self.start(*node.inside("weft")) for node in nodes]
+        for node in nodes:
+            node.wait_ready()
+        expected = {(node.host.split(".")[0], "up") for node in nodes}
+        wait("one cluster", lambda: {(one["name"], one["state"]) for one in nodes[0].status()["nodes"]} == expected)
+        return processes
+
+
+def connect(node: Node) -> None:
+    name = node.address
+    run("ip", "netns", "add", name)
+    run("ip", "link", "add", name, "master", "nodes", "type", "veth", "peer", "name", "eth0", "netns", name)
+    run("ip", "link", "set", name, "up")
+    commands = f"link set lo up\nlink set eth0 up\naddr add {name}/16 dev eth0\n"
+    run("nsenter", f"--net=/run/netns/{name}", "ip", "-batch", "-", stdin=commands)
+    with open("/run/hosts", "a") as hosts:
+        print(node.address, node.host, file=hosts)

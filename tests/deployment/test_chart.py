@@ -1,0 +1,118 @@
+"""The chart is valid for Kubernetes, and its configuration, probes and hook work on real nodes."""
+
+import json
+from typing import Any
+
+import pytest
+import yaml
+
+from harness import CHART, Node, Servers, attempt, http_status, run, wait
+
+IMAGE = "--set=image.repository=weft"
+
+
+def render(kind: str, *flags: str) -> Any:
+    documents = yaml.safe_load_all(run("helm", "template", "weft", CHART, IMAGE, *flags))
+    return next(document for document in documents if document["kind"] == kind)
+
+
+def node_of(statefulset: Any, ordinal: int) -> Node:
+    """What a kubelet makes of the template."""
+    template, metadata = statefulset["spec"]["template"], statefulset["metadata"]
+    (container,) = template["spec"]["containers"]
+    name, address = f"{metadata['name']}-{ordinal}", f"10.87.10.{ordinal + 1}"
+    fields = {"metadata.name": name, "status.hostIP": address}
+    env: dict[str, str] = {}
+    for variable in container["env"]:
+        if variable.get("valueFrom", {}).get("secretKeyRef", {}).get("optional"):
+            continue
+        value = variable.get("value") or fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
+        for known, replacement in env.items():
+            value = value.replace(f"$({known})", replacement)
+        env[variable["name"]] = value
+    secrets = next(mount["mountPath"] for mount in container["volumeMounts"] if mount["name"] == "secret")
+    host = f"{name}.{statefulset['spec']['serviceName']}.{metadata['namespace']}.svc"
+    return Node(host, address, template["metadata"]["annotations"]["weft.yml"], f"{secrets}/cluster.key", env)
+
+
+@pytest.mark.usefixtures("kubernetes")
+@pytest.mark.parametrize(("level", "flags"), [("restricted", []), ("privileged", ["--values=all-values.yml"])])
+def test_kubernetes_admits_the_manifests_and_their_pod(level: str, flags: list[str]) -> None:
+    run("helm", "lint", "--strict", CHART, IMAGE, *flags)
+    run("kubectl", "create", "namespace", level)
+    run("kubectl", "label", "namespace", level, f"pod-security.kubernetes.io/enforce={level}")
+    create = ["kubectl", "create", "--namespace", level, "--validate=strict", "--filename=-"]
+    run(*create, stdin=run("helm", "template", "weft", CHART, IMAGE, "--namespace", level, *flags))
+    # The server validates little of a StatefulSet's template until it becomes a pod.
+    pod = render("StatefulSet", *flags)["spec"]["template"] | {"apiVersion": "v1", "kind": "Pod"}
+    pod["metadata"]["name"] = "weft-0"
+    pod["spec"]["volumes"].append({"name": "data", "emptyDir": {}})
+    run(*create, stdin=json.dumps(pod))
+
+
+@pytest.mark.usefixtures("kubernetes")
+def test_scaling_keeps_the_secret_and_the_pods() -> None:
+    read = ["kubectl", "get", "secret/s-weft", "statefulset/s-weft", "-o=jsonpath={..data}{..spec.template}"]
+    run("helm", "install", "s", CHART, IMAGE)
+    before = run(*read)
+    run("helm", "upgrade", "s", CHART, IMAGE, "--set=replicas=5")
+    assert '{"cluster.key":' in before and "containers" in before and run(*read) == before
+
+
+@pytest.mark.parametrize("value", ["replicas=2", "replica=3", "chaos=maybe", "config.apiAddress=:1"])
+def test_the_schema_refuses(value: str) -> None:
+    assert "schema" in attempt("helm", "template", CHART, IMAGE, "--set", value).stderr
+
+
+def test_the_api_and_chaos_are_closed_by_default() -> None:
+    rules = render("NetworkPolicy")["spec"]["ingress"]
+    assert all(rule["from"] for rule in rules), "a rule without peers admits everybody"
+    assert {port["port"] for rule in rules for port in rule["ports"]} == {
+        8554,
+        1935,
+        8888,
+        8889,
+        8189,
+        9998,
+        8700,
+        8701,
+    }
+    assert yaml.safe_load(node_of(render("StatefulSet"), 0).config)["chaos"] is False
+
+
+def test_the_pod_monitor_names_the_job_as_the_canary_expects() -> None:
+    monitor = render("PodMonitor", "--set=podMonitor.enabled=true,podMonitor.labels.a=b")
+    assert monitor["metadata"]["labels"]["a"] == "b"
+    assert monitor["spec"]["podMetricsEndpoints"][0]["relabelings"][0]["replacement"] == "weft/default/weft"
+
+
+def test_pods_form_a_cluster_drain_return_and_stay_alive_without_a_quorum(servers: Servers) -> None:
+    statefulset = render("StatefulSet", "--set=chaos=true,publicHost=$(HOST_IP)")
+    (container,) = statefulset["spec"]["template"]["spec"]["containers"]
+    ports = {port["name"]: port["containerPort"] for port in container["ports"]}
+    nodes = [node_of(statefulset, ordinal) for ordinal in range(3)]
+    node = nodes[0]
+
+    def probes() -> list[int]:
+        requests = [container[f"{kind}Probe"]["httpGet"] for kind in ["startup", "liveness", "readiness"]]
+        return [http_status(f"http://{node.address}:{ports[one['port']]}{one['path']}") for one in requests]
+
+    first, *others = servers.start_cluster(nodes)
+    listening = run(*node.inside("ss", "--listening", "--tcp", "--udp", "--numeric", "--no-header"))
+    assert set(ports.values()) <= {int(line.split()[4].rpartition(":")[2]) for line in listening.splitlines()}
+    assert http_status(f"http://{node.address}:{ports['metrics']}/metrics") == 200
+    assert http_status(f"http://{node.address}:{ports['api']}/v3/paths/list") == 401
+    fault = json.dumps({"peer": "*", "delayMs": 1, "durationSeconds": 1})
+    run(*node.inside("curl", "--fail", "http://127.0.0.1:9997/cluster/faults", "--data", fault))
+
+    run(*node.inside(*container["lifecycle"]["preStop"]["exec"]["command"]))
+    assert probes() == [200, 200, 503]
+    first.terminate()
+    assert first.wait(30) == 0
+    servers.start(*node.inside("weft"))
+    wait("the pod to be ready", lambda: probes() == [200, 200, 200])
+    wait("the drain to end", lambda: {one["state"] for one in nodes[1].status()["nodes"]} == {"up"})
+
+    for process in others:
+        process.kill()
+    wait("the pod to be alive but not ready", lambda: probes() == [200, 200, 503])
