@@ -1,0 +1,126 @@
+"""What metrics and traces add to a server's CPU: python3 tests/telemetry_cost.py WEFT WEFT_CHAOS [CYCLES]
+
+Two servers share one core and carry the same load at the same time, so a change in the machine's speed hits both. A cycle has three
+rounds: telemetry on in the first server, in the second, and in neither, which shows the method's own error.
+"""
+
+import contextlib
+import http.client
+import http.server
+import os
+import socket
+import statistics
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from pathlib import Path
+
+WEFT, CHAOS = (Path(name).resolve() for name in sys.argv[1:3])
+CYCLES = int(sys.argv[3]) if len(sys.argv) > 3 else 20
+READERS, SECONDS = 200, 6
+SERVER_CORE, *CLIENT_CORES = sorted(os.sched_getaffinity(0))
+
+
+class Collector(http.server.BaseHTTPRequestHandler):
+    received = 0
+
+    def do_POST(self):
+        Collector.received += len(self.rfile.read(int(self.headers["Content-Length"])))
+        self.send_response(200)
+        self.end_headers()
+
+    def log_message(self, *_):
+        pass
+
+
+class LoadedServer:
+    """A node and its load, which end with `stack`."""
+
+    def __init__(self, stack, is_on, collector):
+        self.is_on, self.metrics, rtsp = is_on, free_address(), free_address()
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        (folder / "weft.yml").write_text(
+            "dataDir: data\nlogLevel: error\napi: no\nrtmp: no\nhls: no\nwebrtc: no\nrtspTransports: [tcp]\n"
+            f"rtspAddress: {rtsp}\nmetrics: {'yes' if is_on else 'no'}\nmetricsAddress: {self.metrics}\n"
+        )
+        traces = {"OTEL_EXPORTER_OTLP_ENDPOINT": collector} if is_on else {}
+        node = start(stack, ["taskset", "-c", str(SERVER_CORE), WEFT, "weft.yml"], cwd=folder, env=traces)
+        self.proc = Path(f"/proc/{node.pid}")
+        wait_until(lambda: is_listening(rtsp))
+        load = f"load -q --publish rtsp://{rtsp}/load --readers {READERS} --join-rate 500/s --duration 5m"
+        self.load = start(stack, [CHAOS, *load.split()])
+
+    def has_readers(self):
+        return self.load.poll() is None and len(os.listdir(self.proc / "fd")) > READERS
+
+    def scrape(self):
+        with contextlib.closing(http.client.HTTPConnection(self.metrics)) as connection:
+            connection.request("GET", "/metrics")
+            assert b"rtsp_sessions{" in connection.getresponse().read()
+
+    def cpu_seconds(self):
+        """By thread, because threads of the blocking pool come and go."""
+        return {file: int(file.read_text().split()[0]) / 1e9 for file in self.proc.glob("task/*/schedstat")}
+
+
+def start(stack, command, **options):
+    process = stack.enter_context(subprocess.Popen(command, stdout=subprocess.DEVNULL, **options))
+    stack.callback(process.kill)
+    return process
+
+
+def free_address():
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        return f"127.0.0.1:{listener.getsockname()[1]}"
+
+
+def is_listening(address):
+    host, port = address.split(":")
+    with socket.socket() as client:
+        return client.connect_ex((host, int(port))) == 0
+
+
+def wait_until(condition):
+    deadline = time.monotonic() + 30
+    while not condition():
+        assert time.monotonic() < deadline, "a server or its load did not start"
+        time.sleep(0.05)
+
+
+def measure(switches, collector):
+    """Each server's CPU, in percent of a core."""
+    with contextlib.ExitStack() as stack:
+        servers = [LoadedServer(stack, is_on, collector) for is_on in switches]
+        wait_until(lambda: all(server.has_readers() for server in servers))
+        time.sleep(1)
+        began, before = time.monotonic(), [server.cpu_seconds() for server in servers]
+        for second in range(1, SECONDS + 1):
+            for server in servers:
+                if server.is_on:
+                    server.scrape()
+            time.sleep(max(0, began + second - time.monotonic()))
+        after = [server.cpu_seconds() for server in servers]
+        assert all(server.has_readers() for server in servers)
+        return [sum(new[file] - old.get(file, 0) for file in new) * 100 / SECONDS for old, new in zip(before, after)]
+
+
+def main():
+    os.sched_setaffinity(0, CLIENT_CORES)
+    collector = http.server.HTTPServer(("127.0.0.1", 0), Collector)
+    threading.Thread(target=collector.serve_forever, daemon=True).start()
+    cost, control = [], []
+    for cycle in range(CYCLES):
+        for switches, tested, ratios in [((1, 0), 0, cost), ((0, 1), 1, cost), ((0, 0), cycle % 2, control)]:
+            cpu = measure(switches, f"http://127.0.0.1:{collector.server_port}")
+            ratios.append((cpu[tested] / cpu[1 - tested] - 1) * 100)
+            print(f"on: {switches}, % of a core: {cpu[0]:.2f} {cpu[1]:.2f}, {ratios[-1]:+.2f} %", flush=True)
+    assert Collector.received, "no spans were exported"
+    for name, ratios in [("on against off", cost), ("off against off", control)]:
+        error = 2 * statistics.stdev(ratios) / len(ratios) ** 0.5
+        print(f"{name}: {statistics.mean(ratios):+.2f} ± {error:.2f} % (two standard errors, {len(ratios)} rounds)")
+
+
+if __name__ == "__main__":
+    main()
