@@ -101,6 +101,9 @@
   let all = {};
   let opened = 0;
 
+  // Milliseconds between the starts of two players. They share one thread, which real viewers do not.
+  const APART = 400;
+
   // Seconds that the machine kept the page waiting since the players were opened, by how late a clock of its own ticks. Most players
   // never catch up what they lose so.
   const TICK = 50;
@@ -117,13 +120,14 @@
     openPlayers(wanted) {
       for (const open of Object.values(all)) open.close();
       document.body.replaceChildren();
-      all = Object.fromEntries(wanted.map(({ name, url }) => {
+      all = Object.fromEntries(wanted.map(({ name, url }, index) => {
         const video = document.createElement('video');
         Object.assign(video, { muted: true, autoplay: true, playsInline: true, width: 160, height: 90 });
         document.body.append(video);
         /** @type {Open} */
         const open = { video, failed: '', noted: {}, dated: () => null, close: () => {} };
-        PLAYERS[name](open, url);
+        const timer = setTimeout(PLAYERS[name], index * APART, open, url);
+        open.close = () => clearTimeout(timer);
         return [name, open];
       }));
       opened += 1;

@@ -7,37 +7,20 @@ use serde_json::Value;
 
 use crate::browser::{Browser, number, screenshot};
 use crate::dated::Size;
+use crate::figures::tell;
 use crate::server::Server;
 
-/// One player.
-#[derive(Clone, Copy, Debug)]
-pub struct Kind {
-    /// What `tests/browser/players-page.js` calls it; its path, too.
-    pub name: &'static str,
-    /// Seconds behind live at most.
-    behind_max: f64,
-}
+/// What `tests/browser/players-page.js` calls them; their paths, too.
+pub const ALL: [&str; 4] = ["hls-js", "hls-js-whole", "shaka", "video-js"];
 
-/// Where players are that play parts.
-const WITH_PARTS: f64 = 3.0;
+/// Seconds behind live at most, by the clock in the picture.
+const BEHIND_MAX: f64 = 3.0;
 
-/// The others stay three target durations behind the end, as the standard wants (RFC 8216bis section 4.4.3.8), and the end is up to a
-/// segment behind live: four seconds at a keyframe each second, and one to begin in.
-const WITHOUT_PARTS: f64 = 5.0;
+/// For so long they stay there: longer than a frozen picture would.
+const STEADY: Duration = Duration::from_secs(4);
 
-/// All of them.
-pub const ALL: [Kind; 4] = [
-    Kind { name: "hls-js", behind_max: WITH_PARTS },
-    Kind { name: "hls-js-whole", behind_max: WITHOUT_PARTS },
-    Kind { name: "shaka", behind_max: WITH_PARTS },
-    Kind { name: "video-js", behind_max: WITH_PARTS },
-];
-
-/// Seconds within which they get on.
-const PATIENCE: f64 = 20.0;
-
-/// Seconds within which a player notices that there is something again.
-const NOTICED_WITHIN: f64 = 5.0;
+/// Seconds within which they get there.
+const PATIENCE: f64 = 10.0;
 
 /// The page.
 #[derive(Debug)]
@@ -49,37 +32,26 @@ pub struct Players {
 impl Players {
     /// A page without players yet. Each will have a path of its own name.
     pub fn of(server: &Server) -> Self {
-        let players = ALL.map(|kind| (kind.name, server.hls(kind.name)));
+        let players = ALL.map(|name| (name, server.hls(name)));
         Self { browser: Browser::for_players(&players, &screenshot("players")), complaints: Vec::new() }
     }
 
     /// Viewers come, in the place of those who were there: each plays, near live.
     pub fn begin(&mut self, who: &str, size: Size) {
         self.browser.open_players();
-        self.expect(who, |kind, state, held| is_live(kind, state, held, size));
+        self.expect(who, STEADY, |state, held| is_live(state, held, size));
     }
 
-    /// Each plays, near live, what was published in this size after `since`. Who does not is written down, and has sound successors.
-    pub fn play_on(&mut self, over: &str, since: Instant, size: Size) {
-        self.go_on(over, since, size, 0.0);
-    }
-
-    /// The same after an absence of the publisher. Players begin with the first that comes then, and none catches up: each stays as far
-    /// behind as it noticed that late.
-    pub fn come_back(&mut self, over: &str, since: Instant, size: Size) {
-        self.go_on(over, since, size, NOTICED_WITHIN);
-    }
-
-    fn go_on(&mut self, over: &str, since: Instant, size: Size, late: f64) {
+    /// Each plays, near live, what is published in this size from now on.
+    pub fn play_on(&mut self, over: &str, size: Size) {
+        let since = Instant::now();
         let is_new = |state: &Value| number(state, "behind") < since.elapsed().as_secs_f64();
-        if !self.expect(over, |kind, state, held| is_live(kind, state, held + late, size) && is_new(state)) {
-            self.begin(&format!("who opens it anew after {over}"), size);
-        }
+        self.expect(over, STEADY, |state, held| is_live(state, held, size) && is_new(state));
     }
 
     /// The playlists say rightly when their pictures were taken: within a second, of those players that tell.
     pub fn agree_with_playlists(&mut self) {
-        self.expect("EXT-X-PROGRAM-DATE-TIME", |_, state, _| {
+        self.expect("EXT-X-PROGRAM-DATE-TIME", Duration::ZERO, |state, _| {
             let both = state["dated"].as_f64().zip(state["behind"].as_f64());
             state["dated"].is_null() || both.is_some_and(|(dated, behind)| (dated - behind).abs() < 1.0)
         });
@@ -90,22 +62,26 @@ impl Players {
         assert!(self.complaints.is_empty(), "\n{}", self.complaints.join("\n"));
     }
 
-    /// Waits until all are well, by their state and the seconds that the machine held them up. Writes down who is not in time.
-    fn expect(&mut self, what: &str, is_well: impl Fn(&Kind, &Value, f64) -> bool) -> bool {
+    /// Waits until all have been well for `steady`, by their state and the seconds that the machine held them up. Writes down who is
+    /// not in time.
+    fn expect(&mut self, what: &str, steady: Duration, is_well: impl Fn(&Value, f64) -> bool) {
         let begun = Instant::now();
+        let mut well_since = begun;
         loop {
             let state = self.browser.state().unwrap_or_default();
-            let held = number(&state, "held");
-            let unwell = |kind: &&Kind| !is_well(kind, &state["players"][kind.name], held);
-            if !ALL.iter().any(|kind| unwell(&kind)) {
-                return true;
-            }
-            // Who has given up is not waited for.
-            let is_over = ALL.iter().filter(unwell).all(|kind| state["players"][kind.name]["failed"] != "");
-            if is_over || begun.elapsed().as_secs_f64() > PATIENCE + held {
-                let say = |kind: &Kind| format!("{what}: {} does {}", kind.name, state["players"][kind.name]);
-                self.complaints.extend(ALL.iter().filter(unwell).map(say));
-                return false;
+            let (players, held) = (&state["players"], number(&state, "held"));
+            let unwell: Vec<&str> = ALL.into_iter().filter(|name| !is_well(&players[name], held)).collect();
+            let is_over = if unwell.is_empty() {
+                well_since.elapsed() >= steady
+            } else {
+                well_since = Instant::now();
+                begun.elapsed().as_secs_f64() > PATIENCE + held
+            };
+            if is_over {
+                let behind = ALL.map(|name| format!("{name} {:.2}", number(&players[name], "behind")));
+                tell(&format!("{what}: {} s behind; the machine held them for {held:.2} s", behind.join(", ")));
+                self.complaints.extend(unwell.iter().map(|name| format!("{what}: {name} does {}", players[name])));
+                return;
             }
             sleep(Duration::from_millis(100));
         }
@@ -114,9 +90,9 @@ impl Players {
 
 /// Whether it shows pictures of this size, near live, and leaves nothing to the application. Most players never catch up what a busy
 /// machine makes them lose.
-fn is_live(kind: &Kind, state: &Value, held: f64, (width, _): Size) -> bool {
+fn is_live(state: &Value, held: f64, (width, _): Size) -> bool {
     state["failed"] == ""
         && state["paused"] == false
         && number(state, "width") == f64::from(width)
-        && state["behind"].as_f64().is_some_and(|behind| behind < kind.behind_max + held)
+        && state["behind"].as_f64().is_some_and(|behind| behind < BEHIND_MAX + held)
 }

@@ -289,7 +289,12 @@ impl Writer {
         }
         let group_start = leads && self.begins_group(&unit, dependent, dts_micros);
         let lead = Lead { dts_micros, random_access: if dependent { unit.random_access } else { group_start } };
-        let marks = if leads { self.mark(lead, now) } else { None };
+        let marks = if leads {
+            self.mark(lead, now)
+        } else {
+            self.stamper.note_other(dts_micros);
+            None
+        };
         self.latest_micros = Some(self.latest_micros.map_or(dts_micros, |latest| latest.max(dts_micros)));
         let position = Position { epoch: self.epoch, seq: self.next_seq };
         if group_start {

@@ -7,7 +7,7 @@
 use std::net::SocketAddr;
 
 use axum::http::header::{
-    ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION, COOKIE, HeaderName, HeaderValue, ORIGIN, USER_AGENT,
+    ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION, COOKIE, HeaderName, HeaderValue, ORIGIN, RANGE, REFERER, USER_AGENT,
 };
 use axum::http::{HeaderMap, Method, Request};
 
@@ -35,6 +35,8 @@ pub(super) struct RequestHead {
     pub(super) keeps_cookies: bool,
     /// A browser asks what it may ask.
     pub(super) preflight: bool,
+    /// A script in a browser asks, not a native player.
+    pub(super) by_script: bool,
 }
 
 impl RequestHead {
@@ -57,8 +59,19 @@ impl RequestHead {
             cookie: cookie(headers, "hlsSession").map(Box::from),
             keeps_cookies: cookie(headers, "cookieCheck").is_some(),
             preflight: headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD),
+            by_script: is_by_script(headers),
             method: request.method().clone(),
         }
+    }
+}
+
+/// Browsers send `Sec-Fetch-Dest` only to secure origins. Elsewhere a script names its page, and a media element also sends `Range` or,
+/// in Safari, a session id.
+fn is_by_script(headers: &HeaderMap) -> bool {
+    let is_native = headers.contains_key(RANGE) || headers.contains_key("x-playback-session-id");
+    match headers.get("sec-fetch-dest") {
+        Some(destination) => destination == "empty",
+        None => !is_native && (headers.contains_key(ORIGIN) || headers.contains_key(REFERER)),
     }
 }
 

@@ -18,8 +18,8 @@ use super::respond::{
     redirect, refusal,
 };
 use super::server::{HlsServer, LocalServer};
-use super::viewer::{set_cookie, shown_query};
-use crate::egress::segments::{Muxer, MuxerResponse, OpenError};
+use super::viewer::{Viewer, set_cookie, shown_query};
+use crate::egress::segments::{BrowserPlayer, Muxer, MuxerResponse, OpenError};
 use crate::telemetry::refusals::RefusedClient;
 use crate::web::{self, Body};
 
@@ -126,7 +126,10 @@ impl RequestHead {
                 let muxer = open(local_server, &path).await?;
                 // Apple's player knows the standard.
                 let exact = self.user_agent.as_deref().is_some_and(|agent| agent.starts_with("AppleCoreMedia"));
-                let playlist = made(muxer.playlist(rendition, reload, exact && !muxer.has_ended()).await)?;
+                let playlist = made(match self.browser_player(&viewer) {
+                    Some(player) => Box::pin(muxer.browser_playlist(rendition, reload, player)).await,
+                    None => muxer.playlist(rendition, reload, exact && !muxer.has_ended()).await,
+                })?;
                 let cache = match (viewer.is_cdn, reload.segment) {
                     (true, Some(_)) => KEPT_BRIEFLY,
                     _ => NEVER_KEPT,
@@ -178,6 +181,9 @@ impl RequestHead {
     ) -> Result<HttpResponse, HttpError> {
         let viewer = self.viewer(&local_server.server, &path).await?;
         let muxer = open(local_server, &path).await?;
+        if let FileKind::Part(number) = file.kind {
+            viewer.session.requests_part(number);
+        }
         let mut found = muxer.file(&file).await;
         if matches!(found, MuxerResponse::NotFound | MuxerResponse::Later)
             && let Some(rest) = local_server.server.muxers.rest(&path)
@@ -195,7 +201,7 @@ impl RequestHead {
 
     async fn multivariant(&self, local_server: &Rc<LocalServer>, path: PathName) -> Result<HttpResponse, HttpError> {
         let server = &local_server.server;
-        let viewer = match self.returning_viewer(server, &path).await? {
+        let mut viewer = match self.returning_viewer(server, &path).await? {
             Some(viewer) => viewer,
             None if parameter(&self.query, "cookieCheck") == Some("1") => self.new_viewer(server, &path).await?,
             None => {
@@ -210,7 +216,21 @@ impl RequestHead {
         };
         let muxer = open(local_server, &path).await?;
         let playlist = made(muxer.multivariant().await)?;
+        // A CDN's viewers share their playlists.
+        if self.by_script && !viewer.is_cdn {
+            viewer.set_joined(muxer.join().await);
+        }
         Ok(viewer.playlist(&muxer, &playlist, NEVER_KEPT))
+    }
+
+    fn browser_player(&self, viewer: &Viewer) -> Option<BrowserPlayer> {
+        let joined = parameter(&self.query, "joined")?.parse().ok()?;
+        // Only video.js orders its directives so.
+        Some(BrowserPlayer {
+            joined,
+            next_part: viewer.session.next_part(),
+            needs_two_parts: self.query.contains("_HLS_skip=YES&_HLS_msn="),
+        })
     }
 }
 

@@ -39,6 +39,8 @@ pub(super) struct Session {
     pub(super) record: Arc<SessionRecord<Details>>,
     attending: Attending,
     seen_micros: AtomicU64,
+    /// The number after that of the part it last requested here; 0 if none.
+    next_part: AtomicU64,
     /// Until media is fetched.
     new_viewer: Mutex<Option<PendingViewerSlot>>,
 }
@@ -66,6 +68,16 @@ impl Session {
     /// It has fetched media: it is a viewer.
     pub(super) fn watches(&self) {
         drop(self.new_viewer.lock().take());
+    }
+
+    /// It requests this part.
+    pub(super) fn requests_part(&self, number: u64) {
+        self.next_part.store(number.saturating_add(1), Ordering::Relaxed);
+    }
+
+    /// The part that it will request next, if it plays parts.
+    pub(super) fn next_part(&self) -> Option<u64> {
+        Some(self.next_part.load(Ordering::Relaxed)).filter(|next| *next > 0)
     }
 
     /// What a content delivery network is known by.
@@ -183,7 +195,7 @@ impl Sessions {
         info!(path = %attending.stream().path(), session = %id, %peer, protocol = KIND.protocol, "reader joined");
         let new_viewer = Mutex::new((!record.details.is_cdn).then(|| self.place(peer.ip())));
         let seen_micros = AtomicU64::new(self.clock.now().micros());
-        let session = Arc::new(Session { record, attending, seen_micros, new_viewer });
+        let session = Arc::new(Session { record, attending, next_part: AtomicU64::new(0), seen_micros, new_viewer });
         let mut inner = self.inner.lock();
         inner.networks.extend(session.network().map(|key| (key, id)));
         inner.by_id.insert(id, session.clone());

@@ -195,6 +195,12 @@ impl Viewer {
         Self { session, words, cookie: (by_cookie && is_new).then_some(token), is_cdn: false }
     }
 
+    /// Has the viewer repeat with each reload in which segment it joined, so that any node can tell.
+    pub(super) fn set_joined(&mut self, segment: u64) {
+        let separator = if self.words.is_empty() { '?' } else { '&' };
+        self.words += &format!("{separator}joined={segment}");
+    }
+
     pub(super) fn count(&self, muxer: &Muxer, bytes: u64) {
         let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
         muxer.count_sent(bytes);
@@ -214,7 +220,7 @@ impl Viewer {
 
 /// The query as the API shows it: without our own words.
 pub(super) fn shown_query(query: &str) -> String {
-    let own = ["cookieCheck=", "session=", "_HLS_"];
+    let own = ["cookieCheck=", "session=", "joined=", "_HLS_"];
     let others = query.split('&').filter(|pair| !own.iter().any(|word| pair.starts_with(word)));
     others.collect::<Vec<_>>().join("&")
 }

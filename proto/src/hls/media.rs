@@ -2,6 +2,7 @@
 
 use core::fmt;
 
+use super::browser::SegmentOutline;
 use super::file::{FileKind, MediaFile};
 use super::rendition::{Rendition, Variant};
 use super::template::PlaylistTemplate;
@@ -38,6 +39,12 @@ const SKIP_TARGETS: i64 = 6;
 /// Parts are listed for so many target durations before the end (section 4.4.4.9).
 const PARTS_TARGETS: i64 = 3;
 
+/// Shaka Player treats a jump of the date by more than a second as a pause; dates are rounded and corrected, so a little less counts.
+const DATE_JUMP_MICROS: i64 = 900_000;
+
+/// A shorter segment is too little to start a viewer with, microseconds.
+const START_MICROS_MIN: i64 = 900_000;
+
 /// Writes the playlist.
 pub fn media_playlist(playlist: &MediaPlaylist<'_>) -> PlaylistTemplate {
     let mut text = PlaylistTemplate::default();
@@ -47,8 +54,11 @@ pub fn media_playlist(playlist: &MediaPlaylist<'_>) -> PlaylistTemplate {
         window.listed().filter(|segment| low_latency || segment.duration_micros.is_some()).collect();
     let target = i64::from(window.target_seconds()) * 1_000_000;
     let behind = behind(&listed);
+    // video.js and Shaka Player do not count a skipped discontinuity, and misplace all that follows it.
+    let can_skip =
+        |(segment, behind): &(&&Segment, &i64)| **behind > SKIP_TARGETS * target && segment.place.breaks == 0;
     let skipped = match playlist.skip && low_latency {
-        true => behind.iter().take_while(|behind| **behind > SKIP_TARGETS * target).count(),
+        true => listed.iter().zip(&behind).take_while(can_skip).count(),
         false => 0,
     };
     put_head(&mut text, playlist, listed.first().copied(), target);
@@ -59,10 +69,11 @@ pub fn media_playlist(playlist: &MediaPlaylist<'_>) -> PlaylistTemplate {
     if listed.iter().all(|segment| segment.mark.independent) {
         text.line(format_args!("#EXT-X-INDEPENDENT-SEGMENTS"));
     }
-    let mut map = None;
+    let mut before = None;
     for (segment, behind) in listed.iter().zip(&behind).skip(skipped) {
         let with_parts = low_latency && *behind <= PARTS_TARGETS * target;
-        put_segment(&mut text, playlist, segment, &mut map, with_parts);
+        put_segment_head(&mut text, playlist, segment, before.replace(*segment));
+        put_segment(&mut text, playlist, segment, with_parts);
     }
     if low_latency {
         put_tail(&mut text, playlist, listed.last().copied());
@@ -103,37 +114,68 @@ fn put_head(text: &mut PlaylistTemplate, playlist: &MediaPlaylist<'_>, first: Op
         text.line(format_args!("#EXT-X-PART-INF:PART-TARGET={}", Seconds(part)));
     }
     let Some(first) = first else { return };
-    text.line(format_args!("#EXT-X-MEDIA-SEQUENCE:{}", first.mark.number));
+    let start = text.plain().len();
     // The first segment's own discontinuity is said by its tag.
-    let before = first.place.discontinuities - first.place.breaks;
-    if before > 0 {
-        text.line(format_args!("#EXT-X-DISCONTINUITY-SEQUENCE:{before}"));
+    put_sequence(text, first.mark.number, first.place.discontinuities - first.place.breaks);
+    text.outline.sequence = start..text.plain().len();
+}
+
+pub(super) fn put_sequence(text: &mut PlaylistTemplate, number: u64, discontinuities: u64) {
+    text.line(format_args!("#EXT-X-MEDIA-SEQUENCE:{number}"));
+    if discontinuities > 0 {
+        text.line(format_args!("#EXT-X-DISCONTINUITY-SEQUENCE:{discontinuities}"));
     }
 }
 
-fn put_segment(
+pub(super) fn put_map(text: &mut PlaylistTemplate, file: &MediaFile) {
+    text.tag(format_args!("#EXT-X-MAP:"), format_args!("{file}"), "");
+}
+
+/// The tags before a segment's parts, and its entry in the outline.
+fn put_segment_head(
     text: &mut PlaylistTemplate,
     playlist: &MediaPlaylist<'_>,
     segment: &Segment,
-    map: &mut Option<u64>,
-    with_parts: bool,
+    before: Option<&Segment>,
 ) {
     let rendition = playlist.renditions[playlist.index];
+    let start = text.plain().len();
     // Each one counts (section 6.2.1), and of several between two segments here other nodes have listed what was there.
     for _ in 0..segment.place.breaks {
         text.line(format_args!("#EXT-X-DISCONTINUITY"));
     }
-    let gap = segment.is_gap(playlist.index);
-    if let Some((id, _)) = segment.inits.get(playlist.index).and_then(Option::as_ref)
-        && *map != Some(*id)
-    {
-        *map = Some(*id);
-        let file = MediaFile { id: *id, rendition, kind: FileKind::Init };
-        text.tag(format_args!("#EXT-X-MAP:"), format_args!("{file}"), "");
+    let map_before = text.outline.segments.last().and_then(|before| before.map);
+    let init = segment.inits.get(playlist.index).and_then(Option::as_ref);
+    let map = init.map(|(id, _)| MediaFile { id: *id, rendition, kind: FileKind::Init }).or(map_before);
+    if let Some(file) = map.filter(|_| map != map_before) {
+        put_map(text, &file);
     }
-    let zero = segment.mark.zero.wall().unwrap_or(playlist.born);
-    let at = zero.unix_micros().saturating_add(segment.start_micros);
+    let date_of = |segment: &Segment| {
+        segment.mark.zero.wall().unwrap_or(playlist.born).unix_micros().saturating_add(segment.start_micros)
+    };
+    let (at, date_start) = (date_of(segment), text.plain().len());
     text.line(format_args!("#EXT-X-PROGRAM-DATE-TIME:{}", DateTime(WallClock::from_unix_micros(at))));
+    let jump = before.map(|before| at.saturating_sub(date_of(before)).saturating_sub(before.length_micros()));
+    let date = date_start..text.plain().len();
+    text.outline.segments.push(SegmentOutline {
+        number: segment.mark.number,
+        discontinuities: segment.place.discontinuities,
+        map,
+        start,
+        date,
+        parts: 0..0,
+        parts_end: 0,
+        follows_pause: segment.place.breaks > 0 && jump > Some(DATE_JUMP_MICROS),
+        can_start: playlist.variant == Variant::LowLatency
+            && segment.mark.independent
+            && segment.duration_micros >= Some(START_MICROS_MIN)
+            && !segment.is_gap(playlist.index),
+    });
+}
+
+fn put_segment(text: &mut PlaylistTemplate, playlist: &MediaPlaylist<'_>, segment: &Segment, with_parts: bool) {
+    let rendition = playlist.renditions[playlist.index];
+    let gap = segment.is_gap(playlist.index);
     if with_parts && !gap {
         for part in &segment.parts {
             let file = MediaFile { id: segment.part_id(part), rendition, kind: FileKind::Part(part.mark.number) };
@@ -144,6 +186,13 @@ fn put_segment(
             };
             let duration = Seconds(part.duration_micros);
             text.tag(format_args!("#EXT-X-PART:DURATION={duration},"), format_args!("{file}"), rest);
+        }
+        let end = text.plain().len();
+        if let Some((outline, first)) = text.outline.segments.last_mut().zip(segment.parts.first())
+            && segment.duration_micros.is_some()
+        {
+            outline.parts = first.mark.number..first.mark.number.saturating_add(segment.parts.len() as u64);
+            outline.parts_end = end;
         }
     }
     let Some(duration) = segment.duration_micros else { return };

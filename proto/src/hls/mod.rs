@@ -3,7 +3,7 @@
 //! - [`Rendition`] says which tracks go together, [`Variant`] in which kind of segments.
 //! - [`Segmenter`] makes parts and segments; [`Window`] keeps a run of them and says what players may ask for.
 //! - [`media_playlist`] and [`multivariant_playlist`] write what players read; [`MediaFile`] and [`BlockingReload`]
-//!   read what they ask.
+//!   read what they ask. [`browser_playlist`] adapts a media playlist to one viewer in a browser.
 //! - [`RemotePlaylist`] reads the playlists of other servers.
 //!
 //! # Where streams are cut
@@ -21,6 +21,7 @@
 //! parameters there are, one name is one content. So have a segment that another epoch cut short, and its last part: nodes may
 //! have heard different amounts of its end. A name never means two things, on no node and at no time.
 
+mod browser;
 mod file;
 mod media;
 mod multivariant;
@@ -30,6 +31,7 @@ mod segmenter;
 mod template;
 mod window;
 
+pub use browser::{BrowserRequest, browser_playlist};
 pub use file::{BlockingReload, FileKind, MediaFile, ReloadError, init_id};
 pub use media::{MediaPlaylist, media_playlist};
 pub use multivariant::{RenditionInfo, multivariant_playlist};
@@ -47,6 +49,8 @@ pub use window::{
 
 #[cfg(test)]
 mod cut_off_tests;
+#[cfg(test)]
+mod player_tests;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]

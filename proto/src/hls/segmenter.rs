@@ -6,6 +6,7 @@ use super::rendition::{Rendition, Variant};
 use crate::bitstream::Captions;
 use crate::id::Epoch;
 use crate::limits::HLS_PARTS_MAX;
+use crate::media::marks::PAUSE_MICROS_MIN;
 use crate::media::{Marks, PartMark, SegmentMark, Track, TrackId, Tracks, Unit};
 use crate::opaque::OpaqueAssembler;
 use crate::{mp4, ts};
@@ -91,6 +92,8 @@ struct OpenSegment {
     publication: u32,
     number: u64,
     discontinuities: u64,
+    /// It follows a discontinuity.
+    discontinuity: bool,
     tracks: Tracks,
     start_micros: i64,
     part: PartMark,
@@ -151,6 +154,9 @@ impl Segmenter {
                         self.lost(out);
                     }
                     let continues = of_one_epoch && follows && !segment.discontinuity;
+                    if let Some(open) = self.open.as_mut().filter(|_| of_one_epoch && segment.discontinuity) {
+                        open.end_at_pause(piece.dts_micros);
+                    }
                     self.end(continues.then_some(piece), Some(piece.epoch), out);
                     self.begin(piece, segment, part, out);
                 }
@@ -166,6 +172,10 @@ impl Segmenter {
         // Nor does a new publisher's sound before its first keyframe. In the last part of the one before, it would make a sample as
         // long as the time between the two, and players would stall on it.
         if open.publication != self.publication {
+            return;
+        }
+        // Nor does sound that an encoder kept over a pause. Players would place the segment by it, and stall in the hole after it.
+        if open.discontinuity && piece.dts_micros < open.start_micros - PAUSE_MICROS_MIN {
             return;
         }
         open.bytes += piece.unit.payload.len();
@@ -245,6 +255,7 @@ impl Segmenter {
             publication: self.publication,
             number: mark.number,
             discontinuities: mark.discontinuities,
+            discontinuity: mark.discontinuity,
             assemblers,
             tracks,
             start_micros,
@@ -327,6 +338,20 @@ impl Segmenter {
 }
 
 impl OpenSegment {
+    /// Drops the sound that resumed before the picture does at `resumes_micros`: it would stretch the last part over the pause.
+    fn end_at_pause(&mut self, resumes_micros: i64) {
+        let end_micros = end_of(&self.tracks, &self.units[self.part_from..], self.part_start_micros);
+        if resumes_micros - end_micros < PAUSE_MICROS_MIN {
+            return;
+        }
+        let middle = end_micros.midpoint(resumes_micros);
+        let mut last = self.units.split_off(self.part_from);
+        last.retain(|unit| {
+            self.tracks.get(unit.track).is_some_and(|track| track.clock_rate.to_micros(unit.dts) < middle)
+        });
+        self.units.append(&mut last);
+    }
+
     /// Whether its end is missing here when this comes next, of another epoch: then the segments between are of its own. They may
     /// be of the other one instead, unless this is its first: behind a discontinuity, or in the middle of a group where an owner
     /// has claimed its path again. Else nodes ask each other how much they have heard.

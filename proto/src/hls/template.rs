@@ -1,12 +1,17 @@
 //! A playlist's text with places where each viewer's own words go.
 
 use core::fmt::{self, Write};
+use core::ops::Range;
+
+use super::browser::Outline;
 
 /// A text, and where in it the session of a viewer is said.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PlaylistTemplate {
     text: String,
     places: Vec<u32>,
+    /// Empty unless it is a shared media playlist.
+    pub(super) outline: Outline,
 }
 
 impl PlaylistTemplate {
@@ -27,6 +32,13 @@ impl PlaylistTemplate {
         }
         filled.push_str(self.text.get(done..).unwrap_or_default());
         filled
+    }
+
+    /// Adds whole lines of another playlist.
+    pub(super) fn copy(&mut self, other: &Self, lines: Range<usize>) {
+        let places = other.places.iter().map(|place| *place as usize).filter(|place| lines.contains(place));
+        self.places.extend(places.map(|place| (place - lines.start + self.text.len()) as u32));
+        self.text.push_str(other.text.get(lines).unwrap_or_default());
     }
 
     /// Adds a line that is no URI.

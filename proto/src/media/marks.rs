@@ -12,6 +12,9 @@
 //! cannot begin with such a one, and the next random access point begins another. Only a picture that stands for longer
 //! than the target by itself cannot be cut.
 //!
+//! A keyframe after a pause of all tracks begins a segment after a discontinuity. The pause is then in no segment: it raises no
+//! target, and players do not play through it.
+//!
 //! # What players demand of parts
 //!
 //! HLS (RFC 8216bis section 4.4.3.7) wants no part longer than the part target, and none but a segment's last shorter than
@@ -165,6 +168,10 @@ pub struct Stamper {
     /// Leading units of a part, once their duration is known.
     count: Option<u32>,
     open: Option<SegmentProgress>,
+    /// Time between the last two leading units, microseconds.
+    step: Option<i64>,
+    /// From when to when the other tracks last ran without a pause, microseconds.
+    others: Option<(i64, i64)>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -188,6 +195,9 @@ const RELUCTANCE: f64 = 0.75;
 /// A unit that comes so many times later than usual comes after a pause.
 const PAUSE_UNITS: i64 = 8;
 
+/// A shorter time without units is not worth a discontinuity, microseconds.
+pub(crate) const PAUSE_MICROS_MIN: i64 = 500_000;
+
 /// The longest target duration that the first segment may settle, in seconds, unless longer segments are wanted: players
 /// stay three of them behind live. Keyframes further apart than 10 s are rare.
 const SETTLED_SECONDS_MAX: u32 = 10;
@@ -195,7 +205,17 @@ const SETTLED_SECONDS_MAX: u32 = 10;
 impl Stamper {
     /// Begins an epoch; `discontinuity` when it follows another one.
     pub const fn new(cadence: Cadence, next: Numbers, discontinuity: bool) -> Self {
-        Self { cadence, next, broken: discontinuity, due: false, divided: false, count: None, open: None }
+        Self {
+            cadence,
+            next,
+            broken: discontinuity,
+            due: false,
+            divided: false,
+            count: None,
+            open: None,
+            step: None,
+            others: None,
+        }
     }
 
     /// Where a successor goes on.
@@ -234,6 +254,12 @@ impl Stamper {
         self.divided = self.open.is_some();
     }
 
+    /// Notes a unit of a track that does not lead: a picture that stands while the sound goes on is no pause.
+    pub fn note_other(&mut self, dts_micros: i64) {
+        let running = self.others.filter(|(_, to)| dts_micros.saturating_sub(*to) < PAUSE_MICROS_MIN);
+        self.others = Some(running.map_or((dts_micros, dts_micros), |(from, to)| (from, to.max(dts_micros))));
+    }
+
     /// Looks at the next leading unit and says what is stamped before it.
     pub fn stamp(&mut self, lead: Lead) -> Option<Marks> {
         let Some(open) = &mut self.open else {
@@ -250,6 +276,12 @@ impl Stamper {
             }
         }
         let open = *open;
+        let resumes = lead.random_access && self.is_pause(step, lead.dts_micros);
+        self.step = Some(step);
+        if resumes {
+            self.broken = true;
+            return Some(self.begin_segment(lead));
+        }
         let count = *self.count.get_or_insert_with(|| ideal(self.cadence.part, step).round().max(1.0) as u32);
         let elapsed = lead.dts_micros - open.segment_start;
         if !self.next.settled {
@@ -268,7 +300,10 @@ impl Stamper {
                 self.next.target_seconds = self.next.target_seconds.max(wanted);
                 self.next.settled = true;
             }
-            self.reconsider(elapsed);
+            // The time that an encoder takes to restart says nothing of how long units are.
+            if !self.broken {
+                self.reconsider(elapsed);
+            }
             return Some(self.begin_segment(lead));
         }
         if !is_part {
@@ -280,6 +315,13 @@ impl Stamper {
         open.part_index = open.part_index.saturating_add(1);
         let index = open.part_index;
         Some(Marks { segment: None, part: Some(self.part(index, lead.random_access)) })
+    }
+
+    /// Whether all tracks paused in the `step` that ends at `end_micros`. Not before the target is settled, which needs a whole segment.
+    fn is_pause(&self, step: i64, end_micros: i64) -> bool {
+        let is_late = self.step.is_some_and(|usual| step > usual.saturating_mul(PAUSE_UNITS).max(PAUSE_MICROS_MIN));
+        let middle = end_micros - step / 2;
+        self.next.settled && is_late && self.others.is_none_or(|(from, to)| !(from..=to).contains(&middle))
     }
 
     /// How long a segment may be, microseconds: what is rounded to the target.

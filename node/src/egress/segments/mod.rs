@@ -7,6 +7,7 @@
 //! Every node lists the same. A muxer that begins takes over what another node lists, fetches the bodies, and puts its own
 //! segments behind them; what is lost on the way here is fetched as well (`peers`, `fetched`, `answers`).
 
+mod browser;
 mod fetch;
 mod muxer;
 mod peers;
@@ -28,6 +29,7 @@ use weft_proto::id::PathName;
 use weft_proto::media::Tracks;
 use weft_proto::time::Now;
 
+pub use browser::BrowserPlayer;
 pub use muxer::{Muxer, MuxerResponse};
 pub use responder::WindowResponder;
 

@@ -69,7 +69,7 @@ pub(super) struct State {
     /// How far they reach.
     told: PlaylistEdge,
     /// Of each rendition: the whole playlist, and the one without what players have.
-    playlists: Vec<[Arc<PlaylistTemplate>; 2]>,
+    pub(super) playlists: Vec<[Arc<PlaylistTemplate>; 2]>,
     multivariant: Arc<PlaylistTemplate>,
 }
 

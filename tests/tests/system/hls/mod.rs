@@ -1,6 +1,7 @@
 //! HLS and LL-HLS, as viewers get them.
 
 mod any_node_lists_the_same_segments;
+mod browsers_get_playlists_of_their_own;
 mod hls_playlists_keep_the_rules;
 mod hls_plays_in_a_browser;
 mod hls_requests_are_answered_within_bounds;

@@ -1,7 +1,10 @@
-//! hls.js, Shaka Player and video.js, as people embed them, play on near live by themselves, whatever becomes of the stream.
+//! hls.js in both modes, Shaka Player and video.js, with their defaults, play on within 3 s of live whatever becomes of the stream.
+//!
+//! Each interruption meets new viewers. Chromium doubles the sound that it buffers with each stall, up to 3 s, so what a viewer has
+//! been through before would add to the figure.
 
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use weft_tests::dated::{Dated, SMALL};
 use weft_tests::deadline::Deadline;
@@ -12,33 +15,33 @@ use weft_tests::server::Server;
 fn over_pauses_other_sizes_and_publishers_that_come_back() {
     let _limit = Deadline::seconds(300);
     let server = Server::start();
-    let paths = ALL.map(|kind| kind.name);
     let publish = || {
-        let publisher = Dated::publish(&server, &paths);
-        paths.iter().for_each(|path| server.wait_ready(path));
+        let publisher = Dated::publish(&server, &ALL);
+        ALL.iter().for_each(|path| server.wait_ready(path));
         publisher
     };
     let mut players = Players::of(&server);
     let mut publisher = publish();
-    players.begin("the first viewer", SMALL);
+    players.begin("first viewer", SMALL);
     players.agree_with_playlists();
 
-    let larger = (480, 270);
-    publisher.go_on(larger);
-    players.play_on("another size of the picture", Instant::now(), larger);
-    players.begin("a viewer who comes late", larger);
+    let mut size = (480, 270);
+    publisher.go_on(size);
+    players.play_on("change of size", size);
 
+    players.begin("late viewer", size);
     publisher.pause();
     sleep(Duration::from_secs(1));
-    publisher.go_on(SMALL);
-    players.play_on("a pause of the publisher", Instant::now(), SMALL);
+    publisher.go_on(size);
+    players.play_on("pause of 1 s", size);
 
     // Within `readerHold`, which is 10 s, and after it.
-    for (over, seconds) in [("a publisher that comes back soon", 7), ("a publisher that comes back late", 12)] {
+    for seconds in [5, 30] {
+        players.begin("late viewer", size);
         drop(publisher);
         sleep(Duration::from_secs(seconds));
-        publisher = publish();
-        players.come_back(over, Instant::now(), SMALL);
+        (publisher, size) = (publish(), SMALL);
+        players.play_on(&format!("away for {seconds} s"), size);
     }
     players.assert_content();
 }

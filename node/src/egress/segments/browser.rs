@@ -1,0 +1,76 @@
+//! When script players in browsers get their playlists. What these list is decided by `weft_proto::hls::browser_playlist`.
+
+use std::sync::Arc;
+
+use weft_proto::hls::{
+    BlockingReload, BrowserRequest, PlaylistEdge, PlaylistTemplate, Rendition, Window, browser_playlist,
+};
+
+use super::{Muxer, MuxerResponse};
+
+/// A script player, as its request shows it.
+#[derive(Clone, Copy, Debug)]
+pub struct BrowserPlayer {
+    /// What [`Muxer::join`] told it.
+    pub joined: u64,
+    /// The part that it will request next, if it plays parts.
+    pub next_part: Option<u64>,
+    /// video.js 8 appends a new initialisation segment again before each part, until one reload brings it two parts. Each time the
+    /// browser drops the video up to the next keyframe.
+    pub needs_two_parts: bool,
+}
+
+impl Muxer {
+    /// The number of the open segment, once that has a part: a player of whole segments has only that much in reserve.
+    pub async fn join(&self) -> u64 {
+        let PlaylistEdge { segment, .. } = self.look(|state| state.window.live_edge());
+        if let Some(rendition) = self.renditions().first() {
+            self.playlist(*rendition, BlockingReload { segment: Some(segment), part: Some(0), skip: false }, false)
+                .await;
+        }
+        segment
+    }
+
+    /// [`Self::playlist`] for a script player.
+    pub async fn browser_playlist(
+        &self,
+        rendition: Rendition,
+        mut reload: BlockingReload,
+        player: BrowserPlayer,
+    ) -> MuxerResponse<Arc<PlaylistTemplate>> {
+        if player.needs_two_parts && reload.segment == Some(player.joined) {
+            // It starts near the end of this segment, and shows nothing before the next keyframe anyway.
+            reload.part = None;
+        }
+        let next_part = player.next_part.filter(|_| !player.needs_two_parts);
+        if next_part.is_some() {
+            reload = self.look(|state| after_last_part(&state.window, reload)).unwrap_or(reload);
+        }
+        let answer = self.playlist(rendition, reload, false).await;
+        let (MuxerResponse::Here(_), Some(index)) = (&answer, self.index(rendition)) else { return answer };
+        if player.needs_two_parts
+            && let Some(second) = self.look(|state| second_part_of_new_init(&state.window))
+        {
+            self.playlist(rendition, second, false).await;
+        }
+        let [full, delta] = self.look(|state| state.playlists[index].clone());
+        let asked = if reload.skip { delta } else { full.clone() };
+        let request = BrowserRequest { joined: player.joined, reload, next_part };
+        MuxerResponse::Here(browser_playlist(&full, &asked, request).map_or(asked, Arc::new))
+    }
+}
+
+/// A reload for a part after a segment's last waits for the first of the next one (RFC 8216bis section 6.2.5.2).
+fn after_last_part(window: &Window, reload: BlockingReload) -> Option<BlockingReload> {
+    let segment = window.segment(reload.segment?)?;
+    let next = BlockingReload { segment: Some(segment.mark.number + 1), part: Some(0), ..reload };
+    (reload.part? as usize >= segment.parts.len()).then_some(next)
+}
+
+/// What to wait for while only one part with a new initialisation segment is listed.
+fn second_part_of_new_init(window: &Window) -> Option<BlockingReload> {
+    let mut newest = window.listed().rev();
+    let (open, before) = (newest.next()?, newest.next()?);
+    let second = BlockingReload { segment: Some(open.mark.number), part: Some(1), skip: false };
+    (open.parts.len() == 1 && open.inits != before.inits).then_some(second)
+}

@@ -1,0 +1,107 @@
+//! The media playlist as script players in browsers get it: hls.js, Shaka Player, video.js.
+//!
+//! It is copied out of the shared playlist for each request, and conforms like that one. It differs in three ways:
+//!
+//! - It starts one segment before the viewer joined, and grows like that of a new stream. Players that ignore parts would otherwise
+//!   start three target durations back. `HOLD-BACK` must not be less (section 4.4.3.8), and `EXT-X-START` delays the other players too.
+//! - The first segment after a pause has no date. Shaka Player 5.3 subtracts a jump of the date at a discontinuity from its timeline,
+//!   again with each reload once any date was corrected by a millisecond, and stalls. A jump one segment later is a gap that it skips.
+//! - A player that waits for a segment's last part learns of the segment's end one reload later. If hls.js 1.7 learns both while it
+//!   appends the part before, it takes the segment for buffered, and stalls until those parts have left the playlist.
+
+use core::ops::Range;
+
+use super::file::{BlockingReload, MediaFile};
+use super::media::{put_map, put_sequence};
+use super::template::PlaylistTemplate;
+
+/// What a script player asks for, and where it is.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct BrowserRequest {
+    /// The segment that was open when it came.
+    pub joined: u64,
+    /// What it waited for.
+    pub reload: BlockingReload,
+    /// The part that it will request next, if it plays parts.
+    pub next_part: Option<u64>,
+}
+
+/// Where things are in the text of a media playlist.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Outline {
+    /// The tags with the first segment's sequence numbers.
+    pub(super) sequence: Range<usize>,
+    pub(super) segments: Vec<SegmentOutline>,
+}
+
+/// One segment of an [`Outline`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct SegmentOutline {
+    pub(super) number: u64,
+    /// Its discontinuity sequence number.
+    pub(super) discontinuities: u64,
+    pub(super) map: Option<MediaFile>,
+    /// Its first tag.
+    pub(super) start: usize,
+    /// Its date, which only parts and the segment itself follow.
+    pub(super) date: Range<usize>,
+    /// The numbers of its listed parts, if it is complete, and where their tags end.
+    pub(super) parts: Range<u64>,
+    pub(super) parts_end: usize,
+    pub(super) follows_pause: bool,
+    /// A viewer's playlist may start with it.
+    pub(super) can_start: bool,
+}
+
+/// The playlist for one request. `asked` is `full` or its delta update; `None` if that serves.
+pub fn browser_playlist(
+    full: &PlaylistTemplate,
+    asked: &PlaylistTemplate,
+    request: BrowserRequest,
+) -> Option<PlaylistTemplate> {
+    let differs = |segment: &SegmentOutline| segment.follows_pause || request.awaits_part_of(segment);
+    let mut text = PlaylistTemplate::default();
+    let (source, segments, mut done) = match first_segment(&full.outline, request.joined) {
+        0 if !asked.outline.segments.iter().any(differs) => return None,
+        0 => (asked, &asked.outline.segments[..], 0),
+        at => {
+            let Outline { sequence, segments } = &full.outline;
+            let first = &segments[at];
+            text.copy(full, 0..sequence.start);
+            put_sequence(&mut text, first.number, first.discontinuities);
+            text.copy(full, sequence.end..segments[0].start);
+            first.map.iter().for_each(|map| put_map(&mut text, map));
+            (full, &segments[at..], first.date.start)
+        }
+    };
+    for segment in segments.iter().skip(1) {
+        if segment.follows_pause {
+            text.copy(source, done..segment.date.start);
+            done = segment.date.end;
+        }
+        if request.awaits_part_of(segment) {
+            text.copy(source, done..segment.parts_end);
+            return Some(text);
+        }
+    }
+    text.copy(source, done..source.plain().len());
+    Some(text)
+}
+
+impl BrowserRequest {
+    /// Whether it waited for a part of this complete segment, and has yet to request the last one.
+    fn awaits_part_of(&self, segment: &SegmentOutline) -> bool {
+        self.reload.segment == Some(segment.number)
+            && self.reload.part.is_some_and(|index| u64::from(index) < segment.parts.end - segment.parts.start)
+            && self.next_part.is_some_and(|next| segment.parts.contains(&next))
+    }
+}
+
+/// Index of the segment that a viewer's playlist starts with.
+fn first_segment(outline: &Outline, joined: u64) -> usize {
+    // A number from the future would keep the playlist at one segment.
+    if outline.segments.last().is_none_or(|last| last.number < joined.saturating_sub(1)) {
+        return 0;
+    }
+    outline.segments.iter().rposition(|segment| segment.can_start && segment.number < joined).unwrap_or(0)
+}

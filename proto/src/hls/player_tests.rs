@@ -1,0 +1,123 @@
+//! What hls.js, Shaka Player and video.js need of playlists and parts to play on.
+
+use super::tests::{TestEntry, log, run, write};
+use super::*;
+use crate::media::TrackId;
+use crate::media::marks::{Cadence, Lead, Numbers, Stamper};
+use crate::time::WallClock;
+
+const SECOND: i64 = 1_000_000;
+
+fn is_video(entry: &TestEntry) -> bool {
+    entry.unit.track == TrackId(0)
+}
+
+/// Eight seconds; from 3.6 s to the keyframe at 5 s the units that `pauses` selects are missing.
+fn paused(pauses: fn(&TestEntry) -> bool) -> Vec<TestEntry> {
+    let mut entries = log(8, 99, 1);
+    entries.retain(|entry| !(pauses(entry) && (3_600_000..5 * SECOND).contains(&entry.dts_micros)));
+    entries
+}
+
+fn stamped(mut entries: Vec<TestEntry>) -> Window {
+    let mut stamper = Stamper::new(Cadence::default(), Numbers::default(), false);
+    for entry in &mut entries {
+        match is_video(entry) {
+            true => {
+                entry.marks =
+                    stamper.stamp(Lead { dts_micros: entry.dts_micros, random_access: entry.unit.random_access })
+            }
+            false => stamper.note_other(entry.dts_micros),
+        }
+    }
+    run(Variant::LowLatency, &entries, |_, _| {})
+}
+
+fn shared(window: &Window, skip: bool) -> String {
+    write(window, &[Rendition::Main], Variant::LowLatency, skip)
+}
+
+fn for_browser(window: &Window, request: BrowserRequest) -> Option<String> {
+    let (renditions, variant, born) = (&[Rendition::Main][..], Variant::LowLatency, WallClock::default());
+    let full = media_playlist(&MediaPlaylist { window, renditions, index: 0, variant, born, skip: false });
+    browser_playlist(&full, &full, request).map(|text| text.fill("?s"))
+}
+
+#[test]
+fn a_pause_is_a_discontinuity_and_raises_no_target() {
+    let window = stamped(paused(|_| true));
+    assert_eq!((window.target_seconds(), window.part_target_micros()), (1, 200_000));
+    assert_eq!(window.segment(3).unwrap().duration_micros, Some(600_000));
+    assert!(window.segment(4).unwrap().mark.discontinuity);
+}
+
+#[test]
+fn a_picture_that_stands_while_the_sound_goes_on_is_no_pause() {
+    assert!(!shared(&stamped(paused(is_video)), false).contains("DISCONTINUITY"));
+}
+
+#[test]
+fn sound_on_the_wrong_side_of_a_pause_is_in_no_segment() {
+    let bytes = |entries| stamped(entries).listed().map(|segment| segment.bytes(0)).collect::<Vec<_>>();
+    let keyframe = paused(|_| true).iter().position(|entry| entry.dts_micros == 5 * SECOND).unwrap();
+    for sound in [keyframe - 1, keyframe + 1] {
+        let (mut swapped, mut without) = (paused(|_| true), paused(|_| true));
+        swapped.swap(sound, keyframe);
+        assert!(!is_video(&without.remove(sound)));
+        assert_eq!(bytes(swapped), bytes(without));
+    }
+}
+
+#[test]
+fn parts_keep_their_length_when_an_encoder_restarts_early_in_a_segment() {
+    let mut stamper = Stamper::new(Cadence::default(), Numbers::default(), false);
+    for frame in 0..27 {
+        stamper.stamp(Lead { dts_micros: frame * 40_000, random_access: frame % 25 == 0 });
+    }
+    stamper.parameters_changed();
+    let begins_part =
+        |frame: &i64| stamper.stamp(Lead { dts_micros: frame * 40_000, random_access: *frame == 33 }).is_some();
+    assert_eq!((33..45).filter(begins_part).collect::<Vec<_>>(), [33, 38, 43]);
+}
+
+#[test]
+fn a_delta_update_skips_no_discontinuity() {
+    run(Variant::LowLatency, &log(20, 9, 1), |window, _| {
+        let count = |skip| shared(window, skip).matches("#EXT-X-DISCONTINUITY\n").count();
+        assert_eq!(count(true), count(false));
+    });
+}
+
+#[test]
+fn a_browsers_playlist_starts_one_segment_before_it_joined() {
+    let window = stamped(paused(|_| true));
+    let joined = |joined| for_browser(&window, BrowserRequest { joined, ..BrowserRequest::default() }).unwrap();
+    let text = joined(5);
+    assert!(text.contains("#EXT-X-MEDIA-SEQUENCE:4\n#EXT-X-DISCONTINUITY-SEQUENCE:1\n"), "{text}");
+    let counts = ["#EXTINF", "#EXT-X-MAP", "#EXT-X-DISCONTINUITY\n", "DATE-TIME"].map(|tag| text.matches(tag).count());
+    assert_eq!(counts, [2, 1, 0, 3], "{text}");
+    assert_eq!(text.matches(".mp4").count(), text.matches(".mp4?s").count());
+    assert!(joined(4).contains("MEDIA-SEQUENCE:2\n"), "segment 3 is too short to start with");
+    assert!(joined(u64::MAX).contains("MEDIA-SEQUENCE:0\n"));
+}
+
+#[test]
+fn a_browser_gets_the_date_after_a_pause_one_segment_later() {
+    let text = for_browser(&stamped(paused(|_| true)), BrowserRequest::default()).unwrap();
+    assert!(text.contains("#EXT-X-DISCONTINUITY\n#EXT-X-PART:"), "{text}");
+    assert_eq!(text.matches("DATE-TIME").count(), 6, "{text}");
+    assert_eq!(for_browser(&stamped(log(8, 99, 1)), BrowserRequest::default()), None);
+}
+
+#[test]
+fn a_browser_learns_of_a_segments_end_after_its_last_part() {
+    let window = stamped(log(4, 99, 1));
+    let ask = |part, next_part| {
+        let reload = BlockingReload { segment: Some(2), part: Some(part), skip: false };
+        for_browser(&window, BrowserRequest { joined: 0, reload, next_part })
+    };
+    assert!(ask(4, Some(14)).unwrap().ends_with("part14.mp4?s\"\n"));
+    assert_eq!(ask(5, Some(14)), None, "the next reload");
+    assert_eq!(ask(4, Some(15)), None, "it follows preload hints");
+    assert_eq!(ask(4, None), None, "it plays whole segments");
+}
