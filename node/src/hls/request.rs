@@ -18,7 +18,7 @@ use super::respond::{
     redirect, refusal,
 };
 use super::server::{HlsServer, LocalServer};
-use super::viewer::{Viewer, set_cookie, shown_query};
+use super::viewer::{set_cookie, shown_query};
 use crate::egress::segments::{BrowserPlayer, Muxer, MuxerResponse, OpenError};
 use crate::telemetry::refusals::RefusedClient;
 use crate::web::{self, Body};
@@ -126,8 +126,10 @@ impl RequestHead {
                 let muxer = open(local_server, &path).await?;
                 // Apple's player knows the standard.
                 let exact = self.user_agent.as_deref().is_some_and(|agent| agent.starts_with("AppleCoreMedia"));
-                let playlist = made(match self.browser_player(&viewer) {
-                    Some(player) => Box::pin(muxer.browser_playlist(rendition, reload, player)).await,
+                let playlist = made(match self.browser_player() {
+                    Some(player) => {
+                        Box::pin(muxer.browser_playlist(rendition, reload, player, || viewer.session.next_part())).await
+                    }
                     None => muxer.playlist(rendition, reload, exact && !muxer.has_ended()).await,
                 })?;
                 let cache = match (viewer.is_cdn, reload.segment) {
@@ -223,14 +225,10 @@ impl RequestHead {
         Ok(viewer.playlist(&muxer, &playlist, NEVER_KEPT))
     }
 
-    fn browser_player(&self, viewer: &Viewer) -> Option<BrowserPlayer> {
+    fn browser_player(&self) -> Option<BrowserPlayer> {
         let joined = parameter(&self.query, "joined")?.parse().ok()?;
         // Only video.js orders its directives so.
-        Some(BrowserPlayer {
-            joined,
-            next_part: viewer.session.next_part(),
-            needs_two_parts: self.query.contains("_HLS_skip=YES&_HLS_msn="),
-        })
+        Some(BrowserPlayer { joined, needs_two_parts: self.query.contains("_HLS_skip=YES&_HLS_msn=") })
     }
 }
 
