@@ -1,51 +1,37 @@
-//! Rules that tests break on purpose, to see that they are missed. Outside of tests they cannot be broken.
+//! Rules that tests break on purpose, to see that they are missed. In a release build they cannot be broken.
+//!
+//! The simulation breaks one on its own thread. A whole-system test names one in `TEST_WEFT_FAILPOINT`, for a whole process.
+
+/// A rule that can be broken, and its name.
+pub(crate) struct Failpoint(&'static str);
+
+pub(crate) static NO_DEMOTION: Failpoint = Failpoint("no-demotion");
+pub(crate) static NO_FENCING: Failpoint = Failpoint("no-fencing");
+pub(crate) static NO_FSYNC: Failpoint = Failpoint("no-fsync");
+pub(crate) static NO_GUESTS: Failpoint = Failpoint("no-guests");
+pub(crate) static NO_INCARNATION_CHECK: Failpoint = Failpoint("no-incarnation-check");
 
 #[cfg(not(test))]
-mod switch {
-    /// A rule that holds.
-    pub(crate) struct Failpoint;
-
-    impl Failpoint {
-        pub(crate) const fn is_on(&self) -> bool {
-            false
-        }
+impl Failpoint {
+    pub(crate) fn is_on(&self) -> bool {
+        use std::sync::LazyLock;
+        static BROKEN: LazyLock<String> = LazyLock::new(|| std::env::var("TEST_WEFT_FAILPOINT").unwrap_or_default());
+        cfg!(debug_assertions) && *BROKEN == self.0
     }
-
-    pub(crate) static NO_DEMOTION: Failpoint = Failpoint;
-    pub(crate) static NO_FENCING: Failpoint = Failpoint;
-    pub(crate) static NO_GUESTS: Failpoint = Failpoint;
-    pub(crate) static NO_INCARNATION_CHECK: Failpoint = Failpoint;
 }
 
-pub(crate) use switch::{NO_DEMOTION, NO_FENCING, NO_GUESTS, NO_INCARNATION_CHECK};
+#[cfg(test)]
+thread_local! {
+    static BROKEN: std::cell::RefCell<std::collections::BTreeSet<&'static str>> = Default::default();
+}
 
 #[cfg(test)]
-mod switch {
-    use std::cell::Cell;
-    use std::thread::LocalKey;
-
-    thread_local! {
-        static DEMOTION: Cell<bool> = const { Cell::new(false) };
-        static FENCING: Cell<bool> = const { Cell::new(false) };
-        static GUESTS: Cell<bool> = const { Cell::new(false) };
-        static INCARNATION: Cell<bool> = const { Cell::new(false) };
+impl Failpoint {
+    pub(crate) fn is_on(&self) -> bool {
+        BROKEN.with_borrow(|broken| broken.contains(self.0))
     }
 
-    /// A rule that can be broken on this thread.
-    pub(crate) struct Failpoint(&'static LocalKey<Cell<bool>>);
-
-    impl Failpoint {
-        pub(crate) fn is_on(&self) -> bool {
-            self.0.get()
-        }
-
-        pub(crate) fn set(&self, on: bool) {
-            self.0.set(on);
-        }
+    pub(crate) fn set(&self, on: bool) {
+        BROKEN.with_borrow_mut(|broken| if on { broken.insert(self.0) } else { broken.remove(self.0) });
     }
-
-    pub(crate) static NO_DEMOTION: Failpoint = Failpoint(&DEMOTION);
-    pub(crate) static NO_FENCING: Failpoint = Failpoint(&FENCING);
-    pub(crate) static NO_GUESTS: Failpoint = Failpoint(&GUESTS);
-    pub(crate) static NO_INCARNATION_CHECK: Failpoint = Failpoint(&INCARNATION);
 }

@@ -126,6 +126,9 @@ pub const JOINS_WAITING_MAX: usize = 16;
 /// Faults in force at a time.
 pub const FAULTS_MAX: usize = 64;
 
+/// How long a fault may last. An experiment that takes longer renews its faults.
+pub const FAULT_LEASE_MAX: Duration = Duration::from_secs(3600);
+
 /// Peers whose state one fault keeps, each way: 100 bytes each.
 pub const FAULT_LINKS_MAX: usize = 1024;
 

@@ -3,11 +3,12 @@
 use std::process::ExitCode;
 
 use weft_node::exit::Exit;
-use weft_node::telemetry::logs;
+use weft_node::telemetry::heap::{self, CountingAllocator};
+use weft_node::telemetry::{logs, panics};
 use weft_node::{app, cli};
 
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: CountingAllocator<mimalloc::MiMalloc> = CountingAllocator(mimalloc::MiMalloc);
 
 fn main() -> ExitCode {
     if weft_node::sys::reaper::run_if_requested() {
@@ -26,6 +27,10 @@ fn main() -> ExitCode {
                 return Exit::Configuration;
             }
         };
+        panics::watch();
+        if !loaded.config.chaos {
+            heap::stop_counting();
+        }
         app::greet(&loaded);
         let exit = app::serve(loaded, source, guard.levels());
         drop(guard);

@@ -8,12 +8,16 @@ use weft_proto::id::{Epoch, PathName};
 use weft_proto::wire::relay::PathProgress;
 
 use super::Inner;
+use crate::failpoints::NO_DEMOTION;
 use crate::membership::OwnershipEvents;
 use crate::ownership::NodeId;
 use crate::path::{EndReason, Promoted, SourceAssigned, SourceUnassigned, TakenOver};
 
 impl OwnershipEvents for Inner {
     fn lost(&self, path: &PathName, _: Epoch, owner: Option<NodeId>) {
+        if NO_DEMOTION.is_on() {
+            return;
+        }
         if self.directory.assignments.take(path) {
             self.registry.notify(SourceUnassigned { path: path.clone() });
         }
@@ -34,6 +38,9 @@ impl OwnershipEvents for Inner {
     }
 
     fn passed(&self, path: &PathName) {
+        if NO_DEMOTION.is_on() {
+            return;
+        }
         if self.directory.assignments.take(path) {
             self.registry.notify(SourceUnassigned { path: path.clone() });
         }

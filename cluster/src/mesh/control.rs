@@ -184,7 +184,8 @@ async fn run(shared: Arc<Shared>, node: NodeId, link: PeerLink<Connection>) {
     shared.met(node, remote);
     tracing::info!(%node, incarnation = link.incarnation, %remote, dialed = link.dialed, "peer connected");
     shared.since.lock().insert(link.serial, Instant::now());
-    let error = calls::serve(&shared, node, connection).await;
+    let serving = calls::serve(&shared, node, connection);
+    let error = faults::with_resets(shared.faults.as_ref(), node, connection, serving).await;
     shared.since.lock().remove(&link.serial);
     let was_in_use = shared.table.lock().lost(node, link.serial);
     shared.changed.send_replace(());

@@ -20,7 +20,7 @@ use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::hello::{ConnectionPurpose, Hello, HelloMessage};
 
 use super::control::Backoff;
-use super::faults::FaultDirection;
+use super::faults::{self, FaultDirection};
 use super::handshake_limiter::{AddressTrust, HandshakePermit};
 use super::hello::read_hello;
 use super::refusal::ConnectionRefusal;
@@ -171,7 +171,10 @@ async fn hold(shared: &Shared, hello: Hello, stream: impl AsyncRead + AsyncWrite
     if let Some(before) = before {
         before.notify_one();
     }
-    let end = watch(stream, &close_signal).await;
+    let end = tokio::select! {
+        end = watch(stream, &close_signal) => end,
+        () = faults::reset(shared.faults.as_ref(), node) => LifelineEnd::Cut,
+    };
     shared.table.lock().let_go(node, serial);
     shared.changed.send_replace(());
     if end == LifelineEnd::Cut {

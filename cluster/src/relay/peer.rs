@@ -19,6 +19,7 @@ use super::reorder::GroupStreamKey;
 use super::shard::Shard;
 use crate::identity::server_name;
 use crate::limits::RELAY_DEADLINE;
+use crate::mesh::faults::with_resets;
 
 /// A connection that is being made, is there, or has ended.
 pub(super) struct ParentConnection {
@@ -125,10 +126,13 @@ impl ParentConnection {
                 let _ = self.connection.set(connection.clone());
                 self.end_if_over();
                 self.changed.notify_waiters();
-                while let Ok(recv) = connection.accept_uni().await {
-                    let this = self.clone();
-                    spawn_local(async move { this.read(recv).await });
-                }
+                let serving = async {
+                    while let Ok(recv) = connection.accept_uni().await {
+                        let this = self.clone();
+                        spawn_local(async move { this.read(recv).await });
+                    }
+                };
+                with_resets(relays.faults.as_ref(), self.node, &connection, serving).await;
                 let reason = connection.close_reason().map(|reason| reason.to_string()).unwrap_or_default();
                 info!(node = %self.node, reason, "relay upstream disconnected");
             }

@@ -283,7 +283,8 @@ impl Shard {
         if let Some(faults) = &self.relays.0.faults {
             faults.found(child, [from]);
         }
-        parent::serve(self, connection, child).await;
+        let serving = parent::serve(self, connection.clone(), child);
+        faults::with_resets(self.relays.0.faults.as_ref(), child, &connection, serving).await;
     }
 
     /// The connection to a node, made when it is needed first.

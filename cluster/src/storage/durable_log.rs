@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tracing::{error, info};
 
+use super::DiskFaults;
 use super::log_file::LogFile;
 use crate::raft::{DiskFailure, DiskImage, Write, WriteCallback};
 
@@ -28,6 +29,7 @@ const REST: u32 = 10;
 pub(super) struct DiskHealth {
     alone: AtomicBool,
     cause: Mutex<Option<String>>,
+    pub(super) faults: DiskFaults,
 }
 
 impl DiskHealth {
@@ -83,7 +85,7 @@ impl DurableLog {
         writes.iter().for_each(|write| image.apply(write.clone()));
         self.waiting.extend(waiting);
         if self.again_at.is_none() {
-            match self.file.write(writes) {
+            match self.file.write(writes, &self.health.faults) {
                 Ok(()) => return self.tell(),
                 Err(error) => self.fail(&error),
             }
@@ -142,7 +144,8 @@ impl DurableLog {
         let path = fresh(&self.path);
         let _ = fs::remove_file(&path);
         let file = LogFile::open(&path)?;
-        file.fill(self.image()?)?;
+        let faults = self.health.faults.clone();
+        faults.around(|| file.fill(self.image()?))?;
         fs::rename(&path, &self.path)?;
         self.path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())?;
         Ok(file)

@@ -6,6 +6,8 @@ use std::path::Path;
 use redb::backends::FileBackend;
 use redb::{Database, DatabaseError, Durability, ReadableDatabase, ReadableTable, TableDefinition};
 
+use super::DiskFaults;
+use crate::failpoints::NO_FSYNC;
 use crate::raft::{DiskImage, Write};
 use crate::sys;
 
@@ -61,8 +63,15 @@ impl LogFile {
     }
 
     /// Makes writes durable, all or none. After one that failed nobody knows what is on the disk, and no other may follow.
-    pub(super) fn write(&self, writes: Vec<Write>) -> io::Result<()> {
-        self.commit(writes).map_err(io::Error::other)
+    pub(super) fn write(&self, writes: Vec<Write>, faults: &DiskFaults) -> io::Result<()> {
+        // What nobody waits for is written with the next that somebody does.
+        let is_awaited = writes.iter().any(|write| match write {
+            Write::Committed(_) => false,
+            Write::Append(_) => !NO_FSYNC.is_on(),
+            _ => true,
+        });
+        let commit = |durability| self.commit(writes, durability).map_err(io::Error::other);
+        if is_awaited { faults.around(|| commit(Durability::Immediate)) } else { commit(Durability::None) }
     }
 
     /// Makes all of a log durable in a file that has nothing yet.
@@ -90,11 +99,9 @@ impl LogFile {
         Ok(())
     }
 
-    fn commit(&self, writes: Vec<Write>) -> Result<(), redb::Error> {
+    fn commit(&self, writes: Vec<Write>, durability: Durability) -> Result<(), redb::Error> {
         let mut transaction = self.database.begin_write()?;
-        // What nobody waits for is written with the next that somebody does.
-        let durable = writes.iter().any(|write| !matches!(write, Write::Committed(_)));
-        transaction.set_durability(if durable { Durability::Immediate } else { Durability::None })?;
+        transaction.set_durability(durability)?;
         {
             let mut entries = transaction.open_table(ENTRIES)?;
             let mut rest = transaction.open_table(REST)?;

@@ -1,6 +1,7 @@
 //! The storage thread: everything that must be on disk before it counts goes through here, in order, fsynced.
 
 mod durable_log;
+mod faults;
 mod log_file;
 
 use std::fs;
@@ -18,6 +19,8 @@ use weft_proto::wire::hello::ClusterId;
 use self::durable_log::{DiskHealth, DurableLog};
 use crate::raft::{Disk, DiskFailure, DiskImage, Write, WriteCallback};
 use crate::sys;
+
+pub use self::faults::{DiskFault, DiskFaultLease, DiskFaults};
 
 /// What a node knows of itself across starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,14 +66,19 @@ impl Storage {
         let log = DurableLog::open(&folder.join(LOG_FILE), health.clone())?;
         let (jobs, queue) = mpsc::channel::<Job>();
         let folder: Arc<Path> = folder.into();
-        let place = folder.clone();
-        thread::Builder::new().name("storage".into()).spawn(move || run(&place, log, &queue))?;
+        let (place, faults) = (folder.clone(), health.faults.clone());
+        thread::Builder::new().name("storage".into()).spawn(move || run(&place, log, &faults, &queue))?;
         Ok(Self { jobs, folder, health })
     }
 
     /// The data folder.
     pub fn folder(&self) -> &Path {
         &self.folder
+    }
+
+    /// Where faults are injected into its writes.
+    pub fn faults(&self) -> DiskFaults {
+        self.health.faults.clone()
     }
 
     /// Replaces a file of the data folder in one step; done when it is on disk.
@@ -150,13 +158,13 @@ fn wait(log: &mut DurableLog, queue: &mpsc::Receiver<Job>) -> Option<Job> {
     queue.recv().ok()
 }
 
-fn run(folder: &Path, mut log: DurableLog, queue: &mpsc::Receiver<Job>) {
+fn run(folder: &Path, mut log: DurableLog, faults: &DiskFaults, queue: &mpsc::Receiver<Job>) {
     let mut next = None;
     while let Some(job) = next.take().or_else(|| wait(&mut log, queue)) {
         match job {
             Job::Replace { file, bytes, done } => {
                 // Whoever asked may have gone; the write stands all the same.
-                let _ = done.send(write_durably(folder, &file, &bytes));
+                let _ = done.send(faults.around(|| write_durably(folder, &file, &bytes)));
             }
             Job::Load(reply) => {
                 let _ = reply.send(log.load());

@@ -1,4 +1,4 @@
-//! `/cluster/faults`: faults injected between this node and others, where `chaos` is on. Each node has its own.
+//! `/cluster/faults`: faults injected into this node's sockets and disk, where `chaos` is on. Each node has its own.
 
 use std::sync::Arc;
 
@@ -83,12 +83,14 @@ pub enum Direction {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Plane {
-    /// Heartbeats, Raft, calls and lifelines.
+    /// All between nodes: heartbeats, Raft, calls, lifelines and relays.
     #[default]
     Control,
     /// Media of WebRTC, from and to its clients.
     #[serde(rename = "webrtc")]
     Clients,
+    /// Durable writes to the data folder: `delayMs`, `diskFull` and `syncFails`, with the peer `*`.
+    Disk,
 }
 
 /// What happens to packets. All of it may be combined.
@@ -97,6 +99,12 @@ pub enum Plane {
 pub struct FaultKind {
     /// Nothing passes.
     pub partition: bool,
+    /// The connections to other nodes that exist now are broken.
+    pub reset: bool,
+    /// Writes find no space.
+    pub disk_full: bool,
+    /// Writes reach the file, but their fsync fails.
+    pub sync_fails: bool,
     /// Each packet is late by this.
     pub delay_ms: f64,
     /// And by up to this more or less, in order.
@@ -164,6 +172,8 @@ pub struct FaultView {
     pub seed: String,
     /// When it ends by itself.
     pub remaining_seconds: f64,
+    /// Packets, connections or writes that it has done something to.
+    pub affected: u64,
 }
 
 type FaultState = State<Arc<dyn FaultSource>>;

@@ -1,14 +1,14 @@
 //! Faults for the API: who is meant, and what.
 
 use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use weft_cluster::Clock;
 use weft_cluster::membership::Cluster;
 use weft_cluster::mesh::faults::{
     Bandwidth, BurstLoss, Fault, FaultDirection, FaultLease, FaultRefused, FaultTarget, Faults,
 };
 use weft_cluster::ownership::{NodeId, State};
+use weft_cluster::{Clock, DiskFault, DiskFaultLease, DiskFaults};
 
 use crate::api::{
     Direction, FaultBandwidth, FaultBursts, FaultError, FaultKind, FaultRequest, FaultSource, FaultView, Plane,
@@ -20,20 +20,14 @@ pub(super) struct NodeFaults {
     faults: Faults,
     /// Between WebRTC's clients and this node.
     clients: Faults,
+    disk: DiskFaults,
     cluster: Cluster,
     clock: Clock,
 }
 
 impl NodeFaults {
-    pub(super) const fn new(faults: Faults, clients: Faults, cluster: Cluster, clock: Clock) -> Self {
-        Self { faults, clients, cluster, clock }
-    }
-
-    const fn table(&self, plane: Plane) -> &Faults {
-        match plane {
-            Plane::Control => &self.faults,
-            Plane::Clients => &self.clients,
-        }
+    pub(super) const fn new(faults: Faults, clients: Faults, disk: DiskFaults, cluster: Cluster, clock: Clock) -> Self {
+        Self { faults, clients, disk, cluster, clock }
     }
 
     fn view(&self, plane: Plane, id: u64, lease: &FaultLease) -> FaultView {
@@ -54,6 +48,7 @@ impl NodeFaults {
             kind: kind(&lease.fault),
             seed: lease.seed.to_string(),
             remaining_seconds: lease.until.since(self.clock.now()).as_secs_f64(),
+            affected: lease.affected,
         }
     }
 
@@ -65,18 +60,23 @@ impl NodeFaults {
         };
         let lasts = time("durationSeconds", request.duration_seconds)?;
         let seed = request.seed.unwrap_or_else(|| uuid::Uuid::new_v4().as_u64_pair().1);
-        let id = self.table(request.plane).add(*target, direction, fault.clone(), seed, lasts).map_err(refused)?;
-        Ok(id + first(request.plane))
+        let on_disk =
+            DiskFault { delay: fault.delay, full: request.kind.disk_full, sync_fails: request.kind.sync_fails };
+        check_plane(request)?;
+        let added = match request.plane {
+            Plane::Control => self.faults.add(*target, direction, fault.clone(), seed, lasts),
+            Plane::Clients => self.clients.add(*target, direction, fault.clone(), seed, lasts),
+            Plane::Disk => self.disk.add(on_disk, seed, lasts),
+        };
+        Ok(added.map_err(refused)? + first(request.plane))
     }
 }
 
 impl FaultSource for NodeFaults {
     fn list(&self) -> Vec<FaultView> {
-        let of = |plane| {
-            let list = self.table(plane).list().into_iter();
-            list.map(move |(id, lease)| self.view(plane, id, &lease))
-        };
-        PLANES.into_iter().flat_map(of).collect()
+        let of = |plane, table: &Faults| table.list().into_iter().map(move |(id, lease)| self.view(plane, id, &lease));
+        let on_disk = self.disk.list().into_iter().map(|(id, lease)| disk_view(id, &lease));
+        of(Plane::Control, &self.faults).chain(of(Plane::Clients, &self.clients)).chain(on_disk).collect()
     }
 
     fn add(&self, requests: Vec<FaultRequest>) -> Result<Vec<FaultView>, FaultError> {
@@ -102,22 +102,57 @@ impl FaultSource for NodeFaults {
     }
 
     fn remove(&self, id: u64) -> Result<(), FaultError> {
-        let plane = if id < first(Plane::Clients) { Plane::Control } else { Plane::Clients };
-        self.table(plane).remove(id - first(plane)).map_err(refused)
+        let removed = match (id.checked_sub(first(Plane::Disk)), id.checked_sub(first(Plane::Clients))) {
+            (Some(number), _) => self.disk.remove(number),
+            (None, Some(number)) => self.clients.remove(number),
+            (None, None) => self.faults.remove(id),
+        };
+        removed.map_err(refused)
     }
 
     fn clear(&self) {
-        PLANES.into_iter().for_each(|plane| self.table(plane).clear());
+        self.faults.clear();
+        self.clients.clear();
+        self.disk.clear();
     }
 }
 
-const PLANES: [Plane; 2] = [Plane::Control, Plane::Clients];
+/// A fault that could do nothing on its plane is refused, so that nobody believes that it happened.
+fn check_plane(FaultRequest { peer, plane, kind, .. }: &FaultRequest) -> Result<(), FaultError> {
+    let others = FaultKind { delay_ms: 0.0, disk_full: false, sync_fails: false, ..*kind };
+    let problem = match plane {
+        Plane::Disk if peer != "*" || others != FaultKind::default() => {
+            "the plane disk takes only delayMs, diskFull and syncFails, with the peer *"
+        }
+        Plane::Control | Plane::Clients if kind.disk_full || kind.sync_fails => {
+            "diskFull and syncFails need the plane disk"
+        }
+        Plane::Clients if kind.reset => "reset needs the plane control",
+        _ => return Ok(()),
+    };
+    Err(FaultError::BadRequest(problem.into()))
+}
+
+fn disk_view(id: u64, lease: &DiskFaultLease) -> FaultView {
+    let DiskFault { delay, full, sync_fails } = lease.fault;
+    FaultView {
+        id: id + first(Plane::Disk),
+        peer: "*".into(),
+        direction: Direction::Both,
+        plane: Plane::Disk,
+        kind: FaultKind { delay_ms: delay.as_secs_f64() * 1e3, disk_full: full, sync_fails, ..FaultKind::default() },
+        seed: lease.tag.to_string(),
+        remaining_seconds: lease.until.saturating_duration_since(Instant::now()).as_secs_f64(),
+        affected: lease.affected,
+    }
+}
 
 /// The id of a plane's first fault, less one: so that ids of all planes differ.
 const fn first(plane: Plane) -> u64 {
     match plane {
         Plane::Control => 0,
         Plane::Clients => 1 << 32,
+        Plane::Disk => 2 << 32,
     }
 }
 
@@ -159,6 +194,7 @@ fn fault(kind: &FaultKind) -> Result<Fault, FaultError> {
     let FaultKind { partition, jitter_correlation, loss, loss_correlation, duplicate, reorder, corrupt, .. } = *kind;
     Ok(Fault {
         partition,
+        reset: kind.reset,
         delay: millis("delayMs", kind.delay_ms)?,
         jitter: millis("jitterMs", kind.jitter_ms)?,
         jitter_correlation,
@@ -180,6 +216,9 @@ fn kind(fault: &Fault) -> FaultKind {
     let Fault { partition, jitter_correlation, loss, loss_correlation, duplicate, reorder, corrupt, .. } = *fault;
     FaultKind {
         partition,
+        reset: fault.reset,
+        disk_full: false,
+        sync_fails: false,
         delay_ms: millis(fault.delay),
         jitter_ms: millis(fault.jitter),
         jitter_correlation,
@@ -209,6 +248,7 @@ mod tests {
     fn what_is_asked_for_is_what_is_shown() {
         let all = Fault {
             partition: true,
+            reset: true,
             delay: Duration::from_millis(20),
             jitter: Duration::from_micros(1500),
             jitter_correlation: 0.25,

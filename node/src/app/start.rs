@@ -48,6 +48,7 @@ impl Node {
         let clock = Clock::start();
         let storage = node_state(config, clock).await?;
         log_start(config, &storage.0);
+        let disk = storage.1.as_ref().map(Storage::faults).unwrap_or_default();
         let [(revision, in_force), (agrees, agreed)] = [watch::channel(0), watch::channel(0)];
         let host = Arc::new(DeferredOwnershipEvents::new(agreed.clone(), in_force));
         let history = Arc::new(OwnershipHistory::new(clock));
@@ -94,7 +95,7 @@ impl Node {
         let (configuration, edit_requests) =
             ConfigManager::new((cluster.clone(), clock), label.clone(), effective.clone(), revision);
         host.look_again().iter().for_each(|path| cluster.let_go(path));
-        let injected = |(mesh, clients)| Arc::new(faults::NodeFaults::new(mesh, clients, cluster.clone(), clock));
+        let injected = |(mesh, clients)| Arc::new(faults::NodeFaults::new(mesh, clients, disk, cluster.clone(), clock));
         let answers = control::ApiBackends {
             node: api,
             cluster: Arc::new(cluster_api::ClusterApi::new(cluster.clone(), history, label, relays)),

@@ -7,6 +7,7 @@ use super::page::MetricsPage;
 use crate::auth::AuthManager;
 use crate::hooks::Hooks;
 use crate::sys::usage::ProcessUsage;
+use crate::telemetry::{heap, panics};
 
 pub(super) fn write(page: &mut MetricsPage, sources: &MetricSources) {
     let started = sources.started.duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -14,6 +15,10 @@ pub(super) fn write(page: &mut MetricsPage, sources: &MetricSources) {
     if let Some(usage) = ProcessUsage::read() {
         write_usage(page, &usage);
     }
+    if let Some(bytes) = heap::live_bytes() {
+        page.gauge("weft_heap_bytes", "Memory that is allocated and not freed.").value(bytes);
+    }
+    page.counter("weft_panics_total", "Bugs that ended a session or an actor.").value(panics::count());
     let budget = sources.services.fabric.budget();
     page.gauge("weft_media_memory_bytes", "Media held in memory.").value(budget.held());
     page.gauge("weft_media_memory_limit_bytes", "Above this, old media is dropped early.").value(budget.max());

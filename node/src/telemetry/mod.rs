@@ -1,8 +1,10 @@
 //! What the node tells about itself.
 
+pub mod heap;
 mod lines;
 mod log_file;
 pub mod logs;
+pub mod panics;
 pub mod refusals;
 mod repeats;
 mod system_log;

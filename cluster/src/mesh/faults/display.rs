@@ -19,6 +19,7 @@ impl fmt::Display for FaultTarget {
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut effects = Vec::from_iter(self.partition.then(|| "partition".to_owned()));
+        effects.extend(self.reset.then(|| "reset".to_owned()));
         for (name, time) in [("delay", self.delay), ("jitter", self.jitter)] {
             effects.extend((!time.is_zero()).then(|| format!("{name} {time:?}")));
         }

@@ -11,6 +11,8 @@ use weft_proto::time::Now;
 pub struct Fault {
     /// Nothing passes.
     pub partition: bool,
+    /// The connections that exist are broken, once. New ones may follow at once.
+    pub reset: bool,
     /// Each packet is late by this.
     pub delay: Duration,
     /// And by up to this more or less, but never so that packets overtake each other: that is `reorder`.

@@ -6,13 +6,14 @@
 //! in the path.
 //!
 //! Sockets of QUIC are wrapped ([`wrap`]). Lifelines are TCP, where packets cannot be touched: a partition keeps them from
-//! being made, and keeps their end from being told until it is lifted; other faults do not concern them.
+//! being made, and keeps their end from being told until it is lifted; a reset cuts them; other faults do not concern them.
 
 mod display;
 mod link;
 #[cfg(test)]
 mod link_test;
 mod queue;
+mod reset;
 mod socket;
 
 use std::collections::BTreeMap;
@@ -28,9 +29,10 @@ use weft_proto::wire::entry::NodeId;
 
 use super::sockets::canonical;
 use crate::clock::Clock;
-use crate::limits::{FAULT_LINKS_MAX, FAULTS_MAX};
+use crate::limits::{FAULT_LEASE_MAX, FAULT_LINKS_MAX, FAULTS_MAX};
 
 pub use self::link::{Arrival, BadFault, Bandwidth, BurstLoss, Fault, LinkEmulator, PacketArrivals};
+pub(crate) use self::reset::{reset, with_resets};
 pub use self::socket::wrap;
 
 /// Whose packets are concerned.
@@ -68,6 +70,8 @@ pub struct FaultLease {
     pub seed: u64,
     /// When it ends by itself.
     pub until: Now,
+    /// Packets that it has lost, delayed, doubled or damaged, and connections that it has broken.
+    pub affected: u64,
 }
 
 /// Why a fault cannot be put in force.
@@ -81,7 +85,7 @@ pub enum FaultRefused {
     #[error("there are {FAULTS_MAX} faults already")]
     TooMany,
     /// It would last too long.
-    #[error("a fault lasts {longest} minutes at most", longest = LEASE_MAX.as_secs() / 60)]
+    #[error("a fault lasts {longest} minutes at most", longest = FAULT_LEASE_MAX.as_secs() / 60)]
     TooLong,
     /// There is none with this number.
     #[error("there is no such fault")]
@@ -192,10 +196,11 @@ impl Faults {
         let mut table = self.0.table.lock();
         let known = table.nodes.entry(node).or_default();
         for address in addresses.into_iter().map(canonical) {
-            if !known.contains(&address) && known.len() < NODE_ADDRESSES_MAX {
-                known.push(address);
-            }
+            known.retain(|other| *other != address);
+            known.push(address);
         }
+        // Each start of a node dials from new ports, so the oldest go.
+        known.drain(..known.len().saturating_sub(NODE_ADDRESSES_MAX));
     }
 
     /// Whether any fault is in force. Others may have expired: then nothing happens to packets.
@@ -249,7 +254,7 @@ impl Faults {
         lasts: Duration,
     ) -> Result<FaultLease, FaultRefused> {
         fault.check()?;
-        if lasts > LEASE_MAX {
+        if lasts > FAULT_LEASE_MAX {
             return Err(FaultRefused::TooLong);
         }
         let target = match target {
@@ -257,7 +262,7 @@ impl Faults {
             FaultTarget::Socket(address) => FaultTarget::Socket(canonical(address)),
             other => other,
         };
-        Ok(FaultLease { target, direction, fault, seed, until: self.0.clock.now().after(lasts) })
+        Ok(FaultLease { target, direction, fault, seed, until: self.0.clock.now().after(lasts), affected: 0 })
     }
 
     fn has_changed(&self) {
@@ -302,6 +307,7 @@ impl FaultTable {
             let before = std::mem::take(&mut arrivals);
             for one in before.into_iter().take(COPIES_MAX) {
                 let passed = link.pass(&lease.fault, one.at, bytes);
+                lease.affected += u64::from(passed[..] != [Arrival { at: one.at, turned: None }]);
                 arrivals.extend(passed.into_iter().map(|next| Arrival { turned: next.turned.or(one.turned), ..next }));
             }
         }
@@ -315,9 +321,25 @@ fn mixed(peer: SocketAddr, direction: FaultDirection) -> u64 {
     text.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
 }
 
-/// An experiment that takes longer renews its faults.
-const LEASE_MAX: Duration = Duration::from_secs(3600);
 /// Copies of one packet that go on to the next fault.
 const COPIES_MAX: usize = 8;
-const NODE_ADDRESSES_MAX: usize = 16;
+/// A port for each worker of a large machine, and those that listen.
+const NODE_ADDRESSES_MAX: usize = 256;
 const LOOK_AGAIN: Duration = Duration::from_millis(500);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_fault_finds_a_node_after_many_restarts_and_counts_what_it_does() {
+        let faults = Faults::new(Clock::start());
+        let at = |port| SocketAddr::from(([127, 0, 0, 1], port));
+        (1..=1000).for_each(|port| faults.found(NodeId(1), [at(port)]));
+        let add = |fault| faults.add(FaultTarget::Node(NodeId(1)), None, fault, 1, FAULT_LEASE_MAX).unwrap();
+        let (harmless, partition) = (add(Fault::default()), add(Fault { partition: true, ..Fault::default() }));
+        assert!(faults.pass(at(1000), FaultDirection::In, 100).is_empty());
+        assert_eq!(faults.pass(at(2000), FaultDirection::In, 100).len(), 1);
+        assert_eq!([harmless, partition].map(|number| faults.list()[&number].affected), [0, 1]);
+    }
+}

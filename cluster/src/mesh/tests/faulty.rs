@@ -15,6 +15,7 @@ use crate::mesh::faults::{Bandwidth, Fault, FaultDirection, FaultTarget, Faults}
 use crate::mesh::{CallError, Incoming, Transport as _};
 
 const PARTITION: Fault = Fault {
+    reset: false,
     partition: true,
     delay: Duration::ZERO,
     jitter: Duration::ZERO,

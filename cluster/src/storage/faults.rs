@@ -1,0 +1,139 @@
+//! Faults of the disk, injected where the storage thread meets its files. Like those of the mesh they are leases.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::{Condvar, Mutex, MutexGuard};
+
+use crate::limits::{FAULT_LEASE_MAX, FAULTS_MAX};
+use crate::mesh::faults::FaultRefused;
+
+/// What happens to each durable write.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DiskFault {
+    /// It takes this much longer.
+    pub delay: Duration,
+    /// It is refused for lack of space.
+    pub full: bool,
+    /// It reaches the file, and then its fsync reports an error.
+    pub sync_fails: bool,
+}
+
+/// A fault that is in force for a while.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DiskFaultLease {
+    /// What happens.
+    pub fault: DiskFault,
+    /// A number by which its author knows it again.
+    pub tag: u64,
+    /// When it ends by itself.
+    pub until: Instant,
+    /// Writes that met it.
+    pub affected: u64,
+}
+
+/// The faults of one data folder. Clones are the same table.
+#[derive(Clone, Debug, Default)]
+pub struct DiskFaults(Arc<Shared>);
+
+#[derive(Debug, Default)]
+struct Shared {
+    state: Mutex<State>,
+    removed: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    last: u64,
+    leases: BTreeMap<u64, DiskFaultLease>,
+}
+
+impl DiskFaults {
+    /// Puts a fault in force, and gives its number.
+    pub fn add(&self, fault: DiskFault, tag: u64, lasts: Duration) -> Result<u64, FaultRefused> {
+        if lasts > FAULT_LEASE_MAX {
+            return Err(FaultRefused::TooLong);
+        }
+        let mut state = self.current();
+        if state.leases.len() >= FAULTS_MAX {
+            return Err(FaultRefused::TooMany);
+        }
+        state.last += 1;
+        let (number, DiskFault { delay, full, sync_fails }) = (state.last, fault);
+        tracing::warn!(number, ?delay, full, sync_fails, ?lasts, "disk fault injected");
+        state.leases.insert(number, DiskFaultLease { fault, tag, until: Instant::now() + lasts, affected: 0 });
+        Ok(number)
+    }
+
+    /// Ends a fault.
+    pub fn remove(&self, number: u64) -> Result<(), FaultRefused> {
+        self.current().leases.remove(&number).ok_or(FaultRefused::Unknown)?;
+        self.0.removed.notify_all();
+        Ok(())
+    }
+
+    /// Ends all.
+    pub fn clear(&self) {
+        self.current().leases.clear();
+        self.0.removed.notify_all();
+    }
+
+    /// Those in force, by their numbers.
+    pub fn list(&self) -> BTreeMap<u64, DiskFaultLease> {
+        self.current().leases.clone()
+    }
+
+    /// Does a write and its fsync, as far as the faults allow.
+    pub(super) fn around(&self, write: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+        let (mut state, began) = (self.current(), Instant::now());
+        state.leases.values_mut().for_each(|lease| lease.affected += 1);
+        let any = |is: fn(&DiskFault) -> bool| state.leases.values().any(|lease| is(&lease.fault));
+        let (full, sync_fails) = (any(|fault| fault.full), any(|fault| fault.sync_fails));
+        // No delay outlasts its lease.
+        let end = |lease: &DiskFaultLease| lease.until.min(began + lease.fault.delay.min(FAULT_LEASE_MAX));
+        while let Some(end) = state.leases.values().map(end).max().filter(|end| *end > Instant::now()) {
+            self.0.removed.wait_until(&mut state, end);
+        }
+        drop(state);
+        if full {
+            return Err(io::Error::new(io::ErrorKind::StorageFull, "no space left on device (injected)"));
+        }
+        write()?;
+        if sync_fails { Err(io::Error::other("fsync: input/output error (injected)")) } else { Ok(()) }
+    }
+
+    fn current(&self) -> MutexGuard<'_, State> {
+        let mut state = self.0.state.lock();
+        state.leases.retain(|_, lease| Instant::now() < lease.until);
+        state
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_disk_takes_nothing_and_a_failed_fsync_may_have() {
+        for (full, reaches_the_file) in [(true, false), (false, true)] {
+            let (faults, mut file) = (DiskFaults::default(), Vec::new());
+            let fault = DiskFault { full, sync_fails: !full, ..DiskFault::default() };
+            let number = faults.add(fault, 0, FAULT_LEASE_MAX).unwrap();
+            assert!(faults.around(|| io::Write::write_all(&mut file, b"x")).is_err());
+            assert_eq!((!file.is_empty(), faults.list()[&number].affected), (reaches_the_file, 1));
+            faults.remove(number).unwrap();
+            faults.around(|| Ok(())).unwrap();
+        }
+    }
+
+    #[test]
+    fn a_delay_ends_with_its_lease() {
+        let faults = DiskFaults::default();
+        faults.add(DiskFault { delay: Duration::MAX, ..DiskFault::default() }, 0, Duration::from_millis(20)).unwrap();
+        faults.around(|| Ok(())).unwrap();
+        assert!(faults.list().is_empty());
+    }
+}
