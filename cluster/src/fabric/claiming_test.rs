@@ -107,3 +107,12 @@ async fn a_path_that_was_lost_while_its_publisher_was_let_in_is_claimed_again() 
     push(&mut publication, 0..1);
     assert_eq!(seqs(&mut reader).len(), 1);
 }
+
+#[actix::test]
+async fn a_path_that_is_published_here_is_kept_when_its_assignment_comes_late() {
+    use crate::membership::OwnershipEvents as _;
+    let fabric = fabric_of(Arc::new(SlowOwnershipClient::default()));
+    assert!(!fabric.inner.assigned(&cam(), Epoch(0)));
+    let _publication = fabric.publish(cam(), info("p"), tracks()).await.unwrap();
+    assert!(fabric.inner.assigned(&cam(), Epoch(0)));
+}

@@ -53,6 +53,10 @@ impl OwnershipEvents for Inner {
             return true;
         }
         let Some(source) = self.directory.policy.path(path).and_then(|policy| policy.source) else {
+            // This news waits for a new configuration; the registry does not, and may have promoted the standby already.
+            if self.directory.find(path).is_some_and(|shared| shared.active().is_some()) {
+                return true;
+            }
             warn!(%path, "releasing a path assigned to this node: it has no source or standby here");
             return false;
         };

@@ -77,7 +77,7 @@ impl PathActor {
 
     /// One that waited publishes from now on, beginning with the newest group that it has sent.
     pub(super) fn take_over(&self, id: SessionId) {
-        let Some(slot) = take(&self.shared, id) else { return };
+        let Some(slot) = self.shared.standbys.lock().iter().find(|slot| slot.id == id).cloned() else { return };
         let (stream, now) = (&self.shared.stream, self.clock.now());
         let mut target = slot.target.lock();
         let group = target.stream.group();
@@ -90,7 +90,9 @@ impl PathActor {
         info!(%path, epoch, kind = slot.info.kind, session = slot.info.id, units, "a standby has taken over");
         METRICS.takeovers.inc();
         Trace::Path(path).span("takeover").session(slot.info.kind, &slot.info.id).epoch(stream.epoch());
+        // In this order, so that another thread never finds it in neither place.
         *self.shared.publisher.lock() = Some(slot);
+        self.shared.standbys.lock().retain(|slot| slot.id != id);
     }
 
     /// The active publisher waits from now on.
@@ -103,12 +105,6 @@ impl PathActor {
         info!(path = %stream.path(), kind = slot.info.kind, session = slot.info.id, "publisher is now a standby");
         self.shared.standbys.lock().push(slot);
     }
-}
-
-fn take(shared: &PathShared, id: SessionId) -> Option<Arc<PublisherSlot>> {
-    let mut standbys = shared.standbys.lock();
-    let at = standbys.iter().position(|slot| slot.id == id)?;
-    Some(standbys.remove(at))
 }
 
 impl Handler<FailoverTick> for PathActor {
