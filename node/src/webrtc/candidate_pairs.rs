@@ -46,7 +46,12 @@ impl CandidatePairs {
         mut send: impl FnMut(CandidatePair, &[u8]),
     ) -> Option<CheckOutcome> {
         let message = stun::StunMessage::parse(datagram)?;
-        let checked = match self.ice.handle_input(&message, pair, now) {
+        let outcome = self.ice.handle_input(&message, pair, now);
+        if !matches!(outcome, StunOutcome::Nothing) {
+            // Before the answer: the client follows it with DTLS at once, and another worker may receive that.
+            self.tell_mux(pair);
+        }
+        Some(match outcome {
             StunOutcome::Nothing => return None,
             StunOutcome::Answer(answer) => {
                 send(pair, &answer);
@@ -64,9 +69,7 @@ impl CandidatePairs {
                 CheckOutcome::Known
             }
             StunOutcome::Moved => CheckOutcome::Selected(pair),
-        };
-        self.tell_mux(pair);
-        Some(checked)
+        })
     }
 
     /// What comes on a proven candidate pair is this session's; on those that are proven no more it is not.
@@ -152,4 +155,25 @@ pub(super) fn new_transaction() -> TransactionId {
 pub(super) fn new_credentials() -> IceCredentials {
     let word = || uuid::Uuid::new_v4().simple().to_string();
     IceCredentials { ufrag: word()[..16].to_owned(), password: word() }
+}
+
+#[cfg(test)]
+mod tests {
+    use weft_proto::webrtc::stun::{IceRole, StunWriter};
+
+    use super::*;
+
+    #[test]
+    fn a_client_is_known_by_its_address_before_it_has_the_answer() {
+        let (mux, [local, remote]) = (Arc::<Mux>::default(), [new_credentials(), new_credentials()]);
+        let check = StunWriter::request(&[1; 12], (&local.ufrag, &remote.ufrag), 7, IceRole::Controlling(1));
+        let check = check.signed(&local.password).into();
+        let mut pairs = CandidatePairs::new(mux.clone(), Arc::default(), LiteAgent::new(local, Some(remote)));
+        let pair = CandidatePair { from: LocalEndpoint::Udp(None), to: ([192, 0, 2, 1], 9).into() };
+        let (client_hello, mut is_found) = (Bytes::from_static(&[22]), false);
+        pairs.handle_input(&check, pair, Now::default(), |_, _| {
+            is_found = mux.find_at_port(pair.to, None, &client_hello).is_some();
+        });
+        assert!(is_found);
+    }
 }

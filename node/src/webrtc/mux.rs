@@ -190,7 +190,12 @@ impl Mux {
     }
 
     /// Whose a datagram at the port is. A STUN server's answers are no session's.
-    fn find_at_port(&self, from: SocketAddr, to: Option<IpAddr>, bytes: &Bytes) -> Option<Arc<SessionInbox>> {
+    pub(super) fn find_at_port(
+        &self,
+        from: SocketAddr,
+        to: Option<IpAddr>,
+        bytes: &Bytes,
+    ) -> Option<Arc<SessionInbox>> {
         self.find(bytes, || {
             if stun::is_stun(bytes)
                 && let Some(answers) = self.servers.read().get(&from)
