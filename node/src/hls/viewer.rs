@@ -12,6 +12,7 @@ use weft_proto::id::PathName;
 use weft_proto::query::parameter;
 
 use super::head::RequestHead;
+use super::request::Route;
 use super::respond::{HttpError, HttpResponse, ok, refusal};
 use super::server::HlsServer;
 use super::session::{Details, KIND, Session, SessionLookup};
@@ -86,8 +87,10 @@ impl RequestHead {
             // It was here before, or on a node with the same key.
             SessionLookup::No => self.attend_again(server, subject.id, self.resume(server, path, &subject)?).await?,
         };
-        let token = if is_old { server.signer.token(&subject, address, path.as_str(), now) } else { token.to_owned() };
-        Ok(Viewer::new(session, token, by_cookie, is_old))
+        // A player reloads its media playlist under one URL, and the URIs in it must not change (RFC 8216 section 6.2.1).
+        let renews = is_old && (by_cookie || matches!(Route::of(&self.path), Ok(Route::Multivariant(_))));
+        let token = if renews { server.signer.token(&subject, address, path.as_str(), now) } else { token.to_owned() };
+        Ok(Viewer::new(session, token, by_cookie, renews))
     }
 
     async fn network(&self, server: &HlsServer, path: &PathName) -> Result<Viewer, HttpError> {
