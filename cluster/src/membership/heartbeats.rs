@@ -167,7 +167,10 @@ impl Heartbeats {
         lowest.take(round_trip, now);
         let link = LinkClock { round_trip, offset_micros, taken: now };
         let known = self.links.entry(from).or_insert(link);
-        if round_trip <= known.round_trip || now.since(known.taken) > LINK_CLOCK_VALID {
+        // No error of measurement is this large.
+        let was_set =
+            Duration::from_micros(offset_micros.abs_diff(known.offset_micros)) > round_trip + known.round_trip;
+        if was_set || round_trip <= known.round_trip || now.since(known.taken) > LINK_CLOCK_VALID {
             *known = link;
         }
     }
@@ -274,6 +277,16 @@ mod tests {
         // A second process would go on.
         heartbeats.heard(OTHER, &beat(1, None), at(1050), 0);
         assert!(heartbeats.older_lives(OTHER, 2, at(1060)));
+    }
+
+    #[test]
+    fn a_clock_that_was_set_shows_at_once() {
+        let mut heartbeats = Heartbeats::new(ME, LivenessTimings::default(), at(0));
+        let offsets = [(500, 1000), (1200, 2000), (9_001_000, 2000)].map(|(theirs, round_trip)| {
+            heartbeats.measure(OTHER, &Echo { number: 1, wall_micros: 0, held_micros: 0 }, theirs, at(0), round_trip);
+            heartbeats.links[&OTHER].offset_micros
+        });
+        assert_eq!(offsets, [0, 0, 9_000_000]);
     }
 
     #[test]

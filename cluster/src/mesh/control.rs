@@ -200,7 +200,7 @@ async fn run(shared: Arc<Shared>, node: NodeId, link: PeerLink<Connection>) {
 /// Keeps up the connection to a peer for as long as it is one.
 pub(super) async fn keep(shared: Arc<Shared>, node: NodeId) {
     let mut changes = shared.changed.subscribe();
-    let mut backoff = Backoff::default();
+    let mut backoff = Backoff::between(shared.me.read().node, node);
     loop {
         changes.borrow_and_update();
         let next = shared.table.lock().next(node);
@@ -353,23 +353,33 @@ impl Shared {
 
 /// Time between attempts: it doubles up to a quarter of a second, and is spread so that nodes do not move in step.
 #[derive(Debug, Default)]
-pub(crate) struct Backoff(u32);
+pub(crate) struct Backoff {
+    attempts: u32,
+    /// Shifts the attempts that wait for longer.
+    phase: u32,
+}
 
 impl Backoff {
+    /// Both ends lose a connection at the same moment. If they also waited for longer at the same time, neither would notice
+    /// for over a second that the network is back.
+    fn between(own: NodeId, peer: NodeId) -> Self {
+        Self { attempts: 0, phase: if own < peer { PATIENT_EVERY / 2 } else { 0 } }
+    }
+
     pub(crate) fn reset(&mut self) {
-        self.0 = 0;
+        self.attempts = 0;
     }
 
     /// How long the next attempt waits for the peer's first message. Its own first packet is lost where the link is
     /// cut, and is sent again after ever longer times: a new attempt is the quicker one when the link is whole again.
     /// Now and then one waits for longer, for a peer that is very far away.
     pub(crate) fn patience(&self) -> Duration {
-        if self.0 % PATIENT_EVERY == PATIENT_EVERY - 1 { HELLO_DEADLINE } else { SILENCE }
+        if (self.attempts + self.phase) % PATIENT_EVERY == PATIENT_EVERY - 1 { HELLO_DEADLINE } else { SILENCE }
     }
 
     /// The first attempt may just have come too early.
     fn is_second(&self) -> bool {
-        self.0 == 1
+        self.attempts == 1
     }
 
     pub(super) fn next(&mut self) -> Duration {
@@ -378,8 +388,8 @@ impl Backoff {
 
     /// The next time, spread by this chance.
     pub(crate) fn draw(&mut self, random: &mut impl Rng) -> Duration {
-        let longest = RETRY_FIRST.saturating_mul(1 << self.0.min(8)).min(RETRY_LAST);
-        self.0 = self.0.saturating_add(1);
+        let longest = RETRY_FIRST.saturating_mul(1 << self.attempts.min(8)).min(RETRY_LAST);
+        self.attempts = self.attempts.saturating_add(1);
         longest.mul_f64(random.random_range(0.5..1.0))
     }
 }
@@ -420,6 +430,15 @@ mod tests {
         assert!(waits[10..].iter().all(|wait| *wait >= RETRY_LAST / 2 && *wait < RETRY_LAST), "{waits:?}");
         backoff.reset();
         assert!(backoff.next() < RETRY_FIRST);
+    }
+
+    #[test]
+    fn the_two_ends_never_wait_for_long_together() {
+        let mut ends = [Backoff::between(NodeId(1), NodeId(2)), Backoff::between(NodeId(2), NodeId(1))];
+        for _ in 0..2 * PATIENT_EVERY {
+            assert!(ends.iter().any(|end| end.patience() == SILENCE));
+            ends.iter_mut().for_each(|end| end.attempts += 1);
+        }
     }
 
     #[test]
