@@ -25,6 +25,7 @@ use super::rows::PATHS;
 use super::secrets_guard::guard_secrets;
 use super::shapes::Timestamp;
 use super::source::ApiSource;
+use super::v3::ScopeQuery;
 use super::{RouterOptions, failure, move_path};
 
 /// An answer of the cluster.
@@ -218,8 +219,10 @@ pub(super) fn routes(
         .route(get("/cluster/paths", "List the owners of paths").returns(Schema::list_of::<PathView>()), paths)
         .merge(move_path::routes(aggregator.clone()))
         .route(
-            get("/cluster/why/{*path}", "Explain a path's owner").returns(Schema::of::<WhyView>()),
-            move |source, path| why(aggregator, source, path),
+            get("/cluster/why/{*path}", "Explain a path's owner")
+                .query("local", "boolean", "Ask no other node for its relays")
+                .returns(Schema::of::<WhyView>()),
+            move |source, path, scope| why(aggregator, source, path, scope),
         )
         .route(token.returns(Schema::of::<TokenView>()), move |source, caller, local, body| {
             guard_secrets(for_token, caller, local, invite(source, body))
@@ -269,11 +272,12 @@ async fn why(
     aggregator: Aggregator,
     State(source): ClusterState,
     Path(path): Path<String>,
+    Query(scope): Query<ScopeQuery>,
 ) -> Result<Json<WhyView>, Response> {
     let path = PathName::new(&path).map_err(|error| failure(StatusCode::BAD_REQUEST, &error.to_string()))?;
     let mut view = source.why(path.clone()).await.map_err(IntoResponse::into_response)?;
     // The nodes that carry it know how it comes to them. Who does not answer leaves a hole in the tree.
-    if let Ok((mut path, missing)) = aggregator.get(PATHS, path.as_str(), false).await {
+    if let Ok((mut path, missing)) = aggregator.get(PATHS, path.as_str(), scope.is_local()).await {
         if let Some(error) = path["sourceError"].as_str() {
             view.why += &format!(" Its source is failing: {error}.");
         }

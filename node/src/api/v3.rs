@@ -79,12 +79,12 @@ async fn list(kind: CollectionKind, State(aggregator): AggregatorState, Query(qu
 
 /// `?local=1`: only what this node has itself.
 #[derive(Debug, Default, Deserialize)]
-struct ScopeQuery {
+pub(super) struct ScopeQuery {
     local: Option<String>,
 }
 
 impl ScopeQuery {
-    fn is_local(&self) -> bool {
+    pub(super) fn is_local(&self) -> bool {
         super::list::is_set(self.local.as_deref())
     }
 }
