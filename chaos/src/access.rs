@@ -8,7 +8,7 @@ use crate::probe::protocol::Url;
 use crate::probe::trust::Trust;
 
 /// The flags. clap does not read their variables: it would let one of them conflict with another flag, which should win.
-#[derive(Clone, Debug, Args)]
+#[derive(Clone, Debug, Default, Args, serde::Deserialize, serde::Serialize)]
 #[command(about = None, long_about = None)]
 pub struct AccessArgs {
     /// The user for all URLs that name none [env: WEFT_CHAOS_USER]
@@ -51,6 +51,11 @@ impl AccessArgs {
             }
         }
         Ok(())
+    }
+
+    /// The scheme of an API whose URL nobody has typed: whoever names a certificate expects TLS.
+    pub(crate) fn scheme(&self) -> &'static str {
+        if self.trust().is_ok_and(|trust| trust == Trust::default()) { "http" } else { "https" }
     }
 
     fn trust(&self) -> Result<Trust, String> {

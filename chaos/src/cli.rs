@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand};
 
 use crate::access::AccessArgs;
+pub use crate::experiment::command::ExperimentCommand;
 use crate::probe::protocol::{RtcpMode, Scheme, Transport, Url};
 
 /// Load, probes and experiments against a live-media server.
@@ -23,6 +24,9 @@ pub enum Command {
     ///
     /// Exit codes: 0 all well, 1 more losses than --max-loss or another expectation failed, 2 usage, 3 cannot connect.
     Load(Box<LoadArgs>),
+    /// Those about experiments.
+    #[command(flatten)]
+    Experiment(ExperimentCommand),
 }
 
 /// `weft-chaos load`.
@@ -173,7 +177,7 @@ impl LoadArgs {
     }
 }
 
-fn duration(text: &str) -> Result<Duration, String> {
+pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     let (number, unit) = split(text);
     let scale = match unit {
         "ms" => 0.001,
@@ -185,7 +189,7 @@ fn duration(text: &str) -> Result<Duration, String> {
     Duration::try_from_secs_f64(positive(number)? * scale).map_err(|error| error.to_string())
 }
 
-fn bitrate(text: &str) -> Result<u64, String> {
+pub(crate) fn bitrate(text: &str) -> Result<u64, String> {
     let (number, unit) = split(text);
     let scale = match unit {
         "" => 1.0,
@@ -226,6 +230,7 @@ mod tests {
         let words = ["weft-chaos", "load"].iter().chain(words);
         Cli::try_parse_from(words).map(|cli| match cli.command {
             Command::Load(args) => *args,
+            Command::Experiment(other) => panic!("{other:?}"),
         })
     }
 

@@ -5,6 +5,8 @@
 pub mod access;
 pub mod baseline;
 pub mod cli;
+mod experiment;
 pub mod load;
 pub mod probe;
+mod report;
 mod sys;

@@ -12,5 +12,6 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 fn main() -> ExitCode {
     match Cli::parse().command {
         Command::Load(args) => load::main(&args),
+        Command::Experiment(command) => command.execute(),
     }
 }

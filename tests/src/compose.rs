@@ -48,13 +48,18 @@ impl Project {
         };
         let (here, secrets) = (project.home(), project.home().join("secrets"));
         std::fs::create_dir_all(&secrets).expect("make folders");
-        for file in ["docker-compose.yml", "weft.yml"] {
+        for file in ["docker-compose.yml", "weft.yml", "chaos.yml", "chaos.weft.yml"] {
             std::fs::copy(root().join("deploy/compose").join(file), here.join(file)).expect("copy a file");
         }
         std::fs::write(secrets.join("cluster.key"), "a secret of thirty-two characters").expect("write a secret");
         // Nobody but the owner gets into the temporary folder; the containers' user gets the files themselves.
         tools::run(Command::new("chmod").args(["-R", "a+rX"]).arg(&here));
         project
+    }
+
+    /// As Compose knows it.
+    pub fn name(&self) -> &str {
+        &self.name
     }
 
     /// As deep as in the repository, which the file names as what the image is built from.

@@ -13,6 +13,7 @@ pub mod auth_server;
 pub mod balancer;
 pub mod browser;
 pub mod camera;
+pub mod chaos;
 pub mod clients;
 pub mod cluster;
 pub mod compare;

@@ -83,6 +83,11 @@ impl H264Generator {
         self.place = 0;
     }
 
+    /// Gives the next unit this number.
+    pub const fn skip_to(&mut self, seq: u32) {
+        self.next = seq;
+    }
+
     /// The next unit, stamped with `sent_ns`.
     pub fn unit(&mut self, sent_ns: u64) -> Unit<'_> {
         let (seq, place) = (self.next, self.place);

@@ -8,6 +8,7 @@
 pub mod aac;
 pub mod h264;
 pub mod hls;
+pub(crate) mod http;
 pub mod protocol;
 pub mod publisher;
 pub mod reader;

@@ -243,7 +243,7 @@ impl Url {
     }
 
     /// The header lines that every HTTP request has.
-    pub(super) fn http_headers(&self) -> String {
+    pub(crate) fn http_headers(&self) -> String {
         let authorization = match (&self.user, &self.token) {
             (Some(user), _) => format!("Authorization: Basic {}\r\n", rtsp::base64(user.as_bytes())),
             (None, Some(token)) => format!("Authorization: Bearer {token}\r\n"),

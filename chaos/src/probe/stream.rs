@@ -23,7 +23,7 @@ pub struct Stream {
 
 impl Stream {
     /// Connects to the first address of a URL's host that answers. `timeout` holds for each step, and for later reads and writes.
-    pub(super) fn connect(url: &Url, timeout: Duration) -> Result<(Self, SocketAddr), ProbeError> {
+    pub(crate) fn connect(url: &Url, timeout: Duration) -> Result<(Self, SocketAddr), ProbeError> {
         let failed = |source| ProbeError::Connect { addr: url.authority.clone(), source };
         let mut last = io::Error::from(ErrorKind::NotFound);
         for peer in url.authority.to_socket_addrs().map_err(failed)? {
@@ -55,7 +55,7 @@ impl Stream {
     }
 
     /// For options and readiness.
-    pub(super) const fn socket(&self) -> &TcpStream {
+    pub(crate) const fn socket(&self) -> &TcpStream {
         &self.socket
     }
 

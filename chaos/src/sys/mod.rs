@@ -1,6 +1,7 @@
 //! Everything of this crate that differs by operating system: clocks, socket calls, what a process has used. Linux only.
 
 pub mod clock;
+pub(crate) mod process;
 pub(crate) mod sampler;
 mod socket;
 

@@ -4,6 +4,7 @@
 
 mod api;
 mod auth;
+mod chaos;
 mod cluster;
 mod docs;
 mod failover;

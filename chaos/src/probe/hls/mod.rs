@@ -4,14 +4,13 @@
 mod fragment;
 mod viewer;
 
-use std::io::{Read, Write};
 use std::time::Duration;
 
 pub use viewer::HlsViewer;
-pub(super) use viewer::ResponseHead;
 
 use super::ProbeError;
 use super::clock::now_ns;
+use super::http::exchange;
 use super::protocol::{MediaTransport, ReaderSession, Url};
 use crate::probe::stream::Stream;
 
@@ -30,7 +29,7 @@ pub fn watch(url: &Url) -> Result<ReaderSession, ProbeError> {
     let folder = format!("/{}/", url.path);
     let mut file = format!("index.m3u8{}", url.query);
     for _ in 0..HOPS_MAX {
-        let answer = ask(&mut stream, &headers, &format!("{folder}{file}"), &wrong)?;
+        let answer = exchange(&mut stream, &viewer::request(&headers, &format!("{folder}{file}")), ANSWER_MAX)?;
         match answer.status {
             200 => {
                 let text = String::from_utf8_lossy(&answer.body);
@@ -57,32 +56,4 @@ pub fn watch(url: &Url) -> Result<ReaderSession, ProbeError> {
         }
     }
     Err(wrong("too many redirects"))
-}
-
-struct HttpResponse {
-    status: u16,
-    location: Option<String>,
-    body: Vec<u8>,
-}
-
-fn ask(
-    stream: &mut Stream,
-    headers: &str,
-    path: &str,
-    wrong: &impl Fn(&'static str) -> ProbeError,
-) -> Result<HttpResponse, ProbeError> {
-    stream.write_all(viewer::request(headers, path).as_bytes()).map_err(ProbeError::io("ask"))?;
-    let (mut bytes, mut chunk) = (Vec::new(), [0; 16 << 10]);
-    loop {
-        if let Some(head) = ResponseHead::parse(&bytes)
-            && let Some(body) = head.body(&bytes).map(|body| body.into_owned())
-        {
-            return Ok(HttpResponse { status: head.status, location: head.location, body });
-        }
-        let count = stream.read(&mut chunk).map_err(ProbeError::io("wait for response"))?;
-        if count == 0 || bytes.len() > ANSWER_MAX {
-            return Err(wrong("incomplete response"));
-        }
-        bytes.extend_from_slice(&chunk[..count]);
-    }
 }

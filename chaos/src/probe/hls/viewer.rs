@@ -1,8 +1,7 @@
 //! What a viewer asks next, and what it makes of the answer. Pure but for the time: bytes go in, requests come out.
 
-use std::borrow::Cow;
-
 use super::fragment;
+use crate::probe::http::ResponseHead;
 use crate::probe::reader::{EndpointMeter, ReaderStats};
 
 /// Answers longer than this are no playlist and no part.
@@ -29,72 +28,6 @@ pub struct HlsViewer {
 enum PendingRequest {
     Playlist,
     Part,
-}
-
-#[derive(Debug, PartialEq, Eq)]
-enum BodyLength {
-    Bytes(usize),
-    /// In chunks that say their own (RFC 9112 section 7.1).
-    Chunked,
-}
-
-/// The head of an answer.
-#[derive(Debug, PartialEq, Eq)]
-pub(in crate::probe) struct ResponseHead {
-    pub(in crate::probe) status: u16,
-    /// Bytes of the head itself.
-    length: usize,
-    /// How long the body is.
-    length_of_body: BodyLength,
-    pub(in crate::probe) location: Option<String>,
-}
-
-impl ResponseHead {
-    /// Reads the head at the beginning of `bytes`, once it is complete.
-    pub(in crate::probe) fn parse(bytes: &[u8]) -> Option<Self> {
-        let end = bytes.windows(4).take(16 << 10).position(|four| four == b"\r\n\r\n")?;
-        let text = std::str::from_utf8(&bytes[..end]).ok()?;
-        let header = |name: &str| {
-            text.lines().find_map(|line| {
-                let (own, value) = line.split_once(':')?;
-                own.eq_ignore_ascii_case(name).then(|| value.trim())
-            })
-        };
-        let chunked = header("transfer-encoding").is_some_and(|coding| coding.eq_ignore_ascii_case("chunked"));
-        let bytes = header("content-length").and_then(|length| length.parse().ok()).unwrap_or(0);
-        Some(Self {
-            status: text.split(' ').nth(1)?.parse().ok()?,
-            length: end + 4,
-            length_of_body: if chunked { BodyLength::Chunked } else { BodyLength::Bytes(bytes) },
-            location: header("location").map(str::to_owned),
-        })
-    }
-
-    /// The body of the answer at the beginning of `bytes`, once it is complete.
-    pub(in crate::probe) fn body<'a>(&self, bytes: &'a [u8]) -> Option<Cow<'a, [u8]>> {
-        let rest = bytes.get(self.length..)?;
-        match self.length_of_body {
-            BodyLength::Bytes(length) => rest.get(..length).map(Cow::Borrowed),
-            BodyLength::Chunked => chunks(rest).map(Cow::Owned),
-        }
-    }
-}
-
-/// The chunks joined, once the last one is there. What is no chunk never completes, and ends at the bound of answers.
-fn chunks(mut rest: &[u8]) -> Option<Vec<u8>> {
-    let mut joined = Vec::new();
-    loop {
-        let line = rest.windows(2).position(|two| two == b"\r\n")?;
-        let size = std::str::from_utf8(&rest[..line]).ok()?.split(';').next()?.trim();
-        let size = usize::from_str_radix(size, 16).ok().filter(|size| *size <= ANSWER_MAX)?;
-        let chunk = rest.get(line + 2..line + 2 + size)?;
-        // Both the chunk and the trailer, which nobody sends here, end with an empty line.
-        rest = rest.get(line + 2 + size + 2..)?;
-        if size == 0 {
-            return Some(joined);
-        }
-        joined.extend_from_slice(chunk);
-    }
 }
 
 pub(super) fn request(headers: &str, path: &str) -> String {
@@ -220,16 +153,6 @@ mod tests {
         let second = format!("{FIRST}#EXT-X-PART:DURATION=0.2,URI=\"p4\"\n");
         assert!(feed(&answer(&second)).unwrap().starts_with("GET /cam/p4 "));
         assert_eq!(stats.parts, 1);
-    }
-
-    #[test]
-    fn answers_may_come_in_chunks() {
-        let answer = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n2;x=y\r\nde\r\n0\r\n\r\n";
-        for end in 0..answer.len() {
-            let head = ResponseHead::parse(&answer[..end]);
-            assert_eq!(head.and_then(|head| head.body(&answer[..end]).map(|_| ())), None, "{end}");
-        }
-        assert_eq!(ResponseHead::parse(answer).unwrap().body(answer).unwrap(), &b"abcde"[..]);
     }
 
     #[test]

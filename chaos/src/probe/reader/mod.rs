@@ -4,9 +4,11 @@
 mod connection;
 mod interleaved;
 mod sequence;
+mod single;
 mod stats;
 
 pub use sequence::{SequenceStatus, SequenceTracker};
+pub(crate) use single::{ReceivedFrame, SingleReader};
 pub use stats::{EndpointMeter, ReaderStats, Stall};
 
 use std::collections::BTreeSet;

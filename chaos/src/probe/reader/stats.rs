@@ -2,6 +2,7 @@
 
 use hdrhistogram::Histogram;
 
+use super::ReceivedFrame;
 use super::sequence::{SequenceStatus, SequenceTracker};
 use weft_proto::rtmp::message::kind;
 
@@ -85,6 +86,8 @@ pub struct ReaderStats {
     pub repaired: u64,
     /// True once the connection has ended.
     pub ended: bool,
+    /// Each complete unit, where somebody wants them one by one.
+    pub(super) frames: Option<Vec<ReceivedFrame>>,
     first_timestamp: u32,
     last_frame_ns: u64,
     last_sound_ns: u64,
@@ -334,6 +337,9 @@ impl ReaderStats {
     fn close(&mut self, now_ns: u64, meter: &mut EndpointMeter) {
         let Some(PartialUnit { stamp, timestamp, broken, again }) = self.open.take() else { return };
         let wrong = self.check.as_mut().is_some_and(|check| std::mem::take(&mut **check).wrong);
+        if let Some(frames) = self.frames.as_mut().filter(|_| !broken) {
+            frames.push(ReceivedFrame { stamp, arrived_ns: now_ns, is_corrupt: wrong });
+        }
         if again {
             return;
         }

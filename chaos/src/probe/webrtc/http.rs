@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 use super::super::ProbeError;
-use super::super::hls::ResponseHead;
+use super::super::http::{HttpResponse, exchange};
 use super::super::protocol::Url;
 use super::super::stream::Stream;
 
@@ -63,34 +63,17 @@ impl SignalingClient {
             url.http_headers(),
             offer.len()
         );
-        self.stream.write_all(request.as_bytes()).map_err(ProbeError::io("write offer"))?;
-        let (head, body) = self.answer()?;
-        if head.status != 201 {
+        let HttpResponse { status, location, body } = exchange(&mut self.stream, &request, ANSWER_MAX)?;
+        if status != 201 {
             let reason = String::from_utf8_lossy(&body).trim().chars().take(200).collect();
-            return Err(ProbeError::Refused { method: "POST", url: url.to_string(), status: head.status, reason });
+            return Err(ProbeError::Refused { method: "POST", url: url.to_string(), status, reason });
         }
-        let resource = head.location.as_deref().map(|location| SessionResource {
+        let resource = location.as_deref().map(|location| SessionResource {
             peer: self.peer,
             url: url.clone(),
             path: path_of(location, &format!("/{}/", url.path)),
         });
         Ok(OfferResponse { sdp: body, resource, peer: self.peer })
-    }
-
-    fn answer(&mut self) -> Result<(ResponseHead, Vec<u8>), ProbeError> {
-        let (mut bytes, mut chunk) = (Vec::new(), [0; 16 << 10]);
-        loop {
-            if let Some(head) = ResponseHead::parse(&bytes)
-                && let Some(body) = head.body(&bytes).map(|body| body.into_owned())
-            {
-                return Ok((head, body));
-            }
-            let count = self.stream.read(&mut chunk).map_err(ProbeError::io("wait for response"))?;
-            if count == 0 || bytes.len() > ANSWER_MAX {
-                return Err(ProbeError::Protocol { peer: self.peer, what: "incomplete response" });
-            }
-            bytes.extend_from_slice(&chunk[..count]);
-        }
     }
 }
 

@@ -1,0 +1,15 @@
+kind: Experiment
+metadata:
+  name: camera-node-kill-200
+  description: A node that pulls a third of 200 cameras is killed. All of them come back.
+  labels: {rule: dead-node}
+workload:
+  streams:
+    - {path: cam, pulled: true, count: 200, fps: 5, bitrate: 20k, audio: false, read: [rtsp], readOn: {role: raft-leader}}
+method:
+  - {action: node-kill, selector: {role: raft-follower}, at: 500ms..1500ms, duration: 3s}
+verdict:
+  expect: pass
+  probes:
+    - {probe: gap-max, protocol: rtsp, tolerance: [0, 9000], aim: 5000}
+    - {probe: disconnects, tolerance: 0}

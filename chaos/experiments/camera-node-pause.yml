@@ -1,0 +1,17 @@
+kind: Experiment
+metadata:
+  name: camera-node-pause
+  description: The node that pulls a camera falls silent. It is declared down, and another node pulls.
+  labels: {rule: detection}
+runs: 100
+workload:
+  streams:
+    - {path: cam, pulled: true}
+method:
+  - {action: node-pause, selector: {role: owner-of(cam)}, at: 500ms..1500ms, duration: 1500ms}
+verdict:
+  expect: pass
+  probes:
+    - {probe: down-time, tolerance: [0, 5000], aim: 1200}
+    - {probe: gap-max, protocol: rtsp, tolerance: [0, 5000], aim: 1200}
+    - {probe: disconnects, tolerance: 0}

@@ -1,0 +1,13 @@
+kind: Experiment
+metadata:
+  name: cpu-stress
+  description: Other work takes 90 % of all cores for an hour. No node is declared down.
+  labels: {rule: detection, suite: long}
+runs: 1
+method:
+  - {action: cpu-stress, load: 90, at: 0s, duration: 1m, every: 1m, until: 1h}
+verdict:
+  expect: pass
+  probes:
+    - {probe: false-alarms, tolerance: 0}
+    - {probe: disconnects, tolerance: 0}

@@ -1,0 +1,16 @@
+kind: Experiment
+metadata:
+  name: disk-slow
+  description: Each write of the leader takes 300 ms longer. Media does not wait for it.
+  labels: {rule: disk}
+workload:
+  claims: 200ms
+  changes: 200ms
+method:
+  - {action: disk-slow, selector: {role: raft-leader}, delay: {latency: 300ms}, at: 500ms..1500ms, duration: 3s}
+verdict:
+  expect: pass
+  probes:
+    - {probe: claim-gap, tolerance: [0, 5000]}
+    - {probe: disconnects, tolerance: 0}
+    - {probe: frames-lost, tolerance: 0}

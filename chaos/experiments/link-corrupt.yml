@@ -1,0 +1,13 @@
+kind: Experiment
+metadata:
+  name: link-corrupt
+  description: A bit is turned in 5 % of all packets between nodes. No reader gets it.
+method:
+  - {action: corrupt, corrupt: {corrupt: 5}, mode: all, at: 500ms, duration: 3s}
+verdict:
+  expect: pass
+  probes:
+    - {probe: gap-max, protocol: rtsp, tolerance: [0, 5000]}
+    - {probe: disconnects, tolerance: 0}
+    - {probe: frames-lost, tolerance: 0}
+    - {probe: false-alarms, tolerance: 0}

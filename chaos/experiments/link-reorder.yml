@@ -1,0 +1,13 @@
+kind: Experiment
+metadata:
+  name: link-reorder
+  description: A quarter of all packets between nodes are overtaken.
+method:
+  - {action: reorder, reorder: {reorder: 25}, mode: all, at: 500ms, duration: 3s}
+verdict:
+  expect: pass
+  probes:
+    - {probe: gap-max, protocol: rtsp, tolerance: [0, 5000]}
+    - {probe: disconnects, tolerance: 0}
+    - {probe: frames-lost, tolerance: 0}
+    - {probe: false-alarms, tolerance: 0}

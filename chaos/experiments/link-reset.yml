@@ -1,0 +1,13 @@
+kind: Experiment
+metadata:
+  name: link-reset
+  description: All connections of the owner to other nodes break at once. Relays resume by position.
+method:
+  - {action: reset, selector: {role: owner-of(cam)}, at: 500ms..1500ms}
+verdict:
+  expect: pass
+  probes:
+    - {probe: gap-max, protocol: rtsp, tolerance: [0, 5000], aim: 700}
+    - {probe: disconnects, tolerance: 0}
+    - {probe: frames-lost, tolerance: 0}
+    - {probe: false-alarms, tolerance: 0}

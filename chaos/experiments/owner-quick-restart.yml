@@ -1,0 +1,17 @@
+kind: Experiment
+metadata:
+  name: owner-quick-restart
+  description: The owner is back before anybody has declared it down. Its new process owns nothing of the old one.
+  labels: {rule: incarnation}
+workload:
+  streams:
+    - {path: cam, publishOn: {role: raft-follower}, standbyOn: {}}
+  claims: 200ms
+method:
+  - {action: node-kill, selector: {role: owner-of(cam)}, at: 500ms..1500ms}
+verdict:
+  expect: pass
+  probes:
+    - {probe: gap-max, protocol: rtsp, tolerance: [0, 5000], aim: 700}
+    - {probe: disconnects, tolerance: 0}
+    - {probe: owner-changes, tolerance: [1, 3]}

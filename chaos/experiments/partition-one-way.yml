@@ -1,0 +1,18 @@
+kind: Experiment
+metadata:
+  name: partition-one-way
+  description: The owner hears the others, but they do not hear it.
+  labels: {rule: partition}
+workload:
+  streams:
+    - {path: cam, publishOn: {role: raft-follower}, standbyOn: {}}
+  claims: 200ms
+method:
+  - {action: partition, direction: to, selector: {role: owner-of(cam)}, at: 500ms..1500ms, duration: 2s}
+  - {action: wait, duration: 2s}
+verdict:
+  expect: pass
+  probes:
+    - {probe: gap-max, protocol: rtsp, tolerance: [0, 5000], aim: 1200}
+    - {probe: heal-time, tolerance: [0, 10000], aim: 3000}
+    - {probe: disconnects, tolerance: 0}

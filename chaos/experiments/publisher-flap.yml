@@ -1,0 +1,16 @@
+kind: Experiment
+metadata:
+  name: publisher-flap
+  description: The publisher leaves and returns ten times. The path stays with its node, and readers stay.
+  labels: {rule: node-owns}
+workload:
+  streams:
+    - {path: cam, publish: rtsp-udp}
+method:
+  - {action: publisher-flap, count: 10, at: 500ms..1500ms, duration: 3s}
+verdict:
+  expect: pass
+  probes:
+    - {probe: gap-max, protocol: rtsp, tolerance: [0, 5000]}
+    - {probe: disconnects, tolerance: 0}
+    - {probe: owner-changes, tolerance: 0}

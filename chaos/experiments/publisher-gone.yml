@@ -1,0 +1,14 @@
+kind: Experiment
+metadata:
+  name: publisher-gone
+  description: >-
+    Fails on purpose: a publisher without a standby stays away for longer than readers are held.
+workload:
+  streams:
+    - {path: cam, read: [rtsp, rtmp]}
+method:
+  - {action: publisher-drop, at: 500ms, duration: 11s}
+verdict:
+  expect: fail
+  probes:
+    - {probe: disconnects, tolerance: 0}

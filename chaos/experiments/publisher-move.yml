@@ -1,0 +1,13 @@
+kind: Experiment
+metadata:
+  name: publisher-move
+  description: The publisher moves to another node, again and again.
+  labels: {rule: epochs}
+method:
+  - {action: publisher-move, at: 500ms, every: 700ms..1300ms, until: 4s}
+verdict:
+  expect: pass
+  probes:
+    - {probe: gap-max, protocol: rtsp, tolerance: [0, 5000], aim: 300}
+    - {probe: disconnects, tolerance: 0}
+    - {probe: owner-changes, tolerance: [3, 5]}

@@ -1,0 +1,15 @@
+kind: Experiment
+metadata:
+  name: publisher-return-without-quorum
+  description: A publisher that returns to its owner needs no commit, so it gets in without a majority.
+  labels: {rule: node-owns}
+method:
+  - {action: node-kill, mode: majority, selector: {except: {role: owner-of(cam)}}, at: 500ms, duration: 4s}
+  - {action: publisher-drop, at: 2s, duration: 200ms}
+verdict:
+  expect: pass
+  probes:
+    - {probe: gap-max, protocol: rtsp, tolerance: [0, 2000]}
+    - {probe: disconnects, tolerance: 0}
+    - {probe: publishers-refused, tolerance: 0}
+    - {probe: owner-changes, tolerance: 0}

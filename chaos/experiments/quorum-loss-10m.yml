@@ -1,0 +1,17 @@
+kind: Experiment
+metadata:
+  name: quorum-loss-10m
+  description: The majority is gone for ten minutes. The stream goes on at the owner, for new readers too.
+  labels: {rule: media-without-control, suite: long}
+runs: 1
+method:
+  - {action: node-kill, mode: majority, selector: {except: {role: owner-of(cam)}}, at: 500ms, duration: 10m}
+  - {action: check, at: 2s, duration: 2s, probes: [{probe: nodes-without-quorum, tolerance: [1, 3]}]}
+  - {action: reader-storm, selector: {role: owner-of(cam)}, count: 5, at: 3s, duration: 2s}
+verdict:
+  expect: pass
+  probes:
+    - {probe: heal-time, tolerance: [0, 10000], aim: 3000}
+    - {probe: disconnects, tolerance: 0}
+    - {probe: frames-lost, tolerance: 0}
+    - {probe: first-frame-p99, readers: added, tolerance: [0, 1500]}

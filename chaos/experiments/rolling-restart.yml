@@ -1,0 +1,19 @@
+kind: Experiment
+metadata:
+  name: rolling-restart
+  description: The nodes restart one after the other. With --upgrade-to they come back as another release.
+  labels: {rule: upgrade}
+workload:
+  streams:
+    - {path: cam, standbyOn: {}}
+  claims: 200ms
+  changes: 200ms
+method:
+  - {action: node-restart, selector: {nodes: [a]}, after: 500ms}
+  - {action: node-restart, selector: {nodes: [b]}, after: 3s}
+  - {action: node-restart, selector: {nodes: [c]}, after: 3s}
+verdict:
+  expect: pass
+  probes:
+    - {probe: claim-gap, tolerance: [0, 5000]}
+    - {probe: gap-max, readers: all, protocol: rtsp, tolerance: [0, 5000]}

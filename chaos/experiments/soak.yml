@@ -1,0 +1,42 @@
+kind: Experiment
+metadata:
+  name: soak
+  description: An hour of random faults that overlap. Node a is never restarted, so that a leak has time to show.
+  labels: {suite: long}
+runs: 1
+workload:
+  streams:
+    - {path: cam, standbyOn: {}, bitrate: 200k}
+    - {path: roaming, publish: rtmp, bitrate: 200k, read: [rtsp]}
+    - {path: pulled, pulled: true, bitrate: 200k, read: [rtsp]}
+  claims: 500ms
+  changes: 5s
+method:
+  - {action: node-kill, selector: {except: {nodes: [a]}}, <<: &sometimes {at: 0s..90s, every: 20s..160s, duration: 1s..8s, until: 1h}}
+  - {action: node-restart, selector: {except: {nodes: [a]}}, <<: *sometimes}
+  - {action: node-pause, <<: *sometimes}
+  - {action: node-drain, <<: *sometimes}
+  - {action: partition, direction: both, <<: *sometimes}
+  - {name: one-way partition, action: partition, <<: *sometimes}
+  - {action: bridge, <<: *sometimes}
+  - {action: reset, <<: *sometimes}
+  - {action: delay, delay: {latency: 40ms, jitter: 20ms}, <<: *sometimes}
+  - {action: loss, loss: {loss: 10, burst: 3}, <<: *sometimes}
+  - {action: netem, duplicate: {duplicate: 10}, corrupt: {corrupt: 3}, reorder: {reorder: 20}, <<: *sometimes}
+  - {action: bandwidth, bandwidth: {rate: 400kbit}, <<: *sometimes}
+  - {action: disk-slow, delay: {latency: 200ms}, <<: *sometimes}
+  - {action: disk-full, <<: *sometimes}
+  - {action: fsync-fail, <<: *sometimes}
+  - {action: publisher-drop, <<: *sometimes}
+  - {action: publisher-stall, <<: *sometimes}
+  - {action: publisher-flap, path: roaming, count: 3, <<: *sometimes}
+  - {action: publisher-move, path: roaming, <<: *sometimes}
+  - {action: slow-reader, <<: *sometimes}
+  - {action: reader-storm, count: 10, <<: *sometimes}
+verdict:
+  expect: pass
+  probes:
+    - {probe: heap-slope, tolerance: [-1000, 10]}
+    - {probe: memory-slope, tolerance: [-1000, 50]}
+    - {probe: descriptor-slope, tolerance: [-1000, 20]}
+    - {probe: changes-acknowledged, tolerance: [1, 1000000]}

@@ -1,0 +1,16 @@
+kind: Experiment
+metadata:
+  name: trace-through-failover
+  description: The owner is killed. One trace still tells the stream's life on all nodes.
+workload:
+  streams:
+    - {path: cam, publishOn: {role: raft-follower}, standbyOn: {}}
+method:
+  - {action: node-kill, selector: {role: owner-of(cam)}, at: 1s, duration: 1s}
+  - {action: wait, duration: 1s}
+verdict:
+  expect: pass
+  probes:
+    - {probe: trace-breaks, tolerance: 0}
+    - {probe: trace-nodes, tolerance: 3}
+    - {probe: metric-increase, metric: weft_takeovers_total, tolerance: [1, 3]}

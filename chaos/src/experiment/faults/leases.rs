@@ -1,0 +1,141 @@
+//! Network and disk faults. The node holds each as a lease (`/cluster/faults`), and counts what it affects.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use weft_cluster::limits::FAULT_LEASE_MAX;
+
+use super::{Evidence, Injection, in_parallel};
+use crate::experiment::Result;
+use crate::experiment::guardian::Undo;
+use crate::experiment::schedule::Seeded;
+use crate::experiment::schema::{Action, Direction, Mode, Plane, Step, Time};
+use crate::experiment::select::choose;
+use crate::experiment::target::Node;
+
+/// A lease outlasts its fault by this, so that its count can still be read. That is all that stays if tool and guardian die.
+const LEASE_MARGIN: Duration = Duration::from_millis(900);
+/// A reset takes no time, but its count needs a moment.
+const HOLD_MIN: Duration = Duration::from_millis(200);
+/// How far a packet is overtaken at most, without a `delay`.
+const REORDER_MS: f64 = 20.0;
+const QUEUE_BYTES: u64 = 64_000;
+
+/// A node, and the peers whose packets it disturbs.
+type LeaseHolder = (Arc<Node>, Vec<String>);
+
+impl Injection<'_> {
+    pub(super) fn disturb_network(&self) -> Evidence {
+        let peers = self.peers()?;
+        let of = |node: &Arc<Node>| (node.clone(), peers.iter().filter(|peer| **peer != node.name).cloned().collect());
+        let things = if self.step.action == Action::Reset { "connections" } else { "packets" };
+        self.lease(&self.nodes.iter().map(of).collect::<Vec<_>>(), &network_effects(self.step), things)
+    }
+
+    /// The other nodes fall into two halves, which only the selected ones still reach both.
+    pub(super) fn bridge(&self) -> Evidence {
+        let others = self.others();
+        let (left, right) = others.split_at(others.len() / 2);
+        let holders: Vec<LeaseHolder> = left.iter().map(|node| (node.clone(), names(right))).collect();
+        self.lease(&holders, &json!({"partition": true}), "packets")
+    }
+
+    pub(super) fn disturb_disks(&self) -> Evidence {
+        let effects = json!({
+            "plane": "disk",
+            "delayMs": millis(self.step.delay.unwrap_or_default().latency),
+            "diskFull": self.step.action == Action::DiskFull,
+            "syncFails": self.step.action == Action::FsyncFail,
+        });
+        let holders: Vec<LeaseHolder> = self.nodes.iter().map(|node| (node.clone(), vec!["*".into()])).collect();
+        self.lease(&holders, &effects, "writes")
+    }
+
+    fn peers(&self) -> Result<Vec<String>> {
+        let (all, others) = (self.run.target.nodes(), self.others());
+        Ok(match &self.step.target {
+            _ if self.step.plane == Plane::Webrtc => vec!["*".into()],
+            Some(target) => {
+                let mut candidates = self.run.matching(&target.selector)?;
+                candidates.retain(|peer| self.nodes.iter().any(|node| node.name != peer.name));
+                let mode = (target.mode.unwrap_or(Mode::All), target.value);
+                names(&choose(candidates, mode, all.len(), &mut Seeded::new(!self.planned.seed))?)
+            }
+            // The selected nodes stay together.
+            None if self.step.action == Action::Partition && !others.is_empty() => names(&others),
+            None => names(&all),
+        })
+    }
+
+    fn others(&self) -> Vec<Arc<Node>> {
+        let selected = names(&self.nodes);
+        self.run.target.nodes().into_iter().filter(|node| !selected.contains(&node.name)).collect()
+    }
+
+    fn lease(&self, holders: &[LeaseHolder], effects: &Value, things: &str) -> Evidence {
+        let (seed, duration) = (self.planned.seed, self.planned.duration.max(HOLD_MIN));
+        let request = |peer: &String| {
+            let mut request = effects.clone();
+            request["durationSeconds"] = (duration + LEASE_MARGIN).min(FAULT_LEASE_MAX).as_secs_f64().into();
+            (request["peer"], request["seed"]) = (peer.as_str().into(), seed.into());
+            request
+        };
+        let counts = in_parallel(holders, |(node, peers)| {
+            let held = self.run.guardian.hold(Undo::Lift { api: node.api.base.clone(), seed })?;
+            node.api.send("POST", "/cluster/faults", &peers.iter().map(request).collect())?;
+            self.hold_for(duration);
+            // A node that another fault has stopped cannot tell, and its lease runs out.
+            let affected = node.api.lift(seed).unwrap_or(0);
+            if !self.run.aborted.is_set() {
+                held.release();
+            }
+            Ok(affected)
+        });
+        match counts.into_iter().sum::<Result<u64>>()? {
+            0 => Err(format!("it affected no {things}")),
+            count => Ok(format!("{things} affected: {count}")),
+        }
+    }
+}
+
+/// A step in the words of the node's API.
+fn network_effects(step: &Step) -> Value {
+    let delay = step.delay.unwrap_or_default();
+    let [duplicate, corrupt, reorder] = [step.duplicate, step.corrupt, step.reorder.or(delay.reorder)]
+        .map(|share| share.map_or(0.0, |share| share.percent.0));
+    let mut effects = json!({
+        "plane": if step.plane == Plane::Webrtc { "webrtc" } else { "control" },
+        "direction": match step.direction { Direction::To => "out", Direction::From => "in", Direction::Both => "both" },
+        "partition": step.action == Action::Partition,
+        "reset": step.action == Action::Reset,
+        "delayMs": millis(delay.latency),
+        "jitterMs": millis(delay.jitter),
+        "jitterCorrelation": delay.correlation.0,
+        "duplicate": duplicate,
+        "corrupt": corrupt,
+        "reorder": reorder,
+        "reorderByMs": step.delay.map_or(REORDER_MS, |delay| millis(delay.latency)),
+        "bandwidth": step.bandwidth.map(|link| json!({"bitsPerSecond": link.rate.0, "queueBytes": link.limit.unwrap_or(QUEUE_BYTES)})),
+    });
+    match step.loss.map(|loss| (loss.loss.0, loss.correlation.0, loss.burst)) {
+        // Gilbert's model, with bad times of this length that take this share of all packets.
+        Some((share, _, Some(length))) => {
+            let end = 1.0 / f64::from(length.get());
+            effects["bursts"] = json!({"begin": (end * share / (1.0 - share)).min(1.0), "end": end, "loss": 1});
+        }
+        Some((share, correlation, None)) => {
+            (effects["loss"], effects["lossCorrelation"]) = (share.into(), correlation.into())
+        }
+        None => {}
+    }
+    effects
+}
+
+fn names(nodes: &[Arc<Node>]) -> Vec<String> {
+    nodes.iter().map(|node| node.name.clone()).collect()
+}
+
+fn millis(Time(time): Time) -> f64 {
+    time.as_secs_f64() * 1e3
+}

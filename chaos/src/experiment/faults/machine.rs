@@ -1,0 +1,76 @@
+//! Faults of the machine under a node that the tool has started: its clock, its certificate, its processors.
+
+use std::time::{Duration, Instant};
+
+use jiff::{SignedDuration, Timestamp};
+use serde_json::Value;
+use weft_cluster::identity::{Authority, Leaf};
+use weft_proto::time::WallClock;
+
+use super::{Evidence, Injection, in_parallel};
+use crate::experiment::Result;
+use crate::experiment::target::{Interruption, LocalCluster, Node};
+use crate::probe::clock::{now_ns, thread_cpu};
+
+/// A node's certificate is valid for 90 days.
+const CERTIFICATE_AGE: SignedDuration = SignedDuration::from_hours(200 * 24);
+/// Of work and rest together.
+const STRESS_PERIOD: Duration = Duration::from_millis(20);
+
+impl Injection<'_> {
+    pub(super) fn local(&self) -> Result<&LocalCluster> {
+        self.run.target.local().ok_or_else(|| "it needs processes that the tool has started".into())
+    }
+
+    /// libfaketime reads the offset from a file at each call.
+    pub(super) fn step_clock(&self, node: &Node) -> Evidence {
+        let (local, seconds) = (self.local()?, self.step.time_offset.map_or(0, |offset| offset.0));
+        local.write(&node.name, "clock", &format!("{seconds:+}"))?;
+        self.hold();
+        let members = node.api.get::<Vec<Value>>("/cluster/nodes");
+        local.write(&node.name, "clock", "+0")?;
+        let offsets = members?.into_iter().filter_map(|member| Some(-member["clockOffsetMs"].as_f64()? / 1e3));
+        let seen = offsets.into_iter().find(|offset| (offset - seconds as f64).abs() < 0.5);
+        seen.map(|offset| format!("its clock was {offset:+.0} s from that of a peer"))
+            .ok_or("the node saw no such offset to any peer".into())
+    }
+
+    /// The node is off, and comes back as if that had lasted for months.
+    pub(super) fn expire_certificate(&self, node: &Node) -> Evidence {
+        let (local, name) = (self.local()?, &node.name);
+        let key = self.run.target.nodes().iter().find_map(|voter| local.read(&voter.name, "data/ca.key").ok());
+        let (key, pem) = (key.ok_or("no node has the authority's key")?, local.read(name, "data/node.pem")?);
+        let leaf = Leaf::from_pem(pem.as_bytes(), local.read(name, "data/node.key")?.as_bytes());
+        let then = WallClock::from_unix_micros((Timestamp::now() - CERTIFICATE_AGE).as_microsecond());
+        let expired = leaf.and_then(|leaf| Authority::from_key_pem(key.as_bytes())?.issue(leaf.node(), then));
+        let expired = expired.map_err(|error| error.to_string())?;
+        self.restart(node, Interruption::Kill, || {
+            local.write(name, "data/node.pem", &expired.certificate_pem())?;
+            local.write(name, "data/node.key", &expired.key_pem())?;
+            // A voter would sign its own, without asking anybody.
+            let _ = std::fs::remove_file(local.file(name, "data/ca.key"));
+            std::fs::remove_file(local.file(name, "data/node.pair")).map_err(|error| error.to_string())
+        })?;
+        match local.read(name, "data/node.pem")? {
+            renewed if renewed == pem || renewed == expired.certificate_pem() => {
+                Err("the node got no new certificate".into())
+            }
+            _ => Ok("the node got a new certificate".into()),
+        }
+    }
+
+    pub(super) fn stress_processors(&self) -> Evidence {
+        let busy = STRESS_PERIOD.mul_f64(self.step.load.unwrap_or_default().0);
+        let (cores, end_ns) = (std::thread::available_parallelism().map_or(1, usize::from), self.end_ns());
+        let used = in_parallel(&vec![(); cores], |()| {
+            while now_ns() < end_ns && self.run.aborted.sleep(STRESS_PERIOD - busy) {
+                let began = Instant::now();
+                while began.elapsed() < busy {}
+            }
+            thread_cpu()
+        });
+        self.hold_until(end_ns);
+        let share = used.iter().sum::<Duration>().div_duration_f64(self.planned.duration) / cores as f64;
+        Ok(format!("it took {:.0} % of {cores} cores", share * 100.0))
+    }
+}

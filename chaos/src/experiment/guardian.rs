@@ -1,0 +1,172 @@
+//! The guardian: a second process that undoes what the tool leaves behind, however the tool ends.
+//!
+//! Before the tool does something that cannot end alone, it writes down a pipe how to undo it, and strikes that out once it
+//! has undone it itself. The kernel closes the pipe even after `kill -9`; the guardian then carries out what is left.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write as _};
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::Result;
+use super::target::{ApiClient, execute};
+use crate::access::AccessArgs;
+use crate::sys::process::{self, Signal};
+
+/// A fault may still be on its way when the tool dies, and a paused node answers only once it is resumed.
+const ATTEMPTS: u32 = 4;
+const ATTEMPT_PAUSE: Duration = Duration::from_millis(200);
+
+/// How something is undone.
+#[derive(Debug, Deserialize, Serialize)]
+pub(super) enum Undo {
+    /// A program and its arguments.
+    Execute(Vec<String>),
+    /// A node's leases with this seed. Their numbers would not do: they begin again when the node restarts.
+    Lift {
+        api: String,
+        seed: u64,
+    },
+    Post {
+        api: String,
+        route: String,
+    },
+    /// The configured paths whose names contain this.
+    RemovePaths {
+        api: String,
+        prefix: String,
+    },
+    /// After those above, which may need the process.
+    Kill(u32),
+    /// Last.
+    RemoveFolder(PathBuf),
+}
+
+#[derive(Deserialize, Serialize)]
+enum GuardianMessage {
+    Access(AccessArgs),
+    Hold(u64, Undo),
+    Forget(u64),
+}
+
+/// The tool's end of the pipe. Clones are the same guardian; dropping the last waits until it has cleaned up.
+#[derive(Clone)]
+pub(super) struct Guardian(Arc<Mutex<GuardianProcess>>);
+
+struct GuardianProcess {
+    child: Child,
+    last: u64,
+}
+
+/// Something that the guardian will undo, unless it is released.
+pub(super) struct Held(Guardian, u64);
+
+impl Guardian {
+    pub(super) fn start(access: &AccessArgs) -> Result<Self> {
+        let mut command = Command::new(process::own_program());
+        command.arg("guardian").stdin(Stdio::piped()).stdout(Stdio::null());
+        let child =
+            process::spawn_apart(&mut command).map_err(|error| format!("cannot start the guardian: {error}"))?;
+        let mut process = GuardianProcess { child, last: 0 };
+        process.tell(&GuardianMessage::Access(access.clone()))?;
+        Ok(Self(Arc::new(Mutex::new(process))))
+    }
+
+    /// Fails if the guardian is gone: then nothing more may be broken.
+    pub(super) fn hold(&self, undo: Undo) -> Result<Held> {
+        let mut process = self.0.lock();
+        process.last += 1;
+        let number = process.last;
+        process.tell(&GuardianMessage::Hold(number, undo))?;
+        Ok(Held(self.clone(), number))
+    }
+}
+
+impl Held {
+    /// It has been undone.
+    pub(super) fn release(self) {
+        // A guardian that is gone undoes nothing either.
+        let _ = self.0.0.lock().tell(&GuardianMessage::Forget(self.1));
+    }
+}
+
+impl GuardianProcess {
+    fn tell(&mut self, message: &GuardianMessage) -> Result<()> {
+        let line = serde_json::to_string(message).map_err(|error| error.to_string())? + "\n";
+        let written = self.child.stdin.as_mut().and_then(|pipe| pipe.write_all(line.as_bytes()).ok());
+        written.ok_or_else(|| "the guardian process has ended".into())
+    }
+}
+
+impl Drop for GuardianProcess {
+    fn drop(&mut self) {
+        // This closes the pipe first.
+        let _ = self.child.wait();
+    }
+}
+
+/// The guardian's whole life.
+pub(crate) fn main() {
+    // `pkill weft-chaos` means the tool.
+    process::catch_interrupts();
+    let (mut access, mut held) = (AccessArgs::default(), BTreeMap::new());
+    for message in io::stdin().lines().map_while(|line| serde_json::from_str(&line.ok()?).ok()) {
+        match message {
+            GuardianMessage::Access(given) => access = given,
+            GuardianMessage::Hold(number, undo) => drop(held.insert(number, undo)),
+            GuardianMessage::Forget(number) => drop(held.remove(&number)),
+        }
+    }
+    for phase in 0..=2 {
+        thread::scope(|scope| {
+            for undo in held.values().filter(|undo| undo.phase() == phase) {
+                scope.spawn(|| undo.insist(&access));
+            }
+        });
+    }
+}
+
+impl Undo {
+    const fn phase(&self) -> u8 {
+        match self {
+            Self::Kill(_) => 1,
+            Self::RemoveFolder(_) => 2,
+            _ => 0,
+        }
+    }
+
+    fn insist(&self, access: &AccessArgs) {
+        for attempt in 1..=ATTEMPTS {
+            match self.carry_out(access) {
+                Ok(()) => return,
+                Err(error) if attempt == ATTEMPTS => {
+                    drop(writeln!(io::stderr(), "weft-chaos: cannot clean up: {error}"))
+                }
+                Err(_) => thread::sleep(ATTEMPT_PAUSE),
+            }
+        }
+    }
+
+    fn carry_out(&self, access: &AccessArgs) -> Result<()> {
+        match self {
+            Self::Execute(words) => execute(words).map(drop),
+            Self::Lift { api, seed } => ApiClient::new(api, access)?.lift(*seed).map(drop),
+            Self::Post { api, route } => ApiClient::new(api, access)?.send("POST", route, &Value::Null).map(drop),
+            Self::RemovePaths { api, prefix } => ApiClient::new(api, access)?.remove_paths(prefix),
+            Self::Kill(pid) => {
+                process::signal(*pid, Signal::Kill);
+                Ok(())
+            }
+            Self::RemoveFolder(folder) => {
+                std::fs::remove_dir_all(folder).map_err(|error| format!("{}: {error}", folder.display()))
+            }
+        }
+    }
+}

@@ -1,0 +1,182 @@
+//! From the record of a run to the figure of a probe. `None` where nothing was measured, which no tolerance allows.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use hdrhistogram::Histogram;
+
+use super::millis;
+use super::observe::watch::{DECLARED_DOWN, DESCRIPTORS, HEAP, MEMORY, PANICS};
+use super::observe::{NodeRecord, Observations, ReaderRecord, fencing, history, slope};
+use super::schema::{Measure, Probe};
+use crate::report::quantile;
+
+pub(super) fn figure(probe: &Probe, seen: &Observations, now_ns: u64) -> Option<f64> {
+    figure_of(&ReaderFigures(seen.readers(probe.readers, probe.protocol)), probe, seen, now_ns)
+}
+
+/// The readers that miss a probe's tolerance each by itself. None if the probe is not about readers.
+pub(super) fn offenders(probe: &Probe, seen: &Observations, now_ns: u64) -> BTreeSet<String> {
+    let of = |readers| figure_of(&ReaderFigures(readers), probe, seen, now_ns);
+    let mut readers = if of(Vec::new()).is_none() { seen.readers(probe.readers, probe.protocol) } else { Vec::new() };
+    readers.retain(|reader| of(vec![reader]).is_some_and(|value| !probe.tolerance.allows(value)));
+    readers.into_iter().map(ReaderRecord::name).collect()
+}
+
+fn figure_of(readers: &ReaderFigures<'_>, probe: &Probe, seen: &Observations, now_ns: u64) -> Option<f64> {
+    use Measure::*;
+    let nodes = |is: fn(&NodeRecord) -> bool| count(seen.nodes.values().filter(|node| is(node)).count());
+    let series = probe.metric.as_deref().unwrap_or_default();
+    match probe.probe {
+        GapMax => readers.worst(|reader| reader.intervals.max().max(reader.silence_ns(now_ns))).map(millis),
+        GapP99 => readers.quantile(|reader| &reader.intervals, 0.99),
+        LatencyP50 => readers.quantile(|reader| &reader.latencies, 0.5),
+        LatencyP99 => readers.quantile(|reader| &reader.latencies, 0.99),
+        FirstFrameP50 => readers.first_frame(0.5),
+        FirstFrameP99 => readers.first_frame(0.99),
+        BehindLive => readers.0.iter().filter_map(|reader| reader.behind_ns).max().map(millis),
+        FramesLost => readers.worst(|reader| reader.lost).map(|frames| frames as f64),
+        FramesDuplicated => readers.sum(|reader| reader.duplicated),
+        FramesCorrupt => readers.sum(|reader| reader.corrupt),
+        FramesMixed => readers.sum(|reader| fencing::mixed_frames(seen, reader)),
+        Disconnects => readers.sum(|reader| reader.disconnects.len() as u64),
+        ReadersStalled => readers.sum(|reader| reader.is_stalled(now_ns).into()),
+        PublishersRefused => count(seen.publishers_refused),
+        StandbysMissing => standbys_missing(seen),
+        PullOverlap => pull_overlap(seen).map(millis),
+        ClaimGap => claim_gap(seen, now_ns).map(millis),
+        ClaimP50 => quantile(granted(seen).map(|time| millis(time.end - time.start)), 0.5),
+        ClaimP99 => quantile(granted(seen).map(|time| millis(time.end - time.start)), 0.99),
+        ClaimsOutOfOrder => count(history::out_of_order(&seen.claims)?),
+        OwnerConflicts => count(history::owner_conflicts(seen)),
+        OwnerChanges => count(seen.owners().values().map(|epochs| changes(seen, epochs.values())).sum()),
+        LeaderChanges => count(changes(seen, seen.leaders.values())),
+        ChangesAcknowledged => count(seen.changes.acknowledged),
+        ChangesLost => count(seen.changes.lost).filter(|_| seen.changes.acknowledged > 0),
+        NodesUnready => nodes(|node| !node.view_at(u64::MAX).is_whole),
+        NodesWithoutQuorum => nodes(|node| node.view_at(u64::MAX).lacks_quorum),
+        FalseAlarms => false_alarms(seen),
+        DownTime => down_time(seen).map(millis),
+        HealTime => heal_time(seen).map(millis),
+        Panics => increase(seen, PANICS).map(|counted| counted.max(seen.logged_panics as f64)),
+        MemorySlope => steepest(seen, MEMORY).map(|bytes| bytes / 1e6),
+        HeapSlope => steepest(seen, HEAP).map(|bytes| bytes / 1e6),
+        DescriptorSlope => steepest(seen, DESCRIPTORS),
+        Metric => seen.nodes.values().filter_map(|node| node.values.get(series).copied()).reduce(|sum, one| sum + one),
+        MetricIncrease => increase(seen, series),
+        TraceBreaks => {
+            count(seen.owners().keys().map(|path| seen.traces.breaks(path)).reduce(|sum, one| Some(sum? + one?))??)
+        }
+        TraceNodes => count(seen.owners().keys().map(|path| seen.traces.nodes(path)).min()?),
+    }
+}
+
+struct ReaderFigures<'a>(Vec<&'a ReaderRecord>);
+
+impl ReaderFigures<'_> {
+    fn worst(&self, of: impl Fn(&ReaderRecord) -> u64) -> Option<u64> {
+        self.0.iter().copied().map(of).max()
+    }
+
+    fn sum(&self, of: impl Fn(&ReaderRecord) -> u64) -> Option<f64> {
+        (!self.0.is_empty()).then(|| self.0.iter().copied().map(of).sum::<u64>() as f64)
+    }
+
+    fn quantile(&self, of: fn(&ReaderRecord) -> &Histogram<u32>, share: f64) -> Option<f64> {
+        let all = self.0.iter().fold(ReaderRecord::histogram(), |all, reader| all + of(reader));
+        (!all.is_empty()).then(|| millis(all.value_at_quantile(share)))
+    }
+
+    /// Who never got a picture has waited for ever.
+    fn first_frame(&self, share: f64) -> Option<f64> {
+        let times = self.0.iter().map(|reader| reader.first_frame_ns.map_or(f64::INFINITY, millis));
+        quantile(times, share).filter(|time| time.is_finite())
+    }
+}
+
+const fn count(count: usize) -> Option<f64> {
+    Some(count as f64)
+}
+
+/// How often, since the method began, a name followed another.
+fn changes<'a, T: PartialEq + 'a>(seen: &Observations, holders: impl Iterator<Item = &'a (T, u64)> + Clone) -> usize {
+    holders
+        .clone()
+        .zip(holders.skip(1))
+        .filter(|((old, _), (new, at_ns))| old != new && *at_ns > seen.began_ns())
+        .count()
+}
+
+fn standbys_missing(seen: &Observations) -> Option<f64> {
+    count(
+        seen.with_standby
+            .iter()
+            .filter(|path| seen.nodes.values().any(|node| !node.with_standby.contains(*path)))
+            .count(),
+    )
+}
+
+/// The longest time in which a camera was pulled twice.
+fn pull_overlap(seen: &Observations) -> Option<u64> {
+    let mut ends = BTreeMap::new();
+    let overlaps = seen.publishers.iter().filter(|record| record.node.is_none()).map(|pull| {
+        let end = ends.entry(&pull.path).or_insert(0);
+        let before = std::mem::replace(end, pull.time.end.max(*end));
+        before.min(pull.time.end).saturating_sub(pull.time.start)
+    });
+    overlaps.max()
+}
+
+fn granted(seen: &Observations) -> impl Iterator<Item = &Range<u64>> {
+    seen.claims.iter().filter(|claim| claim.is_granted && claim.time.end > seen.began_ns()).map(|claim| &claim.time)
+}
+
+/// The longest time in which no node granted a claim.
+fn claim_gap(seen: &Observations, now_ns: u64) -> Option<u64> {
+    let mut times: Vec<u64> = granted(seen).map(|time| time.end).chain([seen.began_ns().min(now_ns), now_ns]).collect();
+    times.sort_unstable();
+    times.windows(2).map(|pair| pair[1] - pair[0]).max()
+}
+
+/// When any node first called this one down, from a time on.
+fn first_down(seen: &Observations, name: &str, from_ns: u64) -> Option<u64> {
+    let views = seen.nodes.values().flat_map(|node| &node.views);
+    views.filter(|(at_ns, view)| *at_ns >= from_ns && view.down.contains(name)).map(|(at_ns, _)| *at_ns).min()
+}
+
+/// Nodes that were declared down although no fault took them away. One that returns at once shows only in its own count.
+fn false_alarms(seen: &Observations) -> Option<f64> {
+    let (hit, began_ns) = (seen.hit_nodes(), seen.began_ns());
+    let of = |(name, node): (&String, &NodeRecord)| {
+        let counted = node.increases.get(DECLARED_DOWN).copied().unwrap_or(0.0);
+        counted.max(f64::from(first_down(seen, name, began_ns).is_some()))
+    };
+    seen.nodes.iter().filter(|(name, _)| !hit.contains(name)).map(of).reduce(|sum, one| sum + one)
+}
+
+/// From the last fault that took nodes away until all of these were declared down.
+fn down_time(seen: &Observations) -> Option<u64> {
+    let fault = seen.faults.iter().rfind(|fault| fault.action.takes_node_away())?;
+    let times: Option<Vec<u64>> = fault.nodes.iter().map(|name| first_down(seen, name, fault.time.start)).collect();
+    Some(times?.into_iter().max()? - fault.time.start)
+}
+
+/// From the end of the last fault of a node, a link or a disk until all nodes saw a whole cluster at once.
+fn heal_time(seen: &Observations) -> Option<u64> {
+    let faults = seen.faults.iter().filter(|fault| fault.action.takes_node_away() || fault.action.is_leased());
+    let end_ns = faults.map(|fault| fault.time.end).max()?;
+    let moments = seen.nodes.values().flat_map(|node| &node.views).map(|(at_ns, _)| end_ns.max(*at_ns));
+    Some(moments.filter(|at_ns| seen.nodes.values().all(|node| node.view_at(*at_ns).is_whole)).min()? - end_ns)
+}
+
+fn increase(seen: &Observations, series: &str) -> Option<f64> {
+    let has_it = seen.nodes.values().filter(|node| node.values.contains_key(series));
+    has_it.map(|node| node.increases.get(series).copied().unwrap_or(0.0)).reduce(|sum, one| sum + one)
+}
+
+/// Among the processes that lived about as long as the oldest: young ones are still warming up.
+fn steepest(seen: &Observations, series: &str) -> Option<f64> {
+    let all = || seen.nodes.values().map(|node| node.longest_series(series));
+    let longest = all().map(<[_]>::len).max()?;
+    all().filter(|values| values.len() * 4 >= longest * 3).filter_map(slope).reduce(f64::max)
+}

@@ -1,0 +1,59 @@
+//! The fencing rule: no reader gets two owners interleaved, nor an old owner's frames from a node that knows a new one.
+
+use std::ops::Range;
+
+use super::reader::FrameRun;
+use super::{Observations, ReaderRecord};
+use crate::experiment::SECOND_NS;
+
+/// A node has this long to act on what it knows.
+const GRACE_NS: u64 = SECOND_NS;
+/// An ownership may have begun this long before any node told of it: one without a leader answers after a second.
+const NEWS_NS: u64 = 2 * SECOND_NS;
+
+/// Frames at this reader that break the rule.
+pub(crate) fn mixed_frames(seen: &Observations, reader: &ReaderRecord) -> u64 {
+    let stale_ns: u64 = stale_times(seen, reader).iter().map(|time| time.end - time.start).sum();
+    reader.interleaved.len() as u64 + stale_ns.div_ceil(reader.frame_ns)
+}
+
+/// When the reader got frames of a publisher on another node than the owner that its own node named.
+pub(crate) fn stale_times(seen: &Observations, reader: &ReaderRecord) -> Vec<Range<u64>> {
+    let spans = seen.nodes.get(&reader.node).and_then(|node| node.owners.get(&reader.path));
+    let (epochs, mut times) = (seen.owners().remove(&*reader.path).unwrap_or_default(), Vec::new());
+    for FrameRun { publisher, sent, arrived_ns } in &reader.sources {
+        let Some(from) = seen.publishers.get(usize::from(*publisher)).and_then(|record| record.node.as_ref()) else {
+            continue;
+        };
+        for span in spans.into_iter().flatten().filter(|span| span.owner != *from) {
+            // Relays may bring a newer epoch than the node has learnt of through Raft.
+            let newer = epochs.range(span.epoch..).find(|(_, (owner, _))| owner == from);
+            let owns_from = newer.map_or(u64::MAX, |(_, (_, told_ns))| told_ns.saturating_sub(NEWS_NS));
+            // Both sent and received meanwhile: HLS hands out old frames late, and a standby begins with stored ones.
+            let time = (span.time.start + GRACE_NS).max(*arrived_ns)..sent.end.min(span.time.end).min(owns_from);
+            times.extend((!time.is_empty()).then_some(time));
+        }
+    }
+    times
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::PublisherRecord;
+    use super::super::reader::tests::reader_of;
+    use super::*;
+
+    #[test]
+    fn an_old_owner_counts_from_when_the_readers_node_knows_better() {
+        let mut seen = Observations::default();
+        for (node, epoch, seconds) in [("a", 1, 0..5), ("b", 2, 5..11)] {
+            seen.publishers.push(PublisherRecord { path: "cam".into(), node: Some(node.into()), time: 0..0 });
+            let record = seen.nodes.entry("a".into()).or_default();
+            seconds.for_each(|second| record.note_owner("cam", (node.into(), epoch), true, second * SECOND_NS));
+        }
+        assert_eq!(mixed_frames(&seen, &reader_of(&[(0, 0..55), (1, 60..100)])), 0);
+        assert_eq!(mixed_frames(&seen, &reader_of(&[(0, 0..81), (1, 90..100)])), 20);
+        seen.nodes.entry("b".into()).or_default().note_owner("cam", ("a".into(), 3), true, 7 * SECOND_NS);
+        assert_eq!(mixed_frames(&seen, &reader_of(&[(1, 50..70), (0, 70..100)])), 0, "it is the owner again");
+    }
+}

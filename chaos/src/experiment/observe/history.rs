@@ -1,0 +1,96 @@
+//! Whether the recorded claims are linearizable.
+//!
+//! The model is one counter: each granted claim takes the next epoch. Epochs are unique, so they leave only one order that
+//! could explain a history, and no search is needed (Herlihy and Wing 1990, section 2.2): that order must keep each claim
+//! after all that had returned before it was made, and no epoch may have two owners. A claim that failed may or may not have
+//! taken effect, which either order allows.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use super::Observations;
+
+/// One node's only claim of a path.
+#[derive(Clone, Debug)]
+pub(crate) struct ClaimRecord {
+    pub(crate) path: String,
+    pub(crate) node: String,
+    /// From before the connection to the answer.
+    pub(crate) time: Range<u64>,
+    pub(crate) is_granted: bool,
+    /// What the node said right after. A rival may have replaced it already.
+    pub(crate) ownership: Option<(String, u64)>,
+    /// When it had said that. The claim counts as returned only then, for a node may renew its epoch.
+    pub(crate) read_ns: u64,
+}
+
+impl ClaimRecord {
+    fn epoch(&self) -> Option<u64> {
+        self.ownership.as_ref().filter(|(owner, _)| self.is_granted && *owner == self.node).map(|(_, epoch)| *epoch)
+    }
+}
+
+/// Claims whose epoch is not above that of a claim that had returned before. `None` without any to compare.
+pub(crate) fn out_of_order(claims: &[ClaimRecord]) -> Option<usize> {
+    let granted = || claims.iter().filter_map(|claim| Some((claim.time.start..claim.read_ns, claim.epoch()?)));
+    let mut highest: BTreeMap<u64, u64> = granted().map(|(time, epoch)| (time.end, epoch)).collect();
+    highest.values_mut().fold(0, |before, epoch| {
+        *epoch = before.max(*epoch);
+        *epoch
+    });
+    let is_late = |(time, epoch): &(Range<u64>, u64)| {
+        highest.range(..time.start).next_back().is_some_and(|(_, before)| epoch <= before)
+    };
+    (highest.len() > 1).then(|| granted().filter(is_late).count())
+}
+
+/// Epochs with two owners, and epochs that fell on a running node.
+pub(crate) fn owner_conflicts(seen: &Observations) -> usize {
+    let watched = || seen.nodes.values().flat_map(|node| &node.owners);
+    let of_streams = watched().flat_map(|(path, spans)| spans.iter().map(move |span| (path, span.epoch, &span.owner)));
+    let of_claims = seen
+        .claims
+        .iter()
+        .filter_map(|claim| claim.ownership.as_ref().map(|(owner, epoch)| (&claim.path, *epoch, owner)));
+    let ownerships: BTreeSet<_> = of_streams.chain(of_claims).collect();
+    let epochs: BTreeSet<_> = ownerships.iter().map(|(path, epoch, _)| (path, epoch)).collect();
+    let fell = watched()
+        .flat_map(|(_, spans)| spans.windows(2))
+        .filter(|pair| pair[1].follows_directly && pair[1].epoch < pair[0].epoch);
+    ownerships.len() - epochs.len() + fell.count()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn claim(node: &str, time: Range<u64>, epoch: u64) -> ClaimRecord {
+        ClaimRecord {
+            path: "p".into(),
+            node: node.into(),
+            read_ns: time.end,
+            time,
+            is_granted: true,
+            ownership: Some((node.into(), epoch)),
+        }
+    }
+
+    #[test]
+    fn only_claims_that_overlap_may_swap_their_order() {
+        assert_eq!(out_of_order(&[claim("a", 0..5, 8), claim("b", 1..6, 7), claim("c", 7..8, 9)]), Some(0));
+        assert_eq!(out_of_order(&[claim("a", 0..5, 9), claim("b", 1..6, 7), claim("c", 7..8, 8)]), Some(1));
+        assert_eq!(out_of_order(&[]), None);
+    }
+
+    #[test]
+    fn an_epoch_has_one_owner_and_never_falls() {
+        let mut seen = Observations { claims: vec![claim("a", 0..5, 8), claim("b", 1..6, 9)], ..Default::default() };
+        assert_eq!(owner_conflicts(&seen), 0);
+        seen.claims.push(claim("c", 1..6, 9));
+        assert_eq!(owner_conflicts(&seen), 1);
+        for (epoch, follows_directly) in [(5, false), (4, false), (3, true)] {
+            seen.nodes.entry("a".into()).or_default().note_owner("cam", ("a".into(), epoch), follows_directly, 0);
+        }
+        assert_eq!(owner_conflicts(&seen), 2);
+    }
+}

@@ -1,0 +1,130 @@
+//! The record of a run: what each client and each node has seen. Threads write it; figures and verdict are pure functions of it.
+
+pub(crate) mod fencing;
+pub(super) mod history;
+mod node;
+mod reader;
+mod traces;
+pub(crate) mod watch;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+pub(super) use self::history::ClaimRecord;
+pub(crate) use self::node::NodeRecord;
+pub(super) use self::node::slope;
+pub(crate) use self::reader::ReaderRecord;
+pub(super) use self::traces::{TraceCollector, Traces};
+use super::schema::{Action, Protocol, ReaderGroup};
+use super::{Result, SECOND_NS};
+
+#[derive(Default)]
+pub(crate) struct Observations {
+    /// When the method began. What came before counts only for the rules.
+    began_ns: Option<u64>,
+    pub(crate) faults: Vec<FaultRecord>,
+    pub(crate) readers: Vec<ReaderRecord>,
+    /// By the number that their frames carry.
+    pub(super) publishers: Vec<PublisherRecord>,
+    pub(crate) nodes: BTreeMap<String, NodeRecord>,
+    /// By term: who, and when that was first seen.
+    pub(crate) leaders: BTreeMap<u64, (String, u64)>,
+    /// The paths that should have a standby.
+    pub(super) with_standby: Vec<String>,
+    pub(super) publishers_refused: usize,
+    pub(super) claims: Vec<ClaimRecord>,
+    pub(super) changes: ChangeLedger,
+    pub(super) traces: Traces,
+    pub(super) logged_panics: usize,
+    /// Of any client, as a hint when there is no steady state.
+    pub(super) last_error: Option<String>,
+}
+
+/// One injection.
+#[derive(Clone, Debug)]
+pub(crate) struct FaultRecord {
+    pub(crate) step: usize,
+    pub(crate) action: Action,
+    pub(crate) nodes: Vec<String>,
+    pub(crate) time: Range<u64>,
+    /// What shows that it happened, or why it did not.
+    pub(crate) evidence: Result<String>,
+}
+
+/// One connection of a publisher, or one pull of the camera.
+#[derive(Debug)]
+pub(super) struct PublisherRecord {
+    pub(super) path: String,
+    /// A camera does not know who pulls.
+    pub(super) node: Option<String>,
+    pub(super) time: Range<u64>,
+}
+
+/// Changes of the configuration.
+#[derive(Debug, Default)]
+pub(super) struct ChangeLedger {
+    pub(super) acknowledged: usize,
+    /// Acknowledged, and not looked for yet.
+    pub(super) unverified: std::collections::VecDeque<String>,
+    pub(super) lost: usize,
+    pub(super) is_closed: bool,
+}
+
+impl Observations {
+    pub(super) fn begin(&mut self, now_ns: u64) {
+        self.began_ns = Some(now_ns);
+        self.publishers_refused = 0;
+        self.readers.iter_mut().for_each(ReaderRecord::begin);
+        self.nodes.values_mut().for_each(|node| node.increases.clear());
+    }
+
+    /// The end of time, until the method begins.
+    pub(crate) fn began_ns(&self) -> u64 {
+        self.began_ns.unwrap_or(u64::MAX)
+    }
+
+    /// Since the method began, to the millisecond.
+    pub(crate) fn seconds(&self, at_ns: u64) -> f64 {
+        (at_ns.saturating_sub(self.began_ns()) / (SECOND_NS / 1000)) as f64 / 1e3
+    }
+
+    pub(super) fn leader(&self) -> Option<&str> {
+        self.leaders.values().next_back().map(|(name, _)| name.as_str())
+    }
+
+    pub(super) fn whole_cluster(&self) -> Result<()> {
+        let doubter = self.nodes.iter().find(|(_, node)| !node.view_at(u64::MAX).is_whole);
+        doubter.map_or(Ok(()), |(name, _)| {
+            Err(format!("node {name} does not see a whole cluster: ask `weft cluster status`"))
+        })
+    }
+
+    /// The nodes that a fault has stopped, drained or partitioned.
+    pub(crate) fn hit_nodes(&self) -> BTreeSet<&String> {
+        self.faults.iter().filter(|fault| fault.action.takes_node_away()).flat_map(|fault| &fault.nodes).collect()
+    }
+
+    pub(crate) fn readers(&self, group: ReaderGroup, protocol: Option<Protocol>) -> Vec<&ReaderRecord> {
+        let hit = self.hit_nodes();
+        let belongs = |reader: &&ReaderRecord| match group {
+            ReaderGroup::All => true,
+            ReaderGroup::Added => reader.is_added,
+            ReaderGroup::Hit | ReaderGroup::Spared => {
+                !reader.is_added && hit.contains(&reader.node) == (group == ReaderGroup::Hit)
+            }
+        };
+        self.readers.iter().filter(belongs).filter(|reader| protocol.is_none_or(|one| one == reader.protocol)).collect()
+    }
+
+    /// For each watched path and epoch: the owner, and when that was first seen on any node.
+    pub(crate) fn owners(&self) -> BTreeMap<&str, BTreeMap<u64, (&str, u64)>> {
+        let mut paths = BTreeMap::<&str, BTreeMap<u64, (&str, u64)>>::new();
+        for (path, spans) in self.nodes.values().flat_map(|node| &node.owners) {
+            for span in spans {
+                let (_, first_ns) = paths.entry(path).or_default().entry(span.epoch).or_insert((&span.owner, u64::MAX));
+                *first_ns = span.time.start.min(*first_ns);
+            }
+        }
+        paths
+    }
+}

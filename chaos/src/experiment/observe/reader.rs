@@ -1,0 +1,205 @@
+//! What one reader has seen, over all its connections.
+//!
+//! All publishers of a stream number their frames by one clock, like encoders behind one camera. So a hole in the numbers is
+//! a loss whoever should have sent it, and a standby that repeats its newest group loses nothing.
+
+use std::ops::Range;
+
+use hdrhistogram::Histogram;
+
+use crate::experiment::SECOND_NS;
+use crate::experiment::schema::Protocol;
+use crate::probe::reader::ReceivedFrame;
+use crate::probe::stamp::Stamp;
+
+/// Gaps and changes of publisher that are kept of a reader.
+const EVENTS_MAX: usize = 10_000;
+
+#[derive(Debug)]
+pub(crate) struct ReaderRecord {
+    pub(crate) node: String,
+    pub(crate) path: String,
+    pub(crate) protocol: Protocol,
+    /// A step has added it, for a while.
+    pub(crate) is_added: bool,
+    /// Between two frames of the stream.
+    pub(crate) frame_ns: u64,
+    /// Nanoseconds from frame to frame.
+    pub(crate) intervals: Histogram<u32>,
+    /// Nanoseconds from the publisher to here, without the stored frames that a connection starts with.
+    pub(crate) latencies: Histogram<u32>,
+    /// The intervals that a viewer would notice.
+    gaps: Vec<Range<u64>>,
+    pub(crate) disconnects: Vec<u64>,
+    pub(crate) first_frame_ns: Option<u64>,
+    pub(crate) behind_ns: Option<u64>,
+    pub(crate) lost: u64,
+    pub(crate) duplicated: u64,
+    pub(crate) corrupt: u64,
+    /// When a frame of another publisher came in the middle of a group.
+    pub(crate) interleaved: Vec<u64>,
+    pub(super) sources: Vec<FrameRun>,
+    newest: Option<ReceivedFrame>,
+    highest_seq: Option<u32>,
+    /// On this connection.
+    previous: Option<Stamp>,
+}
+
+/// Frames of one publisher, without a hole.
+#[derive(Debug)]
+pub(super) struct FrameRun {
+    pub(super) publisher: u16,
+    pub(super) sent: Range<u64>,
+    /// When the first arrived.
+    pub(super) arrived_ns: u64,
+}
+
+impl ReaderRecord {
+    pub(crate) fn new(node: &str, path: &str, protocol: Protocol, fps: u32, is_added: bool) -> Self {
+        Self {
+            node: node.into(),
+            path: path.into(),
+            protocol,
+            is_added,
+            frame_ns: SECOND_NS / u64::from(fps),
+            intervals: Self::histogram(),
+            latencies: Self::histogram(),
+            gaps: Vec::new(),
+            disconnects: Vec::new(),
+            first_frame_ns: None,
+            behind_ns: None,
+            lost: 0,
+            duplicated: 0,
+            corrupt: 0,
+            interleaved: Vec::new(),
+            sources: Vec::new(),
+            newest: None,
+            highest_seq: None,
+            previous: None,
+        }
+    }
+
+    pub(crate) fn name(&self) -> String {
+        format!("{} on {}", self.protocol.title(), self.node)
+    }
+
+    /// From a microsecond to a day, within 1 %.
+    pub(crate) fn histogram() -> Histogram<u32> {
+        Histogram::new_with_bounds(1000, 86_400 * SECOND_NS, 2).unwrap_or_else(|_| unreachable!("constants are valid"))
+    }
+
+    /// Forgets the figures of the start. Broken rules stay.
+    pub(super) fn begin(&mut self) {
+        self.intervals.reset();
+        self.latencies.reset();
+        self.gaps.clear();
+        self.disconnects.clear();
+        self.lost = 0;
+    }
+
+    /// A frame came on the connection that was asked for and granted at these times.
+    pub(crate) fn frame(&mut self, frame: ReceivedFrame, joining: &Range<u64>) {
+        let ReceivedFrame { stamp, arrived_ns, is_corrupt } = frame;
+        self.corrupt += u64::from(is_corrupt);
+        self.follow_source(stamp, arrived_ns);
+        self.lost += self.highest_seq.map_or(0, |highest| stamp.seq.saturating_sub(highest + 1).into());
+        self.highest_seq = self.highest_seq.max(Some(stamp.seq));
+        if stamp.key {
+            self.first_frame_ns.get_or_insert(arrived_ns - joining.start);
+        }
+        if stamp.sent_ns > joining.end {
+            self.latencies.saturating_record(arrived_ns.saturating_sub(stamp.sent_ns));
+        }
+        if let Some(before) = self.newest.replace(frame) {
+            let interval = arrived_ns.saturating_sub(before.arrived_ns);
+            self.intervals.saturating_record(interval);
+            if interval > self.noticeable_ns() && self.gaps.len() < EVENTS_MAX {
+                self.gaps.push(before.arrived_ns..arrived_ns);
+            }
+        }
+    }
+
+    fn follow_source(&mut self, stamp: Stamp, arrived_ns: u64) {
+        let previous = self.previous.replace(stamp);
+        let same = previous.filter(|previous| previous.path == stamp.path);
+        self.duplicated += u64::from(same.is_some_and(|previous| stamp.seq <= previous.seq));
+        // Datagrams may lose the keyframe that the new publisher began with.
+        let may_lose = matches!(self.protocol, Protocol::RtspUdp | Protocol::Webrtc);
+        if previous.is_some() && same.is_none() && !stamp.key && !may_lose && self.interleaved.len() < EVENTS_MAX {
+            self.interleaved.push(arrived_ns);
+        }
+        let has_room = self.sources.len() < EVENTS_MAX;
+        match self.sources.last_mut() {
+            Some(run) if has_room && same.is_some_and(|previous| stamp.seq == previous.seq + 1) => {
+                run.sent.end = stamp.sent_ns
+            }
+            _ if has_room => {
+                self.sources.push(FrameRun { publisher: stamp.path, sent: stamp.sent_ns..stamp.sent_ns, arrived_ns })
+            }
+            _ => {}
+        }
+    }
+
+    pub(crate) fn disconnected(&mut self, now_ns: u64) {
+        if self.previous.take().is_some() {
+            self.disconnects.push(now_ns);
+        }
+    }
+
+    /// Since the last frame. A reader that a step has added may have left on purpose.
+    pub(crate) fn silence_ns(&self, now_ns: u64) -> u64 {
+        self.newest.filter(|_| !self.is_added).map_or(0, |newest| now_ns.saturating_sub(newest.arrived_ns))
+    }
+
+    /// With the one that still lasts.
+    pub(crate) fn gaps(&self, now_ns: u64) -> impl Iterator<Item = Range<u64>> {
+        let open = Some(self.silence_ns(now_ns)).filter(|silence| *silence > self.noticeable_ns());
+        self.gaps.iter().cloned().chain(open.map(|silence| now_ns - silence..now_ns))
+    }
+
+    /// Whether it has nothing that was sent within the last second.
+    pub(crate) fn is_stalled(&self, now_ns: u64) -> bool {
+        !self.is_added && self.newest.is_none_or(|newest| newest.stamp.sent_ns + SECOND_NS < now_ns)
+    }
+
+    /// Two missed frames; HLS comes in parts of 200 ms anyway.
+    fn noticeable_ns(&self) -> u64 {
+        2 * self.frame_ns + if self.protocol == Protocol::Hls { SECOND_NS / 4 } else { 0 }
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+
+    /// A reader on node a that gets these frames of these publishers at once; 10 a second, and each tenth is a keyframe.
+    pub(in crate::experiment) fn reader_of(runs: &[(u16, Range<u32>)]) -> ReaderRecord {
+        let mut reader = ReaderRecord::new("a", "cam", Protocol::Rtsp, 10, false);
+        for (path, seq) in runs.iter().flat_map(|(path, seqs)| seqs.clone().map(|seq| (*path, seq))) {
+            let stamp = Stamp { path, seq, key: seq % 10 == 0, sent_ns: u64::from(seq) * SECOND_NS / 10, pad_len: 0 };
+            reader.frame(ReceivedFrame { stamp, arrived_ns: stamp.sent_ns, is_corrupt: false }, &(0..0));
+        }
+        reader
+    }
+
+    #[test]
+    fn losses_copies_and_mixtures_are_told_apart() {
+        let counts = |runs| {
+            Some(reader_of(runs))
+                .map(|reader| [reader.lost, reader.duplicated, reader.interleaved.len() as u64])
+                .unwrap()
+        };
+        assert_eq!(counts(&[(0, 0..15), (1, 10..30)]), [0, 0, 0], "a standby begins with its newest group");
+        assert_eq!(counts(&[(0, 0..15), (1, 20..30)]), [5, 0, 0]);
+        assert_eq!(counts(&[(0, 0..15), (0, 14..30)]), [0, 1, 0]);
+        assert_eq!(counts(&[(0, 0..10), (1, 10..12), (0, 12..13), (1, 12..20)]), [0, 0, 2]);
+    }
+
+    #[test]
+    fn a_gap_that_never_ends_is_a_gap() {
+        let reader = reader_of(&[(0, 0..11), (0, 20..31)]);
+        let gaps: Vec<_> = reader.gaps(9 * SECOND_NS).map(|gap| gap.start / SECOND_NS..gap.end / SECOND_NS).collect();
+        assert_eq!(gaps, [1..2, 3..9]);
+        assert!(reader.is_stalled(9 * SECOND_NS) && !reader.is_stalled(3 * SECOND_NS));
+    }
+}

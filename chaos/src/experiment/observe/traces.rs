@@ -1,0 +1,126 @@
+//! An OTLP receiver for local nodes, and whether the trace of each stream is whole.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::sync::{Arc, Weak};
+use std::thread;
+
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use opentelemetry_proto::tonic::common::v1::{KeyValue, any_value};
+use parking_lot::Mutex;
+use prost::Message as _;
+
+use super::Observations;
+use crate::experiment::Result;
+
+/// A batch of 512 spans is a tenth of this.
+const REQUEST_BYTES_MAX: u64 = 2 << 20;
+
+/// Spans by the id of their trace, and by their own.
+#[derive(Debug, Default)]
+pub(crate) struct Traces(BTreeMap<Vec<u8>, BTreeMap<Vec<u8>, SpanRecord>>);
+
+#[derive(Debug)]
+struct SpanRecord {
+    parent: Vec<u8>,
+    node: String,
+    /// Of a span that succeeded and belongs into the trace of its path.
+    path: Option<String>,
+}
+
+impl Traces {
+    fn of(&self, path: &str) -> impl Iterator<Item = &BTreeMap<Vec<u8>, SpanRecord>> {
+        self.0.values().filter(move |spans| spans.values().any(|span| span.path.as_deref() == Some(path)))
+    }
+
+    /// Spans whose parent is missing, and traces beyond the one that a path should have. `None` without any.
+    pub(crate) fn breaks(&self, path: &str) -> Option<usize> {
+        let orphans = self.of(path).flat_map(|spans| {
+            spans.values().filter(|span| !span.parent.is_empty() && !spans.contains_key(&span.parent))
+        });
+        Some(self.of(path).count().checked_sub(1)? + orphans.count())
+    }
+
+    /// How many nodes have added to it.
+    pub(crate) fn nodes(&self, path: &str) -> usize {
+        self.of(path).flat_map(BTreeMap::values).map(|span| &span.node).collect::<BTreeSet<_>>().len()
+    }
+
+    fn add(&mut self, request: ExportTraceServiceRequest) {
+        for batch in request.resource_spans {
+            let node = batch.resource.and_then(|resource| text(&resource.attributes, "weft.node")).unwrap_or_default();
+            for span in batch.scope_spans.into_iter().flat_map(|scope| scope.spans) {
+                let is_error = span.status.is_some_and(|status| status.code == 2);
+                let belongs = !is_error && ["path", "publish", "subscribe", "takeover"].contains(&span.name.as_str());
+                let path = text(&span.attributes, "weft.path").filter(|_| belongs);
+                let record = SpanRecord { parent: span.parent_span_id, node: node.clone(), path };
+                self.0.entry(span.trace_id).or_default().insert(span.span_id, record);
+            }
+        }
+    }
+}
+
+fn text(attributes: &[KeyValue], key: &str) -> Option<String> {
+    match attributes.iter().find(|pair| pair.key == key)?.value.as_ref()?.value.as_ref()? {
+        any_value::Value::StringValue(text) => Some(text.clone()),
+        _ => None,
+    }
+}
+
+/// Listens on the loopback until it is dropped.
+pub(crate) struct TraceCollector(Arc<TcpListener>, SocketAddr);
+
+impl TraceCollector {
+    pub(crate) fn start(seen: &Arc<Mutex<Observations>>) -> Result<Self> {
+        let bound = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
+            .and_then(|listener| Ok((listener.local_addr()?, Arc::new(listener))));
+        let (address, listener) = bound.map_err(|error| format!("listen for traces: {error}"))?;
+        let (accepting, seen) = (listener.clone(), Arc::downgrade(seen));
+        thread::spawn(move || {
+            while let Ok((socket, _)) = accepting.accept() {
+                let (mut socket, seen) = (BufReader::new(socket), seen.clone());
+                thread::spawn(move || while receive(&mut socket, &seen).is_some() {});
+            }
+        });
+        Ok(Self(listener, address))
+    }
+
+    pub(crate) fn url(&self) -> String {
+        format!("http://{}", self.1)
+    }
+}
+
+impl Drop for TraceCollector {
+    fn drop(&mut self) {
+        let _ = socket2::SockRef::from(&*self.0).shutdown(std::net::Shutdown::Both);
+    }
+}
+
+fn receive(socket: &mut BufReader<TcpStream>, seen: &Weak<Mutex<Observations>>) -> Option<()> {
+    let (mut head, mut body, mut request) = (Vec::new(), Vec::new(), socket.by_ref().take(REQUEST_BYTES_MAX));
+    while request.read_until(b'\n', &mut head).ok()? > "\r\n".len() {}
+    let mut headers = [httparse::EMPTY_HEADER; 32];
+    httparse::Request::new(&mut headers).parse(&head).ok()?;
+    let length = headers.iter().find(|header| header.name.eq_ignore_ascii_case("content-length"))?;
+    request.take(str::from_utf8(length.value).ok()?.parse().ok()?).read_to_end(&mut body).ok()?;
+    seen.upgrade()?.lock().traces.add(ExportTraceServiceRequest::decode(&body[..]).ok()?);
+    socket.get_mut().write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_parent_and_a_second_trace_are_breaks() {
+        let mut traces = Traces::default();
+        assert_eq!(traces.breaks("cam"), None);
+        let breaks = [(1, 1, vec![]), (1, 2, vec![1]), (1, 3, vec![9]), (2, 4, vec![])].map(|(trace, span, parent)| {
+            let record = SpanRecord { parent, node: "a".into(), path: Some("cam".into()) };
+            traces.0.entry(vec![trace]).or_default().insert(vec![span], record);
+            traces.breaks("cam").unwrap()
+        });
+        assert_eq!(breaks, [0, 0, 1, 2]);
+    }
+}

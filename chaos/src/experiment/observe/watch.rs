@@ -1,0 +1,93 @@
+//! Threads that ask each node, over and over, what it knows.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::node::ClusterView;
+use crate::experiment::run::Run;
+use crate::experiment::target::{ClusterStatus, Node};
+use crate::probe::clock::now_ns;
+
+pub(crate) const MEMORY: &str = "process_resident_memory_bytes";
+pub(crate) const HEAP: &str = "weft_heap_bytes";
+pub(crate) const DESCRIPTORS: &str = "process_open_fds";
+pub(crate) const PANICS: &str = "weft_panics_total";
+pub(crate) const DECLARED_DOWN: &str = "weft_false_alarms_total{stage=\"declared_down\"}";
+
+/// Times of the cluster, such as `down-time`, are too long by up to this.
+const POLL: Duration = Duration::from_millis(50);
+const OWNER_POLL: Duration = Duration::from_millis(100);
+const POLLS_PER_SAMPLE: u64 = 20;
+
+pub(in crate::experiment) fn start(run: &Arc<Run>) {
+    for node in run.target.nodes() {
+        run.seen.lock().nodes.insert(node.name.clone(), Default::default());
+        let name = node.name.clone();
+        run.spawn(move |run| {
+            for (node, poll) in polls(run, &name, POLL).zip(0..) {
+                if poll % POLLS_PER_SAMPLE == 0 {
+                    sample(run, &node);
+                }
+                note_status(run, &node, node.api.status().ok().as_ref());
+            }
+        });
+        // Apart, because a node without a leader takes its time over these answers.
+        run.spawn(move |run| {
+            polls(run, &node.name, OWNER_POLL)
+                .fold(BTreeSet::new(), |before, node| ask_for_owners(run, &node, &before));
+        });
+    }
+}
+
+/// The node, wherever it is by then, after each pause until the run is over.
+fn polls(run: &Run, name: &str, pause: Duration) -> impl Iterator<Item = Arc<Node>> {
+    std::iter::from_fn(move || run.over.sleep(pause).then(|| run.node(name).ok())?)
+}
+
+/// Reads the metrics of all nodes now.
+pub(in crate::experiment) fn sample_all(run: &Run) {
+    run.running_nodes().iter().for_each(|node| sample(run, node));
+}
+
+fn sample(run: &Run, node: &Node) {
+    let asked: Vec<&str> = run.experiment.probes().filter_map(|probe| probe.metric.as_deref()).collect();
+    // The whole page of a busy node is large.
+    let route = if asked.iter().all(|series| series.starts_with("weft_")) { "/metrics?type=weft" } else { "/metrics" };
+    let Some(Ok(page)) = node.metrics.as_ref().map(|metrics| metrics.text(route)) else { return };
+    let watched = [&[MEMORY, HEAP, DESCRIPTORS, PANICS, DECLARED_DOWN][..], &asked].concat();
+    run.seen.lock().nodes.entry(node.name.clone()).or_default().note_metrics(&page, &watched, now_ns());
+}
+
+fn note_status(run: &Run, node: &Node, status: Option<&ClusterStatus>) {
+    let view = status.map(|status| {
+        let with_state = |state| status.nodes.iter().filter(move |member| member.state == state);
+        ClusterView {
+            is_whole: status.quorum && status.leader.is_some() && with_state("up").count() >= run.target.nodes().len(),
+            lacks_quorum: !status.quorum,
+            down: with_state("down").map(|member| member.name.clone()).collect(),
+        }
+    });
+    let mut seen = run.seen.lock();
+    seen.nodes.entry(node.name.clone()).or_default().note_view(view.unwrap_or_default(), now_ns());
+    if let Some(ClusterStatus { leader: Some(leader), term, .. }) = status {
+        seen.leaders.entry(*term).or_insert_with(|| (leader.clone(), now_ns()));
+    }
+}
+
+/// Gives the paths whose owner the node has named; `before` are those of the last time.
+fn ask_for_owners(run: &Run, node: &Node, before: &BTreeSet<String>) -> BTreeSet<String> {
+    let mut answered = BTreeSet::new();
+    for path in run.experiment.workload.streams.iter().map(|stream| run.path(&stream.path)) {
+        let Ok(status) = node.api.path(&path) else { continue };
+        let mut seen = run.seen.lock();
+        let record = seen.nodes.entry(node.name.clone()).or_default();
+        record.with_standby.remove(&path);
+        record.with_standby.extend((!status.standbys.is_empty()).then(|| path.clone()));
+        if let Some(ownership) = status.ownership() {
+            record.note_owner(&path, ownership, before.contains(&path), now_ns());
+            answered.insert(path);
+        }
+    }
+    answered
+}

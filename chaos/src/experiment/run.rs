@@ -1,0 +1,243 @@
+//! One run of one experiment: steady state, method, steady state, verdict.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use parking_lot::{Condvar, Mutex};
+
+use super::guardian::Guardian;
+use super::observe::{Observations, TraceCollector, watch};
+use super::schedule::{self, Planned};
+use super::schema::Experiment;
+use super::target::{Node, Target, TargetSpec, retry};
+use super::workload::{self, Encoder};
+use super::{Result, faults, nanos, verdict};
+use crate::access::AccessArgs;
+use crate::probe::clock::now_ns;
+use crate::report::journal::{Journal, RunStatus, SteadyStateResult};
+use crate::sys::process;
+
+/// After the last fault, so that the steady state is judged by what was seen since.
+const SETTLE: Duration = Duration::from_secs(1);
+/// How soon an abort is noticed.
+const ABORT_CHECK: Duration = Duration::from_millis(100);
+
+/// What all threads of a run share.
+pub(super) struct Run {
+    pub(super) experiment: Experiment,
+    pub(super) target: Box<dyn Target>,
+    pub(super) guardian: Guardian,
+    /// All paths of the workload lie below it, so that none is somebody else's.
+    pub(super) prefix: String,
+    pub(super) seen: Arc<Mutex<Observations>>,
+    pub(super) encoders: Mutex<Vec<Arc<Encoder>>>,
+    /// Nodes whose process a fault has stopped just now.
+    pub(super) stopped: Mutex<BTreeSet<String>>,
+    /// Ends the faults.
+    pub(super) aborted: Latch,
+    /// Ends the clients and the watchers.
+    pub(super) over: Latch,
+    threads: Mutex<Vec<thread::JoinHandle<()>>>,
+    progress: fn(&str),
+}
+
+/// Where and how to run.
+pub(super) struct RunOptions<'a> {
+    pub(super) target: &'a TargetSpec,
+    pub(super) access: &'a AccessArgs,
+    pub(super) seed: u64,
+    pub(super) progress: fn(&str),
+}
+
+/// Whatever goes wrong is in the journal.
+pub(super) fn run(experiment: &Experiment, options: &RunOptions<'_>) -> Journal {
+    let mut journal = Journal::begin(experiment, options.seed, options.target.kind());
+    if let Some(objection) = options.target.objection(experiment) {
+        journal.stop(RunStatus::Skipped, objection);
+    } else if let Err(error) = open_and_conduct(experiment, options, &mut journal) {
+        journal.stop(RunStatus::Failed, error);
+    }
+    if process::is_interrupted() {
+        journal.stop(RunStatus::Interrupted, "the operator has stopped it".into());
+    }
+    journal.finish()
+}
+
+fn open_and_conduct(experiment: &Experiment, options: &RunOptions<'_>, journal: &mut Journal) -> Result<()> {
+    let schedule = schedule::plan(&experiment.method, options.seed)?;
+    let (guardian, seen) = (Guardian::start(options.access)?, Arc::default());
+    let collector = experiment.needs_traces().then(|| TraceCollector::start(&seen)).transpose()?;
+    let run = Arc::new(Run {
+        experiment: experiment.clone(),
+        target: options.target.open(
+            experiment,
+            options.access,
+            &guardian,
+            collector.as_ref().map(TraceCollector::url),
+        )?,
+        guardian,
+        prefix: format!("weft-chaos/{:08x}/", rand::random::<u32>()),
+        seen,
+        encoders: Mutex::default(),
+        stopped: Mutex::default(),
+        aborted: Latch::default(),
+        over: Latch::default(),
+        threads: Mutex::default(),
+        progress: options.progress,
+    });
+    if run.target.nodes().len() < experiment.cluster.nodes() {
+        journal.stop(RunStatus::Skipped, format!("it needs {} nodes (cluster.nodes)", experiment.cluster.nodes()));
+        return Ok(());
+    }
+    let conducted = run.conduct(&schedule, journal);
+    journal.logs = run.logs();
+    run.end();
+    conducted
+}
+
+impl Run {
+    fn conduct(self: &Arc<Self>, schedule: &[Planned], journal: &mut Journal) -> Result<()> {
+        let needs_faults = self.experiment.method.iter().any(|step| step.action.is_leased());
+        if let Some(node) = self.target.nodes().iter().find(|node| needs_faults && !node.allows_faults) {
+            return Err(format!("node {} takes no network or disk faults: start it with `chaos: yes`", node.name));
+        }
+        watch::start(self);
+        retry(self.experiment.steady_state.within.0, || self.seen.lock().whole_cluster())?;
+        workload::start(self, journal.weft.seed)?;
+        let before = journal.steady_states.before.insert(self.await_steady_state());
+        if !before.steady_state_met {
+            let hint = self.seen.lock().last_error.take().map(|error| format!("; the last error of a client: {error}"));
+            return Err(format!("no steady state, so nothing was injected{}", hint.unwrap_or_default()));
+        }
+
+        self.seen.lock().begin(now_ns());
+        self.say("steady state reached");
+        if let Err(reason) = self.inject_all(schedule) {
+            journal.stop(RunStatus::Aborted, reason);
+        }
+        thread::sleep(SETTLE);
+        journal.steady_states.after = Some(self.await_steady_state());
+        workload::changes::verify(self);
+        watch::sample_all(self);
+        let logs = self.logs();
+        let mut seen = self.seen.lock();
+        seen.logged_panics = logs.iter().map(|(_, log)| log.matches(" panicked at ").count()).sum();
+        verdict::conclude(&self.experiment, &seen, now_ns(), journal);
+        Ok(())
+    }
+
+    /// Starts each fault at its time, and waits for the end of all. An error says why they were cut short.
+    fn inject_all(self: &Arc<Self>, schedule: &[Planned]) -> Result<()> {
+        let (began_ns, mut waiting) = (self.seen.lock().began_ns(), schedule.iter().peekable());
+        let until = |planned: &Planned| Duration::from_nanos((began_ns + nanos(planned.at)).saturating_sub(now_ns()));
+        thread::scope(|scope| {
+            let mut active: Vec<(usize, thread::ScopedJoinHandle<'_, ()>)> = Vec::new();
+            while waiting.peek().is_some() || !active.is_empty() {
+                self.check_abort().inspect_err(|_| self.aborted.set())?;
+                active.retain(|(_, fault)| !fault.is_finished());
+                // A node may take longer to return than planned. What was to follow it still does.
+                let may_begin = |planned: &Planned| {
+                    let follows = self.experiment.method[planned.step].at.is_none();
+                    until(planned).is_zero() && !(follows && active.iter().any(|(step, _)| step + 1 == planned.step))
+                };
+                match waiting.next_if(|planned| may_begin(planned)) {
+                    Some(planned) => active.push((planned.step, scope.spawn(|| faults::inject(self, planned)))),
+                    None => thread::sleep(
+                        waiting.peek().map_or(ABORT_CHECK, |next| until(next)).clamp(ABORT_CHECK / 20, ABORT_CHECK),
+                    ),
+                }
+            }
+            Ok(())
+        })
+    }
+
+    fn check_abort(&self) -> Result<()> {
+        if process::is_interrupted() {
+            return Err("interrupted".into());
+        }
+        let results = verdict::evaluate(&self.experiment.abort_on.probes, &self.seen.lock(), now_ns());
+        let left = results.iter().find(|result| result.output.is_some() && !result.tolerance_met);
+        left.map_or(Ok(()), |result| Err(format!("abortOn: {result}")))
+    }
+
+    fn await_steady_state(&self) -> SteadyStateResult {
+        let (probes, mut last) = (verdict::steady_state(&self.experiment), Vec::new());
+        let met = retry(self.experiment.steady_state.within.0, || {
+            last = verdict::evaluate(&probes, &self.seen.lock(), now_ns());
+            verdict::all_met(&last)
+        });
+        SteadyStateResult { steady_state_met: met.is_ok(), probes: last }
+    }
+
+    /// Of local nodes, by their names.
+    fn logs(&self) -> Vec<(String, String)> {
+        let log = |node: &Arc<Node>| Some((node.name.clone(), self.target.local()?.read(&node.name, "log").ok()?));
+        self.target.nodes().iter().filter_map(log).collect()
+    }
+
+    fn end(&self) {
+        self.over.set();
+        if let Some(local) = self.target.local() {
+            local.stop();
+        }
+        // Threads start others, so the list may grow meanwhile.
+        for thread in std::iter::from_fn(|| self.threads.lock().pop()) {
+            let _ = thread.join();
+        }
+    }
+
+    /// Starts a client or a watcher, which returns soon after [`Self::over`].
+    pub(super) fn spawn(self: &Arc<Self>, work: impl FnOnce(&Arc<Self>) + Send + 'static) {
+        let (run, mut threads) = (self.clone(), self.threads.lock());
+        threads.retain(|thread| !thread.is_finished());
+        threads.push(thread::spawn(move || work(&run)));
+    }
+
+    pub(super) fn node(&self, name: &str) -> Result<Arc<Node>> {
+        self.target.nodes().into_iter().find(|node| node.name == name).ok_or_else(|| format!("there is no node {name}"))
+    }
+
+    /// The nodes that no fault has stopped.
+    pub(super) fn running_nodes(&self) -> Vec<Arc<Node>> {
+        self.target.nodes().into_iter().filter(|node| !self.stopped.lock().contains(&node.name)).collect()
+    }
+
+    /// The cluster's name of a stream of the workload. Any other name is the cluster's already.
+    pub(super) fn path(&self, name: &str) -> String {
+        if self.experiment.stream(Some(name)).is_some() { format!("{}{name}", self.prefix) } else { name.into() }
+    }
+
+    /// A line of progress.
+    pub(super) fn say(&self, words: &str) {
+        let seconds = self.seen.lock().seconds(now_ns());
+        (self.progress)(&format!("{seconds:7.1} s  {words}"));
+    }
+}
+
+/// Is set once, and wakes those who sleep on it.
+#[derive(Default)]
+pub(super) struct Latch(Mutex<bool>, Condvar);
+
+impl Latch {
+    pub(super) fn set(&self) {
+        *self.0.lock() = true;
+        self.1.notify_all();
+    }
+
+    pub(super) fn is_set(&self) -> bool {
+        *self.0.lock()
+    }
+
+    /// True after the whole time; false as soon as the latch is set.
+    pub(super) fn sleep(&self, time: Duration) -> bool {
+        let mut is_set = self.0.lock();
+        self.1.wait_while_until(&mut is_set, |is_set| !*is_set, Instant::now() + time);
+        !*is_set
+    }
+
+    pub(super) fn sleep_until(&self, at_ns: u64) -> bool {
+        self.sleep(Duration::from_nanos(at_ns.saturating_sub(now_ns())))
+    }
+}

@@ -1,0 +1,43 @@
+//! From a file to its experiments.
+
+use std::fs::File;
+use std::io::Read as _;
+use std::path::Path;
+
+use serde_json::Value;
+
+use super::Experiment;
+use crate::experiment::Result;
+
+/// The whole library is a twentieth of this.
+const FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// Reads UTF-8, or what a byte order mark says, or else Windows-1252.
+pub(crate) fn read(path: &Path) -> Result<Vec<Experiment>> {
+    let mut bytes = Vec::new();
+    let named = |error: String| format!("{}: {error}", path.display());
+    let count = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
+    if count.map_err(|error| named(error.to_string()))? as u64 > FILE_BYTES_MAX {
+        return Err(named("an experiment file has at most 1 MB".into()));
+    }
+    let guess = if str::from_utf8(&bytes).is_ok() { encoding_rs::UTF_8 } else { encoding_rs::WINDOWS_1252 };
+    let text = guess.decode(&bytes).0;
+    if text.contains('\0') {
+        return Err(named("this is not text, or UTF-16 without a byte order mark: save it as UTF-8".into()));
+    }
+    parse(&text).map_err(named)
+}
+
+/// Each YAML document is one experiment.
+pub(crate) fn parse(text: &str) -> Result<Vec<Experiment>> {
+    let sources: Vec<Value> = serde_saphyr::from_str_multiple(text).map_err(|error| error.to_string())?;
+    // First, because the fields of another kind would only confuse.
+    sources.iter().try_for_each(|source| super::chaos_mesh::check_kind(source["kind"].as_str()))?;
+    let mut experiments: Vec<Experiment> = serde_saphyr::from_str_multiple(text).map_err(|error| error.to_string())?;
+    for (experiment, source) in experiments.iter_mut().zip(sources) {
+        experiment.source = source;
+        experiment.adopt_spec()?;
+        experiment.validate()?;
+    }
+    if experiments.is_empty() { Err("there is no experiment in it".into()) } else { Ok(experiments) }
+}

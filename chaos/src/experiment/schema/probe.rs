@@ -1,0 +1,133 @@
+//! A probe: a figure, and the values that it may have.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Protocol, keyword};
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Probe {
+    name: Option<String>,
+    pub(crate) probe: Measure,
+    /// Only readers of this protocol.
+    pub(crate) protocol: Option<Protocol>,
+    #[serde(default)]
+    pub(crate) readers: ReaderGroup,
+    /// A series of `/metrics`: `name` or `name{label="value"}`.
+    pub(crate) metric: Option<String>,
+    pub(crate) tolerance: Tolerance,
+    /// What a suite compares the figure with. It has no part in the verdict.
+    pub(crate) aim: Option<f64>,
+}
+
+impl Probe {
+    /// The figure must be 0, for all readers.
+    pub(crate) fn zero(probe: Measure, name: &str) -> Self {
+        let (name, tolerance) = (Some(name.into()), Tolerance::Exactly(0.0));
+        Self { name, probe, protocol: None, readers: ReaderGroup::All, metric: None, tolerance, aim: None }
+    }
+
+    pub(crate) fn name(&self) -> String {
+        let readers = (self.readers != ReaderGroup::Spared).then(|| keyword(self.readers));
+        let words = [Some(keyword(self.probe)), self.metric.clone(), self.protocol.map(keyword), readers];
+        self.name.clone().unwrap_or_else(|| words.into_iter().flatten().collect::<Vec<_>>().join(" "))
+    }
+}
+
+/// The figures; `experiment/measure.rs` computes them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Measure {
+    GapMax,
+    GapP99,
+    LatencyP50,
+    LatencyP99,
+    FirstFrameP50,
+    FirstFrameP99,
+    BehindLive,
+    FramesLost,
+    FramesDuplicated,
+    FramesCorrupt,
+    FramesMixed,
+    Disconnects,
+    ReadersStalled,
+    PublishersRefused,
+    StandbysMissing,
+    PullOverlap,
+    ClaimGap,
+    ClaimP50,
+    ClaimP99,
+    ClaimsOutOfOrder,
+    OwnerConflicts,
+    OwnerChanges,
+    LeaderChanges,
+    ChangesAcknowledged,
+    ChangesLost,
+    NodesUnready,
+    NodesWithoutQuorum,
+    FalseAlarms,
+    DownTime,
+    HealTime,
+    Panics,
+    MemorySlope,
+    HeapSlope,
+    DescriptorSlope,
+    Metric,
+    MetricIncrease,
+    TraceBreaks,
+    TraceNodes,
+}
+
+impl Measure {
+    /// Empty for counts.
+    pub(crate) const fn unit(self) -> &'static str {
+        use Measure::*;
+        match self {
+            GapMax | GapP99 | LatencyP50 | LatencyP99 | FirstFrameP50 | FirstFrameP99 | BehindLive | PullOverlap
+            | ClaimGap | ClaimP50 | ClaimP99 | DownTime | HealTime => "ms",
+            MemorySlope | HeapSlope => "MB/h",
+            DescriptorSlope => "per hour",
+            _ => "",
+        }
+    }
+}
+
+/// Whose figures count.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum ReaderGroup {
+    /// Readers of the workload on nodes that no fault has stopped, drained or partitioned.
+    #[default]
+    Spared,
+    /// Those on the other nodes.
+    Hit,
+    /// Readers that a step has added.
+    Added,
+    All,
+}
+
+/// As in Chaos Toolkit: one value, or `[least, most]`.
+#[derive(Clone, Copy, Debug, PartialEq, Deserialize, Serialize)]
+#[serde(untagged, expecting = "a tolerance is a number, or [least, most]")]
+pub(crate) enum Tolerance {
+    Exactly(f64),
+    Between([f64; 2]),
+}
+
+impl Tolerance {
+    pub(crate) fn allows(self, value: f64) -> bool {
+        match self {
+            Self::Exactly(only) => value == only,
+            Self::Between([least, most]) => (least..=most).contains(&value),
+        }
+    }
+}
+
+impl std::fmt::Display for Tolerance {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Exactly(only) => write!(f, "{only}"),
+            Self::Between([least, most]) => write!(f, "{least} to {most}"),
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! What the types cannot say: fields that need each other, and limits.
+
+use std::time::Duration;
+
+use weft_cluster::limits::FAULT_LEASE_MAX;
+use weft_proto::id::PathName;
+
+use super::{Action, Experiment, Measure, Mode, Plane, Probe, Protocol, Step, StreamSpec, Tolerance};
+use crate::experiment::Result;
+
+/// Each is a thread of the tool.
+const CLIENTS_MAX: usize = 1000;
+const STEPS_MAX: usize = 1000;
+const INTERVAL_MIN: Duration = Duration::from_millis(10);
+
+impl Experiment {
+    pub(super) fn validate(&self) -> Result<()> {
+        let (name, streams) = (&self.metadata.name, &self.workload.streams);
+        // It names files.
+        let is_plain = name.len() <= 100 && !name.contains('/') && PathName::new(name).is_ok();
+        require(is_plain, "metadata.name needs 1 to 100 letters, digits, `-`, `_` or `.`")?;
+        require((1..=STEPS_MAX).contains(&self.method.len()), "`method` needs 1 to 1000 steps")?;
+        require((2..=7).contains(&self.cluster.nodes()), "cluster.nodes must be from 2 to 7")?;
+        require(self.runs.is_none_or(|runs| (1..=10_000).contains(&runs)), "`runs` must be from 1 to 10000")?;
+        let mut intervals = [self.workload.claims, self.workload.changes].into_iter().flatten();
+        require(intervals.all(|every| every.0 >= INTERVAL_MIN), "claims and changes come at most every 10ms")?;
+        for (index, stream) in streams.iter().enumerate() {
+            let is_new = streams[..index].iter().all(|other| other.path != stream.path);
+            let checked = require(is_new, "it is there twice").and_then(|()| stream.validate());
+            checked.map_err(|error| format!("stream {:?}: {error}", stream.path))?;
+        }
+        require(streams.iter().map(|stream| stream.count).sum::<usize>() <= CLIENTS_MAX, "at most 1000 streams")?;
+        for (number, step) in (1..).zip(&self.method) {
+            let checked = step.validate_times().and_then(|()| step.validate_parameters(self));
+            checked.map_err(|error| format!("step {number} ({:?}): {error}", step.name()))?;
+        }
+        self.probes()
+            .try_for_each(|probe| probe.validate(self).map_err(|error| format!("probe {:?}: {error}", probe.name())))
+    }
+}
+
+impl StreamSpec {
+    fn validate(&self) -> Result<()> {
+        PathName::new(&self.path).map_err(|error| error.to_string())?;
+        require((1..=CLIENTS_MAX).contains(&self.count), "`count` must be from 1 to 1000")?;
+        require((2..=240).contains(&self.fps), "`fps` must be from 2 to 240")?;
+        require(self.bitrate.0 <= 100_000_000, "`bitrate` is at most 100M")?;
+        require(self.publish != Protocol::Hls, "nobody can publish over HLS")?;
+        require(!self.pulled || self.standby_on.is_none(), "a pulled stream has no standby")
+    }
+}
+
+impl Step {
+    fn validate_times(&self) -> Result<()> {
+        use Action::*;
+        require(self.at.is_none() || self.after.is_none(), "give `at` or `after`, not both")?;
+        require(self.every.is_some() == self.until.is_some(), "`every` and `until` need each other")?;
+        require(self.every.is_none_or(|every| every.0 >= INTERVAL_MIN), "`every` is at least 10ms")?;
+        let is_instant = matches!(self.action, NodeKill | NodeRestart | CertExpire | Reset | PublisherMove | Check);
+        require(is_instant || self.duration.is_some(), "it needs a `duration`")?;
+        let fits = !self.action.is_leased() || self.duration.is_none_or(|duration| duration.1 < FAULT_LEASE_MAX);
+        require(fits, "a network or disk fault lasts less than an hour; repeat it with `every`")
+    }
+
+    fn validate_parameters(&self, experiment: &Experiment) -> Result<()> {
+        use Action::*;
+        // The field, whether it is there, the actions that need it, and those that may have it.
+        let fields: [(&str, bool, &[Action], &[Action]); 11] = [
+            ("delay", self.delay.is_some(), &[Delay, DiskSlow], &[Netem, Reorder]),
+            ("loss", self.loss.is_some(), &[Loss], &[Netem]),
+            ("duplicate", self.duplicate.is_some(), &[Duplicate], &[Netem]),
+            ("corrupt", self.corrupt.is_some(), &[Corrupt], &[Netem]),
+            ("reorder", self.reorder.is_some(), &[Reorder], &[Netem]),
+            ("bandwidth", self.bandwidth.is_some(), &[Bandwidth], &[Netem]),
+            ("timeOffset", self.time_offset.is_some(), &[ClockStep], &[]),
+            ("load", self.load.is_some(), &[CpuStress], &[]),
+            ("count", self.count.is_some(), &[ReaderStorm, PublisherFlap], &[]),
+            ("protocol", self.protocol.is_some(), &[], &[ReaderStorm, SlowReader]),
+            ("probes", !self.probes.is_empty(), &[Check], &[]),
+        ];
+        for (name, is_there, needing, allowing) in fields {
+            let is_needed = needing.contains(&self.action);
+            require(is_there || !is_needed, &format!("it needs `{name}`"))?;
+            require(
+                !is_there || is_needed || allowing.contains(&self.action),
+                &format!("its action takes no `{name}`"),
+            )?;
+        }
+        require(
+            self.action != Netem || fields.iter().any(|field| field.1),
+            "it needs `delay`, `loss` or another effect",
+        )?;
+        require(
+            self.count.is_none_or(|count| (1..=CLIENTS_MAX).contains(&(count as usize))),
+            "`count` must be from 1 to 1000",
+        )?;
+        let has_peers = self.action.is_on_network() && self.action != Bridge;
+        require(
+            has_peers || self.target.is_none() && self.plane == Plane::Mesh,
+            "its action takes no `target` or `plane`",
+        )?;
+        let peers = self.target.as_ref().and_then(|target| Some((target.mode?, target.value)));
+        for (mode, value) in peers.into_iter().chain([(self.mode, self.value)]) {
+            let is_counted = matches!(mode, Mode::Fixed | Mode::FixedPercent | Mode::RandomMaxPercent);
+            require(!is_counted || matches!(value, Some(1..=100)), "its mode needs a `value` from 1 to 100")?;
+        }
+        let stream = experiment.stream(self.path.as_deref());
+        require(
+            !matches!(self.action, SlowReader | ReaderStorm) || stream.is_some(),
+            "`path` is no stream of the workload",
+        )?;
+        let is_pushed = stream.is_some_and(|stream| !stream.pulled);
+        require(!self.action.is_on_publisher() || is_pushed, "`path` is no stream that the workload publishes")
+    }
+}
+
+impl Probe {
+    fn validate(&self, Experiment { workload, .. }: &Experiment) -> Result<()> {
+        use Measure::*;
+        let is_reversed = matches!(self.tolerance, Tolerance::Between([least, most]) if least > most);
+        require(!is_reversed, "write the tolerance as [least, most]")?;
+        let is_metric = matches!(self.probe, Metric | MetricIncrease);
+        require(
+            is_metric == self.metric.is_some(),
+            "`metric` and the probes metric and metric-increase need each other",
+        )?;
+        match self.probe {
+            ClaimGap | ClaimP50 | ClaimP99 | ClaimsOutOfOrder => {
+                require(workload.claims.is_some(), "it needs workload.claims")
+            }
+            ChangesAcknowledged | ChangesLost => require(workload.changes.is_some(), "it needs workload.changes"),
+            _ => Ok(()),
+        }
+    }
+}
+
+fn require(holds: bool, otherwise: &str) -> Result<()> {
+    if holds { Ok(()) } else { Err(otherwise.into()) }
+}

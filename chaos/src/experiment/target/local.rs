@@ -1,0 +1,213 @@
+//! A cluster of processes that the tool starts itself, in a folder that goes with them.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+
+use super::ports::PortBlock;
+use super::{Interruption, Node, START_TIMEOUT, Target, retry};
+use crate::access::AccessArgs;
+use crate::experiment::Result;
+use crate::experiment::guardian::{Guardian, Held, Undo};
+use crate::experiment::schema::{Action, ClusterSpec, Experiment};
+use crate::sys::process::{self, Signal};
+
+/// The keys of a node's ports, in their order in its block. Before them come the two of the mesh.
+const LISTENERS: [&str; 9] = ["rtp", "rtcp", "api", "metrics", "rtsp", "rtmp", "hls", "webrtc", "webrtcLocalUDP"];
+
+pub(crate) struct LocalCluster {
+    /// What is started from now on.
+    program: PathBuf,
+    folder: PathBuf,
+    variables: Vec<(&'static str, String)>,
+    ports: BTreeMap<String, PortBlock>,
+    nodes: Vec<Arc<Node>>,
+    processes: Mutex<BTreeMap<String, (Child, Held)>>,
+    guardian: Guardian,
+}
+
+impl LocalCluster {
+    pub(super) fn start(
+        weft: &Path,
+        upgrade_to: Option<&Path>,
+        experiment: &Experiment,
+        guardian: &Guardian,
+        collector: Option<String>,
+    ) -> Result<Self> {
+        let (spec, variables) = (&experiment.cluster, variables(experiment, collector)?);
+        let folder = std::env::temp_dir().join(format!("weft-chaos-{:016x}", rand::random::<u64>()));
+        process::create_private_folder(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
+        guardian.hold(Undo::RemoveFolder(folder.clone()))?;
+        let names: Vec<String> = ('a'..='z').take(spec.nodes()).map(String::from).collect();
+        let ports = names.iter().map(|name| Ok((name.clone(), PortBlock::reserve()?))).collect::<Result<_>>()?;
+        let (nodes, processes, guardian) = (Vec::new(), Mutex::default(), guardian.clone());
+        let mut this = Self { program: weft.into(), folder, variables, ports, nodes, processes, guardian };
+
+        let secret = format!("{:032x}", rand::random::<u128>());
+        let configs: Vec<Value> =
+            names.iter().enumerate().map(|(index, name)| this.config(index, name, spec)).collect();
+        for (name, config) in names.iter().zip(&configs) {
+            this.write(name, "cluster.key", &secret)?;
+            this.write(name, "clock", "+0")?;
+            this.write(name, "weft.yml", &format!("{config:#}"))?;
+            this.spawn(name)?;
+        }
+        for (name, config) in names.iter().zip(&configs) {
+            let mut node = this.await_node(config["apiAddress"].as_str().unwrap_or_default())?;
+            node.labels.extend(spec.labels.get(name).cloned().unwrap_or_default());
+            this.nodes.push(Arc::new(node));
+        }
+        this.program = upgrade_to.unwrap_or(weft).into();
+        Ok(this)
+    }
+
+    /// A file in a node's folder: `weft.yml`, `log`, `clock`, or one in `data`.
+    pub(crate) fn file(&self, node: &str, name: &str) -> PathBuf {
+        self.folder.join(node).join(name)
+    }
+
+    pub(crate) fn read(&self, node: &str, name: &str) -> Result<String> {
+        fs::read_to_string(self.file(node, name)).map_err(|error| format!("{name} of node {node}: {error}"))
+    }
+
+    /// In one step, for the node may be reading it.
+    pub(crate) fn write(&self, node: &str, name: &str, text: &str) -> Result<()> {
+        let (file, draft) = (self.file(node, name), self.file(node, &format!("{name}.draft")));
+        let written = fs::create_dir_all(self.folder.join(node)).and_then(|()| fs::write(&draft, text));
+        written.and_then(|()| fs::rename(draft, &file)).map_err(|error| format!("{}: {error}", file.display()))
+    }
+
+    /// Kills all nodes, which also frees the clients that wait for them.
+    pub(crate) fn stop(&self) {
+        self.ports.keys().for_each(|node| self.end(node, Signal::Kill));
+    }
+
+    fn config(&self, index: usize, name: &str, spec: &ClusterSpec) -> Value {
+        let address = |block: &PortBlock, index| format!("127.0.0.1:{}", block.port(index));
+        let peers: Vec<String> = self.ports.values().map(|block| address(block, 0)).collect();
+        let mut config = json!({
+            "chaos": true,
+            "metrics": true,
+            "metricsPerSession": false,
+            "rtspTransports": ["tcp", "udp"],
+            "webrtcIPsFromInterfaces": false,
+            "webrtcAdditionalHosts": ["127.0.0.1"],
+            "cluster": {
+                "node": name,
+                "zone": spec.zones.iter().cycle().nth(index).map_or("", String::as_str),
+                "address": peers[index],
+                "bootstrap": {"expect": peers.len(), "peers": peers, "secretFile": "cluster.key"},
+            },
+        });
+        for (listener, index) in LISTENERS.iter().zip(2..) {
+            config[format!("{listener}Address")] = address(&self.ports[name], index).into();
+        }
+        for (key, value) in &spec.config {
+            match (&mut config[key], value) {
+                (Value::Object(own), Value::Object(more)) => own.extend(more.clone()),
+                (own, value) => *own = value.clone(),
+            }
+        }
+        config
+    }
+
+    fn spawn(&self, node: &str) -> Result<()> {
+        let log = || {
+            File::options().create(true).append(true).open(self.file(node, "log")).map_err(|error| error.to_string())
+        };
+        let mut command = Command::new(&self.program);
+        command.args(["--config", "weft.yml", "--data", "data"]).current_dir(self.folder.join(node));
+        // The operator's own variables would override the configuration.
+        let is_setting = |name: &str| ["WEFT_", "MTX_", "RTSP_", "OTEL_"].iter().any(|prefix| name.starts_with(prefix));
+        command.env_clear().envs(std::env::vars_os().filter(|(name, _)| !is_setting(&name.to_string_lossy())));
+        command.envs(self.variables.clone()).stdin(Stdio::null()).stdout(log()?).stderr(log()?);
+        let child = process::spawn_apart(&mut command)
+            .map_err(|error| format!("cannot run {}: {error}; name the server with --weft", self.program.display()))?;
+        let held = self.guardian.hold(Undo::Kill(child.id()))?;
+        self.processes.lock().insert(node.into(), (child, held));
+        Ok(())
+    }
+
+    /// Gives up at once, with its last words, if any node ends.
+    fn await_node(&self, address: &str) -> Result<Node> {
+        retry(START_TIMEOUT, || {
+            for (name, (child, _)) in self.processes.lock().iter_mut() {
+                if let Ok(Some(status)) = child.try_wait() {
+                    return Ok(Err(format!("node {name} has ended ({status}):\n{}", self.read(name, "log")?.trim())));
+                }
+            }
+            Node::discover(&format!("http://{address}"), &AccessArgs::default(), Some).map(Ok)
+        })?
+    }
+
+    /// Whether the process was there to take it.
+    fn signal(&self, node: &str, signal: Signal) -> bool {
+        let running = |(child, _): &mut (Child, Held)| matches!(child.try_wait(), Ok(None)).then(|| child.id());
+        self.processes.lock().get_mut(node).and_then(running).map(|pid| process::signal(pid, signal)).is_some()
+    }
+
+    /// Ends a node's process, if there is one, and waits for it.
+    pub(crate) fn end(&self, node: &str, signal: Signal) {
+        self.signal(node, signal);
+        let process = self.processes.lock().remove(node);
+        if let Some((mut child, held)) = process {
+            let _ = child.wait();
+            held.release();
+        }
+    }
+}
+
+impl Target for LocalCluster {
+    fn nodes(&self) -> Vec<Arc<Node>> {
+        self.nodes.clone()
+    }
+
+    fn interrupt(&self, node: &str, how: Interruption) -> Result<Option<Held>> {
+        // A restart must not hide a crash.
+        if !self.signal(node, Signal::Continue) {
+            return Err(format!("node {node} has ended by itself"));
+        }
+        match how {
+            Interruption::Kill => self.end(node, Signal::Kill),
+            Interruption::Terminate => self.end(node, Signal::Terminate),
+            Interruption::Pause => drop(self.signal(node, Signal::Stop)),
+        }
+        Ok(None)
+    }
+
+    fn restore(&self, node: &str, from: Interruption) -> Result<()> {
+        if from != Interruption::Pause {
+            return self.spawn(node);
+        }
+        self.signal(node, Signal::Continue);
+        Ok(())
+    }
+
+    fn local(&self) -> Option<&LocalCluster> {
+        Some(self)
+    }
+}
+
+impl Drop for LocalCluster {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+fn variables(experiment: &Experiment, collector: Option<String>) -> Result<Vec<(&'static str, String)>> {
+    let mut variables = Vec::from_iter(collector.map(|url| ("OTEL_EXPORTER_OTLP_ENDPOINT", url)));
+    if experiment.method.iter().any(|step| step.action == Action::ClockStep) {
+        let library = process::libfaketime().ok_or("clock-step needs libfaketime: apt-get install libfaketime")?;
+        variables.extend([("LD_PRELOAD", library.display().to_string()), ("FAKETIME_TIMESTAMP_FILE", "clock".into())]);
+        variables.extend(
+            ["FAKETIME_NO_CACHE", "FAKETIME_DONT_FAKE_MONOTONIC", "FAKETIME_DISABLE_SHM", "NO_FAKE_STAT"]
+                .map(|name| (name, "1".into())),
+        );
+    }
+    Ok(variables)
+}

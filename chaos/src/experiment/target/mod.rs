@@ -1,0 +1,137 @@
+//! Where an experiment runs: processes of the tool's own, containers, pods, or any cluster by its API.
+
+mod api;
+mod compose;
+mod kubernetes;
+mod local;
+mod node;
+mod ports;
+mod remote;
+
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+pub(super) use self::api::{ApiClient, ClusterStatus, PathStatus};
+pub(super) use self::local::LocalCluster;
+pub(super) use self::node::Node;
+use super::Result;
+use super::guardian::{Guardian, Held};
+use super::schema::{Action, Experiment, keyword};
+use crate::access::AccessArgs;
+use crate::sys::process;
+
+/// A pod may have to be scheduled first.
+const START_TIMEOUT: Duration = Duration::from_secs(90);
+
+/// A running cluster.
+pub(super) trait Target: Send + Sync {
+    /// Sorted by name. Addresses may change when a node restarts.
+    fn nodes(&self) -> Vec<Arc<Node>>;
+
+    /// Stops a node's process. What is returned brings it back if the tool dies.
+    fn interrupt(&self, node: &str, how: Interruption) -> Result<Option<Held>>;
+
+    /// Lets it run again.
+    fn restore(&self, node: &str, from: Interruption) -> Result<()>;
+
+    /// For faults that need the node's files.
+    fn local(&self) -> Option<&LocalCluster> {
+        None
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Interruption {
+    Kill,
+    Terminate,
+    Pause,
+}
+
+/// A target as the command line names it.
+#[derive(Clone, Debug)]
+pub(super) enum TargetSpec {
+    Local { weft: PathBuf, upgrade_to: Option<PathBuf> },
+    Compose { project: String },
+    Kubernetes { namespace: String, selector: String },
+    Api { urls: Vec<String> },
+}
+
+impl TargetSpec {
+    pub(super) const fn kind(&self) -> &'static str {
+        match self {
+            Self::Local { .. } => "local processes",
+            Self::Compose { .. } => "Compose",
+            Self::Kubernetes { .. } => "Kubernetes",
+            Self::Api { .. } => "API",
+        }
+    }
+
+    /// Why this kind of target cannot run the experiment.
+    pub(super) fn objection(&self, experiment: &Experiment) -> Option<String> {
+        use Action::*;
+        let lacks = |action: &Action| match (self, action) {
+            (_, MembershipChange | CertExpire | ClockStep | CpuStress) => true,
+            // The first process of a container takes no SIGSTOP from inside it.
+            (Self::Kubernetes { .. }, NodePause) => true,
+            (Self::Api { .. }, action) => action.stops_process(),
+            _ => false,
+        };
+        let missing = [
+            experiment.method.iter().map(|step| step.action).find(lacks).map(keyword),
+            experiment.needs_traces().then(|| "a trace probe".into()),
+            (!experiment.cluster.config.is_empty()).then(|| "cluster.config".into()),
+            (!experiment.cluster.zones.is_empty()).then(|| "cluster.zones".into()),
+        ];
+        let missing = missing.into_iter().flatten().next().filter(|_| !matches!(self, Self::Local { .. }))?;
+        Some(format!("{missing} is not possible with the target {}", self.kind()))
+    }
+
+    /// Starts or finds the cluster. Local nodes send their traces to `collector`.
+    pub(super) fn open(
+        &self,
+        experiment: &Experiment,
+        access: &AccessArgs,
+        guardian: &Guardian,
+        collector: Option<String>,
+    ) -> Result<Box<dyn Target>> {
+        Ok(match self {
+            Self::Local { weft, upgrade_to } => {
+                Box::new(LocalCluster::start(weft, upgrade_to.as_deref(), experiment, guardian, collector)?)
+            }
+            Self::Compose { project } => Box::new(compose::ComposeProject::find(project, access, guardian)?),
+            Self::Kubernetes { namespace, selector } => {
+                Box::new(kubernetes::Pods::find(namespace, selector, access, guardian)?)
+            }
+            Self::Api { urls } => Box::new(remote::RemoteCluster::find(urls, access)?),
+        })
+    }
+}
+
+/// Runs a program, without a shell, and gives what it prints.
+pub(super) fn execute(words: &[impl AsRef<str>]) -> Result<String> {
+    let words: Vec<&str> = words.iter().map(AsRef::as_ref).collect();
+    let (program, arguments) = words.split_first().ok_or("an empty command")?;
+    let mut command = Command::new(program);
+    command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let output = process::spawn_apart(&mut command).and_then(|child| child.wait_with_output());
+    let output = output.map_err(|error| format!("cannot run {program}: {error}"))?;
+    match output.status.success() {
+        true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
+        false => Err(format!("{}: {}", words.join(" "), String::from_utf8_lossy(&output.stderr).trim())),
+    }
+}
+
+/// Tries until it works; the last error if the time is over first, or the operator has interrupted the tool.
+pub(super) fn retry<T>(within: Duration, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
+    let began = Instant::now();
+    loop {
+        match attempt() {
+            Err(_) if began.elapsed() < within && !process::is_interrupted() => {
+                std::thread::sleep((began.elapsed() / 10).clamp(Duration::from_millis(5), Duration::from_millis(250)));
+            }
+            last => return last,
+        }
+    }
+}

@@ -1,0 +1,36 @@
+//! Blocks of free ports on the loopback.
+//!
+//! They lie below those that the kernel gives out, so a node that was killed finds its ports free when it returns. A block is
+//! held by binding its first port, which keeps several runs apart and leaves no lock behind.
+
+use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+
+use crate::experiment::Result;
+
+const FIRST: u16 = 10_000;
+const BLOCK_PORTS: u16 = 50;
+const BLOCKS: u16 = 440;
+
+pub(super) struct PortBlock {
+    first: u16,
+    _lock: UdpSocket,
+}
+
+impl PortBlock {
+    pub(super) fn reserve() -> Result<Self> {
+        let at = |port| (Ipv4Addr::LOCALHOST, port);
+        let take = |block: u16| {
+            let first = FIRST + block % BLOCKS * BLOCK_PORTS;
+            let lock = UdpSocket::bind(at(first)).ok()?;
+            let is_free = |port| TcpListener::bind(at(port)).is_ok() && UdpSocket::bind(at(port)).is_ok();
+            (first + 1..first + BLOCK_PORTS).all(is_free).then_some(Self { first, _lock: lock })
+        };
+        let start = rand::random_range(0..BLOCKS);
+        (start..start + BLOCKS).find_map(take).ok_or_else(|| "no free ports between 10000 and 32000".into())
+    }
+
+    /// An even index gives an even port.
+    pub(super) const fn port(&self, index: u16) -> u16 {
+        self.first + 2 + index
+    }
+}

@@ -1,0 +1,44 @@
+//! The tool as an RTSP camera with any number of streams, for the cluster to pull.
+
+use std::io;
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::feed::{FeedOrder, feed, with_offer};
+use crate::experiment::Result;
+use crate::experiment::run::Run;
+use crate::experiment::schema::StreamSpec;
+use crate::probe::rtsp::CameraSession;
+
+/// How soon the end of the run is noticed.
+const ACCEPT_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// Gives the camera's address.
+pub(super) fn start(run: &Arc<Run>, stream: &StreamSpec) -> Result<SocketAddr> {
+    let (listener, address) =
+        listen(&run.target.nodes()[0].api.url.authority).map_err(|error| format!("start the camera: {error}"))?;
+    let stream = Arc::new(stream.clone());
+    run.spawn(move |run| {
+        for socket in listener.incoming().take_while(|_| !run.over.is_set()).flatten() {
+            let stream = stream.clone();
+            // However a pull ends, readers tell what that meant.
+            run.spawn(move |run| drop(serve(run, &stream, socket)));
+        }
+    });
+    Ok(address)
+}
+
+/// On the address from which this machine reaches a node.
+fn listen(node: &str) -> io::Result<(TcpListener, SocketAddr)> {
+    let listener = TcpListener::bind((TcpStream::connect(node)?.local_addr()?.ip(), 0))?;
+    socket2::SockRef::from(&listener).set_read_timeout(Some(ACCEPT_TIMEOUT))?;
+    let address = listener.local_addr()?;
+    Ok((listener, address))
+}
+
+fn serve(run: &Run, stream: &StreamSpec, socket: TcpStream) -> io::Result<()> {
+    let mut session = with_offer(stream, |offer| CameraSession::accept(socket, offer))?;
+    let path = session.path.clone();
+    feed(run, stream, (&path, None), &mut session, || FeedOrder::Send)
+}

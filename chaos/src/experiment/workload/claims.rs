@@ -1,0 +1,34 @@
+//! Publishers that race: in each round, one on every node claims the same new path.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::feed::with_offer;
+use crate::experiment::observe::ClaimRecord;
+use crate::experiment::run::Run;
+use crate::experiment::schema::{Protocol, StreamSpec};
+use crate::experiment::{Result, nanos};
+use crate::probe::clock::now_ns;
+use crate::probe::protocol::{self, StreamParams, Transport};
+
+pub(super) fn start(run: &Arc<Run>, every: Duration) {
+    for node in run.target.nodes() {
+        run.spawn(move |run| {
+            with_offer(&StreamSpec { audio: false, ..StreamSpec::default() }, |offer| {
+                let rounds = std::iter::repeat_with(|| now_ns() / nanos(every) + 1);
+                for round in rounds.take_while(|round| run.over.sleep_until(round * nanos(every))) {
+                    let record = claim(run, &node.name, format!("{}claim-{round}", run.prefix), offer);
+                    run.seen.lock().claims.extend(record);
+                }
+            });
+        });
+    }
+}
+
+fn claim(run: &Run, name: &str, path: String, offer: StreamParams<'_>) -> Result<ClaimRecord> {
+    let (node, began_ns) = (run.node(name)?, now_ns());
+    let publisher = protocol::publish(&node.url(Protocol::Rtsp, &path)?, Transport::Tcp, offer);
+    let (time, is_granted) = (began_ns..now_ns(), publisher.is_ok());
+    let ownership = is_granted.then(|| node.api.path(&path).ok()?.ownership()).flatten();
+    Ok(ClaimRecord { path, node: name.into(), time, read_ns: now_ns(), is_granted, ownership })
+}

@@ -1,0 +1,109 @@
+//! A publisher that comes back: at the next node, or at its own as a standby if the stream has two publishers.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::RECONNECT;
+use super::feed::{FeedOrder, feed, with_offer};
+use crate::experiment::Result;
+use crate::experiment::run::Run;
+use crate::experiment::schema::StreamSpec;
+use crate::probe::ProbeError;
+use crate::probe::protocol::{self, Transport};
+
+pub(in crate::experiment) struct Encoder {
+    stream: StreamSpec,
+    path: String,
+    pub(crate) state: Mutex<EncoderState>,
+}
+
+/// Faults change the first three.
+#[derive(Debug, Default)]
+pub(crate) struct EncoderState {
+    /// Where it publishes, or tries next.
+    pub(crate) node: String,
+    /// Faults that keep it disconnected.
+    pub(crate) drops: u32,
+    /// Faults that keep it silent.
+    pub(crate) stalls: u32,
+    /// Frames that it has left out for those.
+    pub(crate) skipped: u64,
+    pub(crate) connections: u32,
+    pub(crate) refusals: u32,
+    is_standby: bool,
+    connected_to: Option<String>,
+    error: String,
+}
+
+impl Encoder {
+    pub(crate) fn new(stream: &StreamSpec, path: &str, node: &str, is_standby: bool) -> Self {
+        let state = EncoderState { node: node.into(), is_standby, ..EncoderState::default() };
+        Self { stream: stream.clone(), path: path.into(), state: Mutex::new(state) }
+    }
+
+    /// The node that has accepted it.
+    pub(crate) fn connection(&self) -> Result<String> {
+        let state = self.state.lock();
+        state.connected_to.clone().ok_or_else(|| format!("the publisher is not connected. {}", state.error))
+    }
+
+    pub(super) fn keep_publishing(&self, run: &Run) {
+        while !run.over.is_set() {
+            let is_dropped = self.state.lock().drops > 0;
+            if is_dropped {
+                run.over.sleep(RECONNECT / 5);
+            } else if self.publish(run).is_err() {
+                if self.stream.standby_on.is_none() {
+                    let (nodes, mut state) = (run.target.nodes(), self.state.lock());
+                    state.node = nodes.iter().find(|node| node.name > state.node).unwrap_or(&nodes[0]).name.clone();
+                }
+                run.over.sleep(RECONNECT);
+            }
+        }
+    }
+
+    /// One connection, to its end. An error unless it was told to leave.
+    pub(in crate::experiment) fn publish(&self, run: &Run) -> Result<()> {
+        let published = self.connect_and_feed(run);
+        let mut state = self.state.lock();
+        state.is_standby |= state.connected_to.take().is_some() && self.stream.standby_on.is_some();
+        state.error = published.clone().err().unwrap_or_default();
+        published
+    }
+
+    fn connect_and_feed(&self, run: &Run) -> Result<()> {
+        let node = self.state.lock().node.clone();
+        let mut url = run.node(&node)?.url(self.stream.publish, &self.path)?;
+        if self.state.lock().is_standby {
+            url.query = "?standby=1".into();
+        }
+        let connected = with_offer(&self.stream, |offer| protocol::publish(&url, Transport::Tcp, offer));
+        if matches!(connected, Err(ProbeError::Refused { .. } | ProbeError::Session { .. })) {
+            self.state.lock().refusals += 1;
+            run.seen.lock().publishers_refused += 1;
+        }
+        let mut sink = connected.map_err(|error| error.to_string())?;
+        self.state.lock().connections += 1;
+        self.state.lock().connected_to = Some(node.clone());
+        let order = || self.state.lock().order(&node);
+        feed(run, &self.stream, (&self.path, Some(&node)), &mut *sink, order).map_err(|error| error.to_string())
+    }
+}
+
+impl EncoderState {
+    fn order(&mut self, connected_to: &str) -> FeedOrder {
+        if self.drops > 0 || self.node != connected_to {
+            return FeedOrder::Stop;
+        }
+        self.skipped += u64::from(self.stalls > 0);
+        if self.stalls > 0 { FeedOrder::Skip } else { FeedOrder::Send }
+    }
+}
+
+impl Run {
+    /// The first publisher of a path, and then its standby.
+    pub(in crate::experiment) fn encoders_of(&self, path: &str) -> Vec<Arc<Encoder>> {
+        self.encoders.lock().iter().filter(|encoder| encoder.path == path).cloned().collect()
+    }
+}

@@ -1,0 +1,80 @@
+//! Sends a stream into one connection, in real time.
+
+use std::io;
+
+use crate::experiment::SECOND_NS;
+use crate::experiment::observe::PublisherRecord;
+use crate::experiment::run::Run;
+use crate::experiment::schema::StreamSpec;
+use crate::probe::aac;
+use crate::probe::clock::now_ns;
+use crate::probe::h264::H264Generator;
+use crate::probe::protocol::{Sink, StreamParams};
+
+/// What to do with the next frame.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum FeedOrder {
+    Send,
+    Skip,
+    Stop,
+}
+
+/// Calls `connect` with the description of a stream.
+pub(super) fn with_offer<T>(stream: &StreamSpec, connect: impl FnOnce(StreamParams<'_>) -> T) -> T {
+    let generator = generator(stream, 0);
+    let (sps, pps) = generator.parameter_sets();
+    connect(StreamParams { sps, pps, audio: stream.audio })
+}
+
+/// Until `order` says to stop, the run is over, or the connection fails.
+pub(super) fn feed(
+    run: &Run,
+    stream: &StreamSpec,
+    (path, node): (&str, Option<&str>),
+    sink: &mut dyn Sink,
+    order: impl Fn() -> FeedOrder,
+) -> io::Result<()> {
+    let (number, zero_ns) = {
+        let publishers = &mut run.seen.lock().publishers;
+        let number = u16::try_from(publishers.len())
+            .map_err(|_| io::Error::other("a run has at most 65536 connections of publishers"))?;
+        publishers.push(PublisherRecord { path: path.into(), node: node.map(Into::into), time: now_ns()..now_ns() });
+        (number, publishers[0].time.start)
+    };
+    let (fps, sound, mut generator) = (u64::from(stream.fps), sink.sound(), generator(stream, number));
+    let current = || (now_ns() - zero_ns) * fps / SECOND_NS;
+    let first = current() + 1;
+    let (mut frame, mut samples, mut sent) = (first, 0, None);
+    while run.over.sleep_until(zero_ns + frame * SECOND_NS / fps) {
+        let is_sent = match order() {
+            // A live encoder drops what it could not send for a second.
+            FeedOrder::Send => current() < frame + fps,
+            FeedOrder::Skip => false,
+            FeedOrder::Stop => break,
+        };
+        if is_sent {
+            if sent.replace(frame) != Some(frame - 1) || sink.wants_key() {
+                generator.begin_group();
+            }
+            generator.skip_to(frame as u32);
+            sink.video(&generator.unit(now_ns()), (frame - first) * 90_000 / fps)?;
+            run.seen.lock().publishers[usize::from(number)].time.end = now_ns();
+        }
+        while stream.audio && samples * fps <= (frame - first) * u64::from(aac::RATE) {
+            if is_sent {
+                sink.audio(sound.frame, samples)?;
+            }
+            samples += u64::from(sound.samples);
+        }
+        if is_sent && (frame - first).is_multiple_of(fps) {
+            sink.maintain(now_ns())?;
+        }
+        frame += 1;
+    }
+    Ok(())
+}
+
+fn generator(stream: &StreamSpec, number: u16) -> H264Generator {
+    let group = (stream.gop.0.as_secs_f64() * f64::from(stream.fps)).round() as u32;
+    H264Generator::new(number, stream.bitrate.0, stream.fps, group)
+}

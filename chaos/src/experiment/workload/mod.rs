@@ -1,0 +1,103 @@
+//! The clients of an experiment. They reconnect as real ones do, and write down what they see.
+
+mod camera;
+pub(super) mod changes;
+mod claims;
+mod encoder;
+mod feed;
+mod viewer;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+pub(super) use self::encoder::Encoder;
+pub(super) use self::viewer::{Viewer, Visit};
+use super::Result;
+use super::guardian::Undo;
+use super::run::Run;
+use super::schedule::Seeded;
+use super::schema::{Mode, Selector, StreamSpec};
+use super::select::choose;
+use super::target::retry;
+
+/// Between two attempts of a client. It is part of each gap that needs a new connection.
+const RECONNECT: Duration = Duration::from_millis(50);
+
+pub(super) fn start(run: &Arc<Run>, seed: u64) -> Result<()> {
+    crate::sys::raise_descriptor_limit();
+    let (workload, mut random) = (&run.experiment.workload, Seeded::new(seed));
+    if run.target.local().is_none() {
+        // Never released: the guardian tidies up after every run.
+        run.guardian
+            .hold(Undo::RemovePaths { api: run.target.nodes()[0].api.base.clone(), prefix: run.prefix.clone() })?;
+    }
+    for stream in &workload.streams {
+        start_stream(run, stream, &mut random).map_err(|error| format!("stream {}: {error}", stream.path))?;
+    }
+    if let Some(every) = workload.claims {
+        configure(run, &format!("~^{}claim-", run.prefix), &json!({"overridePublisher": true}))?;
+        claims::start(run, every.0);
+    }
+    if let Some(every) = workload.changes {
+        run.spawn(move |run| changes::keep_changing(run, every.0));
+    }
+    Ok(())
+}
+
+fn start_stream(run: &Arc<Run>, stream: &StreamSpec, random: &mut Seeded) -> Result<()> {
+    let first = run.path(&stream.path);
+    let paths: Vec<String> =
+        std::iter::once(first.clone()).chain((1..stream.count).map(|copy| format!("{first}-{copy}"))).collect();
+    let camera = stream.pulled.then(|| camera::start(run, stream)).transpose()?;
+    for path in &paths {
+        let mut keys = Value::from(stream.config.clone());
+        if let Some(camera) = camera {
+            (keys["source"], keys["rtspTransport"]) = (format!("rtsp://{camera}/{path}").into(), "tcp".into());
+        }
+        configure(run, path, &keys)?;
+        if camera.is_none() {
+            start_encoders(run, stream, path, random)?;
+        }
+    }
+    run.seen.lock().with_standby.extend(stream.standby_on.as_ref().map(|_| first));
+    let within = run.experiment.steady_state.within.0;
+    for node in retry(within, || choose(run.matching(&stream.read_on)?, (Mode::All, None), 1, random))? {
+        for protocol in stream.read.clone().unwrap_or_else(|| node.urls.keys().copied().collect()) {
+            for path in &paths {
+                node.url(protocol, path)?;
+                let viewer = Viewer::new(run, &node.name, stream, path, protocol, None);
+                run.spawn(move |run| viewer.watch(run));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn start_encoders(run: &Arc<Run>, stream: &StreamSpec, path: &str, random: &mut Seeded) -> Result<()> {
+    let mut start = |selector: &Selector, beside: Option<&str>| -> Result<String> {
+        let mut nodes = run.matching(selector)?;
+        nodes.retain(|node| Some(node.name.as_str()) != beside);
+        let node = choose(nodes, (Mode::One, None), 1, random)?.remove(0);
+        node.url(stream.publish, path)?;
+        let encoder = Arc::new(Encoder::new(stream, path, &node.name, beside.is_some()));
+        run.encoders.lock().push(encoder.clone());
+        let publishing = encoder.clone();
+        run.spawn(move |run| publishing.keep_publishing(run));
+        // Or the standby might be the first.
+        retry(run.experiment.steady_state.within.0, || encoder.connection())?;
+        Ok(node.name.clone())
+    };
+    let first = start(&stream.publish_on, None)?;
+    stream.standby_on.iter().try_for_each(|selector| start(selector, Some(&first)).map(drop))
+}
+
+/// Adds a path, and waits until all nodes know it: a cluster in production may allow no others.
+fn configure(run: &Run, name: &str, keys: &Value) -> Result<()> {
+    let nodes = run.target.nodes();
+    retry(run.experiment.steady_state.within.0, || {
+        nodes[0].api.knows_path(name).or_else(|_| nodes[0].api.add_path(name, keys))?;
+        nodes.iter().try_for_each(|node| node.api.knows_path(name))
+    })
+}

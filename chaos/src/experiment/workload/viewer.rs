@@ -1,0 +1,88 @@
+//! A reader that stays with its node, and connects again whenever it must.
+
+use super::RECONNECT;
+use crate::experiment::observe::ReaderRecord;
+use crate::experiment::run::Run;
+use crate::experiment::schema::{Protocol, StreamSpec};
+use crate::experiment::{Result, SECOND_NS};
+use crate::probe::clock::now_ns;
+use crate::probe::protocol::{self, RtcpMode, Transport};
+use crate::probe::reader::SingleReader;
+
+/// Longer than a node holds readers without a publisher (`readerHold`): by then the connection is dead.
+const SILENCE_NS: u64 = 12 * SECOND_NS;
+
+pub(in crate::experiment) struct Viewer {
+    /// Of its record.
+    pub(crate) index: usize,
+    node: String,
+    path: String,
+    protocol: Protocol,
+    visit: Option<Visit>,
+}
+
+/// The times of a reader that a step adds.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Visit {
+    /// Until then it leaves everything in its socket.
+    pub(crate) reads_from_ns: u64,
+    pub(crate) leaves_ns: u64,
+}
+
+impl Viewer {
+    pub(in crate::experiment) fn new(
+        run: &Run,
+        node: &str,
+        stream: &StreamSpec,
+        path: &str,
+        protocol: Protocol,
+        visit: Option<Visit>,
+    ) -> Self {
+        let readers = &mut run.seen.lock().readers;
+        readers.push(ReaderRecord::new(node, path, protocol, stream.fps, visit.is_some()));
+        Self { index: readers.len() - 1, node: node.into(), path: path.into(), protocol, visit }
+    }
+
+    pub(in crate::experiment) fn watch(&self, run: &Run) {
+        while self.stays(run) {
+            if let Err(error) = self.read(run) {
+                let mut seen = run.seen.lock();
+                seen.readers[self.index].disconnected(now_ns());
+                seen.last_error = Some(format!("{} on node {}: {error}", self.protocol.title(), self.node));
+                drop(seen);
+                run.over.sleep(RECONNECT);
+            }
+        }
+    }
+
+    fn stays(&self, run: &Run) -> bool {
+        !run.over.is_set() && self.visit.is_none_or(|visit| now_ns() < visit.leaves_ns && !run.aborted.is_set())
+    }
+
+    /// One connection. An error unless the reader has left by itself.
+    fn read(&self, run: &Run) -> Result<()> {
+        let (url, kills) = (run.node(&self.node)?.url(self.protocol, &self.path)?, self.kills(run));
+        let session = protocol::read(&url, Transport::Tcp, RtcpMode::AsBrowsers).map_err(|error| error.to_string())?;
+        let joining = session.asked_ns..session.joined_ns;
+        let mut reader = SingleReader::new(session).map_err(|error| error.to_string())?;
+        run.aborted.sleep_until(self.visit.map_or(0, |visit| visit.reads_from_ns));
+        let mut heard_ns = now_ns();
+        while self.stays(run) {
+            let frames = reader.read().ok_or("the connection has ended")?;
+            if let Some(last) = frames.last() {
+                heard_ns = last.arrived_ns;
+                let record = &mut run.seen.lock().readers[self.index];
+                frames.into_iter().for_each(|frame| record.frame(frame, &joining));
+                record.behind_ns = record.behind_ns.or(reader.behind_ns());
+            } else if now_ns() > heard_ns + SILENCE_NS || self.kills(run) != kills {
+                return Err("nothing comes any more".into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Nothing tells a WebRTC reader that its node was killed. A browser finds out by its ICE checks; this one is told.
+    fn kills(&self, run: &Run) -> u32 {
+        run.seen.lock().nodes.get(&self.node).filter(|_| self.protocol == Protocol::Webrtc).map_or(0, |node| node.kills)
+    }
+}

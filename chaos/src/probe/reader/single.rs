@@ -1,0 +1,58 @@
+//! One reader on its caller's thread, which hands out each frame: for experiments, where publishers change.
+
+use super::connection::{Connection, ReadBuffers};
+use super::{CATCH_UP_MS, EndpointMeter, IDLE_MS, MAINTAIN_NS, ReaderId};
+use crate::probe::ProbeError;
+use crate::probe::clock::now_ns;
+use crate::probe::protocol::ReaderSession;
+use crate::probe::stamp::Stamp;
+use crate::sys::Epoll;
+
+/// A video unit that arrived in full.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ReceivedFrame {
+    pub(crate) stamp: Stamp,
+    pub(crate) arrived_ns: u64,
+    /// Its bytes are not those that were sent.
+    pub(crate) is_corrupt: bool,
+}
+
+pub(crate) struct SingleReader {
+    connection: Connection,
+    epoll: Epoll,
+    buffers: ReadBuffers,
+    meter: EndpointMeter,
+    maintained_ns: u64,
+}
+
+impl SingleReader {
+    pub(crate) fn new(session: ReaderSession) -> Result<Self, ProbeError> {
+        let (epoll, mut meter) = (Epoll::new().map_err(ProbeError::io("create epoll"))?, EndpointMeter::new(u64::MAX));
+        let mut connection = Connection::new(session, ReaderId::default(), true);
+        connection.stats.frames = Some(Vec::new());
+        connection.enter(&epoll, 0, &mut meter);
+        Ok(Self { connection, epoll, buffers: ReadBuffers::new(), meter, maintained_ns: now_ns() })
+    }
+
+    /// Waits a short while for frames. `None` once the connection has ended.
+    pub(crate) fn read(&mut self) -> Option<Vec<ReceivedFrame>> {
+        if self.connection.stats.ended {
+            return None;
+        }
+        let (is_behind, mut tokens) = (self.connection.catch_up(now_ns(), &mut self.meter), Vec::new());
+        self.epoll.wait(&mut tokens, if is_behind { CATCH_UP_MS } else { IDLE_MS }).ok()?;
+        for token in tokens {
+            self.connection.read(token, &mut self.buffers, &mut self.meter);
+        }
+        if now_ns() > self.maintained_ns + MAINTAIN_NS {
+            self.maintained_ns = now_ns();
+            self.connection.maintain(self.maintained_ns);
+        }
+        self.connection.stats.frames.replace(Vec::new())
+    }
+
+    /// How far behind live a player is two seconds after its first picture.
+    pub(crate) const fn behind_ns(&self) -> Option<u64> {
+        self.connection.stats.behind_ns
+    }
+}

@@ -1,0 +1,238 @@
+//! The journal of a run, in Chaos Toolkit's shape. What that has no place for is under `weft`.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::number;
+use super::timeline::Timeline;
+use crate::experiment::observe::Observations;
+use crate::experiment::schema::{Expectation, Experiment, Probe, Protocol, ReaderGroup, Tolerance};
+use crate::sys::process;
+
+#[derive(Debug, Default, Deserialize, Serialize)]
+pub(crate) struct Journal {
+    #[serde(rename = "chaoslib-version")]
+    version: String,
+    platform: String,
+    node: String,
+    pub(crate) experiment: Value,
+    pub(crate) status: RunStatus,
+    deviated: bool,
+    pub(super) start: String,
+    end: String,
+    /// Seconds.
+    duration: f64,
+    pub(crate) steady_states: SteadyStates,
+    run: Vec<Value>,
+    /// Always empty: each fault ends by itself.
+    rollbacks: Vec<Value>,
+    pub(crate) weft: Findings,
+    /// Of local nodes, by their names.
+    #[serde(skip)]
+    pub(crate) logs: Vec<(String, String)>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum RunStatus {
+    /// The whole method ran; `deviated` has the verdict.
+    #[default]
+    Completed,
+    /// By `abortOn`.
+    Aborted,
+    /// The method never began.
+    Failed,
+    Interrupted,
+    /// The target cannot run it.
+    Skipped,
+}
+
+#[derive(Debug, Default, Deserialize, Serialize)]
+pub(crate) struct SteadyStates {
+    pub(crate) before: Option<SteadyStateResult>,
+    pub(crate) after: Option<SteadyStateResult>,
+    during: Vec<SteadyStateResult>,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct SteadyStateResult {
+    pub(crate) steady_state_met: bool,
+    pub(crate) probes: Vec<ProbeResult>,
+}
+
+#[derive(Debug, Default, Deserialize, Serialize)]
+pub(crate) struct Findings {
+    pub(super) name: String,
+    pub(crate) seed: u64,
+    pub(crate) target: String,
+    pub(super) expect: Expectation,
+    /// Why the run was not completed.
+    pub(super) reason: Option<String>,
+    /// Those of every experiment.
+    pub(crate) rules: Vec<ProbeResult>,
+    /// Its own.
+    pub(crate) probes: Vec<ProbeResult>,
+    pub(crate) protocols: BTreeMap<Protocol, ProtocolFigures>,
+    pub(super) timeline: Timeline,
+}
+
+/// What the readers of one protocol saw.
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct ProtocolFigures {
+    /// Those that were spared, if any were.
+    pub(crate) readers: ReaderGroup,
+    pub(crate) gap_max_ms: f64,
+    pub(crate) gap_p99_ms: f64,
+    /// By the reader that lost most.
+    pub(crate) frames_lost: f64,
+    pub(crate) disconnects: f64,
+    pub(crate) first_frame_ms: f64,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct ProbeResult {
+    pub(super) activity: ProbeActivity,
+    /// `failed` if nothing was measured.
+    status: String,
+    pub(crate) output: Option<f64>,
+    pub(crate) tolerance_met: bool,
+    /// Those that missed it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) readers: Vec<String>,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(tag = "type", rename = "probe")]
+pub(super) struct ProbeActivity {
+    pub(super) name: String,
+    pub(super) tolerance: Tolerance,
+    pub(super) unit: String,
+    pub(super) aim: Option<f64>,
+}
+
+impl Journal {
+    pub(crate) fn begin(experiment: &Experiment, seed: u64, target: &str) -> Self {
+        let (name, expect) = (experiment.metadata.name.clone(), experiment.verdict.expect);
+        Self {
+            version: concat!("weft-chaos ", env!("CARGO_PKG_VERSION")).into(),
+            platform: format!("{}-{}", std::env::consts::OS, std::env::consts::ARCH),
+            node: process::host_name(),
+            experiment: experiment.source.clone(),
+            start: format!("{:.6}", Timestamp::now()),
+            weft: Findings { name, seed, target: target.into(), expect, ..Findings::default() },
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn stop(&mut self, status: RunStatus, reason: String) {
+        (self.status, self.weft.reason) = (status, Some(reason));
+    }
+
+    /// Takes the faults and the timeline from the record of the run.
+    pub(crate) fn record(&mut self, experiment: &Experiment, seen: &Observations, now_ns: u64) {
+        let now = Timestamp::now();
+        let wall = |at_ns: u64| format!("{:.6}", now - Duration::from_nanos(now_ns - at_ns));
+        for fault in &seen.faults {
+            let (Ok(output) | Err(output)) = &fault.evidence;
+            let provider = json!({"type": "weft", "func": fault.action, "arguments": {"nodes": fault.nodes}});
+            self.run.push(json!({
+                "activity": {"type": "action", "name": experiment.method[fault.step].name(), "provider": provider},
+                "status": activity_status(fault.evidence.is_ok()),
+                "output": output,
+                "start": wall(fault.time.start),
+                "end": wall(fault.time.end),
+                "duration": Duration::from_nanos(fault.time.end - fault.time.start).as_secs_f64(),
+            }));
+        }
+        self.weft.timeline = Timeline::of(experiment, seen, now_ns);
+    }
+
+    pub(crate) fn finish(mut self) -> Self {
+        let now = Timestamp::now();
+        self.end = format!("{now:.6}");
+        self.duration = self.start.parse().map_or(0.0, |start| now.duration_since(start).as_secs_f64());
+        self.deviated = self.has_verdict() && !self.has_passed();
+        self
+    }
+
+    pub(crate) fn has_verdict(&self) -> bool {
+        matches!(self.status, RunStatus::Completed | RunStatus::Aborted)
+    }
+
+    pub(crate) fn has_passed(&self) -> bool {
+        self.status == RunStatus::Completed && self.results().all(|result| result.tolerance_met)
+    }
+
+    /// An experiment that is meant to fail must still keep the rules, and recover.
+    pub(crate) fn is_as_expected(&self) -> bool {
+        let is_sound = self.weft.rules.iter().chain(self.last_steady_state()).all(|result| result.tolerance_met);
+        self.has_verdict() && is_sound && self.has_passed() == (self.weft.expect == Expectation::Pass)
+    }
+
+    pub(super) fn verdict(&self) -> &'static str {
+        match self.status {
+            RunStatus::Completed if self.has_passed() => "passed",
+            RunStatus::Completed if self.is_as_expected() => "failed, as expected",
+            RunStatus::Completed => "failed",
+            RunStatus::Aborted => "aborted",
+            RunStatus::Failed => "not run",
+            RunStatus::Interrupted => "interrupted",
+            RunStatus::Skipped => "skipped",
+        }
+    }
+
+    /// Why it has not passed, the gravest first.
+    pub(super) fn problems(&self) -> Vec<String> {
+        let unmet = self.results().filter(|result| !result.tolerance_met).map(ToString::to_string);
+        self.weft.reason.iter().cloned().chain(unmet).collect()
+    }
+
+    pub(super) fn results(&self) -> impl Iterator<Item = &ProbeResult> {
+        self.weft.rules.iter().chain(self.last_steady_state()).chain(&self.weft.probes)
+    }
+
+    pub(super) fn last_steady_state(&self) -> &[ProbeResult] {
+        self.steady_states.after.as_ref().or(self.steady_states.before.as_ref()).map_or(&[], |state| &state.probes)
+    }
+}
+
+impl ProbeResult {
+    pub(crate) fn of(probe: &Probe, output: Option<f64>) -> Self {
+        let unit = probe.probe.unit().into();
+        Self::judge(ProbeActivity { name: probe.name(), tolerance: probe.tolerance, unit, aim: probe.aim }, output)
+    }
+
+    pub(crate) fn count(name: String, count: usize, tolerance: Tolerance) -> Self {
+        Self::judge(ProbeActivity { name, tolerance, unit: String::new(), aim: None }, Some(count as f64))
+    }
+
+    fn judge(activity: ProbeActivity, output: Option<f64>) -> Self {
+        let tolerance_met = output.is_some_and(|value| activity.tolerance.allows(value));
+        Self { activity, status: activity_status(output.is_some()).into(), output, tolerance_met, readers: Vec::new() }
+    }
+
+    /// With its unit.
+    pub(super) fn value(&self) -> String {
+        self.output
+            .map_or("not measured".into(), |value| format!("{} {}", number(value), self.activity.unit).trim().into())
+    }
+}
+
+impl fmt::Display for ProbeResult {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.activity.name, self.value())?;
+        if !self.tolerance_met {
+            write!(f, " (allowed: {})", self.activity.tolerance)?;
+        }
+        if self.readers.is_empty() { Ok(()) } else { write!(f, " at {}", self.readers.join(", ")) }
+    }
+}
+
+const fn activity_status(has_worked: bool) -> &'static str {
+    if has_worked { "succeeded" } else { "failed" }
+}

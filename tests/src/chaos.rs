@@ -1,0 +1,66 @@
+//! `weft-chaos` in a folder of its own, which takes its results and the folders of its nodes.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::process::Process;
+use crate::tools;
+
+/// Runs the tool.
+#[derive(Debug)]
+pub struct ChaosTool {
+    folder: TempDir,
+    variables: Vec<(&'static str, &'static str)>,
+}
+
+impl ChaosTool {
+    /// The variables reach the nodes that it starts, too.
+    pub fn new(variables: &[(&'static str, &'static str)]) -> Self {
+        Self { folder: TempDir::new().expect("make a temporary folder"), variables: variables.to_vec() }
+    }
+
+    /// A file in its folder.
+    pub fn file(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
+    /// Writes the experiment `own.yml`, with one light stream.
+    pub fn write_own(&self, rest: &str) {
+        let head = "metadata: {name: own}\nworkload: {streams: [{path: cam, read: [rtsp], bitrate: 100k}]}";
+        std::fs::write(self.file("own.yml"), format!("{head}\n{rest}")).expect("write an experiment");
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut command = Command::new(tools::chaos());
+        command.args(line.split(' ')).current_dir(self.folder.path()).env("TMPDIR", self.folder.path());
+        command.envs(self.variables.clone());
+        crate::sys::kill_with_parent(&mut command);
+        command
+    }
+
+    /// Starts it with these words.
+    pub fn start(&self, line: &str) -> Process {
+        Process::start("weft-chaos", self.command(line))
+    }
+
+    /// Runs it to its end with this exit code, and gives what it printed.
+    pub fn expect(&self, code: i32, line: &str) -> String {
+        let output = self.command(line).output().expect("run weft-chaos");
+        let said = String::from_utf8_lossy(&[output.stderr, output.stdout].concat()).into_owned();
+        assert_eq!(output.status.code(), Some(code), "{line}\n{said}");
+        said
+    }
+
+    /// A file of its results.
+    pub fn result(&self, name: &str) -> String {
+        std::fs::read_to_string(self.file("chaos-results").join(name)).expect("the tool has written it")
+    }
+
+    /// The journal of a run.
+    pub fn journal(&self, name: &str) -> Value {
+        serde_json::from_str(&self.result(&format!("{name}.json"))).expect("a journal is JSON")
+    }
+}
