@@ -62,6 +62,11 @@ impl Figures {
     }
 }
 
+/// How often a quick operation is timed: `WEFT_SAMPLES`, or so often.
+pub fn samples(otherwise: usize) -> usize {
+    std::env::var("WEFT_SAMPLES").ok().and_then(|count| count.parse().ok()).unwrap_or(otherwise)
+}
+
 /// The least time of as many runs as are needed to stay below a limit, three at most: a machine that stalls makes one of them longer
 /// and none shorter.
 pub fn least_of_three(limit: Duration, mut run: impl FnMut() -> Duration) -> Duration {

@@ -1,8 +1,4 @@
-//! How long deaths are felt, in figures: a few runs always, as many as `WEFT_RUNS` says when it is set.
-//!
-//! ```text
-//! WEFT_RUNS=200 tests/run measure clusters_recover_within_their_times
-//! ```
+//! A cluster notices deaths, and takes claims again.
 //!
 //! What is asserted has room for a busy machine; the aims are in `BENCHMARKS.md`, beside what was seen.
 
@@ -12,10 +8,10 @@ use std::time::{Duration, Instant};
 
 use weft_tests::cluster::{Cluster, Node, state_of};
 use weft_tests::deadline::Deadline;
-use weft_tests::figures::Figures;
+use weft_tests::figures::{Figures, samples};
 use weft_tests::publisher::{claim, claim_timed};
 
-/// Runs without a wish.
+/// `weft-chaos suite` makes the many runs that figures need.
 const RUNS: usize = 2;
 
 /// Between two attempts to publish.
@@ -24,12 +20,8 @@ const AGAIN: Duration = Duration::from_millis(2);
 /// Claims at a time: each is a connection.
 const CLAIMS_MAX: usize = 1200;
 
-fn runs() -> usize {
-    std::env::var("WEFT_RUNS").ok().and_then(|runs| runs.parse().ok()).unwrap_or(RUNS)
-}
-
 fn limit() -> Deadline {
-    Deadline::seconds(120 + 10 * runs() as u64)
+    Deadline::seconds(120 + 10 * RUNS as u64)
 }
 
 fn sees(cluster: &Cluster, by: usize, of: usize, state: &str, incarnation: u64) -> bool {
@@ -77,7 +69,7 @@ fn a_killed_owner_is_down_and_its_path_claimed_elsewhere() {
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     let [mut down, mut free, mut claimed, mut up] =
         ["down", "path free", "claimed elsewhere", "up again"].map(Figures::new);
-    for run in 0..runs() {
+    for run in 0..RUNS {
         let [leader, dies, third] = roles(&cluster);
         let (kept, taken) = (format!("kept{run}"), format!("taken{run}"));
         let _publishers =
@@ -110,7 +102,7 @@ fn a_node_that_dies_as_soon_as_another_one_is_back_is_down() {
     let _limit = limit();
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     let (mut down, mut again) = (Figures::new("down, another one is back"), Figures::new("the same, at once"));
-    for _ in 0..runs() {
+    for _ in 0..RUNS {
         for (waits, figures) in [(true, &mut down), (false, &mut again)] {
             let [leader, first, second] = roles(&cluster);
             let before = incarnation(&cluster, leader, first);
@@ -141,7 +133,7 @@ fn a_stopped_node_is_down() {
     let _limit = limit();
     let cluster = Cluster::form(&["a", "b", "c"]);
     let (mut down, mut leading) = (Figures::new("down, no leader"), Figures::new("down, leader"));
-    for run in 0..runs() {
+    for run in 0..RUNS {
         let [leader, other, third] = roles(&cluster);
         let (stops, sees_it) = if run % 2 == 0 { (other, leader) } else { (leader, third) };
         let before = incarnation(&cluster, third, stops);
@@ -167,7 +159,7 @@ fn paths_are_claimed_again_after_the_leaders_death() {
     let _limit = limit();
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     let mut claimed = Figures::new("claimed again");
-    for run in 0..runs() {
+    for run in 0..RUNS {
         let [leader, other, _] = roles(&cluster);
         let killed = cluster.nodes[leader].kill();
         let claiming = claims_again(cluster.nodes[other].rtsp_address(), format!("cam{run}"), killed);
@@ -208,7 +200,7 @@ fn claims_are_durable_and_quick() {
     let cluster = Cluster::form(&["a", "b", "c"]);
     let servers: Vec<SocketAddr> = cluster.nodes.iter().map(Node::rtsp_address).collect();
     for clients in [1, 8, 64] {
-        let each = (10 * runs()).min(CLAIMS_MAX / clients);
+        let each = samples(20).min(CLAIMS_MAX / clients);
         let mut latency = Figures::new(&format!("claim over RTSP, {clients} at a time"));
         let begun = Instant::now();
         let threads: Vec<_> = (0..clients)

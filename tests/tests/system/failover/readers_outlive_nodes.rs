@@ -1,10 +1,4 @@
-//! Continuous readers over every protocol while nodes die, stop, are cut off and started again. A run or two always, as many as
-//! `WEFT_RUNS` says when it is set, with figures:
-//!
-//! ```text
-//! WEFT_RUNS=200 tests/run measure readers_outlive_nodes::NAME
-//! WEFT_RUNS=30 WEFT_AWAY=60 tests/run measure of_a_quorum_that_is_lost
-//! ```
+//! Continuous readers over every protocol while nodes die, stop, are cut off and started again.
 //!
 //! What is asserted of times has room for a busy machine; the aims are in `BENCHMARKS.md`, beside what was seen. What is asserted
 //! of anything else has none: nobody on a surviving node is cut off, nobody sees time go back or two publishers interleaved, and
@@ -20,14 +14,8 @@ use weft_tests::hls::Playlist;
 use weft_tests::publisher::claim;
 use weft_tests::{http, wait};
 
-/// Runs without a wish.
+/// `weft-chaos suite` makes the many runs that figures need.
 const RUNS: usize = 1;
-
-/// For how long the quorum is gone, at the least; longer where `WEFT_AWAY` says for how many seconds.
-fn away() -> Duration {
-    let wish = std::env::var("WEFT_AWAY").ok().and_then(|seconds| seconds.parse().ok());
-    Duration::from_secs(wish.unwrap_or_default())
-}
 
 /// Half of all gaps are shorter than this, on a machine that does other things as well.
 const MEDIAN_MAX: Duration = Duration::from_millis(1200);
@@ -38,12 +26,8 @@ const CUT_OFF_MAX: Duration = Duration::from_secs(10);
 /// Runs that a median may need which is in doubt.
 const RUNS_IN_DOUBT: usize = 3;
 
-fn runs() -> usize {
-    std::env::var("WEFT_RUNS").ok().and_then(|runs| runs.parse().ok()).unwrap_or(RUNS)
-}
-
 fn limit() -> Deadline {
-    Deadline::seconds(120 + (30 + away().as_secs()) * runs().max(RUNS_IN_DOUBT) as u64)
+    Deadline::seconds(120 + 30 * RUNS_IN_DOUBT as u64)
 }
 
 /// The owner, the standby's node and the other one, where the owner leads or does not.
@@ -56,7 +40,7 @@ fn places(experiment: &Experiment, leads: bool) -> [usize; 3] {
 fn killed_with_a_standby(name: &str, leads: bool) {
     let _limit = limit();
     let mut experiment = Experiment::form(name);
-    while experiment.next_run(runs(), MEDIAN_MAX).is_some() {
+    while experiment.next_run(RUNS, MEDIAN_MAX).is_some() {
         let [owner, waits, third] = places(&experiment, leads);
         experiment.publish_at(owner);
         let next = experiment.stand_by_at(waits);
@@ -85,7 +69,7 @@ fn of_an_owner_that_leads_and_is_killed_and_has_a_standby() {
 fn of_an_owner_that_is_killed_and_its_publisher_reconnects_elsewhere() {
     let _limit = limit();
     let mut experiment = Experiment::form("owner killed, publisher reconnects");
-    while let Some(run) = experiment.next_run(runs(), MEDIAN_MAX) {
+    while let Some(run) = experiment.next_run(RUNS, MEDIAN_MAX) {
         let [owner, next, third] = places(&experiment, run % 2 == 1);
         experiment.publish_at(owner);
         let readers = experiment.readers_at(&[next, third]);
@@ -103,7 +87,7 @@ fn of_an_owner_that_is_killed_and_its_publisher_reconnects_elsewhere() {
 fn stopped_with_a_standby(name: &str, leads: bool) {
     let _limit = limit();
     let mut experiment = Experiment::form(name);
-    while experiment.next_run(runs(), MEDIAN_MAX).is_some() {
+    while experiment.next_run(RUNS, MEDIAN_MAX).is_some() {
         let [owner, waits, third] = places(&experiment, leads);
         let first = experiment.publish_at(owner);
         let next = experiment.stand_by_at(waits);
@@ -139,7 +123,7 @@ fn of_an_owner_that_leads_and_is_stopped_and_goes_on() {
 fn of_an_owner_that_is_cut_off_and_has_a_standby() {
     let _limit = limit();
     let mut experiment = Experiment::form("owner cut off");
-    while let Some(run) = experiment.next_run(runs(), MEDIAN_MAX) {
+    while let Some(run) = experiment.next_run(RUNS, MEDIAN_MAX) {
         let [owner, waits, third] = places(&experiment, run % 2 == 1);
         experiment.publish_at(owner);
         let next = experiment.stand_by_at(waits);
@@ -167,7 +151,7 @@ fn of_an_owner_that_is_cut_off_and_has_a_standby() {
 fn of_an_owner_that_is_cut_off_for_a_while() {
     let _limit = limit();
     let mut experiment = Experiment::form("owner cut off, no standby");
-    while let Some(run) = experiment.next_run(runs(), CUT_OFF_MAX) {
+    while let Some(run) = experiment.next_run(RUNS, CUT_OFF_MAX) {
         let [owner, other, third] = places(&experiment, run % 2 == 1);
         let who = experiment.publish_at(owner);
         let mut readers = experiment.readers_cut_off_at(other);
@@ -196,7 +180,7 @@ fn of_a_relays_parent_that_is_killed() {
     let _limit = limit();
     let zones = [("a", "x"), ("b", "y"), ("c", "y")].map(|(name, zone)| Setup::new(name).in_zone(zone));
     let mut experiment = Experiment::with("relay's parent killed", &zones);
-    while experiment.next_run(runs(), MEDIAN_MAX).is_some() {
+    while experiment.next_run(RUNS, MEDIAN_MAX).is_some() {
         experiment.publish_at(0);
         let both = experiment.readers_at(&[1, 2]);
         let [parent, child] = if relays(&experiment.cluster, "a", "b") { [1, 2] } else { [2, 1] };
@@ -228,7 +212,7 @@ fn relays(cluster: &Cluster, from: &str, to: &str) -> bool {
 fn of_a_leader_that_is_killed_and_owns_nothing() {
     let _limit = limit();
     let mut experiment = Experiment::form("leader killed");
-    while experiment.next_run(runs(), MEDIAN_MAX).is_some() {
+    while experiment.next_run(RUNS, MEDIAN_MAX).is_some() {
         let [leader, owner, third] = experiment.roles()[..] else { unreachable!("three nodes") };
         experiment.publish_at(owner);
         let readers = experiment.readers_at(&[owner, third]);
@@ -251,7 +235,7 @@ fn of_a_leader_that_is_killed_and_owns_nothing() {
 fn of_a_quorum_that_is_lost_and_comes_back() {
     let _limit = limit();
     let mut experiment = Experiment::with("quorum lost", &["a", "b", "c", "d", "e"].map(Setup::new));
-    while let Some(run) = experiment.next_run(runs(), MEDIAN_MAX) {
+    while let Some(run) = experiment.next_run(RUNS, MEDIAN_MAX) {
         let [leader, owner, other, fourth, fifth] = experiment.roles()[..] else { unreachable!("five nodes") };
         let first = experiment.publish_at(owner);
         let kept = experiment.cluster.publish(owner, "kept");
@@ -280,7 +264,6 @@ fn of_a_quorum_that_is_lost_and_comes_back() {
         experiment.hang_up(first);
         let again = experiment.reconnect_to(owner);
         experiment.wait_for(&readers, &[again]);
-        experiment.go_on(&readers, away());
         let started = Instant::now();
         for gone in [leader, fourth, fifth] {
             experiment.cluster.nodes[gone].start();
@@ -303,7 +286,7 @@ fn of_a_quorum_that_is_lost_and_comes_back() {
 fn of_an_owner_that_is_killed_and_started_at_once() {
     let _limit = limit();
     let mut experiment = Experiment::form("owner killed and started at once");
-    while let Some(run) = experiment.next_run(runs(), MEDIAN_MAX) {
+    while let Some(run) = experiment.next_run(RUNS, MEDIAN_MAX) {
         let [owner, other, third] = places(&experiment, run % 2 == 1);
         experiment.publish_at(owner);
         let readers = experiment.readers_at(&[other, third]);
@@ -323,7 +306,7 @@ fn of_an_owner_that_is_killed_and_started_at_once() {
 fn restarted_in_turn(name: &str, drained: bool) {
     let _limit = limit();
     let mut experiment = Experiment::form(name);
-    while let Some(run) = experiment.next_run(3 * runs(), MEDIAN_MAX) {
+    while let Some(run) = experiment.next_run(3 * RUNS, MEDIAN_MAX) {
         let [owner, next, third] = [run, run + 1, run + 2].map(|at| at % 3);
         experiment.publish_at(owner);
         let who = experiment.stand_by_at(next);
@@ -362,7 +345,7 @@ fn of_nodes_that_are_restarted_in_turn() {
 fn of_all_nodes_that_die_at_once_and_come_back() {
     let _limit = limit();
     let mut experiment = Experiment::form("all killed");
-    while let Some(run) = experiment.next_run(runs(), MEDIAN_MAX) {
+    while let Some(run) = experiment.next_run(RUNS, MEDIAN_MAX) {
         experiment.publish_at(run % 3);
         let before = experiment.readers_at(&[0, 1, 2]);
         before.into_iter().for_each(weft_tests::experiment::Reader::stop);

@@ -1,9 +1,4 @@
-//! A publisher with another one that stands by: whatever happens to the first, its readers go on with the second. A few runs
-//! always, as many as `WEFT_RUNS` says when it is set, with figures.
-//!
-//! ```text
-//! WEFT_RUNS=50 tests/run measure standbys_take_over
-//! ```
+//! A publisher with another one that stands by: whatever happens to the first, its readers go on with the second.
 //!
 //! What is asserted has room for a busy machine; the aims are in `BENCHMARKS.md`, beside what was seen.
 
@@ -19,7 +14,7 @@ use weft_tests::media::{Audio, Media, Video};
 use weft_tests::numbered::{NumberedPublisher, StrictReader};
 use weft_tests::publisher::Refused;
 
-/// Runs without a wish.
+/// `weft-chaos suite` makes the many runs that figures need.
 const RUNS: usize = 1;
 
 /// Runs that a median may need which is in doubt.
@@ -36,12 +31,8 @@ const RECORDED_SECONDS: u32 = 15;
 const FIRST: u8 = 1;
 const SECOND: u8 = 2;
 
-fn runs() -> usize {
-    std::env::var("WEFT_RUNS").ok().and_then(|runs| runs.parse().ok()).unwrap_or(RUNS)
-}
-
 fn limit() -> Deadline {
-    Deadline::seconds(120 + 20 * runs().max(RUNS_IN_DOUBT) as u64)
+    Deadline::seconds(120 + 20 * RUNS_IN_DOUBT as u64)
 }
 
 /// A path with a publisher, one that stands by, and a reader.
@@ -106,7 +97,7 @@ fn roles(cluster: &Cluster) -> [usize; 3] {
 
 /// Whether there is to be this run, where each one adds to one of these by turns.
 fn is_wanted(run: usize, both: [&Figures; 2]) -> bool {
-    run < 2 * runs() || both.iter().any(|figures| figures.is_in_doubt(MEDIAN_MAX))
+    run < 2 * RUNS || both.iter().any(|figures| figures.is_in_doubt(MEDIAN_MAX))
 }
 
 fn finish(figures: &Figures) {
@@ -179,7 +170,7 @@ fn of_a_publisher_that_leaves() {
     let _limit = limit();
     let cluster = Cluster::form(&["a", "b", "c"]);
     let mut figures = Figures::new("publisher gone");
-    while let Some(run) = figures.next_run(runs(), MEDIAN_MAX) {
+    while let Some(run) = figures.next_run(RUNS, MEDIAN_MAX) {
         let mut scene = StandbyFixture::set(&cluster, &format!("cam{run}"), [run % 3, (run + 1) % 3, (run + 2) % 3]);
         // A second reader where the first publisher was, which has the path relayed from now on.
         let mut near = StrictReader::start(cluster.nodes[run % 3].rtsp_address(), &scene.path);
@@ -197,7 +188,7 @@ fn of_a_publisher_that_stalls_and_there_is_no_way_back() {
     let _limit = limit();
     let cluster = Cluster::form(&["a", "b", "c"]);
     let mut figures = Figures::new("publisher stalled");
-    while let Some(run) = figures.next_run(runs(), MEDIAN_MAX) {
+    while let Some(run) = figures.next_run(RUNS, MEDIAN_MAX) {
         let places = [run % 3, (run + 1) % 3, (run + 2) % 3];
         let mut scene = StandbyFixture::set(&cluster, &format!("cam{run}"), places);
         scene.first.iter().for_each(NumberedPublisher::fall_silent);
@@ -220,7 +211,7 @@ fn of_publishers_on_the_standbys_own_node() {
     let cluster = Cluster::form(&["a", "b", "c"]);
     let (mut gone, mut stalled) =
         (Figures::new("publisher gone, same node"), Figures::new("publisher stalled, same node"));
-    while let Some(run) = gone.next_run(runs(), MEDIAN_MAX).or_else(|| stalled.next_run(runs(), MEDIAN_MAX)) {
+    while let Some(run) = gone.next_run(RUNS, MEDIAN_MAX).or_else(|| stalled.next_run(RUNS, MEDIAN_MAX)) {
         let places = [run % 3, run % 3, (run + 1) % 3];
         let mut scene = StandbyFixture::set(&cluster, &format!("gone{run}"), places);
         let lives = cluster.incarnations();

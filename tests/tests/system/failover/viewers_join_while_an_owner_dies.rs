@@ -1,9 +1,5 @@
 //! HLS players that join at a node that has not had the path so far, around the moment in which its owner dies: what their first
-//! playlist lists can be loaded, all of it. A run or two always, as many as `WEFT_RUNS` says when it is set:
-//!
-//! ```text
-//! WEFT_RUNS=30 tests/run measure viewers_join_while_an_owner_dies
-//! ```
+//! playlist lists can be loaded, all of it.
 
 use std::net::SocketAddr;
 use std::thread::JoinHandle;
@@ -15,7 +11,7 @@ use weft_tests::figures::Figures;
 use weft_tests::hls::{Contents, Viewer};
 use weft_tests::{http, wait};
 
-/// Runs without a wish.
+/// `weft-chaos suite` makes the many runs that figures need.
 const RUNS: usize = 2;
 
 /// Viewers that join one after the other; the owner dies between them.
@@ -26,10 +22,6 @@ const BETWEEN: Duration = Duration::from_millis(40);
 
 /// Segments that a viewer sees: those of before, and those of the next publisher.
 const SEGMENTS: usize = 12;
-
-fn runs() -> usize {
-    std::env::var("WEFT_RUNS").ok().and_then(|runs| runs.parse().ok()).unwrap_or(RUNS)
-}
 
 /// Joins as soon as there is anything, and looks at everything that is listed.
 fn join(server: SocketAddr, path: &str, contents: &Contents, knows_parts: bool) -> JoinHandle<Duration> {
@@ -53,13 +45,12 @@ fn join(server: SocketAddr, path: &str, contents: &Contents, knows_parts: bool) 
 
 #[test]
 fn the_first_playlist_lists_what_can_be_loaded() {
-    let runs = runs();
-    let _limit = Deadline::seconds(60 + 40 * runs as u64);
+    let _limit = Deadline::seconds(60 + 40 * RUNS as u64);
     let mut cluster = Cluster::with(
         &["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols().with("hlsVariant: lowLatency")),
     );
     let mut figures = Figures::new("a playlist at a node without the path while its owner dies");
-    for run in 0..runs {
+    for run in 0..RUNS {
         let leader = cluster.leader();
         let [owner, waits, third] = [1, 2, 0].map(|step| (leader + step) % 3);
         let path = format!("live/join{run}");

@@ -1,9 +1,5 @@
 //! What is written on one node of a cluster is in force on all, survives whatever happens, and is lost by nobody who was told
-//! that it is made: a few runs always, as many as `WEFT_RUNS` says when it is set.
-//!
-//! ```text
-//! WEFT_RUNS=50 tests/run measure configuration_is_replicated
-//! ```
+//! that it is made.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -16,23 +12,19 @@ use serde_json::{Value, json};
 use weft_tests::camera::Cameras;
 use weft_tests::cluster::{Cluster, Node, Setup};
 use weft_tests::deadline::Deadline;
-use weft_tests::figures::Figures;
+use weft_tests::figures::{Figures, samples};
 use weft_tests::http::{self, Answer};
 use weft_tests::server::{Server, launch};
 use weft_tests::wait;
 
-/// Runs without a wish.
+/// `weft-chaos suite` makes the many runs that figures need.
 const RUNS: usize = 1;
 
 /// How long a change may take, with what it takes to find out that there is no quorum.
 const CHANGE: Duration = Duration::from_secs(10);
 
-fn runs() -> usize {
-    std::env::var("WEFT_RUNS").ok().and_then(|runs| runs.parse().ok()).unwrap_or(RUNS)
-}
-
 fn limit(seconds: u64) -> Deadline {
-    Deadline::seconds(seconds + 30 * runs() as u64)
+    Deadline::seconds(seconds + 30 * RUNS as u64)
 }
 
 /// Three nodes, each of which has a path of its own in its file, once they have the same configuration.
@@ -148,7 +140,7 @@ fn what_is_written_on_one_node_is_in_force_on_all() {
 fn two_editors_do_not_lose_each_others_change() {
     let _limit = limit(90);
     let cluster = form();
-    for run in 0..runs() {
+    for run in 0..RUNS {
         // With the revision that both saw, one of them is told.
         let seen = revision(&cluster.nodes[0]).expect("a revision");
         let statuses = thread::scope(|scope| {
@@ -243,7 +235,7 @@ fn nothing_acknowledged_is_lost() {
     let _limit = limit(180);
     let mut cluster = form();
     let mut total = 0;
-    for run in 0..runs() {
+    for run in 0..RUNS {
         let stop = Arc::new(AtomicBool::new(false));
         let servers = cluster.nodes.iter().map(Node::api_address).collect();
         let writer = keep_writing(servers, stop.clone());
@@ -297,7 +289,7 @@ fn nothing_acknowledged_is_lost() {
         wait_alike(&cluster);
         assert_eq!(configured(&cluster.nodes[2]), BTreeSet::from(["all_others".to_owned()]));
     }
-    say(&format!("{total} acknowledged changes in {} runs, none lost", runs()));
+    say(&format!("{total} acknowledged changes in {RUNS} runs, none lost"));
 }
 
 #[test]
@@ -312,12 +304,12 @@ fn changes_are_durable_and_quick() {
         wait_alike(&cluster);
         let mut took = Figures::new(&format!("a change, with {paths} paths"));
         let begun = Instant::now();
-        for n in 0..20 * runs() {
+        for n in 0..samples(20) {
             let (node, at) = (&cluster.nodes[n % 3], Instant::now());
             write(node, "PATCH", "/v3/config/pathdefaults/patch", &json!({"maxReaders": n + 1}));
             took.add(at.elapsed());
         }
-        took.print_with(&format!("{:.0} a second", (20 * runs()) as f64 / begun.elapsed().as_secs_f64()));
+        took.print_with(&format!("{:.0} a second", samples(20) as f64 / begun.elapsed().as_secs_f64()));
         took.assert_median(Duration::from_secs(2));
         let defaults = cluster.nodes[0].get("/v3/config/pathdefaults/get").expect("the defaults");
         assert_eq!(cluster.nodes[0].send("GET", "/v3/config/pathdefaults/get", &Value::Null).status, 200, "{defaults}");

@@ -1,9 +1,4 @@
-//! HLS sources are pulled by one node of the cluster, and by another one when that dies or is told to let go: a run always,
-//! as many as `WEFT_RUNS` says when it is set. Who pulls what is counted at the origin: a connection is somebody who pulls.
-//!
-//! ```text
-//! WEFT_RUNS=20 tests/run measure hls_sources_move_with_their_nodes
-//! ```
+//! HLS sources are pulled by one node of the cluster, and by another one when that dies or is told to let go. Who pulls what is counted at the origin: a connection is somebody who pulls.
 
 use std::time::{Duration, Instant};
 
@@ -23,9 +18,7 @@ const OVERLAP_MAX: Duration = Duration::from_secs(1);
 /// What an HLS source may be silent for when another node takes it over: segments are a second long.
 const GAP_MAX: Duration = Duration::from_secs(6);
 
-fn runs() -> usize {
-    std::env::var("WEFT_RUNS").ok().and_then(|wish| wish.parse().ok()).unwrap_or(1)
-}
+const RUNS: usize = 1;
 
 /// Live playlists of an origin.
 struct Sources {
@@ -131,14 +124,13 @@ fn each_is_pulled_once_and_every_node_shows_and_serves_it() {
 
 #[test]
 fn one_is_moved_by_command_and_its_readers_go_on() {
-    let runs = runs();
-    let _limit = Deadline::seconds(90 + 20 * runs as u64);
+    let _limit = Deadline::seconds(90 + 20 * RUNS as u64);
     let sources = Sources::start(1);
     let cluster = sources.cluster("");
     let (path, playlist) = (path(0), &sources.playlists[0]);
     cluster.wait_pulled(&sources.origin, &sources.playlists);
     let mut figures = Figures::new("reader's gap when an HLS source is moved");
-    for run in 0..runs {
+    for run in 0..RUNS {
         let from = cluster.owner_of(&path).expect("somebody pulls it");
         let to = (from + 1) % 3;
         let mut readers = [0, 1, 2].map(|node| Reader::start(&cluster, node, &path));
@@ -162,14 +154,13 @@ fn one_is_moved_by_command_and_its_readers_go_on() {
 
 #[test]
 fn those_of_a_killed_node_are_pulled_by_others() {
-    let runs = runs();
-    let _limit = Deadline::seconds(120 + 30 * runs as u64);
+    let _limit = Deadline::seconds(120 + 30 * RUNS as u64);
     let sources = Sources::start(6);
     let mut cluster = sources.cluster("");
     cluster.wait_pulled(&sources.origin, &sources.playlists);
     let (mut back, mut gaps) = (Figures::new("an HLS source of a dead node pulled"), Figures::new("its reader's gap"));
     let dies = cluster.owner_of(&path(0)).expect("somebody pulls it");
-    for _ in 0..runs {
+    for _ in 0..RUNS {
         let its: Vec<usize> = (0..6).filter(|number| cluster.owner_of(&path(*number)) == Some(dies)).collect();
         let count = |number: &usize| sources.origin.accesses_of(&sources.playlists[*number]).len();
         let others: Vec<usize> = (0..6).filter(|number| !its.contains(number)).collect();

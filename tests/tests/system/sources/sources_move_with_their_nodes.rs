@@ -1,9 +1,4 @@
-//! Sources are pulled by one node of the cluster, and by another one when that dies: a few runs always, as many as
-//! `WEFT_RUNS` says when it is set.
-//!
-//! ```text
-//! WEFT_RUNS=100 tests/run measure ::sources_move_with_their_nodes
-//! ```
+//! Sources are pulled by one node of the cluster, and by another one when that dies.
 //!
 //! Who pulls what is counted at the cameras. What is asserted has room for a busy machine; the aims are in `BENCHMARKS.md`.
 
@@ -16,10 +11,10 @@ use weft_tests::deadline::Deadline;
 use weft_tests::figures::{Figures, least_of_three};
 use weft_tests::rtsp::Player;
 
-/// Runs without a wish.
+/// `weft-chaos suite` makes the many runs that figures need.
 const RUNS: usize = 1;
 
-/// Cameras of the large test, without a wish.
+/// Cameras of the large test.
 const MANY: usize = 20;
 
 /// Runs that a median may need which is in doubt.
@@ -30,10 +25,6 @@ const OVERLAP_MAX: Duration = Duration::from_secs(1);
 
 /// A reader on another node gets nothing for so long when the node that pulls dies.
 const GAP_MAX: Duration = Duration::from_secs(5);
-
-fn wish(name: &str, otherwise: usize) -> usize {
-    std::env::var(name).ok().and_then(|wish| wish.parse().ok()).unwrap_or(otherwise)
-}
 
 /// Three nodes that know these cameras.
 fn cluster(cameras: &Cameras, names: &[String], keys: &str) -> Cluster {
@@ -51,7 +42,7 @@ fn names(count: usize) -> Vec<String> {
 
 /// Kills a node that pulls, again and again, says how long each of its cameras was without a reader, and that nobody else's
 /// was. When it is back its cameras are moved to it again: always the same node dies, and the others have long been there.
-fn kill_and_measure(count: usize, runs: usize, longest: Duration) {
+fn kill_and_measure(count: usize, longest: Duration) {
     let cameras = Cameras::start();
     let names = names(count);
     let mut cluster = cluster(&cameras, &names, "");
@@ -60,7 +51,7 @@ fn kill_and_measure(count: usize, runs: usize, longest: Duration) {
     let mut overlaps = Figures::new("two read at once, the longest of a run");
     cluster.wait_pulled(&cameras, &names);
     let dies = cluster.wait_owned(&names[0]);
-    while all_back.next_run(runs, longest).or_else(|| overlaps.next_run(runs, OVERLAP_MAX)).is_some() {
+    while all_back.next_run(RUNS, longest).or_else(|| overlaps.next_run(RUNS, OVERLAP_MAX)).is_some() {
         let (its, others): (Vec<&String>, Vec<&String>) =
             names.iter().partition(|name| cluster.owner_of(name) == Some(dies));
         let kept: Vec<usize> = others.iter().map(|name| cameras.accesses_of(name).len()).collect();
@@ -95,29 +86,26 @@ fn kill_and_measure(count: usize, runs: usize, longest: Duration) {
 
 #[test]
 fn the_camera_of_a_killed_node_is_back() {
-    let runs = wish("WEFT_RUNS", RUNS);
-    let _limit = Deadline::seconds(90 + 20 * runs.max(RUNS_IN_DOUBT) as u64);
-    kill_and_measure(1, runs, Duration::from_secs(4));
+    let _limit = Deadline::seconds(90 + 20 * RUNS_IN_DOUBT as u64);
+    kill_and_measure(1, Duration::from_secs(4));
 }
 
 #[test]
 fn the_cameras_of_a_killed_node_are_back_and_those_of_others_stay() {
-    let (runs, many) = (wish("WEFT_RUNS", RUNS), wish("WEFT_CAMERAS", MANY));
-    let _limit = Deadline::seconds(120 + 30 * runs.max(RUNS_IN_DOUBT) as u64);
-    kill_and_measure(many, runs, Duration::from_secs(8));
+    let _limit = Deadline::seconds(120 + 30 * RUNS_IN_DOUBT as u64);
+    kill_and_measure(MANY, Duration::from_secs(8));
 }
 
 #[test]
 fn a_node_that_was_stopped_lets_go_of_what_another_one_pulls_by_now() {
     const TAKEN_MAX: Duration = Duration::from_secs(4);
-    let runs = wish("WEFT_RUNS", RUNS);
-    let _limit = Deadline::seconds(90 + 20 * runs.max(RUNS_IN_DOUBT) as u64);
+    let _limit = Deadline::seconds(90 + 20 * RUNS_IN_DOUBT as u64);
     let (cameras, names) = (Cameras::start(), names(1));
     let cluster = cluster(&cameras, &names, "");
     let [mut taken, mut let_go] = ["camera of a stopped node taken", "let go when it goes on"].map(Figures::new);
     cluster.wait_pulled(&cameras, &names);
     let stops = cluster.wait_owned(&names[0]);
-    while taken.next_run(runs, TAKEN_MAX).or_else(|| let_go.next_run(runs, OVERLAP_MAX)).is_some() {
+    while taken.next_run(RUNS, TAKEN_MAX).or_else(|| let_go.next_run(RUNS, OVERLAP_MAX)).is_some() {
         let stopped = cluster.nodes[stops].freeze();
         taken.add(cluster.measure("another one to read", stopped, |_| cameras.readers(&names[0]) == 2));
         let goes_on = cluster.nodes[stops].thaw();
