@@ -1,4 +1,4 @@
-//! Shell commands in the pages run, and YAML examples are valid configurations.
+//! Shell commands in the pages run, and YAML examples are valid configurations or experiments.
 //!
 //! All `sh` blocks run in one shell, those of the README first, so other pages can use its node, stream and cluster.
 //! `CONTRIBUTING.md` explains the comments that mark a block.
@@ -37,7 +37,7 @@ fn shell_commands_run() {
         let mut command = Command::new("bash");
         command.arg("pages.sh").current_dir(folder.path()).env_clear();
         command.env("PATH", std::env::var_os("PATH").unwrap_or_default()).env("TMPDIR", folder.path());
-        command.env("weft", tools::weft());
+        command.env("weft", tools::weft()).env("chaos", tools::chaos());
         command.env("ffmpeg", tools::ffmpeg()).env("ffprobe", tools::ffprobe());
         let mut shell = Process::start("the commands of the pages", command);
         let status = shell.wait(100);
@@ -53,8 +53,12 @@ fn yaml_examples_pass_the_configuration_check() {
     for page in pages::all() {
         for block in page.examples("yaml") {
             std::fs::write(folder.path().join("example.yml"), block.code).expect("write the example");
-            let mut command = Command::new(tools::weft());
-            command.args(["config", "check", "example.yml"]).current_dir(folder.path()).env_clear();
+            let (program, check) = match block.code.starts_with("kind: Experiment") {
+                true => (tools::chaos(), "validate"),
+                false => (tools::weft(), "config check"),
+            };
+            let mut command = Command::new(program);
+            command.args(check.split(' ')).arg("example.yml").current_dir(folder.path()).env_clear();
             let output = command.output().expect("run weft");
             assert!(output.status.success(), "{}:\n{}\n{output:?}", page.path, block.code);
             checked += 1;

@@ -1,10 +1,11 @@
-# Runs ahead of the commands from the pages. `$weft`, `$ffmpeg` and `$ffprobe` name the programs.
+# Runs ahead of the commands from the pages. `$weft`, `$chaos`, `$ffmpeg` and `$ffprobe` name the programs.
 set -eux
 shopt -s expand_aliases
 
 # Background jobs are killed by process id when the shell exits, and by the kernel if the shell is killed.
 trap 'kill -KILL $(jobs -p) || true; wait' EXIT
 alias weft='setpriv --pdeathsig KILL "$weft"'
+alias weft-chaos='setpriv --pdeathsig KILL "$chaos"'
 alias ffmpeg='setpriv --pdeathsig KILL "$ffmpeg" -v error'
 
 # An HTTP error fails the test.
