@@ -16,4 +16,4 @@ verdict:
   expect: pass
   probes:
     - {probe: claim-gap, tolerance: [0, 5000]}
-    - {probe: gap-max, readers: all, protocol: rtsp, tolerance: [0, 5000]}
+    - {probe: heal-time, tolerance: [0, 10000]}

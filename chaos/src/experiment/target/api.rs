@@ -1,5 +1,6 @@
 //! A client of one node's API, or of its metrics.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -28,6 +29,7 @@ pub(crate) struct ApiClient {
     pub(crate) url: Url,
     /// Only questions use a connection again: they can be repeated if it turns out to be closed.
     idle: Mutex<Vec<Stream>>,
+    is_retired: AtomicBool,
 }
 
 /// `/cluster/status`.
@@ -70,7 +72,16 @@ impl ApiClient {
         let url = format!("{base}/-").parse::<Url>().ok().filter(|url| base.starts_with("http") && url.path == "-");
         let mut url = url.ok_or("an API's address is http://HOST:PORT or https://HOST:PORT")?;
         access.apply(std::iter::once(&mut url))?;
-        Ok(Self { base, url, idle: Mutex::default() })
+        Ok(Self { base, url, idle: Mutex::default(), is_retired: AtomicBool::new(false) })
+    }
+
+    /// The node has given up its address, which another node may get.
+    pub(super) fn retire(&self) {
+        self.is_retired.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn check_address(&self) -> Result<()> {
+        if self.is_retired.load(Ordering::Relaxed) { Err("the node is stopped".into()) } else { Ok(()) }
     }
 
     pub(crate) fn status(&self) -> Result<ClusterStatus> {
@@ -138,6 +149,7 @@ impl ApiClient {
 
     /// One request on a new connection, whatever its status.
     pub(crate) fn request(&self, method: &str, route: &str, body: &Value, timeout: Duration) -> Result<HttpResponse> {
+        self.check_address()?;
         let (stream, _) = Stream::connect(&self.url, timeout).map_err(|error| error.to_string())?;
         self.exchange(stream, method, route, body)
     }

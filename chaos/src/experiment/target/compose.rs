@@ -65,6 +65,10 @@ impl Target for ComposeProject {
     fn interrupt(&self, node: &str, how: Interruption) -> Result<Option<Held>> {
         let (container, (verb, undo)) = (self.container(node), verbs(how));
         let held = self.guardian.hold(Undo::Execute(["docker", undo, &container].map(Into::into).into()))?;
+        if how != Interruption::Pause {
+            // Before: a connection that is begun now may still be tried when another container has the address.
+            self.nodes.lock()[node].1.api.retire();
+        }
         execute(&["docker", verb, &container]).map(|_| Some(held))
     }
 

@@ -70,6 +70,7 @@ impl Node {
     }
 
     pub(crate) fn url(&self, protocol: Protocol, path: &str) -> Result<Url> {
+        self.api.check_address()?;
         let url = self
             .urls
             .get(&protocol)

@@ -12,7 +12,8 @@ fn a_paused_container_runs_again_when_the_tool_is_killed() {
     let (project, tool) = (Project::prepare(), ChaosTool::new(&[("WEFT_CHAOS_USER", "chaos:secret")]));
     project
         .run_with(&["-f", "docker-compose.yml", "-f", "chaos.yml", "up", "--detach"], &[("CHAOS_PASSWORD", "secret")]);
-    tool.expect(0, &format!("run owner-kill --compose {}", project.name()));
+    // Containers that all restart may swap their addresses.
+    tool.expect(0, &format!("run power-cut --compose {}", project.name()));
 
     tool.write_own("method: [{action: node-pause, selector: {nodes: [b]}, duration: 30m}]");
     let running = tool.start(&format!("run own.yml --compose {}", project.name()));
