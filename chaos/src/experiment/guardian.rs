@@ -147,7 +147,7 @@ impl Undo {
             match self.carry_out(access) {
                 Ok(()) => return,
                 Err(error) if attempt == ATTEMPTS => {
-                    drop(writeln!(io::stderr(), "weft-chaos: cannot clean up: {error}"))
+                    drop(writeln!(io::stderr(), "weft-chaos: cannot clean up: {error}"));
                 }
                 Err(_) => thread::sleep(ATTEMPT_PAUSE),
             }

@@ -25,7 +25,7 @@ fn stamped(mut entries: Vec<TestEntry>) -> Window {
         match is_video(entry) {
             true => {
                 entry.marks =
-                    stamper.stamp(Lead { dts_micros: entry.dts_micros, random_access: entry.unit.random_access })
+                    stamper.stamp(Lead { dts_micros: entry.dts_micros, random_access: entry.unit.random_access });
             }
             false => stamper.note_other(entry.dts_micros),
         }

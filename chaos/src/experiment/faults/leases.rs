@@ -125,7 +125,7 @@ fn network_effects(step: &Step) -> Value {
             effects["bursts"] = json!({"begin": (end * share / (1.0 - share)).min(1.0), "end": end, "loss": 1});
         }
         Some((share, correlation, None)) => {
-            (effects["loss"], effects["lossCorrelation"]) = (share.into(), correlation.into())
+            (effects["loss"], effects["lossCorrelation"]) = (share.into(), correlation.into());
         }
         None => {}
     }

@@ -131,10 +131,10 @@ impl ReaderRecord {
         let has_room = self.sources.len() < EVENTS_MAX;
         match self.sources.last_mut() {
             Some(run) if has_room && same.is_some_and(|previous| stamp.seq == previous.seq + 1) => {
-                run.sent.end = stamp.sent_ns
+                run.sent.end = stamp.sent_ns;
             }
             _ if has_room => {
-                self.sources.push(FrameRun { publisher: stamp.path, sent: stamp.sent_ns..stamp.sent_ns, arrived_ns })
+                self.sources.push(FrameRun { publisher: stamp.path, sent: stamp.sent_ns..stamp.sent_ns, arrived_ns });
             }
             _ => {}
         }
