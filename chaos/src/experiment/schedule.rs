@@ -86,8 +86,9 @@ mod tests {
 
     #[test]
     fn the_seed_decides_and_a_short_soak_begins_like_a_long_one() {
-        let soak =
-            |until, seed| times(&format!("{{action: reset, every: 1s..9s, until: {until}}},").repeat(2), seed).unwrap();
+        let soak = |until, seed| {
+            times(&format!("{{action: reset, at: 0s, every: 1s..9s, until: {until}}},").repeat(2), seed).unwrap()
+        };
         assert_eq!(soak("1m", 7), soak("1m", 7));
         assert_ne!(soak("1m", 7), soak("1m", 8));
         assert!(soak("1h", 7).starts_with(&soak("1m", 7)));

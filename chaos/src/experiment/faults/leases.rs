@@ -10,7 +10,7 @@ use super::{Evidence, Injection, in_parallel};
 use crate::experiment::Result;
 use crate::experiment::guardian::Undo;
 use crate::experiment::schedule::Seeded;
-use crate::experiment::schema::{Action, Direction, Mode, Plane, Step, Time};
+use crate::experiment::schema::{Action, Mode, PacketDirection, Plane, Step, Time};
 use crate::experiment::select::choose;
 use crate::experiment::target::Node;
 
@@ -83,14 +83,16 @@ impl Injection<'_> {
         };
         let counts = in_parallel(holders, |(node, peers)| {
             let held = self.run.guardian.hold(Undo::Lift { api: node.api.base.clone(), seed })?;
-            node.api.send("POST", "/cluster/faults", &peers.iter().map(request).collect())?;
-            self.hold_for(duration);
+            let added = node.api.send("POST", "/cluster/faults", &peers.iter().map(request).collect());
+            if added.is_ok() {
+                self.hold_for(duration);
+            }
             // A node that another fault has stopped cannot tell, and its lease runs out.
             let affected = node.api.lift(seed).unwrap_or(0);
             if !self.run.aborted.is_set() {
                 held.release();
             }
-            Ok(affected)
+            added.map(|_| affected)
         });
         match counts.into_iter().sum::<Result<u64>>()? {
             0 => Err(format!("it affected no {things}")),
@@ -106,7 +108,7 @@ fn network_effects(step: &Step) -> Value {
         .map(|share| share.map_or(0.0, |share| share.percent.0));
     let mut effects = json!({
         "plane": if step.plane == Plane::Webrtc { "webrtc" } else { "control" },
-        "direction": match step.direction { Direction::To => "out", Direction::From => "in", Direction::Both => "both" },
+        "direction": match step.direction { PacketDirection::To => "out", PacketDirection::From => "in", PacketDirection::Both => "both" },
         "partition": step.action == Action::Partition,
         "reset": step.action == Action::Reset,
         "delayMs": millis(delay.latency),

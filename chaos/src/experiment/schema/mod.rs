@@ -19,7 +19,7 @@ use serde_json::{Map, Value};
 pub(crate) use self::file::{parse, read};
 pub(crate) use self::probe::{Measure, Probe, ReaderGroup, Tolerance};
 pub(crate) use self::selector::{Mode, Role, Selector};
-pub(crate) use self::step::{Action, Direction, Plane, Step};
+pub(crate) use self::step::{Action, PacketDirection, Plane, Step};
 pub(crate) use self::units::{Bitrate, Time, TimeRange};
 
 /// One document of a file.

@@ -19,7 +19,7 @@ pub(crate) struct Step {
     pub(crate) value: Option<usize>,
     pub(crate) target: Option<PeerSelector>,
     #[serde(default)]
-    pub(crate) direction: Direction,
+    pub(crate) direction: PacketDirection,
     #[serde(default)]
     pub(crate) plane: Plane,
 
@@ -34,7 +34,7 @@ pub(crate) struct Step {
     pub(crate) until: Option<Time>,
 
     pub(crate) delay: Option<Delay>,
-    pub(crate) loss: Option<Loss>,
+    pub(crate) loss: Option<PacketLoss>,
     pub(crate) duplicate: Option<PacketShare>,
     pub(crate) corrupt: Option<PacketShare>,
     pub(crate) reorder: Option<PacketShare>,
@@ -132,7 +132,7 @@ impl Action {
 /// Packets from the selected nodes to the target, from the target, or both.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Direction {
+pub(crate) enum PacketDirection {
     #[default]
     To,
     From,
@@ -159,7 +159,7 @@ pub(crate) struct Delay {
 
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Loss {
+pub(crate) struct PacketLoss {
     pub(crate) loss: Percent,
     #[serde(default)]
     pub(crate) correlation: Percent,

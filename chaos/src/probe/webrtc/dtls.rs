@@ -20,7 +20,7 @@ use weft_proto::webrtc::description::Fingerprint;
 /// A lost flight is sent again after this.
 const FLIGHT_INTERVAL: Duration = Duration::from_millis(300);
 
-type Result<T> = std::result::Result<T, String>;
+type DtlsResult<T> = Result<T, String>;
 
 /// The certificate, and what follows from it.
 pub(super) struct DtlsIdentity {
@@ -33,12 +33,12 @@ pub(super) struct DtlsIdentity {
 
 impl DtlsIdentity {
     /// This process's.
-    pub(super) fn get() -> Result<&'static Self> {
-        static IDENTITY: OnceLock<Result<DtlsIdentity>> = OnceLock::new();
+    pub(super) fn get() -> DtlsResult<&'static Self> {
+        static IDENTITY: OnceLock<DtlsResult<DtlsIdentity>> = OnceLock::new();
         IDENTITY.get_or_init(Self::new).as_ref().map_err(Clone::clone)
     }
 
-    fn new() -> Result<Self> {
+    fn new() -> DtlsResult<Self> {
         let provider = default_provider().map_err(|error| error.to_string())?;
         let certificate = Certificate::generate_self_signed(vec!["weft-chaos".to_owned()], provider.crypto());
         let certificate = certificate.map_err(|error| error.to_string())?;
@@ -100,7 +100,7 @@ pub(super) struct DtlsAssociation {
 
 impl DtlsAssociation {
     /// Begins, where it is on this end to begin.
-    pub(super) fn new(local: SocketAddr, peer: SocketAddr, is_client: bool) -> Result<Self> {
+    pub(super) fn new(local: SocketAddr, peer: SocketAddr, is_client: bool) -> DtlsResult<Self> {
         let identity = DtlsIdentity::get()?;
         let server = (!is_client).then(|| Arc::clone(&identity.server));
         let mut endpoint = Endpoint::new(local, TransportProtocol::UDP, server);
@@ -112,7 +112,7 @@ impl DtlsAssociation {
     }
 
     /// A datagram has come.
-    pub(super) fn read(&mut self, datagram: &[u8]) -> Result<HandshakeProgress> {
+    pub(super) fn read(&mut self, datagram: &[u8]) -> DtlsResult<HandshakeProgress> {
         let read = self.endpoint.read(Instant::now(), self.peer, None, BytesMut::from(datagram));
         let events = read.map_err(|error| error.to_string())?;
         Ok(events.iter().fold(HandshakeProgress::Waiting, |progress, event| match event {
@@ -123,7 +123,7 @@ impl DtlsAssociation {
     }
 
     /// Sends again what is due to be.
-    pub(super) fn tick(&mut self) -> Result<()> {
+    pub(super) fn tick(&mut self) -> DtlsResult<()> {
         let now = Instant::now();
         match self.endpoint.poll_timeout(&self.peer) {
             Some(at) if at <= now => self.endpoint.handle_timeout(self.peer, now).map_err(|error| error.to_string()),
@@ -142,7 +142,7 @@ impl DtlsAssociation {
     }
 
     /// The keys, if the other end is the one that it said.
-    pub(super) fn keys(&self, expected: Fingerprint) -> Result<SrtpContexts> {
+    pub(super) fn keys(&self, expected: Fingerprint) -> DtlsResult<SrtpContexts> {
         let state = self.endpoint.get_connection_state(self.peer).ok_or("no association")?;
         let certificate = state.peer_certificates.first().ok_or("the server presented no certificate")?;
         if hash(certificate) != expected {
@@ -152,10 +152,7 @@ impl DtlsAssociation {
     }
 }
 
-fn keys(
-    state: &State,
-    provider: &dyn RTCCryptoProvider,
-) -> std::result::Result<SrtpContexts, rtc::shared::error::Error> {
+fn keys(state: &State, provider: &dyn RTCCryptoProvider) -> Result<SrtpContexts, rtc::shared::error::Error> {
     let profile = match state.srtp_protection_profile() {
         SrtpProtectionProfile::Srtp_Aead_Aes_128_Gcm => ProtectionProfile::AeadAes128Gcm,
         _ => ProtectionProfile::Aes128CmHmacSha1_80,

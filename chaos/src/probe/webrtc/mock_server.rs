@@ -30,7 +30,7 @@ const SSRC: u32 = 7;
 
 /// What has come of the session so far.
 #[derive(Debug, Default)]
-pub(super) struct Observations {
+pub(super) struct MockObservations {
     /// Request lines.
     pub(super) requests: Vec<String>,
     /// What a reader says of our packets.
@@ -54,7 +54,7 @@ pub(super) struct Observations {
 /// A running server.
 pub(super) struct MockServer {
     pub(super) authority: SocketAddr,
-    pub(super) seen: Arc<Mutex<Observations>>,
+    pub(super) seen: Arc<Mutex<MockObservations>>,
     threads: Vec<JoinHandle<()>>,
 }
 
@@ -73,15 +73,17 @@ impl MockServer {
     pub(super) fn start(faults: Faults) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let authority = listener.local_addr().unwrap();
-        let seen =
-            Arc::new(Mutex::new(Observations { stats: ReaderStats::new(0, 1, 1, true), ..Observations::default() }));
+        let seen = Arc::new(Mutex::new(MockObservations {
+            stats: ReaderStats::new(0, 1, 1, true),
+            ..MockObservations::default()
+        }));
         let inner = Arc::clone(&seen);
         let http = thread::spawn(move || serve(&listener, &inner, faults));
         Self { authority, seen, threads: vec![http] }
     }
 
     /// Waits until `state` holds.
-    pub(super) fn wait(&self, what: &str, state: impl Fn(&Observations) -> bool) {
+    pub(super) fn wait(&self, what: &str, state: impl Fn(&MockObservations) -> bool) {
         let end_ns = now_ns() + 20_000_000_000;
         while !state(&self.seen.lock().unwrap()) {
             assert!(now_ns() < end_ns, "never: {what}; {:?}", self.seen.lock().unwrap());
@@ -90,7 +92,7 @@ impl MockServer {
     }
 
     /// Waits for the end of the session.
-    pub(super) fn finish(self) -> Observations {
+    pub(super) fn finish(self) -> MockObservations {
         self.wait("closed", |seen| seen.closed && seen.requests.len() == 2);
         self.threads.into_iter().for_each(|thread| thread.join().unwrap());
         Arc::try_unwrap(self.seen).unwrap().into_inner().unwrap()
@@ -98,7 +100,7 @@ impl MockServer {
 }
 
 /// POST, the session in a thread of its own, DELETE.
-fn serve(listener: &TcpListener, seen: &Arc<Mutex<Observations>>, faults: Faults) {
+fn serve(listener: &TcpListener, seen: &Arc<Mutex<MockObservations>>, faults: Faults) {
     let mut session = None;
     for _ in 0..2 {
         let (mut stream, _) = listener.accept().unwrap();
@@ -171,7 +173,7 @@ struct MockSession {
     socket: UdpSocket,
     agent: LiteAgent,
     offer: RemoteDescription,
-    seen: Arc<Mutex<Observations>>,
+    seen: Arc<Mutex<MockObservations>>,
     faults: Faults,
 }
 

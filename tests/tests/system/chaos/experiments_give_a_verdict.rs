@@ -50,6 +50,7 @@ method:
   - {action: publisher-flap, count: 2, duration: 1s}
   - {action: netem, delay: {latency: 5ms}, loss: {loss: 1, burst: 2}, bandwidth: {rate: 9M}, duration: 500ms}
   - {action: reader-storm, count: 3, duration: 2s}
+  - {action: slow-reader, mode: all, duration: 3s}
   - {action: publisher-move}
   - {action: clock-step, timeOffset: -1h, duration: 1s}
   - {action: node-drain, duration: 1s}
@@ -60,7 +61,7 @@ method:
   - {action: membership-change, duration: 100ms}
 verdict: {probes: [{probe: trace-nodes, tolerance: 4}, {probe: metric, metric: weft_cluster_quorum, tolerance: 4}]}",
     );
-    assert_eq!(tool.expect(0, "run own.yml").matches(" is over: ").count(), 12);
+    assert_eq!(tool.expect(0, "run own.yml").matches(" is over: ").count(), 13);
 }
 
 #[test]
