@@ -141,6 +141,14 @@ impl Connection {
         }
     }
 
+    /// Panics unless the server tears this session down, and then closes the connection.
+    pub fn assert_torn_down(&mut self) {
+        let limit = Instant::now() + RESPONSE_LIMIT;
+        let request = self.asked(limit).expect("a word before the close").expect("a request in time");
+        assert_eq!((&request.method, request.headers.get("Session")), (&Method::Teardown, self.session()));
+        assert!(self.asked(limit).is_err(), "the connection stays open");
+    }
+
     /// Sends bytes as they are. What the server does not take within a few seconds is an error.
     pub fn send_bytes(&self, bytes: &[u8]) -> io::Result<()> {
         (&self.socket).write_all(bytes)

@@ -1,4 +1,6 @@
-//! Asking a client to go on at another node, or at another path.
+//! Sending a client away: to another path, to another node, or for good.
+
+use std::sync::atomic::Ordering;
 
 use tracing::info;
 use weft_cluster::SubscribeError;
@@ -11,8 +13,9 @@ use super::session::Session;
 use crate::config::redirect::RedirectTarget;
 use crate::session::permit::Refusal;
 
-/// Of the only request that this server makes.
-const CSEQ: &str = "1";
+/// This server makes two requests, each at most once and in this order.
+const REDIRECT_CSEQ: &str = "1";
+const TEARDOWN_CSEQ: &str = "2";
 
 /// Whether a reader was permitted, but the path has nothing for it.
 pub(super) const fn is_missing_stream(refusal: &Refusal) -> bool {
@@ -46,12 +49,21 @@ impl Session {
         let host = if host.contains(':') { format!("[{host}]") } else { host };
         let location = format!("{scheme}://{host}:{port}/{path}");
         info!(path, session = %self.record.id, peer = %self.record.peer, %location, "{who} redirected to another node");
-        let request = Request::new(Method::Redirect, location.clone())
-            .with("CSeq", CSEQ)
-            .with("Session", self.machine.session_id())
-            .with("Location", location);
+        self.send_request(Request::new(Method::Redirect, location.clone()).with("Location", location), REDIRECT_CSEQ);
+    }
+
+    /// Tells a session that it was kicked or lost its right. RTSP 1.0 has no word for that, so this is the one of RFC 7826 section
+    /// 13.7.2; a client that does not know it sees the connection close.
+    pub(super) fn tear_down(&mut self) {
+        if self.record.stopped().is_some() && self.record.details.has_session.load(Ordering::Relaxed) {
+            let request = Request::new(Method::Teardown, "*".to_owned()).with("Terminate-Reason", "Server-Admin");
+            self.send_request(request, TEARDOWN_CSEQ);
+        }
+    }
+
+    fn send_request(&mut self, request: Request, cseq: &str) {
         let mut bytes = Vec::with_capacity(256);
-        request.write(&mut bytes);
+        request.with("CSeq", cseq).with("Session", self.machine.session_id()).write(&mut bytes);
         self.send_bytes(bytes);
     }
 }

@@ -298,8 +298,8 @@ impl StreamSession for Session {
             Activity::Recording(recording) => {
                 recording.byes().into_iter().for_each(|(track, packet)| self.send_receiver_rtcp(track, &packet));
             }
-            // RTSP 1.0 has no TEARDOWN from a server, and a BYE to a group would end all its members.
-            Activity::Idle | Activity::Attending(_) => {}
+            // An idle session has no RTCP, and a BYE to a group would end all its members.
+            Activity::Idle | Activity::Attending(_) => self.tear_down(),
         }
     }
 }

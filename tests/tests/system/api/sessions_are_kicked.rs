@@ -103,7 +103,7 @@ fn rtsp_and_rtmp_clients_are_told() {
 
     let (mut idle, _) = set_up(&server);
     kick(&server, "rtspsessions", "idle");
-    assert!(idle.frame(limit).is_err());
+    idle.assert_torn_down();
 
     let mut reader = rtmp::Connection::open(server.rtmp_address(), "cam", false, None).unwrap();
     reader.begun().unwrap();

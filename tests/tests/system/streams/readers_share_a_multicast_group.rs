@@ -60,7 +60,7 @@ fn members_of_a_group_are_listed_bounded_and_kicked() {
         let kick = format!("/v3/rtspsessions/kick/{}", reader["id"].as_str().unwrap());
         assert_eq!(http::post(server.api_address(), &kick).unwrap().status, 200);
         server.wait_readers("cam", 0);
-        assert!(first.ask(ClientMachine::keep_alive).is_err(), "the kicked member's connection is closed");
+        first.assert_torn_down();
         assert_eq!(join(&server).1, 200);
     });
 }
