@@ -47,6 +47,8 @@ class LoadedServer:
         )
         traces = {"OTEL_EXPORTER_OTLP_ENDPOINT": collector} if is_on else {}
         node = start(stack, ["taskset", "-c", str(SERVER_CORE), WEFT, "weft.yml"], cwd=folder, env=traces)
+        # One connection for all scrapes, as Prometheus has.
+        self.scraper = stack.enter_context(contextlib.closing(http.client.HTTPConnection(self.metrics)))
         self.proc = Path(f"/proc/{node.pid}")
         wait_until(lambda: is_listening(rtsp))
         load = f"load -q --publish rtsp://{rtsp}/load --readers {READERS} --join-rate 500/s --duration 5m"
@@ -56,9 +58,8 @@ class LoadedServer:
         return self.load.poll() is None and len(os.listdir(self.proc / "fd")) > READERS
 
     def scrape(self):
-        with contextlib.closing(http.client.HTTPConnection(self.metrics)) as connection:
-            connection.request("GET", "/metrics")
-            assert b"rtsp_sessions{" in connection.getresponse().read()
+        self.scraper.request("GET", "/metrics")
+        assert b"rtsp_sessions{" in self.scraper.getresponse().read()
 
     def cpu_seconds(self):
         """By thread, because threads of the blocking pool come and go."""

@@ -48,7 +48,7 @@ fn write_members(page: &mut MetricsPage, status: &MemberStatus, own_id: NodeId) 
     if let Some(NodeStatus { facts, owned, .. }) = status.nodes.iter().find(|node| node.id == own_id) {
         let labels = LabelSet::new([("node", &*facts.name), ("version", &facts.version), ("zone", &facts.zone)]);
         page.gauge("weft_node_info", "Which node this is.").series(&labels, 1);
-        page.gauge("weft_owned_paths", "Paths that this node owns.").value(owned);
+        page.gauge("weft_owned_paths", "Paths that this node owns.").value(*owned);
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! An item's labels are escaped once and shared by all its series; `prometheus::TextEncoder` needs a copy of them for each series.
 
-use std::fmt::{Display, Write as _};
+use std::fmt::Write as _;
 
 use bytes::Bytes;
 use prometheus::TextEncoder;
@@ -30,6 +30,34 @@ pub(super) struct FamilyWriter<'a> {
 /// Labels as they stand on the page, with their braces.
 #[derive(Default)]
 pub(super) struct LabelSet(String);
+
+/// A number. `Display` would take longer for it than for the rest of its line.
+pub(super) trait SeriesValue {
+    fn write(self, text: &mut String);
+}
+
+macro_rules! integer_values {
+    ($($integer:ty),+) => {$(
+        impl SeriesValue for $integer {
+            fn write(self, text: &mut String) {
+                text.push_str(itoa::Buffer::new().format(self));
+            }
+        }
+    )+};
+}
+
+integer_values!(u8, i32, u32, u64, usize);
+
+impl SeriesValue for f64 {
+    fn write(self, text: &mut String) {
+        // The jitter of every reader.
+        if self == 0.0 {
+            return text.push('0');
+        }
+        // Writing to a string cannot fail.
+        let _ = write!(text, "{self}");
+    }
+}
 
 impl MetricsPage {
     pub(super) fn gauge<'a>(&'a mut self, name: &'a str, help: &str) -> FamilyWriter<'a> {
@@ -59,38 +87,39 @@ impl MetricsPage {
 
 impl FamilyWriter<'_> {
     /// One series.
-    pub(super) fn series(&mut self, labels: &LabelSet, value: impl Display) {
+    pub(super) fn series(&mut self, labels: &LabelSet, value: impl SeriesValue) {
         let MetricsPage { pieces, text } = self.page;
         if text.len() + self.name.len() + labels.0.len() + VALUE_BYTES > PIECE_BYTES {
             pieces.push(std::mem::replace(text, String::with_capacity(PIECE_BYTES)).into());
         }
         text.push_str(self.name);
         text.push_str(&labels.0);
-        // Writing to a string cannot fail.
-        let _ = writeln!(text, " {value}");
+        text.push(' ');
+        value.write(text);
+        text.push('\n');
     }
 
     /// The only series, without labels.
-    pub(super) fn value(mut self, value: impl Display) {
+    pub(super) fn value(mut self, value: impl SeriesValue) {
         self.series(&LabelSet::default(), value);
     }
 
     /// A series for each value of one label.
-    pub(super) fn by<'v>(mut self, label: &str, all: impl IntoIterator<Item = (&'v str, impl Display)>) {
+    pub(super) fn by<'v>(mut self, label: &str, all: impl IntoIterator<Item = (&'v str, impl SeriesValue)>) {
         for (text, value) in all {
             self.series(&LabelSet::new([(label, text)]), value);
         }
     }
 
     /// A series for each item.
-    pub(super) fn each<T, V: Display>(mut self, items: &[(LabelSet, T)], value: impl Fn(&T) -> V) {
+    pub(super) fn each<T, V: SeriesValue>(mut self, items: &[(LabelSet, T)], value: impl Fn(&T) -> V) {
         for (labels, item) in items {
             self.series(labels, value(item));
         }
     }
 
     /// The same; without items a zero without labels, as MediaMTX writes it.
-    pub(super) fn each_or_zero<T, V: Display>(self, items: &[(LabelSet, T)], value: impl Fn(&T) -> V) {
+    pub(super) fn each_or_zero<T, V: SeriesValue>(self, items: &[(LabelSet, T)], value: impl Fn(&T) -> V) {
         if items.is_empty() { self.value(0) } else { self.each(items, value) }
     }
 }
