@@ -5,12 +5,13 @@
 
 use std::fs::{File, OpenOptions};
 use std::process::Command;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
 use crate::process::Process;
 use crate::server::Server;
+use crate::sys::Signal;
 use crate::tools;
 
 /// Publishes until dropped.
@@ -42,6 +43,10 @@ const BITS: u32 = 11;
 /// Steps a second in which they count.
 const STEPS: u32 = 20;
 
+/// Of ffmpeg's `select`: when no frame has come for over 0.8 s, it drops as much of the stream. Variable 0 is the clock at the frame
+/// before, and 1 the stream's time at which it goes on.
+const ON_TIME: &str = "'if(n*gt(time(0)-ld(0),0.8),st(1,t+time(0)-ld(0)));st(0,time(0));gte(t,ld(1))'";
+
 impl Dated {
     /// Publishes H.264 and AAC with a keyframe each second to all these paths.
     pub fn publish(server: &Server, paths: &[&str]) -> Self {
@@ -66,18 +71,27 @@ impl Dated {
         self.encoder = None;
     }
 
+    /// The encoder hangs, and drops what it has missed. It goes on in the middle of its group of pictures.
+    pub fn hang(&self, time: Duration) {
+        let encoder = self.encoder.as_ref().expect("an encoder that runs");
+        encoder.signal(Signal::Stop);
+        std::thread::sleep(time);
+        encoder.signal(Signal::Continue);
+    }
+
     /// Goes on where the time has got to, in this size.
     pub fn go_on(&mut self, (width, height): Size) {
         self.pause();
         let (small_width, small_height) = SMALL;
         let picture = format!("testsrc2=size={small_width}x{small_height}:rate={RATE}");
-        let filter = format!("{},scale={width}:{height}", clock());
+        let filter = format!("select={ON_TIME},{},scale={width}:{height}", clock());
         let group = RATE.to_string();
         let at = format!("{:.3}", self.begun.elapsed().as_secs_f64());
         let mut ffmpeg = Command::new(tools::ffmpeg());
         ffmpeg.args(["-hide_banner", "-loglevel", "error", "-nostdin", "-re", "-f", "lavfi", "-i", &picture]);
         ffmpeg.args(["-re", "-f", "lavfi", "-i", "sine=frequency=440:sample_rate=48000"]);
         ffmpeg.args(["-filter_threads", "1", "-vf", &filter, "-c:v", "libx264", "-threads", "1"]);
+        ffmpeg.args(["-af", &format!("aselect={ON_TIME}"), "-fps_mode", "passthrough"]);
         ffmpeg.args(["-preset", "ultrafast", "-tune", "zerolatency", "-sc_threshold", "0"]);
         ffmpeg.args(["-g", &group, "-keyint_min", &group, "-c:a", "aac", "-output_ts_offset", &at]);
         ffmpeg

@@ -51,6 +51,32 @@ fn a_pause_is_a_discontinuity_and_raises_no_target() {
     assert!(window.segment(4).unwrap().mark.discontinuity);
 }
 
+/// Fifteen seconds with a keyframe after so many; from 11.2 s to 12.2 s nothing comes.
+fn paused_within_a_group(group_seconds: i64) -> Window {
+    let mut entries = log(15, 99, 1);
+    entries.retain(|entry| !(11_200_000..12_200_000).contains(&entry.dts_micros));
+    for entry in entries.iter_mut().filter(|entry| is_video(entry)) {
+        entry.unit.random_access = entry.dts_micros % (group_seconds * SECOND) == 0;
+    }
+    stamped(entries)
+}
+
+#[test]
+fn a_pause_within_a_short_group_raises_no_target_either() {
+    for seconds in [1, 2] {
+        let window = paused_within_a_group(seconds);
+        assert_eq!((i64::from(window.target_seconds()), window.part_target_micros()), (seconds, 200_000));
+        let resumed = window.listed().find(|segment| segment.mark.discontinuity).unwrap();
+        assert_eq!((resumed.start_micros, resumed.mark.independent), (12_200_000, false));
+    }
+}
+
+#[test]
+fn a_pause_within_a_long_group_stays_in_its_segment() {
+    let text = shared(&paused_within_a_group(5), false);
+    assert!(!text.contains("DISCONTINUITY"), "a browser would wait long for the next keyframe: {text}");
+}
+
 #[test]
 fn a_picture_that_stands_while_the_sound_goes_on_is_no_pause() {
     assert!(!shared(&stamped(paused(is_video)), false).contains("DISCONTINUITY"));

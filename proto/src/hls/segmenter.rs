@@ -6,7 +6,7 @@ use super::rendition::{Rendition, Variant};
 use crate::bitstream::Captions;
 use crate::id::Epoch;
 use crate::limits::HLS_PARTS_MAX;
-use crate::media::marks::PAUSE_MICROS_MIN;
+use crate::media::pause::PAUSE_MICROS_MIN;
 use crate::media::{Marks, PartMark, SegmentMark, Track, TrackId, Tracks, Unit};
 use crate::opaque::OpaqueAssembler;
 use crate::{mp4, ts};

@@ -272,13 +272,14 @@ fn reloads_wait_for_what_comes_and_not_for_what_cannot() {
 fn a_pause_of_the_publisher_is_forgotten() {
     let mut stamper = Stamper::new(Cadence::default(), Numbers::default(), false);
     let mut entries = log(30, 99, 1);
+    // The sound goes on, so the pause stays in its segment.
+    entries.retain(|entry| entry.unit.track != TrackId(0) || !(5_500_000..8_500_000).contains(&entry.dts_micros));
     for TestEntry { unit, dts_micros, marks, .. } in &mut entries {
-        if *dts_micros >= 5_500_000 {
-            let (micros, hertz) = (3_000_000, if unit.track == TrackId(0) { 90_000 } else { 48_000 });
-            (unit.pts, unit.dts, *dts_micros) = (unit.pts + 3 * hertz, unit.dts + 3 * hertz, *dts_micros + micros);
+        if unit.track == TrackId(0) {
+            *marks = stamper.stamp(Lead { dts_micros: *dts_micros, random_access: unit.random_access });
+        } else {
+            stamper.note_other(*dts_micros);
         }
-        let lead = Lead { dts_micros: *dts_micros, random_access: unit.random_access };
-        *marks = if unit.track == TrackId(0) { stamper.stamp(lead) } else { None };
     }
     let (mut most, mut first) = ((0, 0), 0);
     let window = run(Variant::LowLatency, &entries, |window, _| {

@@ -12,7 +12,7 @@
 //! cannot begin with such a one, and the next random access point begins another. Only a picture that stands for longer
 //! than the target by itself cannot be cut.
 //!
-//! A keyframe after a pause of all tracks begins a segment after a discontinuity. The pause is then in no segment: it raises no
+//! What follows a pause of all tracks begins a segment after a discontinuity. The pause is then in no segment: it raises no
 //! target, and players do not play through it.
 //!
 //! # What players demand of parts
@@ -31,6 +31,7 @@ use bincode::enc::Encoder;
 use bincode::error::{DecodeError, EncodeError};
 use bincode::{Decode, Encode};
 
+use super::pause::{PAUSE_UNITS, PauseDetector};
 use crate::time::WallClock;
 
 /// What is stamped before one unit.
@@ -168,10 +169,7 @@ pub struct Stamper {
     /// Leading units of a part, once their duration is known.
     count: Option<u32>,
     open: Option<SegmentProgress>,
-    /// Time between the last two leading units, microseconds.
-    step: Option<i64>,
-    /// From when to when the other tracks last ran without a pause, microseconds.
-    others: Option<(i64, i64)>,
+    pauses: PauseDetector,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -192,12 +190,6 @@ struct SegmentProgress {
 /// ratio near a half does not make it swing.
 const RELUCTANCE: f64 = 0.75;
 
-/// A unit that comes so many times later than usual comes after a pause.
-const PAUSE_UNITS: i64 = 8;
-
-/// A shorter time without units is not worth a discontinuity, microseconds.
-pub(crate) const PAUSE_MICROS_MIN: i64 = 500_000;
-
 /// The longest target duration that the first segment may settle, in seconds, unless longer segments are wanted: players
 /// stay three of them behind live. Keyframes further apart than 10 s are rare.
 const SETTLED_SECONDS_MAX: u32 = 10;
@@ -213,8 +205,7 @@ impl Stamper {
             divided: false,
             count: None,
             open: None,
-            step: None,
-            others: None,
+            pauses: PauseDetector::new(),
         }
     }
 
@@ -256,14 +247,16 @@ impl Stamper {
 
     /// Notes a unit of a track that does not lead: a picture that stands while the sound goes on is no pause.
     pub fn note_other(&mut self, dts_micros: i64) {
-        let running = self.others.filter(|(_, to)| dts_micros.saturating_sub(*to) < PAUSE_MICROS_MIN);
-        self.others = Some(running.map_or((dts_micros, dts_micros), |(from, to)| (from, to.max(dts_micros))));
+        self.pauses.note_other(dts_micros);
     }
 
     /// Looks at the next leading unit and says what is stamped before it.
     pub fn stamp(&mut self, lead: Lead) -> Option<Marks> {
+        if lead.random_access {
+            self.pauses.note_keyframe(lead.dts_micros);
+        }
         let Some(open) = &mut self.open else {
-            return lead.random_access.then(|| self.begin_segment(lead));
+            return lead.random_access.then(|| self.begin_segment(lead, false));
         };
         let step = (lead.dts_micros - open.last).max(0);
         open.last = lead.dts_micros;
@@ -276,11 +269,9 @@ impl Stamper {
             }
         }
         let open = *open;
-        let resumes = lead.random_access && self.is_pause(step, lead.dts_micros);
-        self.step = Some(step);
-        if resumes {
-            self.broken = true;
-            return Some(self.begin_segment(lead));
+        // Not before the target is settled, which needs a whole segment.
+        if self.pauses.resumes(lead.dts_micros, step, lead.random_access) && self.next.settled {
+            return Some(self.begin_segment(lead, true));
         }
         let count = *self.count.get_or_insert_with(|| ideal(self.cadence.part, step).round().max(1.0) as u32);
         let elapsed = lead.dts_micros - open.segment_start;
@@ -304,7 +295,7 @@ impl Stamper {
             if !self.broken {
                 self.reconsider(elapsed);
             }
-            return Some(self.begin_segment(lead));
+            return Some(self.begin_segment(lead, false));
         }
         if !is_part {
             return None;
@@ -315,13 +306,6 @@ impl Stamper {
         open.part_index = open.part_index.saturating_add(1);
         let index = open.part_index;
         Some(Marks { segment: None, part: Some(self.part(index, lead.random_access)) })
-    }
-
-    /// Whether all tracks paused in the `step` that ends at `end_micros`. Not before the target is settled, which needs a whole segment.
-    fn is_pause(&self, step: i64, end_micros: i64) -> bool {
-        let is_late = self.step.is_some_and(|usual| step > usual.saturating_mul(PAUSE_UNITS).max(PAUSE_MICROS_MIN));
-        let middle = end_micros - step / 2;
-        self.next.settled && is_late && self.others.is_none_or(|(from, to)| !(from..=to).contains(&middle))
     }
 
     /// How long a segment may be, microseconds: what is rounded to the target.
@@ -346,12 +330,13 @@ impl Stamper {
         PartMark { number, index, independent }
     }
 
-    fn begin_segment(&mut self, lead: Lead) -> Marks {
+    fn begin_segment(&mut self, lead: Lead, after_pause: bool) -> Marks {
         self.divided = false;
         // One that decoding cannot begin with is to be short.
         self.due = !lead.random_access;
         // What was announced begins with a random access point, not with a cut in between.
-        let discontinuity = lead.random_access && core::mem::take(&mut self.broken);
+        let is_announced = lead.random_access && core::mem::take(&mut self.broken);
+        let discontinuity = is_announced || after_pause;
         self.next.discontinuities += u64::from(discontinuity);
         let segment = SegmentMark {
             number: self.next.segment,

@@ -2,6 +2,7 @@
 
 mod codec;
 pub mod marks;
+pub(crate) mod pause;
 mod payload;
 mod track;
 mod unit;

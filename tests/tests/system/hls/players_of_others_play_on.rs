@@ -35,6 +35,10 @@ fn over_pauses_other_sizes_and_publishers_that_come_back() {
     publisher.go_on(size);
     players.play_on("pause of 1 s", size);
 
+    players.begin("late viewer", size);
+    publisher.hang(Duration::from_secs(1));
+    players.play_on("pause of 1 s within a group", size);
+
     // Within `readerHold`, which is 10 s, and after it.
     for seconds in [5, 30] {
         players.begin("late viewer", size);
