@@ -25,7 +25,7 @@ use crate::web::{self, Body};
 
 /// What is asked for.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Route {
+enum Route {
     /// The path without a slash behind it.
     Bare(PathName),
     /// The page that plays it.
@@ -62,7 +62,7 @@ pub(super) fn answer<B>(
 }
 
 impl Route {
-    pub(super) fn of(path: &str) -> Result<Self, HttpError> {
+    fn of(path: &str) -> Result<Self, HttpError> {
         let path = path.strip_prefix('/').unwrap_or(path);
         if path.is_empty() || path == "favicon.ico" {
             return Err(HttpError::NotFound("not found"));

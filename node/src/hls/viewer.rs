@@ -12,7 +12,6 @@ use weft_proto::id::PathName;
 use weft_proto::query::parameter;
 
 use super::head::RequestHead;
-use super::request::Route;
 use super::respond::{HttpError, HttpResponse, ok, refusal};
 use super::server::HlsServer;
 use super::session::{Details, KIND, Session, SessionLookup};
@@ -57,7 +56,7 @@ impl RequestHead {
         server: &HlsServer,
         path: &PathName,
     ) -> Result<Option<Viewer>, HttpError> {
-        match self.viewer(server, path).await {
+        match self.known_viewer(server, path, true).await {
             // A browser cannot drop the cookie of a session that is over: it must be able to log in beside it.
             Err(HttpError::Auth(_)) if self.token().is_none_or(|(_, by_cookie)| by_cookie) => Ok(None),
             viewer => viewer.map(Some),
@@ -65,7 +64,17 @@ impl RequestHead {
     }
 
     /// Whoever asks must be known: by a token that it was given, or as a content delivery network.
-    pub(super) async fn viewer(&self, server: &HlsServer, path: &PathName) -> Result<Viewer, HttpError> {
+    pub(super) fn viewer(
+        &self,
+        server: &HlsServer,
+        path: &PathName,
+    ) -> impl Future<Output = Result<Viewer, HttpError>> {
+        // A player reloads its media playlist under one URL, and the URIs in it must not change (RFC 8216 section 6.2.1).
+        self.known_viewer(server, path, false)
+    }
+
+    /// With `renews_uris`, an old token is replaced in the query too, not only in a cookie.
+    async fn known_viewer(&self, server: &HlsServer, path: &PathName, renews_uris: bool) -> Result<Viewer, HttpError> {
         if self.is_cdn(server) {
             return Box::pin(self.network(server, path)).await;
         }
@@ -87,8 +96,7 @@ impl RequestHead {
             // It was here before, or on a node with the same key.
             SessionLookup::No => self.attend_again(server, subject.id, self.resume(server, path, &subject)?).await?,
         };
-        // A player reloads its media playlist under one URL, and the URIs in it must not change (RFC 8216 section 6.2.1).
-        let renews = is_old && (by_cookie || matches!(Route::of(&self.path), Ok(Route::Multivariant(_))));
+        let renews = is_old && (by_cookie || renews_uris);
         let token = if renews { server.signer.token(&subject, address, path.as_str(), now) } else { token.to_owned() };
         Ok(Viewer::new(session, token, by_cookie, renews))
     }
