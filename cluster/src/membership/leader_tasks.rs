@@ -26,7 +26,7 @@ pub enum LeaderAction {
     Change(MembershipChange),
 }
 
-/// Remembers what the leader has seen since it leads.
+/// Remembers who is down since this node leads, and since when paths have no owner.
 #[derive(Clone, Debug)]
 pub struct LeaderTasks {
     replace_after: Duration,
@@ -82,18 +82,20 @@ impl LeaderTasks {
         now: Now,
         wall_micros: i64,
     ) -> Vec<LeaderAction> {
+        // Followers count too: where leaders change often, none would lead for long enough to forget a path.
+        if self.looked.is_none_or(|looked| now.since(looked) >= LOOK_EVERY) {
+            self.looked = Some(now);
+            self.look_for_idle(state, now);
+        }
         if !raft_status.leads {
             self.down_since.clear();
-            self.idle.clear();
-            self.forgotten.clear();
-            self.looked = None;
             return Vec::new();
         }
         self.note_down(state, raft_status, now);
         let mut actions: Vec<LeaderAction> = base(state, wall_micros).into_iter().collect();
         actions.extend(self.deaths(state, raft_status, heartbeats, now));
         actions.extend(replaced(state).map(LeaderAction::Propose));
-        actions.extend(self.forget(state, now));
+        actions.extend(self.forget());
         actions.extend(self.level(state));
         #[cfg(debug_assertions)]
         actions.extend(self.rehearse(state, raft_status.term, now));
@@ -213,11 +215,7 @@ impl LeaderTasks {
     }
 
     /// Paths that nobody has owned for long are forgotten, so that names that were used once do not stay for ever.
-    fn forget(&mut self, state: &State, now: Now) -> Vec<LeaderAction> {
-        if self.looked.is_none_or(|looked| now.since(looked) >= LOOK_EVERY) {
-            self.looked = Some(now);
-            self.look_for_idle(state, now);
-        }
+    fn forget(&mut self) -> Vec<LeaderAction> {
         let some = self.forgotten.len().min(FORGET_AT_ONCE);
         self.forgotten.drain(..some).map(|(path, epoch)| LeaderAction::Propose(Entry::Forget { path, epoch })).collect()
     }
@@ -297,6 +295,28 @@ mod tests {
     use weft_proto::wire::entry::MemberInfo;
 
     use super::*;
+    use crate::liveness::LivenessTimings;
+
+    #[test]
+    fn a_path_without_an_owner_is_forgotten_however_often_leaders_change() {
+        let (mut state, path, node) = (State::default(), PathName::new("once").unwrap(), NodeId(1));
+        state.apply(1, &Entry::Join { node, facts: MemberInfo::default(), token: None });
+        state.apply(2, &Entry::NodeUp { node, incarnation: 1, facts: MemberInfo::default() });
+        let (id, kind) = (ClaimId { node, incarnation: 1, number: 1 }, PublisherKind::Pushed);
+        state.apply(3, &Entry::Claim { id, path: path.clone(), kind, now_micros: 0, take_over: false });
+        let epoch = state.paths().get(&path).unwrap().epoch;
+        state.apply(4, &Entry::Release { path: path.clone(), epoch });
+
+        let at = |second: u64| Now::from_micros(second * 1_000_000);
+        let heartbeats = Heartbeats::new(node, LivenessTimings::default(), at(0));
+        let (mut tasks, forget) =
+            (LeaderTasks::new(Duration::MAX), LeaderAction::Propose(Entry::Forget { path, epoch }));
+        let forgotten_at = (0..300).find(|second| {
+            let raft_status = RaftStatus { leads: second % 20 < 10, ..RaftStatus::default() };
+            tasks.actions(&state, &raft_status, &heartbeats, at(*second), 0).contains(&forget)
+        });
+        assert_eq!(forgotten_at, Some(FORGET_AFTER.as_secs()));
+    }
 
     #[test]
     fn a_node_that_is_alone_can_go_back_to_an_older_release() {
