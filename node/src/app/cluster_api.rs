@@ -5,7 +5,9 @@ use std::time::{Duration, SystemTime};
 
 use futures_util::FutureExt;
 use weft_cluster::membership::{Cluster, MemberStatus, NodeStatus, OwnershipHistory, PathHistory};
-use weft_cluster::ownership::{Entry, EntryResponse, MemberState, NodeId, PathRecord, PublisherKind, State};
+use weft_cluster::ownership::{
+    Entry, EntryRefusal, EntryResponse, MemberState, NodeId, PathRecord, PublisherKind, State,
+};
 use weft_cluster::raft::ProposeError;
 use weft_cluster::relay::{LinkDirection, RelayLink, Relays};
 use weft_proto::id::{Epoch, PathName};
@@ -291,6 +293,8 @@ impl ClusterSource for ClusterApi {
             let (_, answer) =
                 self.cluster.propose(Entry::Remove { node: known.id }, CHANGE_WITHIN).await.map_err(unavailable)?;
             match answer {
+                // A leader that is removed may be gone before it has answered. Then its successor was asked again.
+                EntryResponse::Refused(EntryRefusal::NotAMember) => Ok(view),
                 EntryResponse::Refused(refusal) => Err(ClusterError::Conflict(refusal.to_string())),
                 _ => Ok(view),
             }

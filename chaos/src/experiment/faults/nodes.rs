@@ -58,16 +58,7 @@ impl Injection<'_> {
     pub(super) fn replace_member(&self, node: &Node) -> Evidence {
         let (local, name) = (self.local()?, &node.name);
         let other = || self.run.running_nodes().into_iter().next().ok_or("no other node runs");
-        self.eventually(|| {
-            // A leader that removes itself may be gone before it has answered.
-            let api = &other()?.api;
-            let is_member = api.status()?.nodes.iter().any(|member| member.name == *name);
-            if is_member {
-                api.send("DELETE", &format!("/cluster/nodes/{name}"), &Value::Null).map(drop)
-            } else {
-                Ok(())
-            }
-        })?;
+        other()?.api.send("DELETE", &format!("/cluster/nodes/{name}"), &Value::Null)?;
         local.end(name, Signal::Terminate);
         self.note_kill(node);
         self.hold();

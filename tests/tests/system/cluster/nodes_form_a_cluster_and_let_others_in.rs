@@ -123,6 +123,23 @@ fn a_removed_node_stays_out_and_a_wiped_one_is_another() {
 }
 
 #[test]
+fn a_removal_that_is_proposed_twice_succeeds() {
+    let _limit = Deadline::seconds(120);
+    let cluster = Cluster::form(&["a", "b", "c"]);
+    let leader = cluster.leader();
+    // Both find the leader a member before either proposal reaches it.
+    let others = [1, 2].map(|step| &cluster.nodes[(leader + step) % 3]);
+    others.iter().for_each(|node| node.delay(50));
+    let route = format!("/cluster/nodes/{}?force=true", cluster.nodes[leader].name);
+    let answers = std::thread::scope(|scope| {
+        let asking = others.map(|node| scope.spawn(|| node.send("DELETE", &route, &().into())));
+        asking.map(|thread| thread.join().expect("an answer"))
+    });
+    // A busy machine may hold one request until the other is done.
+    assert!(matches!([answers[0].status, answers[1].status], [200, 200 | 404] | [404, 200]), "{answers:?}");
+}
+
+#[test]
 fn a_cluster_goes_on_when_its_founder_dies_as_soon_as_it_is_there() {
     let _limit = Deadline::seconds(120);
     // Formed, and nothing waited for but the first word of the founder.
