@@ -151,7 +151,7 @@ pub(super) enum ClusterCommand {
     },
     /// Write the cluster's state to a file, without keys and tokens
     Backup {
-        /// The file
+        /// The file; - is standard output
         file: PathBuf,
         #[command(flatten)]
         ask: ApiArgs,

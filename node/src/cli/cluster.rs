@@ -1,7 +1,7 @@
 //! `weft cluster`: tables for people, JSON for programs.
 
 use std::fs;
-use std::io::Write as _;
+use std::io::{self, IsTerminal as _, Write as _};
 use std::path::Path;
 
 use axum::http::Method;
@@ -51,6 +51,9 @@ pub(super) fn run(task: ClusterCommand, source: &LoadSource) -> Exit {
         }
         ClusterCommand::Drain { node, wait, deadline, ask: how } => drain::begin(&api(how), node, deadline, wait),
         ClusterCommand::Undrain { node, ask: how } => drain::end(&api(how), node),
+        ClusterCommand::Backup { file, ask: how } if file == Path::new("-") => {
+            backup_to_stdout(&api(how)).map_or_else(|error| finish(Err(error)), |()| Exit::Ok)
+        }
         ClusterCommand::Backup { file, ask: how } => finish(backup(&api(how), &file)),
         ClusterCommand::Restore { file } => offline(source, |config| restore(config, &file)),
         ClusterCommand::Recover { .. } => offline(source, recover),
@@ -144,9 +147,25 @@ fn paths(paths: &Value) -> String {
     table(&["PATH", "NODE", "KIND", "STANDBYS", "AGE", "EPOCH"], paths.as_array().into_iter().flatten().map(row))
 }
 
+fn fetch_backup(how: &ApiClient) -> Result<Vec<u8>, String> {
+    how.ask(Method::GET, "/cluster/backup", None).map_err(|error| error.to_string())
+}
+
+/// For a container, whose files are out of reach.
+fn backup_to_stdout(how: &ApiClient) -> Result<(), String> {
+    let mut out = io::stdout().lock();
+    if out.is_terminal() {
+        return Err(
+            "a backup is binary: redirect the output to a file, and give `docker compose exec` the flag -T".into()
+        );
+    }
+    let written = out.write_all(&fetch_backup(how)?).and_then(|()| out.flush());
+    written.map_err(|error| format!("cannot write the backup: {error}"))
+}
+
 fn backup(how: &ApiClient, file: &Path) -> Result<String, String> {
-    let bytes = how.ask(Method::GET, "/cluster/backup", None).map_err(|error| error.to_string())?;
-    let cannot = |error: std::io::Error| format!("cannot write {}: {error}", file.display());
+    let bytes = fetch_backup(how)?;
+    let cannot = |error: io::Error| format!("cannot write {}: {error}", file.display());
     let out = crate::sys::fs::private_file().create_new(true).open(file);
     let mut out = out.map_err(cannot)?;
     out.write_all(&bytes).and_then(|()| out.sync_all()).map_err(cannot)?;
@@ -218,7 +237,7 @@ fn begin(
     at: (u64, u64),
     known: Option<NodeState>,
 ) -> Result<(), String> {
-    let failed = |error: std::io::Error| error.to_string();
+    let failed = |error: io::Error| error.to_string();
     let facts = MemberInfo { level: levels().1, ..MemberInfo::default() };
     begin_alone(storage, state, (node, &facts), at, base()).map_err(failed)?;
     let fresh = NodeState { id: node, incarnation: 0, epoch_base: base(), cluster: None, founder: false };

@@ -136,10 +136,15 @@ fn a_backup_is_restored_into_a_new_cluster() {
     let api = format!("http://{}", cluster.nodes[0].api_address());
     let said = tools::run(Command::new(tools::weft()).args(["cluster", "backup", "--api", &api]).arg(&file));
     assert!(said.contains("written"), "{said}");
+    let piped = file.with_extension("piped");
+    let output = std::fs::File::create(&piped).expect("make a file");
+    tools::run(Command::new(tools::weft()).args(["cluster", "backup", "-", "--api", &api]).stdout(output));
     drop(publisher);
     for node in &mut cluster.nodes {
         node.kill();
     }
+    let from_pipe = cluster.add(&Setup::new("p"));
+    tools::run(cluster.nodes[from_pipe].command().args(["cluster", "restore"]).arg(&piped));
     let new = cluster.add(&Setup::new("r"));
     let mut restore = cluster.nodes[new].command();
     let said = tools::run(restore.args(["cluster", "restore"]).arg(&file));
