@@ -13,6 +13,10 @@ use super::timeline::Timeline;
 use crate::experiment::observe::Observations;
 use crate::experiment::schema::{Expectation, Experiment, Probe, Protocol, ReaderGroup, Tolerance};
 use crate::sys::process;
+use crate::sys::sampler::stolen_time;
+
+/// From so much stolen time on, a run that fails mentions it: five frames at 25 fps.
+const STOLEN_MS_MIN: u64 = 200;
 
 #[derive(Debug, Default, Deserialize, Serialize)]
 pub(crate) struct Journal {
@@ -35,6 +39,8 @@ pub(crate) struct Journal {
     /// Of local nodes, by their names.
     #[serde(skip)]
     pub(crate) logs: Vec<(String, String)>,
+    #[serde(skip)]
+    stolen_before: Duration,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -79,6 +85,9 @@ pub(crate) struct Findings {
     pub(crate) probes: Vec<ProbeResult>,
     pub(crate) protocols: BTreeMap<Protocol, ProtocolFigures>,
     pub(super) timeline: Timeline,
+    /// How long the cores of the tool's virtual machine waited for its host during the run, all together.
+    #[serde(default)]
+    stolen_ms: u64,
 }
 
 /// What the readers of one protocol saw.
@@ -125,6 +134,7 @@ impl Journal {
             experiment: experiment.source.clone(),
             start: format!("{:.6}", Timestamp::now()),
             weft: Findings { name, seed, target: target.into(), expect, ..Findings::default() },
+            stolen_before: stolen_time(),
             ..Self::default()
         }
     }
@@ -156,6 +166,7 @@ impl Journal {
         let now = Timestamp::now();
         self.end = format!("{now:.6}");
         self.duration = self.start.parse().map_or(0.0, |start| now.duration_since(start).as_secs_f64());
+        self.weft.stolen_ms = stolen_time().saturating_sub(self.stolen_before).as_millis() as u64;
         self.deviated = self.has_verdict() && !self.has_passed();
         self
     }
@@ -189,7 +200,9 @@ impl Journal {
     /// Why it has not passed, the gravest first.
     pub(super) fn problems(&self) -> Vec<String> {
         let unmet = self.results().filter(|result| !result.tolerance_met).map(ToString::to_string);
-        self.weft.reason.iter().cloned().chain(unmet).collect()
+        let stolen = (self.has_verdict() && !self.is_as_expected() && self.weft.stolen_ms >= STOLEN_MS_MIN)
+            .then(|| format!("note that this machine's host took {} ms of its processor time", self.weft.stolen_ms));
+        self.weft.reason.iter().cloned().chain(unmet).chain(stolen).collect()
     }
 
     pub(super) fn results(&self) -> impl Iterator<Item = &ProbeResult> {
@@ -235,4 +248,19 @@ impl fmt::Display for ProbeResult {
 
 const fn activity_status(has_worked: bool) -> &'static str {
     if has_worked { "succeeded" } else { "failed" }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stolen_time_is_named_beside_a_failure_and_excuses_nothing() {
+        let mut journal = Journal::default();
+        journal.weft.stolen_ms = 1450;
+        assert_eq!((journal.verdict(), journal.problems().len()), ("passed", 0));
+        journal.weft.probes.push(ProbeResult::count("frames-lost".into(), 22, Tolerance::Exactly(0.0)));
+        assert_eq!(journal.verdict(), "failed");
+        assert!(journal.problems()[1].contains("host took 1450 ms"), "{:?}", journal.problems());
+    }
 }

@@ -1,4 +1,4 @@
-//! What a server's process has used, as its kernel counts it.
+//! What a server's process has used, and what the machine was denied, as the kernel counts it.
 
 use std::fs;
 use std::io;
@@ -25,9 +25,8 @@ impl ProcessSampler {
     /// Looks at `pids` for the first time, so that a wrong one is told early.
     pub fn new(pids: &[u32]) -> io::Result<Self> {
         // SAFETY: sysconf takes no pointers.
-        let (hertz, page) = unsafe { (libc::sysconf(libc::_SC_CLK_TCK), libc::sysconf(libc::_SC_PAGESIZE)) };
-        let tick = Duration::from_secs(1) / u32::try_from(hertz).unwrap_or(100).max(1);
-        let sampler = Self { pids: pids.to_vec(), tick, page: u64::try_from(page).unwrap_or(4_096) };
+        let page = unsafe { libc::sysconf(libc::_SC_PAGESIZE) };
+        let sampler = Self { pids: pids.to_vec(), tick: tick(), page: u64::try_from(page).unwrap_or(4_096) };
         sampler.look().map(|_| sampler)
     }
 
@@ -42,6 +41,24 @@ impl ProcessSampler {
         }
         Ok(sum)
     }
+}
+
+/// How long the host of this virtual machine has kept its cores waiting, all together, since it was booted.
+pub(crate) fn stolen_time() -> Duration {
+    let ticks = fs::read_to_string("/proc/stat").ok().as_deref().and_then(stolen_ticks);
+    tick().mul_f64(ticks.unwrap_or(0) as f64)
+}
+
+/// The eighth figure of the first line of `/proc/stat` (proc_stat(5)).
+fn stolen_ticks(stat: &str) -> Option<u64> {
+    stat.lines().next()?.split_whitespace().nth(8)?.parse().ok()
+}
+
+/// The unit of times in `/proc`.
+fn tick() -> Duration {
+    // SAFETY: sysconf takes no pointers.
+    let hertz = unsafe { libc::sysconf(libc::_SC_CLK_TCK) };
+    Duration::from_secs(1) / u32::try_from(hertz).unwrap_or(100).max(1)
 }
 
 /// utime + stime and rss out of `/proc/PID/stat` (proc(5)). The name in parentheses may hold anything.
@@ -61,6 +78,12 @@ mod tests {
         let stat = "7 (a) b (c) S 1 7 7 0 -1 4194560 1 2 3 4 250 50 9 9 20 0 1 0 5 1000 321 18446744073709551615 1";
         assert_eq!(parse(stat), Some((300, 321)));
         assert_eq!(parse("7 nothing"), None);
+    }
+
+    #[test]
+    fn stolen_time_is_found_among_the_times_of_all_cores() {
+        assert_eq!(stolen_ticks("cpu  1 2 3 4 5 6 7 145 9 10\ncpu0 1 2 3 4 5 6 7 70 9 10\n"), Some(145));
+        assert_eq!(stolen_ticks("cpu  1 2 3 4\ncpu0 1 2 3 4\n"), None);
     }
 
     #[test]
