@@ -47,6 +47,8 @@ pub(super) enum Undo {
     Kill(u32),
     /// Last.
     RemoveFolder(PathBuf),
+    /// Last too, if it is there.
+    RemoveFile(PathBuf),
 }
 
 #[derive(Deserialize, Serialize)]
@@ -137,7 +139,7 @@ impl Undo {
     const fn phase(&self) -> u8 {
         match self {
             Self::Kill(_) => 1,
-            Self::RemoveFolder(_) => 2,
+            Self::RemoveFolder(_) | Self::RemoveFile(_) => 2,
             _ => 0,
         }
     }
@@ -167,6 +169,10 @@ impl Undo {
             Self::RemoveFolder(folder) => {
                 std::fs::remove_dir_all(folder).map_err(|error| format!("{}: {error}", folder.display()))
             }
+            Self::RemoveFile(file) => match std::fs::remove_file(file) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => Err(format!("{}: {error}", file.display())),
+                _ => Ok(()),
+            },
         }
     }
 }

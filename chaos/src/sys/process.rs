@@ -68,3 +68,8 @@ pub(crate) fn libfaketime() -> Option<PathBuf> {
     let folders = [multiarch.as_str(), "/usr/lib64", "/usr/lib", "/usr/local/lib"];
     folders.iter().map(|folder| Path::new(folder).join("faketime/libfaketimeMT.so.1")).find(|file| file.exists())
 }
+
+/// What libfaketime 0.9.10 leaves of a process that is killed. It does not know `FAKETIME_DISABLE_SHM` yet.
+pub(crate) fn libfaketime_files(pid: u32) -> [PathBuf; 2] {
+    ["faketime_shm", "sem.faketime_sem"].map(|name| format!("/dev/shm/{name}_{pid}").into())
+}

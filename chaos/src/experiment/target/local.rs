@@ -129,7 +129,11 @@ impl LocalCluster {
         let child = process::spawn_apart(&mut command)
             .map_err(|error| format!("cannot run {}: {error}; name the server with --weft", self.program.display()))?;
         let held = self.guardian.hold(Undo::Kill(child.id()))?;
+        let leftovers = process::libfaketime_files(child.id());
         self.processes.lock().insert(node.into(), (child, held));
+        if self.variables.iter().any(|(name, _)| name.starts_with("FAKETIME")) {
+            leftovers.into_iter().try_for_each(|file| self.guardian.hold(Undo::RemoveFile(file)).map(drop))?;
+        }
         Ok(())
     }
 

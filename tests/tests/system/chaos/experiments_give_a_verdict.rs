@@ -1,5 +1,7 @@
 //! The short suite passes, fails where a rule is broken on purpose, and believes no fault without evidence.
 
+use std::collections::BTreeSet;
+
 use weft_tests::chaos::ChaosTool;
 use weft_tests::deadline::Deadline;
 
@@ -61,7 +63,14 @@ method:
   - {action: membership-change, duration: 100ms}
 verdict: {probes: [{probe: trace-nodes, tolerance: 4}, {probe: metric, metric: weft_cluster_quorum, tolerance: 4}]}",
     );
+    let before = libfaketime_files();
     assert_eq!(tool.expect(0, "run own.yml").matches(" is over: ").count(), 13);
+    assert_eq!(libfaketime_files().difference(&before).next(), None, "the nodes have left a file behind");
+}
+
+fn libfaketime_files() -> BTreeSet<String> {
+    let names = std::fs::read_dir("/dev/shm").unwrap().map(|file| file.unwrap().file_name().display().to_string());
+    names.filter(|name| name.contains("faketime")).collect()
 }
 
 #[test]
