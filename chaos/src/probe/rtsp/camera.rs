@@ -1,8 +1,10 @@
 //! The camera's end of one RTSP connection, with interleaved media only.
 
-use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{self, Read as _, Write as _};
 use std::net::TcpStream;
 use std::time::Duration;
+
+use weft_proto::rtsp::{MessageReader, Method, Request, Response, RtspMessage, StatusCode, Transport};
 
 use super::sdp;
 use crate::probe::h264::Unit;
@@ -10,11 +12,11 @@ use crate::probe::protocol::{Sink, StreamParams};
 use crate::probe::rtp::{Packer, PacketBuf};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
-const REQUEST_BYTES_MAX: u64 = 16 << 10;
 
 /// Somebody who pulls.
 pub(crate) struct CameraSession {
-    socket: BufReader<TcpStream>,
+    socket: TcpStream,
+    reader: MessageReader,
     description: String,
     /// Video and audio, once they are set up.
     tracks: [Option<(Packer, PacketBuf)>; 2],
@@ -29,60 +31,55 @@ impl CameraSession {
         socket.set_nodelay(true)?;
         socket.set_read_timeout(Some(TIMEOUT))?;
         socket.set_write_timeout(Some(TIMEOUT))?;
-        let (socket, description) = (BufReader::new(socket), sdp::describe(offer));
-        let mut this = Self { socket, description, tracks: [None, None], path: String::new(), is_playing: false };
+        let (reader, description) = (MessageReader::new(), sdp::describe(offer));
+        let mut this =
+            Self { socket, reader, description, tracks: [None, None], path: String::new(), is_playing: false };
         while !this.is_playing {
-            this.take_message()?;
+            this.receive()?;
         }
         Ok(this)
     }
 
-    /// Answers a request, or skips an interleaved report.
-    fn take_message(&mut self) -> io::Result<()> {
-        if self.socket.fill_buf()?.first() == Some(&b'$') {
-            let mut head = [0; 4];
-            self.socket.read_exact(&mut head)?;
-            return self.socket.read_exact(&mut vec![0; u16::from_be_bytes([head[2], head[3]]).into()]);
+    /// Reads once, and answers the requests that are complete then.
+    fn receive(&mut self) -> io::Result<()> {
+        let mut chunk = [0; 4096];
+        match self.socket.read(&mut chunk)? {
+            0 => return Err(io::ErrorKind::UnexpectedEof.into()),
+            count => self.reader.buffer().extend_from_slice(&chunk[..count]),
         }
-        let (mut request, mut limited) = (String::new(), (&mut self.socket).take(REQUEST_BYTES_MAX));
-        while limited.read_line(&mut request)? > "\r\n".len() {}
-        let answer = self.answer(&request).ok_or(io::ErrorKind::ConnectionAborted)?;
-        self.socket.get_mut().write_all(answer.as_bytes())
+        let mut answers = Vec::new();
+        while let Some(message) = self.reader.next().map_err(io::Error::other)? {
+            if let RtspMessage::Request(request) = message {
+                self.answer(&request).ok_or(io::ErrorKind::ConnectionAborted)?.write(&mut answers);
+            }
+        }
+        self.socket.write_all(&answers)
     }
 
-    fn answer(&mut self, request: &str) -> Option<String> {
-        let after = |key| request.split_once(key)?.1.split(['\r', '-']).next();
-        let mut words = request.split(' ');
-        let (method, url) = (words.next()?, words.next()?);
-        self.is_playing |= method == "PLAY";
-        let rest = match method {
-            "DESCRIBE" => {
-                self.path = url.splitn(4, '/').nth(3)?.to_owned();
-                let (sdp, length) = (&self.description, self.description.len());
-                format!(
-                    "Content-Base: {url}/\r\nContent-Type: application/sdp\r\nContent-Length: {length}\r\n\r\n{sdp}"
-                )
+    fn answer(&mut self, Request { method, uri, headers, .. }: &Request) -> Option<Response> {
+        let response = Response::new(StatusCode::OK).with("CSeq", headers.get("CSeq")?);
+        self.is_playing |= *method == Method::Play;
+        Some(match method {
+            Method::Describe => {
+                self.path = uri.splitn(4, '/').nth(3)?.to_owned();
+                response.with("Content-Base", format!("{uri}/")).with_body("application/sdp", self.description.clone())
             }
-            "SETUP" => {
-                let (track, channel) = (u8::from(url.ends_with("=1")), after("interleaved=")?.parse::<u8>().ok()?);
-                let packer = Packer::new(96 + track, 1 + u32::from(track), 1);
-                self.tracks[usize::from(track)] = Some((packer, PacketBuf::new(Some(channel))));
-                format!(
-                    "Session: 1\r\nTransport: RTP/AVP/TCP;unicast;interleaved={channel}-{}\r\n\r\n",
-                    channel.checked_add(1)?
-                )
+            Method::Setup => {
+                let (track, transport) = (u8::from(uri.ends_with("=1")), headers.get("Transport")?);
+                let packets = PacketBuf::new(Some(Transport::parse(transport)?.interleaved?.rtp));
+                self.tracks[usize::from(track)] = Some((Packer::new(96 + track, 1 + u32::from(track), 1), packets));
+                response.with("Session", "1").with("Transport", transport)
             }
-            "TEARDOWN" => return None,
-            _ => "Session: 1\r\n\r\n".into(),
-        };
-        Some(format!("RTSP/1.0 200 OK\r\nCSeq: {}\r\n{rest}", after("CSeq: ")?))
+            Method::Teardown => return None,
+            _ => response.with("Session", "1"),
+        })
     }
 
     fn send(&mut self, track: usize, pack: impl FnOnce(&mut Packer, &mut PacketBuf)) -> io::Result<()> {
         let Some((packer, packets)) = &mut self.tracks[track] else { return Ok(()) };
         packets.clear();
         pack(packer, packets);
-        self.socket.get_mut().write_all(packets.as_bytes())
+        self.socket.write_all(packets.as_bytes())
     }
 }
 
@@ -98,9 +95,9 @@ impl Sink for CameraSession {
     }
 
     fn maintain(&mut self, _: u64) -> io::Result<()> {
-        self.socket.get_ref().set_nonblocking(true)?;
-        let is_quiet = self.socket.fill_buf().is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock);
-        self.socket.get_ref().set_nonblocking(false)?;
-        if is_quiet { Ok(()) } else { self.take_message() }
+        self.socket.set_nonblocking(true)?;
+        let is_quiet = self.socket.peek(&mut [0]).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock);
+        self.socket.set_nonblocking(false)?;
+        if is_quiet { Ok(()) } else { self.receive() }
     }
 }
