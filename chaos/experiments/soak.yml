@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: soak
-  description: An hour of random faults that overlap. Node a is never restarted, so that a leak has time to show.
+  description: Two hours of random faults that overlap. Node a is never restarted, so that a leak has time to show.
   labels: {suite: long}
 runs: 1
 workload:
@@ -9,10 +9,11 @@ workload:
     - {path: cam, standbyOn: {}, bitrate: 200k}
     - {path: roaming, publish: rtmp, bitrate: 200k, read: [rtsp]}
     - {path: pulled, pulled: true, bitrate: 200k, read: [rtsp]}
-  claims: 500ms
+  # Often enough for a snapshot of Raft every few minutes: the heap's slope is taken from its lows after them.
+  claims: 150ms
   changes: 5s
 method:
-  - {action: node-kill, selector: {except: {nodes: [a]}}, <<: &sometimes {at: 0s..90s, every: 20s..160s, duration: 1s..8s, until: 1h}}
+  - {action: node-kill, selector: {except: {nodes: [a]}}, <<: &sometimes {at: 0s..90s, every: 20s..160s, duration: 1s..8s, until: 2h}}
   - {action: node-restart, selector: {except: {nodes: [a]}}, <<: *sometimes}
   - {action: node-pause, <<: *sometimes}
   - {action: node-drain, <<: *sometimes}

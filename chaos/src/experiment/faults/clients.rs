@@ -88,11 +88,11 @@ impl Injection<'_> {
         viewer.watch(self.run);
         self.hold_until(0);
         let record = &self.run.seen.lock().readers[viewer.index];
-        match Some(record.latencies.max()).filter(|late_ns| *late_ns > pause_ns / 2) {
-            Some(late_ns) => {
-                Ok(format!("it was {:.0} ms behind; frames that it lost: {}", millis(late_ns), record.lost))
+        match record.longest_wait_ns().filter(|wait_ns| *wait_ns > pause_ns / 2) {
+            Some(wait_ns) => {
+                Ok(format!("it read nothing for {:.0} ms; frames that it lost: {}", millis(wait_ns), record.lost))
             }
-            None => Err("the reader got nothing that it could fall behind".into()),
+            None => Err("the reader got no frame after its pause".into()),
         }
     }
 

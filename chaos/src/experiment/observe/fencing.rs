@@ -22,9 +22,8 @@ pub(crate) fn stale_times(seen: &Observations, reader: &ReaderRecord) -> Vec<Ran
     let spans = seen.nodes.get(&reader.node).and_then(|node| node.owners.get(&reader.path));
     let (epochs, mut times) = (seen.owners().remove(&*reader.path).unwrap_or_default(), Vec::new());
     for FrameRun { publisher, sent, arrived_ns } in &reader.sources {
-        let Some(from) = seen.publishers.get(usize::from(*publisher)).and_then(|record| record.node.as_ref()) else {
-            continue;
-        };
+        let record = seen.publishers.get(usize::from(*publisher)).filter(|_| !reader.reads_copy);
+        let Some(from) = record.and_then(|record| record.node.as_ref()) else { continue };
         for span in spans.into_iter().flatten().filter(|span| span.owner != *from) {
             // Relays may bring a newer epoch than the node has learnt of through Raft.
             let newer = epochs.range(span.epoch..).find(|(_, (owner, _))| owner == from);

@@ -15,7 +15,7 @@ use super::Observations;
 pub(crate) struct ClaimRecord {
     pub(crate) path: String,
     pub(crate) node: String,
-    /// From before the connection to the answer.
+    /// From RECORD to its answer.
     pub(crate) time: Range<u64>,
     pub(crate) is_granted: bool,
     /// What the node said right after. A rival may have replaced it already.

@@ -22,6 +22,8 @@ pub(crate) struct ReaderRecord {
     pub(crate) protocol: Protocol,
     /// A step has added it, for a while.
     pub(crate) is_added: bool,
+    /// Its frames bear the stamps of another path's publisher, whichever node has pulled them.
+    pub(crate) reads_copy: bool,
     /// Between two frames of the stream.
     pub(crate) frame_ns: u64,
     /// Nanoseconds from frame to frame.
@@ -61,6 +63,7 @@ impl ReaderRecord {
             path: path.into(),
             protocol,
             is_added,
+            reads_copy: false,
             frame_ns: SECOND_NS / u64::from(fps),
             intervals: Self::histogram(),
             latencies: Self::histogram(),
@@ -122,7 +125,9 @@ impl ReaderRecord {
     fn follow_source(&mut self, stamp: Stamp, arrived_ns: u64) {
         let previous = self.previous.replace(stamp);
         let same = previous.filter(|previous| previous.path == stamp.path);
-        self.duplicated += u64::from(same.is_some_and(|previous| stamp.seq <= previous.seq));
+        // Like a standby, a new pull begins with the newest keyframe.
+        let may_repeat = self.reads_copy && stamp.key;
+        self.duplicated += u64::from(!may_repeat && same.is_some_and(|previous| stamp.seq <= previous.seq));
         // Datagrams may lose the keyframe that the new publisher began with.
         let may_lose = matches!(self.protocol, Protocol::RtspUdp | Protocol::Webrtc);
         if previous.is_some() && same.is_none() && !stamp.key && !may_lose && self.interleaved.len() < EVENTS_MAX {
@@ -149,6 +154,11 @@ impl ReaderRecord {
     /// Since the last frame. A reader that a step has added may have left on purpose.
     pub(crate) fn silence_ns(&self, now_ns: u64) -> u64 {
         self.newest.filter(|_| !self.is_added).map_or(0, |newest| now_ns.saturating_sub(newest.arrived_ns))
+    }
+
+    /// For its first picture, or between two frames.
+    pub(crate) fn longest_wait_ns(&self) -> Option<u64> {
+        self.first_frame_ns.map(|first_ns| first_ns.max(self.intervals.max()))
     }
 
     /// With the one that still lasts.
@@ -193,6 +203,20 @@ pub(super) mod tests {
         assert_eq!(counts(&[(0, 0..15), (1, 20..30)]), [5, 0, 0]);
         assert_eq!(counts(&[(0, 0..15), (0, 14..30)]), [0, 1, 0]);
         assert_eq!(counts(&[(0, 0..10), (1, 10..12), (0, 12..13), (1, 12..20)]), [0, 0, 2]);
+    }
+
+    #[test]
+    fn a_pause_shows_although_only_the_start_waited_in_the_socket() {
+        for first_read in [1, 5] {
+            let mut reader = ReaderRecord::new("a", "cam", Protocol::Rtsp, 10, true);
+            // Two frames from before it joined at 1 s, and after the skip a live one.
+            for (seq, sent, read) in [(0, 0, first_read), (1, 0, 5), (50, 5, 5)] {
+                let stamp = Stamp { path: 0, seq, key: seq % 10 == 0, sent_ns: sent * SECOND_NS, pad_len: 0 };
+                let frame = ReceivedFrame { stamp, arrived_ns: read * SECOND_NS, is_corrupt: false };
+                reader.frame(frame, &(SECOND_NS..SECOND_NS));
+            }
+            assert_eq!(reader.longest_wait_ns().map(|wait_ns| wait_ns / SECOND_NS), Some(4));
+        }
     }
 
     #[test]

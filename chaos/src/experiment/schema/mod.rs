@@ -100,6 +100,8 @@ pub(crate) struct StreamSpec {
     pub(crate) count: usize,
     /// The tool is an RTSP camera that the cluster pulls.
     pub(crate) pulled: bool,
+    /// The cluster pulls this earlier stream over HLS, from the node of its publisher.
+    pub(crate) copy_of: Option<String>,
     pub(crate) publish: Protocol,
     pub(crate) publish_on: Selector,
     pub(crate) standby_on: Option<Selector>,
@@ -114,12 +116,20 @@ pub(crate) struct StreamSpec {
     pub(crate) config: Map<String, Value>,
 }
 
+impl StreamSpec {
+    /// Whether it has a publisher of its own.
+    pub(crate) const fn is_pushed(&self) -> bool {
+        !self.pulled && self.copy_of.is_none()
+    }
+}
+
 impl Default for StreamSpec {
     fn default() -> Self {
         Self {
             path: "cam".into(),
             count: 1,
             pulled: false,
+            copy_of: None,
             publish: Protocol::Rtsp,
             publish_on: Selector::default(),
             standby_on: None,

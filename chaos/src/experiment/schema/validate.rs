@@ -25,9 +25,7 @@ impl Experiment {
         let mut intervals = [self.workload.claims, self.workload.changes].into_iter().flatten();
         require(intervals.all(|every| every.0 >= INTERVAL_MIN), "claims and changes come at most every 10ms")?;
         for (index, stream) in streams.iter().enumerate() {
-            let is_new = streams[..index].iter().all(|other| other.path != stream.path);
-            let checked = require(is_new, "it is there twice").and_then(|()| stream.validate());
-            checked.map_err(|error| format!("stream {:?}: {error}", stream.path))?;
+            stream.validate(&streams[..index]).map_err(|error| format!("stream {:?}: {error}", stream.path))?;
         }
         require(streams.iter().map(|stream| stream.count).sum::<usize>() <= CLIENTS_MAX, "at most 1000 streams")?;
         for (number, step) in (1..).zip(&self.method) {
@@ -40,13 +38,22 @@ impl Experiment {
 }
 
 impl StreamSpec {
-    fn validate(&self) -> Result<()> {
+    fn validate(&self, earlier: &[Self]) -> Result<()> {
+        let find = |path: &String| earlier.iter().find(|other| other.path == *path);
+        require(find(&self.path).is_none(), "it is there twice")?;
+        if let Some(origin) = &self.copy_of {
+            require(
+                find(origin).is_some_and(Self::is_pushed),
+                "`copyOf` must name an earlier stream with a publisher",
+            )?;
+            require(!self.pulled, "it cannot be both `pulled` and a `copyOf`")?;
+        }
         PathName::new(&self.path).map_err(|error| error.to_string())?;
         require((1..=CLIENTS_MAX).contains(&self.count), "`count` must be from 1 to 1000")?;
         require((2..=240).contains(&self.fps), "`fps` must be from 2 to 240")?;
         require(self.bitrate.0 <= 100_000_000, "`bitrate` is at most 100M")?;
         require(self.publish != Protocol::Hls, "nobody can publish over HLS")?;
-        require(!self.pulled || self.standby_on.is_none(), "a pulled stream has no standby")
+        require(self.is_pushed() || self.standby_on.is_none(), "a pulled stream has no standby")
     }
 }
 
@@ -109,7 +116,7 @@ impl Step {
             !matches!(self.action, SlowReader | ReaderStorm) || stream.is_some(),
             "`path` is no stream of the workload",
         )?;
-        let is_pushed = stream.is_some_and(|stream| !stream.pulled);
+        let is_pushed = stream.is_some_and(StreamSpec::is_pushed);
         require(!self.action.is_on_publisher() || is_pushed, "`path` is no stream that the workload publishes")
     }
 }

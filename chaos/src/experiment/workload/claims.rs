@@ -9,7 +9,8 @@ use crate::experiment::run::Run;
 use crate::experiment::schema::{Protocol, StreamSpec};
 use crate::experiment::{Result, nanos};
 use crate::probe::clock::now_ns;
-use crate::probe::protocol::{self, StreamParams, Transport};
+use crate::probe::protocol::{StreamParams, Transport};
+use crate::probe::rtsp;
 
 pub(super) fn start(run: &Arc<Run>, every: Duration) {
     for node in run.target.nodes() {
@@ -26,8 +27,10 @@ pub(super) fn start(run: &Arc<Run>, every: Duration) {
 }
 
 fn claim(run: &Run, name: &str, path: String, offer: StreamParams<'_>) -> Result<ClaimRecord> {
-    let (node, began_ns) = (run.node(name)?, now_ns());
-    let publisher = protocol::publish(&node.url(Protocol::Rtsp, &path)?, Transport::Tcp, offer);
+    let node = run.node(name)?;
+    let announced = rtsp::announce(&node.url(Protocol::Rtsp, &path)?, Transport::Tcp, offer);
+    let began_ns = now_ns();
+    let publisher = announced.and_then(|stream| stream.record());
     let (time, is_granted) = (began_ns..now_ns(), publisher.is_ok());
     let ownership = is_granted.then(|| node.api.path(&path).ok()?.ownership()).flatten();
     Ok(ClaimRecord { path, node: name.into(), time, read_ns: now_ns(), is_granted, ownership })

@@ -18,7 +18,7 @@ use super::Result;
 use super::guardian::Undo;
 use super::run::Run;
 use super::schedule::Seeded;
-use super::schema::{Mode, Selector, StreamSpec};
+use super::schema::{Mode, Protocol, Selector, StreamSpec};
 use super::select::choose;
 use super::target::retry;
 
@@ -55,9 +55,11 @@ fn start_stream(run: &Arc<Run>, stream: &StreamSpec, random: &mut Seeded) -> Res
         let mut keys = Value::from(stream.config.clone());
         if let Some(camera) = camera {
             (keys["source"], keys["rtspTransport"]) = (format!("rtsp://{camera}/{path}").into(), "tcp".into());
-        }
-        configure(run, path, &keys)?;
-        if camera.is_none() {
+            configure(run, path, &keys)?;
+        } else if let Some(origin) = &stream.copy_of {
+            start_copy(run, &run.path(origin), path, keys, random)?;
+        } else {
+            configure(run, path, &keys)?;
             start_encoders(run, stream, path, random)?;
         }
     }
@@ -91,6 +93,22 @@ fn start_encoders(run: &Arc<Run>, stream: &StreamSpec, path: &str, random: &mut 
     };
     let first = start(&stream.publish_on, None)?;
     stream.standby_on.iter().try_for_each(|selector| start(selector, Some(&first)).map(drop))
+}
+
+/// Has another node pull `origin` from the node of its publisher, so that a fault can hit either alone.
+fn start_copy(run: &Run, origin: &str, path: &str, mut keys: Value, random: &mut Seeded) -> Result<()> {
+    let from = run.node(&run.encoders_of(origin)[0].connection()?)?;
+    keys["source"] = format!("{}/index.m3u8", from.url(Protocol::Hls, origin)?).into();
+    configure(run, path, &keys)?;
+    let others = run.target.nodes().into_iter().filter(|node| node.name != from.name).collect();
+    let to = choose(others, (Mode::One, None), 1, random)?.remove(0);
+    retry(run.experiment.steady_state.within.0, || {
+        if from.api.path(path)?.node.is_some_and(|owner| owner != from.name) {
+            return Ok(());
+        }
+        from.api.send("POST", "/cluster/paths/move", &json!({"path": path, "node": to.name}))?;
+        Err(format!("it has not moved to {}", to.name))
+    })
 }
 
 /// Adds a path, and waits until all nodes know it: a cluster in production may allow no others.

@@ -38,8 +38,10 @@ impl Viewer {
         protocol: Protocol,
         visit: Option<Visit>,
     ) -> Self {
+        let mut record = ReaderRecord::new(node, path, protocol, stream.fps, visit.is_some());
+        record.reads_copy = stream.copy_of.is_some();
         let readers = &mut run.seen.lock().readers;
-        readers.push(ReaderRecord::new(node, path, protocol, stream.fps, visit.is_some()));
+        readers.push(record);
         Self { index: readers.len() - 1, node: node.into(), path: path.into(), protocol, visit }
     }
 

@@ -8,5 +8,6 @@ mod sdp;
 
 pub(crate) use camera::CameraSession;
 pub use play::play;
+pub(crate) use record::announce;
 pub use record::{RtspSink, record};
 pub(super) use sdp::base64;

@@ -36,6 +36,22 @@ struct RtspTrack {
 
 /// Becomes the publisher of `url`.
 pub fn record(url: &Url, transport: Transport, offer: StreamParams<'_>) -> Result<RtspSink, ProbeError> {
+    announce(url, transport, offer)?.record()
+}
+
+/// A publisher whose tracks are set up.
+pub(crate) struct AnnouncedStream {
+    client: Client,
+    video: RtspTrack,
+    audio: Option<RtspTrack>,
+}
+
+/// All that comes before RECORD.
+pub(crate) fn announce(
+    url: &Url,
+    transport: Transport,
+    offer: StreamParams<'_>,
+) -> Result<AnnouncedStream, ProbeError> {
     let mut client = Client::connect(url)?;
     let url = client.url().to_owned();
     client.request("OPTIONS", &url, "", "")?;
@@ -45,10 +61,19 @@ pub fn record(url: &Url, transport: Transport, offer: StreamParams<'_>) -> Resul
         true => Some(setup(&mut client, &format!("{url}/trackID=1"), transport, 2)?),
         false => None,
     };
-    client.request("RECORD", &url, "Range: npt=0-\r\n", "")?;
-    let (control, keepalive, _) = client.into_parts();
-    control.socket().set_write_timeout(Some(WRITE_TIMEOUT)).map_err(ProbeError::io("set timeout"))?;
-    Ok(RtspSink { control, keepalive, keepalive_ns: super::super::clock::now_ns(), video, audio })
+    Ok(AnnouncedStream { client, video, audio })
+}
+
+impl AnnouncedStream {
+    /// Claims the path.
+    pub(crate) fn record(self) -> Result<RtspSink, ProbeError> {
+        let Self { mut client, video, audio } = self;
+        let url = client.url().to_owned();
+        client.request("RECORD", &url, "Range: npt=0-\r\n", "")?;
+        let (control, keepalive, _) = client.into_parts();
+        control.socket().set_write_timeout(Some(WRITE_TIMEOUT)).map_err(ProbeError::io("set timeout"))?;
+        Ok(RtspSink { control, keepalive, keepalive_ns: super::super::clock::now_ns(), video, audio })
+    }
 }
 
 fn setup(client: &mut Client, track: &str, transport: Transport, channel: u8) -> Result<RtspTrack, ProbeError> {

@@ -1,11 +1,7 @@
 //! Five nodes on machines of their own, whose network is split: the minority takes no publishers and says why, and serves what
 //! it has; the majority goes on; when the network is whole again, so is the cluster.
 //!
-//! Two runs always, more when `WEFT_RUNS` says so:
-//!
-//! ```text
-//! WEFT_RUNS=30 tests/run measure clusters_hold_in_a_network_that_is_split
-//! ```
+//! The chaos experiments `partition-minority`, `two-of-five-kill` and `leader-partition` measure the times.
 
 use std::time::{Duration, Instant};
 
@@ -19,9 +15,8 @@ use weft_tests::{namespace, wait};
 
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
 
-fn runs() -> usize {
-    std::env::var("WEFT_RUNS").ok().and_then(|runs| runs.parse().ok()).unwrap_or(2)
-}
+/// With and without the leader among those that are hit.
+const RUNS: usize = 2;
 
 fn cluster_on(network: &Network) -> Cluster {
     let setup = |(number, name): (usize, &&str)| Setup::new(name).on(network.machine(number));
@@ -84,11 +79,11 @@ fn split(cluster: &Cluster, network: &Network, run: usize, figures: &mut [Figure
 #[test]
 fn the_few_refuse_and_serve_and_the_many_go_on() {
     namespace::alone(|| {
-        let _limit = Deadline::seconds(180 + 20 * runs() as u64);
+        let _limit = Deadline::seconds(220);
         let network = Network::of(5);
         let mut cluster = cluster_on(&network);
         let mut figures = ["split: not ready", "split: the few down", "split: healed"].map(Figures::new);
-        for run in 0..runs() {
+        for run in 0..RUNS {
             split(&cluster, &network, run, &mut figures);
             cluster.wait_formed();
         }
@@ -99,11 +94,11 @@ fn the_few_refuse_and_serve_and_the_many_go_on() {
 #[test]
 fn two_of_five_die_at_once_the_leader_among_them() {
     namespace::alone(|| {
-        let _limit = Deadline::seconds(180 + 20 * runs() as u64);
+        let _limit = Deadline::seconds(220);
         let network = Network::of(5);
         let mut cluster = cluster_on(&network);
         let (mut claimed, mut down) = (Figures::new("two killed: claimed"), Figures::new("two killed: both down"));
-        for run in 0..runs() {
+        for run in 0..RUNS {
             let leader = cluster.leader();
             let dead = [leader, (leader + 1 + run % 4) % 5];
             let alive: Vec<usize> = (0..5).filter(|at| !dead.contains(at)).collect();
@@ -131,11 +126,11 @@ fn two_of_five_die_at_once_the_leader_among_them() {
 #[test]
 fn a_node_whose_cable_is_pulled_out_is_down_and_comes_back() {
     namespace::alone(|| {
-        let _limit = Deadline::seconds(180 + 20 * runs() as u64);
+        let _limit = Deadline::seconds(220);
         let network = Network::of(5);
         let mut cluster = cluster_on(&network);
         let mut down = Figures::new("cable out: down");
-        for run in 0..runs() {
+        for run in 0..RUNS {
             let leader = cluster.leader();
             let alone = (leader + run % 2) % 5;
             let other = (leader + 2) % 5;

@@ -1,0 +1,21 @@
+kind: Experiment
+metadata:
+  name: two-of-five-kill
+  description: The leader and another of five nodes are killed at once. Claims and streams go on.
+  labels: {rule: one-owner}
+cluster: {nodes: 5}
+workload:
+  streams:
+    - {path: cam, publishOn: {role: raft-follower}}
+  claims: 100ms
+method:
+  - {name: kill a follower, action: node-kill, selector: {role: raft-follower, except: {role: owner-of(cam)}}, at: 1s, duration: 3s}
+  - {name: kill the leader, action: node-kill, selector: {role: raft-leader}, at: 1s, duration: 3s}
+verdict:
+  expect: pass
+  probes:
+    - {probe: claim-gap, tolerance: [0, 5000]}
+    - {probe: down-time, tolerance: [0, 5000], aim: 1200}
+    - {probe: heal-time, tolerance: [0, 10000], aim: 3000}
+    - {probe: disconnects, tolerance: 0}
+    - {probe: frames-lost, tolerance: 0}
