@@ -145,6 +145,8 @@ impl Upstream {
                 self.leave(session.take());
             }
             let route = self.route.get();
+            // The present parent may still deliver, so the next one has to accept before the path leaves this shard.
+            let is_same_epoch = session.as_ref().zip(route).is_some_and(|(old, new)| old.route.epoch == new.epoch);
             match route {
                 None if session.is_none() => {
                     // Between two owners there may be none for a moment.
@@ -157,7 +159,7 @@ impl Upstream {
                     }
                     continue;
                 }
-                Some(Route { parent, .. }) if relays.must_move(self.name(), parent) => {
+                Some(Route { parent, .. }) if !is_same_epoch && relays.must_move(self.name(), parent) => {
                     self.leave(session);
                     return UpstreamEnd::Moves(self.move_to(relays, parent));
                 }
@@ -169,6 +171,11 @@ impl Upstream {
                         () = self.leads_elsewhere(Some(route)) => Err(None),
                     };
                     match found {
+                        Ok((next, _)) if relays.must_move(self.name(), route.parent) => {
+                            self.leave(Some(next));
+                            self.leave(session);
+                            return UpstreamEnd::Moves(self.move_to(relays, route.parent));
+                        }
                         Ok((next, accepted)) => {
                             pause = RETRY_FIRST;
                             self.leave(session.take());

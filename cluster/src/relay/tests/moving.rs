@@ -1,26 +1,59 @@
-//! A path whose owner changes goes on at the worker that has the other paths of the new owner, and its reader misses nothing.
+//! A path whose parent changes goes on at the worker that has the other paths of the new one, and its reader misses nothing.
 
 use std::net::UdpSocket;
 
 use super::*;
 use crate::path::RelayControl;
 use crate::relay::shard_assignment::ShardAssignment;
+use crate::relay::tree::{self, RelayCandidate};
 
-/// Two owners whose paths belong to different shards of two.
-fn owners() -> [NodeId; 2] {
+/// Nodes whose paths belong to the other shard of two than those of the first node.
+fn of_the_other_shard() -> impl Iterator<Item = NodeId> {
     let shard = |node| {
         let mut assignment = ShardAssignment::default();
         let _ = (assignment.open(), assignment.open());
         assignment.want(&cam(), node)
     };
-    let other = (3..).map(NodeId).find(|node| shard(*node) != shard(A));
-    [A, other.unwrap()]
+    (3..).map(NodeId).filter(move |node| shard(*node) != shard(A))
+}
+
+#[actix::test]
+async fn a_parent_is_kept_until_the_next_one_answers() {
+    let (clock, authority, owners) = (Clock::start(), authority(), socket());
+    let own = Relays::bind(SocketAddr::from(([127, 0, 0, 1], 0)), 2).unwrap();
+    let (silent, address) = (tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap(), own[0].address());
+    let state = agreed(&[(A, owners.address()), (B, address)], clock);
+    let owner = node(A, owners, &authority, &state, clock);
+    let (child, _relays) = node_with(B, own, &authority, &state, clock);
+    let mut publication = owner.fabric.publish(cam(), info(), tracks()).await.unwrap();
+    push(&mut publication, 0..5);
+    let mut reader = subscribe(&child).await;
+    read(&mut reader, 10).await;
+
+    // A node comes up that is to bring the path into the child's zone.
+    let brings_it = |entry: &NodeId| {
+        let nodes = [(A, ""), (B, "west"), (*entry, "west")].map(|(node, zone)| RelayCandidate { node, zone });
+        tree::parent(&cam(), B, A, nodes.into_iter()) == *entry
+    };
+    let entry = of_the_other_shard().find(brings_it).unwrap();
+    let in_west = |relays: SocketAddr| {
+        let address = format!("127.0.0.1:{}", relays.port() - 1);
+        MemberInfo { address, zone: "west".into(), level: 1, ..MemberInfo::default() }
+    };
+    let facts = in_west(silent.local_addr().unwrap());
+    state.apply(EPOCH.0 + 1, &Entry::NodeUp { node: B, incarnation: 2, facts: in_west(address) });
+    state.apply(EPOCH.0 + 2, &Entry::Join { node: entry, facts: facts.clone(), token: None });
+    state.apply(EPOCH.0 + 3, &Entry::NodeUp { node: entry, incarnation: 1, facts });
+    timeout(LONGEST, silent.recv(&mut [0; 2048])).await.expect("it is dialed").unwrap();
+
+    push(&mut publication, 5..10);
+    read(&mut reader, 10).await;
 }
 
 #[actix::test]
 async fn a_path_goes_on_where_those_of_its_new_parent_are() {
     let (clock, authority) = (Clock::start(), authority());
-    let owners = owners();
+    let owners = [A, of_the_other_shard().next().unwrap()];
     let sockets = owners.map(|_| UdpSocket::bind("127.0.0.1:0").unwrap());
     let at = sockets.each_ref().map(|socket| socket.local_addr().unwrap());
     let mut own = Relays::bind(SocketAddr::from(([127, 0, 0, 1], 0)), 2).unwrap();
