@@ -6,7 +6,7 @@ use weft_tests::auth_server::PASSWORD;
 use weft_tests::deadline::Deadline;
 use weft_tests::process::Process;
 use weft_tests::rtc::Aiortc;
-use weft_tests::tools;
+use weft_tests::{tools, wait};
 
 use super::setup::{MEDIA, Method, PATH, Protected};
 
@@ -18,9 +18,9 @@ const RTSP_LOGIN: [Case; 4] = [
     ("read", "ffmpeg -rtsp_transport tcp -i rtsp://LOGIN@RTSP/PATH SOME"),
     (
         "publish",
-        "gst audiotestsrc num-buffers=3 ! mulawenc ! rtspclientsink latency=0 protocols=tcp location=rtsp://LOGIN@RTSP/live/b",
+        "gst audiotestsrc is-live=true ! mulawenc ! rtspclientsink latency=0 protocols=tcp location=rtsp://LOGIN@RTSP/live/b",
     ),
-    ("read", "gst rtspsrc latency=0 protocols=tcp location=rtsp://LOGIN@RTSP/PATH ! fakesink num-buffers=3"),
+    ("read", "gst rtspsrc latency=0 protocols=tcp location=rtsp://LOGIN@RTSP/PATH ! fakesink dump=true"),
 ];
 
 const OTHERS: [Case; 9] = [
@@ -38,7 +38,7 @@ const OTHERS: [Case; 9] = [
 const ADOBE: [Case; 3] = [
     ("publish", "ffmpeg -i FILE -t 1 -c copy -f flv rtmp://LOGIN@RTMP/live/e"),
     ("read", "ffmpeg -i rtmp://LOGIN@RTMP/PATH SOME"),
-    ("read", "gst rtmp2src location=rtmp://LOGIN@RTMP/PATH ! fakesink num-buffers=3"),
+    ("read", "gst rtmp2src location=rtmp://LOGIN@RTMP/PATH ! fakesink dump=true"),
 ];
 
 #[test]
@@ -119,8 +119,21 @@ fn run(node: &Protected, template: &str, user: &str, secret: &str) -> Result<(),
     let mut command = Command::new(program);
     command.args(options.split(' '));
     command.args(arguments.split(' ').map(|word| if word == "FILE" { MEDIA.nut() } else { word.into() }));
-    let mut process = Process::start(&line, command);
-    if process.wait(40).success() { Ok(()) } else { Err(process.log()) }
+    let joins = || node.server.process.log().matches("publisher joined path=live/b ").count();
+    let (joins_before, mut process) = (joins(), Process::start(&line, command));
+    // gst-launch 1.22 sometimes hangs or fails while it stops. It has succeeded once it publishes, or dumps a buffer.
+    let outcome = || {
+        let has_begun = joins() > joins_before || process.log().contains("00000000 (0x");
+        (has_begun || process.ended().is_some()).then_some(has_begun)
+    };
+    if line.starts_with("gst") && wait::until(&line, 40, outcome) {
+        return Ok(());
+    }
+    if process.wait(40).success() {
+        return Ok(());
+    }
+    // They may still be in the pipe.
+    Err(wait::until(format!("the last words of {line}"), 5, || Some(process.log()).filter(|log| !log.is_empty())))
 }
 
 fn run_aiortc(url: &str) -> Result<(), String> {
