@@ -145,8 +145,10 @@ impl Upstream {
                 self.leave(session.take());
             }
             let route = self.route.get();
-            // The present parent may still deliver, so the next one has to accept before the path leaves this shard.
-            let is_same_epoch = session.as_ref().zip(route).is_some_and(|(old, new)| old.route.epoch == new.epoch);
+            // While the present parent may still deliver, the next one has to accept before the path leaves this shard.
+            let may_deliver = session.as_ref().zip(route).is_some_and(|(old, new)| {
+                old.route.epoch == new.epoch && !relays.0.unseen.lock().0.contains(&old.peer.node())
+            });
             match route {
                 None if session.is_none() => {
                     // Between two owners there may be none for a moment.
@@ -159,7 +161,7 @@ impl Upstream {
                     }
                     continue;
                 }
-                Some(Route { parent, .. }) if !is_same_epoch && relays.must_move(self.name(), parent) => {
+                Some(Route { parent, .. }) if !may_deliver && relays.must_move(self.name(), parent) => {
                     self.leave(session);
                     return UpstreamEnd::Moves(self.move_to(relays, parent));
                 }
