@@ -51,7 +51,9 @@ async fn renew(state: &AcmeState, config: &AcmeConfig, cluster: &Cluster) {
     loop {
         let may_order = retry_at <= Instant::now();
         state.set_phase(config, if may_order { RenewalPhase::Waiting } else { RenewalPhase::BackingOff });
-        let (reports, is_complete) = peers::reports(cluster, CertificateSpec::of(config)).await;
+        // While a cluster forms, those that this node knows are not all.
+        let knows_all = cluster.status().await.is_some_and(|status| !status.is_settling(cluster.id()));
+        let (reports, have_answered) = peers::reports(cluster, CertificateSpec::of(config)).await;
         let offered = reports.iter().filter_map(|(_, report)| report.issued.as_ref());
         // Even one that is due is better than none while the authority is down.
         let own = state.issued_for(&CertificateSpec::of(config)).and_then(|own| own.expires());
@@ -61,7 +63,7 @@ async fn renew(state: &AcmeState, config: &AcmeConfig, cluster: &Cluster) {
             return;
         }
         let is_turn = !reports.iter().any(|(node, report)| goes_first(*node, report.phase, cluster.id()));
-        if may_order && is_turn && (is_complete || began.elapsed() > SILENCE_MAX) {
+        if may_order && is_turn && ((knows_all && have_answered) || began.elapsed() > SILENCE_MAX) {
             state.set_phase(config, RenewalPhase::Ordering);
             let Err(error) = order_and_adopt(state, config, cluster).await else { return };
             error!(retry_in = ?pause, expires = own.map(rfc3339), "cannot obtain the ACME certificate: {error}");
