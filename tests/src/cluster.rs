@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::fs;
 use std::io::ErrorKind;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
@@ -63,7 +64,8 @@ impl Cluster {
         Self::begin_with(&names.iter().map(|name| Setup::new(name)).collect::<Vec<_>>())
     }
 
-    fn begin_with(setups: &[Setup]) -> Self {
+    /// The same with settings of their own.
+    pub fn begin_with(setups: &[Setup]) -> Self {
         let folder = TempDir::new().expect("make a temporary folder");
         fs::write(folder.path().join("secret"), "a secret of thirty-two characters").expect("write a secret");
         let mut nodes: Vec<Node> = setups.iter().map(|setup| Node::new(setup, folder.path())).collect();
@@ -74,6 +76,11 @@ impl Cluster {
         }
         let watch = InvariantMonitor::start(&nodes);
         Self { nodes, watch, folder }
+    }
+
+    /// The file with the secret that its nodes share.
+    pub fn secret_file(&self) -> PathBuf {
+        self.folder.path().join("secret")
     }
 
     /// Whether a node has ended, because a port of it was taken.

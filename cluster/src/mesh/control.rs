@@ -222,7 +222,7 @@ pub(super) async fn keep(shared: Arc<Shared>, node: NodeId) {
             // The peer's own attempt was quicker, or this node refuses the peer.
             Ok(None) => {}
             Err(refusal) => {
-                if backoff.is_second() && refusal != ConnectionRefusal::Simultaneous {
+                if backoff.has_lasted() && refusal != ConnectionRefusal::Simultaneous {
                     tracing::info!(%node, %address, %refusal, "peer not reachable, retrying");
                 }
                 if matches!(refusal, ConnectionRefusal::OlderIncarnation | ConnectionRefusal::SecondProcess) {
@@ -377,9 +377,10 @@ impl Backoff {
         if (self.attempts + self.phase) % PATIENT_EVERY == PATIENT_EVERY - 1 { HELLO_DEADLINE } else { SILENCE }
     }
 
-    /// The first attempt may just have come too early.
-    fn is_second(&self) -> bool {
-        self.attempts == 1
+    /// Whether the failures are worth a line by now. The first ones may just have come too early: a node that joins is dialed
+    /// before it has its certificate on disk.
+    fn has_lasted(&self) -> bool {
+        self.attempts == QUIET_ATTEMPTS
     }
 
     pub(super) fn next(&mut self) -> Duration {
@@ -403,6 +404,9 @@ const INITIAL_RTT: Duration = Duration::from_millis(50);
 pub(crate) const HELLO_DEADLINE: Duration = Duration::from_secs(2);
 const RETRY_FIRST: Duration = Duration::from_millis(50);
 const RETRY_LAST: Duration = Duration::from_millis(250);
+
+/// Failed attempts that the log does not mention: two seconds' worth or more.
+const QUIET_ATTEMPTS: u32 = 12;
 /// A first packet and two repetitions, at 0, 150 and 450 ms: the next would come after 1,050 ms only.
 const SILENCE: Duration = Duration::from_millis(700);
 const PATIENT_EVERY: u32 = 4;

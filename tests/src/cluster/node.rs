@@ -442,6 +442,11 @@ impl Node {
         self.inject(&fault);
     }
 
+    /// Each write to its disk takes so long, until [`Self::heal`] or five minutes are over.
+    pub fn slow_disk(&self, milliseconds: u64) {
+        self.inject(&json!({"peer": "*", "plane": "disk", "delayMs": milliseconds, "durationSeconds": 300}));
+    }
+
     /// So many bits a second pass from this peer to it, until [`Self::heal`] or ten minutes are over.
     pub fn narrow(&self, peer: &str, bits_per_second: u64) {
         let bandwidth = json!({"bitsPerSecond": bits_per_second, "queueBytes": 64_000});

@@ -4,16 +4,19 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use weft_cluster::identity::{Authority, Leaf};
 use weft_proto::time::WallClock;
-use weft_tests::cluster::{Cluster, Setup};
+use weft_tests::cluster::{Cluster, Node, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::numbered::StrictReader;
 use weft_tests::{tools, wait};
 
 const DAY_MICROS: i64 = 86_400 * 1_000_000;
+
+/// A certificate is valid from a day before it was issued until 90 days after, and is renewed after two thirds of that.
+const DUE_AFTER_MICROS: i64 = 91 * DAY_MICROS * 2 / 3 - DAY_MICROS;
 
 /// The number of members that a node knows.
 fn members(cluster: &Cluster, at: usize) -> usize {
@@ -27,6 +30,34 @@ fn with_fourth(cluster: &mut Cluster) -> usize {
     cluster.nodes[fourth].start_with(&["--join", &token]);
     cluster.wait_formed();
     fourth
+}
+
+/// A certificate for a node, as the cluster's authority would have issued it so long ago.
+fn certificate_aged(cluster: &Cluster, at: usize, age_micros: i64) -> Leaf {
+    let authority = fs::read(cluster.nodes[0].data().join("ca.key")).expect("a voter has the authority's key");
+    let authority = Authority::from_key_pem(&authority).expect("a key");
+    let read = |file| fs::read(cluster.nodes[at].data().join(file)).expect("the node's identity files");
+    let node = Leaf::from_pem(&read("node.pem"), &read("node.key")).expect("a certificate").node();
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a clock");
+    let now = i64::try_from(now.as_micros()).expect("a year that people live in");
+    authority.issue(node, WallClock::from_unix_micros(now - age_micros)).expect("a certificate")
+}
+
+/// Ends a node and leaves it with a certificate of this age.
+fn age_certificate(cluster: &mut Cluster, at: usize, age_micros: i64) {
+    cluster.nodes[at].kill();
+    let (old, folder) = (certificate_aged(cluster, at, age_micros), cluster.nodes[at].data());
+    fs::remove_file(folder.join("node.pair")).expect("remove the newest certificate");
+    fs::write(folder.join("node.pem"), old.certificate_pem()).expect("write a certificate");
+    fs::write(folder.join("node.key"), old.key_pem()).expect("write a key");
+}
+
+/// What would alarm an operator, since a node began to look for the others.
+fn alarms(node: &Node) -> Vec<String> {
+    let log = node.log();
+    let since = log.lines().skip_while(|line| !line.contains("looking for bootstrap peers"));
+    let is_alarm = |line: &&str| [" WAR ", " ERR ", "another cluster"].iter().any(|word| line.contains(word));
+    since.filter(is_alarm).map(str::to_owned).collect()
 }
 
 #[test]
@@ -64,6 +95,56 @@ fn a_node_that_waits_says_for_whom() {
 }
 
 #[test]
+fn an_ordinary_first_start_alarms_nobody() {
+    let _limit = Deadline::seconds(60);
+    let cluster = Cluster::form(&["a", "b", "c"]);
+    let mut alarms: Vec<String> = cluster.nodes.iter().flat_map(alarms).collect();
+    // On a busy machine a node may have to wait for the others.
+    alarms.retain(|line| !line.contains("not in a cluster yet"));
+    assert_eq!(alarms, [""; 0]);
+}
+
+#[test]
+fn a_wrong_secret_is_named_and_the_right_one_is_all_it_takes() {
+    let _limit = Deadline::seconds(90);
+    let secret = tempfile::NamedTempFile::new().expect("make a file");
+    fs::write(&secret, "another secret, of the same size").expect("write a secret");
+    let file = secret.path().to_str().expect("a name");
+    let other = Setup::new("c").with_variable("WEFT_CLUSTER_BOOTSTRAP_SECRETFILE", file);
+    let mut cluster = Cluster::begin_with(&[Setup::new("a"), Setup::new("b"), other]);
+    for (here, there) in [(0, 2), (2, 0)] {
+        let cause = format!("{} has a different secret (`cluster.bootstrap.secretFile`)", cluster.nodes[there].peer());
+        cluster.wait("the log and `/ready` to name the secret", |cluster| {
+            let node = &cluster.nodes[here];
+            node.log().contains(&cause) && node.answer("/ready").is_some_and(|answer| answer.body.contains(&cause))
+        });
+        // Not with each attempt, of which there have been many by now.
+        let alarms = alarms(&cluster.nodes[here]);
+        assert!((1..=4).contains(&alarms.len()), "{alarms:#?}");
+    }
+    fs::copy(cluster.secret_file(), &secret).expect("copy the secret");
+    cluster.nodes[2].start();
+    cluster.wait_formed();
+}
+
+#[test]
+fn a_node_answers_others_while_a_slow_disk_takes_its_new_certificate() {
+    let _limit = Deadline::seconds(90);
+    let mut cluster = Cluster::form(&["a", "b", "c"]);
+    age_certificate(&mut cluster, 2, DUE_AFTER_MICROS - 8_000_000);
+    cluster.nodes[2].start();
+    let _publisher = cluster.publish(2, "cam");
+    let [asking, renewing] = [0, 2].map(|at| &cluster.nodes[at]);
+    renewing.slow_disk(2500);
+    cluster.wait("the first of its three files", |_| renewing.data().join("node.pair").exists());
+    let sessions = asking.ask("/v3/rtspsessions/list");
+    assert!(!renewing.log().contains("node certificate renewed"), "the answer has waited for the disk");
+    assert_eq!(sessions["items"][0]["path"], "cam", "{sessions}");
+    renewing.heal();
+    cluster.wait("the renewal", |_| renewing.log().contains("node certificate renewed"));
+}
+
+#[test]
 fn a_node_without_a_vote_goes_on_alone_and_lets_others_in() {
     let _limit = Deadline::seconds(120);
     let mut cluster = Cluster::form(&["a", "b", "c"]);
@@ -87,27 +168,16 @@ fn a_member_whose_certificate_is_over_or_damaged_comes_back() {
     let _limit = Deadline::seconds(120);
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     let fourth = with_fourth(&mut cluster);
-    cluster.nodes[fourth].kill();
     // It was off for 200 days.
-    let folder = cluster.nodes[fourth].data();
-    let authority = fs::read(cluster.nodes[0].data().join("ca.key")).expect("a voter has the authority's key");
-    let authority = Authority::from_key_pem(&authority).expect("a key");
-    let read = |file| fs::read(folder.join(file)).expect("the node's identity files");
-    let node = Leaf::from_pem(&read("node.pem"), &read("node.key")).expect("a certificate").node();
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).expect("a clock");
-    let now = i64::try_from(now.as_micros()).expect("a year that people live in");
-    let old = authority.issue(node, WallClock::from_unix_micros(now - 200 * DAY_MICROS)).expect("a certificate");
-    fs::remove_file(folder.join("node.pair")).expect("remove the newest certificate");
-    fs::write(folder.join("node.pem"), old.certificate_pem()).expect("write a certificate");
-    fs::write(folder.join("node.key"), old.key_pem()).expect("write a key");
+    age_certificate(&mut cluster, fourth, 200 * DAY_MICROS);
     cluster.nodes[fourth].start();
     cluster.wait_formed();
     assert!(cluster.nodes[fourth].log().contains("node's certificate has expired"));
 
     // It died between writing its key and its certificate, as nodes of the first release could: nothing of it is good.
     cluster.nodes[fourth].kill();
+    let (lost, folder) = (certificate_aged(&cluster, fourth, 0), cluster.nodes[fourth].data());
     fs::remove_file(folder.join("node.pair")).expect("remove the newest certificate");
-    let lost = authority.issue(node, WallClock::from_unix_micros(now)).expect("a certificate");
     fs::write(folder.join("node.key"), lost.key_pem()).expect("write a key");
     cluster.nodes[fourth].start();
     let said = wait::until("the node to say what to do", 20, || cluster.nodes[fourth].ended());
