@@ -25,6 +25,8 @@ const CACHE_BYTES: usize = 4 << 20;
 /// The open file. Locked against other processes by redb.
 pub(super) struct LogFile {
     database: Database,
+    /// How far the log is committed, if the file does not say so yet.
+    deferred: Option<Write>,
 }
 
 impl LogFile {
@@ -33,7 +35,7 @@ impl LogFile {
         let backend = FileBackend::new(file).map_err(|error| opening(path, error))?;
         let builder = Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(backend);
         let database = builder.map_err(|error| opening(path, error))?;
-        Ok(Self { database })
+        Ok(Self { database, deferred: None })
     }
 
     pub(super) fn load(&self) -> io::Result<DiskImage> {
@@ -63,8 +65,14 @@ impl LogFile {
     }
 
     /// Makes writes durable, all or none. After one that failed nobody knows what is on the disk, and no other may follow.
-    pub(super) fn write(&self, writes: Vec<Write>, faults: &DiskFaults) -> io::Result<()> {
-        // What nobody waits for is written with the next that somebody does.
+    pub(super) fn write(&mut self, mut writes: Vec<Write>, faults: &DiskFaults) -> io::Result<()> {
+        // What nobody waits for is written with the next that somebody does. A transaction of its own would not outlive the
+        // process either, and would take the processor just when a claim is being answered.
+        if writes.iter().all(|write| matches!(write, Write::Committed(_))) {
+            self.deferred = writes.pop().or(self.deferred.take());
+            return Ok(());
+        }
+        writes.splice(..0, self.deferred.take());
         let is_awaited = writes.iter().any(|write| match write {
             Write::Committed(_) => false,
             Write::Append(_) => !NO_FSYNC.is_on(),
@@ -127,6 +135,15 @@ impl LogFile {
         }
         transaction.commit()?;
         Ok(())
+    }
+}
+
+impl Drop for LogFile {
+    fn drop(&mut self) {
+        if let Some(committed) = self.deferred.take() {
+            // Without it the next process learns it from the leader.
+            let _ = self.commit(vec![committed], Durability::Immediate);
+        }
     }
 }
 
