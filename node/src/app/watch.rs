@@ -4,10 +4,14 @@
 //! to it through another folder. Some disks (networks, Docker Desktop) tell of nothing: there a look now and then finds it.
 
 use std::collections::BTreeSet;
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use notify::{RecommendedWatcher, RecursiveMode, Watcher};
+use notify::event::ModifyKind;
+use notify::{Event, EventKind, RecommendedWatcher, RecursiveMode, Watcher};
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::warn;
@@ -18,7 +22,7 @@ use crate::sys::signal::ReloadSignal;
 /// Editors write a file in several steps; it is read when nothing has happened for so long.
 const QUIET: Duration = Duration::from_millis(200);
 
-/// Where something always happens, as in a folder with logs, this is long enough to wait.
+/// Where something always happens, as in a busy folder, this is long enough to wait.
 const QUIET_MAX: Duration = Duration::from_secs(1);
 
 /// How often files are looked at although nothing is told of them.
@@ -32,6 +36,8 @@ pub(super) struct ConfigWatcher {
     watcher: Option<RecommendedWatcher>,
     folders: BTreeSet<PathBuf>,
     files: Vec<PathBuf>,
+    /// The names of the files, for the watcher's thread.
+    names: Arc<Mutex<BTreeSet<OsString>>>,
     stamps: Vec<Option<FileFingerprint>>,
     hang_up: ReloadSignal,
 }
@@ -52,8 +58,10 @@ impl ConfigWatcher {
     pub(super) fn start() -> Self {
         // One message is enough to say that something has happened.
         let (sender, stirred) = mpsc::channel(1);
-        let handler = move |event: notify::Result<notify::Event>| {
-            if event.is_ok_and(|event| !event.kind.is_access()) {
+        let names = Arc::<Mutex<BTreeSet<OsString>>>::default();
+        let watched = names.clone();
+        let handler = move |event: notify::Result<Event>| {
+            if event.is_ok_and(|event| may_concern(&event, &watched.lock())) {
                 let _ = sender.try_send(());
             }
         };
@@ -63,12 +71,13 @@ impl ConfigWatcher {
             })
             .ok();
         let hang_up = ReloadSignal::listen();
-        Self { stirred, watcher, folders: BTreeSet::new(), files: Vec::new(), stamps: Vec::new(), hang_up }
+        Self { stirred, watcher, folders: BTreeSet::new(), files: Vec::new(), names, stamps: Vec::new(), hang_up }
     }
 
     /// Watches these files from now on, and no others. Their folders are watched as well, for editors and tools replace files,
     /// or the folders that they link to, rather than write into them.
     pub(super) fn set(&mut self, files: Vec<PathBuf>) {
+        *self.names.lock() = files.iter().filter_map(|file| file.file_name()).map(OsString::from).collect();
         let folders: BTreeSet<PathBuf> = files.iter().flat_map(|file| folders(file)).collect();
         if let Some(watcher) = &mut self.watcher {
             for gone in self.folders.difference(&folders) {
@@ -145,6 +154,17 @@ impl ConfigWatcher {
     }
 }
 
+/// Whether an event may have changed a file of these names. Each line of a log in the same folder is an event, too.
+fn may_concern(event: &Event, names: &BTreeSet<OsString>) -> bool {
+    match event.kind {
+        EventKind::Access(_) => false,
+        EventKind::Modify(ModifyKind::Data(_)) => {
+            event.paths.iter().filter_map(|path| path.file_name()).any(|name| names.contains(name))
+        }
+        _ => true,
+    }
+}
+
 /// The folder that the file is in, and the one that it really is in.
 fn folders(file: &Path) -> impl Iterator<Item = PathBuf> {
     let own = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
@@ -180,6 +200,15 @@ mod tests {
     #[tokio::test]
     async fn writing_is_noticed() {
         assert!(notices(|file| std::fs::write(file, "newer").unwrap()).await);
+    }
+
+    #[test]
+    fn a_log_beside_the_file_stirs_nothing() {
+        let names = BTreeSet::from(["weft.yml".into()]);
+        let written = EventKind::Modify(ModifyKind::Data(notify::event::DataChange::Any));
+        let concerns = |kind, path: &str| may_concern(&Event::new(kind).add_path(path.into()), &names);
+        assert!(concerns(written, "/etc/weft/weft.yml") && !concerns(written, "/etc/weft/weft.log"));
+        assert!(concerns(EventKind::Modify(ModifyKind::Any), "/etc/weft/..data"), "how Kubernetes replaces it");
     }
 
     #[tokio::test]
