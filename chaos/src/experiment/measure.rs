@@ -36,7 +36,7 @@ fn figure_of(readers: &ReaderFigures<'_>, probe: &Probe, seen: &Observations, no
         FirstFrameP99 => readers.first_frame(0.99),
         BehindLive => readers.0.iter().filter_map(|reader| reader.behind_ns).max().map(millis),
         FramesLost => readers.worst(|reader| reader.lost).map(|frames| frames as f64),
-        FramesDuplicated => readers.sum(|reader| reader.duplicated),
+        FramesDuplicated => readers.sum(|reader| reader.repeats.len() as u64),
         FramesCorrupt => readers.sum(|reader| reader.corrupt),
         FramesMixed => readers.sum(|reader| fencing::mixed_frames(seen, reader)),
         Disconnects => readers.sum(|reader| reader.disconnects.len() as u64),

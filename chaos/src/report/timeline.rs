@@ -23,6 +23,9 @@ pub(super) struct Timeline {
     pub(super) readers: Vec<TimelineRow>,
     /// When readers got frames that break the rule of fencing.
     pub(super) mixed: Vec<TimelineRow>,
+    /// When readers got a frame again.
+    #[serde(default)]
+    pub(super) repeated: Vec<TimelineRow>,
     /// Time and megabytes, in the longest life of each node.
     pub(super) heap: BTreeMap<String, Vec<[f64; 2]>>,
 }
@@ -65,7 +68,8 @@ impl Timeline {
             points.map(|(at_ns, bytes)| [seen.seconds(*at_ns), (bytes / 1e3).round() / 1e3]).collect()
         };
         let heap = seen.nodes.iter().map(|(name, node)| (name.clone(), curve(node.longest_series(HEAP)))).collect();
-        Self { seconds: seen.seconds(now_ns), faults, roles, readers: gaps(seen, now_ns), mixed: mixed(seen), heap }
+        let (readers, mixed, repeated) = (gaps(seen, now_ns), mixed(seen), repeated(seen));
+        Self { seconds: seen.seconds(now_ns), faults, roles, readers, mixed, repeated, heap }
     }
 }
 
@@ -109,6 +113,19 @@ fn mixed(seen: &Observations) -> Vec<TimelineRow> {
         let stale = fencing::stale_times(seen, reader).into_iter().map(|time| (time, "old owner"));
         let all = stale.chain(reader.interleaved.iter().map(|at_ns| (*at_ns..at_ns + reader.frame_ns, "interleaved")));
         let intervals = all.map(|(time, label)| interval(seen, &time, label.into(), stream_name(&reader.path).into()));
+        TimelineRow { intervals: intervals.collect(), ..row(reader.name()) }
+    };
+    seen.readers.iter().map(of).filter(|row| !row.intervals.is_empty()).collect()
+}
+
+fn repeated(seen: &Observations) -> Vec<TimelineRow> {
+    let of = |reader: &ReaderRecord| {
+        let intervals = reader.repeats.iter().map(|repeat| {
+            let kind = if repeat.stamp.key { "keyframe" } else { "frame" };
+            let label = format!("{kind} {} after {}", repeat.stamp.seq, repeat.after);
+            let time = repeat.arrived_ns..repeat.arrived_ns + reader.frame_ns;
+            interval(seen, &time, label, stream_name(&reader.path).into())
+        });
         TimelineRow { intervals: intervals.collect(), ..row(reader.name()) }
     };
     seen.readers.iter().map(of).filter(|row| !row.intervals.is_empty()).collect()

@@ -36,7 +36,7 @@ pub(crate) struct ReaderRecord {
     pub(crate) first_frame_ns: Option<u64>,
     pub(crate) behind_ns: Option<u64>,
     pub(crate) lost: u64,
-    pub(crate) duplicated: u64,
+    pub(crate) repeats: Vec<Repeat>,
     pub(crate) corrupt: u64,
     /// When a frame of another publisher came in the middle of a group.
     pub(crate) interleaved: Vec<u64>,
@@ -45,6 +45,15 @@ pub(crate) struct ReaderRecord {
     highest_seq: Option<u32>,
     /// On this connection.
     previous: Option<Stamp>,
+}
+
+/// A publisher's numbers stood still or went back.
+#[derive(Debug)]
+pub(crate) struct Repeat {
+    pub(crate) arrived_ns: u64,
+    pub(crate) stamp: Stamp,
+    /// The number of the frame before.
+    pub(crate) after: u32,
 }
 
 /// Frames of one publisher, without a hole.
@@ -72,7 +81,7 @@ impl ReaderRecord {
             first_frame_ns: None,
             behind_ns: None,
             lost: 0,
-            duplicated: 0,
+            repeats: Vec::new(),
             corrupt: 0,
             interleaved: Vec::new(),
             sources: Vec::new(),
@@ -127,7 +136,8 @@ impl ReaderRecord {
         let same = previous.filter(|previous| previous.path == stamp.path);
         // Like a standby, a new pull begins with the newest keyframe.
         let may_repeat = self.reads_copy && stamp.key;
-        self.duplicated += u64::from(!may_repeat && same.is_some_and(|previous| stamp.seq <= previous.seq));
+        let later = same.filter(|previous| stamp.seq <= previous.seq && !may_repeat && self.repeats.len() < EVENTS_MAX);
+        self.repeats.extend(later.map(|previous| Repeat { arrived_ns, stamp, after: previous.seq }));
         // Datagrams may lose the keyframe that the new publisher began with.
         let may_lose = matches!(self.protocol, Protocol::RtspUdp | Protocol::Webrtc);
         if previous.is_some() && same.is_none() && !stamp.key && !may_lose && self.interleaved.len() < EVENTS_MAX {
@@ -196,7 +206,7 @@ pub(super) mod tests {
     fn losses_copies_and_mixtures_are_told_apart() {
         let counts = |runs| {
             Some(reader_of(runs))
-                .map(|reader| [reader.lost, reader.duplicated, reader.interleaved.len() as u64])
+                .map(|reader| [reader.lost, reader.repeats.len() as u64, reader.interleaved.len() as u64])
                 .unwrap()
         };
         assert_eq!(counts(&[(0, 0..15), (1, 10..30)]), [0, 0, 0], "a standby begins with its newest group");

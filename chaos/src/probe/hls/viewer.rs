@@ -19,10 +19,13 @@ pub struct HlsViewer {
     /// Parts to be asked for.
     queue: Vec<String>,
     /// The last part that was queued.
-    last: Option<String>,
+    last: Option<Position>,
     /// What the next playlist must have.
-    next: (u64, usize),
+    next: Position,
 }
+
+/// A segment's number, and a part's place in it. Players go by these, not by names.
+type Position = (u64, usize);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PendingRequest {
@@ -103,28 +106,30 @@ impl HlsViewer {
         request(&self.headers, &format!("{}{file}", self.folder))
     }
 
-    /// Queues the parts that are new; of the first playlist, those from the last one on with which decoding can begin.
+    /// Queues the parts that are new. If the one before them is not listed, it begins at the last with which decoding can begin.
     fn take_playlist(&mut self, text: &str) -> Result<(), &'static str> {
-        let (mut sequence, mut segments, mut open) = (0, 0, 0);
-        let mut parts: Vec<(&str, bool)> = Vec::new();
+        let mut edge: Position = (0, 0);
+        let mut parts: Vec<(Position, &str, bool)> = Vec::new();
         for line in text.lines() {
             if let Some(number) = line.strip_prefix("#EXT-X-MEDIA-SEQUENCE:") {
-                sequence = number.parse().map_err(|_| "a playlist with a bad number")?;
+                edge.0 = number.parse().map_err(|_| "a playlist with a bad number")?;
             } else if let Some(part) = line.strip_prefix("#EXT-X-PART:") {
                 let uri = part.split_once("URI=\"").and_then(|(_, rest)| rest.split_once('"'));
-                parts.push((uri.ok_or("a part without URI")?.0, part.contains("INDEPENDENT=YES")));
-                open += 1;
+                parts.push((edge, uri.ok_or("a part without URI")?.0, part.contains("INDEPENDENT=YES")));
+                edge.1 += 1;
             } else if !line.starts_with('#') && !line.is_empty() {
-                segments += 1;
-                open = 0;
+                edge = (edge.0.saturating_add(1), 0);
             }
         }
-        let known = self.last.as_ref().and_then(|last| parts.iter().position(|(uri, _)| uri == last));
-        let from = known.map_or_else(|| parts.iter().rposition(|(_, independent)| *independent), |at| Some(at + 1));
+        let known = parts.iter().position(|(position, ..)| Some(*position) == self.last);
+        let from = known.map_or_else(|| parts.iter().rposition(|(.., independent)| *independent), |at| Some(at + 1));
         let new = &parts[from.ok_or("a playlist without parts")?..];
-        self.queue.extend(new.iter().map(|(uri, _)| (*uri).to_owned()));
-        self.last = parts.last().map(|(uri, _)| (*uri).to_owned());
-        self.next = (sequence + segments, open);
+        // A segment that has become a gap takes its parts along, and older ones are the last then.
+        if new.first().is_some_and(|(position, ..)| Some(*position) > self.last) {
+            self.queue.extend(new.iter().map(|(_, uri, _)| (*uri).to_owned()));
+            self.last = new.last().map(|(position, ..)| *position);
+        }
+        self.next = edge;
         Ok(())
     }
 }
@@ -153,6 +158,19 @@ mod tests {
         let second = format!("{FIRST}#EXT-X-PART:DURATION=0.2,URI=\"p4\"\n");
         assert!(feed(&answer(&second)).unwrap().starts_with("GET /cam/p4 "));
         assert_eq!(stats.parts, 1);
+    }
+
+    #[test]
+    fn a_viewer_does_not_go_back_when_its_segment_becomes_a_gap() {
+        let mut viewer = HlsViewer::new("", "/cam/", "main.m3u8");
+        let (mut stats, mut meter) = (ReaderStats::default(), EndpointMeter::new(1));
+        let mut feed = |body: &str| viewer.feed(&answer(body), 1, &mut stats, &mut meter).unwrap().unwrap();
+        assert!(feed(FIRST).starts_with("GET /cam/p3 "));
+        feed("part");
+        let gap = FIRST.replace("PART:DURATION=0.2,URI=\"p3\",INDEPENDENT=YES", "GAP\n#EXTINF:0.4,\ns8");
+        assert!(feed(&gap).starts_with("GET /cam/main.m3u8?_HLS_msn=9&_HLS_part=0 "));
+        let next = format!("{gap}#EXT-X-PART:DURATION=0.2,URI=\"p5\",INDEPENDENT=YES\n");
+        assert!(feed(&next).starts_with("GET /cam/p5 "));
     }
 
     #[test]
