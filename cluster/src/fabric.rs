@@ -82,7 +82,7 @@ impl Fabric {
             policy: config.policy,
             paths: RwLock::default(),
             assignments: Assignments::default(),
-            observer: OnceLock::new(),
+            observers: RwLock::default(),
         });
         let inner = Arc::new(Inner {
             node: config.node,
@@ -187,9 +187,15 @@ impl Fabric {
         self.inner.directory.find(path).is_some_and(|shared| shared.active().is_some())
     }
 
-    /// Reports this node's publishers from now on. Only the first observer counts.
-    pub fn set_publisher_observer(&self, observer: Arc<dyn PublisherObserver>) {
-        self.inner.directory.observer.get_or_init(|| observer);
+    /// The [generation](crate::stream::Entry::generation) of what the path's publisher pushes, if it [is here](Self::is_online_here).
+    pub fn publisher_generation(&self, path: &PathName) -> Option<u32> {
+        let publisher = self.inner.directory.find(path)?.active()?;
+        Some(publisher.target.lock().generation)
+    }
+
+    /// Reports this node's publishers from now on.
+    pub fn add_publisher_observer(&self, observer: Arc<dyn PublisherObserver>) {
+        self.inner.directory.observers.write().push(observer);
     }
 
     /// Reads a path. `waker` is woken when there is something to read.

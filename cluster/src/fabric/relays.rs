@@ -35,10 +35,10 @@ impl Fabric {
         self.inner.registry.children_of(path).len()
     }
 
-    /// What other nodes ask is answered there.
+    /// What other nodes ask is answered there, unless a handler that was set before has an answer.
     pub fn set_answers(&self, answers: Arc<dyn RequestHandler>) {
         if let Some(relays) = self.relays() {
-            relays.set_answers(answers);
+            relays.add_answers(answers);
         }
     }
 

@@ -102,17 +102,18 @@ pub(crate) struct Directory {
     pub(crate) paths: RwLock<BTreeMap<PathName, Arc<PathShared>>>,
     /// What this node pulls.
     pub(crate) assignments: Assignments,
-    pub(crate) observer: OnceLock<Arc<dyn PublisherObserver>>,
+    pub(crate) observers: RwLock<Vec<Arc<dyn PublisherObserver>>>,
 }
 
 impl Directory {
-    /// Tells the observer if the path's publisher is not the one that it knows.
+    /// Tells the observers if the path's publisher is not the one that they know.
     pub(super) fn report_publisher(&self, shared: &PathShared) {
-        let Some(observer) = self.observer.get() else { return };
         let active = shared.active();
         let id = active.as_ref().map(|slot| slot.id);
         if std::mem::replace(&mut *shared.reported.lock(), id) != id {
-            observer.publisher_changed(shared.stream.path(), active.as_ref().map(|slot| &slot.info));
+            for observer in self.observers.read().iter() {
+                observer.publisher_changed(shared.stream.path(), active.as_ref().map(|slot| &slot.info));
+            }
         }
     }
 

@@ -141,7 +141,7 @@ pub(crate) struct PathShared {
     /// What the configuration says of it; replaced when that changes.
     policy: Mutex<Arc<PathPolicy>>,
     pub(crate) publisher: Mutex<Option<Arc<PublisherSlot>>>,
-    /// The publisher that the observer was last told of.
+    /// The publisher that the observers were last told of.
     pub(super) reported: Mutex<Option<SessionId>>,
     /// Publishers of this node that wait for their turn.
     pub(crate) standbys: Mutex<Vec<Arc<PublisherSlot>>>,

@@ -91,7 +91,7 @@ struct Shared {
     faults: Option<Faults>,
     registry: OnceLock<Weak<RegistryHandle>>,
     /// Who knows what other nodes ask.
-    answers: OnceLock<Arc<dyn RequestHandler>>,
+    answers: Mutex<Vec<Arc<dyn RequestHandler>>>,
     shards: Mutex<Shards>,
     /// Where nodes were found.
     names: DnsCache,
@@ -140,7 +140,7 @@ impl Relays {
             latency_max,
             faults,
             registry: OnceLock::new(),
-            answers: OnceLock::new(),
+            answers: Mutex::default(),
             shards: Mutex::default(),
             names: DnsCache::new(address_book),
             unreachable_nodes: UnreachableNodes::default(),
@@ -169,9 +169,8 @@ impl Relays {
     }
 
     /// Other nodes' questions go there.
-    pub(crate) fn set_answers(&self, answers: Arc<dyn RequestHandler>) {
-        // Set once, at the start.
-        let _ = self.0.answers.set(answers);
+    pub(crate) fn add_answers(&self, answers: Arc<dyn RequestHandler>) {
+        self.0.answers.lock().push(answers);
     }
 
     /// Asks another node; `None` when it knows nothing, says more than `bytes_max`, or does not answer `within` that time.

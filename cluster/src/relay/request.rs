@@ -80,8 +80,16 @@ async fn read(recv: &mut RecvStream, bytes_max: usize) -> Option<Bytes> {
 
 /// Answers a child.
 pub(super) async fn reply(shard: &Shard, question: Vec<u8>, send: &mut SendStream) -> Option<()> {
-    let answers = shard.relays.0.answers.get()?.clone();
-    let pieces = tokio::time::timeout(RELAY_DEADLINE, answers.answer(question.into())).await.ok()??;
+    let (handlers, question) = (shard.relays.0.answers.lock().clone(), Bytes::from(question));
+    let first_answer = async {
+        for handler in handlers {
+            if let Some(pieces) = handler.answer(question.clone()).await {
+                return Some(pieces);
+            }
+        }
+        None
+    };
+    let pieces = tokio::time::timeout(RELAY_DEADLINE, first_answer).await.ok()??;
     send.set_priority(ANSWERS).ok()?;
     framing::write(send, ToChild::Answered(()).encode()).await.ok()?;
     let written = async {

@@ -37,7 +37,7 @@ const MEMBERS_POLL: Duration = Duration::from_secs(1);
 impl Hooks {
     /// Runs the hooks of the fabric's paths from now on. Call it on the control thread.
     pub fn follow(self: &Arc<Self>, fabric: &Fabric) {
-        fabric.set_publisher_observer(Arc::new(PublisherHooks(self.clone())));
+        fabric.add_publisher_observer(Arc::new(PublisherHooks(self.clone())));
         let (hooks, mut assignments) = (self.clone(), fabric.assignments());
         actix_rt::spawn(async move {
             let mut unplaced = Vec::new();
