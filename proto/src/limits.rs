@@ -102,3 +102,7 @@ pub const TOKEN_ADDRESS_BYTES_MAX: usize = 260;
 
 /// Bytes of a unit's head on a relay: it may carry the tracks with all their parameter sets, and a length for each frame.
 pub const RELAY_HEAD_BYTES_MAX: usize = 640 << 10;
+
+/// Bytes of a recording's part, whatever `recordMaxPartSize` says, and of the pictures that a clip needs before its start. Both become
+/// one fragment, whose offsets have 31 bits.
+pub const RECORDING_PART_BYTES_MAX: usize = 256 << 20;

@@ -1,7 +1,12 @@
 //! Integer time. Pure code never asks a clock: whoever drives it passes [`Now`].
 
+mod calendar;
+
 use core::num::NonZeroU32;
 use core::time::Duration;
+
+pub use self::calendar::parse_iso8601;
+pub(crate) use self::calendar::{CivilTime, zone_minutes};
 
 /// An instant on a node's monotonic clock, in microseconds since an arbitrary start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

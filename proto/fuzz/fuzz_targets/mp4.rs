@@ -5,7 +5,8 @@ use arbitrary::Arbitrary;
 use libfuzzer_sys::fuzz_target;
 use weft_proto::bitstream::aac::{build_asc, config_from_asc};
 use weft_proto::media::{Codec, OpusConfig, Track};
-use weft_proto::mp4::{Mp4Demuxer, init};
+use weft_proto::mp4::{Movie, Mp4Demuxer, file_head, fragment_head, init};
+use weft_proto::recording::Clip;
 use weft_proto::time::ClockRate;
 
 #[derive(Arbitrary, Debug)]
@@ -19,6 +20,7 @@ fuzz_target!(|input: Input<'_>| {
     if let Ok(mut file) = Mp4Demuxer::of_file(input.bytes) {
         drain(&mut file);
     }
+    play(input.bytes, usize::from(input.portion));
     let mut reader = Mp4Demuxer::new();
     if input.with_init {
         let rate = ClockRate::new(48_000).expect("not zero");
@@ -36,6 +38,15 @@ fuzz_target!(|input: Input<'_>| {
     reader.flush();
     drain(&mut reader);
 });
+
+/// The bytes as a recording: the content of `moov`, then that of a `moof`.
+fn play(bytes: &[u8], moov_bytes: usize) {
+    let Some((moov, moof)) = bytes.split_at_checked(moov_bytes) else { return };
+    let Ok(mut movie) = Movie::parse(moov) else { return };
+    let Ok(samples) = movie.samples(moof, 0, &(0..u64::MAX)) else { return };
+    file_head(&movie.tracks, &Clip::plain(&movie.tracks, i64::MAX).select(0, -1_000_000, samples.clone()));
+    fragment_head(1, &movie.tracks, &Clip::fragmented(&movie.tracks, i64::MAX).select(0, -1_000_000, samples));
+}
 
 fn drain(reader: &mut Mp4Demuxer) {
     while let Some(taken) = reader.take() {

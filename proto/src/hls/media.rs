@@ -7,7 +7,7 @@ use super::file::{FileKind, MediaFile};
 use super::rendition::{Rendition, Variant};
 use super::template::PlaylistTemplate;
 use super::window::{PartBody, Segment, Window};
-use crate::time::WallClock;
+use crate::time::{CivilTime, WallClock};
 
 /// What a media playlist is made of.
 #[derive(Clone, Copy, Debug)]
@@ -241,25 +241,10 @@ struct DateTime(WallClock);
 
 impl fmt::Display for DateTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let micros = self.0.unix_micros();
-        let (seconds, millis) = (micros.div_euclid(1_000_000), micros.rem_euclid(1_000_000) / 1_000);
-        let (days, second) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));
-        let (year, month, day) = civil(days);
-        let (hour, minute, second) = (second / 3_600, second / 60 % 60, second % 60);
+        let CivilTime { year, month, day, hour, minute, second, micros } = CivilTime::in_utc(self.0);
+        let millis = micros / 1_000;
         write!(f, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{millis:03}Z")
     }
-}
-
-/// The date so many days after 1970-01-01 in the Gregorian calendar. Years begin in March here, so that the leap day is
-/// their last; 400 of them have 146,097 days.
-const fn civil(days: i64) -> (i64, i64, i64) {
-    let days = days + 719_468;
-    let (era, of_era) = (days.div_euclid(146_097), days.rem_euclid(146_097));
-    let year = (of_era - of_era / 1_460 + of_era / 36_524 - of_era / 146_096) / 365;
-    let of_year = of_era - (365 * year + year / 4 - year / 100);
-    let march = (5 * of_year + 2) / 153;
-    let month = if march < 10 { march + 3 } else { march - 9 };
-    (era * 400 + year + (month <= 2) as i64, month, of_year - (153 * march + 2) / 5 + 1)
 }
 
 #[cfg(test)]

@@ -2,7 +2,6 @@
 
 use bytes::{BufMut, Bytes};
 
-use super::box_time;
 use super::boxes::{put_box, put_full};
 use super::sample;
 use crate::media::{Kind, Track, Unit};
@@ -20,6 +19,26 @@ pub struct TrackRun<'a> {
     pub durations: &'a [u32],
 }
 
+/// What `traf` says of one track.
+pub(super) struct RunTable {
+    pub(super) number: u32,
+    pub(super) is_video: bool,
+    /// The decoding time of the first sample.
+    pub(super) base_time: u64,
+    pub(super) rows: Vec<RunRow>,
+}
+
+/// What `trun` says of one sample.
+pub(super) struct RunRow {
+    pub(super) duration: u32,
+    pub(super) size: u32,
+    pub(super) is_sync: bool,
+    pub(super) composition: i32,
+}
+
+/// Added to all times of a live stream: its first ones may lie a little before zero, and boxes have no sign.
+const HEAD_START_MICROS: i64 = 10_000_000;
+
 /// Sample flags (ISO/IEC 14496-12 section 8.8.3.1): depends on no other; depends on others and is no sync sample.
 const SYNC: u32 = 0x0200_0000;
 const NOT_SYNC: u32 = 0x0101_0000;
@@ -31,59 +50,81 @@ const DEFAULT_BASE_IS_MOOF: u32 = 0x02_0000;
 const RUN_SOUND: u32 = 0x001 | 0x100 | 0x200;
 const RUN_VIDEO: u32 = RUN_SOUND | 0x400 | 0x800;
 
-/// Writes a fragment. Runs without units are left out; without any there is no fragment.
+/// Writes a fragment of a live stream. Runs without units are left out; without any there is no fragment.
 pub fn fragment(sequence: u32, runs: &[TrackRun<'_>]) -> Option<Bytes> {
-    let runs: Vec<&TrackRun<'_>> = runs.iter().filter(|run| !run.units.is_empty()).collect();
-    let sizes: Vec<Vec<u32>> = runs.iter().map(|run| sizes(run)).collect();
-    let bytes: usize = sizes.iter().flatten().map(|size| *size as usize).sum();
-    if runs.is_empty() {
+    fragment_from(-HEAD_START_MICROS, sequence, runs)
+}
+
+/// The same for a file whose time zero is at `origin_micros` of the units' times.
+pub fn fragment_from(origin_micros: i64, sequence: u32, runs: &[TrackRun<'_>]) -> Option<Bytes> {
+    let tables: Vec<RunTable> = runs.iter().filter_map(|run| RunTable::of(run, origin_micros)).collect();
+    if tables.is_empty() {
         return None;
     }
-    let count: usize = sizes.iter().map(Vec::len).sum();
-    let mut out = Vec::with_capacity(bytes + count * 16 + runs.len() * 96 + 64);
-    let mut offsets = Vec::with_capacity(runs.len());
-    put_box(&mut out, b"moof", |out| {
-        put_full(out, b"mfhd", 0, 0, |out| out.put_u32(sequence));
-        for (run, sizes) in runs.iter().zip(&sizes) {
-            offsets.push(put_traf(out, run, sizes));
-        }
-    });
-    // The data begins behind the header of `mdat`.
-    let mut data = out.len() as u32 + 8;
-    for (at, sizes) in offsets.into_iter().zip(&sizes) {
-        out[at..at + 4].copy_from_slice(&data.to_be_bytes());
-        data += sizes.iter().sum::<u32>();
+    let bytes: usize = tables.iter().map(|table| table.bytes() as usize + table.rows.len() * 16 + 96).sum();
+    let mut out = Vec::with_capacity(bytes + 64);
+    put_head(&mut out, sequence, &tables);
+    for run in runs {
+        run.units.iter().for_each(|unit| sample::put(&run.track.codec, unit, &mut out));
     }
-    put_box(&mut out, b"mdat", |out| {
-        for run in &runs {
-            run.units.iter().for_each(|unit| sample::put(&run.track.codec, unit, out));
-        }
-    });
     Some(out.into())
 }
 
-fn sizes(run: &TrackRun<'_>) -> Vec<u32> {
-    run.units.iter().map(|unit| sample::len(&run.track.codec, unit) as u32).collect()
+/// Writes `moof` and the head of `mdat` into an empty buffer. The samples are to follow, track by track.
+pub(super) fn put_head(out: &mut Vec<u8>, sequence: u32, tables: &[RunTable]) {
+    const MDAT_HEAD_BYTES: u32 = 8;
+    let mut offsets = Vec::with_capacity(tables.len());
+    put_box(out, b"moof", |out| {
+        put_full(out, b"mfhd", 0, 0, |out| out.put_u32(sequence));
+        offsets.extend(tables.iter().map(|table| put_traf(out, table)));
+    });
+    let (mdat, mut mdat_bytes) = (out.len() as u32, MDAT_HEAD_BYTES);
+    for (at, table) in offsets.into_iter().zip(tables) {
+        out[at..at + 4].copy_from_slice(&(mdat + mdat_bytes).to_be_bytes());
+        mdat_bytes += table.bytes();
+    }
+    out.put_u32(mdat_bytes);
+    out.put_slice(b"mdat");
+}
+
+impl RunTable {
+    fn of(run: &TrackRun<'_>, origin_micros: i64) -> Option<Self> {
+        let base_time = run.units.first()?.dts.saturating_sub(run.track.clock_rate.from_micros(origin_micros));
+        let row = |(unit, duration): (&&Unit, &u32)| RunRow {
+            duration: *duration,
+            size: sample::len(&run.track.codec, unit) as u32,
+            is_sync: unit.random_access,
+            composition: i32::try_from(unit.pts - unit.dts).unwrap_or(0),
+        };
+        Some(Self {
+            number: run.number,
+            is_video: run.track.kind() == Kind::Video,
+            base_time: u64::try_from(base_time).unwrap_or(0),
+            rows: run.units.iter().zip(run.durations).map(row).collect(),
+        })
+    }
+
+    fn bytes(&self) -> u32 {
+        self.rows.iter().map(|row| row.size).sum()
+    }
 }
 
 /// Writes a track's run; says where the offset of its data stands.
-fn put_traf(out: &mut Vec<u8>, run: &TrackRun<'_>, sizes: &[u32]) -> usize {
+fn put_traf(out: &mut Vec<u8>, table: &RunTable) -> usize {
     let mut offset_at = 0;
     put_box(out, b"traf", |out| {
-        put_full(out, b"tfhd", 0, DEFAULT_BASE_IS_MOOF, |out| out.put_u32(run.number));
-        let first = run.units.first().map_or(0, |unit| unit.dts);
-        put_full(out, b"tfdt", 1, 0, |out| out.put_u64(box_time(run.track.clock_rate, first)));
-        let video = run.track.kind() == Kind::Video;
-        put_full(out, b"trun", 1, if video { RUN_VIDEO } else { RUN_SOUND }, |out| {
-            out.put_u32(sizes.len() as u32);
+        put_full(out, b"tfhd", 0, DEFAULT_BASE_IS_MOOF, |out| out.put_u32(table.number));
+        put_full(out, b"tfdt", 1, 0, |out| out.put_u64(table.base_time));
+        put_full(out, b"trun", 1, if table.is_video { RUN_VIDEO } else { RUN_SOUND }, |out| {
+            out.put_u32(table.rows.len() as u32);
             offset_at = out.len();
             out.put_u32(0);
-            for ((unit, size), duration) in run.units.iter().zip(sizes).zip(run.durations) {
-                out.put_u32(*duration);
-                out.put_u32(*size);
-                if video {
-                    out.put_u32(if unit.random_access { SYNC } else { NOT_SYNC });
-                    out.put_i32(i32::try_from(unit.pts - unit.dts).unwrap_or(0));
+            for row in &table.rows {
+                out.put_u32(row.duration);
+                out.put_u32(row.size);
+                if table.is_video {
+                    out.put_u32(if row.is_sync { SYNC } else { NOT_SYNC });
+                    out.put_i32(row.composition);
                 }
             }
         });

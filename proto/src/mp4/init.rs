@@ -1,49 +1,85 @@
-//! The initialisation segment: `ftyp` and `moov` without samples.
+//! The initialisation segment: `ftyp` and `moov` without samples. A file with sample tables has the same boxes around them.
 
 use bytes::{BufMut, Bytes};
 
 use super::boxes::{put_box, put_full};
 use super::entry;
 use crate::media::{Kind, Track};
+use crate::time::ClockRate;
+
+/// What `moov` says of a track, whatever its codec.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TrackEntry {
+    /// The clock of its samples.
+    pub rate: ClockRate,
+    /// Pictures, else sound.
+    pub is_video: bool,
+    /// Width and height in pixels; zero for sound.
+    pub(super) size: (u16, u16),
+    /// The whole box in `stsd`.
+    pub(super) sample_entry: Vec<u8>,
+}
+
+/// What differs between the tracks of a fragmented file, which have none of this, and those of a plain one.
+#[derive(Default)]
+pub(super) struct TrackTables {
+    /// In ticks of [`MOVIE_RATE`].
+    pub(super) movie_duration: u32,
+    /// In ticks of the track's clock.
+    pub(super) media_duration: u64,
+    /// `edts`.
+    pub(super) edits: Vec<u8>,
+    /// The boxes of `stbl` behind `stsd`.
+    pub(super) samples: Vec<u8>,
+}
+
+/// The clock of the movie as a whole: milliseconds.
+pub(super) const MOVIE_RATE: ClockRate = ClockRate::new(1000).unwrap();
+
+/// The content of a fragmented file's `ftyp`.
+pub(super) const BRANDS: &[u8] = b"iso6\0\0\0\x01iso6cmfcmp41";
 
 /// The identity matrix of `mvhd` and `tkhd`.
 const MATRIX: [u32; 9] = [0x1_0000, 0, 0, 0, 0x1_0000, 0, 0, 0, 0x4000_0000];
 
+impl TrackEntry {
+    /// `None` while the track's parameters are not known, or if they cannot be written.
+    pub fn of(track: &Track) -> Option<Self> {
+        let mut sample_entry = Vec::new();
+        entry::put(&mut sample_entry, &track.codec)?;
+        let size = entry::size(&track.codec).unwrap_or_default();
+        Some(Self { rate: track.clock_rate, is_video: track.kind() == Kind::Video, size, sample_entry })
+    }
+}
+
 /// Writes the initialisation segment of these tracks, numbered from 1 in their order; `None` when there is none, or when
 /// the parameters of one are not known yet or cannot be written.
 pub fn init<'a>(tracks: impl IntoIterator<Item = &'a Track>) -> Option<Bytes> {
-    let tracks: Vec<&Track> = tracks.into_iter().collect();
-    let entries: Vec<Vec<u8>> = tracks
-        .iter()
-        .map(|track| {
-            let mut sample_entry = Vec::new();
-            entry::put(&mut sample_entry, &track.codec).map(|()| sample_entry)
-        })
-        .collect::<Option<_>>()?;
-    if tracks.is_empty() {
-        return None;
-    }
+    let tracks: Vec<TrackEntry> = tracks.into_iter().map(TrackEntry::of).collect::<Option<_>>()?;
+    (!tracks.is_empty()).then(|| init_of(&tracks))
+}
+
+/// The same for tracks that are described already.
+pub fn init_of(tracks: &[TrackEntry]) -> Bytes {
+    init_with(tracks, |_| {})
+}
+
+/// The same, with more boxes at the end of `moov`.
+pub(super) fn init_with(tracks: &[TrackEntry], more: impl FnOnce(&mut Vec<u8>)) -> Bytes {
+    let mut tables = TrackTables::default();
+    put_full(&mut tables.samples, b"stts", 0, 0, |out| out.put_u32(0));
+    put_full(&mut tables.samples, b"stsc", 0, 0, |out| out.put_u32(0));
+    put_full(&mut tables.samples, b"stsz", 0, 0, |out| out.put_u64(0));
+    put_full(&mut tables.samples, b"stco", 0, 0, |out| out.put_u32(0));
     let mut out = Vec::with_capacity(1024);
-    put_box(&mut out, b"ftyp", |out| {
-        out.put_slice(b"iso6\0\0\0\x01iso6cmfcmp41");
-    });
+    put_box(&mut out, b"ftyp", |out| out.put_slice(BRANDS));
     put_box(&mut out, b"moov", |out| {
-        put_full(out, b"mvhd", 0, 0, |out| {
-            out.put_slice(&[0; 8]);
-            out.put_u32(1000);
-            out.put_u32(0);
-            out.put_u32(0x1_0000);
-            out.put_u16(0x100);
-            out.put_bytes(0, 10);
-            MATRIX.iter().for_each(|number| out.put_u32(*number));
-            out.put_bytes(0, 24);
-            out.put_u32(u32::MAX);
-        });
-        for ((number, track), sample_entry) in (1..).zip(&tracks).zip(&entries) {
-            put_track(out, number, track, sample_entry);
+        put_movie_header(out, 0);
+        for (number, track) in (1..).zip(tracks) {
+            put_track(out, number, track, &tables);
         }
         put_box(out, b"mvex", |out| {
-            for (number, _) in (1u32..).zip(&tracks) {
+            for (number, _) in (1u32..).zip(tracks) {
                 put_full(out, b"trex", 0, 0, |out| {
                     out.put_u32(number);
                     out.put_u32(1);
@@ -51,47 +87,76 @@ pub fn init<'a>(tracks: impl IntoIterator<Item = &'a Track>) -> Option<Bytes> {
                 });
             }
         });
+        more(out);
     });
-    Some(out.into())
+    out.into()
 }
 
-fn put_track(out: &mut Vec<u8>, number: u32, track: &Track, sample_entry: &[u8]) {
-    let video = track.kind() == Kind::Video;
-    let (width, height) = entry::size(&track.codec).unwrap_or_default();
+/// Writes `mvhd`; `duration` is in ticks of [`MOVIE_RATE`].
+pub(super) fn put_movie_header(out: &mut Vec<u8>, duration: u32) {
+    put_full(out, b"mvhd", 0, 0, |out| {
+        out.put_slice(&[0; 8]);
+        out.put_u32(MOVIE_RATE.hertz());
+        out.put_u32(duration);
+        out.put_u32(0x1_0000);
+        out.put_u16(0x100);
+        out.put_bytes(0, 10);
+        MATRIX.iter().for_each(|number| out.put_u32(*number));
+        out.put_bytes(0, 24);
+        out.put_u32(u32::MAX);
+    });
+}
+
+/// Microseconds as ticks of [`MOVIE_RATE`].
+pub(super) fn movie_ticks(micros: i64) -> u32 {
+    u32::try_from(MOVIE_RATE.from_micros(micros).max(0)).unwrap_or(u32::MAX)
+}
+
+/// Writes `trak`.
+pub(super) fn put_track(out: &mut Vec<u8>, number: u32, track: &TrackEntry, tables: &TrackTables) {
     put_box(out, b"trak", |out| {
         // Enabled, in the movie, in the preview.
         put_full(out, b"tkhd", 0, 7, |out| {
             out.put_slice(&[0; 8]);
             out.put_u32(number);
-            out.put_bytes(0, 4 + 4 + 8 + 4);
-            out.put_u16(if video { 0 } else { 0x100 });
+            out.put_u32(0);
+            out.put_u32(tables.movie_duration);
+            out.put_bytes(0, 8 + 4);
+            out.put_u16(if track.is_video { 0 } else { 0x100 });
             out.put_u16(0);
             MATRIX.iter().for_each(|number| out.put_u32(*number));
-            out.put_u32(u32::from(width) << 16);
-            out.put_u32(u32::from(height) << 16);
+            out.put_u32(u32::from(track.size.0) << 16);
+            out.put_u32(u32::from(track.size.1) << 16);
         });
+        out.put_slice(&tables.edits);
         put_box(out, b"mdia", |out| {
-            put_full(out, b"mdhd", 0, 0, |out| {
-                out.put_slice(&[0; 8]);
-                out.put_u32(track.clock_rate.hertz());
-                out.put_u32(0);
-                // No language: "und".
-                out.put_u16(0x55c4);
-                out.put_u16(0);
-            });
+            put_media_header(out, track.rate, tables.media_duration);
             put_full(out, b"hdlr", 0, 0, |out| {
                 out.put_u32(0);
-                out.put_slice(if video { b"vide" } else { b"soun" });
+                out.put_slice(if track.is_video { b"vide" } else { b"soun" });
                 out.put_bytes(0, 12);
                 out.put_u8(0);
             });
-            put_box(out, b"minf", |out| put_information(out, video, sample_entry));
+            put_box(out, b"minf", |out| put_information(out, track, &tables.samples));
         });
     });
 }
 
-fn put_information(out: &mut Vec<u8>, video: bool, sample_entry: &[u8]) {
-    if video {
+fn put_media_header(out: &mut Vec<u8>, rate: ClockRate, duration: u64) {
+    // At 90 kHz, 32 bits last for 13 hours.
+    let (version, bytes) = if duration > u32::MAX.into() { (1, 8) } else { (0, 4) };
+    put_full(out, b"mdhd", version, 0, |out| {
+        out.put_bytes(0, 2 * bytes);
+        out.put_u32(rate.hertz());
+        out.put_uint(duration, bytes);
+        // No language: "und".
+        out.put_u16(0x55c4);
+        out.put_u16(0);
+    });
+}
+
+fn put_information(out: &mut Vec<u8>, track: &TrackEntry, sample_tables: &[u8]) {
+    if track.is_video {
         put_full(out, b"vmhd", 0, 1, |out| out.put_bytes(0, 8));
     } else {
         put_full(out, b"smhd", 0, 0, |out| out.put_u32(0));
@@ -106,11 +171,8 @@ fn put_information(out: &mut Vec<u8>, video: bool, sample_entry: &[u8]) {
     put_box(out, b"stbl", |out| {
         put_full(out, b"stsd", 0, 0, |out| {
             out.put_u32(1);
-            out.put_slice(sample_entry);
+            out.put_slice(&track.sample_entry);
         });
-        put_full(out, b"stts", 0, 0, |out| out.put_u32(0));
-        put_full(out, b"stsc", 0, 0, |out| out.put_u32(0));
-        put_full(out, b"stsz", 0, 0, |out| out.put_u64(0));
-        put_full(out, b"stco", 0, 0, |out| out.put_u32(0));
+        out.put_slice(sample_tables);
     });
 }

@@ -4,6 +4,9 @@
 //! Everything here is a pure function of tracks and units: no history, no clock. Units of opaque tracks are put
 //! together before they come here, see [`crate::opaque::OpaqueAssembler`]. [`Mp4Demuxer`] is the way back, of whatever
 //! others write.
+//!
+//! Recordings are played without looking into their samples: [`Movie`] finds them, and [`fragment_head`] and [`file_head`] describe
+//! them anew.
 
 mod boxes;
 mod codecs;
@@ -12,24 +15,18 @@ mod entry;
 mod fragment;
 mod init;
 mod read;
+mod recorded;
+mod remux;
 mod sample;
 
 pub use codecs::rfc6381;
 pub use durations::{durations, natural_duration};
 pub use entry::carries;
-pub use fragment::{TrackRun, fragment};
-pub use init::init;
-pub use read::{Mp4Demuxer, Mp4Error};
-
-use crate::time::ClockRate;
-
-/// Seconds added to all times: a stream's first times may lie a little before zero, and boxes have no sign.
-const HEAD_START_SECONDS: i64 = 10;
-
-/// A decoding time as boxes have it, in the track's own clock.
-fn box_time(rate: ClockRate, dts: i64) -> u64 {
-    u64::try_from(dts.saturating_add(HEAD_START_SECONDS * i64::from(rate.hertz()))).unwrap_or(0)
-}
+pub use fragment::{TrackRun, fragment, fragment_from};
+pub use init::{TrackEntry, init, init_of};
+pub use read::{BoxHeader, Movie, Mp4Demuxer, Mp4Error, Sample};
+pub use recorded::{SegmentLink, duration_field, segment_header};
+pub use remux::{file_head, fragment_head};
 
 #[cfg(test)]
 mod tests;

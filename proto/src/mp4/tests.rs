@@ -5,6 +5,7 @@ use super::*;
 use crate::bitstream::testdata::*;
 use crate::bitstream::{aac, h264};
 use crate::media::{AacConfig, Codec, OpusConfig, Payload, Track, TrackId, Unit};
+use crate::time::ClockRate;
 
 fn video() -> Track {
     let config = h264::parse_avcc(&hex(AVCC)).unwrap().config;

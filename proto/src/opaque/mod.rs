@@ -11,8 +11,8 @@ mod video;
 
 pub use collector::PayloadCollector;
 pub use latm::codec;
-pub(crate) use video::with_config;
 pub use video::{MpegVideoInfo, is_picture, picture, put_frame};
+pub(crate) use video::{begins_keyframe, with_config};
 
 use crate::media::{Codec, OpaqueConfig, Track, Unit};
 

@@ -75,6 +75,13 @@ pub fn put_frame(opaque: &OpaqueConfig, payloads: &[Payload], out: &mut Vec<u8>)
     }
 }
 
+/// Whether a frame of MPEG video is a keyframe, by its first payload; `None` for other codecs.
+pub(crate) fn begins_keyframe(opaque: &OpaqueConfig, first: &Payload) -> Option<bool> {
+    let (standard, mut head) = (MpegStandard::of(opaque)?, Vec::new());
+    put_frame(opaque, core::slice::from_ref(first), &mut head);
+    Some(if standard == MpegStandard::Mpeg4 { is_mpeg4_key(&head) } else { is_mpeg12_key(&head) })
+}
+
 /// Takes off the header before each payload of MPEG video (RFC 2250 section 3.4): four bytes, eight with T set.
 fn strip_rfc2250(out: &mut Vec<u8>, at: usize) {
     let header = match out.get(at) {

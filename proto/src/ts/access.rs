@@ -149,7 +149,11 @@ fn put_opus(unit: &Unit, out: &mut Vec<u8>) {
     put_plain(&unit.payload, out);
 }
 
-/// Whether an access unit begins with an intra VOP that has no visual object sequence before it (ISO/IEC 14496-2).
+/// Whether an access unit begins with an intra VOP, or a group of VOPs, that has no visual object sequence before it (ISO/IEC 14496-2).
 fn is_intra_without_config(unit: &[u8]) -> bool {
-    unit.starts_with(&[0, 0, 1, 0xb6]) && unit.get(4).is_some_and(|next| next >> 6 == 0)
+    match unit {
+        [0, 0, 1, 0xb3, ..] => true,
+        [0, 0, 1, 0xb6, coding_type, ..] => coding_type >> 6 == 0,
+        _ => false,
+    }
 }

@@ -22,6 +22,7 @@ pub mod join;
 #[cfg(debug_assertions)]
 pub mod next_level;
 pub mod raft;
+pub mod recording;
 pub mod rekey;
 pub mod relay;
 #[cfg(test)]

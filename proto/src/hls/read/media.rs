@@ -4,9 +4,9 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use super::attributes::AttributeList;
-use super::{PlaylistError, date, tag};
+use super::{PlaylistError, tag};
 use crate::limits::{HLS_PLAYLIST_LINES_MAX, HLS_PLAYLIST_URI_BYTES_MAX};
-use crate::time::WallClock;
+use crate::time::{WallClock, parse_iso8601};
 
 /// A playlist of segments.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -156,7 +156,7 @@ impl MediaPlaylistParser {
             }
             "#EXT-X-BYTERANGE" => self.range = Some(range(value).ok_or(PlaylistError::Tag("EXT-X-BYTERANGE"))?),
             "#EXT-X-DISCONTINUITY" => self.discontinuity = self.discontinuity.saturating_add(1),
-            "#EXT-X-PROGRAM-DATE-TIME" => self.date = date::parse(value.trim()),
+            "#EXT-X-PROGRAM-DATE-TIME" => self.date = parse_iso8601(value.trim()),
             "#EXT-X-GAP" => self.is_gap = true,
             "#EXT-X-KEY" => self.key = key(AttributeList::new(value))?.map(Arc::new),
             "#EXT-X-MAP" => self.map = Some((map(AttributeList::new(value))?.into(), self.key.clone())),

@@ -5,7 +5,6 @@
 //! sense is an error.
 
 mod attributes;
-mod date;
 mod media;
 mod multivariant;
 mod tracker;

@@ -7,17 +7,21 @@ pub(super) const TO_THE_END: u64 = u64::MAX;
 
 /// The beginning of a box.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct BoxHeader {
-    pub(super) kind: [u8; 4],
+pub struct BoxHeader {
+    /// Its type.
+    pub kind: [u8; 4],
     /// Bytes of the head itself.
-    pub(super) bytes: usize,
-    /// Bytes of the whole box; [`TO_THE_END`] of the last one where it does not say.
-    pub(super) length: u64,
+    pub bytes: usize,
+    /// Bytes of the whole box; `u64::MAX` of the last one where it does not say.
+    pub length: u64,
 }
 
 impl BoxHeader {
+    /// Bytes of the longest head.
+    pub const BYTES_MAX: usize = 16;
+
     /// Reads the head; `None` while it is not all there.
-    pub(super) fn parse(bytes: &[u8]) -> Result<Option<Self>, Mp4Error> {
+    pub fn parse(bytes: &[u8]) -> Result<Option<Self>, Mp4Error> {
         const LARGE: u32 = 1;
         let Some(&[a, b, c, d, ref kind @ ..]) = bytes.first_chunk::<8>() else { return Ok(None) };
         let (length, own) = match u32::from_be_bytes([a, b, c, d]) {
@@ -114,7 +118,7 @@ impl<'a> FieldReader<'a> {
         Ok(())
     }
 
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], Mp4Error> {
+    pub(super) fn array<const N: usize>(&mut self) -> Result<[u8; N], Mp4Error> {
         let (array, rest) = self.rest.split_first_chunk().ok_or(Mp4Error::Cut(self.kind))?;
         self.rest = rest;
         Ok(*array)

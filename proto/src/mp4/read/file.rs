@@ -45,8 +45,10 @@ impl Mp4Demuxer {
             let time = track.next.cast_signed().checked_sub(track.described.shift);
             let at = |by| time?.checked_add(by).filter(|time| is_sane(*time, track.described.rate));
             let (dts, pts) = at(lead).zip(at(delay)).ok_or(BAD_TABLE)?;
-            self.announced.push(Sample { trak: index, offset, size, dts, pts });
-            track.next += u64::from(durations.next().ok_or(BAD_TABLE)?);
+            let duration = durations.next().ok_or(BAD_TABLE)?;
+            // The demuxer finds keyframes in the bitstream, so `stss` is not read.
+            self.announced.push(Sample { track: index, offset, size, dts, pts, duration, is_sync: false });
+            track.next += u64::from(duration);
         }
         Ok(())
     }

@@ -7,21 +7,32 @@ use crate::limits::MP4_SAMPLES_MAX;
 
 /// A sample that was announced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Sample {
+pub struct Sample {
     /// Of which track: its place among those that are taken.
-    pub(super) trak: usize,
+    pub track: usize,
     /// Where it begins in the segment.
-    pub(super) offset: u64,
-    pub(super) size: u32,
-    pub(super) dts: i64,
-    pub(super) pts: i64,
+    pub offset: u64,
+    /// Its bytes.
+    pub size: u32,
+    /// When to decode it, in ticks of the track's clock.
+    pub dts: i64,
+    /// When to present it.
+    pub pts: i64,
+    /// How long it lasts.
+    pub duration: u32,
+    /// Decoding can begin with it.
+    pub is_sync: bool,
 }
+
+/// In a sample's flags (ISO/IEC 14496-12 section 8.8.3.1).
+const IS_NON_SYNC: u32 = 0x1_0000;
 
 /// What holds for the samples of a run.
 #[derive(Clone, Copy, Debug)]
 struct SampleDefaults {
     duration: u32,
     size: u32,
+    flags: u32,
 }
 
 /// Reads a `moof` that begins at `start` in its segment.
@@ -57,15 +68,18 @@ fn track(
     };
     header.skip(if is_set(0x2) { 4 } else { 0 })?;
     let at = traks.iter().position(|trak| trak.described.number == number);
-    let mut defaults = at.map_or(SampleDefaults { duration: 0, size: 0 }, |at| {
+    let mut defaults = at.map_or(SampleDefaults { duration: 0, size: 0, flags: 0 }, |at| {
         let described = &traks[at].described;
-        SampleDefaults { duration: described.duration, size: described.size }
+        SampleDefaults { duration: described.duration, size: described.size, flags: described.flags }
     });
     if is_set(0x8) {
         defaults.duration = header.u32()?;
     }
     if is_set(0x10) {
         defaults.size = header.u32()?;
+    }
+    if is_set(0x20) {
+        defaults.flags = header.u32()?;
     }
     let mut end = base;
     for child in children(traf) {
@@ -101,20 +115,21 @@ fn run(
         true => base.checked_add_signed(i64::from(fields.u32()? as i32)).ok_or(BAD)?,
         false => follows,
     };
-    fields.skip(if is_set(0x4) { 4 } else { 0 })?;
+    let mut first_flags = is_set(0x4).then(|| fields.u32()).transpose()?;
     *left = left.checked_sub(count as usize).ok_or(Mp4Error::TooLarge(*b"trun"))?;
     let from = out.len();
     for _ in 0..count {
         let duration = if is_set(0x100) { fields.u32()? } else { defaults.duration };
         let size = if is_set(0x200) { fields.u32()? } else { defaults.size };
-        fields.skip(if is_set(0x400) { 4 } else { 0 })?;
+        let sample_flags = if is_set(0x400) { fields.u32()? } else { first_flags.take().unwrap_or(defaults.flags) };
         // Version 0 has no sign, but there are writers who do not know that.
         let composition = if is_set(0x800) { fields.u32()? as i32 } else { 0 };
         if let Some((at, trak)) = &mut trak {
             let dts = i64::try_from(trak.next).ok().filter(|dts| is_sane(*dts, trak.described.rate)).ok_or(BAD)?;
             let dts = dts.saturating_sub(trak.described.shift);
             trak.lead = trak.lead.max(-i64::from(composition));
-            out.push(Sample { trak: *at, offset, size, dts, pts: dts + i64::from(composition) });
+            let (pts, is_sync) = (dts + i64::from(composition), sample_flags & IS_NON_SYNC == 0);
+            out.push(Sample { track: *at, offset, size, dts, pts, duration, is_sync });
             trak.next = trak.next.saturating_add(duration.into());
         }
         offset = offset.checked_add(size.into()).ok_or(BAD)?;

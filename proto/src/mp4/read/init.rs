@@ -20,6 +20,7 @@ pub(super) struct TrackHeader {
     /// Of samples for which fragments say nothing.
     pub(super) duration: u32,
     pub(super) size: u32,
+    pub(super) flags: u32,
 }
 
 /// The tracks that are taken.
@@ -27,13 +28,7 @@ pub(super) type InitTracks = Vec<(TrackHeader, Codec)>;
 
 /// The tracks that are taken, and the names of those that are not.
 pub(super) fn parse(moov: &[u8]) -> Result<(InitTracks, Vec<String>), Mp4Error> {
-    let movie_rate = {
-        let mut fields = FieldReader::new(b"mvhd", need(moov, b"mvhd")?);
-        let (version, _) = fields.version()?;
-        fields.skip(if version == 1 { 16 } else { 8 })?;
-        // Nobody needs it but edit lists.
-        fields.u32()?.max(1)
-    };
+    let (movie_rate, _) = movie_header(moov)?;
     let (mut tracks, mut foreign) = (Vec::new(), Vec::new());
     for child in children(moov) {
         let (kind, trak) = child?;
@@ -45,11 +40,17 @@ pub(super) fn parse(moov: &[u8]) -> Result<(InitTracks, Vec<String>), Mp4Error> 
             Err(name) => foreign.push(name),
         }
     }
-    if let Some(mvex) = find(moov, b"mvex")? {
-        defaults(mvex, &mut tracks)?;
-    }
+    defaults(moov, &mut tracks)?;
     foreign.truncate(TRACKS_MAX);
     Ok((tracks, foreign))
+}
+
+/// `mvhd`: the movie's ticks per second, and its duration in them.
+pub(super) fn movie_header(moov: &[u8]) -> Result<(u32, u64), Mp4Error> {
+    let mut fields = FieldReader::new(b"mvhd", need(moov, b"mvhd")?);
+    let (version, _) = fields.version()?;
+    fields.skip(if version == 1 { 16 } else { 8 })?;
+    Ok((fields.u32()?.max(1), fields.number(version).unwrap_or(0)))
 }
 
 /// `track_ID`.
@@ -62,7 +63,16 @@ pub(super) fn track_number(trak: &[u8]) -> Result<u32, Mp4Error> {
 
 type TrakResult = Result<(TrackHeader, Codec), String>;
 
+/// The type and content of a sample entry.
+type SampleEntry<'a> = ([u8; 4], &'a [u8]);
+
 fn track(trak: &[u8], movie_rate: u32) -> Result<TrakResult, Mp4Error> {
+    let (header, entry) = track_header(trak, movie_rate)?;
+    Ok(entry::codec(entry)?.map(|(codec, length_size)| (TrackHeader { length_size, ..header }, codec)))
+}
+
+/// What can be read of a `trak` without knowing its codec.
+pub(super) fn track_header(trak: &[u8], movie_rate: u32) -> Result<(TrackHeader, SampleEntry<'_>), Mp4Error> {
     let number = track_number(trak)?;
     let mdia = need(trak, b"mdia")?;
     let mut fields = FieldReader::new(b"mdhd", need(mdia, b"mdhd")?);
@@ -78,8 +88,7 @@ fn track(trak: &[u8], movie_rate: u32) -> Result<TrakResult, Mp4Error> {
         Some(edts) => find(edts, b"elst")?.map_or(Ok(0), |list| edits(list, movie_rate, rate))?,
         None => 0,
     };
-    Ok(entry::codec(entry)?
-        .map(|(codec, length_size)| (TrackHeader { number, rate, length_size, shift, duration: 0, size: 0 }, codec)))
+    Ok((TrackHeader { number, rate, length_size: 0, shift, duration: 0, size: 0, flags: 0 }, entry))
 }
 
 /// What an edit list takes off (section 8.6.6): the media time at which the presentation begins, less what it waits before.
@@ -107,8 +116,8 @@ pub(super) fn is_sane(ticks: i64, rate: ClockRate) -> bool {
 }
 
 /// `trex`: what holds where fragments say nothing.
-fn defaults(mvex: &[u8], tracks: &mut [(TrackHeader, Codec)]) -> Result<(), Mp4Error> {
-    for child in children(mvex) {
+pub(super) fn defaults<T>(moov: &[u8], tracks: &mut [(TrackHeader, T)]) -> Result<(), Mp4Error> {
+    for child in children(find(moov, b"mvex")?.unwrap_or_default()) {
         let (kind, body) = child?;
         if kind != *b"trex" {
             continue;
@@ -117,9 +126,9 @@ fn defaults(mvex: &[u8], tracks: &mut [(TrackHeader, Codec)]) -> Result<(), Mp4E
         fields.version()?;
         let number = fields.u32()?;
         fields.skip(4)?;
-        let (duration, size) = (fields.u32()?, fields.u32()?);
+        let (duration, size, flags) = (fields.u32()?, fields.u32()?, fields.u32().unwrap_or(0));
         if let Some((track, _)) = tracks.iter_mut().find(|(track, _)| track.number == number) {
-            (track.duration, track.size) = (duration, size);
+            (track.duration, track.size, track.flags) = (duration, size, flags);
         }
     }
     Ok(())

@@ -9,6 +9,7 @@ mod entry;
 mod file;
 mod fragment;
 mod init;
+mod movie;
 mod sample;
 
 use std::collections::VecDeque;
@@ -17,9 +18,11 @@ use crate::bitstream::{ElementaryStream, ElementaryUnit};
 use crate::limits::{MP4_FRAGMENT_BYTES_MAX, MP4_HEADERS_BYTES_MAX};
 use crate::media::{Track, TrackId};
 use crate::time::ClockRate;
-use boxes::{BoxHeader, TO_THE_END};
-use fragment::Sample;
+pub use boxes::BoxHeader;
+use boxes::TO_THE_END;
+pub use fragment::Sample;
 use init::TrackHeader;
+pub use movie::Movie;
 
 /// Why the bytes are not what they should be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -52,6 +55,8 @@ pub struct Mp4Demuxer {
     /// The last `moov`, to know it again.
     described: Vec<u8>,
     traks: Vec<Mp4Track>,
+    /// One for each of `traks`.
+    streams: Vec<ElementaryStream>,
     /// The samples that the last `moof` announced.
     announced: Vec<Sample>,
     units: VecDeque<ElementaryUnit>,
@@ -60,15 +65,20 @@ pub struct Mp4Demuxer {
     foreign: Vec<String>,
 }
 
-/// A track.
+/// A track, and how far its samples have come.
 #[derive(Debug)]
 struct Mp4Track {
     described: TrackHeader,
-    stream: ElementaryStream,
     /// The decoding time behind the last sample.
     next: u64,
     /// How far presentation was before decoding at most.
     lead: i64,
+}
+
+impl Mp4Track {
+    const fn new(described: TrackHeader) -> Self {
+        Self { described, next: 0, lead: 0 }
+    }
 }
 
 impl Mp4Demuxer {
@@ -148,7 +158,7 @@ impl Mp4Demuxer {
 
     /// The tracks in the order of the initialisation segment; `None` for one whose parameters have not come yet.
     pub fn tracks(&self) -> impl ExactSizeIterator<Item = Option<Track>> {
-        self.traks.iter().map(|trak| trak.stream.track())
+        self.streams.iter().map(ElementaryStream::track)
     }
 
     /// Counts the lists of tracks.
@@ -195,8 +205,8 @@ impl Mp4Demuxer {
         // Samples that were announced belong to tracks that are no more.
         self.dropped += self.announced.len() as u32;
         self.announced.clear();
-        let trak = |(described, codec)| Mp4Track { described, stream: ElementaryStream::new(codec), next: 0, lead: 0 };
-        self.traks = tracks.into_iter().map(trak).collect();
+        let track = |(described, codec)| (Mp4Track::new(described), ElementaryStream::new(codec));
+        (self.traks, self.streams) = tracks.into_iter().map(track).unzip();
         self.foreign = foreign;
         self.described = moov.to_vec();
         self.generation += 1;
@@ -221,12 +231,12 @@ impl Mp4Demuxer {
                 continue;
             };
             left -= bytes.len();
-            let trak = &mut self.traks[sample.trak];
+            let (trak, stream) = (&self.traks[sample.track], &mut self.streams[sample.track]);
             let rate = trak.described.rate;
             let times = (sample.pts, Some(sample.dts));
-            let track = TrackId(sample.trak as u8);
-            let payload = sample::payload(trak.stream.codec(), trak.described.length_size, bytes);
-            match payload.and_then(|payload| trak.stream.take(track, payload, times, rate)) {
+            let track = TrackId(sample.track as u8);
+            let payload = sample::payload(stream.codec(), trak.described.length_size, bytes);
+            match payload.and_then(|payload| stream.take(track, payload, times, rate)) {
                 Some(taken) => self.units.push_back(taken),
                 None => self.dropped += 1,
             }

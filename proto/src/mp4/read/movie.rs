@@ -1,0 +1,95 @@
+//! A fragmented file as an index of its samples. Their codecs do not matter, and their bytes are not looked at.
+
+use std::ops::Range;
+
+use bytes::BufMut;
+
+use super::super::boxes::put_box;
+use super::super::{SegmentLink, TrackEntry};
+use super::boxes::{FieldReader, children, find, need};
+use super::{Mp4Error, Mp4Track, Sample, fragment, init, rate};
+use crate::limits::{RECORDING_PART_BYTES_MAX, TRACKS_MAX};
+
+/// What `moov` says, and how far the fragments have come.
+#[derive(Debug)]
+pub struct Movie {
+    /// The tracks; [`Sample::track`] is an index into them.
+    pub tracks: Vec<TrackEntry>,
+    /// Zero while the file is being written, and if its writer has died.
+    pub duration_micros: i64,
+    /// Of a recorded segment.
+    pub link: Option<SegmentLink>,
+    cursors: Vec<Mp4Track>,
+}
+
+impl Movie {
+    /// Reads the content of `moov`.
+    pub fn parse(moov: &[u8]) -> Result<Self, Mp4Error> {
+        let (movie_rate, duration) = init::movie_header(moov)?;
+        let mut tracks = Vec::new();
+        for child in children(moov) {
+            let (kind, trak) = child?;
+            if kind == *b"trak" && tracks.len() < TRACKS_MAX {
+                tracks.push(track(trak, movie_rate)?);
+            }
+        }
+        init::defaults(moov, &mut tracks)?;
+        let (cursors, tracks) = tracks.into_iter().map(|(header, entry)| (Mp4Track::new(header), entry)).unzip();
+        let duration_micros = rate(movie_rate)?.to_micros(u32::try_from(duration).unwrap_or(0).into());
+        Ok(Self { tracks, duration_micros, link: link(moov)?, cursors })
+    }
+
+    /// The samples of a fragment. `moof` is that box's content, `start` its offset in the file, and `data` the content of its `mdat`.
+    pub fn samples(&mut self, moof: &[u8], start: u64, data: &Range<u64>) -> Result<Vec<Sample>, Mp4Error> {
+        let mut samples = Vec::new();
+        fragment::parse(moof, start, &mut self.cursors, &mut samples)?;
+        let is_inside = |sample: &Sample| {
+            sample.offset >= data.start && sample.offset.saturating_add(sample.size.into()) <= data.end
+        };
+        // Samples do not overlap; those that claim to would make much of a small file.
+        let bytes: u64 = samples.iter().map(|sample| u64::from(sample.size)).sum();
+        if !samples.iter().all(is_inside) || bytes > data.end.saturating_sub(data.start) {
+            return Err(Mp4Error::Cut(*b"mdat"));
+        }
+        // A part grows beyond its bound by one unit, and by what framing adds.
+        if bytes > 4 * RECORDING_PART_BYTES_MAX as u64 {
+            return Err(Mp4Error::TooLarge(*b"mdat"));
+        }
+        Ok(samples)
+    }
+
+    /// When a sample of this movie is over.
+    pub fn end_micros(&self, sample: &Sample) -> i64 {
+        self.tracks.get(sample.track).map_or(0, |track| track.rate.to_micros(sample.dts + i64::from(sample.duration)))
+    }
+
+    /// A checksum of the tracks. Files in which it is equal can be played as one.
+    pub fn tracks_checksum(&self) -> u32 {
+        let mut hasher = crc32fast::Hasher::new();
+        for track in &self.tracks {
+            hasher.update(&track.rate.hertz().to_be_bytes());
+            hasher.update(&track.sample_entry);
+        }
+        hasher.finalize()
+    }
+}
+
+fn track(trak: &[u8], movie_rate: u32) -> Result<(init::TrackHeader, TrackEntry), Mp4Error> {
+    let (header, (kind, content)) = init::track_header(trak, movie_rate)?;
+    let mut sample_entry = Vec::new();
+    put_box(&mut sample_entry, &kind, |out| out.put_slice(content));
+    let is_video = need(need(trak, b"mdia")?, b"hdlr")?.get(8..12) == Some(b"vide");
+    // `tkhd` ends with width and height, in 16.16 bits.
+    let [w0, w1, _, _, h0, h1, _, _] = *need(trak, b"tkhd")?.last_chunk().ok_or(Mp4Error::Cut(*b"tkhd"))?;
+    let size = (u16::from_be_bytes([w0, w1]), u16::from_be_bytes([h0, h1]));
+    Ok((header, TrackEntry { rate: header.rate, is_video, size, sample_entry }))
+}
+
+fn link(moov: &[u8]) -> Result<Option<SegmentLink>, Mp4Error> {
+    let Some(mtxi) = find(find(moov, b"udta")?.unwrap_or_default(), b"mtxi")? else { return Ok(None) };
+    let mut fields = FieldReader::new(b"mtxi", mtxi);
+    fields.version()?;
+    let (stream, number) = (fields.array()?, fields.u64()?);
+    let [dts_micros, wall_micros] = [fields.u64()?, fields.u64()?].map(|nanos| nanos.cast_signed() / 1000);
+    Ok(Some(SegmentLink { stream, number, dts_micros, wall_micros }))
+}

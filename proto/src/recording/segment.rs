@@ -1,0 +1,129 @@
+//! The bytes of one recorded file, in either format.
+
+use bytes::Bytes;
+
+use super::RecordingEvent;
+use crate::bitstream::latm;
+use crate::media::{Codec, Track, TrackId, Unit};
+use crate::mp4::{self, SegmentLink, TrackEntry, TrackRun};
+use crate::time::WallClock;
+use crate::ts::{self, TsMuxer};
+
+/// `recordFormat`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecordingFormat {
+    /// Fragmented MP4.
+    Fmp4,
+    /// A transport stream.
+    Mpegts,
+}
+
+impl RecordingFormat {
+    /// Of its files, without the dot.
+    pub const fn extension(self) -> &'static str {
+        match self {
+            Self::Fmp4 => "mp4",
+            Self::Mpegts => "ts",
+        }
+    }
+
+    /// Whether it has a place for the codec, once that one's parameters are known.
+    pub fn carries(self, codec: &Codec) -> bool {
+        let is_latm = matches!(codec, Codec::Opaque(config) if latm::is_configured_in_band(config));
+        is_latm || if self == Self::Fmp4 { mp4::carries(codec) } else { ts::carries(codec) }
+    }
+}
+
+/// A segment under construction. Its header is written with its first part; until then its start and tracks may change.
+#[derive(Debug)]
+pub(super) struct Segment {
+    /// Its time zero, in path time.
+    pub(super) start_micros: i64,
+    /// By the stream's ids; `None` for those that it does not have.
+    pub(super) tracks: Vec<Option<Track>>,
+    format: RecordingFormat,
+    link: SegmentLink,
+    /// The wall clock at zero of path time.
+    zero: WallClock,
+    parts: u32,
+    end_micros: i64,
+    ts_muxer: Option<TsMuxer>,
+}
+
+impl Segment {
+    /// The segment with this number among those of `stream`.
+    pub(super) const fn new(
+        format: RecordingFormat,
+        (stream, number): ([u8; 16], u64),
+        tracks: Vec<Option<Track>>,
+        start_micros: i64,
+        zero: WallClock,
+    ) -> Self {
+        let link = SegmentLink { stream, number, dts_micros: 0, wall_micros: 0 };
+        Self { start_micros, tracks, format, link, zero, parts: 0, end_micros: i64::MIN, ts_muxer: None }
+    }
+
+    /// Whether its header is written.
+    pub(super) const fn is_begun(&self) -> bool {
+        self.parts > 0
+    }
+
+    /// Makes a part of these frames. `next` is the frame that ends it, if one does.
+    pub(super) fn write_part(&mut self, frames: &[Unit], next: Option<&Unit>, out: &mut Vec<RecordingEvent>) {
+        let tracks = || (0..).map(TrackId).zip(&self.tracks).filter_map(|(id, track)| Some((id, track.as_ref()?)));
+        let timed = |(id, track): (TrackId, &Track)| {
+            let own: Vec<&Unit> = frames.iter().filter(|frame| frame.track == id).collect();
+            let durations = mp4::durations(track, &own, next.filter(|next| next.track == id).map(|next| next.dts));
+            (own, durations)
+        };
+        let timed: Vec<(Vec<&Unit>, Vec<u32>)> = tracks().map(timed).collect();
+        let runs: Vec<TrackRun<'_>> = (1..)
+            .zip(tracks().zip(&timed))
+            .map(|(number, ((_, track), (units, durations)))| TrackRun { number, track, units, durations })
+            .collect();
+        let Some(end_micros) = runs.iter().filter_map(end_of).max() else { return };
+        if !self.is_begun() {
+            let start = self.zero.unix_micros().saturating_add(self.start_micros);
+            let header = match self.format {
+                RecordingFormat::Fmp4 => {
+                    let entries: Vec<_> = tracks().filter_map(|(_, track)| TrackEntry::of(track)).collect();
+                    let link = SegmentLink { dts_micros: self.start_micros, wall_micros: start, ..self.link };
+                    mp4::segment_header(&entries, &link)
+                }
+                RecordingFormat::Mpegts => {
+                    self.ts_muxer = TsMuxer::new(tracks());
+                    Bytes::new()
+                }
+            };
+            out.push(RecordingEvent::Begin { start: WallClock::from_unix_micros(start), header });
+        }
+        self.parts += 1;
+        self.end_micros = self.end_micros.max(end_micros);
+        let bytes = match &mut self.ts_muxer {
+            Some(muxer) => ts_part(muxer, frames),
+            None => mp4::fragment_from(self.start_micros, self.parts, &runs).unwrap_or_default(),
+        };
+        out.push(RecordingEvent::Part { bytes, duration_micros: self.end_micros - self.start_micros });
+    }
+
+    /// Ends it where the next one begins, or else with its last frame.
+    pub(super) fn end(self, next_micros: Option<i64>, out: &mut Vec<RecordingEvent>) {
+        if self.is_begun() {
+            out.push(RecordingEvent::End {
+                duration_micros: next_micros.unwrap_or(self.end_micros) - self.start_micros,
+            });
+        }
+    }
+}
+
+fn end_of(run: &TrackRun<'_>) -> Option<i64> {
+    Some(run.track.clock_rate.to_micros(run.units.last()?.dts + i64::from(*run.durations.last()?)))
+}
+
+/// Each part repeats the tables, so that a player can begin anywhere.
+fn ts_part(muxer: &mut TsMuxer, frames: &[Unit]) -> Bytes {
+    let mut out = Vec::new();
+    muxer.tables(&mut out);
+    frames.iter().for_each(|frame| muxer.unit(frame, &mut out));
+    out.into()
+}

@@ -1,0 +1,79 @@
+//! Spans: runs of segments that can be played as one file.
+
+use core::cmp::Reverse;
+
+use bincode::{Decode, Encode};
+
+use crate::mp4::SegmentLink;
+
+/// What playback knows of a segment before it reads its samples.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SegmentSummary {
+    /// Its file, as the template names it.
+    pub file: String,
+    /// When it begins, since 1970.
+    pub start_micros: i64,
+    /// How long it is so far.
+    pub duration_micros: i64,
+    /// Files of older versions of MediaMTX have none.
+    pub link: Option<SegmentLink>,
+    /// See [`Movie::tracks_checksum`](crate::mp4::Movie::tracks_checksum).
+    pub tracks_checksum: u32,
+}
+
+/// Segments without a gap between them, and the part of their time that is wanted.
+#[derive(Debug)]
+pub struct Span<'a, T> {
+    /// In order; at least one.
+    pub segments: &'a [T],
+    /// Since 1970.
+    pub start_micros: i64,
+    /// Likewise.
+    pub end_micros: i64,
+}
+
+/// Segments that have no links continue each other if their times meet within this.
+const MEET_MICROS: u64 = 1_000_000;
+
+impl SegmentSummary {
+    /// When it ends, since 1970.
+    pub const fn end_micros(&self) -> i64 {
+        self.start_micros.saturating_add(self.duration_micros)
+    }
+
+    /// How long after `first` of its span it begins. The stream's own clock is used where it is known: the wall clock drifts from it.
+    pub fn micros_after(&self, first: &Self) -> i64 {
+        match self.link.zip(first.link) {
+            Some((own, first)) => own.dts_micros.saturating_sub(first.dts_micros),
+            None => self.start_micros.saturating_sub(first.start_micros),
+        }
+    }
+
+    fn continues(&self, previous: &Self) -> bool {
+        self.tracks_checksum == previous.tracks_checksum
+            && match (&self.link, &previous.link) {
+                (Some(link), Some(previous)) => link.follows(previous),
+                (None, None) => self.start_micros.abs_diff(previous.end_micros()) <= MEET_MICROS,
+                _ => false,
+            }
+    }
+}
+
+/// The spans of `segments`, which are sorted by their start, as far as they lie between two times.
+pub fn spans<T: AsRef<SegmentSummary>>(segments: &[T], from_micros: i64, to_micros: i64) -> Vec<Span<'_, T>> {
+    let span = |run| {
+        let run: &[T] = run;
+        let first = run.iter().position(|segment| segment.as_ref().end_micros() > from_micros)?;
+        let last = run.iter().rposition(|segment| segment.as_ref().start_micros < to_micros)?;
+        let segments = run.get(first..=last)?;
+        let start_micros = segments.first()?.as_ref().start_micros.max(from_micros);
+        let end_micros = segments.last()?.as_ref().end_micros().min(to_micros);
+        (start_micros < end_micros).then_some(Span { segments, start_micros, end_micros })
+    };
+    segments.chunk_by(|previous, next| next.as_ref().continues(previous.as_ref())).filter_map(span).collect()
+}
+
+/// The span with which an interval begins. Those of two publishers may overlap; then it is the one that goes on for longer.
+pub fn first_span<T: AsRef<SegmentSummary>>(segments: &[T], from_micros: i64, to_micros: i64) -> Option<Span<'_, T>> {
+    spans(segments, from_micros, to_micros).into_iter().min_by_key(|span| (span.start_micros, Reverse(span.end_micros)))
+}

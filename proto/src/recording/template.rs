@@ -1,0 +1,281 @@
+//! The names of recorded files, as in `./recordings/%path/%Y-%m-%d_%H-%M-%S-%f.mp4`.
+//!
+//! No name leaves the folder that the template begins with: a [`PathName`] has no empty, `.` or `..` segment, so it forms none together
+//! with the template's text either, and the template has no `..` behind its first variable.
+
+use core::fmt::Write as _;
+
+use crate::id::PathName;
+use crate::time::{CivilTime, WallClock, zone_minutes};
+
+/// A valid `recordPath` with its extension.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FileTemplate {
+    tokens: Vec<Token>,
+}
+
+/// Why a text is no template.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum TemplateError {
+    /// Paths would share their files.
+    #[error("it must contain %path")]
+    NoPath,
+    /// A file's name would not tell when it begins.
+    #[error("it must contain %s, or all of %Y %m %d %H %M %S")]
+    NoTime,
+    /// Files would not lie below one folder.
+    #[error("it must not contain `..` after a variable")]
+    LeavesRoot,
+    /// No file system takes such a name.
+    #[error("it must not be longer than {TEMPLATE_BYTES_MAX} bytes")]
+    TooLong,
+}
+
+/// What a file's name says.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NamedSegment {
+    /// The path that was recorded.
+    pub path: PathName,
+    /// When the segment begins.
+    pub start: WallClock,
+}
+
+/// Where to look for files.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SearchRoot {
+    /// What all their names begin with: nothing, or a folder and its slash.
+    pub folder: String,
+    /// How many folders lie between it and a file; `None` if that depends on the path.
+    pub depth: Option<usize>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Token {
+    Text(String),
+    Path,
+    Zone,
+    /// One of [`NUMBERS`].
+    Number(usize),
+}
+
+/// The letters of the numeric variables, and their digits.
+const NUMBERS: [(char, usize); 8] = [('Y', 4), ('m', 2), ('d', 2), ('H', 2), ('M', 2), ('S', 2), ('f', 6), ('s', 10)];
+
+/// Linux's `PATH_MAX`. It also bounds the recursion of matching.
+const TEMPLATE_BYTES_MAX: usize = 4096;
+
+/// What has been matched of a name.
+#[derive(Clone, Copy, Default)]
+struct Captures<'a> {
+    path: Option<&'a str>,
+    zone_minutes: Option<i64>,
+    numbers: [Option<i64>; NUMBERS.len()],
+}
+
+impl FileTemplate {
+    /// Reads a template, and appends a dot and `extension`.
+    pub fn new(text: &str, extension: &str) -> Result<Self, TemplateError> {
+        if text.len() > TEMPLATE_BYTES_MAX {
+            return Err(TemplateError::TooLong);
+        }
+        // Names are compared as text with what a walk through the folders finds.
+        let text = format!("{text}.{extension}");
+        let parts = text.split('/').enumerate().filter(|(index, part)| *index == 0 || !matches!(*part, "" | "."));
+        let tokens = tokens(&parts.map(|(_, part)| part).collect::<Vec<_>>().join("/"));
+        let has = |letter| tokens.iter().any(|token| matches!(token, Token::Number(at) if NUMBERS[*at].0 == letter));
+        if !tokens.contains(&Token::Path) {
+            Err(TemplateError::NoPath)
+        } else if !has('s') && !"YmdHMS".chars().all(has) {
+            Err(TemplateError::NoTime)
+        } else if tokens.iter().skip(1).any(|token| matches!(token, Token::Text(text) if text.contains("/../"))) {
+            Err(TemplateError::LeavesRoot)
+        } else {
+            Ok(Self { tokens })
+        }
+    }
+
+    /// The name of a segment. Its time is shown in a zone that is `offset_seconds` east of Greenwich.
+    pub fn format(&self, path: &PathName, start: WallClock, offset_seconds: i64) -> String {
+        let local = WallClock::from_unix_micros(start.unix_micros() + offset_seconds * 1_000_000);
+        let CivilTime { year, month, day, hour, minute, second, micros } = CivilTime::in_utc(local);
+        let numbers = [year, month, day, hour, minute, second, micros, start.unix_micros().div_euclid(1_000_000)];
+        let (sign, minutes) = (if offset_seconds < 0 { '-' } else { '+' }, offset_seconds.abs() / 60);
+        let mut name = String::new();
+        for token in &self.tokens {
+            // Writing to a string does not fail.
+            let _ = match token {
+                Token::Text(text) => name.write_str(text),
+                Token::Path => name.write_str(path.as_str()),
+                Token::Zone if minutes == 0 => name.write_str("Z"),
+                Token::Zone => write!(name, "{sign}{:02}{:02}", minutes / 60, minutes % 60),
+                Token::Number(at) => write!(name, "{:0digits$}", numbers[*at], digits = NUMBERS[*at].1),
+            };
+        }
+        name
+    }
+
+    /// Reads a file's name; `None` if the template cannot have made it, or not for `path`. `offset_at` gives the local zone's offset in
+    /// seconds, for names that say no zone.
+    pub fn parse(
+        &self,
+        name: &str,
+        path: Option<&PathName>,
+        offset_at: impl Fn(WallClock) -> i64,
+    ) -> Option<NamedSegment> {
+        let found = capture(&self.tokens, name, Captures { path: path.map(PathName::as_str), ..Captures::default() })?;
+        let [year, month, day, hour, minute, second, micros, unix] = found.numbers;
+        let micros = micros.unwrap_or(0);
+        let start = match unix {
+            Some(seconds) => WallClock::from_unix_micros(seconds * 1_000_000 + micros),
+            None => {
+                let (year, month, day, hour, minute, second) = (year?, month?, day?, hour?, minute?, second?);
+                let shown = CivilTime { year, month, day, hour, minute, second, micros }.as_utc()?;
+                let less = |seconds: i64| WallClock::from_unix_micros(shown.unix_micros() - seconds * 1_000_000);
+                // The offset depends on the instant that is looked for: the first guess is off only near a change of it.
+                less(found.zone_minutes.map_or_else(|| offset_at(less(offset_at(shown))), |minutes| minutes * 60))
+            }
+        };
+        Some(NamedSegment { path: PathName::new(found.path?).ok()?, start })
+    }
+
+    /// Where the files of one path are, or those of all.
+    pub fn root(&self, path: Option<&PathName>) -> SearchRoot {
+        let known = |token| known_text(token, path);
+        let mut folder: String = self.tokens.iter().map_while(known).collect();
+        folder.truncate(folder.rfind('/').map_or(0, |slash| slash + 1));
+        let slashes: usize = self.tokens.iter().filter_map(known).map(|text| text.matches('/').count()).sum();
+        SearchRoot { depth: path.map(|_| slashes - folder.matches('/').count()), folder }
+    }
+
+    /// The least difference between two times that names show, in microseconds.
+    pub fn resolution_micros(&self) -> i64 {
+        let is_fraction = |token: &Token| matches!(token, Token::Number(at) if NUMBERS[*at].0 == 'f');
+        if self.tokens.iter().any(is_fraction) { 1 } else { 1_000_000 }
+    }
+}
+
+fn known_text<'a>(token: &'a Token, path: Option<&'a PathName>) -> Option<&'a str> {
+    match token {
+        Token::Text(text) => Some(text),
+        Token::Path => path.map(PathName::as_str),
+        Token::Zone | Token::Number(_) => None,
+    }
+}
+
+/// A `%` that begins no variable stands for itself.
+fn tokens(mut text: &str) -> Vec<Token> {
+    let mut tokens = Vec::new();
+    while let Some(first) = text.chars().next() {
+        let (token, rest) = text.strip_prefix('%').and_then(variable).unzip();
+        match (token, tokens.last_mut()) {
+            (Some(token), _) => tokens.push(token),
+            (None, Some(Token::Text(before))) => before.push(first),
+            (None, _) => tokens.push(Token::Text(first.into())),
+        }
+        text = rest.unwrap_or(&text[first.len_utf8()..]);
+    }
+    tokens
+}
+
+/// The variable whose name `text` begins with, and what follows it.
+fn variable(text: &str) -> Option<(Token, &str)> {
+    let number = |(at, (letter, _)): (usize, &(char, usize))| Some((Token::Number(at), text.strip_prefix(*letter)?));
+    let named = |name: &str, token| Some((token, text.strip_prefix(name)?));
+    named("path", Token::Path)
+        .or_else(|| named("z", Token::Zone))
+        .or_else(|| NUMBERS.iter().enumerate().find_map(number))
+}
+
+/// Matches all of `name`. Only the first `%path` has a choice, so the time is at most quadratic in a file's name.
+fn capture<'a>(tokens: &[Token], mut name: &'a str, mut found: Captures<'a>) -> Option<Captures<'a>> {
+    for (index, token) in tokens.iter().enumerate() {
+        name = match (token, found.path) {
+            (Token::Text(text), _) => name.strip_prefix(text.as_str())?,
+            (Token::Path, Some(path)) => name.strip_prefix(path)?,
+            (Token::Path, None) => {
+                let with_path = |(path, rest)| {
+                    found.path = Some(path);
+                    capture(&tokens[index + 1..], rest, found)
+                };
+                return (1..name.len()).filter_map(|length| name.split_at_checked(length)).find_map(with_path);
+            }
+            (Token::Zone, _) => {
+                let (zone, rest) = name.split_at_checked(if name.starts_with('Z') { 1 } else { 5 })?;
+                found.zone_minutes = Some(zone_minutes(zone)?);
+                rest
+            }
+            (Token::Number(at), _) => {
+                let (digits, rest) = name.split_at_checked(NUMBERS[*at].1)?;
+                let is_number = digits.bytes().all(|digit| digit.is_ascii_digit());
+                found.numbers[*at] = Some(digits.parse().ok().filter(|_| is_number)?);
+                rest
+            }
+        };
+    }
+    name.is_empty().then_some(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// 2026-11-27T07:40:36.000123Z.
+    const START: WallClock = WallClock::from_unix_micros(1_795_765_236_000_123);
+
+    fn template(text: &str) -> FileTemplate {
+        FileTemplate::new(text, "mp4").unwrap()
+    }
+
+    fn path(name: &str) -> PathName {
+        PathName::new(name).unwrap()
+    }
+
+    #[test]
+    fn names_are_written_and_read_back() {
+        for (text, offset, name) in [
+            ("./r/%path/%Y-%m-%d_%H-%M-%S-%f", 0, "./r/a/1/2026-11-27_07-40-36-000123.mp4"),
+            ("/r//%Y/%m/./%d/%path_%H%M%S.%f", 3600, "/r/2026/11/27/a/1_084036.000123.mp4"),
+            ("%path/%Y%m%d%H%M%S%f%z", -19_800, "a/1/20261127021036000123-0530.mp4"),
+            ("../100%/%path/%path-%s%f%z", 0, "../100%/a/1/a/1-1795765236000123Z.mp4"),
+        ] {
+            let (template, path) = (template(text), path("a/1"));
+            assert_eq!(template.format(&path, START, offset), name);
+            for known in [None, Some(&path)] {
+                let expected = NamedSegment { path: path.clone(), start: START };
+                assert_eq!(template.parse(name, known, |_| offset), Some(expected), "{name}");
+                assert!(name.starts_with(&template.root(known).folder), "{name}");
+            }
+        }
+    }
+
+    #[test]
+    fn other_files_are_no_segments() {
+        let template = template("r/%path/%s");
+        for name in
+            ["r/a/1795765236.mp4.bak", "r/a/1795765236.ts", "r/a/+795765236.mp4", "r/../1795765236.mp4", "r/ä", ""]
+        {
+            assert_eq!(template.parse(name, None, |_| 0), None, "{name}");
+        }
+        assert_eq!(template.parse("r/a/b/1795765236.mp4", Some(&path("a")), |_| 0), None);
+    }
+
+    #[test]
+    fn a_search_begins_as_deep_as_it_can() {
+        let root = |text, name: Option<&str>| {
+            let SearchRoot { folder, depth } = template(text).root(name.map(path).as_ref());
+            (folder, depth)
+        };
+        assert_eq!(root("./r/%path/%s", Some("a/b")), ("./r/a/b/".into(), Some(0)));
+        assert_eq!(root("/r/%Y/%path/%s", Some("a/b")), ("/r/".into(), Some(3)));
+        assert_eq!(root("x%path-%s", None), (String::new(), None));
+    }
+
+    #[test]
+    fn a_template_names_path_and_time_and_stays_in_its_root() {
+        let error = |text| FileTemplate::new(text, "ts").unwrap_err();
+        assert_eq!(error("r/%s"), TemplateError::NoPath);
+        assert_eq!(error("r/%path/%Y%m%d%H%M"), TemplateError::NoTime);
+        assert_eq!(error("r/%path/../../%s"), TemplateError::LeavesRoot);
+        assert_eq!(error("%path/..//%s"), TemplateError::LeavesRoot);
+    }
+}
