@@ -196,19 +196,19 @@ pprofTrustedProxies: []
 ###############################################
 # Playback
 
-# Serves recordings. (not yet)
+# Serves recordings.
 playback: no
-# Listen address. (not yet)
+# Listen address.
 playbackAddress: :9996
-# Serve HTTPS. (not yet)
+# Serve HTTPS.
 playbackEncryption: no
-# File with the private key, for HTTPS. (not yet)
+# File with the private key, for HTTPS.
 playbackServerKey: server.key
-# File with the certificate, for HTTPS. (not yet)
+# File with the certificate, for HTTPS.
 playbackServerCert: server.crt
-# Allowed origins (CORS). (not yet)
+# Allowed origins (CORS).
 playbackAllowOrigins: ['*']
-# Proxies trusted to report the client's address. (not yet)
+# Proxies trusted to report the client's address.
 playbackTrustedProxies: []
 
 ###############################################
@@ -459,19 +459,19 @@ pathDefaults:
   ###############################################
   # Recording
 
-  # Record the stream. (not yet)
+  # Record the stream.
   record: no
-  # Path of recordings, without the file extension. (not yet)
+  # Path of recordings, without the file extension.
   recordPath: './recordings/%path/%Y-%m-%d_%H-%M-%S-%f'
-  # Format of the files. (not yet)
+  # Format of the files.
   recordFormat: fmp4
-  # Duration of a part: the most that is lost in a crash. (not yet)
+  # Duration of a part: the most that is lost in a crash.
   recordPartDuration: 1s
-  # Maximum size of a part. (not yet)
+  # A part that reaches this size ends early.
   recordMaxPartSize: 50M
-  # Minimum duration of a file. (not yet)
+  # Minimum duration of a file.
   recordSegmentDuration: 1h
-  # Delete recordings after this time; 0s is never. (not yet)
+  # Delete recordings after this time; 0s is never.
   recordDeleteAfter: 1d
 
   ###############################################
@@ -627,9 +627,9 @@ pathDefaults:
   runOnReadRestart: no
   # A command run when a reader has gone.
   runOnUnread: ''
-  # A command run when a recorded file is begun. (not yet)
+  # A command run when a recorded file is begun.
   runOnRecordSegmentCreate: ''
-  # A command run when a recorded file is complete. (not yet)
+  # A command run when a recorded file is complete.
   runOnRecordSegmentComplete: ''
 
 ###############################################

@@ -1,7 +1,12 @@
 //! Wall-clock times as text: RFC 3339 in UTC.
 
 use std::fmt::Write;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// The time so many microseconds after 1970. Earlier times count as 1970.
+pub fn from_unix_micros(micros: i64) -> SystemTime {
+    UNIX_EPOCH + Duration::from_micros(micros.max(0).cast_unsigned())
+}
 
 /// As Go prints it: up to nanoseconds, without zeros at the end: `2026-11-23T22:30:00.1234Z`.
 pub fn rfc3339(time: SystemTime) -> String {
@@ -63,7 +68,6 @@ pub fn parse_seconds(text: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Duration;
 
     #[test]
     fn times_are_printed_as_go_prints_them() {

@@ -4,8 +4,8 @@
 //!
 //! 0. [`limits`], [`clock`], [`text`], [`exit`]
 //! 1. [`sys`], [`config`], [`telemetry`], [`worker`], [`outbound`], [`auth`], [`egress`], [`ingress`], [`inspect`], [`web`]
-//! 2. [`filler`], [`hooks`], [`source`], [`session`], [`server`]
-//! 3. [`api`], [`acme`], [`metrics`] and the protocols, none of which uses another
+//! 2. [`filler`], [`hooks`], [`record`], [`source`], [`session`], [`server`]
+//! 3. [`api`], [`acme`], [`metrics`], [`playback`] and the protocols, none of which uses another
 //! 4. [`app`], whose `servers.rs` is the one list of protocols
 //! 5. [`cli`]
 
@@ -26,6 +26,8 @@ pub mod inspect;
 pub mod limits;
 pub mod metrics;
 pub mod outbound;
+pub mod playback;
+pub mod record;
 pub mod rtmp;
 pub mod rtsp;
 pub mod server;

@@ -164,6 +164,27 @@ pub const HTTP_LARGE_BODIES_MAX: usize = 3;
 /// Pages of metrics that are in memory at once, 40 MB each at 10,000 RTSP publishers. Further scrapes wait, and are then refused.
 pub const METRICS_PAGES_MAX: usize = 4;
 
+/// Searches and reads of recordings that run at once, each on a thread. More wait.
+pub const RECORDING_READS_MAX: usize = 16;
+
+/// Bytes of one read of a recording, and of the fragment headers that are fetched together.
+pub const RECORDING_READ_BYTES_MAX: u64 = 1 << 20;
+
+/// Bytes of another node's answer about its recordings: the starts of 1.8 million segments.
+pub const RECORDING_ANSWER_BYTES_MAX: usize = 16 << 20;
+
+/// Entries of folders that one search for recordings looks at. It ends a search whose `recordPath` begins at the top of a file system.
+pub const RECORDING_SEARCH_ENTRIES_MAX: usize = 10_000_000;
+
+/// Downloads from the playback server at once; more get 503. Each holds three reads, and a plain MP4 its header of up to 20 MB.
+pub const PLAYBACK_DOWNLOADS_MAX: usize = 64;
+
+/// Samples of a plain MP4 download: 3.6 hours of 30 pictures a second with AAC. They take 56 MB until its header is made.
+pub const PLAYBACK_MP4_SAMPLES_MAX: usize = 1_000_000;
+
+/// Such headers that are made at once. More wait.
+pub const PLAYBACK_MP4_HEADERS_MAX: usize = 2;
+
 /// Open event streams of the console on one node; more get 503. Each holds one frame.
 pub const CONSOLE_VIEWERS_MAX: usize = 32;
 

@@ -167,7 +167,7 @@ fn cluster_names_no_protocol() {
 #[test]
 fn modules_of_the_node_use_only_lower_floors() {
     // The API and the protocols share a floor, so none of them uses another.
-    let servers = format!("acme api metrics {}", protocols().join(" "));
+    let servers = format!("acme api metrics playback {}", protocols().join(" "));
     let floors = [
         "limits clock text exit",
         "sys",
@@ -175,7 +175,7 @@ fn modules_of_the_node_use_only_lower_floors() {
         "telemetry worker",
         "auth",
         "egress filler hooks ingress inspect web",
-        "source session",
+        "record source session",
         "server",
         &servers,
         "app",
@@ -210,7 +210,7 @@ fn modules_of_proto_use_only_lower_floors() {
         "sdp",
         "opaque",
         "ts mp4",
-        "rtsp rtmp hls webrtc",
+        "rtsp rtmp hls recording webrtc",
         "wire",
     ];
     assert_floors("proto/src", &floors);

@@ -147,8 +147,7 @@ pub(super) fn routes(source: Arc<dyn ConfigSource>) -> Routes<Arc<dyn ApiSource>
         .route(of_path(patch("/v3/config/paths/patch/{*name}", "Change keys of a path")), patch_path)
         .route(of_path(post("/v3/config/paths/replace/{*name}", "Replace or add a path")), replace_path)
         .route(change(delete("/v3/config/paths/delete/{*name}", "Delete a path")), delete_path)
-        .merge(revisions::routes())
-        .merge(super::recordings::routes());
+        .merge(revisions::routes());
     routes.router = routes.router.layer(DefaultBodyLimit::max(HTTP_BODY_BYTES_MAX));
     routes.with_state(source)
 }

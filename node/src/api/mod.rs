@@ -53,6 +53,7 @@ use self::openapi::{Routes, Schema, get};
 use crate::auth::{AuthManager, Authenticator};
 use crate::config::network::IpRange;
 use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_BODY_SMALL_BYTES, HTTP_BODY_WITHIN, HTTP_LARGE_BODIES_MAX};
+use crate::record::Archive;
 
 pub use aggregate::PeerNodes;
 pub use auth::{AuthPeerRequest, answer_auth};
@@ -94,6 +95,8 @@ pub struct RouterOptions {
     pub others: Option<Arc<dyn PeerNodes>>,
     /// Has the streams; without it, `/cluster/inspect` is not there.
     pub fabric: Option<weft_cluster::Fabric>,
+    /// Knows the recorded files of all nodes; without it, `/v3/recordings` is not there.
+    pub recordings: Option<Archive>,
     /// Keeps injected faults; without it, `/cluster/faults` is not there.
     pub faults: Option<Arc<dyn FaultSource>>,
     /// The keys of the listeners that are open: a server's lists have routes only while it listens.
@@ -119,6 +122,7 @@ impl Default for RouterOptions {
             console: None,
             others: None,
             fabric: None,
+            recordings: None,
             faults: None,
             listeners: Vec::new(),
         }
@@ -135,6 +139,7 @@ pub fn router(source: Arc<dyn ApiSource>, access: RouterOptions) -> Router {
         .merge(cluster.unwrap_or_default())
         .merge(access.fabric.map(inspect::routes).unwrap_or_default())
         .merge(access.config.map(config::routes).unwrap_or_default())
+        .merge(access.recordings.map(recordings::routes).unwrap_or_default())
         .merge(access.console.clone().map(console::routes).unwrap_or_default())
         .merge(access.faults.map(faults::routes).unwrap_or_default());
     let rules = Arc::new(access::AccessRules {

@@ -120,7 +120,8 @@ fn named(kind: CollectionKind, text: String) -> Result<String, ApiError> {
     Ok(id.to_string())
 }
 
-fn naming(missing: &MissingNodes, mut response: Response) -> Response {
+/// Adds the header that names the nodes that did not answer.
+pub(super) fn naming(missing: &MissingNodes, mut response: Response) -> Response {
     let names = missing.iter().map(String::as_str).collect::<Vec<_>>().join(",");
     // A label with a line break in it cannot stand in a header; lists have it in their body.
     if !missing.is_empty()

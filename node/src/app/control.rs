@@ -21,6 +21,7 @@ use super::{api, cluster_api, faults, peer_queries};
 use crate::api::{Console, FaultSource, RouterOptions, WaitReason, router, waiting};
 use crate::auth::AuthManager;
 use crate::config::Config;
+use crate::record::Archive;
 use crate::server::{Generation, ServerError, Sockets};
 use crate::sys::{self, machine};
 use crate::web::{self, HttpHandler, HttpOptions};
@@ -38,6 +39,7 @@ pub(super) struct ApiBackends {
     pub(super) others: Arc<peer_queries::MeshPeers>,
     pub(super) faults: Option<Arc<faults::NodeFaults>>,
     pub(super) auth: Arc<AuthManager>,
+    pub(super) recordings: Archive,
 }
 
 /// The API, serving on the control thread.
@@ -138,6 +140,7 @@ fn serve(
         console: Some(console.clone()),
         others: Some(answers.others.clone()),
         fabric: Some(answers.node.fabric.clone()),
+        recordings: Some(answers.recordings.clone()),
         faults: answers.faults.clone().map(|faults| faults as Arc<dyn FaultSource>),
         allow_origins: config.api.allow_origins.clone(),
         hosts: hosts(config),

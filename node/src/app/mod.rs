@@ -45,6 +45,8 @@ use crate::exit::Exit;
 use crate::hooks::Hooks;
 use crate::limits::{HAND_OVER_WITHIN, SHUTDOWN_TIMEOUT};
 use crate::metrics::MetricsServer;
+use crate::playback::PlaybackServer;
+use crate::record::Recorders;
 use crate::server::{RunningServer, ServerError};
 use crate::sys::{machine, signal};
 use crate::telemetry::logs::LogLevels;
@@ -113,6 +115,8 @@ struct Node {
     control: control::ApiServer,
     acme: AcmeService,
     metrics: MetricsServer,
+    playback: PlaybackServer,
+    recorders: Arc<Recorders>,
     traces: Traces,
     sources: sources::SourceManager,
     hooks: Arc<Hooks>,
@@ -180,6 +184,7 @@ impl Node {
         self.fabric.close_relays().await;
         self.cluster.leave().await;
         self.pool.stop();
+        self.recorders.finish().await;
         self.hooks.finish().await;
         self.traces.finish().await;
         info!("stopped");

@@ -20,6 +20,7 @@ pub(super) struct PreparedReload {
     api: Sockets,
     acme: Sockets,
     metrics: Sockets,
+    playback: Sockets,
 }
 
 impl Node {
@@ -79,6 +80,7 @@ impl Node {
             api: control::bind(config, self.control.sockets())?,
             acme: self.acme.prepare(config)?,
             metrics: self.metrics.prepare(config)?,
+            playback: self.playback.prepare(config)?,
         })
     }
 
@@ -97,6 +99,7 @@ impl Node {
             server.commit(prepared, &self.pool);
         }
         self.metrics.commit(config, prepared.metrics);
+        self.playback.commit(config, prepared.playback);
         self.control.change(config, prepared.api);
         self.levels.set(config.log.level);
     }
@@ -108,6 +111,7 @@ impl Node {
         self.policy.set(effective.config.clone());
         self.fabric.reconfigured();
         self.hooks.reconfigure();
+        self.recorders.reconfigure();
         self.sources.change(&effective.config);
         self.cluster.sources_changed();
         self.configuration.set(effective.clone());

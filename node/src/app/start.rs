@@ -21,6 +21,8 @@ use crate::auth::AuthManager;
 use crate::config::{Config, LoadSource, LoadedConfig, Mode};
 use crate::hooks::HookAuthenticator;
 use crate::metrics::{MetricSources, MetricsServer};
+use crate::playback::PlaybackServer;
+use crate::record::{Archive, Recorders};
 use crate::server::{RunningServer, Sockets};
 use crate::session::Services;
 use crate::source::SourceRegistry;
@@ -44,6 +46,7 @@ impl Node {
         let sockets = sockets.collect::<Result<Vec<_>, _>>()?;
         let api_sockets = control::bind(config, &acme.unbound())?;
         let metrics_sockets = MetricsServer::bind(config, &acme.unbound())?;
+        let playback_sockets = PlaybackServer::bind(config, &acme.unbound())?;
 
         let clock = Clock::start();
         let storage = node_state(config, clock).await?;
@@ -61,7 +64,7 @@ impl Node {
         let mut effective = configuration::begin(&loaded, &cluster, &agrees);
         let config = &effective.config;
         levels.set(config.log.level);
-        sockets.iter().chain([&api_sockets, &metrics_sockets]).for_each(Sockets::announce);
+        sockets.iter().chain([&api_sockets, &metrics_sockets, &playback_sockets]).for_each(Sockets::announce);
         let policy = Arc::new(ConfigPolicy::new(config.clone()));
         let (services, auth) = start_services(config, &policy, &cluster, clock);
         let fabric = services.fabric.clone();
@@ -76,6 +79,9 @@ impl Node {
         let config = &effective.config;
         access::report_change(&loaded.config, config);
         access::warn_if_exposed(config);
+        let recorders = Recorders::start(policy.config.clone(), &fabric, services.hooks.clone());
+        let recordings = Archive::start(policy.config.clone(), &fabric, &cluster);
+        let playback = PlaybackServer::start(config, services.clone(), recordings.clone(), playback_sockets);
         let servers = PROTOCOLS
             .iter()
             .zip(sockets)
@@ -103,6 +109,7 @@ impl Node {
             others: Arc::new(peer_queries::MeshPeers::new(cluster.clone())),
             faults: chaos.zip(services.faults.clone()).map(injected),
             auth: auth.clone(),
+            recordings,
         };
         let console = super::console::start(&answers, &fabric);
         peer_queries::answer(&answers, console.clone(), acme.state(), services.hooks.clone(), &cluster);
@@ -125,6 +132,8 @@ impl Node {
             control,
             acme,
             metrics,
+            playback,
+            recorders,
             traces,
             sources,
             hooks: services.hooks.clone(),

@@ -1,6 +1,7 @@
 //! The typed configuration out of the layers: whatever nobody set comes from the table of keys.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use weft_cluster::stream::StartMode;
 
@@ -17,6 +18,7 @@ use super::model::{
     PathSource, StreamConfig,
 };
 use super::paths::Paths;
+use super::record::RecordConfig;
 use super::redirect::RedirectTarget;
 use super::section::{SourceKind, sections};
 use super::sources::{self, OnDemandConfig, SourceConfig};
@@ -42,6 +44,7 @@ pub(crate) fn build(layers: &Layers) -> Config {
         api: HttpServerConfig::of(&view, "api", "API"),
         metrics: HttpServerConfig::of(&view, "metrics", "metrics"),
         metrics_per_session: view.bool("metricsPerSession"),
+        playback: HttpServerConfig::of(&view, "playback", "playback"),
         acme: AcmeConfig::of(&view),
         protocol_keys: view.only(sections().flat_map(|section| section.keys)),
         stream: StreamConfig {
@@ -128,16 +131,18 @@ fn cluster(layers: &Layers) -> ClusterConfig {
 /// The paths that somebody named, and `all_others` unless a file says which paths there are.
 fn paths(layers: &Layers) -> Paths {
     let none = Values::new();
+    let record = Arc::new(RecordConfig::of(&KeySet::of(&keys::PATH, &[&layers.path_defaults])));
     let mut named: BTreeMap<String, PathConfig> =
-        layers.paths.iter().map(|(name, layer)| (name.clone(), path(layers, &layer.values))).collect();
+        layers.paths.iter().map(|(name, layer)| (name.clone(), path(layers, &layer.values, &record))).collect();
     if layers.has_implicit_path() {
-        named.insert("all_others".to_owned(), path(layers, &none));
+        named.insert("all_others".to_owned(), path(layers, &none, &record));
     }
     Paths::new(named)
 }
 
-fn path(layers: &Layers, own: &Values) -> PathConfig {
+fn path(layers: &Layers, own: &Values, default_record: &Arc<RecordConfig>) -> PathConfig {
     let view = KeySet::of(&keys::PATH, &[own, &layers.path_defaults]);
+    let has_own_record = own.keys().any(|key| key.starts_with("record"));
     let source = match view.text("source") {
         source if source == "publisher" => PathSource::Publisher,
         source if source == "redirect" => PathSource::Redirect,
@@ -158,6 +163,7 @@ fn path(layers: &Layers, own: &Values) -> PathConfig {
         standby: view.bool("standby"),
         standby_return: view.bool("standbyReturn"),
         log_keep: view.duration("logKeep"),
+        record: if has_own_record { Arc::new(RecordConfig::of(&view)) } else { default_record.clone() },
         hooks: PathHooks::of(&view),
         protocol_keys: view.only(sections().flat_map(|section| section.path_keys)),
     }

@@ -25,6 +25,8 @@ pub enum HookKind {
     Online,
     /// A client reads.
     Read,
+    /// A recorded file is being written. Its first command runs once, like the second.
+    RecordSegment,
 }
 
 /// What the beginning or the end of a state is called.
@@ -57,7 +59,8 @@ pub struct PathHooks {
 
 impl HookKind {
     /// Every kind.
-    pub const ALL: [Self; 6] = [Self::Connect, Self::Init, Self::Demand, Self::Available, Self::Online, Self::Read];
+    pub const ALL: [Self; 7] =
+        [Self::Connect, Self::Init, Self::Demand, Self::Available, Self::Online, Self::Read, Self::RecordSegment];
 
     /// The name of its beginning.
     pub const fn start(self) -> HookName {
@@ -68,6 +71,7 @@ impl HookKind {
             Self::Available => ("runOnAvailable", "available"),
             Self::Online => ("runOnOnline", "online"),
             Self::Read => ("runOnRead", "read"),
+            Self::RecordSegment => ("runOnRecordSegmentCreate", "recordSegmentCreate"),
         };
         HookName { key, event }
     }
@@ -81,6 +85,7 @@ impl HookKind {
             Self::Available => ("runOnUnavailable", "unavailable"),
             Self::Online => ("runOnOffline", "offline"),
             Self::Read => ("runOnUnread", "unread"),
+            Self::RecordSegment => ("runOnRecordSegmentComplete", "recordSegmentComplete"),
         };
         Some(HookName { key, event })
     }
@@ -96,7 +101,8 @@ impl HookConfig {
         // Most paths set none of these keys, and there may be many paths: no default is parsed.
         let text = |name: HookName| keys.is_set(name.key).then(|| keys.text(name.key).trim().to_owned());
         let command = text(kind.start()).unwrap_or_default();
-        let restart = !command.is_empty() && keys.bool(&format!("{}Restart", kind.start().key));
+        let may_restart = !command.is_empty() && kind != HookKind::RecordSegment;
+        let restart = may_restart && keys.bool(&format!("{}Restart", kind.start().key));
         Self { command, restart, end_command: kind.end().and_then(text).unwrap_or_default() }
     }
 

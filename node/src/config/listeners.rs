@@ -56,9 +56,11 @@ impl Config {
     }
 
     pub(super) fn server_declarations(&self) -> impl Iterator<Item = Declaration> {
-        sections()
-            .map(|section| section.declaration(&self.protocol_keys))
-            .chain([self.api.declaration(), self.metrics.declaration()])
+        sections().map(|section| section.declaration(&self.protocol_keys)).chain([
+            self.api.declaration(),
+            self.metrics.declaration(),
+            self.playback.declaration(),
+        ])
     }
 
     /// All that the node listens on, as it is configured.

@@ -33,6 +33,7 @@ pub mod network;
 mod paths;
 pub mod pem;
 pub mod protected;
+pub mod record;
 pub mod redirect;
 mod rules;
 pub mod sample;

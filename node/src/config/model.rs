@@ -1,6 +1,7 @@
 //! The configuration as the rest of the node uses it: typed, complete, checked.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use weft_cluster::stream::StartMode;
@@ -14,6 +15,7 @@ use super::hooks::{HookConfig, HookKind, PathHooks};
 use super::http_server::HttpServerConfig;
 use super::key_set::KeySet;
 use super::paths::Paths;
+use super::record::RecordConfig;
 use super::redirect::RedirectTarget;
 use super::sources::{OnDemandConfig, SourceConfig};
 use super::value::{Address, Budget};
@@ -50,6 +52,8 @@ pub struct Config {
     pub metrics: HttpServerConfig,
     /// Whether each session has series of its own.
     pub metrics_per_session: bool,
+    /// The server of recordings.
+    pub playback: HttpServerConfig,
     /// Automatic certificates, if `acme` is on.
     pub acme: Option<AcmeConfig>,
     /// The top-level keys of the protocols; each server reads its own.
@@ -232,6 +236,8 @@ pub struct PathConfig {
     pub standby_return: bool,
     /// `logKeep`: how much media the stream's log keeps, beside the newest group.
     pub log_keep: Duration,
+    /// The `record…` keys. Paths that set none share one value.
+    pub record: Arc<RecordConfig>,
     /// The `runOn…` keys.
     pub hooks: PathHooks,
     /// What `alwaysAvailable` plays, if that is on.

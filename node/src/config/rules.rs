@@ -26,6 +26,7 @@ pub(crate) fn check(layers: &mut Layers, config: &Config) {
     catch_alls(layers);
     sources(layers, config);
     super::filler::check(layers, config);
+    super::record::check(layers, config);
     super::redirect::check(layers, config);
     super::hooks::check(layers, config);
     super::webhooks::check(layers);

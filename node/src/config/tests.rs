@@ -239,8 +239,8 @@ protocols: [tcp]
 rtspDisable: yes
 cluster: {node: a, bootstrap: {expect: 3, peers: [\"a:8700\"]}}
 paths:
-  a: {record: yes}
-  b: {record: yes, source: 'srt://host:12', publishUser: joe, publishPass: x}
+  a: {useAbsoluteTimestamp: yes}
+  b: {useAbsoluteTimestamp: yes, source: 'srt://host:12', publishUser: joe, publishPass: x}
 ";
     let case = case(text).env(&[("MTX_LOGLEVLE", "x")]);
     assert_eq!(
@@ -249,11 +249,11 @@ paths:
             "weft.yml:2:1: `srtAddress` is accepted, but this version does not support it yet: it has no effect",
             "weft.yml:5:1: `protocols` is deprecated; write `rtspTransports`",
             "weft.yml:6:1: `rtspDisable` is deprecated; write `rtsp` with the opposite value",
-            "weft.yml:9:7: `record` is accepted, but this version does not support it yet: it has no effect (set 2 \
-             times)",
-            "weft.yml:10:20: path `b`: this version does not pull `srt` sources yet; it stays empty",
-            "weft.yml:10:45: `publishUser` is deprecated; write `authInternalUsers`",
-            "weft.yml:10:63: `publishPass` is deprecated; write `authInternalUsers`",
+            "weft.yml:9:7: `useAbsoluteTimestamp` is accepted, but this version does not support it yet: it has no \
+             effect (set 2 times)",
+            "weft.yml:10:34: path `b`: this version does not pull `srt` sources yet; it stays empty",
+            "weft.yml:10:59: `publishUser` is deprecated; write `authInternalUsers`",
+            "weft.yml:10:77: `publishPass` is deprecated; write `authInternalUsers`",
             "environment variable MTX_LOGLEVLE: this variable matches no configuration key; it has no effect; did \
              you mean `logLevel`?",
             "RTSP: not supported yet, set to the defaults: srtpAddress",
@@ -265,17 +265,29 @@ paths:
 }
 
 #[test]
-fn recording_and_playback_are_named_as_missing() {
+fn recording_keys_are_taken_and_odd_ones_only_warn() {
     let text = "
 playback: yes
-playbackAddress: :9000
-pathDefaults: {runOnRecordSegmentCreate: a}
-paths: {cam: {runOnRecordSegmentComplete: b}}
+recordFormat: mpegts
+pathDefaults: {record: yes, runOnRecordSegmentCreate: a}
+paths:
+  cam:
+  odd: {recordPath: r/%s}
+  brief: {recordDeleteAfter: 1m}
 ";
-    let warnings = case(text).warnings().join("\n");
-    for key in ["playback", "playbackAddress", "runOnRecordSegmentCreate", "runOnRecordSegmentComplete"] {
-        assert!(warnings.contains(&format!("`{key}` is accepted, but this version does not support it")), "{warnings}");
-    }
+    let warnings = case(text).warnings();
+    let expected = [
+        "weft.yml:3:1: `recordFormat` is deprecated",
+        "weft.yml:7:9: `recordPath` cannot be used, so nothing is recorded there: it must contain %path",
+        "weft.yml:8:11: `recordDeleteAfter` is shorter than `recordSegmentDuration`",
+    ];
+    assert_eq!(warnings.len(), expected.len(), "{warnings:?}");
+    assert!(warnings.iter().zip(expected).all(|(warning, start)| warning.starts_with(start)), "{warnings:?}");
+    let config = case(text).load().config;
+    let recorded = config.paths.iter().filter(|(_, path)| path.record.active_template().is_some());
+    assert!(recorded.map(|(name, _)| name).eq(["brief", "cam"]));
+    assert!(config.paths.iter().all(|(_, path)| path.record.options.format.extension() == "ts"));
+    assert!(config.listeners().iter().any(|listener| listener.key == "playbackAddress"));
 }
 
 #[test]
@@ -423,7 +435,8 @@ fn every_served_list_of_proxies_is_checked() {
 #[test]
 fn every_served_address_is_a_declared_listener() {
     let optional = "rtspEncryption: optional\nrtmpEncryption: optional\nwebrtcLocalTCPAddress: :8189\n";
-    let config = case(&format!("{optional}metrics: yes\nacme: yes\nacmeDomains: [a.test]\n")).load().config;
+    let config =
+        case(&format!("{optional}metrics: yes\nplayback: yes\nacme: yes\nacmeDomains: [a.test]\n")).load().config;
     let declared: Vec<_> = config.listeners().iter().map(|listener| listener.key).collect();
     for key in keys::GLOBAL.keys().filter(|key| key.since.is_some()) {
         let is_address = matches!(key.kind, keys::Kind::Address | keys::Kind::OptionalAddress);

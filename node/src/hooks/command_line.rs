@@ -79,9 +79,11 @@ fn is_hook_variable(name: &str) -> bool {
 /// Refuses a value from a client that would change the meaning of the command.
 fn check(before: &str, name: &str, value: &str) -> Result<(), CommandLineError> {
     let begins_argument = before.trim_end_matches(['"', '\'']).chars().next_back().is_none_or(char::is_whitespace);
+    // Only `recordPath` can put `..` there, which is the operator's.
+    let may_ascend = name == "MTX_SEGMENT_PATH";
     if begins_argument && value.starts_with('-') {
         Err(CommandLineError::Option(name.to_owned()))
-    } else if value.split('/').any(|segment| segment == "..") {
+    } else if !may_ascend && value.split('/').any(|segment| segment == "..") {
         Err(CommandLineError::ParentFolder(name.to_owned()))
     } else {
         Ok(())
@@ -95,6 +97,12 @@ mod tests {
     fn with_group(command: &str, group: &str) -> Result<Vec<String>, CommandLineError> {
         let variables = [("G1".to_owned(), group.to_owned())].into();
         arguments(command, &variables, |name| (name == "HOME").then(|| "/my home/$G1".to_owned()))
+    }
+
+    #[test]
+    fn recordings_may_lie_above_the_working_folder() {
+        let variables = BTreeMap::from([("MTX_SEGMENT_PATH".to_owned(), "../r/a.mp4".to_owned())]);
+        assert_eq!(arguments("upload $MTX_SEGMENT_PATH", &variables, |_| None).unwrap(), ["upload", "../r/a.mp4"]);
     }
 
     #[test]

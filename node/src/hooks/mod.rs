@@ -6,6 +6,7 @@
 //! | File | Job |
 //! |---|---|
 //! | `clients`, `paths` | Turn what sessions and the fabric report into states |
+//! | `segments` | The events of recorded files |
 //! | `demand` | Finds the query of the reader that wants an on-demand path |
 //! | `subject` | What a state is about, as variables and as JSON |
 //! | `command_line`, `runner` | Build the arguments; start, restart and stop the processes |
@@ -18,6 +19,7 @@ mod command_line;
 mod demand;
 mod paths;
 mod runner;
+mod segments;
 mod subject;
 #[cfg(test)]
 mod tests;
@@ -121,11 +123,7 @@ impl Hooks {
 
     fn begin(self: &Arc<Self>, mut subject: HookSubject) -> ActiveHook {
         let node_config = self.config.load();
-        if let Some(path) = &subject.path
-            && let Some((name, _)) = node_config.path(path)
-        {
-            subject.groups = node_config.paths.groups(name, path);
-        }
+        subject.match_groups(&node_config);
         let config = subject.hook(&node_config).cloned().unwrap_or_default();
         self.webhooks.send(subject.kind.start().event, &subject);
         let mut hook = ActiveHook { hooks: self.clone(), subject: Arc::new(subject), config, command: None };

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use weft_proto::id::PathName;
@@ -26,6 +27,13 @@ pub struct HookClient {
     pub query: String,
 }
 
+/// A recorded file.
+pub(super) struct HookSegment {
+    pub(super) file: String,
+    /// Once it is complete.
+    pub(super) duration: Option<Duration>,
+}
+
 /// One occurrence of a state.
 pub(super) struct HookSubject {
     pub(super) kind: HookKind,
@@ -34,11 +42,21 @@ pub(super) struct HookSubject {
     /// What the groups of the path's regular expression have matched.
     pub(super) groups: Vec<String>,
     pub(super) client: HookClient,
+    pub(super) segment: Option<HookSegment>,
 }
 
 impl HookSubject {
     pub(super) const fn new(kind: HookKind, path: Option<PathName>, client: HookClient) -> Self {
-        Self { kind, path, groups: Vec::new(), client }
+        Self { kind, path, groups: Vec::new(), client, segment: None }
+    }
+
+    /// Fills in what the path's regular expression has matched.
+    pub(super) fn match_groups(&mut self, config: &Config) {
+        if let Some(path) = &self.path
+            && let Some((name, _)) = config.path(path)
+        {
+            self.groups = config.paths.groups(name, path);
+        }
     }
 
     /// Its commands.
@@ -49,7 +67,7 @@ impl HookSubject {
         }
     }
 
-    /// MediaMTX's variables. No value contains a character that means something to a shell.
+    /// MediaMTX's variables. No client can put a character into them that means something to a shell.
     pub(super) fn variables(&self, config: &Config) -> BTreeMap<String, String> {
         let port = config.protocol_keys.optional_address("rtspAddress").map(|address| address.port.to_string());
         let mut variables = BTreeMap::from([("RTSP_PORT".to_owned(), port.unwrap_or_default())]);
@@ -61,6 +79,10 @@ impl HookSubject {
         if let Some((prefix, _)) = self.client_names() {
             variables.insert(format!("{prefix}_TYPE"), self.client.kind.clone());
             variables.insert(format!("{prefix}_ID"), self.client.id.clone());
+        }
+        if let Some(HookSegment { file, duration }) = &self.segment {
+            variables.insert("MTX_SEGMENT_PATH".to_owned(), file.clone());
+            variables.extend(duration.map(|it| ("MTX_SEGMENT_DURATION".to_owned(), it.as_secs_f64().to_string())));
         }
         variables
     }
@@ -75,6 +97,9 @@ impl HookSubject {
         if let Some((_, field)) = self.client_names().filter(|_| !kind.is_empty()) {
             data[field] = json!({"type": kind, "id": id, "remoteAddr": peer, "user": user});
         }
+        if let Some(HookSegment { file, duration }) = &self.segment {
+            data["segment"] = json!({"path": file, "duration": duration.map(|duration| duration.as_secs_f64())});
+        }
         data
     }
 
@@ -84,7 +109,7 @@ impl HookSubject {
             HookKind::Connect => Some(("MTX_CONN", "connection")),
             HookKind::Available | HookKind::Online => Some(("MTX_SOURCE", "source")),
             HookKind::Read => Some(("MTX_READER", "reader")),
-            HookKind::Init | HookKind::Demand => None,
+            HookKind::Init | HookKind::Demand | HookKind::RecordSegment => None,
         }
     }
 }

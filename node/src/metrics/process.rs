@@ -1,4 +1,4 @@
-//! The series of the process and its services: memory, authentication and hooks.
+//! The series of the process and its services: memory, authentication, hooks and recording.
 
 use std::time::UNIX_EPOCH;
 
@@ -6,6 +6,7 @@ use super::MetricSources;
 use super::page::MetricsPage;
 use crate::auth::AuthManager;
 use crate::hooks::Hooks;
+use crate::record;
 use crate::sys::usage::ProcessUsage;
 use crate::telemetry::{heap, panics};
 
@@ -26,6 +27,7 @@ pub(super) fn write(page: &mut MetricsPage, sources: &MetricSources) {
         .value(weft_cluster::trace::dropped());
     write_auth(page, &sources.auth);
     write_hooks(page, &sources.services.hooks);
+    page.encode(&record::metrics::gather());
 }
 
 fn write_usage(page: &mut MetricsPage, usage: &ProcessUsage) {

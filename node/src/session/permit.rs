@@ -88,6 +88,14 @@ impl Permit {
     pub fn grant(&self) -> &Grant {
         self.lease.as_ref().map_or(&Grant::Anonymous, |lease| &lease.grant)
     }
+
+    /// Waits until it is taken away, for a client that has no session.
+    pub async fn revoked(self) {
+        match self.lease {
+            Some(lease) => lease.revoked().await,
+            None => std::future::pending().await,
+        }
+    }
 }
 
 impl Role {
@@ -103,9 +111,13 @@ impl Role {
 impl Services {
     /// Asks the authenticator, for [`PERMIT_TIMEOUT`] at most.
     pub async fn permit(&self, request: PermitRequest<'_>) -> Result<Permit, Refusal> {
-        let PermitRequest { role, path, query, protocol, peer, credentials, id, user_agent } = request;
+        self.permit_action(if request.role == Role::Reader { Action::Read } else { Action::Publish }, request).await
+    }
+
+    /// The same for an action that the role does not tell, as that of a reader of recordings.
+    pub async fn permit_action(&self, action: Action, request: PermitRequest<'_>) -> Result<Permit, Refusal> {
+        let PermitRequest { path, query, protocol, peer, credentials, id, user_agent, .. } = request;
         let path = PathName::new(path).map_err(|error| Refusal::Malformed(error.to_string()))?;
-        let action = if role == Role::Reader { Action::Read } else { Action::Publish };
         let in_query = ClientCredentials::from_query(query);
         let credentials = credentials.or(in_query.as_ref().map(Credentials::from));
         let request = AuthRequest { action, path: Some(&path), query, protocol, peer, credentials, id, user_agent };

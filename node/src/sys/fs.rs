@@ -1,10 +1,10 @@
 //! Files: permissions, identity, durability, standard locations.
 
-use std::fs::{File, Metadata, OpenOptions};
+use std::fs::{DirBuilder, File, Metadata, OpenOptions};
 use std::io;
 #[cfg(test)]
 pub use std::os::unix::fs::symlink;
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
 /// Options to write a file that only its owner may read.
@@ -12,6 +12,11 @@ pub fn private_file() -> OpenOptions {
     let mut options = OpenOptions::new();
     options.write(true).mode(0o600);
     options
+}
+
+/// Creates a folder and those above it, closed to all but owner and group.
+pub fn create_private_folders(folder: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o750).create(folder)
 }
 
 /// Makes a rename within a folder durable.

@@ -9,4 +9,5 @@ pub mod reaper;
 pub mod resources;
 pub mod signal;
 pub mod socket;
+pub mod time_zone;
 pub mod usage;

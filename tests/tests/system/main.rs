@@ -13,6 +13,7 @@ mod hooks;
 mod limits;
 mod metrics;
 mod operations;
+mod recording;
 mod sources;
 mod streams;
 mod tls;

@@ -98,19 +98,24 @@ pub(super) static WEFT: &[Key] = &[
 ];
 
 pub(super) static RECORD: &[Key] = &[
-    key("record", Bool, "no", "Record the stream.").shared(),
+    key("record", Bool, "no", "Record the stream.").shared().served(),
     key(
         "recordPath",
         Text,
         "./recordings/%path/%Y-%m-%d_%H-%M-%S-%f",
         "Path of recordings, without the file extension.",
     )
-    .shared(),
-    key("recordFormat", Choice(&["fmp4", "mpegts"]), "fmp4", "Format of the files.").shared(),
-    key("recordPartDuration", Duration(1, DAY), "1s", "Duration of a part: the most that is lost in a crash.").shared(),
-    key("recordMaxPartSize", Size, "50M", "Maximum size of a part.").shared(),
-    key("recordSegmentDuration", Duration(1, DAY), "1h", "Minimum duration of a file.").shared(),
-    key("recordDeleteAfter", Duration(0, CENTURY), "1d", "Delete recordings after this time; 0s is never.").shared(),
+    .shared()
+    .served(),
+    key("recordFormat", Choice(&["fmp4", "mpegts"]), "fmp4", "Format of the files.").shared().served(),
+    key("recordPartDuration", Duration(1, DAY), "1s", "Duration of a part: the most that is lost in a crash.")
+        .shared()
+        .served(),
+    key("recordMaxPartSize", Size, "50M", "A part that reaches this size ends early.").shared().served(),
+    key("recordSegmentDuration", Duration(1, DAY), "1h", "Minimum duration of a file.").shared().served(),
+    key("recordDeleteAfter", Duration(0, CENTURY), "1d", "Delete recordings after this time; 0s is never.")
+        .shared()
+        .served(),
 ];
 
 pub(super) static PARTICULAR: &[Key] = &[
@@ -156,6 +161,6 @@ pub(super) static HOOKS: &[Key] = &[
     key("runOnRead", Text, "", "A command run for each reader, while it reads.").shared().served(),
     key("runOnReadRestart", Bool, "no", "Restart the command when it exits.").shared().served(),
     key("runOnUnread", Text, "", "A command run when a reader has gone.").shared().served(),
-    key("runOnRecordSegmentCreate", Text, "", "A command run when a recorded file is begun.").shared(),
-    key("runOnRecordSegmentComplete", Text, "", "A command run when a recorded file is complete.").shared(),
+    key("runOnRecordSegmentCreate", Text, "", "A command run when a recorded file is begun.").shared().served(),
+    key("runOnRecordSegmentComplete", Text, "", "A command run when a recorded file is complete.").shared().served(),
 ];

@@ -1,4 +1,4 @@
-//! Keys of the API, of metrics, and of MediaMTX's servers that this version does not have. A protocol server brings its own.
+//! Keys of the API, of metrics, of playback, and of MediaMTX's servers that this version does not have. A protocol server brings its own.
 
 use super::Kind::{Address, Bool, Text, Texts};
 use super::{Key, key};
@@ -56,7 +56,19 @@ pub(super) static METRICS: &[Key] = &{
     ]
 };
 pub(super) static PPROF: &[Key] = &http_server!("pprof", ":9999", "no", "Profiles for developers.");
-pub(super) static PLAYBACK: &[Key] = &http_server!("playback", ":9996", "no", "Serves recordings.");
+pub(super) static PLAYBACK: &[Key] = &{
+    let [on, address, encryption, key, cert, origins, proxies] =
+        http_server!("playback", ":9996", "no", "Serves recordings.");
+    [
+        on.served(),
+        address.served(),
+        encryption.served(),
+        key.served(),
+        cert.served(),
+        origins.served(),
+        proxies.served(),
+    ]
+};
 
 pub(super) static SRT: &[Key] =
     &[key("srt", Bool, "yes", "The SRT server."), key("srtAddress", Address, ":8890", "SRT over UDP.")];

@@ -36,6 +36,8 @@ fn every_route_refuses_an_address_and_takes_a_token() {
             "webhooks",
         ),
         (DEFAULTS, json!({"recordPath": "other/%path/%s"}), "pathDefaults.recordPath"),
+        (DEFAULTS, json!({"runOnRecordSegmentCreate": "true"}), "pathDefaults.runOnRecordSegmentCreate"),
+        (DEFAULTS, json!({"runOnRecordSegmentComplete": "true"}), "pathDefaults.runOnRecordSegmentComplete"),
         ("POST /v3/config/paths/add/a", json!({"runOnReady": "true"}), "paths.a.runOnAvailable"),
         ("PATCH /v3/config/paths/patch/cam", json!({"runOnRead": "false"}), "paths.cam.runOnRead"),
         ("POST /v3/config/paths/replace/cam", json!({}), "paths.cam.runOnRead"),

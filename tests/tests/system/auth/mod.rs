@@ -5,6 +5,7 @@ mod defaults_are_safe;
 mod endpoints_decide;
 mod jwts_are_verified;
 mod people_log_in_in_a_browser;
+mod playback_is_guarded;
 mod setup;
 mod users_are_the_clusters;
 mod who_guesses_gets_nowhere;

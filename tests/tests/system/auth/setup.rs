@@ -22,7 +22,7 @@ pub(super) enum Method {
     Jwt,
 }
 
-/// A node whose users `publish`, `read` and `api` may do what they are called.
+/// A node whose users `publish`, `read`, `playback` and `api` may do what they are called.
 pub(super) struct Protected {
     pub(super) server: Server,
     pub(super) auth: AuthServer,
@@ -33,7 +33,9 @@ impl Protected {
     pub(super) fn start(method: Method, more: &str) -> Self {
         let auth = AuthServer::start();
         let keys = match method {
-            Method::Internal => format!("authInternalUsers: {}", json!(["publish", "read", "api"].map(user))),
+            Method::Internal => {
+                format!("authInternalUsers: {}", json!(["publish", "read", "api", "playback"].map(user)))
+            }
             Method::Http => format!("authMethod: http\nauthHTTPAddress: {}", auth.url("auth")),
             Method::Jwt => format!("authMethod: jwt\nauthJWTJWKS: {}", auth.url("jwks")),
         };

@@ -5,5 +5,5 @@ mod commands_move_with_their_nodes;
 mod commands_publish_without_credentials;
 mod fillers_stand_in;
 mod readers_are_redirected;
-mod scripts;
+pub(crate) mod scripts;
 mod webhooks_are_signed_and_retried;

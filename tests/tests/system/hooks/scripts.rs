@@ -7,15 +7,15 @@ use weft_tests::media::{Audio, Media, Video};
 use weft_tests::{tools, wait};
 
 /// A file to which commands append lines.
-pub(super) struct Notes(TempDir);
+pub(crate) struct Notes(TempDir);
 
 impl Notes {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self(TempDir::new().unwrap())
     }
 
     /// A command, quoted for YAML, that notes `text` and then runs `script`.
-    pub(super) fn command(&self, text: &str, script: &str) -> String {
+    pub(crate) fn command(&self, text: &str, script: &str) -> String {
         format!("\"sh -c 'echo {text} >> {}/notes; {script}'\"", self.0.path().display())
     }
 
@@ -27,19 +27,19 @@ impl Notes {
     }
 
     /// The rest of each line that begins with this word.
-    pub(super) fn all(&self, word: &str) -> Vec<String> {
+    pub(crate) fn all(&self, word: &str) -> Vec<String> {
         let text = std::fs::read_to_string(self.0.path().join("notes")).unwrap_or_default();
         text.lines().filter_map(|line| Some(line.strip_prefix(word)?.strip_prefix(' ')?.to_owned())).collect()
     }
 
     /// Waits for the line with this index among them.
-    pub(super) fn wait(&self, word: &str, index: usize) -> String {
+    pub(crate) fn wait(&self, word: &str, index: usize) -> String {
         wait::until(format_args!("note {index} of {word}"), 40, || self.all(word).into_iter().nth(index))
     }
 }
 
 /// The command with which people publish a file from a hook.
-pub(super) fn publish_file() -> String {
+pub(crate) fn publish_file() -> String {
     let (ffmpeg, file) = (tools::ffmpeg(), Media::new(Video::H264, Audio::Aac).nut());
     let output = "-c copy -f rtsp -rtsp_transport tcp rtsp://127.0.0.1:$RTSP_PORT/$MTX_PATH";
     format!("{} -v error -re -stream_loop -1 -i {} {output}", ffmpeg.display(), file.display())

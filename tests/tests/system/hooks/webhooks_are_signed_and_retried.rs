@@ -12,7 +12,7 @@ use weft_tests::mock::MockServer;
 use weft_tests::publisher::Publisher;
 use weft_tests::rtsp::Player;
 use weft_tests::server::Server;
-use weft_tests::wait;
+use weft_tests::{ffmpeg, wait};
 
 /// An endpoint that keeps the events that are signed with `hunter2`. `status` answers the request with that index.
 fn endpoint(status: fn(usize) -> u16) -> (MockServer, Arc<Mutex<Vec<Value>>>) {
@@ -72,4 +72,22 @@ fn events_arrive_in_order_and_failures_are_counted() {
     assert_eq!(refused.lock().unwrap().len(), 1);
     let shown = format!("{events:?} {} {}", server.process.log(), server.api("/v3/config/global/get").json());
     assert!(!shown.contains("hunter2"), "{shown}");
+}
+
+#[test]
+fn recorded_segments_are_events() {
+    let (endpoint, events) = endpoint(|_| 200);
+    let wanted = "events: [recordSegmentCreate, recordSegmentComplete]";
+    let server = Server::with(&format!(
+        "webhooks: [{{url: 'http://{}/', secret: hunter2, {wanted}}}]\n\
+         pathDefaults: {{record: yes, recordSegmentDuration: 1s}}",
+        endpoint.address()
+    ));
+    let _publisher = ffmpeg::publish(&server, "cam", 1);
+    let [created, completed] = wait::until("two events", 30, || events.lock().unwrap().first_chunk().cloned());
+    assert_eq!([&created["type"], &completed["type"]], ["recordSegmentCreate", "recordSegmentComplete"]);
+    let (created, completed) = (&created["data"], &completed["data"]);
+    assert!(created["path"] == "cam" && created["segment"]["path"] == completed["segment"]["path"], "{created}");
+    assert!(server.folder().join(completed["segment"]["path"].as_str().unwrap()).is_file());
+    assert!(completed["segment"]["duration"].as_f64().unwrap() >= 1.0, "{completed}");
 }

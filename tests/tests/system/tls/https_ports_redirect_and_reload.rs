@@ -8,6 +8,7 @@ use weft_tests::server::certificate;
 use weft_tests::{http, wait};
 
 use super::{encrypted_server, expect, utf16};
+use crate::recording::playback_address;
 
 #[test]
 fn curl_follows_the_redirect_and_sees_the_new_certificate() {
@@ -43,4 +44,25 @@ fn curl_follows_the_redirect_and_sees_the_new_certificate() {
             curl(next.path(), url).output().unwrap().status.success().then_some(())
         });
     }
+}
+
+#[test]
+fn playback_redirects_and_takes_a_new_certificate() {
+    let (address, keys) = playback_address();
+    let server = encrypted_server(&format!("{keys}playbackEncryption: yes"));
+    let is_served = |ca: &std::path::Path| {
+        let mut curl = Command::new("curl");
+        curl.args(["-sL", "--noproxy", "*", "-w", " %{scheme}", "--cacert"]).arg(ca.join("server.crt"));
+        let output = curl.arg(format!("http://{address}/list?path=cam")).output().unwrap();
+        let answer = String::from_utf8_lossy(&output.stdout).to_lowercase();
+        (answer.contains("no recording segments found") && answer.ends_with(" https")).then_some(())
+    };
+    wait::until("playback", 30, || is_served(server.folder()));
+    let next = tempfile::tempdir().unwrap();
+    certificate(next.path());
+    assert_eq!(is_served(next.path()), None);
+    for name in ["server.key", "server.crt"] {
+        fs::copy(next.path().join(name), server.folder().join(name)).unwrap();
+    }
+    wait::until("the new certificate", 30, || is_served(next.path()));
 }

@@ -1,0 +1,21 @@
+//! The playback server: lists and serves recordings over HTTP, from any node for the whole cluster.
+//!
+//! It reads through the [`Archive`](crate::record::Archive) and never learns where a segment is. Samples are copied, never parsed.
+//!
+//! | File | Job |
+//! |---|---|
+//! | `server` | The sockets and the thread |
+//! | `request` | Routes a request and checks its permission |
+//! | `query`, `error` | What a request asks for; why it gets nothing |
+//! | `list` | `GET /list` |
+//! | `download`, `clip_reader` | `GET /get`: writes the file; finds its samples |
+
+mod clip_reader;
+mod download;
+mod error;
+mod list;
+mod query;
+mod request;
+mod server;
+
+pub use self::server::PlaybackServer;

@@ -1,0 +1,29 @@
+//! Recording: writes what this node's publishers send into files, and finds those files on all nodes.
+//!
+//! What goes into a file is decided in [`weft_proto::recording`]. Here are the tasks and the disk. Recorders share one thread, and all
+//! file access happens on the blocking pool.
+//!
+//! | File | Job |
+//! |---|---|
+//! | `recorders` | Starts and stops a recorder for each publisher of this node |
+//! | `recorder` | Reads one publisher's units from the log, and cuts them |
+//! | `writer` | Creates, appends to and closes its files |
+//! | `cleaner` | `recordDeleteAfter` |
+//! | `search`, `segment_file` | Find segments by their names; read one |
+//! | `store` | Answers questions about this node's files |
+//! | `archive` | Asks any node, for the API and for playback |
+
+mod archive;
+mod cleaner;
+pub mod metrics;
+mod recorder;
+mod recorders;
+mod search;
+mod segment_file;
+mod store;
+#[cfg(test)]
+mod tests;
+mod writer;
+
+pub use self::archive::{Archive, ArchiveError, Gathered, LocatedSegment, Scope};
+pub use self::recorders::Recorders;

@@ -1,0 +1,206 @@
+//! The hidden reader that records one publisher.
+//!
+//! It has no queue: while it waits for the disk, units wait in the stream's log. What the log drops meanwhile is a gap in the
+//! recording, and nobody else notices.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+use tracing::{debug, error, info, warn};
+use uuid::Uuid;
+use weft_cluster::path::{Identity, SessionInfo};
+use weft_cluster::stream::{Entry, Join, Start, Times, WorkerWaker};
+use weft_cluster::{Fabric, Subscription};
+use weft_proto::id::PathName;
+use weft_proto::media::Tracks;
+use weft_proto::recording::{RecordingEvent, RecordingSegmenter};
+use weft_proto::time::WallClock;
+
+use super::metrics::METRICS;
+use super::writer::{SegmentWriter, WriteError};
+use crate::config::record::RecordConfig;
+
+/// The pause after a failure, as in MediaMTX.
+const RETRY_AFTER: Duration = Duration::from_secs(2);
+
+/// A shorter silence is only the time between two frames, and ends no part.
+const SILENCE_MIN: Duration = Duration::from_millis(250);
+
+/// How often a slow disk is mentioned.
+const WARN_EVERY: Duration = Duration::from_secs(60);
+
+/// Records the units of one generation.
+pub(super) struct Recorder {
+    path: PathName,
+    generation: u32,
+    /// Closed when the recorder is to end.
+    updates: watch::Receiver<Arc<RecordConfig>>,
+    config: Arc<RecordConfig>,
+    segmenter: RecordingSegmenter,
+    events: Vec<RecordingEvent>,
+    /// `None` while the blocking pool has it.
+    writer: Option<SegmentWriter>,
+    /// The tracks that were last checked for what the format cannot carry, and its names.
+    left_out: Option<(Tracks, Vec<&'static str>)>,
+    /// Set from a failure until a part is written again. Units are dropped up to this time.
+    retry_at: Option<Instant>,
+    warned_slow_at: Option<Instant>,
+}
+
+impl Recorder {
+    pub(super) fn new(
+        path: PathName,
+        generation: u32,
+        mut updates: watch::Receiver<Arc<RecordConfig>>,
+        writer: SegmentWriter,
+    ) -> Self {
+        let config = updates.borrow_and_update().clone();
+        Self {
+            path,
+            generation,
+            updates,
+            segmenter: segmenter(&config),
+            config,
+            events: Vec::new(),
+            writer: Some(writer),
+            left_out: None,
+            retry_at: None,
+            warned_slow_at: None,
+        }
+    }
+
+    /// Records until the publisher has gone or recording is switched off, and completes the last segment.
+    pub(super) async fn run(mut self, fabric: &Fabric, from: Start) {
+        let (waker, mut woken) = (WorkerWaker::new(), Vec::new());
+        let identity = Identity { user: String::new(), address: None };
+        let info = SessionInfo { kind: "recorder", id: Uuid::new_v4().to_string(), identity };
+        let join = Join { from, times: Times::True, pace: None };
+        let mut subscription = match fabric.subscribe_internal(self.path.clone(), info, join, &waker).await {
+            Ok(subscription) => subscription,
+            // The publisher has left already, or the node stops.
+            Err(error) => return debug!(path = %self.path, "nothing to record: {error}"),
+        };
+        info!(path = %self.path, "recording started");
+        let mut updates = self.updates.clone();
+        loop {
+            // Looked at first, so that all that came before the end is read.
+            let is_over = updates.has_changed().is_err() || subscription.ended().is_some();
+            let has_more = self.read(&mut subscription).await;
+            if is_over && !(has_more && self.is_publisher_gone(fabric)) {
+                break;
+            }
+            if has_more {
+                tokio::task::yield_now().await;
+                continue;
+            }
+            tokio::select! {
+                biased;
+                () = waker.rung(&mut woken) => woken.clear(),
+                _ = updates.changed() => {}
+                () = sleep(self.config.options.part_duration.max(SILENCE_MIN)) => self.segmenter.flush(&mut self.events),
+            }
+        }
+        drop(subscription);
+        self.end_run().await;
+        info!(path = %self.path, "recording stopped");
+    }
+
+    /// Then its units in the log have an end, however slow the disk is.
+    fn is_publisher_gone(&self, fabric: &Fabric) -> bool {
+        fabric.publisher_generation(&self.path) != Some(self.generation)
+    }
+
+    /// Records one batch. Says whether the log has more of this publisher.
+    async fn read(&mut self, subscription: &mut Subscription) -> bool {
+        let mut batch = Vec::new();
+        let state = subscription.read(&mut batch);
+        if let skipped @ 1.. = subscription.take_skipped() {
+            self.report_skipped(skipped);
+            self.end_run().await;
+        }
+        let (zero, generation) = (subscription.stream().born_wall(), self.generation);
+        for entry in batch.iter().map(|delivery| &*delivery.entry).filter(|entry| entry.generation == generation) {
+            // New settings wait for a keyframe, so that no picture is lost.
+            if entry.group_start && self.updates.has_changed().unwrap_or(false) {
+                self.end_run().await;
+                self.config = self.updates.borrow_and_update().clone();
+                (self.segmenter, self.left_out) = (segmenter(&self.config), None);
+            }
+            self.push(entry, zero);
+        }
+        self.write().await;
+        state.more && batch.last().is_none_or(|last| last.entry.generation <= generation)
+    }
+
+    fn push(&mut self, entry: &Entry, zero: WallClock) {
+        if self.retry_at.is_none_or(|at| at <= Instant::now()) {
+            self.report_left_out(&entry.tracks);
+            self.segmenter.push(&entry.unit, &entry.tracks, zero, &mut self.events);
+        }
+    }
+
+    /// Completes the open segment. What is recorded next does not continue it.
+    async fn end_run(&mut self) {
+        std::mem::replace(&mut self.segmenter, segmenter(&self.config)).finish(&mut self.events);
+        self.write().await;
+    }
+
+    async fn write(&mut self) {
+        let events = std::mem::take(&mut self.events);
+        let Some(mut writer) = self.writer.take_if(|_| !events.is_empty()) else { return };
+        let config = self.config.clone();
+        let job = tokio::task::spawn_blocking(move || {
+            let written = config.template.as_ref().map_or(Ok(()), |template| writer.write(template, events));
+            (writer, written)
+        });
+        // A panic has been logged, and has closed the file.
+        let Ok((writer, written)) = job.await else { return };
+        self.writer = Some(writer);
+        match written {
+            Ok(()) if self.retry_at.take().is_some() => info!(path = %self.path, "recording works again"),
+            Ok(()) => {}
+            Err(error) => {
+                self.segmenter = segmenter(&self.config);
+                self.report_failure(&error);
+            }
+        }
+    }
+
+    fn report_failure(&mut self, error: &WriteError) {
+        if let WriteError::Deleted { .. } = error {
+            return info!(path = %self.path, "{error}");
+        }
+        METRICS.errors.inc();
+        if self.retry_at.replace(Instant::now() + RETRY_AFTER).is_none() {
+            error!(path = %self.path, "cannot record: {error}; the stream goes on, and recording is retried");
+        }
+    }
+
+    fn report_skipped(&mut self, skipped: u64) {
+        METRICS.skipped.inc_by(skipped);
+        if self.warned_slow_at.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
+            self.warned_slow_at = Some(Instant::now());
+            let advice = "use a faster disk, or raise `logKeep` to bridge its pauses";
+            warn!(path = %self.path, skipped, "the disk is too slow, the recording has a gap: {advice}");
+        }
+    }
+
+    fn report_left_out(&mut self, tracks: &Tracks) {
+        if self.left_out.as_ref().is_some_and(|(known, _)| known.is_same_list(tracks)) {
+            return;
+        }
+        let format = self.config.options.format;
+        let codecs = tracks.iter().map(|(_, track)| &track.codec);
+        let names: Vec<_> = codecs.filter(|codec| !format.carries(codec)).map(|codec| codec.label()).collect();
+        if !names.is_empty() && self.left_out.as_ref().is_none_or(|(_, told)| *told != names) {
+            warn!(path = %self.path, codecs = names.join(", "), "not recorded: this `recordFormat` cannot carry them");
+        }
+        self.left_out = Some((tracks.clone(), names));
+    }
+}
+
+fn segmenter(config: &RecordConfig) -> RecordingSegmenter {
+    RecordingSegmenter::new(config.options, Uuid::new_v4().into_bytes())
+}

@@ -1,0 +1,83 @@
+//! Recording, its hooks and its API, and playback.
+
+mod a_full_disk_stops_only_the_recording;
+mod files_hold_what_was_published;
+mod playback_serves_any_interval;
+mod recordings_follow_their_owner;
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::Value;
+use weft_proto::media::Kind;
+use weft_tests::clients::{Client, Transport, packets};
+use weft_tests::media::{Audio, Media, Video};
+use weft_tests::process::Process;
+use weft_tests::urls::Urls;
+use weft_tests::{http, ports, tools, wait};
+
+const MEDIA: Media = Media::new(Video::H264, Audio::Aac);
+
+/// Keys of a path whose files are one group long.
+const SHORT: &str = "record: yes, recordPartDuration: 200ms, recordSegmentDuration: 1s";
+
+fn publish(server: &dyn Urls, path: &str) -> Process {
+    Client::Ffmpeg.publish(server, Transport::Tcp, path, MEDIA)
+}
+
+/// A free address, and the keys that serve playback there.
+pub(crate) fn playback_address() -> (SocketAddr, String) {
+    let address = SocketAddr::from(([127, 0, 0, 1], ports::tcp()));
+    (address, format!("playback: yes\nplaybackAddress: {address}\n"))
+}
+
+/// The files in a folder, by their names.
+fn files(folder: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    let mut files: Vec<PathBuf> = entries.map(|entry| entry.path()).filter(|file| file.is_file()).collect();
+    files.sort();
+    files
+}
+
+fn wait_files(folder: &Path, count: usize) -> Vec<PathBuf> {
+    let what = format!("{count} files in {}", folder.display());
+    wait::until(what, 40, || Some(files(folder)).filter(|files| files.len() >= count))
+}
+
+/// The answer of `/list`, once its last span has so many seconds.
+fn wait_spans(playback: SocketAddr, path: &str, count: usize, seconds: f64) -> Vec<Value> {
+    wait::until(format_args!("{count} spans of {path}"), 40, || {
+        let answer = http::get(playback, &format!("/list?path={path}")).ok().filter(|answer| answer.status == 200)?;
+        let spans = answer.json().as_array()?.clone();
+        (spans.len() >= count && spans.last()?["duration"].as_f64()? >= seconds).then_some(spans)
+    })
+}
+
+fn download(url: &str, file: &Path) {
+    tools::run(Command::new("curl").args(["-fsS", "--noproxy", "*", url, "-o"]).arg(file));
+}
+
+/// Decodes all of a file, which must have no error, and counts the pictures that are shown.
+fn decode(file: &Path) -> usize {
+    let mut ffmpeg = Command::new(tools::ffmpeg());
+    ffmpeg.args(["-nostdin", "-v", "error", "-i"]).arg(file);
+    ffmpeg.args(["-map", "0", "-vsync", "passthrough", "-enc_time_base", "-1", "-f", "framecrc", "-"]);
+    let output = ffmpeg.output().unwrap();
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && errors.is_empty(), "{}: {errors}", file.display());
+    String::from_utf8_lossy(&output.stdout).lines().filter(|line| line.starts_with("0,")).count()
+}
+
+/// Fails unless the files, one after the other, have a stretch of [`MEDIA`] in which no frame is missing, changed or repeated.
+fn assert_unbroken(files: &[PathBuf]) {
+    // Containers put different things before a frame.
+    let ends = |file: &Path, kind| -> Vec<Vec<u8>> {
+        packets(file, kind).iter().map(|packet| packet.data.iter().rev().take(8).copied().collect()).collect()
+    };
+    for kind in [Kind::Video, Kind::Audio] {
+        let recorded: Vec<_> = files.iter().flat_map(|file| ends(file, kind)).collect();
+        let is_stretch = ends(&MEDIA.nut(), kind).windows(recorded.len()).any(|stretch| stretch == recorded);
+        assert!(is_stretch, "{kind:?}: the {} frames of {files:?} are not as published", recorded.len());
+    }
+}
