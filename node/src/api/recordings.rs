@@ -20,7 +20,7 @@ use super::source::{ApiError, ApiSource};
 use super::v3::{ScopeQuery, naming};
 use super::{OK, OkBody};
 use crate::clock::from_unix_micros;
-use crate::record::{Archive, ArchiveError, Gathered, Scope};
+use crate::record::{Archive, ArchiveError, ArchiveScope, Gathered};
 
 pub(super) fn routes(archive: Archive) -> Routes<Arc<dyn ApiSource>> {
     let recording = Schema::of::<RecordingView>;
@@ -105,8 +105,8 @@ fn configured(archive: &Archive, name: &str) -> Result<PathName, ApiError> {
     Ok(path)
 }
 
-const fn scope(is_local: bool) -> Scope {
-    if is_local { Scope::Local } else { Scope::Cluster }
+const fn scope(is_local: bool) -> ArchiveScope {
+    if is_local { ArchiveScope::Local } else { ArchiveScope::Cluster }
 }
 
 impl RecordingView {

@@ -34,7 +34,7 @@ pub struct Archive {
 
 /// Whom to ask.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scope {
+pub enum ArchiveScope {
     /// This node.
     Local,
     /// All nodes.
@@ -84,7 +84,7 @@ impl Archive {
     }
 
     /// The paths that have segments.
-    pub async fn paths(&self, scope: Scope) -> Result<Gathered<BTreeSet<PathName>>, ArchiveError> {
+    pub async fn paths(&self, scope: ArchiveScope) -> Result<Gathered<BTreeSet<PathName>>, ArchiveError> {
         let merge = |all: &mut BTreeSet<_>, _, response| {
             if let RecordingResponse::Paths(paths) = response {
                 all.extend(paths);
@@ -96,7 +96,7 @@ impl Archive {
     /// When the segments of the paths from `first` up to and including `last` begin, in microseconds since 1970.
     pub async fn starts(
         &self,
-        scope: Scope,
+        scope: ArchiveScope,
         first: &PathName,
         last: &PathName,
     ) -> Result<Gathered<BTreeMap<PathName, BTreeSet<i64>>>, ArchiveError> {
@@ -111,7 +111,7 @@ impl Archive {
     /// Deletes a segment wherever it is, and says whether there was one.
     pub async fn delete(
         &self,
-        scope: Scope,
+        scope: ArchiveScope,
         path: &PathName,
         start_micros: i64,
     ) -> Result<Gathered<bool>, ArchiveError> {
@@ -130,7 +130,8 @@ impl Archive {
                 all.extend(summaries.into_iter().map(|summary| LocatedSegment { summary, path: path.clone(), node }));
             }
         };
-        let mut all = self.gather(Scope::Cluster, RecordingRequest::Summaries((path.clone(), interval)), merge).await?;
+        let mut all =
+            self.gather(ArchiveScope::Cluster, RecordingRequest::Summaries((path.clone(), interval)), merge).await?;
         // The sort is stable, and this node's segments come first.
         all.found.sort_by_key(|segment| segment.summary.start_micros);
         all.found.dedup_by_key(|segment| (segment.summary.start_micros, segment.summary.link));
@@ -165,11 +166,11 @@ impl Archive {
     /// Fails only if no node answers, and then with this node's error.
     async fn gather<T: Default>(
         &self,
-        scope: Scope,
+        scope: ArchiveScope,
         request: RecordingRequest,
         mut merge: impl FnMut(&mut T, NodeId, RecordingResponse),
     ) -> Result<Gathered<T>, ArchiveError> {
-        let (others, missing) = if scope == Scope::Cluster { self.others() } else { Default::default() };
+        let (others, missing) = if scope == ArchiveScope::Cluster { self.others() } else { Default::default() };
         let nodes: Vec<_> = [(self.cluster.id(), self.fabric.node().to_owned())].into_iter().chain(others).collect();
         let mut answers = join_all(nodes.iter().map(|(node, _)| self.ask(*node, request.clone()))).await;
         if answers.iter().all(Result::is_err) {

@@ -25,5 +25,5 @@ mod store;
 mod tests;
 mod writer;
 
-pub use self::archive::{Archive, ArchiveError, Gathered, LocatedSegment, Scope};
+pub use self::archive::{Archive, ArchiveError, ArchiveScope, Gathered, LocatedSegment};
 pub use self::recorders::Recorders;

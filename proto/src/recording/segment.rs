@@ -36,7 +36,7 @@ impl RecordingFormat {
 
 /// A segment under construction. Its header is written with its first part; until then its start and tracks may change.
 #[derive(Debug)]
-pub(super) struct Segment {
+pub(super) struct SegmentMuxer {
     /// Its time zero, in path time.
     pub(super) start_micros: i64,
     /// By the stream's ids; `None` for those that it does not have.
@@ -50,7 +50,7 @@ pub(super) struct Segment {
     ts_muxer: Option<TsMuxer>,
 }
 
-impl Segment {
+impl SegmentMuxer {
     /// The segment with this number among those of `stream`.
     pub(super) const fn new(
         format: RecordingFormat,

@@ -8,7 +8,7 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use super::input::TrackInput;
-use super::segment::{RecordingFormat, Segment};
+use super::segment::{RecordingFormat, SegmentMuxer};
 use crate::limits::{MP4_SAMPLES_MAX, RECORDING_PART_BYTES_MAX};
 use crate::media::{Kind, Track, Tracks, Unit};
 use crate::time::WallClock;
@@ -58,9 +58,9 @@ pub struct RecordingSegmenter {
     next_number: u64,
     tracks: Option<Tracks>,
     inputs: Vec<TrackInput>,
-    open: Option<Segment>,
+    open: Option<SegmentMuxer>,
     /// The segment that follows `open`, while late tracks are waited for.
-    next: Option<Segment>,
+    next: Option<SegmentMuxer>,
     /// Frames that are in no part yet.
     pending: Vec<Unit>,
     pending_bytes: usize,
@@ -210,10 +210,10 @@ impl RecordingSegmenter {
         now_micros - cut_micros >= LAG_MICROS_MAX || !self.inputs.iter().any(is_behind)
     }
 
-    fn new_segment(&mut self, start_micros: i64, zero: WallClock) -> Segment {
+    fn new_segment(&mut self, start_micros: i64, zero: WallClock) -> SegmentMuxer {
         let tracks = self.inputs.iter().map(|input| input.described.clone()).collect();
         self.next_number += 1;
-        Segment::new(self.options.format, (self.stream, self.next_number - 1), tracks, start_micros, zero)
+        SegmentMuxer::new(self.options.format, (self.stream, self.next_number - 1), tracks, start_micros, zero)
     }
 
     fn hold(&mut self, frame: Unit) {

@@ -11,7 +11,7 @@ use crate::time::{CivilTime, WallClock, zone_minutes};
 /// A valid `recordPath` with its extension.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FileTemplate {
-    tokens: Vec<Token>,
+    tokens: Vec<NameToken>,
 }
 
 /// Why a text is no template.
@@ -50,7 +50,7 @@ pub struct SearchRoot {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Token {
+enum NameToken {
     Text(String),
     Path,
     Zone,
@@ -82,12 +82,13 @@ impl FileTemplate {
         let text = format!("{text}.{extension}");
         let parts = text.split('/').enumerate().filter(|(index, part)| *index == 0 || !matches!(*part, "" | "."));
         let tokens = tokens(&parts.map(|(_, part)| part).collect::<Vec<_>>().join("/"));
-        let has = |letter| tokens.iter().any(|token| matches!(token, Token::Number(at) if NUMBERS[*at].0 == letter));
-        if !tokens.contains(&Token::Path) {
+        let has =
+            |letter| tokens.iter().any(|token| matches!(token, NameToken::Number(at) if NUMBERS[*at].0 == letter));
+        if !tokens.contains(&NameToken::Path) {
             Err(TemplateError::NoPath)
         } else if !has('s') && !"YmdHMS".chars().all(has) {
             Err(TemplateError::NoTime)
-        } else if tokens.iter().skip(1).any(|token| matches!(token, Token::Text(text) if text.contains("/../"))) {
+        } else if tokens.iter().skip(1).any(|token| matches!(token, NameToken::Text(text) if text.contains("/../"))) {
             Err(TemplateError::LeavesRoot)
         } else {
             Ok(Self { tokens })
@@ -104,11 +105,11 @@ impl FileTemplate {
         for token in &self.tokens {
             // Writing to a string does not fail.
             let _ = match token {
-                Token::Text(text) => name.write_str(text),
-                Token::Path => name.write_str(path.as_str()),
-                Token::Zone if minutes == 0 => name.write_str("Z"),
-                Token::Zone => write!(name, "{sign}{:02}{:02}", minutes / 60, minutes % 60),
-                Token::Number(at) => write!(name, "{:0digits$}", numbers[*at], digits = NUMBERS[*at].1),
+                NameToken::Text(text) => name.write_str(text),
+                NameToken::Path => name.write_str(path.as_str()),
+                NameToken::Zone if minutes == 0 => name.write_str("Z"),
+                NameToken::Zone => write!(name, "{sign}{:02}{:02}", minutes / 60, minutes % 60),
+                NameToken::Number(at) => write!(name, "{:0digits$}", numbers[*at], digits = NUMBERS[*at].1),
             };
         }
         name
@@ -149,28 +150,28 @@ impl FileTemplate {
 
     /// The least difference between two times that names show, in microseconds.
     pub fn resolution_micros(&self) -> i64 {
-        let is_fraction = |token: &Token| matches!(token, Token::Number(at) if NUMBERS[*at].0 == 'f');
+        let is_fraction = |token: &NameToken| matches!(token, NameToken::Number(at) if NUMBERS[*at].0 == 'f');
         if self.tokens.iter().any(is_fraction) { 1 } else { 1_000_000 }
     }
 }
 
-fn known_text<'a>(token: &'a Token, path: Option<&'a PathName>) -> Option<&'a str> {
+fn known_text<'a>(token: &'a NameToken, path: Option<&'a PathName>) -> Option<&'a str> {
     match token {
-        Token::Text(text) => Some(text),
-        Token::Path => path.map(PathName::as_str),
-        Token::Zone | Token::Number(_) => None,
+        NameToken::Text(text) => Some(text),
+        NameToken::Path => path.map(PathName::as_str),
+        NameToken::Zone | NameToken::Number(_) => None,
     }
 }
 
 /// A `%` that begins no variable stands for itself.
-fn tokens(mut text: &str) -> Vec<Token> {
+fn tokens(mut text: &str) -> Vec<NameToken> {
     let mut tokens = Vec::new();
     while let Some(first) = text.chars().next() {
         let (token, rest) = text.strip_prefix('%').and_then(variable).unzip();
         match (token, tokens.last_mut()) {
             (Some(token), _) => tokens.push(token),
-            (None, Some(Token::Text(before))) => before.push(first),
-            (None, _) => tokens.push(Token::Text(first.into())),
+            (None, Some(NameToken::Text(before))) => before.push(first),
+            (None, _) => tokens.push(NameToken::Text(first.into())),
         }
         text = rest.unwrap_or(&text[first.len_utf8()..]);
     }
@@ -178,33 +179,34 @@ fn tokens(mut text: &str) -> Vec<Token> {
 }
 
 /// The variable whose name `text` begins with, and what follows it.
-fn variable(text: &str) -> Option<(Token, &str)> {
-    let number = |(at, (letter, _)): (usize, &(char, usize))| Some((Token::Number(at), text.strip_prefix(*letter)?));
+fn variable(text: &str) -> Option<(NameToken, &str)> {
+    let number =
+        |(at, (letter, _)): (usize, &(char, usize))| Some((NameToken::Number(at), text.strip_prefix(*letter)?));
     let named = |name: &str, token| Some((token, text.strip_prefix(name)?));
-    named("path", Token::Path)
-        .or_else(|| named("z", Token::Zone))
+    named("path", NameToken::Path)
+        .or_else(|| named("z", NameToken::Zone))
         .or_else(|| NUMBERS.iter().enumerate().find_map(number))
 }
 
 /// Matches all of `name`. Only the first `%path` has a choice, so the time is at most quadratic in a file's name.
-fn capture<'a>(tokens: &[Token], mut name: &'a str, mut found: Captures<'a>) -> Option<Captures<'a>> {
+fn capture<'a>(tokens: &[NameToken], mut name: &'a str, mut found: Captures<'a>) -> Option<Captures<'a>> {
     for (index, token) in tokens.iter().enumerate() {
         name = match (token, found.path) {
-            (Token::Text(text), _) => name.strip_prefix(text.as_str())?,
-            (Token::Path, Some(path)) => name.strip_prefix(path)?,
-            (Token::Path, None) => {
+            (NameToken::Text(text), _) => name.strip_prefix(text.as_str())?,
+            (NameToken::Path, Some(path)) => name.strip_prefix(path)?,
+            (NameToken::Path, None) => {
                 let with_path = |(path, rest)| {
                     found.path = Some(path);
                     capture(&tokens[index + 1..], rest, found)
                 };
                 return (1..name.len()).filter_map(|length| name.split_at_checked(length)).find_map(with_path);
             }
-            (Token::Zone, _) => {
+            (NameToken::Zone, _) => {
                 let (zone, rest) = name.split_at_checked(if name.starts_with('Z') { 1 } else { 5 })?;
                 found.zone_minutes = Some(zone_minutes(zone)?);
                 rest
             }
-            (Token::Number(at), _) => {
+            (NameToken::Number(at), _) => {
                 let (digits, rest) = name.split_at_checked(NUMBERS[*at].1)?;
                 let is_number = digits.bytes().all(|digit| digit.is_ascii_digit());
                 found.numbers[*at] = Some(digits.parse().ok().filter(|_| is_number)?);
