@@ -8,14 +8,13 @@ import contextlib
 import http.client
 import http.server
 import os
-import socket
 import statistics
-import subprocess
 import sys
-import tempfile
 import threading
 import time
 from pathlib import Path
+
+from measuring import free_address, start, start_node, wait_until
 
 WEFT, CHAOS = (Path(name).resolve() for name in sys.argv[1:3])
 CYCLES = int(sys.argv[3]) if len(sys.argv) > 3 else 20
@@ -39,18 +38,13 @@ class LoadedServer:
     """A node and its load, which end with `stack`."""
 
     def __init__(self, stack, is_on, collector):
-        self.is_on, self.metrics, rtsp = is_on, free_address(), free_address()
-        folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        (folder / "weft.yml").write_text(
-            "dataDir: data\nlogLevel: error\napi: no\nrtmp: no\nhls: no\nwebrtc: no\nrtspTransports: [tcp]\n"
-            f"rtspAddress: {rtsp}\nmetrics: {'yes' if is_on else 'no'}\nmetricsAddress: {self.metrics}\n"
-        )
+        self.is_on, self.metrics = is_on, free_address()
+        keys = f"metrics: {'yes' if is_on else 'no'}\nmetricsAddress: {self.metrics}\n"
         traces = {"OTEL_EXPORTER_OTLP_ENDPOINT": collector} if is_on else {}
-        node = start(stack, ["taskset", "-c", str(SERVER_CORE), WEFT, "weft.yml"], cwd=folder, env=traces)
+        node, rtsp = start_node(stack, ["taskset", "-c", str(SERVER_CORE), WEFT], keys, env=traces)
         # One connection for all scrapes, as Prometheus has.
         self.scraper = stack.enter_context(contextlib.closing(http.client.HTTPConnection(self.metrics)))
         self.proc = Path(f"/proc/{node.pid}")
-        wait_until(lambda: is_listening(rtsp))
         load = f"load -q --publish rtsp://{rtsp}/load --readers {READERS} --join-rate 500/s --duration 5m"
         self.load = start(stack, [CHAOS, *load.split()])
 
@@ -64,30 +58,6 @@ class LoadedServer:
     def cpu_seconds(self):
         """By thread, because threads of the blocking pool come and go."""
         return {file: int(file.read_text().split()[0]) / 1e9 for file in self.proc.glob("task/*/schedstat")}
-
-
-def start(stack, command, **options):
-    process = stack.enter_context(subprocess.Popen(command, stdout=subprocess.DEVNULL, **options))
-    stack.callback(process.kill)
-    return process
-
-
-def free_address():
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return f"127.0.0.1:{listener.getsockname()[1]}"
-
-
-def is_listening(address):
-    host, port = address.split(":")
-    with socket.socket() as client:
-        return client.connect_ex((host, int(port))) == 0
-
-
-def wait_until(condition):
-    deadline = time.monotonic() + 30
-    while not condition():
-        assert time.monotonic() < deadline, "a server or its load did not start"
-        time.sleep(0.05)
 
 
 def measure(switches, collector):

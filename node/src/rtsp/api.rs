@@ -34,9 +34,7 @@ pub(super) fn collections(table: &Arc<SessionTable<Details>>) -> Vec<Collection>
             session,
         );
         let table = table.clone();
-        let rows = move || {
-            table.scan(|all| all.filter(|record| record.kind == kind).cloned().filter_map(connection_row).collect())
-        };
+        let rows = move || table.records().filter(|record| record.kind == kind).filter_map(connection_row).collect();
         [
             Collection::read_only(
                 CollectionKind::by_id(connections, "connection").with_fields(CONNECTION_FIELDS),

@@ -86,7 +86,7 @@ impl Collection {
         render: fn(&SessionRecord<D>) -> Value,
     ) -> Self {
         let table = table.clone();
-        let listed = move || table.scan(|all| all.filter(|record| is_listed(record)).cloned().collect::<Vec<_>>());
+        let listed = move || table.records().filter(|record| is_listed(record)).collect::<Vec<_>>();
         let kickable = listed.clone();
         let row = move |record: Arc<SessionRecord<D>>| CollectionRow::of_session(record.id, record, render);
         let kick = move |id| {

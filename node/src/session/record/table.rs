@@ -1,7 +1,8 @@
 //! The sessions of one server.
 
-use std::collections::HashMap;
-use std::collections::hash_map::Values;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Values;
+use std::ops::Bound::{Excluded, Unbounded};
 use std::ops::Deref;
 use std::sync::Arc;
 
@@ -10,9 +11,12 @@ use uuid::Uuid;
 
 use super::SessionRecord;
 
+/// Records that a listing takes at once. A new session waits for the lock that long: a few microseconds.
+const RECORDS_PER_LOCK: usize = 128;
+
 /// Records by a key: the session's id, or a secret by which its client finds it again.
 #[derive(Debug)]
-pub struct SessionTable<D>(Mutex<HashMap<Uuid, Arc<SessionRecord<D>>>>);
+pub struct SessionTable<D>(Mutex<BTreeMap<Uuid, Arc<SessionRecord<D>>>>);
 
 /// Keeps a record in its table until it is dropped.
 #[derive(Debug)]
@@ -43,7 +47,20 @@ impl<D> SessionTable<D> {
         self.0.lock().get(&key).filter(|record| record.stopped().is_none()).cloned()
     }
 
-    /// Looks at all records while the table is locked.
+    /// All records, without holding up sessions that begin or end meanwhile. Those may be missing.
+    pub fn records(&self) -> impl Iterator<Item = Arc<SessionRecord<D>>> {
+        let mut after = Unbounded;
+        let pieces = std::iter::from_fn(move || {
+            let records = self.0.lock();
+            let piece = records.range((after, Unbounded)).take(RECORDS_PER_LOCK);
+            let piece: Vec<_> = piece.map(|(key, record)| (*key, record.clone())).collect();
+            after = Excluded(piece.last()?.0);
+            Some(piece)
+        });
+        pieces.flatten().map(|(_, record)| record)
+    }
+
+    /// Looks at all records while the table is locked, which every new session waits for.
     pub fn scan<T>(&self, scan: impl FnOnce(SessionRecords<'_, D>) -> T) -> T {
         scan(self.0.lock().values())
     }
@@ -85,5 +102,16 @@ mod tests {
         assert_eq!(session.stopped(), Some(StopReason::Deleted), "the first reason counts");
         drop(session);
         assert_eq!(table.scan(|all| all.len()), 0);
+    }
+
+    #[test]
+    fn sessions_come_and_go_while_they_are_listed() {
+        let table = Arc::<SessionTable<()>>::default();
+        let add = || table.add(SessionRecord::new(&SessionKind { name: "test", protocol: "test" }, PEER, ()));
+        let staying: Vec<_> = (0..2 * RECORDS_PER_LOCK + 1).map(|_| add()).collect();
+        let listed: Vec<_> = table.records().inspect(|_| drop(add())).map(|record| record.id).collect();
+        let mut expected: Vec<_> = staying.iter().map(|session| session.id).collect();
+        expected.sort();
+        assert_eq!(listed, expected);
     }
 }
