@@ -14,7 +14,7 @@ verdict:
   probes:
     - {probe: latency-p50, protocol: rtsp, tolerance: [0, 100], aim: 1.5}
     - {probe: latency-p99, protocol: rtsp, tolerance: [0, 1000], aim: 8}
-    - {probe: claim-p50, tolerance: [0, 1000], aim: 2}
-    - {probe: claim-p99, tolerance: [0, 3000], aim: 15}
+    - {probe: claim-p50, tolerance: [0, 1000]}
+    - {probe: claim-p99, tolerance: [0, 3000]}
     - {probe: disconnects, tolerance: 0}
     - {probe: frames-lost, tolerance: 0}

@@ -81,13 +81,15 @@ pub(crate) struct Workload {
     pub(crate) streams: Vec<StreamSpec>,
     /// This often, all nodes race to claim a new path.
     pub(crate) claims: Option<Time>,
+    /// Without it they take turns, so that a claim's time is its own.
+    pub(crate) race: bool,
     /// This often, the shared configuration is changed.
     pub(crate) changes: Option<Time>,
 }
 
 impl Default for Workload {
     fn default() -> Self {
-        Self { streams: vec![StreamSpec::default()], claims: None, changes: None }
+        Self { streams: vec![StreamSpec::default()], claims: None, race: true, changes: None }
     }
 }
 

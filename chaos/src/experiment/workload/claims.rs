@@ -1,4 +1,4 @@
-//! Publishers that race: in each round, one on every node claims the same new path.
+//! Publishers that claim a new path in each round: one on every node if they race, else on one node after the other.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,12 +12,15 @@ use crate::probe::clock::now_ns;
 use crate::probe::protocol::{StreamParams, Transport};
 use crate::probe::rtsp;
 
-pub(super) fn start(run: &Arc<Run>, every: Duration) {
-    for node in run.target.nodes() {
+pub(super) fn start(run: &Arc<Run>, every: Duration, race: bool) {
+    let nodes = run.target.nodes();
+    let count = nodes.len() as u64;
+    for (turn, node) in (0..).zip(nodes) {
         run.spawn(move |run| {
             with_offer(&StreamSpec { audio: false, ..StreamSpec::default() }, |offer| {
                 let rounds = std::iter::repeat_with(|| now_ns() / nanos(every) + 1);
-                for round in rounds.take_while(|round| run.over.sleep_until(round * nanos(every))) {
+                let rounds = rounds.take_while(|round| run.over.sleep_until(round * nanos(every)));
+                for round in rounds.filter(|round| race || round % count == turn) {
                     let record = claim(run, &node.name, format!("{}claim-{round}", run.prefix), offer);
                     run.seen.lock().claims.extend(record);
                 }

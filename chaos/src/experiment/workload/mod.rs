@@ -38,7 +38,7 @@ pub(super) fn start(run: &Arc<Run>, seed: u64) -> Result<()> {
     }
     if let Some(every) = workload.claims {
         configure(run, &format!("~^{}claim-", run.prefix), &json!({"overridePublisher": true}))?;
-        claims::start(run, every.0);
+        claims::start(run, every.0, workload.race);
     }
     if let Some(every) = workload.changes {
         run.spawn(move |run| changes::keep_changing(run, every.0));

@@ -1,0 +1,15 @@
+kind: Experiment
+metadata:
+  name: claim
+  description: >-
+    No fault: the time from RECORD to its answer, for one publisher after the other, on each node in turn.
+workload:
+  claims: 31ms
+  race: false
+method:
+  - {action: wait, duration: 5s}
+verdict:
+  expect: pass
+  probes:
+    - {probe: claim-p50, tolerance: [0, 1000], aim: 2}
+    - {probe: claim-p99, tolerance: [0, 3000], aim: 15}
