@@ -161,3 +161,12 @@ tests:
       - expr: count by (alertname, job) (ALERTS{alertname="WeftWebhooksFail", alertstate="firing"})
         eval_time: 20m
         exp_samples: [{labels: '{alertname="WeftWebhooksFail", job="weft"}', value: 1}]
+  - name: WeftRecordingFails
+    interval: 1m
+    input_series:
+      - {series: 'weft_record_errors_total{job="weft", instance="bad"}', values: '0+30x20'}
+      - {series: 'weft_record_errors_total{job="weft-2", instance="good"}', values: '0x17 1x2'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftRecordingFails", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftRecordingFails", job="weft"}', value: 1}]

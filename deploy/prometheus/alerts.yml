@@ -129,3 +129,11 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} loses webhook events"
           description: "/v3/webhooks/list names the endpoint and the cause."
+
+      - alert: WeftRecordingFails
+        expr: rate(weft_record_errors_total[2m]) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write or delete recordings"
+          description: "The node's log names the file and the cause. Recording resumes by itself."

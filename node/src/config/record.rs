@@ -29,8 +29,11 @@ impl RecordConfig {
     pub(super) fn of(keys: &KeySet) -> Self {
         let format =
             if keys.text("recordFormat") == "mpegts" { RecordingFormat::Mpegts } else { RecordingFormat::Fmp4 };
+        let enabled = keys.bool("record");
+        // A node that nobody has asked to record or to delete leaves alone what it finds in `./recordings`.
+        let deletes = enabled || keys.is_set("recordDeleteAfter");
         Self {
-            enabled: keys.bool("record"),
+            enabled,
             template: FileTemplate::new(&keys.text("recordPath"), format.extension()),
             options: RecordingOptions {
                 format,
@@ -38,7 +41,7 @@ impl RecordConfig {
                 part_bytes_max: usize::try_from(keys.size("recordMaxPartSize")).unwrap_or(usize::MAX),
                 segment_duration: keys.duration("recordSegmentDuration"),
             },
-            delete_after: Some(keys.duration("recordDeleteAfter")).filter(|after| !after.is_zero()),
+            delete_after: Some(keys.duration("recordDeleteAfter")).filter(|after| deletes && !after.is_zero()),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Deletes the segments on this node that began more than `recordDeleteAfter` ago, whether or not their path is still recorded.
+//! Deletes the segments on this node that began more than `recordDeleteAfter` ago.
 
 use std::fs;
 use std::io::{self, ErrorKind};

@@ -136,12 +136,16 @@ async fn only_a_paths_own_segments_are_read() {
 
 #[actix::test]
 async fn the_cleaner_deletes_only_expired_segments_that_are_closed() {
-    let disk = Disk::new("paths: {cam: {}, kept: {recordDeleteAfter: 0s}, '~^yard/': {}}");
+    let disk = Disk::new(
+        "paths: {cam: {record: yes}, kept: {record: yes, recordDeleteAfter: 0s}, unasked: {}, \
+         '~^yard/': {recordDeleteAfter: 1d}}",
+    );
     let expired = ["r/cam/1700000000.mp4", "r/yard/a/1700000000.mp4"];
     let others = [
         "r/cam/1800090000.mp4",
         "r/cam/1700000000.mp4.bak",
         "r/kept/1700000000.mp4",
+        "r/unasked/1700000000.mp4",
         "r/unknown/1700000000.mp4",
         "elsewhere/1700000000.mp4",
     ];
