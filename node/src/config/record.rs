@@ -7,6 +7,7 @@ use std::time::Duration;
 use weft_proto::recording::{FileTemplate, RecordingFormat, RecordingOptions, TemplateError};
 
 use super::key_set::KeySet;
+use super::keys::PATH;
 use super::layers::Layers;
 use super::model::Config;
 use super::rules::report;
@@ -29,9 +30,10 @@ impl RecordConfig {
     pub(super) fn of(keys: &KeySet) -> Self {
         let format =
             if keys.text("recordFormat") == "mpegts" { RecordingFormat::Mpegts } else { RecordingFormat::Fmp4 };
-        let enabled = keys.bool("record");
-        // A node that nobody has asked to record or to delete leaves alone what it finds in `./recordings`.
-        let deletes = enabled || keys.is_set("recordDeleteAfter");
+        let (enabled, after) = (keys.bool("record"), keys.duration("recordDeleteAfter"));
+        // A node that nobody has asked to record or to delete leaves alone what it finds in `./recordings`. Sample files spell out
+        // the default, so that asks for nothing.
+        let deletes = enabled || after != KeySet::of(&PATH, &[]).duration("recordDeleteAfter");
         Self {
             enabled,
             template: FileTemplate::new(&keys.text("recordPath"), format.extension()),
@@ -41,7 +43,7 @@ impl RecordConfig {
                 part_bytes_max: usize::try_from(keys.size("recordMaxPartSize")).unwrap_or(usize::MAX),
                 segment_duration: keys.duration("recordSegmentDuration"),
             },
-            delete_after: Some(keys.duration("recordDeleteAfter")).filter(|after| deletes && !after.is_zero()),
+            delete_after: Some(after).filter(|after| deletes && !after.is_zero()),
         }
     }
 

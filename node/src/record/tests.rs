@@ -137,8 +137,8 @@ async fn only_a_paths_own_segments_are_read() {
 #[actix::test]
 async fn the_cleaner_deletes_only_expired_segments_that_are_closed() {
     let disk = Disk::new(
-        "paths: {cam: {record: yes}, kept: {record: yes, recordDeleteAfter: 0s}, unasked: {}, \
-         '~^yard/': {recordDeleteAfter: 1d}}",
+        "paths: {cam: {record: yes}, kept: {record: yes, recordDeleteAfter: 0s}, unasked: {recordDeleteAfter: 1d}, \
+         '~^yard/': {recordDeleteAfter: 2d}}",
     );
     let expired = ["r/cam/1700000000.mp4", "r/yard/a/1700000000.mp4"];
     let others = [
