@@ -1,74 +1,48 @@
 //! Keys of the API, of metrics, of playback, and of MediaMTX's servers that this version does not have. A protocol server brings its own.
 
+use std::convert::identity;
+
 use super::Kind::{Address, Bool, Text, Texts};
 use super::{Key, key};
 
-/// The seven keys that MediaMTX's small HTTP servers have in common.
+/// The seven keys that MediaMTX's small HTTP servers have in common, each passed through `$mark`, and then `$more`.
 macro_rules! http_server {
-    ($name:literal, $address:literal, $on:literal, $what:literal) => {
+    ($mark:path, $name:literal, $address:literal, $on:literal, $what:literal, $origins:expr $(, $more:expr)*) => {
         [
-            key($name, Bool, $on, $what),
-            key(concat!($name, "Address"), Address, $address, "Listen address."),
-            key(concat!($name, "Encryption"), Bool, "no", "Serve HTTPS."),
-            key(concat!($name, "ServerKey"), Text, "server.key", "File with the private key, for HTTPS."),
-            key(concat!($name, "ServerCert"), Text, "server.crt", "File with the certificate, for HTTPS."),
-            key(concat!($name, "AllowOrigins"), Texts, "['*']", "Allowed origins (CORS)."),
-            key(concat!($name, "TrustedProxies"), Texts, "[]", "Proxies trusted to report the client's address."),
+            $mark(key($name, Bool, $on, $what)),
+            $mark(key(concat!($name, "Address"), Address, $address, "Listen address.")),
+            $mark(key(concat!($name, "Encryption"), Bool, "no", "Serve HTTPS.")),
+            $mark(key(concat!($name, "ServerKey"), Text, "server.key", "File with the private key, for HTTPS.")),
+            $mark(key(concat!($name, "ServerCert"), Text, "server.crt", "File with the certificate, for HTTPS.")),
+            $mark(key(concat!($name, "AllowOrigins"), Texts, "['*']", $origins)),
+            $mark(key(concat!($name, "TrustedProxies"), Texts, "[]", "Proxies trusted to report the client's address.")),
+            $($mark($more),)*
         ]
     };
 }
 
-pub(super) static API: &[Key] = &{
-    let [on, address, encryption, key, cert, origins, proxies] = http_server!(
-        "api",
-        ":9997",
-        "yes",
-        "The HTTP API. On by default, unlike MediaMTX: without users it answers this machine only."
-    );
-    let origins =
-        Key { doc: "Web origins whose pages may use the API. `*` allows any page that sends a token.", ..origins };
-    [
-        on.served(),
-        address.served(),
-        encryption.served(),
-        key.served(),
-        cert.served(),
-        origins.served(),
-        proxies.served(),
-    ]
-};
-pub(super) static METRICS: &[Key] = &{
-    let sessions =
-        key("metricsPerSession", Bool, "yes", "Series for each session and connection, not only their number.");
-    let [on, address, encryption, key, cert, origins, proxies] =
-        http_server!("metrics", ":9998", "no", "Metrics for Prometheus.");
-    let origins =
-        Key { doc: "Web origins whose pages may read metrics. `*` allows any page that sends a token.", ..origins };
-    [
-        on.served(),
-        address.served(),
-        encryption.served(),
-        key.served(),
-        cert.served(),
-        origins.served(),
-        proxies.served(),
-        sessions.served(),
-    ]
-};
-pub(super) static PPROF: &[Key] = &http_server!("pprof", ":9999", "no", "Profiles for developers.");
-pub(super) static PLAYBACK: &[Key] = &{
-    let [on, address, encryption, key, cert, origins, proxies] =
-        http_server!("playback", ":9996", "no", "Serves recordings.");
-    [
-        on.served(),
-        address.served(),
-        encryption.served(),
-        key.served(),
-        cert.served(),
-        origins.served(),
-        proxies.served(),
-    ]
-};
+const ORIGINS: &str = "Allowed origins (CORS).";
+
+pub(super) static API: &[Key] = &http_server!(
+    Key::served,
+    "api",
+    ":9997",
+    "yes",
+    "The HTTP API. On by default, unlike MediaMTX: without users it answers this machine only.",
+    "Web origins whose pages may use the API. `*` allows any page that sends a token."
+);
+pub(super) static METRICS: &[Key] = &http_server!(
+    Key::served,
+    "metrics",
+    ":9998",
+    "no",
+    "Metrics for Prometheus.",
+    "Web origins whose pages may read metrics. `*` allows any page that sends a token.",
+    key("metricsPerSession", Bool, "yes", "Series for each session and connection, not only their number.")
+);
+pub(super) static PPROF: &[Key] = &http_server!(identity, "pprof", ":9999", "no", "Profiles for developers.", ORIGINS);
+pub(super) static PLAYBACK: &[Key] =
+    &http_server!(Key::served, "playback", ":9996", "no", "Serves recordings.", ORIGINS);
 
 pub(super) static SRT: &[Key] =
     &[key("srt", Bool, "yes", "The SRT server."), key("srtAddress", Address, ":8890", "SRT over UDP.")];
