@@ -2,7 +2,7 @@
 imagePullSecrets: [{name: registry}]
 replicas: 5
 existingSecret: mine
-config: {apiEncryption: true, rtspEncryption: optional, rtmpEncryption: strict}
+config: {apiEncryption: true, rtspEncryption: optional, rtmpEncryption: strict, playback: true}
 publicHost: $(HOST_IP)
 hostPorts: true
 service: {type: LoadBalancer, annotations: {a: b}}

@@ -80,6 +80,12 @@ def test_the_api_and_chaos_are_closed_by_default() -> None:
     assert yaml.safe_load(node_of(render("StatefulSet"), 0).config)["chaos"] is False
 
 
+def test_playback_is_reached_where_it_is_on() -> None:
+    flag = "--set=config.playback=true"
+    assert 9996 in [port["port"] for port in render("Service", flag)["spec"]["ports"]]
+    assert 9996 in [port["port"] for rule in render("NetworkPolicy", flag)["spec"]["ingress"] for port in rule["ports"]]
+
+
 def test_the_pod_monitor_names_the_job_as_the_canary_expects() -> None:
     monitor = render("PodMonitor", "--set=podMonitor.enabled=true,podMonitor.labels.a=b")
     assert monitor["metadata"]["labels"]["a"] == "b"

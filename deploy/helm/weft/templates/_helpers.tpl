@@ -34,6 +34,9 @@ rtsps: 8322
 {{- if has .Values.config.rtmpEncryption (list "optional" "strict") }}
 rtmps: 1936
 {{- end }}
+{{- if .Values.config.playback }}
+playback: 9996
+{{- end }}
 {{- end }}
 
 {{- define "weft.meshPorts" -}}
