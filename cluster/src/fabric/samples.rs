@@ -20,6 +20,8 @@ pub struct PathSample {
     pub is_ready: bool,
     /// It comes from another node.
     pub is_relayed: bool,
+    /// Its publisher is on this node, and is no filler.
+    pub is_online_here: bool,
     /// The number of viewers of each kind that it has.
     pub readers: Vec<(&'static str, u64)>,
     /// Nodes that take it from here.
@@ -75,6 +77,7 @@ fn sample(path: &PathShared) -> PathSample {
     PathSample {
         is_ready: path.stream.tracks().is_some(),
         is_relayed,
+        is_online_here: path.active().is_some(),
         readers,
         relays,
         standbys,

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use weft_cluster::membership::{Cluster, OwnershipHistory};
-use weft_cluster::ownership::{NodeId, PublisherKind};
-use weft_cluster::{Fabric, PathDescription};
+use weft_cluster::ownership::{NodeId, OwnedBy, OwnershipClient as _, PublisherKind};
+use weft_cluster::{Fabric, PathSample};
 use weft_proto::id::PathName;
 
 use super::cluster_api::label;
@@ -32,16 +32,14 @@ struct ConsolePaths {
 
 impl ConsoleSource for ConsolePaths {
     fn traffic(&self) -> Vec<PathTraffic> {
-        let traffic = |path: PathDescription| PathTraffic {
-            is_owned: path.node == self.fabric.node()
-                && path.online_since.is_some()
-                && self.fabric.is_published_here(&path.name),
-            name: path.name,
-            readers: path.readers.len(),
+        let traffic = |(name, path): (PathName, PathSample)| PathTraffic {
+            is_owned: path.is_online_here && self.cluster.standing(&name).owner != OwnedBy::Other,
+            name,
+            readers: path.readers.iter().map(|(_, count)| count).sum(),
             inbound_bytes: path.inbound_bytes,
             outbound_bytes: path.outbound_bytes,
         };
-        self.fabric.names().iter().filter_map(|name| self.fabric.describe(name)).map(traffic).collect()
+        self.fabric.samples().into_iter().map(traffic).collect()
     }
 
     fn owners(&self) -> PathOwners {

@@ -28,7 +28,7 @@ pub struct PathTraffic {
     /// This node owns it. Otherwise its inbound bytes come from a relay, and the owner has counted them already.
     pub is_owned: bool,
     /// Its readers here.
-    pub readers: usize,
+    pub readers: u64,
     /// Received.
     pub inbound_bytes: u64,
     /// Sent to readers.
@@ -87,7 +87,7 @@ impl Meter {
             let (inbound, outbound) = self.counters.get(&path.name).copied().unwrap_or_default();
             MediaLoad {
                 paths: path.is_owned.into(),
-                readers: path.readers as u64,
+                readers: path.readers,
                 inbound: if path.is_owned { rate(path.inbound_bytes, inbound) } else { 0 },
                 outbound: rate(path.outbound_bytes, outbound),
             }
