@@ -161,7 +161,7 @@ pub const HTTP_BODY_SMALL_BYTES: u64 = 64 << 10;
 /// Larger ones at a time; others wait.
 pub const HTTP_LARGE_BODIES_MAX: usize = 3;
 
-/// Pages of metrics that are in memory at once, 40 MB each at 10,000 RTSP publishers. Further scrapes wait, and are then refused.
+/// Pages of metrics that are written at once; each holds a copy of the figures of all paths and sessions. Further scrapes wait, and are then refused.
 pub const METRICS_PAGES_MAX: usize = 4;
 
 /// Searches and reads of recordings that run at once, each on a thread. More wait.

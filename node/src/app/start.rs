@@ -20,8 +20,8 @@ use crate::acme::AcmeService;
 use crate::auth::AuthManager;
 use crate::config::{Config, LoadSource, LoadedConfig, Mode};
 use crate::hooks::HookAuthenticator;
-use crate::metrics::{MetricSources, MetricsServer};
-use crate::playback::PlaybackServer;
+use crate::metrics::{MetricSources, MetricsServer, ScrapeHandler};
+use crate::playback::{PlaybackHandler, PlaybackServer};
 use crate::record::{Archive, Recorders};
 use crate::server::{RunningServer, Sockets};
 use crate::session::Services;
@@ -81,7 +81,8 @@ impl Node {
         access::warn_if_exposed(config);
         let recorders = Recorders::start(policy.config.clone(), &fabric, services.hooks.clone());
         let recordings = Archive::start(policy.config.clone(), &fabric, &cluster);
-        let playback = PlaybackServer::start(config, services.clone(), recordings.clone(), playback_sockets);
+        let playback = PlaybackHandler::new(services.clone(), recordings.clone());
+        let playback = PlaybackServer::start(config, playback, playback_sockets);
         let servers = PROTOCOLS
             .iter()
             .zip(sockets)
@@ -91,7 +92,7 @@ impl Node {
             (SourceRegistry::default(), servers.iter().filter_map(RunningServer::client).collect());
         let sources = sources::SourceManager::start(config, &services, &pool, clients, registry.clone());
         let measured = MetricSources::new(&services, &servers, &cluster, relays.clone(), &auth, policy.clone());
-        let metrics = MetricsServer::start(config, measured, metrics_sockets);
+        let metrics = MetricsServer::start(config, ScrapeHandler::new(measured), metrics_sockets);
 
         let collections = servers.iter().flat_map(RunningServer::collections);
         let collections = collections.chain(hooks::collections(&services.hooks)).collect();

@@ -3,7 +3,7 @@
 //! Events are counted where they happen, by the `prometheus` crate. Paths, sessions and links have no registered metrics: a scrape reads
 //! their counters, so they cost nothing between scrapes and their series end with them.
 //!
-//! `server` and `access` answer HTTP. `paths`, `sessions` (with the names in `groups`), `cluster` and `process` each write their part of
+//! `request` and `access` answer HTTP. `paths`, `sessions` (with the names in `groups`), `cluster` and `process` each write their part of
 //! the `page`, as far as the `filter` asks for it.
 
 mod access;
@@ -13,11 +13,11 @@ mod groups;
 mod page;
 mod paths;
 mod process;
-mod server;
+mod request;
 mod sessions;
 
 use std::sync::Arc;
-use std::time::{Instant, SystemTime};
+use std::time::SystemTime;
 
 use weft_cluster::membership::Cluster;
 use weft_cluster::relay::Relays;
@@ -25,11 +25,14 @@ use weft_proto::id::PathName;
 
 use self::filter::ScrapeFilter;
 use self::page::MetricsPage;
-pub use self::server::MetricsServer;
+pub use self::request::ScrapeHandler;
 use crate::auth::AuthManager;
-use crate::server::RunningServer;
+use crate::server::{RunningServer, ThreadedServer};
 use crate::session::Services;
 use crate::session::record::Collection;
+
+/// Serves `/metrics`.
+pub type MetricsServer = ThreadedServer<ScrapeHandler>;
 
 /// Knows the paths that have series even while nobody uses them.
 pub trait ConfiguredPaths: Send + Sync {
@@ -69,15 +72,15 @@ impl MetricSources {
         }
     }
 
-    async fn render(&self, filter: &ScrapeFilter) -> MetricsPage {
-        let (begun, mut page) = (Instant::now(), MetricsPage::default());
-        paths::write(&mut page, self, filter);
-        sessions::write(&mut page, &self.collections, filter, self.services.config.load().metrics_per_session);
+    async fn write(&self, page: &mut MetricsPage, filter: &ScrapeFilter) {
+        let per_session = self.services.config.load().metrics_per_session;
+        paths::write(page, self, filter).await;
+        sessions::write(page, &self.collections, filter, per_session).await;
         if filter.wants_own() {
-            cluster::write(&mut page, self).await;
-            process::write(&mut page, self);
-            page.gauge("weft_metrics_render_seconds", "Time that this page took.").value(begun.elapsed().as_secs_f64());
+            cluster::write(page, self).await;
+            process::write(page, self);
+            let spent = page.time_spent();
+            page.gauge("weft_metrics_render_seconds", "Time that this page took.").value(spent.as_secs_f64());
         }
-        page
     }
 }

@@ -1,24 +1,34 @@
-//! Prometheus's text format, written in pieces.
+//! Prometheus's text format, written in pieces as the scraper takes them.
+//!
+//! A whole page is 40 MB at 10,000 publishers. The allocator would return those to the system on whichever thread comes next, and hold
+//! up a join for milliseconds.
 //!
 //! An item's labels are escaped once and shared by all its series; `prometheus::TextEncoder` needs a copy of them for each series.
 
 use std::fmt::Write as _;
+use std::future::ready;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures_util::stream::{self, Stream, StreamExt as _};
 use prometheus::TextEncoder;
 use prometheus::proto::MetricFamily;
+use tokio::sync::mpsc;
 
-/// A page grows by pieces of this size, so that megabytes are never copied to make room.
+/// A page is sent in pieces of this size.
 const PIECE_BYTES: usize = 64 << 10;
 
 /// Room for a line's value. A longer one only makes its piece grow.
 const VALUE_BYTES: usize = 32;
 
 /// The answer to a scrape.
-#[derive(Default)]
 pub(super) struct MetricsPage {
+    /// Full, and not sent yet.
     pieces: Vec<Bytes>,
     text: String,
+    scraper: mpsc::Sender<Bytes>,
+    /// When it was begun, plus all the time that it has waited for the scraper.
+    begun: Instant,
 }
 
 /// Writes the series of one name.
@@ -60,6 +70,22 @@ impl SeriesValue for f64 {
 }
 
 impl MetricsPage {
+    /// The page that `write` writes. It gets on only while the stream is read.
+    pub(super) fn stream<F>(write: impl FnOnce(Self) -> F) -> impl Stream<Item = Bytes>
+    where
+        F: Future<Output = Self>,
+    {
+        let (scraper, mut sent) = mpsc::channel(1);
+        let written = write(Self { pieces: Vec::new(), text: String::new(), scraper, begun: Instant::now() });
+        let writing = stream::once(async { written.await.finish().await }).filter_map(|()| ready(None));
+        stream::select(stream::poll_fn(move |cx| sent.poll_recv(cx)), writing)
+    }
+
+    /// How long it has been written, without the waits for the scraper.
+    pub(super) fn time_spent(&self) -> Duration {
+        self.begun.elapsed()
+    }
+
     pub(super) fn gauge<'a>(&'a mut self, name: &'a str, help: &str) -> FamilyWriter<'a> {
         self.family(name, "gauge", help)
     }
@@ -79,16 +105,25 @@ impl MetricsPage {
         let _ = TextEncoder::new().encode_utf8(families, &mut self.text);
     }
 
-    /// The full pieces, and the last one.
-    pub(super) fn finish(self) -> (Vec<Bytes>, String) {
-        (self.pieces, self.text)
+    async fn send_pieces(&mut self) {
+        for piece in self.pieces.drain(..) {
+            let waiting = Instant::now();
+            // The receiver is dropped together with this future.
+            let _ = self.scraper.send(piece).await;
+            self.begun += waiting.elapsed();
+        }
+    }
+
+    async fn finish(mut self) {
+        self.pieces.push(std::mem::take(&mut self.text).into());
+        self.send_pieces().await;
     }
 }
 
 impl FamilyWriter<'_> {
     /// One series.
     pub(super) fn series(&mut self, labels: &LabelSet, value: impl SeriesValue) {
-        let MetricsPage { pieces, text } = self.page;
+        let MetricsPage { pieces, text, .. } = self.page;
         if text.len() + self.name.len() + labels.0.len() + VALUE_BYTES > PIECE_BYTES {
             pieces.push(std::mem::replace(text, String::with_capacity(PIECE_BYTES)).into());
         }
@@ -118,9 +153,18 @@ impl FamilyWriter<'_> {
         }
     }
 
-    /// The same; without items a zero without labels, as MediaMTX writes it.
-    pub(super) fn each_or_zero<T, V: SeriesValue>(self, items: &[(LabelSet, T)], value: impl Fn(&T) -> V) {
-        if items.is_empty() { self.value(0) } else { self.each(items, value) }
+    /// The same for paths and sessions, which may be many: it sends what is written. Without items a zero without labels, as
+    /// MediaMTX writes it.
+    pub(super) async fn each_or_zero<T, V: SeriesValue>(mut self, items: &[(LabelSet, T)], value: impl Fn(&T) -> V) {
+        if items.is_empty() {
+            return self.value(0);
+        }
+        for (labels, item) in items {
+            self.series(labels, value(item));
+            if !self.page.pieces.is_empty() {
+                self.page.send_pieces().await;
+            }
+        }
     }
 }
 
@@ -146,17 +190,48 @@ impl LabelSet {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
+    use std::pin::pin;
+
     use prometheus::core::Collector as _;
     use prometheus::{IntGauge, Opts};
 
     use super::*;
 
-    #[test]
-    fn labels_are_escaped_as_the_prometheus_crate_does() {
+    async fn text_of(write: impl FnOnce(&mut MetricsPage)) -> Vec<u8> {
+        let pieces = MetricsPage::stream(|mut page| {
+            write(&mut page);
+            ready(page)
+        });
+        pieces.collect::<Vec<_>>().await.concat()
+    }
+
+    #[tokio::test]
+    async fn labels_are_escaped_as_the_prometheus_crate_does() {
         let label = "a\"} 1\nforged{b=\"\\é";
-        let (mut ours, mut theirs) = (MetricsPage::default(), MetricsPage::default());
-        ours.gauge("name", "Help.").by("label", [(label, 0)]);
-        theirs.encode(&IntGauge::with_opts(Opts::new("name", "Help.").const_label("label", label)).unwrap().collect());
-        assert_eq!(ours.finish(), theirs.finish());
+        let theirs = IntGauge::with_opts(Opts::new("name", "Help.").const_label("label", label)).unwrap().collect();
+        let ours = text_of(|page| page.gauge("name", "Help.").by("label", [(label, 0)])).await;
+        assert_eq!(ours, text_of(|page| page.encode(&theirs)).await);
+    }
+
+    #[tokio::test]
+    async fn a_long_page_is_written_no_faster_than_it_is_read() {
+        const LINE_BYTES: usize = r#"name{id="000000"} 1"#.len() + 1;
+        let items: Vec<_> = (0..100_000).map(|id| (LabelSet::new([("id", &*format!("{id:06}"))]), ())).collect();
+        let written_bytes = Cell::new(0);
+        let one = |(): &()| {
+            written_bytes.set(written_bytes.get() + LINE_BYTES);
+            1
+        };
+        let mut pieces = pin!(MetricsPage::stream(|mut page| async {
+            page.gauge("name", "Help.").each_or_zero(&items, one).await;
+            page
+        }));
+        let mut read = Vec::new();
+        while let Some(piece) = pieces.next().await {
+            assert!(written_bytes.get() <= read.len() + 3 * PIECE_BYTES, "{written_bytes:?} for {}", read.len());
+            read.extend(piece);
+        }
+        assert_eq!(read, text_of(|page| page.gauge("name", "Help.").each(&items, |()| 1)).await);
     }
 }

@@ -8,7 +8,7 @@ use super::MetricSources;
 use super::filter::{ItemFilter, ScrapeFilter};
 use super::page::{LabelSet, MetricsPage};
 
-pub(super) fn write(page: &mut MetricsPage, sources: &MetricSources, filter: &ScrapeFilter) {
+pub(super) async fn write(page: &mut MetricsPage, sources: &MetricSources, filter: &ScrapeFilter) {
     let live = sources.services.fabric.samples();
     if let Some(wanted) = filter.of("paths") {
         // A path that another node owns is that node's to report: `notReady` from here would raise alerts.
@@ -21,7 +21,7 @@ pub(super) fn write(page: &mut MetricsPage, sources: &MetricSources, filter: &Sc
         let all = live.iter().map(|(name, path)| (name.as_str(), path)).chain(idle);
         let paths: Vec<_> = all.filter(|(name, _)| wanted.matches(name)).collect();
         if wanted == ItemFilter::All || !paths.is_empty() {
-            write_counters(page, &paths);
+            write_counters(page, &paths).await;
             write_readers(page, &paths);
         }
     }
@@ -30,18 +30,19 @@ pub(super) fn write(page: &mut MetricsPage, sources: &MetricSources, filter: &Sc
     }
 }
 
-fn write_counters(page: &mut MetricsPage, paths: &[(&str, &PathSample)]) {
+async fn write_counters(page: &mut MetricsPage, paths: &[(&str, &PathSample)]) {
     let paths: Vec<_> =
         paths.iter().map(|&(name, path)| (LabelSet::new([("name", name), ("state", state(path))]), path)).collect();
-    page.gauge("paths", "1 for each path on this node.").each_or_zero(&paths, |_| 1);
+    page.gauge("paths", "1 for each path on this node.").each_or_zero(&paths, |_| 1).await;
     for name in ["paths_inbound_bytes", "paths_bytes_received"] {
-        page.counter(name, "Bytes of media received.").each_or_zero(&paths, |path| path.inbound_bytes);
+        page.counter(name, "Bytes of media received.").each_or_zero(&paths, |path| path.inbound_bytes).await;
     }
     for name in ["paths_outbound_bytes", "paths_bytes_sent"] {
-        page.counter(name, "Bytes sent to readers.").each_or_zero(&paths, |path| path.outbound_bytes);
+        page.counter(name, "Bytes sent to readers.").each_or_zero(&paths, |path| path.outbound_bytes).await;
     }
     page.counter("paths_inbound_frames_in_error", "Frames lost or damaged on the way in.")
-        .each_or_zero(&paths, |path| path.inbound_units_in_error);
+        .each_or_zero(&paths, |path| path.inbound_units_in_error)
+        .await;
 }
 
 fn write_readers(page: &mut MetricsPage, paths: &[(&str, &PathSample)]) {

@@ -5,7 +5,12 @@ use super::groups::{Figure, FigureValue, GROUPS, NOT_SERVED, SeriesGroup};
 use super::page::{LabelSet, MetricsPage};
 use crate::session::record::{Collection, CollectionRow, SessionCounters};
 
-pub(super) fn write(page: &mut MetricsPage, collections: &[Collection], filter: &ScrapeFilter, per_session: bool) {
+pub(super) async fn write(
+    page: &mut MetricsPage,
+    collections: &[Collection],
+    filter: &ScrapeFilter,
+    per_session: bool,
+) {
     for group in GROUPS {
         let Some(wanted) = filter.of(group.name) else { continue };
         let list = group.name.replace('_', "");
@@ -21,13 +26,25 @@ pub(super) fn write(page: &mut MetricsPage, collections: &[Collection], filter: 
             continue;
         }
         let items: Vec<_> = rows.into_iter().map(|row| (labels(group, &row), counters(&row))).collect();
-        count.each_or_zero(&items, |_| 1);
-        for Figure { suffixes, help, value } in group.figures.iter().copied().flatten() {
-            for name in suffixes.split(' ').map(|suffix| [group.name, suffix].join("_")) {
-                match value {
-                    FigureValue::Counter(value) => page.counter(&name, help).each_or_zero(&items, value),
-                    FigureValue::Gauge(value) => page.gauge(&name, help).each_or_zero(&items, value),
-                }
+        count.each_or_zero(&items, |_| 1).await;
+        for figures in group.figures {
+            write_figures(page, group.name, figures, &items).await;
+        }
+    }
+}
+
+async fn write_figures(
+    page: &mut MetricsPage,
+    group: &str,
+    figures: &[Figure],
+    items: &[(LabelSet, SessionCounters<u64>)],
+) {
+    for Figure { suffixes, help, value } in figures {
+        for suffix in suffixes.split(' ') {
+            let name = [group, suffix].join("_");
+            match value {
+                FigureValue::Counter(value) => page.counter(&name, help).each_or_zero(items, value).await,
+                FigureValue::Gauge(value) => page.gauge(&name, help).each_or_zero(items, value).await,
             }
         }
     }

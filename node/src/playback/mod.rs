@@ -4,7 +4,6 @@
 //!
 //! | File | Job |
 //! |---|---|
-//! | `server` | The sockets and the thread |
 //! | `request` | Routes a request and checks its permission |
 //! | `query`, `error` | What a request asks for; why it gets nothing |
 //! | `list` | `GET /list` |
@@ -16,6 +15,9 @@ mod error;
 mod list;
 mod query;
 mod request;
-mod server;
 
-pub use self::server::PlaybackServer;
+pub use self::request::PlaybackHandler;
+use crate::server::ThreadedServer;
+
+/// Serves recordings.
+pub type PlaybackServer = ThreadedServer<PlaybackHandler>;

@@ -26,17 +26,20 @@ use super::{download, list, query};
 use crate::auth::{Action, Credentials};
 use crate::config::Config;
 use crate::config::network::IpRange;
+use crate::config::section::Declaration;
 use crate::record::{Archive, Gathered, LocatedSegment};
+use crate::server::ThreadedHandler;
 use crate::session::Services;
 use crate::session::permit::{Permit, PermitRequest, Refusal, Role};
 use crate::telemetry::refusals::RefusedClient;
 use crate::web::{self, HttpHandler};
+use crate::worker::admission::Admission;
 
 /// Answers the requests of all connections.
 #[derive(Clone)]
-pub(super) struct PlaybackHandler {
-    pub(super) services: Arc<Services>,
-    pub(super) archive: Archive,
+pub struct PlaybackHandler {
+    services: Arc<Services>,
+    archive: Archive,
 }
 
 /// A request, and the configuration that was in force when it came.
@@ -46,6 +49,18 @@ struct PlaybackRequest {
     secure: bool,
     config: Arc<Config>,
     trusted_proxies: Vec<IpRange>,
+}
+
+impl ThreadedHandler for PlaybackHandler {
+    const ADDRESS_KEY: &'static str = "playbackAddress";
+
+    fn declaration(config: &Config) -> Declaration {
+        config.playback.declaration()
+    }
+
+    fn admission(&self) -> Arc<Admission> {
+        self.services.admission.clone()
+    }
 }
 
 impl HttpHandler for PlaybackHandler {
@@ -71,6 +86,11 @@ impl HttpHandler for PlaybackHandler {
 }
 
 impl PlaybackHandler {
+    /// Serves what `archive` finds.
+    pub const fn new(services: Arc<Services>, archive: Archive) -> Self {
+        Self { services, archive }
+    }
+
     async fn route(&self, request: &PlaybackRequest) -> Result<Response, PlaybackError> {
         match (&request.head.method, request.head.uri.path()) {
             // A connection may outlive its listener.

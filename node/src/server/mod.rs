@@ -10,6 +10,7 @@ mod listeners;
 mod managed;
 mod running;
 mod sockets;
+mod threaded;
 mod tls;
 
 use std::io;
@@ -23,6 +24,7 @@ pub use self::listeners::{Generation, Listeners};
 pub use self::managed::{ChallengeResponse, ManagedCertificate};
 pub use self::running::{PreparedServer, Protocol, RunningServer};
 pub use self::sockets::{Sockets, resolve};
+pub use self::threaded::{ThreadedHandler, ThreadedServer};
 pub use self::tls::check_certificate;
 use crate::config::Config;
 use crate::config::section::ProtocolSection;

@@ -1,86 +1,51 @@
-//! Serves `/metrics` on a thread of its own, so that a large page delays neither joins nor media.
+//! One request for `/metrics`: its permission, its turn, and its answer.
 
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix_rt::Arbiter;
-use bytes::Bytes;
+use axum::body::Body;
+use futures_util::StreamExt as _;
 use hyper::body::Incoming;
 use hyper::header::{self, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Response, StatusCode};
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::Semaphore;
 
 use super::MetricSources;
 use super::access::{ScrapeRefusal, ScrapeRules};
 use super::filter::ScrapeFilter;
+use super::page::MetricsPage;
 use crate::config::Config;
+use crate::config::section::Declaration;
 use crate::limits::METRICS_PAGES_MAX;
-use crate::server::{Generation, ServerError, Sockets};
-use crate::web::{self, Body, HttpHandler, HttpOptions};
+use crate::server::ThreadedHandler;
+use crate::web::HttpHandler;
 use crate::worker::admission::Admission;
 
 /// How long a scrape waits for one of the [`METRICS_PAGES_MAX`] places: half of Prometheus's default timeout.
 const TURN_WITHIN: Duration = Duration::from_secs(5);
 
-/// The server, whether it is switched on or not.
-pub struct MetricsServer {
+/// Answers the requests of all connections.
+#[derive(Clone)]
+pub struct ScrapeHandler {
     sources: Arc<MetricSources>,
-    sockets: Sockets,
     /// Its own, so that a flood of media clients does not blind the operator.
     admission: Arc<Admission>,
-    generation: Generation,
-    /// Started when the server is first switched on.
-    thread: Option<Arbiter>,
 }
 
-impl MetricsServer {
-    /// Its sockets under a configuration; keeps those of `old` that fit.
-    pub fn bind(config: &Config, old: &Sockets) -> Result<Sockets, ServerError> {
-        old.reopen(config.metrics.declaration(), config, 1)
+impl ThreadedHandler for ScrapeHandler {
+    const ADDRESS_KEY: &'static str = "metricsAddress";
+
+    fn declaration(config: &Config) -> Declaration {
+        config.metrics.declaration()
     }
 
-    /// Serves, if it has a socket.
-    pub fn start(config: &Config, sources: MetricSources, sockets: Sockets) -> Self {
-        let mut server = Self {
-            sources: Arc::new(sources),
-            sockets: Sockets::default(),
-            admission: Arc::default(),
-            generation: Generation::default(),
-            thread: None,
-        };
-        server.commit(config, sockets);
-        server
+    fn admission(&self) -> Arc<Admission> {
+        self.admission.clone()
     }
-
-    /// The part of a reload that can fail.
-    pub fn prepare(&self, config: &Config) -> Result<Sockets, ServerError> {
-        Self::bind(config, &self.sockets)
-    }
-
-    /// Goes on with other settings and sockets.
-    pub fn commit(&mut self, config: &Config, sockets: Sockets) {
-        (self.sockets, self.generation) = (sockets, Generation::default());
-        let mut listeners = self.sockets.take_listeners(&self.generation);
-        if listeners.is_empty() {
-            return;
-        }
-        let handler = ScrapeHandler { sources: self.sources.clone() };
-        let options = HttpOptions {
-            admission: self.admission.clone(),
-            tls: listeners.tls().cloned(),
-            write_timeout: config.write_timeout,
-        };
-        let accept =
-            move || listeners.accept("metricsAddress", |listener| web::accept(Rc::new(handler), options, listener));
-        self.thread.get_or_insert_with(Arbiter::new).spawn_fn(accept);
-    }
-}
-
-struct ScrapeHandler {
-    sources: Arc<MetricSources>,
 }
 
 impl HttpHandler for ScrapeHandler {
@@ -115,30 +80,27 @@ impl HttpHandler for ScrapeHandler {
 }
 
 impl ScrapeHandler {
+    /// Serves pages of these.
+    pub fn new(sources: MetricSources) -> Self {
+        Self { sources: Arc::new(sources), admission: Arc::default() }
+    }
+
     async fn page(&self, request: &Parts) -> Response<Body> {
         static PAGES: Semaphore = Semaphore::const_new(METRICS_PAGES_MAX);
         if request.uri.path() != "/metrics" || !matches!(request.method, Method::GET | Method::HEAD) {
             return text(StatusCode::NOT_FOUND, "not found: this port serves only GET /metrics\n");
         }
-        let Ok(Ok(_place)) = tokio::time::timeout(TURN_WITHIN, PAGES.acquire()).await else {
+        let Ok(Ok(place)) = tokio::time::timeout(TURN_WITHIN, PAGES.acquire()).await else {
             return text(StatusCode::SERVICE_UNAVAILABLE, "too many scrapes at a time: try again\n");
         };
         let filter = ScrapeFilter::parse(request.uri.query().unwrap_or_default());
-        let (mut pieces, last) = self.sources.render(&filter).await.finish();
-        pieces.push(Bytes::from_owner(LastPiece { text: last, _place }));
-        text(StatusCode::OK, Body::pieces(pieces))
-    }
-}
-
-/// Holds a page's place until all of it is sent.
-struct LastPiece {
-    text: String,
-    _place: SemaphorePermit<'static>,
-}
-
-impl AsRef<[u8]> for LastPiece {
-    fn as_ref(&self) -> &[u8] {
-        self.text.as_bytes()
+        let sources = self.sources.clone();
+        let pieces = MetricsPage::stream(|mut page| async move {
+            sources.write(&mut page, &filter).await;
+            drop(place);
+            page
+        });
+        text(StatusCode::OK, Body::from_stream(pieces.map(Ok::<_, Infallible>)))
     }
 }
 
