@@ -33,9 +33,23 @@ def allow_descriptors():
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
 
 
+def cpu_seconds(process):
+    """By thread id, because threads of the blocking pool come and go."""
+    files = Path(f"/proc/{process.pid}").glob("task/*/schedstat")
+    return {int(file.parent.name): int(file.read_text().split()[0]) / 1e9 for file in files}
+
+
+GIVEN_PORTS = set()
+
+
 def free_address():
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return f"127.0.0.1:{listener.getsockname()[1]}"
+    """Never the same twice: the system may offer a port again before a server has bound it."""
+    while True:
+        with socket.create_server(("127.0.0.1", 0)) as listener:
+            port = listener.getsockname()[1]
+        if port not in GIVEN_PORTS:
+            GIVEN_PORTS.add(port)
+            return f"127.0.0.1:{port}"
 
 
 def is_listening(address):

@@ -1,24 +1,27 @@
-"""How long joins take while a node with 10,000 paths is scraped without pause: python3 tests/scrape_delay.py WEFT [ROUNDS]
+"""How long joins take while a node with 10,000 paths is scraped without pause: python3 tests/scrape_delay.py WEFT [ROUNDS] [--apart]
 
 Three kinds of round alternate: a quiet machine, a shell loop that keeps one core as busy as the scrapes do, and scrapes. What the
 last has over the second is what joins wait for the page. The scraper stands for a Prometheus on another machine, so it runs at the
 lowest priority.
+
+On a small machine, joins also wait for a core. `--apart` (as root) rules that out: the thread that renders and the load get one core,
+the rest of the node and the client another, and no other process goes before the node or the client. Locks and queues are what is left.
 """
 
+import argparse
 import contextlib
 import gc
 import itertools
 import os
-import sys
 import time
 import urllib.request
 from pathlib import Path
 
-from measuring import RtspClient, allow_descriptors, free_address, quantiles, start, start_node
+from measuring import RtspClient, allow_descriptors, cpu_seconds, free_address, quantiles, start, start_node
 
-WEFT = Path(sys.argv[1]).resolve()
-ROUNDS = int(sys.argv[2]) if len(sys.argv) > 2 else 5
 PATHS, JOINS = 10_000, 500
+JOIN_CORE, *_, SCRAPE_CORE = sorted(os.sched_getaffinity(0))
+IDLE, BUSY_LOOP = ["chrt", "--idle", "0"], ["sh", "-c", "while :; do :; done"]
 
 
 def join_times(rtsp):
@@ -34,33 +37,59 @@ def stolen_seconds():
     return int(Path("/proc/stat").read_text().split()[8]) / os.sysconf("SC_CLK_TCK")
 
 
-def main():
+def describe_pages(node, metrics):
+    """Prints the size and time of three pages, and returns the thread that rendered them."""
+    before = cpu_seconds(node)
+    for _ in range(3):
+        page = urllib.request.urlopen(f"http://{metrics}/metrics").read().decode()
+        series = [line for line in page.splitlines() if not line.startswith("#")]
+        print(f"{len(series)} series, {len(page) / 1e6:.0f} MB; {series[-1]}")
+    after = cpu_seconds(node)
+    return max(after, key=lambda thread: after[thread] - before.get(thread, 0))
+
+
+def set_apart(stack, node, renderer):
+    # A virtual core that sleeps takes milliseconds to wake.
+    start(stack, [*IDLE, "taskset", "-c", str(JOIN_CORE), *BUSY_LOOP])
+    for thread in [os.getpid(), *cpu_seconds(node)]:
+        os.sched_setaffinity(thread, [SCRAPE_CORE if thread == renderer else JOIN_CORE])
+        # The blocking pool does chores, such as the console's history, and must still give way to a join.
+        if not Path(f"/proc/{thread}/comm").read_text().startswith("tokio"):
+            os.sched_setscheduler(thread, os.SCHED_FIFO | os.SCHED_RESET_ON_FORK, os.sched_param(1))
+
+
+def main(weft, rounds, apart):
     allow_descriptors()
     gc.disable()
     with contextlib.ExitStack() as stack:
         metrics = free_address()
-        _, rtsp = start_node(stack, [WEFT], f"readTimeout: 10m\nmetrics: yes\nmetricsAddress: {metrics}\n")
+        node, rtsp = start_node(stack, [weft.resolve()], f"readTimeout: 10m\nmetrics: yes\nmetricsAddress: {metrics}\n")
         for path in range(PATHS):
             stack.enter_context(RtspClient(rtsp, f"p{path}")).publish()
-        for _ in range(3):
-            page = urllib.request.urlopen(f"http://{metrics}/metrics").read().decode()
-            series = [line for line in page.splitlines() if not line.startswith("#")]
-            print(f"{len(series)} series, {len(page) / 1e6:.0f} MB; {series[-1]}")
+        renderer = describe_pages(node, metrics)
+        if apart:
+            set_apart(stack, node, renderer)
+        pinned = ["taskset", "-c", str(SCRAPE_CORE)] if apart else []
         loads = {
             "quiet": ["sleep", "1h"],
-            "a busy core": ["sh", "-c", "while :; do :; done"],
-            "scrapes": ["chrt", "--idle", "0", "curl", "-sf", f"http://{metrics}/metrics?n=[1-9999]"],
+            "a busy core": BUSY_LOOP,
+            "scrapes": [*IDLE, "curl", "-sf", f"http://{metrics}/metrics?n=[1-9999]"],
         }
-        times, stolen = {name: [] for name in loads}, stolen_seconds()
-        for _, name in itertools.product(range(ROUNDS), loads):
+        times, stolen, rendered = {name: [] for name in loads}, stolen_seconds(), cpu_seconds(node)[renderer]
+        for _, name in itertools.product(range(rounds), loads):
             with contextlib.ExitStack() as loaded:
-                load = start(loaded, loads[name])
+                load = start(loaded, pinned + loads[name])
                 times[name] += join_times(rtsp)
                 assert load.poll() is None
         for name, joins in times.items():
             print(f"{name}: {quantiles(joins)}; {sum(took > 0.005 for took in joins)} over 5 ms")
+        print(f"spent on pages meanwhile: {cpu_seconds(node)[renderer] - rendered:.1f} s")
         print(f"taken by the virtual machine's host meanwhile: {stolen_seconds() - stolen:.2f} s")
 
 
 if __name__ == "__main__":
-    main()
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("weft", type=Path)
+    parser.add_argument("rounds", type=int, nargs="?", default=5)
+    parser.add_argument("--apart", action="store_true")
+    main(**vars(parser.parse_args()))

@@ -14,7 +14,7 @@ import threading
 import time
 from pathlib import Path
 
-from measuring import free_address, start, start_node, wait_until
+from measuring import cpu_seconds, free_address, start, start_node, wait_until
 
 WEFT, CHAOS = (Path(name).resolve() for name in sys.argv[1:3])
 CYCLES = int(sys.argv[3]) if len(sys.argv) > 3 else 20
@@ -41,23 +41,18 @@ class LoadedServer:
         self.is_on, self.metrics = is_on, free_address()
         keys = f"metrics: {'yes' if is_on else 'no'}\nmetricsAddress: {self.metrics}\n"
         traces = {"OTEL_EXPORTER_OTLP_ENDPOINT": collector} if is_on else {}
-        node, rtsp = start_node(stack, ["taskset", "-c", str(SERVER_CORE), WEFT], keys, env=traces)
+        self.node, rtsp = start_node(stack, ["taskset", "-c", str(SERVER_CORE), WEFT], keys, env=traces)
         # One connection for all scrapes, as Prometheus has.
         self.scraper = stack.enter_context(contextlib.closing(http.client.HTTPConnection(self.metrics)))
-        self.proc = Path(f"/proc/{node.pid}")
         load = f"load -q --publish rtsp://{rtsp}/load --readers {READERS} --join-rate 500/s --duration 5m"
         self.load = start(stack, [CHAOS, *load.split()])
 
     def has_readers(self):
-        return self.load.poll() is None and len(os.listdir(self.proc / "fd")) > READERS
+        return self.load.poll() is None and len(os.listdir(f"/proc/{self.node.pid}/fd")) > READERS
 
     def scrape(self):
         self.scraper.request("GET", "/metrics")
         assert b"rtsp_sessions{" in self.scraper.getresponse().read()
-
-    def cpu_seconds(self):
-        """By thread, because threads of the blocking pool come and go."""
-        return {file: int(file.read_text().split()[0]) / 1e9 for file in self.proc.glob("task/*/schedstat")}
 
 
 def measure(switches, collector):
@@ -66,15 +61,15 @@ def measure(switches, collector):
         servers = [LoadedServer(stack, is_on, collector) for is_on in switches]
         wait_until(lambda: all(server.has_readers() for server in servers))
         time.sleep(1)
-        began, before = time.monotonic(), [server.cpu_seconds() for server in servers]
+        began, before = time.monotonic(), [cpu_seconds(server.node) for server in servers]
         for second in range(1, SECONDS + 1):
             for server in servers:
                 if server.is_on:
                     server.scrape()
             time.sleep(max(0, began + second - time.monotonic()))
-        after = [server.cpu_seconds() for server in servers]
+        after = [cpu_seconds(server.node) for server in servers]
         assert all(server.has_readers() for server in servers)
-        return [sum(new[file] - old.get(file, 0) for file in new) * 100 / SECONDS for old, new in zip(before, after)]
+        return [sum(new[tid] - old.get(tid, 0) for tid in new) * 100 / SECONDS for old, new in zip(before, after)]
 
 
 def main():
