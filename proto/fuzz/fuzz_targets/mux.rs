@@ -17,8 +17,19 @@ use weft_proto::time::ClockRate;
 struct Input {
     variant: u8,
     codecs: Vec<(u8, Vec<u8>)>,
-    /// Track, milliseconds after the last unit, presentation after decoding, random access, marker, frames.
-    units: Vec<(u8, u16, u16, bool, bool, Vec<Vec<u8>>)>,
+    units: Vec<InputUnit>,
+}
+
+#[derive(Arbitrary, Debug)]
+struct InputUnit {
+    index: u8,
+    /// Milliseconds after the last unit.
+    step: u16,
+    /// Presentation after decoding.
+    offset: u16,
+    random_access: bool,
+    marker: bool,
+    frames: Vec<Vec<u8>>,
 }
 
 fuzz_target!(|input: Input| run(input));
@@ -33,7 +44,7 @@ fn run(input: Input) {
     let mut window = Window::new(WindowLimits { listed: 7 }, own.len());
     let mut stamper = Stamper::new(Cadence::default(), Numbers::default(), false);
     let mut dts = 0;
-    for (index, step, offset, random_access, marker, frames) in input.units {
+    for InputUnit { index, step, offset, random_access, marker, frames } in input.units {
         dts += i64::from(step) * 48;
         let unit = Unit {
             track: TrackId(index % tracks.len() as u8),

@@ -27,7 +27,7 @@ fuzz_target!(|bytes: &[u8]| {
                 Ok(None) => break,
                 Err(_) => return,
             }
-            for action in actions.drain(..).collect::<Vec<_>>() {
+            for action in std::mem::take(&mut actions) {
                 match action {
                     Action::Publish { pending, .. } | Action::Play { pending, .. } => {
                         reader.allow_media();

@@ -10,8 +10,11 @@ fuzz_target!(|bytes: &[u8]| {
     assert_eq!(read(bytes, portion), read(bytes, bytes.len().max(1)));
 });
 
-/// Kind, stream, timestamp and body of each message, and how it ended.
-fn read(bytes: &[u8], portion: usize) -> (Vec<(u8, u32, u32, Vec<u8>)>, Option<ChunkError>) {
+/// Kind, stream, timestamp and body.
+type Message = (u8, u32, u32, Vec<u8>);
+
+/// The messages, and how it ended.
+fn read(bytes: &[u8], portion: usize) -> (Vec<Message>, Option<ChunkError>) {
     let mut reader = ChunkReader::new();
     reader.allow_media();
     let mut messages = Vec::new();
