@@ -59,7 +59,9 @@ def test_scaling_keeps_the_secret_and_the_pods() -> None:
     assert '{"cluster.key":' in before and "containers" in before and run(*read) == before
 
 
-@pytest.mark.parametrize("value", ["replicas=2", "replica=3", "chaos=maybe", "config.apiAddress=:1"])
+@pytest.mark.parametrize(
+    "value", ["replicas=2", "replica=3", "chaos=maybe", "config.apiAddress=:1", "config.playbackAddress=:1"]
+)
 def test_the_schema_refuses(value: str) -> None:
     assert "schema" in attempt("helm", "template", CHART, IMAGE, "--set", value).stderr
 
