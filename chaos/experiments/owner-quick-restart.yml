@@ -14,4 +14,5 @@ verdict:
   probes:
     - {probe: gap-max, protocol: rtsp, tolerance: [0, 5000], aim: 700}
     - {probe: disconnects, tolerance: 0}
-    - {probe: owner-changes, tolerance: [1, 3]}
+    # The publisher may be back on the restarted node before the standby has its turn.
+    - {probe: epoch-changes, tolerance: [1, 3]}

@@ -50,6 +50,7 @@ fn figure_of(readers: &ReaderFigures<'_>, probe: &Probe, seen: &Observations, no
         ClaimsOutOfOrder => count(history::out_of_order(&seen.claims)?),
         OwnerConflicts => count(history::owner_conflicts(seen)),
         OwnerChanges => count(seen.owners().values().map(|epochs| changes(seen, epochs.values())).sum()),
+        EpochChanges => count(history::epoch_changes(seen)),
         LeaderChanges => count(changes(seen, seen.leaders.values())),
         ChangesAcknowledged => count(seen.changes.acknowledged),
         ChangesLost => count(seen.changes.lost).filter(|_| seen.changes.acknowledged > 0),

@@ -60,6 +60,13 @@ pub(crate) fn owner_conflicts(seen: &Observations) -> usize {
     ownerships.len() - epochs.len() + fell.count()
 }
 
+/// How often, since the method began, a stream got a new epoch. Its node may be the same.
+pub(crate) fn epoch_changes(seen: &Observations) -> usize {
+    let owners = seen.owners();
+    let successors = owners.values().flat_map(|epochs| epochs.values().skip(1));
+    successors.filter(|(_, at_ns)| *at_ns > seen.began_ns()).count()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -92,5 +99,15 @@ mod tests {
             seen.nodes.entry("a".into()).or_default().note_owner("cam", ("a".into(), epoch), follows_directly, 0);
         }
         assert_eq!(owner_conflicts(&seen), 2);
+    }
+
+    #[test]
+    fn a_node_that_claims_its_path_again_changes_the_epoch() {
+        let mut seen = Observations::default();
+        seen.begin(10);
+        for (watcher, epoch, at_ns, changes) in [("a", 4, 1, 0), ("a", 5, 2, 0), ("b", 5, 11, 0), ("b", 6, 12, 1)] {
+            seen.nodes.entry(watcher.into()).or_default().note_owner("cam", ("a".into(), epoch), true, at_ns);
+            assert_eq!(epoch_changes(&seen), changes, "epoch {epoch} on {watcher}");
+        }
     }
 }

@@ -60,6 +60,7 @@ pub(crate) enum Measure {
     ClaimsOutOfOrder,
     OwnerConflicts,
     OwnerChanges,
+    EpochChanges,
     LeaderChanges,
     ChangesAcknowledged,
     ChangesLost,
