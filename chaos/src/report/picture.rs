@@ -54,7 +54,8 @@ impl Picture<'_> {
                 self.bar(class, interval, row.intervals.get(index + 1).map_or(RIGHT, |next| self.x(next.from)));
             }
             for at in &row.marks {
-                let (x, y) = (self.x(*at), self.y + ROW / 2.0);
+                // On the lower edge of the gap, where it hides none of its label.
+                let (x, y) = (self.x(*at), self.y + ROW - 2.0);
                 self.shapes +=
                     &format!(r#"<circle cx="{x:.1}" cy="{y}" r="3"><title>disconnected at {at} s</title></circle>"#);
             }
