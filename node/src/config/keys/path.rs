@@ -116,6 +116,33 @@ pub(super) static RECORD: &[Key] = &[
     key("recordDeleteAfter", Duration(0, CENTURY), "1d", "Delete recordings after this time; 0s is never.")
         .shared()
         .served(),
+    key(
+        "recordDeleteWhenOff",
+        Bool,
+        "no",
+        "With `record: no`, apply `recordDeleteAfter` even if it is `1d`, its default.",
+    )
+    .shared()
+    .served(),
+    key("recordDeleteThroughLinks", Bool, "no", "Also delete recordings that are reached through a symbolic link.")
+        .shared()
+        .served(),
+    key(
+        "recordMinFree",
+        Text,
+        "auto",
+        "Disk space that recording leaves free: a size like `5G`, a share like `10%`, or `auto` (10%, at most 1G).",
+    )
+    .shared()
+    .served(),
+    key(
+        "recordWhenFull",
+        Choice(&["stop", "deleteOldest"]),
+        "stop",
+        "At `recordMinFree`, stop until space is free, or delete the oldest recordings.",
+    )
+    .shared()
+    .served(),
 ];
 
 pub(super) static PARTICULAR: &[Key] = &[
