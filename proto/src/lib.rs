@@ -12,6 +12,7 @@
 pub mod bits;
 pub mod bitstream;
 pub mod credentials;
+pub mod forwarded;
 pub mod hls;
 pub mod id;
 pub mod limits;

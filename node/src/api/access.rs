@@ -24,9 +24,9 @@ use super::{ErrorBody, failure};
 use crate::auth::web::{LoginPrompt, is_named};
 use crate::auth::{Action, AuthDecision, AuthError, AuthRequest, Authenticator, Credentials};
 use crate::config::auth::is_localhost;
-use crate::config::network::IpRange;
+use crate::config::network::{IpRange, UNKNOWN_CLIENT};
 use crate::telemetry::refusals::RefusedClient;
-use crate::web;
+use crate::web::ProxyTrust;
 
 /// Who asks, where that is known.
 #[derive(Clone, Debug)]
@@ -48,6 +48,7 @@ pub(super) struct AccessRules {
     /// Names by which this machine is asked, beside `localhost`.
     pub(super) hosts: Vec<String>,
     pub(super) trusted_proxies: Vec<IpRange>,
+    pub(super) client_address_header: Option<HeaderName>,
 }
 
 /// What browsers say of the page that asks (Fetch Metadata): `same-origin`, `same-site`, `cross-site`, or `none` for their user.
@@ -59,7 +60,8 @@ const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 /// Lets a request pass if the authenticator agrees, and if it is not somebody else who makes the client ask.
 pub(super) async fn authenticate(State(rules): State<Arc<AccessRules>>, mut request: Request, next: Next) -> Response {
     let authorization = text(request.headers(), &AUTHORIZATION);
-    let (shown, peer) = (ClientCredentials::from_header(authorization), client(&request, &rules.trusted_proxies));
+    let trust = ProxyTrust { proxies: &rules.trusted_proxies, header: rules.client_address_header.as_ref() };
+    let (shown, peer) = (ClientCredentials::from_header(authorization), client(&request, trust));
     let question = AuthRequest {
         action: Action::Api,
         path: None,
@@ -82,7 +84,7 @@ pub(super) async fn authenticate(State(rules): State<Arc<AccessRules>>, mut requ
             if user.is_none() && may_be_browser(peer, request.headers()) && !rules.is_this_machine(&request) {
                 return failure(StatusCode::FORBIDDEN, FOREIGN_HOST);
             }
-            if client(&request, &[]).ip().to_canonical().is_loopback() {
+            if peer.ip().to_canonical().is_loopback() {
                 request.extensions_mut().insert(LocalCaller);
             }
             request.extensions_mut().insert(User(user));
@@ -130,11 +132,14 @@ const FOREIGN_PAGE: &str = "cross-origin API request refused: add the page's ori
 const FOREIGN_HOST: &str = "API request refused because its Host header is not a name of this machine: use localhost or an IP address, or \
      add the name to apiAllowOrigins";
 
-/// Who asks. Without an address it is a stranger: fail closed.
-fn client(request: &Request, trusted_proxies: &[IpRange]) -> SocketAddr {
-    request.extensions().get::<ConnectInfo<SocketAddr>>().map_or(web::STRANGER, |ConnectInfo(peer)| {
-        web::admin_client(*peer, request.version(), request.headers(), trusted_proxies)
-    })
+/// The client's address. Fails closed if the connection has none.
+fn client(request: &Request, trust: ProxyTrust<'_>) -> SocketAddr {
+    request
+        .extensions()
+        .get::<ConnectInfo<SocketAddr>>()
+        .map_or(SocketAddr::new(UNKNOWN_CLIENT, 0), |ConnectInfo(peer)| {
+            trust.admin_client(*peer, request.version(), request.headers())
+        })
 }
 
 impl AccessRules {

@@ -85,6 +85,8 @@ pub struct RouterOptions {
     pub hosts: Vec<String>,
     /// Proxies whose word on the client's address is taken.
     pub trusted_proxies: Vec<IpRange>,
+    /// The only header in which they report it, if one is configured.
+    pub client_address_header: Option<axum::http::HeaderName>,
     /// Answers for the cluster; without it, `/cluster` is not there.
     pub cluster: Option<Arc<dyn ClusterSource>>,
     /// Knows the configuration; without it, `/v3/config` and `/cluster/config` are not there.
@@ -116,6 +118,7 @@ impl Default for RouterOptions {
             allow_origins: vec!["*".into()],
             hosts: Vec::new(),
             trusted_proxies: Vec::new(),
+            client_address_header: None,
             auth: None,
             cluster: None,
             config: None,
@@ -147,6 +150,7 @@ pub fn router(source: Arc<dyn ApiSource>, access: RouterOptions) -> Router {
         allow_origins: access.allow_origins,
         hosts: access.hosts,
         trusted_proxies: access.trusted_proxies,
+        client_address_header: access.client_address_header,
     });
     let probes = probes();
     let operations: Arc<[_]> = probes.operations.into_iter().chain(routes.operations).collect();

@@ -145,6 +145,7 @@ fn serve(
         allow_origins: config.api.allow_origins.clone(),
         hosts: hosts(config),
         trusted_proxies: sockets.trusted_proxies().to_vec(),
+        client_address_header: config.client_address_header.clone(),
         listeners: config.listeners().iter().map(|listener| listener.key).collect(),
     };
     let router = router(answers.node.clone(), access);

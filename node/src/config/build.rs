@@ -33,6 +33,7 @@ pub(crate) fn build(layers: &Layers) -> Config {
         auth: auth::read(layers, &paths).0,
         mode: mode(layers, &view.text("mode")),
         cluster: cluster(layers),
+        client_address_header: view.text("clientAddressHeader").parse().ok(),
         chaos: view.bool("chaos"),
         data_dir: view.path("dataDir"),
         workers: some_unless_zero(view.int("workers")),

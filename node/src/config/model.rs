@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hyper::header::HeaderName;
 use weft_cluster::stream::StartMode;
 use weft_proto::id::PathName;
 use weft_proto::media::marks::Cadence;
@@ -44,6 +45,8 @@ pub struct Config {
     pub cluster: ClusterConfig,
     /// Who may do what.
     pub auth: AuthConfig,
+    /// `clientAddressHeader`.
+    pub client_address_header: Option<HeaderName>,
     /// `chaos`: faults may be injected through the API.
     pub chaos: bool,
     /// The HTTP API.

@@ -1,6 +1,9 @@
 //! Blocks of addresses, as users and lists of trusted proxies have them.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
+
+/// The address of a client that a proxy has not identified. No real host has it, so it inherits no host's permissions.
+pub const UNKNOWN_CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 
 /// One address, or all with the same first bits: `10.0.0.0/8`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

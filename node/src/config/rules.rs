@@ -129,6 +129,11 @@ pub(super) fn report(layers: &mut Layers, path: Option<&str>, violation: Violati
 }
 
 fn trusted_proxies(layers: &mut Layers, config: &Config) {
+    let key = "clientAddressHeader";
+    let is_set = layers.global.get(key).is_some_and(|setting| setting.value != Value::Text(String::new()));
+    if is_set && config.client_address_header.is_none() {
+        layers.problem(&origin(layers, key), format!("`{key}` expects the name of one header, like `X-Real-IP`"));
+    }
     for TrustedProxies { key, ranges } in config.declarations().filter_map(|declared| declared.trusted_proxies) {
         if ranges.is_none() {
             let message = format!("`{key}` expects addresses like `10.0.0.1` or blocks like `10.0.0.0/8`");

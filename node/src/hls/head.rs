@@ -42,12 +42,11 @@ pub(super) struct RequestHead {
 impl RequestHead {
     /// Copies out of a request what is needed; the rest is to be let go before anything waits.
     pub(super) fn new<B>(server: &HlsServer, request: &Request<B>, peer: SocketAddr, secure: bool) -> Self {
-        let headers = request.headers();
+        let (headers, settings, config) = (request.headers(), server.settings.load(), server.services.config.load());
+        let trust =
+            web::ProxyTrust { proxies: &settings.trusted_proxies, header: config.client_address_header.as_ref() };
         Self {
-            peer: SocketAddr::new(
-                web::client(peer.ip(), headers, &server.settings.load().trusted_proxies),
-                peer.port(),
-            ),
+            peer: trust.client(peer, request.version(), headers),
             secure,
             port: web::port(request, secure),
             path: request.uri().path().into(),

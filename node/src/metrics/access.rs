@@ -5,7 +5,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use hyper::Method;
-use hyper::header::{AUTHORIZATION, AsHeaderName, HOST, HeaderValue, ORIGIN, USER_AGENT};
+use hyper::header::{AUTHORIZATION, AsHeaderName, HOST, HeaderName, HeaderValue, ORIGIN, USER_AGENT};
 use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
 use weft_proto::credentials::ClientCredentials;
@@ -20,6 +20,7 @@ use crate::web;
 pub(super) struct ScrapeRules {
     pub(super) allow_origins: Vec<String>,
     pub(super) trusted_proxies: Vec<IpRange>,
+    pub(super) client_address_header: Option<HeaderName>,
 }
 
 /// Why a request gets no page.
@@ -41,7 +42,8 @@ impl ScrapeRules {
     ) -> Result<bool, ScrapeRefusal> {
         let (authorization, user_agent) = (text(request, AUTHORIZATION), text(request, USER_AGENT));
         let shown = ClientCredentials::from_header(authorization);
-        let peer = web::admin_client(peer, request.version, &request.headers, &self.trusted_proxies);
+        let trust = web::ProxyTrust { proxies: &self.trusted_proxies, header: self.client_address_header.as_ref() };
+        let peer = trust.admin_client(peer, request.version, &request.headers);
         let question = AuthRequest {
             action: Action::Metrics,
             path: None,

@@ -61,7 +61,8 @@ impl HttpHandler for ScrapeHandler {
         }
         let trusted_proxies =
             config.declaration().trusted_proxies.and_then(|proxies| proxies.ranges).unwrap_or_default();
-        let rules = ScrapeRules { allow_origins: config.allow_origins, trusted_proxies };
+        let client_address_header = self.sources.services.config.load().client_address_header.clone();
+        let rules = ScrapeRules { allow_origins: config.allow_origins, trusted_proxies, client_address_header };
         let (mut response, has_token) = match request.method {
             Method::OPTIONS => (text(StatusCode::NO_CONTENT, ""), false),
             _ => match rules.check(&*self.sources.auth, &request, peer).await {

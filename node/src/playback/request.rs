@@ -180,7 +180,9 @@ impl PlaybackRequest {
     }
 
     fn client(&self) -> SocketAddr {
-        SocketAddr::new(web::client(self.peer.ip(), &self.head.headers, &self.trusted_proxies), self.peer.port())
+        let trust =
+            web::ProxyTrust { proxies: &self.trusted_proxies, header: self.config.client_address_header.as_ref() };
+        trust.client(self.peer, self.head.version, &self.head.headers)
     }
 
     /// This server as the client reaches it, without a slash at the end.

@@ -1,68 +1,24 @@
 //! HTTP for browsers and players: on the workers, within bounds, each server with its own answers.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-
 use axum::http::header::{
     ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_ORIGIN, HOST, VARY, X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, HeaderValue, Request, Version};
+use axum::http::{HeaderMap, HeaderValue, Request};
 
 use crate::auth::web::allow_origin;
-use crate::config::network::IpRange;
 
 mod body;
 mod listener;
 pub mod page;
 mod plain_request;
+mod proxy;
 pub mod redirect;
 mod write_timeout;
 
 pub use body::Body;
 pub use listener::{HttpHandler, HttpOptions, accept};
-
-/// The client that a proxy speaks for: the last address of `X-Forwarded-For` that is no trusted proxy's own. All lines of it are one
-/// list: HAProxy adds a line of its own behind whatever the client has sent.
-pub fn client(peer: IpAddr, headers: &HeaderMap, trusted_proxies: &[IpRange]) -> IpAddr {
-    let trusted = |address: IpAddr| trusted_proxies.iter().any(|range| range.contains(address));
-    let mut client = peer;
-    let lines = headers.get_all("x-forwarded-for").iter().rev();
-    for hop in lines.flat_map(|line| line.to_str().unwrap_or_default().rsplit(',')) {
-        if !trusted(client) {
-            break;
-        }
-        let Ok(address) = hop.trim().parse::<IpAddr>() else { break };
-        client = address.to_canonical();
-    }
-    client
-}
-
-/// An address that has no rights of its own.
-pub const STRANGER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
-
-/// Like [`client`], for servers that give this machine more rights than others: nobody is on this machine through a proxy.
-pub fn admin_client(
-    peer: SocketAddr,
-    version: Version,
-    headers: &HeaderMap,
-    trusted_proxies: &[IpRange],
-) -> SocketAddr {
-    const FORWARDED: [&str; 7] = [
-        "forwarded",
-        "via",
-        "x-forwarded-for",
-        "x-forwarded-host",
-        "x-forwarded-proto",
-        "x-forwarded-server",
-        "x-real-ip",
-    ];
-    // nginx 1.22 forwards by HTTP/1.0 and adds no header unless it is told to.
-    if version >= Version::HTTP_11 && !FORWARDED.iter().any(|name| headers.contains_key(*name)) {
-        return peer;
-    }
-    let client = client(peer.ip(), headers, trusted_proxies);
-    if client.to_canonical().is_loopback() { STRANGER } else { SocketAddr::new(client, peer.port()) }
-}
+pub use proxy::ProxyTrust;
 
 /// The port under which the client knows this node.
 pub fn port<B>(request: &Request<B>, secure: bool) -> u16 {
@@ -133,23 +89,5 @@ mod tests {
             assert_eq!(seen(other), "", "{other}");
         }
         assert_eq!(prefix(&HeaderMap::new()), "");
-    }
-
-    #[test]
-    fn whoever_stands_behind_a_proxy_does_not_choose_his_address() {
-        let proxies = [IpRange::parse("10.0.0.0/8").unwrap()];
-        let seen = |peer: &str, lines: &[&str]| {
-            let lines = lines.iter().map(|line| ("x-forwarded-for".parse().unwrap(), line.parse().unwrap()));
-            client(peer.parse().unwrap(), &HeaderMap::from_iter(lines), &proxies).to_string()
-        };
-        assert_eq!(seen("10.0.0.1", &["192.0.2.9"]), "192.0.2.9");
-        assert_eq!(seen("10.0.0.1", &["127.0.0.1, 192.0.2.9, 10.0.0.2"]), "192.0.2.9");
-        assert_eq!(
-            seen("10.0.0.1", &["127.0.0.1", "192.0.2.9"]),
-            "192.0.2.9",
-            "a line of the client's own stands first"
-        );
-        assert_eq!(seen("192.0.2.5", &["127.0.0.1"]), "192.0.2.5", "nobody trusts this one");
-        assert_eq!(seen("10.0.0.1", &[]), "10.0.0.1");
     }
 }

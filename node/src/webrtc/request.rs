@@ -128,13 +128,12 @@ impl Route {
 
 impl RequestHead {
     fn new<B>(server: &WebrtcServer, request: &Request<B>, peer: SocketAddr, secure: bool) -> Self {
-        let headers = request.headers();
+        let (headers, settings, config) = (request.headers(), server.settings.load(), server.services.config.load());
+        let trust =
+            web::ProxyTrust { proxies: &settings.trusted_proxies, header: config.client_address_header.as_ref() };
         let text = |name| headers.get(name).and_then(|value| value.to_str().ok()).map(str::to_owned);
         Self {
-            peer: SocketAddr::new(
-                web::client(peer.ip(), headers, &server.settings.load().trusted_proxies),
-                peer.port(),
-            ),
+            peer: trust.client(peer, request.version(), headers),
             secure,
             port: web::port(request, secure),
             prefix: web::prefix(headers).to_owned(),

@@ -12,7 +12,7 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::config::network::IpRange;
+use crate::config::network::{IpRange, UNKNOWN_CLIENT};
 use crate::limits::{HANDSHAKE_TIMEOUT, PROXY_HEADER_BYTES_MAX};
 
 /// The longest header of version 1 (section 2.1).
@@ -27,8 +27,10 @@ pub async fn client(stream: &mut TcpStream, peer: SocketAddr, trusted: &[IpRange
         return Ok(peer);
     }
     let said = timeout(HANDSHAKE_TIMEOUT, read(stream)).await.map_err(|_| io::ErrorKind::TimedOut)??;
-    let client = said.unwrap_or(peer);
-    Ok(SocketAddr::new(client.ip().to_canonical(), client.port()))
+    let Some(client) = said else { return Ok(SocketAddr::new(peer.ip().to_canonical(), peer.port())) };
+    // A forwarded loopback address may belong to another machine.
+    let address = Some(client.ip().to_canonical()).filter(|address| !address.is_loopback());
+    Ok(SocketAddr::new(address.unwrap_or(UNKNOWN_CLIENT), client.port()))
 }
 
 async fn read(stream: &mut TcpStream) -> io::Result<Option<SocketAddr>> {
@@ -55,7 +57,7 @@ async fn line(stream: &mut TcpStream) -> io::Result<Option<SocketAddr>> {
     Ok(match header.addresses {
         v1::Addresses::Tcp4(both) => Some((both.source_address, both.source_port).into()),
         v1::Addresses::Tcp6(both) => Some((both.source_address, both.source_port).into()),
-        v1::Addresses::Unknown => None,
+        v1::Addresses::Unknown => Some((UNKNOWN_CLIENT, 0).into()),
     })
 }
 
@@ -76,7 +78,7 @@ async fn block(stream: &mut TcpStream) -> io::Result<Option<SocketAddr>> {
         _ if header.command == v2::Command::Local => None,
         v2::Addresses::IPv4(both) => Some((both.source_address, both.source_port).into()),
         v2::Addresses::IPv6(both) => Some((both.source_address, both.source_port).into()),
-        v2::Addresses::Unspecified | v2::Addresses::Unix(_) => None,
+        v2::Addresses::Unspecified | v2::Addresses::Unix(_) => Some((UNKNOWN_CLIENT, 0).into()),
     })
 }
 
@@ -124,10 +126,8 @@ mod tests {
         let line = b"PROXY TCP4 203.0.113.7 192.0.2.1 56324 1935\r\n";
         let (client, rest) = said(line, "10.0.0.0/8").await;
         assert_eq!((client.unwrap().as_str(), &rest[..]), ("itself", &line[..]));
-        for (bytes, left) in [(&b"\x03handshake"[..], 10), (b"PROXY UNKNOWN\r\nrest", 4)] {
-            let (client, rest) = said(bytes, LOCALHOST).await;
-            assert_eq!((client.unwrap().as_str(), rest.len()), ("itself", left));
-        }
+        let (client, rest) = said(b"\x03handshake", LOCALHOST).await;
+        assert_eq!((client.unwrap().as_str(), rest.len()), ("itself", 10));
         let local = b"\r\n\r\n\0\r\nQUIT\n\x20\x00\x00\x00";
         assert_eq!(said(local, LOCALHOST).await.0.unwrap(), "itself");
     }
@@ -138,6 +138,15 @@ mod tests {
         let much = b"\r\n\r\n\0\r\nQUIT\n\x21\x11\xff\xff";
         for bytes in [&b"PROXY TCP4 x y 1 2\r\n"[..], b"PROXY", &long, much, b"\r\n\r\n\0\r\nQUIX\n\x21\x11\0\0"] {
             assert!(said(bytes, LOCALHOST).await.0.is_err(), "{bytes:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn unnamed_and_loopback_clients_are_unknown() {
+        let unspecified = b"\r\n\r\n\0\r\nQUIT\n\x21\x00\x00\x00rest";
+        for bytes in [&b"PROXY UNKNOWN\r\nrest"[..], b"PROXY TCP4 127.0.0.1 127.0.0.1 1 1935\r\nrest", unspecified] {
+            let (client, rest) = said(bytes, LOCALHOST).await;
+            assert!(client.unwrap().starts_with("0.0.0.0:") && rest == b"rest", "{bytes:?}");
         }
     }
 }

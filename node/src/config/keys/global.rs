@@ -79,6 +79,13 @@ pub(super) static WEFT: &[Key] = &[
     )
     .served()
     .at_restart(),
+    key(
+        "clientAddressHeader",
+        Text,
+        "",
+        "The only header in which trusted HTTP proxies report the client; empty for `X-Forwarded-For` or `X-Real-IP`.",
+    )
+    .since("0.2.0"),
     key("cluster", Section(CLUSTER), "", "Cluster settings of this node.").at_restart().served(),
 ];
 

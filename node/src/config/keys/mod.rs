@@ -227,6 +227,12 @@ impl Key {
         self
     }
 
+    /// Served since a later version.
+    pub const fn since(mut self, version: &'static str) -> Self {
+        self.since = Some(version);
+        self
+    }
+
     /// A change waits for the next start.
     pub const fn at_restart(mut self) -> Self {
         self.reload = Reload::Restart;

@@ -4,6 +4,7 @@ mod clients_are_let_in_and_refused;
 mod defaults_are_safe;
 mod endpoints_decide;
 mod jwts_are_verified;
+mod nginx_in_front;
 mod people_log_in_in_a_browser;
 mod playback_is_guarded;
 mod setup;
