@@ -15,6 +15,7 @@ mod peer_queries;
 pub(crate) mod policy;
 mod preflight;
 mod reload;
+mod reload_guard;
 mod servers;
 mod sources;
 mod start;
@@ -105,6 +106,8 @@ struct Node {
     edit_requests: mpsc::Receiver<LocalEditRequest>,
     host: Arc<DeferredOwnershipEvents>,
     source: LoadSource,
+    /// A reload that relaxes access, and waits to see whether the file is complete.
+    delayed_reload: Option<reload::DelayedReload>,
     levels: LogLevels,
     fabric: Fabric,
     policy: Arc<policy::ConfigPolicy>,
@@ -133,6 +136,7 @@ impl Node {
         let end = signal::terminated();
         let mut end = std::pin::pin!(end);
         loop {
+            let reload_at = self.delayed_reload.as_ref().map(|delayed| delayed.due);
             tokio::select! {
                 () = &mut end => break,
                 Ok(why) = &mut self.ended => {
@@ -143,6 +147,10 @@ impl Node {
                 Ok(()) = self.agreed.changed() => self.follow().await,
                 Some(request) = self.edit_requests.recv() => {
                     self.take_edit_request(request).await;
+                    watch.set(self.files());
+                }
+                () = tokio::time::sleep_until(reload_at.unwrap_or_else(tokio::time::Instant::now)), if reload_at.is_some() => {
+                    self.reload().await;
                     watch.set(self.files());
                 }
                 () = watch.changed() => {

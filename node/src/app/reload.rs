@@ -6,12 +6,14 @@
 
 use std::path::PathBuf;
 
+use tokio::time::Instant;
 use tracing::{error, info, warn};
 use weft_cluster::ownership::OwnershipClient as _;
 use weft_cluster::trace::{SpanKey, Trace};
 
+use super::reload_guard::{CONFIRM_AFTER, ReloadRisk};
 use super::{Node, access, control};
-use crate::config::{ChangedKey, Config, EffectiveConfig, keys::Reload};
+use crate::config::{ChangedKey, Config, EffectiveConfig, SharedConfig, keys::Reload};
 use crate::server::{PreparedServer, ServerError, Sockets};
 
 /// What all servers need for the next configuration.
@@ -21,6 +23,12 @@ pub(super) struct PreparedReload {
     acme: Sockets,
     metrics: Sockets,
     playback: Sockets,
+}
+
+/// A reload that is applied at `due` if the file still says the same.
+pub(super) struct DelayedReload {
+    pub(super) due: Instant,
+    shared: SharedConfig,
 }
 
 impl Node {
@@ -37,7 +45,7 @@ impl Node {
     /// Loads the configuration again and goes on with it, or says why not.
     pub(super) async fn reload(&mut self) {
         let span = Trace::Local(SpanKey::random()).root("reload configuration").fail("not reloaded: see the log");
-        let source = self.source.clone();
+        let (source, delayed) = (self.source.clone(), self.delayed_reload.take());
         let loaded = match tokio::task::spawn_blocking(move || Config::load(&source)).await {
             Ok(Ok(loaded)) => loaded,
             Ok(Err(errors)) => {
@@ -47,6 +55,19 @@ impl Node {
             Err(error) => return error!("the configuration cannot be loaded: {error}"),
         };
         let mut effective = self.over(&loaded);
+        if let Some(risk) = ReloadRisk::of(&self.effective, &effective) {
+            if !risk.can_be_intended() {
+                return error!("configuration not reloaded: {risk}; nothing changes");
+            }
+            let delayed = delayed.filter(|delayed| delayed.shared == effective.local.shared).unwrap_or_else(|| {
+                warn!("{risk}: reloading it in {} s, unless it changes again", CONFIRM_AFTER.as_secs());
+                DelayedReload { due: Instant::now() + CONFIRM_AFTER, shared: effective.local.shared.clone() }
+            });
+            if Instant::now() < delayed.due {
+                self.delayed_reload = Some(delayed);
+                return;
+            }
+        }
         // A certificate may have changed although no key has.
         match self.prepare(&effective.config) {
             Ok(prepared) => {

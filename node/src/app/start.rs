@@ -124,6 +124,7 @@ impl Node {
             edit_requests,
             host,
             source,
+            delayed_reload: None,
             levels,
             fabric,
             policy,

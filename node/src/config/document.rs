@@ -88,6 +88,12 @@ impl Document {
         serde_json::from_str(text).ok()
     }
 
+    /// Stands in for a revision that cannot be read. It may have had users, so nobody is admitted, whatever the file says.
+    pub fn closed() -> Self {
+        let global = [("authMethod".into(), "internal".into()), ("authInternalUsers".into(), Json::Array(Vec::new()))];
+        Self { edits: Edits { global: global.into(), ..Edits::default() }, ..Self::default() }
+    }
+
     /// The text.
     pub fn text(&self) -> String {
         // Maps with texts as keys: nothing of it can fail.

@@ -52,6 +52,11 @@ impl LocalConfig {
         Self { shared: SharedConfig::of(&layers), file: loaded.file.clone(), layers }
     }
 
+    /// Whether there is a file with at least one key.
+    pub const fn file_has_keys(&self) -> bool {
+        self.layers.file_has_keys
+    }
+
     /// This node's own keys of the top level that somebody set.
     pub fn own(&self) -> KeyValues {
         let own = self.layers.global.iter().filter(|(name, _)| edit::is_own(name));
@@ -187,6 +192,10 @@ pub struct ImportedConfig {
 /// Reads the text of a file under this name, as a node would that has no other settings.
 pub fn import(name: &str, text: &str) -> Result<ImportedConfig, ConfigErrors> {
     let loaded = super::load::text(name, text)?;
+    if !loaded.layers.file_has_keys {
+        let message = format!("{name} is empty: importing it would remove all paths and users");
+        return Err(ConfigErrors(vec![Problem::new(&Origin::Default, message)]));
+    }
     let shared = SharedConfig::of(&loaded.layers);
     let own = loaded.layers.global.keys().filter(|name| edit::is_own(name)).map(|name| (*name).to_owned());
     Ok(ImportedConfig { shared, own: own.collect(), warnings: loaded.warnings })
@@ -333,5 +342,19 @@ mod tests {
         );
         let error = import("f.yml", "paths: {cam: {x: 1}}\n").err().expect("wrong").to_string();
         assert!(error.starts_with("f.yml:1:") && error.contains("unknown key `x`"), "{error}");
+    }
+
+    #[test]
+    fn unreadable_access_rules_admit_nobody() {
+        let newer = [r#"{"authMethod": "ldap"}"#, r#"{"authInternalUsers": [{"user": "a", "otp": "1"}]}"#];
+        let newer = newer.map(|global| Document::parse(&format!(r#"{{"whole": {{"global": {global}}}}}"#)).unwrap());
+        for document in newer.into_iter().chain([Document::closed()]) {
+            assert_eq!(EffectiveConfig::of(local("api: yes"), 7, document).config.auth.anonymous, []);
+        }
+    }
+
+    #[test]
+    fn empty_file_is_not_imported() {
+        assert!(import("f.yml", "# nothing yet\n").err().expect("refused").to_string().contains("f.yml is empty"));
     }
 }

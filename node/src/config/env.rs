@@ -1,4 +1,4 @@
-//! `MTX_*` and `WEFT_*` environment variables as keys of the file.
+//! Environment variables as keys of the file: `WEFT_*`, `MTX_*`, and MediaMTX's older `RTSP_*`.
 //!
 //! `MTX_LOGLEVEL` is `logLevel`, `MTX_PATHDEFAULTS_MAXREADERS` is `pathDefaults.maxReaders`, `MTX_PATHS_CAM_SOURCE` is
 //! `paths.cam.source`, `WEFT_CLUSTER_BOOTSTRAP_EXPECT` is `cluster.bootstrap.expect`. `MTX_AUTHINTERNALUSERS_0_USER` is a field
@@ -17,15 +17,15 @@ pub(crate) enum EnvMapping {
     Key(String),
     /// A part of a list.
     Piece(ListOverride),
+    /// A path without keys of its own.
+    Path(String),
     /// It looks like ours but has no effect; what to say.
     Useless(String),
 }
 
 /// Finds out what a variable means. `paths` are the names that are configured already.
 pub(crate) fn meaning(variable: &str, value: &str, paths: &[&str]) -> EnvMapping {
-    let Some(name) = variable.strip_prefix("MTX_").or_else(|| variable.strip_prefix("WEFT_")) else {
-        return EnvMapping::None;
-    };
+    let Some((_, name)) = split_prefix(variable) else { return EnvMapping::None };
     // `WEFT_API` tells the admin commands which node to ask; it is never the `api` key.
     if variable == "WEFT_API" {
         return if value.contains("://") { EnvMapping::None } else { EnvMapping::Useless(API_HINT.to_owned()) };
@@ -38,10 +38,28 @@ pub(crate) fn meaning(variable: &str, value: &str, paths: &[&str]) -> EnvMapping
     if let Some(key) = dotted(name, paths) {
         return EnvMapping::Key(key);
     }
-    piece(name, paths).unwrap_or_else(|| {
+    if name == "CONFKEY" {
+        return EnvMapping::Useless(CONFKEY_HINT.to_owned());
+    }
+    let bare_path = || name.strip_prefix("PATHS_").filter(|_| value.is_empty()).map(|upper| path_name(upper, paths));
+    piece(name, paths).or_else(|| bare_path().map(EnvMapping::Path)).unwrap_or_else(|| {
         let hint = suggestion(name, keys::GLOBAL.keys().map(|key| key.name));
         EnvMapping::Useless(format!("this variable matches no configuration key; it has no effect{hint}"))
     })
+}
+
+/// The precedence of a variable's prefix, and the rest of its name.
+pub(super) fn split_prefix(variable: &str) -> Option<(usize, &str)> {
+    let mut prefixes = ["RTSP_", "MTX_", "WEFT_"].into_iter().enumerate();
+    prefixes.find_map(|(precedence, prefix)| Some((precedence, variable.strip_prefix(prefix)?)))
+}
+
+/// Whether a variable that matches no key was probably meant to restrict access.
+pub(super) fn looks_like_access_control(variable: &str) -> bool {
+    let name = split_prefix(variable).map(|(_, name)| name.replace('_', "").to_uppercase()).unwrap_or_default();
+    let path_keys = ["PUBLISHUSER", "PUBLISHPASS", "PUBLISHIP", "READUSER", "READPASS", "READIP"];
+    ["AUTHINTERNAL", "AUTHMETHOD", "AUTHHTTP", "AUTHJWT", "EXTERNALAUTH"].iter().any(|key| name.starts_with(key))
+        || path_keys.iter().any(|key| name.contains(key))
 }
 
 /// The dotted key of a variable without its prefix.
@@ -56,6 +74,8 @@ fn dotted(name: &str, paths: &[&str]) -> Option<String> {
         named(&keys::GLOBAL, name).map(str::to_owned)
     }
 }
+
+pub(super) const CONFKEY_HINT: &str = "encrypted configuration files are not supported: give Weft the decrypted file";
 
 const API_HINT: &str = "WEFT_API is the URL of a node, for the admin commands; for the key `api` use MTX_API";
 
@@ -116,9 +136,13 @@ fn named(table: &'static KeyTable, upper: &str) -> Option<&'static str> {
 fn path_key(rest: &str, paths: &[&str]) -> Option<String> {
     let (upper, key) = rest.rsplit_once('_')?;
     let key = named(&keys::PATH, key)?;
+    Some(format!("paths.{}.{key}", path_name(upper, paths)))
+}
+
+/// The configured path that a part of a variable's name refers to, or else a new path in lower case.
+fn path_name(upper: &str, paths: &[&str]) -> String {
     let same = |name: &&&str| name.replace(|c: char| !c.is_ascii_alphanumeric(), "_").eq_ignore_ascii_case(upper);
-    let name = paths.iter().find(same).map_or_else(|| upper.to_lowercase(), |name| (*name).to_owned());
-    Some(format!("paths.{name}.{key}"))
+    paths.iter().find(same).map_or_else(|| upper.to_lowercase(), |name| (*name).to_owned())
 }
 
 fn cluster_key(rest: &str) -> Option<String> {

@@ -53,6 +53,8 @@ pub(crate) struct Layers {
     pub(crate) sections: BTreeMap<String, Setting>,
     /// Whether the file has a `paths` key, so that it alone says which paths there are.
     pub(crate) file_has_paths: bool,
+    /// Whether there is a file with at least one key.
+    pub(crate) file_has_keys: bool,
     /// What was said of keys of the top level before an edit of the API was laid over them.
     pub(crate) beneath: BTreeMap<String, Option<Value>>,
     /// Global keys whose value was refused: rules between keys leave them alone.
@@ -91,6 +93,7 @@ impl Layers {
     /// Lays a whole file over what is there.
     pub(crate) fn apply_file(&mut self, root: &YamlNode) {
         if let YamlValue::Map(entries) = &root.body {
+            self.file_has_keys = !entries.is_empty();
             self.file_has_paths = entries.iter().any(|entry| entry.key == "paths");
         }
         self.apply_map(KeyLevel::Global, root);

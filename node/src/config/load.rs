@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::auth::Action;
 use super::encoding::DecodedText;
 use super::error::{ConfigErrors, Location, Origin, Problem, SourceFile};
 use super::layers::{KeyLevel, Layers};
@@ -73,7 +74,7 @@ impl LoadSource {
     /// The places of a node that is started without a flag.
     pub fn standard() -> Self {
         let environment = std::env::vars_os()
-            .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+            .map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned()))
             .collect();
         let search = CONFIG_SEARCH.iter().map(PathBuf::from).collect();
         Self { file: None, search, environment, ..Self::default() }
@@ -86,7 +87,7 @@ impl LoadSource {
 }
 
 impl Config {
-    /// Loads the configuration. Defaults give way to the file, the file to the environment (`WEFT_*` over `MTX_*`), and
+    /// Loads the configuration. Defaults give way to the file, the file to the environment (`WEFT_*` over `MTX_*` over `RTSP_*`), and
     /// the environment to the command line. All errors are reported at once.
     ///
     /// Reads files: not for a worker thread.
@@ -124,7 +125,12 @@ pub(crate) fn text(name: &str, text: &str) -> Result<LoadedConfig, ConfigErrors>
 
 fn finish(mut layers: Layers, file: Option<PathBuf>) -> Result<LoadedConfig, ConfigErrors> {
     let config = build::build(&layers);
+    refuse_ignored_access_control(&mut layers, &config);
     rules::check(&mut layers, &config);
+    if let Some(file) = file.as_ref().filter(|_| !layers.file_has_keys) {
+        let message = format!("{} is empty: the defaults apply", file.display());
+        layers.warnings.push(Problem::new(&Origin::Default, message));
+    }
     let settings = FlatSettings::of(&layers);
     let (mut problems, mut warnings) = (std::mem::take(&mut layers.problems), std::mem::take(&mut layers.warnings));
     sort(&mut problems);
@@ -133,6 +139,20 @@ fn finish(mut layers: Layers, file: Option<PathBuf>) -> Result<LoadedConfig, Con
         Ok(LoadedConfig { config, warnings, settings, file, layers })
     } else {
         Err(ConfigErrors(problems))
+    }
+}
+
+/// A misspelt variable is normally a warning. It is an error if it was meant to restrict a node that would now start open.
+fn refuse_ignored_access_control(layers: &mut Layers, config: &Config) {
+    if ![Action::Publish, Action::Read].into_iter().all(|action| config.auth.is_open_on_all_paths(action)) {
+        return;
+    }
+    let is_ignored = |warning: &mut Problem| {
+        matches!(&warning.origin, Origin::Environment(variable) if env::looks_like_access_control(variable))
+            && warning.message.contains("has no effect")
+    };
+    for Problem { origin, message } in layers.warnings.extract_if(.., is_ignored) {
+        layers.problems.push(Problem::new(&origin, format!("everybody could publish and read, because {message}")));
     }
 }
 
@@ -169,17 +189,23 @@ fn apply_text(layers: &mut Layers, name: &Path, saved: DecodedText) {
 fn apply_environment(layers: &mut Layers, variables: &[(String, String)]) {
     let configured: Vec<String> = layers.paths.keys().cloned().collect();
     let configured: Vec<&str> = configured.iter().map(String::as_str).chain(["all_others"]).collect();
-    // Sorted, so that `WEFT_*` comes after `MTX_*` and the result does not depend on the order of the environment.
+    // Sorted, so that the result does not depend on the order of the environment.
     let mut variables: Vec<_> = variables.iter().collect();
-    variables.sort();
+    variables.sort_by_key(|(name, _)| env::split_prefix(name));
+    let file_is_invalid = !layers.problems.is_empty();
     let mut pieces = BTreeMap::new();
     for (name, value) in variables {
         let origin = Origin::Environment(name.clone());
         match env::meaning(name, value, &configured) {
             env::EnvMapping::None => {}
+            env::EnvMapping::Useless(why) if why == env::CONFKEY_HINT && file_is_invalid => {
+                layers.problem(&origin, why);
+            }
+            env::EnvMapping::Useless(why) => layers.warnings.push(Problem::new(&origin, why)),
+            _ if value.contains(char::REPLACEMENT_CHARACTER) => layers.problem(&origin, "the value is not valid UTF-8"),
+            env::EnvMapping::Path(path) => layers.add_path(&path, &origin),
             env::EnvMapping::Key(key) => layers.apply_key(&key, &origin, value),
             env::EnvMapping::Piece(piece) => drop(pieces.insert(piece, (name.clone(), value.clone()))),
-            env::EnvMapping::Useless(why) => layers.warnings.push(Problem::new(&origin, why)),
         }
     }
     // A list as a whole first, then its parts.

@@ -17,6 +17,8 @@ mod effective;
 pub mod encoding;
 mod env;
 mod env_lists;
+#[cfg(test)]
+mod env_tests;
 mod error;
 pub mod filler;
 pub mod hooks;

@@ -22,15 +22,15 @@ pub(in crate::app) fn begin(loaded: &LoadedConfig, cluster: &Cluster, agrees: &w
         Some((revision, Some(document))) => (revision, document),
         Some((revision, None)) => {
             // Not in force, so that nobody builds a change upon it.
-            error!(revision, "cannot read the stored configuration: using this node's file");
-            (0, Document::default())
+            error!(revision, "cannot read the stored configuration, so no client is admitted: upgrade this node");
+            (0, Document::closed())
         }
         None => (0, Document::default()),
     };
     let effective = EffectiveConfig::of(Arc::new(LocalConfig::of(loaded)), revision, document);
     let is_new = |warning: &&Problem| !loaded.warnings.iter().any(|known| known.message == warning.message);
     effective.warnings.iter().filter(is_new).for_each(|warning| warn!("{warning}"));
-    if !effective.document.edits.is_empty() {
+    if revision > 0 && !effective.document.edits.is_empty() {
         info!(revision, "changes made through the API override the configuration file");
     }
     effective

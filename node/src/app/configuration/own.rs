@@ -9,6 +9,7 @@ use tracing::{error, warn};
 use super::LocalEditRequest;
 use crate::api::ConfigError;
 use crate::app::Node;
+use crate::app::reload_guard::ReloadRisk;
 use crate::config::{Config, ConfigErrors, EditError, KeyValues, LoadSource, LoadedConfig};
 use crate::sys;
 
@@ -103,6 +104,13 @@ impl Node {
         let loaded = tokio::task::spawn_blocking(move || Config::load(&with)).await.map_err(internal)?;
         let loaded = loaded.map_err(|errors| invalid(&errors))?;
         let effective = self.over(&loaded);
+        // The file was read again, and may be half written.
+        if let Some(risk) = ReloadRisk::of(&self.effective, &effective).filter(|risk| {
+            // `api: yes` opens the API by intent, without any change of the file.
+            *risk != ReloadRisk::Opens || effective.local.shared != self.effective.local.shared
+        }) {
+            return Err(ConfigError::Unavailable(format!("{risk}: try again when it has been reloaded")));
+        }
         let prepared = self
             .prepare(&effective.config)
             .map_err(|failure| ConfigError::Edit(EditError::Invalid(failure.to_string())))?;

@@ -26,6 +26,8 @@ pub(in crate::config) fn read(layers: &Layers, paths: &Paths) -> (AuthConfig, Ve
     let is_api_explicit = keys.is_set("api") && keys.bool("api");
     let mut reader = AuthReader { layers, keys, problems: Vec::new() };
     let (anonymous, method) = match reader.keys.text("authMethod").as_str() {
+        // A newer release may have committed a value that this one cannot read. The default in its place would be open.
+        _ if layers.refused.iter().any(|key| restricts_access(key)) => (Vec::new(), AuthMethod::Internal(Vec::new())),
         "http" => (reader.exclusions("authHTTPExclude"), reader.endpoint()),
         "jwt" => (reader.exclusions("authJWTExclude"), AuthMethod::Jwt(reader.issuers())),
         _ => reader.users(paths),
@@ -39,6 +41,11 @@ pub(super) fn path_credentials(layers: &Layers) -> Option<(&'static str, &Settin
     let is_empty = |value: &Value| *value == Value::Text(String::new()) || *value == Value::List(Vec::new());
     let mut settings = levels.flatten().map(|(key, setting)| (*key, setting));
     settings.find(|(key, setting)| PATH_KEYS.iter().any(|(_, keys)| keys.contains(key)) && !is_empty(&setting.value))
+}
+
+fn restricts_access(key: &str) -> bool {
+    ["authMethod", "authInternalUsers", "authJWTIssuer", "authJWTAudience"].contains(&key)
+        || PATH_KEYS.iter().any(|(_, keys)| keys.contains(&key))
 }
 
 struct AuthReader<'a> {

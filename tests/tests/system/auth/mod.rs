@@ -7,6 +7,7 @@ mod jwts_are_verified;
 mod nginx_in_front;
 mod people_log_in_in_a_browser;
 mod playback_is_guarded;
-mod setup;
+mod reloads_stay_closed;
+pub(crate) mod setup;
 mod users_are_the_clusters;
 mod who_guesses_gets_nowhere;

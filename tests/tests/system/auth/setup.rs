@@ -74,6 +74,13 @@ pub(super) fn user(action: &str) -> Value {
     json!({"user": action, "pass": PASSWORD, "permissions": [{"action": action}]})
 }
 
+/// Sends a request to the API with the node's token.
+pub(crate) fn send_json(server: &Server, method: &str, route: &str, body: &str) -> http::Answer {
+    let token = std::fs::read_to_string(server.folder().join("data/api.token")).unwrap();
+    let header = format!("Authorization: Bearer {}\r\n", token.trim());
+    http::send_with(method, server.api_address(), route, &header, body, Duration::from_secs(20)).unwrap()
+}
+
 /// Sends a GET from `127.0.0.HOST`, under a name that the node does not know.
 pub(super) fn send_from(host: u8, server: SocketAddr, target: &str, headers: &str) -> Raw {
     let mut raw = Raw::connect_from(Ipv4Addr::new(127, 0, 0, host), server).expect("connect");
