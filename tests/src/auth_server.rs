@@ -123,7 +123,7 @@ impl State {
     fn jwks(&self) -> Value {
         let (x, y) = self.key.public_key().as_ref()[1..].split_at(32);
         let (x, y, kid) = (BASE64.encode(x), BASE64.encode(y), self.key_id.to_string());
-        json!({"keys": [{"kty": "unknown"}, {"kty": "EC", "crv": "P-256", "kid": kid, "x": x, "y": y}]})
+        json!({"keys": [{"kty": "EC", "crv": "P-521", "kid": "large"}, {"kty": "EC", "crv": "P-256", "kid": kid, "x": x, "y": y}]})
     }
 }
 

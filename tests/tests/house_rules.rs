@@ -203,7 +203,7 @@ fn modules_of_the_cluster_use_only_lower_floors() {
 fn modules_of_proto_use_only_lower_floors() {
     let floors = [
         "limits bits query time",
-        "id credentials",
+        "id credentials forwarded",
         "media",
         "bitstream",
         "rtp",

@@ -36,15 +36,17 @@ impl AuthServerClient {
         }
     }
 
+    /// The server's name in the log. The rest of the URL may hold secrets.
+    pub(super) fn origin(&self) -> String {
+        self.url.origin().ascii_serialization()
+    }
+
     /// Tells the operator what clients are not told.
     pub(super) fn failed(&self, why: impl Display) -> AuthError {
         let mut warned_at = self.warned_at.lock();
         if warned_at.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
             *warned_at = Some(Instant::now());
-            warn!(
-                server = self.url.origin().ascii_serialization(),
-                "request to the authentication server failed: {why}"
-            );
+            warn!(server = self.origin(), "request to the authentication server failed: {why}");
         }
         AuthError::Unavailable
     }

@@ -14,6 +14,10 @@ pub enum AuthError {
     Forbidden,
     /// The token is no JWT, or no known key has signed it.
     InvalidToken,
+    /// The issuer publishes the token's key in a form or size that is not supported.
+    UnusableKey,
+    /// The token is signed with an algorithm that is not supported.
+    UnsupportedAlgorithm,
     /// The present is outside the token's `nbf` and `exp`.
     ExpiredToken,
     /// The token has another issuer or audience.
@@ -50,6 +54,8 @@ impl AuthError {
             Self::Denied => "refused by the authentication server: check the credentials and the path",
             Self::Forbidden => "no permission for this action or path: check the path, or ask for the permission",
             Self::InvalidToken => "the token is not a JWT signed by a known key: check that it is complete",
+            Self::UnusableKey => "the server cannot use the key that signed the token: its log says why",
+            Self::UnsupportedAlgorithm => "the token's algorithm is not supported: use RS, PS, ES256, ES384 or EdDSA",
             Self::ExpiredToken => "the token has expired or is not valid yet: get a new one",
             Self::ForeignToken => "the token has another issuer or audience: get one for this server",
             Self::NoPermissionsClaim => "the token lists no permissions: add the claim that authJWTClaimKey names",

@@ -10,9 +10,11 @@ use jsonwebtoken::{DecodingKey, Header};
 use serde_json::Value as Json;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::time::Instant;
+use tracing::warn;
 
 use super::AuthError;
 use super::client::AuthServerClient;
+use super::jwk::{JwkError, VerifyingKey, is_for_encryption};
 use crate::config::auth::IssuerConfig;
 use crate::worker::admission::WaitGuard;
 
@@ -23,38 +25,38 @@ pub(super) struct JwksCache {
     keys: ArcSwapOption<Jwks>,
     /// When the last fetch ended; locked while one runs.
     last_fetch: Arc<Mutex<Option<Instant>>>,
+    /// When the last fetch ended, if it failed.
+    failed_at: parking_lot::Mutex<Option<Instant>>,
 }
 
-/// A key set as it was fetched.
+/// A key set as it was fetched. Each key has its `kid`.
 pub(super) struct Jwks {
-    keys: Vec<VerifyingKey>,
+    keys: Vec<(Option<String>, VerifyingKey)>,
+    unusable: Vec<(Option<String>, JwkError)>,
     fetched_at: Instant,
-}
-
-struct VerifyingKey {
-    id: Option<String>,
-    key: DecodingKey,
 }
 
 impl JwksCache {
     pub(super) fn new(config: &IssuerConfig) -> Arc<Self> {
-        let client = AuthServerClient::new(&config.jwks);
-        Arc::new(Self { client, refresh: config.refresh, keys: ArcSwapOption::empty(), last_fetch: Arc::default() })
+        let (client, (keys, last_fetch, failed_at)) = (AuthServerClient::new(&config.jwks), Default::default());
+        Arc::new(Self { client, refresh: config.refresh, keys, last_fetch, failed_at })
     }
 
-    /// The keys to try a token with. Only a token whose key is unknown waits, in the place that `wait` gives it.
+    /// The keys to try a token with. If they must be fetched first, the client waits in the slot that `wait` gives it.
     pub(super) async fn get(
         self: &Arc<Self>,
         header: &Header,
         wait: impl FnOnce() -> Option<WaitGuard>,
     ) -> Result<Arc<Jwks>, AuthError> {
         if let Some(jwks) = self.keys.load_full().filter(|jwks| jwks.candidates(header).next().is_some()) {
-            if jwks.fetched_at.elapsed() >= self.refresh
-                && let Ok(last_fetch) = self.last_fetch.clone().try_lock_owned()
-            {
-                tokio::spawn(self.clone().update(last_fetch));
+            if jwks.fetched_at.elapsed() < self.refresh {
+                return Ok(jwks);
             }
-            return Ok(jwks);
+            // An old key may have been withdrawn, so it is used only while the issuer is known to be down.
+            if self.failed_at.lock().is_some_and(|at| at.elapsed() < OUTAGE_ASSUMED_FOR) {
+                self.fetch_in_background();
+                return Ok(jwks);
+            }
         }
         let _waiting = wait().ok_or(AuthError::Busy)?;
         let last_fetch = self.last_fetch.clone().lock_owned().await;
@@ -63,11 +65,21 @@ impl JwksCache {
         self.keys.load_full().ok_or(AuthError::Unavailable)
     }
 
+    /// Starts a fetch, unless one is running or has just ended.
+    pub(super) fn fetch_in_background(self: &Arc<Self>) {
+        if let Ok(last_fetch) = self.last_fetch.clone().try_lock_owned() {
+            tokio::spawn(self.clone().update(last_fetch));
+        }
+    }
+
     async fn update(self: Arc<Self>, mut last_fetch: OwnedMutexGuard<Option<Instant>>) {
         if last_fetch.is_some_and(|at| at.elapsed() < FETCH_PAUSE) {
             return;
         }
-        if let Ok(jwks) = self.fetch().await {
+        let fetched = self.fetch().await;
+        *self.failed_at.lock() = fetched.is_err().then(Instant::now);
+        if let Ok(jwks) = fetched {
+            self.warn_of_new_problems(&jwks);
             self.keys.store(Some(Arc::new(jwks)));
         }
         *last_fetch = Some(Instant::now());
@@ -80,26 +92,48 @@ impl JwksCache {
         }
         Jwks::parse(response.body()).ok_or_else(|| self.client.failed("the response is no JWKS: use the `jwks_uri`"))
     }
+
+    fn warn_of_new_problems(&self, jwks: &Jwks) {
+        let (previous, server) = (self.keys.load_full(), self.client.origin());
+        let is_new = |key: &&_| previous.as_ref().is_none_or(|previous| !previous.unusable.contains(key));
+        for (kid, error) in jwks.unusable.iter().filter(is_new) {
+            warn!(server, kid, "a key of the JWKS cannot be used: {error}");
+        }
+        if jwks.keys.is_empty() && previous.is_none_or(|previous| !previous.keys.is_empty()) {
+            warn!(server, "the JWKS has no usable signing key, so all tokens of this issuer are refused");
+        }
+    }
 }
 
 impl Jwks {
-    /// Skips keys that cannot verify a signature: Keycloak lists one for encryption.
     fn parse(body: &[u8]) -> Option<Self> {
         let set: Json = serde_json::from_slice(body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body)).ok()?;
-        let read = |jwk: &Json| {
-            let key = DecodingKey::from_jwk(&serde_json::from_value(jwk.clone()).ok()?).ok()?;
-            (jwk["use"] != "enc").then(|| VerifyingKey { id: jwk["kid"].as_str().map(str::to_owned), key })
-        };
-        Some(Self { keys: set["keys"].as_array()?.iter().filter_map(read).collect(), fetched_at: Instant::now() })
+        let mut jwks = Self { keys: Vec::new(), unusable: Vec::new(), fetched_at: Instant::now() };
+        for jwk in set["keys"].as_array()?.iter().filter(|jwk| !is_for_encryption(jwk)) {
+            let id = jwk["kid"].as_str().map(str::to_owned);
+            match VerifyingKey::parse(jwk) {
+                Ok(key) => jwks.keys.push((id, key)),
+                Err(error) => jwks.unusable.push((id, error)),
+            }
+        }
+        Some(jwks)
     }
 
-    /// The keys that may have signed a token. The family must fit, or a public key could be used as an HMAC secret.
+    /// The keys that may have signed a token.
     pub(super) fn candidates(&self, header: &Header) -> impl Iterator<Item = &DecodingKey> {
-        let is_named = |key: &&VerifyingKey| header.kid.is_none() || key.id.is_none() || key.id == header.kid;
-        let keys = self.keys.iter().filter(is_named).map(|key| &key.key);
-        keys.filter(|key| key.family().algorithms().contains(&header.alg))
+        let named = self.keys.iter().filter(|(id, _)| header.kid.is_none() || id.is_none() || *id == header.kid);
+        named.filter(|(_, key)| key.algorithms.contains(&header.alg)).map(|(_, key)| &key.key)
+    }
+
+    /// The error for a token that no key verifies.
+    pub(super) fn refusal(&self, header: &Header) -> AuthError {
+        let is_unusable = self.keys.is_empty() || self.unusable.iter().any(|(id, _)| id.is_some() && *id == header.kid);
+        if is_unusable { AuthError::UnusableKey } else { AuthError::InvalidToken }
     }
 }
 
 /// Strangers can name unknown keys; this bounds what they cause at the issuer.
 const FETCH_PAUSE: Duration = Duration::from_secs(2);
+
+/// After a failed fetch, tokens with a known key do not wait for the next one for this long.
+const OUTAGE_ASSUMED_FOR: Duration = Duration::from_secs(60);

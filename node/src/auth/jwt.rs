@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{Header, Validation};
 use serde_json::Value as Json;
@@ -26,7 +28,14 @@ pub(super) async fn verify(
     admission: &Arc<Admission>,
 ) -> Result<(Arc<str>, Grant), AuthError> {
     // Unverified, it only chooses the keys: one issuer cannot sign for another.
-    let unverified = jsonwebtoken::dangerous::insecure_decode::<Json>(token).map_err(|_| AuthError::InvalidToken)?;
+    let Ok(unverified) = jsonwebtoken::dangerous::insecure_decode::<Json>(token) else {
+        let error = refusal_of_unreadable(token);
+        if error == AuthError::UnsupportedAlgorithm {
+            // The fetch logs which key is the cause.
+            issuers.iter().for_each(|issuer| issuer.keys.fetch_in_background());
+        }
+        return Err(error);
+    };
     let mut error = AuthError::ForeignToken;
     for issuer in issuers {
         if issuer.config.issuer.as_ref().is_some_and(|name| unverified.claims["iss"] != **name) {
@@ -42,6 +51,14 @@ pub(super) async fn verify(
     Err(error)
 }
 
+/// The library cannot even decode the header of a token that is signed with P-521.
+fn refusal_of_unreadable(token: &str) -> AuthError {
+    let header = token.split('.').next().and_then(|header| URL_SAFE_NO_PAD.decode(header).ok());
+    let header: Option<Json> = header.and_then(|header| serde_json::from_slice(&header).ok());
+    let is_unsupported = header.is_some_and(|header| matches!(header["alg"].as_str(), Some("ES512" | "ES256K")));
+    if is_unsupported { AuthError::UnsupportedAlgorithm } else { AuthError::InvalidToken }
+}
+
 /// The time until a second after 1970; zero once it has come.
 pub(super) fn time_until(expires: u64) -> Duration {
     Duration::from_secs(expires).saturating_sub(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
@@ -55,8 +72,8 @@ impl JwtIssuer {
     fn claims(&self, token: &str, header: &Header, jwks: &Jwks) -> Result<Json, AuthError> {
         let mut validation = Validation::new(header.alg);
         validation.required_spec_claims.clear();
-        validation.leeway = CLOCK_SKEW_SECONDS;
-        validation.validate_nbf = true;
+        // `authorize` checks the times, because the library refuses `null` in them.
+        validation.validate_exp = false;
         validation.validate_aud = self.config.audience.is_some();
         if let Some(audience) = &self.config.audience {
             validation.set_audience(&[audience]);
@@ -65,17 +82,18 @@ impl JwtIssuer {
         for key in jwks.candidates(header) {
             return match jsonwebtoken::decode(token, key, &validation).map_err(|error| error.into_kind()) {
                 Ok(data) => Ok(data.claims),
-                Err(ErrorKind::ExpiredSignature | ErrorKind::ImmatureSignature) => Err(AuthError::ExpiredToken),
                 Err(ErrorKind::InvalidAudience | ErrorKind::MissingRequiredClaim(_)) => Err(AuthError::ForeignToken),
                 Err(_) => continue,
             };
         }
-        Err(AuthError::InvalidToken)
+        Err(jwks.refusal(header))
     }
 
     fn authorize(&self, claims: &Json, access: &Access<'_>) -> Result<(Arc<str>, Grant), AuthError> {
-        let expires = claims["exp"].as_f64().map(|seconds| seconds as u64);
-        if expires.is_some_and(|at| time_until(at).is_zero()) {
+        let (not_before, expires) = (numeric_date(&claims["nbf"])?, numeric_date(&claims["exp"])?);
+        if expires.is_some_and(|at| time_until(at).is_zero())
+            || not_before.is_some_and(|at| time_until(at) > CLOCK_SKEW)
+        {
             return Err(AuthError::ExpiredToken);
         }
         let permissions = match &claims[&self.config.claim_key] {
@@ -87,9 +105,18 @@ impl JwtIssuer {
         if !permissions.iter().flat_map(Permission::parse).any(|permission| permission.allows(access)) {
             return Err(AuthError::Forbidden);
         }
+        let expires = expires.filter(|_| self.config.expiry_ends_sessions);
         Ok((claims["sub"].as_str().unwrap_or_default().into(), Grant::Jwt { issuer: self.config.revision, expires }))
     }
 }
 
+/// Seconds after 1970. Serializers write `null` for a claim that is not set.
+fn numeric_date(claim: &Json) -> Result<Option<u64>, AuthError> {
+    if claim.is_null() {
+        return Ok(None);
+    }
+    claim.as_f64().map(|seconds| Some(seconds as u64)).ok_or(AuthError::InvalidToken)
+}
+
 /// A fresh token is valid although the issuer's clock is this far ahead. Expiry is exact.
-const CLOCK_SKEW_SECONDS: u64 = 5;
+const CLOCK_SKEW: Duration = Duration::from_secs(5);

@@ -10,6 +10,7 @@
 mod client;
 mod endpoint;
 mod error;
+mod jwk;
 mod jwks;
 mod jwt;
 mod lease;

@@ -227,7 +227,7 @@ impl Layers {
             return;
         }
         if let Some(expression) = name.strip_prefix('~') {
-            if let Err(error) = regex::Regex::new(expression) {
+            if let Err(error) = super::pattern::compile(expression) {
                 let reason = error.to_string().lines().last().unwrap_or_default().to_owned();
                 self.problem(origin, format!("`{name}` is not a regular expression: {reason}"));
             }

@@ -33,6 +33,7 @@ mod misplaced;
 mod model;
 pub mod network;
 mod paths;
+mod pattern;
 pub mod pem;
 pub mod protected;
 pub mod record;

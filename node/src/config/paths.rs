@@ -24,7 +24,7 @@ impl Paths {
     pub(crate) fn new(named: BTreeMap<String, PathConfig>) -> Self {
         let catch_all = named.keys().find(|name| is_last(name)).cloned();
         let patterns = named.keys().filter(|name| !is_last(name)).filter_map(|name| {
-            let expression = Regex::new(name.strip_prefix('~')?).ok()?;
+            let expression = super::pattern::compile(name.strip_prefix('~')?).ok()?;
             Some((name.clone(), expression))
         });
         Self { patterns: patterns.collect(), catch_all, named }

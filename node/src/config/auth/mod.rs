@@ -73,6 +73,8 @@ pub struct IssuerConfig {
     pub issuer: Option<String>,
     /// What `aud` must contain.
     pub audience: Option<String>,
+    /// `authJWTExpiry: disconnect`.
+    pub expiry_ends_sessions: bool,
     /// The claim with the permissions.
     pub claim_key: String,
     /// Changes with the URL, issuer, audience and claim, and is the same on all nodes.

@@ -9,7 +9,7 @@ use weft_proto::id::PathName;
 
 use crate::config::network::IpRange;
 use crate::config::paths::is_catch_all;
-use crate::config::{Paths, suggestion};
+use crate::config::{Paths, pattern, suggestion};
 use crate::text::harmless;
 
 /// What somebody wants to do.
@@ -137,7 +137,7 @@ impl Permission {
 impl PathPattern {
     fn parse(text: &str) -> Result<Self, String> {
         match text.strip_prefix('~') {
-            Some(expression) => Regex::new(expression)
+            Some(expression) => pattern::compile(expression)
                 .map(Self::Regex)
                 .map_err(|_| format!("`{}` is not a regular expression", harmless(text))),
             None if text.is_empty() => Ok(Self::All),

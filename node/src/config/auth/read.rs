@@ -219,7 +219,16 @@ fn issuer(keys: &KeySet, jwks: AuthServerConfig, name: String, audience: String,
     let claim_key = non_empty(claim_key).unwrap_or_else(|| keys.text("authJWTClaimKey"));
     let revision = revision(&[jwks.url.as_str(), &name, &audience, &claim_key]);
     let refresh = keys.duration("authJWTJWKSRefresh");
-    IssuerConfig { jwks, refresh, issuer: non_empty(name), audience: non_empty(audience), claim_key, revision }
+    let expiry_ends_sessions = keys.text("authJWTExpiry") == "disconnect";
+    IssuerConfig {
+        jwks,
+        refresh,
+        expiry_ends_sessions,
+        issuer: non_empty(name),
+        audience: non_empty(audience),
+        claim_key,
+        revision,
+    }
 }
 
 /// Viewers' tokens carry it from node to node, so it must stay the same in every release.

@@ -26,6 +26,13 @@ pub(super) static AUTH: &[Key] = &[
     shared("authJWTJWKSRefresh", Duration(1_000, DAY), "1h", "Fetch the keys again when they are this old."),
     shared("authJWTClaimKey", Text, "mediamtx_permissions", "The claim that holds the permissions."),
     shared("authJWTExclude", PERMISSIONS, "[]", "Actions that need no token."),
+    shared(
+        "authJWTExpiry",
+        Choice(&["disconnect", "ignore"]),
+        "disconnect",
+        "What happens to a running session when its token expires.",
+    )
+    .since("0.2.0"),
     shared("authJWTIssuer", Text, "", "Required issuer of tokens."),
     shared("authJWTAudience", Text, "", "Required audience of tokens."),
     shared(

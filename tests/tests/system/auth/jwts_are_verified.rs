@@ -31,6 +31,10 @@ fn each_claim_counts_and_each_issuer_signs_only_for_itself() {
         (good.clone(), 200, ""),
         (with("aud", json!(["x", "weft"])), 200, ""),
         (permissions(json!(r#"[{"action": "read", "path": "~^live/"}]"#)), 200, ""),
+        (permissions(json!([{"action": "read", "path": r"~^\Qlive/\E[\w-.]+$"}])), 200, ""),
+        (with("exp", Value::Null), 200, ""),
+        (with("exp", json!("never")), 401, "not a JWT"),
+        (relabelled("ES512"), 401, "algorithm is not supported"),
         (second.token("", &of_second), 200, ""),
         (node.auth.token("", &of_second), 401, "not a JWT signed by a known key"),
         (relabelled("none"), 401, "not a JWT signed by a known key"),
@@ -46,6 +50,7 @@ fn each_claim_counts_and_each_issuer_signs_only_for_itself() {
     ] {
         assert_answer(node.open_page(1, &format!("token={token}")), status, words);
     }
+    node.server.wait_log(&["WAR", "a key of the JWKS cannot be used", "large"]);
 }
 
 #[test]
@@ -64,6 +69,34 @@ fn sessions_end_when_their_token_expires() {
     wait::until("the viewer's end", 10, || (get_from(1, hls, &playlist, "").0 == 401).then_some(()));
     assert_answer(get_from(1, hls, &lasting, ""), 200, "#EXTM3U");
     publisher.assert_running();
+}
+
+#[test]
+fn sessions_can_outlive_their_token() {
+    let _limit = Deadline::seconds(90);
+    let node = Protected::start(Method::Jwt, "authJWTExpiry: ignore");
+    let (_publisher, hls) = (node.publish(), node.server.hls_address());
+    let query = format!("jwt={}", node.auth.token("read", &json!({"exp": unix_seconds() + 6})));
+    let mut player = rtmp::Player::start(node.server.rtmp_address(), &format!("{PATH}?{query}"));
+    let playlist = hls_address(hls, &query);
+    wait::until("the token to expire", 20, || (node.open_page(1, &query).0 == 401).then_some(()));
+    assert_answer(get_from(1, hls, &playlist, ""), 200, "#EXTM3U");
+    player.video(10);
+    node.server.wait_readers(PATH, 2);
+    assert!(!node.server.process.log().contains("permission revoked"));
+}
+
+#[test]
+fn withdrawn_key_fails_after_idle_time() {
+    let _limit = Deadline::seconds(60);
+    let node = Protected::start(Method::Jwt, "authJWTJWKSRefresh: 1s");
+    let query = node.query("read", &node.secret("read"));
+    assert_answer(node.open_page(1, &query), 200, "");
+    node.auth.rotate_key();
+    // No request may come until the keys are old, and the pause between fetches is over.
+    let idle_until = unix_seconds() + 3;
+    wait::until("the keys to grow old", 10, || (unix_seconds() >= idle_until).then_some(()));
+    assert_answer(node.open_page(1, &query), 401, "not a JWT signed by a known key");
 }
 
 #[test]
