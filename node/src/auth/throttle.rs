@@ -3,7 +3,7 @@
 //! Failures fill leaky buckets. While one is full, attempts are refused at once and not judged, so no connection sleeps and more
 //! connections do not help. A guesser must not lock others out:
 //!
-//! - the bucket of an address spares users who have logged in from there;
+//! - the bucket of an address spares users and tokens that have logged in from there;
 //! - the bucket of a user spares addresses that have not failed as that user.
 
 use std::hash::{BuildHasher as _, RandomState};
@@ -27,9 +27,11 @@ pub(super) struct Throttle {
 struct LoginHistory {
     /// When each bucket will be empty.
     buckets: RecentMap<u64, Instant>,
-    /// The last wrong secret of a pair of address and user.
-    failed: RecentMap<u64, Option<u64>>,
-    /// Pairs that have logged in.
+    /// Pairs of address and user that have failed.
+    failed: RecentMap<u64, ()>,
+    /// Wrong secrets that have been counted.
+    counted: RecentMap<u64, ()>,
+    /// See [`LoginAttempt::identity`].
     succeeded: RecentMap<u64, ()>,
 }
 
@@ -41,7 +43,7 @@ pub(super) struct LoginAttempt<'a> {
     address: u64,
     /// Tokens have none: only their address is limited.
     user: Option<u64>,
-    /// A proof differs each time, and has none.
+    /// The secret with its address and user. A proof differs each time, and has none.
     secret: Option<u64>,
 }
 
@@ -66,7 +68,7 @@ impl Throttle {
             address: hasher.hash_one(("address", network)),
             user: (!user.is_empty()).then(|| hasher.hash_one(("user", user))),
             // An endpoint may take its secret from the query.
-            secret: credentials.secret().map(|secret| hasher.hash_one((secret, query))),
+            secret: credentials.secret().map(|secret| hasher.hash_one(("secret", network, user, secret, query))),
         }
     }
 }
@@ -78,7 +80,7 @@ impl LoginAttempt<'_> {
         let is_full = |key: u64, rate: FailureRate| {
             history.buckets.get(&key).is_some_and(|empty_at| *empty_at > now + rate.interval * (rate.burst - 1))
         };
-        let is_known = self.user.is_some() && history.succeeded.get(&self.pair).is_some();
+        let is_known = self.identity().is_some_and(|identity| history.succeeded.get(&identity).is_some());
         let has_failed = history.failed.get(&self.pair).is_some();
         let is_throttled = is_full(self.pair, PER_PAIR)
             || !is_known && is_full(self.address, PER_ADDRESS)
@@ -92,20 +94,36 @@ impl LoginAttempt<'_> {
         let result = verify.await;
         let allowed = self.check();
         match result {
-            Ok(_) if allowed.is_ok() => self.history.lock().succeeded.insert(self.pair, ()),
+            Ok(_) if allowed.is_ok() => self.record_success(),
             Err(AuthError::WrongCredentials | AuthError::Denied) => self.record_failure(),
             _ => {}
         }
         allowed.and(result)
     }
 
+    /// What is remembered of a login: a user at an address, or a token at an address. Never a user's password, or a right guess
+    /// would pass a full bucket.
+    fn identity(&self) -> Option<u64> {
+        if self.user.is_some() { Some(self.pair) } else { self.secret }
+    }
+
+    fn record_success(&self) {
+        if let Some(identity) = self.identity() {
+            self.history.lock().succeeded.insert(identity, ());
+        }
+    }
+
     fn record_failure(&self) {
         let (mut history, now) = (self.history.lock(), Instant::now());
-        // A camera that repeats an old password is not guessing.
-        if self.secret.is_some() && history.failed.get(&self.pair) == Some(&self.secret) {
-            return;
+        // A camera or a browser tab that repeats an old secret is not guessing.
+        if let Some(secret) = self.secret {
+            let is_repeat = history.counted.get(&secret).is_some();
+            history.counted.insert(secret, ());
+            if is_repeat {
+                return;
+            }
         }
-        history.failed.insert(self.pair, self.secret);
+        history.failed.insert(self.pair, ());
         let of_user = self.user.into_iter().flat_map(|user| [(self.pair, PER_PAIR), (user, PER_USER)]);
         for (key, rate) in of_user.chain([(self.address, PER_ADDRESS)]) {
             let empty_at = history.buckets.get(&key).map_or(now, |at| now.max(*at)) + rate.interval;
@@ -170,5 +188,26 @@ mod tests {
         for _ in 0..200 {
             assert_eq!(log_in(&throttle, 1, "camera", "old").await, Err(AuthError::WrongCredentials));
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn many_stale_tokens_count_once_each() {
+        let throttle = Throttle::default();
+        for attempt in 0..1000 {
+            let stale = format!("stale{}", attempt % 32);
+            assert_eq!(log_in(&throttle, 1, "", &stale).await, Err(AuthError::WrongCredentials));
+        }
+        assert_eq!(log_in(&throttle, 1, "", "right").await, Ok(()));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn good_token_survives_a_guessing_neighbour() {
+        let throttle = Throttle::default();
+        log_in(&throttle, 1, "", "right").await.unwrap();
+        for guess in 0..200 {
+            log_in(&throttle, 1, "", &guess.to_string()).await.unwrap_err();
+        }
+        assert_eq!(log_in(&throttle, 1, "", "another").await, Err(AuthError::Throttled));
+        assert_eq!(log_in(&throttle, 1, "", "right").await, Ok(()));
     }
 }
