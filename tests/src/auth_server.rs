@@ -30,6 +30,8 @@ pub enum AuthBehaviour {
     Normal,
     /// It answers all with this status.
     Status(u16),
+    /// It answers all with 200 and this body.
+    Body(&'static str),
     /// It never answers.
     Hang,
 }
@@ -114,6 +116,7 @@ impl State {
         Some(match (self.behaviour, route) {
             (AuthBehaviour::Hang, _) => return None,
             (AuthBehaviour::Status(status), _) => (status, String::new()),
+            (AuthBehaviour::Body(body), _) => (200, body.to_owned()),
             (_, "/jwks") => (200, self.jwks().to_string()),
             (_, "/moved") => (307, String::new()),
             _ => (if is_allowed { 200 } else { 401 }, String::new()),

@@ -74,7 +74,7 @@ pub(super) async fn authenticate(State(rules): State<Arc<AccessRules>>, mut requ
     };
     let prompt = LoginPrompt::of(request.headers());
     let mut response = match rules.authenticator.check(&question).await {
-        AuthDecision::Allow { user, lease } => {
+        AuthDecision::Allow { user, lease, .. } => {
             // A browser adds a password that it remembers by itself, and `Bearer` never.
             let is_own_will =
                 user.is_some() && authorization.get(..6).is_some_and(|scheme| scheme.eq_ignore_ascii_case("bearer"));

@@ -24,6 +24,7 @@ pub(super) fn summary(config: &Config) -> String {
     let auth = &config.auth;
     let (others, has_api_users) = match &auth.method {
         AuthMethod::Internal(users) => ("configured users", users.iter().any(|user| user.rule.mentions(Action::Api))),
+        _ if !auth.first_users.is_empty() => ("configured users and authenticated clients", true),
         AuthMethod::Http(_) => ("clients that the authentication server accepts", true),
         AuthMethod::Jwt(_) => ("clients with a JWT", true),
     };
@@ -38,7 +39,9 @@ pub(super) fn summary(config: &Config) -> String {
     };
     let mut api_networks =
         auth.anonymous.iter().filter(|rule| rule.mentions(Action::Api)).flat_map(|rule| &rule.networks);
-    let is_closed = matches!(auth.method, AuthMethod::Http(_)) && !auth.is_api_explicit;
+    let is_closed = matches!(auth.method, AuthMethod::Http(_))
+        && !auth.is_api_explicit
+        && !auth.users().iter().any(|user| user.rule.mentions(Action::Api));
     let api = if !config.api.enabled {
         "the API is off".to_owned()
     } else if auth.is_open(Action::Api) && auth.is_api_explicit {

@@ -1,4 +1,4 @@
-//! `authMethod: http`: an endpoint decides, and its answers are kept for a short time.
+//! `authMethod: http`: an endpoint decides. Its answers are cached only if that is configured.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -10,9 +10,10 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use uuid::Uuid;
+use weft_proto::id::PathName;
 
 use super::client::AuthServerClient;
-use super::{AuthError, AuthRequest, Credentials, RecentMap};
+use super::{Action, AuthError, AuthRequest, Credentials, RecentMap};
 use crate::config::auth::{EndpointConfig, StoredSecret};
 use crate::limits::AUTH_RECHECKS_MAX;
 use crate::worker::admission::Admission;
@@ -33,14 +34,31 @@ pub struct EndpointRequest {
     user_agent: String,
 }
 
+/// What the endpoint says about a publisher that it admits, with `authHTTPStreamKeys`.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct StreamKeyOwner {
+    pub(super) path: Option<PathName>,
+    pub(super) user: Option<Arc<str>>,
+}
+
+/// The endpoint's answer to one request.
+#[derive(Clone, Debug, PartialEq)]
+enum Verdict {
+    Allow(StreamKeyOwner),
+    Deny,
+    /// The status is about the server and not the client.
+    ServerError,
+}
+
 /// The endpoint of one configuration.
 pub(super) struct AuthEndpoint {
     pub(super) recheck_interval: Option<Duration>,
     client: AuthServerClient,
     cache_duration: Duration,
-    /// When it last said yes. Apart from the refusals, so that strangers cannot crowd these out.
-    allowed: Mutex<RecentMap<[u8; 32], Instant>>,
-    denied: Mutex<RecentMap<[u8; 32], Instant>>,
+    has_stream_keys: bool,
+    /// Separate from the refusals, so that strangers cannot evict these.
+    allowed: Mutex<RecentMap<[u8; 32], (Instant, Verdict)>>,
+    denied: Mutex<RecentMap<[u8; 32], (Instant, Verdict)>>,
     rechecks: Semaphore,
 }
 
@@ -84,51 +102,89 @@ impl AuthEndpoint {
             recheck_interval: config.recheck_interval,
             client: AuthServerClient::new(&config.server),
             cache_duration: config.cache_duration,
+            has_stream_keys: config.has_stream_keys,
             allowed: Mutex::default(),
             denied: Mutex::default(),
             rechecks: Semaphore::new(AUTH_RECHECKS_MAX),
         }
     }
 
-    /// Whether a new client may come in.
-    pub(super) async fn allows(
+    /// Decides on a new client; `None` is a refusal.
+    pub(super) async fn admit(
         &self,
         request: &EndpointRequest,
         admission: &Arc<Admission>,
-    ) -> Result<bool, AuthError> {
-        let key = request.cache_key();
-        for (cache, answer) in [(&self.allowed, true), (&self.denied, false)] {
-            if cache.lock().get(&key).is_some_and(|at| at.elapsed() < self.cache_duration) {
-                return Ok(answer);
+    ) -> Result<Option<StreamKeyOwner>, AuthError> {
+        let verdict = match self.cached(request) {
+            Some(verdict) => verdict,
+            None => {
+                let _waiting = admission.wait(request.ip).ok_or(AuthError::Busy)?;
+                self.post(request).await?
             }
-        }
-        let _waiting = admission.wait(request.ip).ok_or(AuthError::Busy)?;
-        match self.post(request).await? {
-            Some(answer) => Ok(answer),
-            // Simple endpoints crash on an empty user, and clients show theirs only after a refusal.
-            None if !request.has_credentials() => Ok(false),
-            None => Err(AuthError::Unavailable),
+        };
+        match verdict {
+            Verdict::Allow(owner) => Ok(Some(owner)),
+            Verdict::Deny => Ok(None),
+            // Simple endpoints crash on an empty user, and clients send theirs only after a refusal.
+            Verdict::ServerError if !request.has_credentials() && !self.is_stream_key(request) => Ok(None),
+            Verdict::ServerError => Err(AuthError::Unavailable),
         }
     }
 
-    /// Whether the endpoint now refuses a session that it has let in. One that fails or hangs refuses nobody.
+    /// Whether the endpoint now refuses a session that it has admitted. One that fails or hangs refuses nobody.
     pub(super) async fn revokes(&self, request: &EndpointRequest) -> bool {
         let _slot = self.rechecks.acquire().await;
-        self.post(request).await == Ok(Some(false))
+        self.post(request).await == Ok(Verdict::Deny)
     }
 
-    /// Asks, and remembers the answer. `None` for a status that is about the server and not the client.
-    async fn post(&self, request: &EndpointRequest) -> Result<Option<bool>, AuthError> {
-        let status = self.client.send(Method::POST, request.to_json().into()).await?.status();
+    /// Whether the request's path is a secret.
+    pub(super) fn is_stream_key(&self, request: &EndpointRequest) -> bool {
+        self.has_stream_keys && request.action == Action::Publish.as_str()
+    }
+
+    fn cached(&self, request: &EndpointRequest) -> Option<Verdict> {
+        let key = (!self.cache_duration.is_zero()).then(|| request.cache_key())?;
+        let (at, verdict) = [&self.allowed, &self.denied].iter().find_map(|cache| cache.lock().get(&key).cloned())?;
+        (at.elapsed() < self.cache_duration).then_some(verdict)
+    }
+
+    async fn post(&self, request: &EndpointRequest) -> Result<Verdict, AuthError> {
+        let response = self.client.send(Method::POST, request.to_json().into()).await?;
+        let (status, is_stream_key) = (response.status(), self.is_stream_key(request));
         if status.is_server_error() || matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::REQUEST_TIMEOUT) {
             self.client.failed(format_args!("status {status}"));
-            return Ok(None);
+            return Ok(Verdict::ServerError);
         }
-        tracing::debug!(%status, action = request.action, path = request.path, "the authentication server answered");
-        let (key, is_allowed) = (request.cache_key(), status.is_success());
-        let (now, before) = if is_allowed { (&self.allowed, &self.denied) } else { (&self.denied, &self.allowed) };
-        before.lock().remove(&key);
-        now.lock().insert(key, Instant::now());
-        Ok(Some(is_allowed))
+        let path = (!is_stream_key).then_some(&request.path);
+        tracing::debug!(%status, action = request.action, path, "the authentication server answered");
+        let verdict = match (status.is_success(), is_stream_key) {
+            (false, _) => Verdict::Deny,
+            (true, false) => Verdict::Allow(StreamKeyOwner::default()),
+            (true, true) => {
+                Verdict::Allow(StreamKeyOwner::parse(response.body()).ok_or_else(|| self.client.failed(NO_PATH))?)
+            }
+        };
+        if !self.cache_duration.is_zero() {
+            let (key, caches) = (request.cache_key(), (&self.allowed, &self.denied));
+            let (current, outdated) = if status.is_success() { caches } else { (caches.1, caches.0) };
+            outdated.lock().remove(&key);
+            current.lock().insert(key, (Instant::now(), verdict.clone()));
+        }
+        Ok(verdict)
     }
 }
+
+impl StreamKeyOwner {
+    /// `path` is required: without it, the stream would be listed under its secret key.
+    fn parse(body: &[u8]) -> Option<Self> {
+        let answer: serde_json::Value = serde_json::from_slice(body).ok()?;
+        let user = answer["user"].as_str().filter(|user| !user.is_empty());
+        let user = user.map(|user| user[..user.floor_char_boundary(USER_BYTES_MAX)].into());
+        Some(Self { path: Some(PathName::new(answer["path"].as_str()?).ok()?), user })
+    }
+}
+
+/// A longer `user` is cut.
+const USER_BYTES_MAX: usize = 256;
+
+const NO_PATH: &str = r#"with `authHTTPStreamKeys`, its answer to a publisher must be like {"path": "live/ann"}"#;

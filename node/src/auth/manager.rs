@@ -9,8 +9,9 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use utoipa::ToSchema;
 use weft_cluster::metrics::DurationHistogram;
+use weft_proto::id::PathName;
 
-use super::endpoint::{AuthEndpoint, EndpointRequest};
+use super::endpoint::{AuthEndpoint, EndpointRequest, StreamKeyOwner};
 use super::policy::{AuthPolicy, Verifier, lease};
 use super::throttle::Throttle;
 use super::users::{Argon2Pool, UserLookup};
@@ -49,8 +50,16 @@ pub struct AuthCounters {
     pub waiting: u32,
 }
 
-/// The user, if credentials have decided, and the reason.
-type VerifyResult = Result<(Option<Arc<str>>, Grant), AuthError>;
+/// A client that is let in.
+struct Verified {
+    /// Set if credentials have decided.
+    user: Option<Arc<str>>,
+    grant: Grant,
+    /// The public path of a stream key.
+    path: Option<PathName>,
+}
+
+type VerifyResult = Result<Verified, AuthError>;
 
 impl AuthManager {
     /// Clients that wait for a decision are counted in `admission`.
@@ -89,51 +98,80 @@ impl AuthManager {
     }
 
     async fn decide(&self, request: &AuthRequest<'_>) -> VerifyResult {
-        let (policy, access) = (self.policy.borrow().clone(), request.access());
-        let is_open = policy.config.allows_anonymous(&access);
-        let verified = match &policy.verifier {
-            // Also where everybody may: a name shows in lists, and may do more in the API.
-            Verifier::Users(users) if !is_open || users.iter().any(|user| user.rule.allows(&access)) => {
-                self.find_user(users, request).await
-            }
+        let policy = self.policy.borrow().clone();
+        let is_open = policy.config.allows_anonymous(&request.access());
+        let verified = self.verify(&policy, request, is_open).await;
+        self.count(&verified);
+        if is_open { verified.or(Ok(Verified { user: None, grant: Grant::Anonymous, path: None })) } else { verified }
+    }
+
+    async fn verify(&self, policy: &AuthPolicy, request: &AuthRequest<'_>, is_open: bool) -> VerifyResult {
+        let (users, access) = (policy.config.users(), request.access());
+        // Users are checked even for open actions: a name shows in lists, and may do more in the API.
+        if (!is_open || users.iter().any(|user| user.rule.allows(&access)))
+            && let Some(verified) = self.find_user(users, request, matches!(policy.verifier, Verifier::Users)).await?
+        {
+            return Ok(verified);
+        }
+        match &policy.verifier {
             Verifier::Endpoint(_) if policy.config.needs_explicit_api(&access) => Err(AuthError::ApiClosed),
             Verifier::Endpoint(endpoint) if !is_open => Box::pin(self.ask_endpoint(endpoint, request)).await,
             Verifier::Jwt(issuers) if !is_open => {
                 let token = request.token().ok_or(AuthError::NoCredentials)?;
-                jwt::verify(issuers, &token, &access, &self.admission).await.map(|(user, grant)| (Some(user), grant))
+                let (user, grant) = jwt::verify(issuers, &token, &access, &self.admission).await?;
+                Ok(Verified { user: Some(user), grant, path: None })
             }
             _ => Err(AuthError::NoCredentials),
-        };
-        self.count(&verified);
-        if is_open { verified.or(Ok((None, Grant::Anonymous))) } else { verified }
+        }
     }
 
-    async fn find_user(&self, users: &[UserConfig], request: &AuthRequest<'_>) -> VerifyResult {
-        let named = request.credentials.as_ref().filter(|credentials| !credentials.user().is_empty());
-        let (credentials, access) = (named.ok_or(AuthError::NoCredentials)?, request.access());
+    /// `None` leaves the decision to the endpoint or the token. The password of a listed name never reaches those.
+    async fn find_user(
+        &self,
+        users: &[UserConfig],
+        request: &AuthRequest<'_>,
+        is_only_method: bool,
+    ) -> Result<Option<Verified>, AuthError> {
+        let Some(credentials) = request.credentials.as_ref().filter(|credentials| !credentials.user().is_empty())
+        else {
+            return Ok(None);
+        };
+        let access = request.access();
         let attempt = &self.throttle.attempt(access.address, credentials, "");
         let lookup = UserLookup { access, credentials, attempt, argon2: &self.argon2, admission: &self.admission };
+        if !is_only_method && !lookup.is_listed(users).await? {
+            return Ok(None);
+        }
         let user = attempt.run(lookup.find(users)).await?;
         // The API shows the names of its users, so there a name alone proves nothing.
         let is_proven = user.password.is_some() || request.action != Action::Api;
-        Ok((is_proven.then(|| credentials.user().into()), Grant::User(user.revision)))
+        let name = is_proven.then(|| credentials.user().into());
+        Ok(Some(Verified { user: name, grant: Grant::User(user.revision), path: None }))
     }
 
     async fn ask_endpoint(&self, endpoint: &AuthEndpoint, request: &AuthRequest<'_>) -> VerifyResult {
         let body = Arc::new(EndpointRequest::new(request));
-        let grant = Grant::Endpoint(Some(body.clone()));
-        let Some(credentials) = request.credentials.as_ref().filter(|_| body.has_credentials()) else {
-            let is_allowed = endpoint.allows(&body, &self.admission).await?;
-            return is_allowed.then_some((None, grant)).ok_or(AuthError::NoCredentials);
+        let ask = async |user: Option<Arc<str>>, refusal: AuthError| {
+            let StreamKeyOwner { path, user: owner } = endpoint.admit(&body, &self.admission).await?.ok_or(refusal)?;
+            Ok(Verified { user: owner.or(user), grant: Grant::Endpoint(Some(body.clone())), path })
         };
+        let credentials = request.credentials.as_ref().filter(|_| body.has_credentials());
+        if let Some(key) = request.path.filter(|_| credentials.is_none() && endpoint.is_stream_key(&body)) {
+            // A stream key is a secret that can be guessed, like a token.
+            let attempt = self.throttle.attempt(request.peer.ip(), &Credentials::Token(key.as_str()), request.query);
+            return attempt.run(ask(None, AuthError::Denied)).await;
+        }
+        let Some(credentials) = credentials else { return ask(None, AuthError::NoCredentials).await };
         let verify = async {
             // A user of the API may set commands. An endpoint that lets this address in anyway vouches for no user.
             let anonymous = || EndpointRequest::new(&AuthRequest { credentials: None, query: "", ..request.clone() });
-            let is_anybody = request.action == Action::Api && endpoint.allows(&anonymous(), &self.admission).await?;
-            let user = (!is_anybody).then(|| credentials.user().into());
-            endpoint.allows(&body, &self.admission).await?.then_some((user, grant)).ok_or(AuthError::Denied)
+            let is_anybody =
+                request.action == Action::Api && endpoint.admit(&anonymous(), &self.admission).await?.is_some();
+            ask((!is_anybody).then(|| credentials.user().into()), AuthError::Denied).await
         };
-        self.throttle.attempt(request.peer.ip(), credentials, request.query).run(verify).await
+        // Repeating one wrong password is free, so a stream key beside it must count as part of the secret.
+        let key = request.path.filter(|_| endpoint.is_stream_key(&body)).map_or("", PathName::as_str);
+        self.throttle.attempt(request.peer.ip(), credentials, &format!("{key}?{}", request.query)).run(verify).await
     }
 
     fn count(&self, verified: &VerifyResult) {
@@ -155,7 +193,7 @@ impl Authenticator for AuthManager {
         if let (Action::Api, Some(Credentials::Token(shown))) = (request.action, &request.credentials)
             && self.local_token.as_ref().is_some_and(|token| same(token.as_bytes(), shown.as_bytes()))
         {
-            return AuthDecision::Allow { user: Some(local_token::USER.into()), lease: None };
+            return AuthDecision::Allow { user: Some(local_token::USER.into()), lease: None, path: None };
         }
         let begun = Instant::now();
         let decision = self.decide(request).await;
@@ -164,9 +202,9 @@ impl Authenticator for AuthManager {
             self.durations.observe(begun.elapsed());
         }
         match decision {
-            Ok((user, grant)) => {
+            Ok(Verified { user, grant, path }) => {
                 let lease = lease(self.policy.subscribe(), grant, &request.access(), Some(Instant::now()));
-                AuthDecision::Allow { user, lease: Some(lease) }
+                AuthDecision::Allow { user, lease: Some(lease), path }
             }
             Err(error) => AuthDecision::Refuse(error),
         }

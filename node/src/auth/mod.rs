@@ -156,6 +156,8 @@ pub enum AuthDecision {
         user: Option<Arc<str>>,
         /// Ends the session when the right is taken away; none for a right that lasts.
         lease: Option<Lease>,
+        /// The public path, if the requested one is a stream key.
+        path: Option<PathName>,
     },
     /// No.
     Refuse(AuthError),

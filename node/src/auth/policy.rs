@@ -12,7 +12,7 @@ use weft_proto::id::PathName;
 use super::endpoint::AuthEndpoint;
 use super::jwt::{JwtIssuer, time_until};
 use super::{Action, Grant, Lease};
-use crate::config::auth::{Access, AuthConfig, AuthMethod, UserConfig};
+use crate::config::auth::{Access, AuthConfig, AuthMethod};
 
 /// A configuration with its caches and connections. A change makes a new one.
 pub(super) struct AuthPolicy {
@@ -22,7 +22,7 @@ pub(super) struct AuthPolicy {
 
 /// What checks credentials.
 pub(super) enum Verifier {
-    Users(Vec<UserConfig>),
+    Users,
     Endpoint(Box<AuthEndpoint>),
     Jwt(Vec<JwtIssuer>),
 }
@@ -41,7 +41,7 @@ struct LeaseWatch {
 impl AuthPolicy {
     pub(super) fn new(config: AuthConfig) -> Arc<Self> {
         let verifier = match &config.method {
-            AuthMethod::Internal(users) => Verifier::Users(users.clone()),
+            AuthMethod::Internal(_) => Verifier::Users,
             AuthMethod::Http(endpoint) => Verifier::Endpoint(Box::new(AuthEndpoint::new(endpoint))),
             AuthMethod::Jwt(issuers) => Verifier::Jwt(issuers.iter().map(JwtIssuer::new).collect()),
         };
@@ -51,8 +51,8 @@ impl AuthPolicy {
     /// Whether an earlier decision still holds, as far as can be told without asking anybody.
     pub(super) fn upholds(&self, grant: &Grant, access: &Access<'_>) -> bool {
         let holds = match (grant, &self.verifier) {
-            (Grant::User(revision), Verifier::Users(users)) => {
-                users.iter().any(|user| user.revision == *revision && user.rule.allows(access))
+            (Grant::User(revision), _) => {
+                self.config.users().iter().any(|user| user.revision == *revision && user.rule.allows(access))
             }
             (Grant::Endpoint(request), Verifier::Endpoint(endpoint)) => {
                 request.is_some() || endpoint.recheck_interval.is_none()

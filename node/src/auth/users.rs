@@ -54,6 +54,18 @@ impl UserLookup<'_> {
         Err(error)
     }
 
+    /// Whether any entry has the client's user name.
+    pub(super) async fn is_listed(&self, users: &[UserConfig]) -> Result<bool, AuthError> {
+        let name = self.credentials.user();
+        let name_hash = StoredSecret::sha256(name);
+        for user in users {
+            if self.matches(&user.name, name, &name_hash).await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     async fn knows_password(&self, user: &UserConfig) -> Result<bool, AuthError> {
         let Some(stored) = &user.password else { return Ok(true) };
         match self.credentials {

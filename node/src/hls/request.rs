@@ -18,7 +18,7 @@ use super::respond::{
     redirect, refusal,
 };
 use super::server::{HlsServer, LocalServer};
-use super::viewer::{set_cookie, shown_query};
+use super::viewer::shown_query;
 use crate::egress::segments::{BrowserPlayer, Muxer, MuxerResponse, OpenError};
 use crate::telemetry::refusals::RefusedClient;
 use crate::web::{self, Body};
@@ -205,16 +205,8 @@ impl RequestHead {
         let server = &local_server.server;
         let mut viewer = match self.returning_viewer(server, &path).await? {
             Some(viewer) => viewer,
-            None if parameter(&self.query, "cookieCheck") == Some("1") => self.new_viewer(server, &path).await?,
-            None => {
-                self.permit(server, &path, None).await?;
-                let more = if self.query.is_empty() { String::new() } else { format!("{}&", self.query) };
-                let mut response = redirect(&format!("index.m3u8?{more}cookieCheck=1"));
-                if self.secure {
-                    set_cookie(&mut response, "cookieCheck=1; Max-Age=60");
-                }
-                return Ok(response);
-            }
+            None if self.is_cookie_check() => self.new_viewer(server, &path).await?,
+            None => return self.check_cookies(server, &path).await,
         };
         let muxer = open(local_server, &path).await?;
         let playlist = made(muxer.multivariant().await)?;

@@ -12,11 +12,11 @@ use weft_proto::id::PathName;
 use weft_proto::query::parameter;
 
 use super::head::RequestHead;
-use super::respond::{HttpError, HttpResponse, ok, refusal};
+use super::respond::{HttpError, HttpResponse, ok, redirect, refusal};
 use super::server::HlsServer;
 use super::session::{Details, KIND, Session, SessionLookup};
 use super::token::{TokenClaims, TokenSubject};
-use crate::auth::{AuthError, Credentials, same};
+use crate::auth::{AuthError, Credentials, Grant, same};
 use crate::egress::segments::Muxer;
 use crate::session::attending::Attending;
 use crate::session::permit::{Permit, PermitRequest, Role};
@@ -42,12 +42,42 @@ impl RequestHead {
     pub(super) async fn new_viewer(&self, server: &HlsServer, path: &PathName) -> Result<Viewer, HttpError> {
         let id = Uuid::new_v4();
         let permit = self.permit(server, path, Some(id)).await?;
+        let token = self.new_token(server, id, &permit).await;
+        let session = self.attend(server, id, permit).await?;
+        Ok(Viewer::new(session, token, self.takes_cookie(), true))
+    }
+
+    /// Checks the credentials, and redirects the client to find out whether it keeps cookies.
+    pub(super) async fn check_cookies(&self, server: &HlsServer, path: &PathName) -> Result<HttpResponse, HttpError> {
+        let id = Uuid::new_v4();
+        let permit = self.permit(server, path, Some(id)).await?;
+        let separator = if self.query.is_empty() { "" } else { "&" };
+        let mut location = format!("index.m3u8?{}{separator}cookieCheck=1", self.query);
+        // An endpoint must be asked once per session, so its decision travels with the redirect, to whichever node.
+        if matches!(permit.grant(), Grant::Endpoint(_)) {
+            location = format!("{location}&session={}", self.new_token(server, id, &permit).await);
+        }
+        let mut response = redirect(&location);
+        if self.secure {
+            set_cookie(&mut response, "cookieCheck=1; Max-Age=60");
+        }
+        Ok(response)
+    }
+
+    async fn new_token(&self, server: &HlsServer, id: Uuid, permit: &Permit) -> String {
         server.signer.ready().await;
         let subject =
             TokenSubject { id, user: permit.user.clone(), sealed_grant: server.signer.seal(id, permit.grant()) };
-        let session = self.attend(server, id, permit).await?;
-        let token = server.signer.token(&subject, self.peer.ip(), path.as_str(), SystemTime::now());
-        Ok(Viewer::new(session, token, self.secure && self.keeps_cookies, true))
+        server.signer.token(&subject, self.peer.ip(), permit.path.as_str(), SystemTime::now())
+    }
+
+    /// Whether this request has followed the redirect of [`Self::check_cookies`].
+    pub(super) fn is_cookie_check(&self) -> bool {
+        parameter(&self.query, "cookieCheck") == Some("1")
+    }
+
+    fn takes_cookie(&self) -> bool {
+        self.secure && self.keeps_cookies && self.is_cookie_check()
     }
 
     /// The viewer that a request for the multivariant playlist continues, if any.
@@ -98,7 +128,8 @@ impl RequestHead {
         };
         let renews = is_old && (by_cookie || renews_uris);
         let token = if renews { server.signer.token(&subject, address, path.as_str(), now) } else { token.to_owned() };
-        Ok(Viewer::new(session, token, by_cookie, renews))
+        let gets_cookie = !by_cookie && renews_uris && self.takes_cookie();
+        Ok(Viewer::new(session, token, by_cookie || gets_cookie, renews || gets_cookie))
     }
 
     async fn network(&self, server: &HlsServer, path: &PathName) -> Result<Viewer, HttpError> {
@@ -176,7 +207,7 @@ impl RequestHead {
         let request = PermitRequest {
             role: Role::Reader,
             path: path.as_str(),
-            query: &self.query,
+            query: &shown_query(&self.query),
             protocol: KIND.protocol,
             peer: self.peer,
             credentials: shown.as_ref().map(Credentials::from),

@@ -47,7 +47,7 @@ impl HookAuthenticator {
 impl Authenticator for HookAuthenticator {
     async fn check(&self, request: &AuthRequest<'_>) -> AuthDecision {
         if self.is_from_hook(request).await {
-            return AuthDecision::Allow { user: None, lease: None };
+            return AuthDecision::Allow { user: None, lease: None, path: None };
         }
         self.others.check(request).await
     }

@@ -102,7 +102,7 @@ impl Session {
     ) {
         self.connection.defer(work, move |session, result| {
             let Err(refusal) = result.and_then(|value| begin(session, &pending, value)) else { return Ok(()) };
-            session.record.log_refusal(role.as_str(), &path, &refusal);
+            session.record.log_refusal(role.as_str(), session.connection.services.loggable_path(role, &path), &refusal);
             session.answer(&pending, Outcome::Refused(status_of(&refusal)));
             Err(SessionEnd::Refused)
         });

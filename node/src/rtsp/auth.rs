@@ -1,9 +1,12 @@
 //! Basic and Digest credentials on their way to a permit, and refusals on their way back.
 
+use std::time::Duration;
+
 use weft_cluster::{PublishError, SubscribeError};
 use weft_proto::rtsp::auth::{self, Algorithm, basic_challenge, digest_challenge};
 use weft_proto::rtsp::machine::Outcome;
 use weft_proto::rtsp::{Method, StatusCode};
+use weft_proto::time::Now;
 
 use super::api::PLAIN;
 use super::session::Session;
@@ -13,7 +16,18 @@ use crate::session::permit::{Permit, PermitRequest, Refusal, Role};
 /// The realm of challenges, as MediaMTX names it.
 const REALM: &str = "mediamtx";
 
+/// How long after its DESCRIBE a client may send SETUP without being authenticated again.
+const SETUP_WITHIN: Duration = Duration::from_secs(30);
+
+/// The reader's latest permit. DESCRIBE and each SETUP need one, but an endpoint must see each session only once.
+pub(super) struct ReaderPermit {
+    request: AccessRequest,
+    permit: Permit,
+    granted_at: Now,
+}
+
 /// The parts of a request that decide whether it is allowed.
+#[derive(Clone)]
 pub(super) struct AccessRequest {
     /// Part of a digest.
     pub(super) method: Method,
@@ -23,6 +37,30 @@ pub(super) struct AccessRequest {
 }
 
 impl Session {
+    /// A permit to read. It reuses the last one if the client presents the same path, query and credentials.
+    pub(super) fn reader_permit(
+        &self,
+        request: AccessRequest,
+    ) -> impl Future<Output = Result<Permit, Refusal>> + use<> {
+        let (last, now) = (self.last_permit.clone(), self.connection.now());
+        let is_reusable = |last: &&ReaderPermit| {
+            let AccessRequest { path, query, authorization, .. } = &last.request;
+            (path, query, authorization) == (&request.path, &request.query, &request.authorization)
+                && (self.place.is_some() || now.since(last.granted_at) < SETUP_WITHIN)
+                && !last.permit.is_revoked()
+        };
+        let reused = last.borrow().as_ref().filter(is_reusable).map(|last| last.permit.clone());
+        let fresh = self.permit(Role::Reader, request.clone());
+        async move {
+            if let Some(permit) = reused {
+                return Ok(permit);
+            }
+            let permit = fresh.await?;
+            *last.borrow_mut() = Some(ReaderPermit { request, permit: permit.clone(), granted_at: now });
+            Ok(permit)
+        }
+    }
+
     /// Asks for a permit.
     pub(super) fn permit(
         &self,
@@ -30,7 +68,7 @@ impl Session {
         request: AccessRequest,
     ) -> impl Future<Output = Result<Permit, Refusal>> + use<> {
         let (services, nonce) = (self.connection.services.clone(), self.nonce.clone());
-        let (protocol, peer, id) = (PLAIN.protocol, self.record.peer, self.record.parent);
+        let (protocol, peer, id) = (PLAIN.protocol, self.record.peer, Some(self.record.id));
         let (user_agent, (has_basic, has_digest)) = (self.record.status().user_agent, self.auth_methods());
         async move {
             let AccessRequest { method, path, query, authorization } = &request;
@@ -56,7 +94,7 @@ impl Session {
     pub(super) fn refuse(&self, role: Role, path: &str, refusal: &Refusal) -> Outcome {
         // Every client asks without credentials first.
         if *refusal != Refusal::Auth(AuthError::NoCredentials) {
-            self.record.log_refusal(role.as_str(), path, refusal);
+            self.record.log_refusal(role.as_str(), self.connection.services.loggable_path(role, path), refusal);
         }
         Outcome::refused(match refusal {
             Refusal::Auth(error) => return self.refuse_login(*error),

@@ -44,11 +44,12 @@ impl Session {
         let Some(host) = self.connection.services.fabric.elsewhere() else { return };
         let port = self.connection.accepted.local_port;
         let scheme = if self.connection.accepted.is_encrypted { "rtsps" } else { "rtsp" };
-        let path = self.machine.path();
         // An IPv6 address stands in brackets (RFC 3986 section 3.2.2).
         let host = if host.contains(':') { format!("[{host}]") } else { host };
-        let location = format!("{scheme}://{host}:{port}/{path}");
-        info!(path, session = %self.record.id, peer = %self.record.peer, %location, "{who} redirected to another node");
+        let at = |path: &str| format!("{scheme}://{host}:{port}/{path}");
+        // The client's own path may be a stream key.
+        let (location, path) = (at(self.machine.path()), self.record.status().path);
+        info!(path, session = %self.record.id, peer = %self.record.peer, location = %at(&path), "{who} redirected to another node");
         self.send_request(Request::new(Method::Redirect, location.clone()).with("Location", location), REDIRECT_CSEQ);
     }
 

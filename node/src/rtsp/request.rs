@@ -48,7 +48,7 @@ impl Session {
             Action::Respond(response) => {
                 if !response.status.is_success() {
                     let why = format_args!("{} failed with {}", method.name(), response.status);
-                    self.record.log_refusal("client", self.machine.path(), why);
+                    self.record.log_refusal("client", &self.record.status().path, why);
                 }
                 self.send(&response);
             }
@@ -132,7 +132,7 @@ impl Session {
         &self,
         request: AccessRequest,
     ) -> impl Future<Output = Result<(Permit, Tracks), Refusal>> + use<> {
-        let (permit, info) = (self.permit(Role::Reader, request), self.record.info());
+        let (permit, info) = (self.reader_permit(request), self.record.info());
         let services = self.connection.services.clone();
         async move {
             let permit = permit.await?;
@@ -251,7 +251,8 @@ impl Session {
     fn start_recording(&mut self, pending: PendingRequest) {
         let mut sections: Vec<usize> = self.machine.tracks().iter().map(|track| track.track).collect();
         sections.sort_unstable();
-        let (Some(tracks), Ok(path)) = (announced(&self.media, &sections), PathName::new(self.machine.path())) else {
+        let (Some(tracks), Ok(path)) = (announced(&self.media, &sections), PathName::new(&self.record.status().path))
+        else {
             return self.reply(pending, Outcome::refused(StatusCode::BAD_REQUEST));
         };
         let (fabric, info) = (self.connection.services.fabric.clone(), self.record.info());

@@ -1,5 +1,6 @@
 //! One RTSP connection: feeds its machine, and moves media between the client and the fabric.
 
+use std::cell::RefCell;
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -16,6 +17,7 @@ use weft_proto::sdp::MediaDescription;
 use weft_proto::time::Now;
 
 use super::api::{Details, ENCRYPTED, PLAIN};
+use super::auth::ReaderPermit;
 use super::multicast::MulticastGroup;
 use super::play::{CNAME, Player};
 use super::record::Publisher;
@@ -45,6 +47,8 @@ pub(super) struct Session {
     pub(super) machine: ServerMachine,
     /// Of its Digest challenges.
     pub(super) nonce: String,
+    /// Shared with the deferred work that asks for it.
+    pub(super) last_permit: Rc<RefCell<Option<ReaderPermit>>>,
     /// What a publisher has announced.
     pub(super) media: Vec<MediaDescription>,
     pub(super) inbox: Arc<UdpInbox>,
@@ -88,6 +92,7 @@ impl Session {
             machine: ServerMachine::new(secret(), local.capabilities(accepted.is_encrypted)),
             local,
             nonce: secret(),
+            last_permit: Rc::default(),
             media: Vec::new(),
             inbox: Arc::default(),
             routes: Vec::new(),

@@ -6,6 +6,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU8;
 
+use futures_util::FutureExt as _;
 use uuid::Uuid;
 use weft_cluster::path::STANDBY_RANK;
 use weft_cluster::{PublishError, SubscribeError};
@@ -49,9 +50,9 @@ pub struct PermitRequest<'a> {
 }
 
 /// The right to publish or read one path.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Permit {
-    /// The path.
+    /// The path. For a stream key, this is the public path and not the requested one.
     pub path: PathName,
     /// The query, cut to its limit.
     pub query: String,
@@ -89,6 +90,11 @@ impl Permit {
         self.lease.as_ref().map_or(&Grant::Anonymous, |lease| &lease.grant)
     }
 
+    /// Whether it has been revoked.
+    pub fn is_revoked(&self) -> bool {
+        self.lease.clone().is_some_and(|lease| lease.revoked().now_or_never().is_some())
+    }
+
     /// Waits until it is taken away, for a client that has no session.
     pub async fn revoked(self) {
         match self.lease {
@@ -123,8 +129,9 @@ impl Services {
         let request = AuthRequest { action, path: Some(&path), query, protocol, peer, credentials, id, user_agent };
         let decision = tokio::time::timeout(PERMIT_TIMEOUT, self.authenticator.check(&request)).await;
         match decision.map_err(|_| AuthError::Unavailable)? {
-            AuthDecision::Allow { user, lease } => {
-                let permit = self.unchecked_permit(path, query, user.as_deref().unwrap_or_default());
+            AuthDecision::Allow { user, lease, path: public_path } => {
+                let permit =
+                    self.unchecked_permit(public_path.unwrap_or(path), query, user.as_deref().unwrap_or_default());
                 Ok(Permit { lease, ..permit })
             }
             AuthDecision::Refuse(error) => Err(error.into()),
@@ -136,6 +143,11 @@ impl Services {
         let access = Access { action: Action::Read, path: Some(&permit.path), address };
         let lease = self.authenticator.resume(grant, &access).ok_or(AuthError::SessionOver)?;
         Ok(Permit { lease: Some(lease), ..permit })
+    }
+
+    /// A requested path as the log may show it.
+    pub fn loggable_path<'a>(&self, role: Role, path: &'a str) -> &'a str {
+        if role == Role::Publisher && self.config.load().auth.has_stream_keys() { "<stream key>" } else { path }
     }
 
     /// The permit of a client that the protocol has checked itself. Nothing revokes it.

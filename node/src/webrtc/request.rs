@@ -160,9 +160,10 @@ impl RequestHead {
         match target {
             Route::Endpoint(path, role) => match self.method {
                 Method::OPTIONS => Ok(self.options(&local_server.server, &path, role).await),
-                Method::POST => {
-                    self.offer(local_server, path, role, body).await.inspect_err(|failure| self.refused(role, failure))
-                }
+                Method::POST => self
+                    .offer(local_server, path, role, body)
+                    .await
+                    .inspect_err(|failure| self.refused(&local_server.server, role, failure)),
                 Method::GET | Method::HEAD => Ok(nothing()),
                 _ => Err(HttpError::Method),
             },
@@ -213,10 +214,10 @@ impl RequestHead {
         response
     }
 
-    fn refused(&self, role: Role, failure: &HttpError) {
+    fn refused(&self, server: &WebrtcServer, role: Role, failure: &HttpError) {
         if let Some(why) = failure.why() {
-            RefusedClient { who: role.as_str(), protocol: KIND.protocol, path: &self.path, peer: self.peer }
-                .because(why);
+            let path = server.services.loggable_path(role, &self.path);
+            RefusedClient { who: role.as_str(), protocol: KIND.protocol, path, peer: self.peer }.because(why);
         }
     }
 

@@ -23,6 +23,8 @@ pub struct AuthConfig {
     pub anonymous: Vec<AccessRule>,
     /// Who decides the rest.
     pub method: AuthMethod,
+    /// Users that are checked before an endpoint or JWTs: `authInternalUsersFirst`.
+    pub first_users: Vec<UserConfig>,
     /// The user wrote `api: yes`. MediaMTX's API is off without that, so a file that lacks it never meant to open one.
     pub is_api_explicit: bool,
 }
@@ -60,6 +62,8 @@ pub struct EndpointConfig {
     pub cache_duration: Duration,
     /// `authHTTPRecheckInterval`.
     pub recheck_interval: Option<Duration>,
+    /// `authHTTPStreamKeys`.
+    pub has_stream_keys: bool,
 }
 
 /// One issuer of JWTs.
@@ -93,6 +97,16 @@ pub struct AuthServerConfig {
 }
 
 impl AuthConfig {
+    /// The internal users that are in effect, whatever the method.
+    pub fn users(&self) -> &[UserConfig] {
+        if let AuthMethod::Internal(users) = &self.method { users } else { &self.first_users }
+    }
+
+    /// Whether the path that a publisher asks for is a secret.
+    pub const fn has_stream_keys(&self) -> bool {
+        matches!(&self.method, AuthMethod::Http(endpoint) if endpoint.has_stream_keys)
+    }
+
     /// Whether this needs no credentials.
     pub fn allows_anonymous(&self, access: &Access<'_>) -> bool {
         let is_meant = |rule: &AccessRule| !rule.networks.is_empty() || !self.needs_explicit_api(access);

@@ -25,14 +25,25 @@ pub(in crate::config) fn read(layers: &Layers, paths: &Paths) -> (AuthConfig, Ve
     let keys = KeySet::of(&keys::GLOBAL, &[&layers.global]);
     let is_api_explicit = keys.is_set("api") && keys.bool("api");
     let mut reader = AuthReader { layers, keys, problems: Vec::new() };
-    let (anonymous, method) = match reader.keys.text("authMethod").as_str() {
+    let (mut anonymous, method) = match reader.keys.text("authMethod").as_str() {
         // A newer release may have committed a value that this one cannot read. The default in its place would be open.
         _ if layers.refused.iter().any(|key| restricts_access(key)) => (Vec::new(), AuthMethod::Internal(Vec::new())),
         "http" => (reader.exclusions("authHTTPExclude"), reader.endpoint()),
         "jwt" => (reader.exclusions("authJWTExclude"), AuthMethod::Jwt(reader.issuers())),
         _ => reader.users(paths),
     };
-    (AuthConfig { anonymous, method, is_api_explicit }, reader.problems)
+    let mut first_users = Vec::new();
+    if reader.keys.bool("authInternalUsersFirst") && !matches!(method, AuthMethod::Internal(_)) {
+        for entry in reader.each("authInternalUsers", UserEntry::parse) {
+            match entry {
+                UserEntry::Named(user) => first_users.push(user),
+                // Sample files spell out the default entry, which would admit everybody before the method is asked.
+                UserEntry::Anybody(rule) if rule.networks.is_empty() => {}
+                UserEntry::Anybody(rule) => anonymous.push(rule),
+            }
+        }
+    }
+    (AuthConfig { anonymous, method, first_users, is_api_explicit }, reader.problems)
 }
 
 /// The first of a path's deprecated credentials that has a value.
@@ -41,6 +52,31 @@ pub(super) fn path_credentials(layers: &Layers) -> Option<(&'static str, &Settin
     let is_empty = |value: &Value| *value == Value::Text(String::new()) || *value == Value::List(Vec::new());
     let mut settings = levels.flatten().map(|(key, setting)| (*key, setting));
     settings.find(|(key, setting)| PATH_KEYS.iter().any(|(_, keys)| keys.contains(key)) && !is_empty(&setting.value))
+}
+
+/// Why all or part of `authInternalUsers` has no effect beside an endpoint or JWTs.
+pub(super) fn ignored_users(keys: &KeySet) -> Option<&'static str> {
+    let entries = parse_users(keys);
+    if keys.text("authMethod") == "internal" || entries.is_empty() || entries == default_users() {
+        None
+    } else if !keys.bool("authInternalUsersFirst") {
+        Some(
+            "`authInternalUsers` has no effect with this `authMethod`: write `authInternalUsersFirst: yes` to use both",
+        )
+    } else {
+        let is_open = |entry: &UserEntry| matches!(entry, UserEntry::Anybody(rule) if rule.networks.is_empty());
+        let message =
+            "`user: any` without `ips` has no effect with this `authMethod`: use `authHTTPExclude` or `authJWTExclude`";
+        entries.iter().any(is_open).then_some(message)
+    }
+}
+
+fn parse_users(keys: &KeySet) -> Vec<UserEntry> {
+    keys.records("authInternalUsers").iter().flat_map(UserEntry::parse).collect()
+}
+
+fn default_users() -> Vec<UserEntry> {
+    parse_users(&KeySet::of(&keys::GLOBAL, &[]))
 }
 
 fn restricts_access(key: &str) -> bool {
@@ -63,8 +99,7 @@ enum UserEntry {
 impl AuthReader<'_> {
     fn users(&mut self, paths: &Paths) -> (Vec<AccessRule>, AuthMethod) {
         let mut entries = self.each("authInternalUsers", UserEntry::parse);
-        let defaults = KeySet::of(&keys::GLOBAL, &[]).records("authInternalUsers");
-        let is_default = entries == defaults.iter().flat_map(UserEntry::parse).collect::<Vec<_>>();
+        let is_default = entries == default_users();
         if let Some((key, setting)) = path_credentials(self.layers) {
             if is_default {
                 // Of the defaults, only this machine's right to the API stays.
@@ -129,6 +164,7 @@ impl AuthReader<'_> {
             server,
             cache_duration: self.keys.duration("authHTTPCacheDuration"),
             recheck_interval: Some(self.keys.duration("authHTTPRecheckInterval")).filter(|every| !every.is_zero()),
+            has_stream_keys: self.keys.bool("authHTTPStreamKeys"),
         })
     }
 

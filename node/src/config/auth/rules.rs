@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::read::{path_credentials, read};
+use super::read::{ignored_users, path_credentials, read};
 use super::{Action, AuthMethod};
 use crate::config::layers::Layers;
 use crate::config::rules::{origin, warn};
@@ -21,16 +21,15 @@ pub(in crate::config) fn check(layers: &mut Layers, config: &Config) {
         let message = "`rtmpAuthChallenge` needs `authMethod: internal` and users that are not hashed";
         layers.problem(&origin(layers, "rtmpAuthChallenge"), message);
     }
-    match &config.auth.method {
-        AuthMethod::Internal(users) if users.iter().any(|user| user.password.is_none()) => {
-            let message = "a user has no password, so any is accepted; a password that begins with `#` needs quotes";
-            warn(layers, "authInternalUsers", message);
-        }
-        AuthMethod::Http(endpoint) if endpoint.recheck_interval.is_some_and(|every| every < Duration::from_secs(1)) => {
-            let key = "authHTTPRecheckInterval";
-            layers.problem(&origin(layers, key), format!("`{key}` expects 0s, or at least 1s"));
-        }
-        _ => {}
+    if config.auth.users().iter().any(|user| user.password.is_none()) {
+        let message = "a user has no password, so any is accepted; a password that begins with `#` needs quotes";
+        warn(layers, "authInternalUsers", message);
+    }
+    if let AuthMethod::Http(endpoint) = &config.auth.method
+        && endpoint.recheck_interval.is_some_and(|every| every < Duration::from_secs(1))
+    {
+        let key = "authHTTPRecheckInterval";
+        layers.problem(&origin(layers, key), format!("`{key}` expects 0s, or at least 1s"));
     }
     keys_of_other_methods(layers, &keys);
     open_api(layers, config);
@@ -42,6 +41,12 @@ fn keys_of_other_methods(layers: &mut Layers, keys: &KeySet) {
         if method != needed && !keys.text(key).is_empty() {
             warn(layers, key, &format!("`{key}` has no effect without `authMethod: {needed}`"));
         }
+    }
+    if method != "http" && keys.bool("authHTTPStreamKeys") {
+        warn(layers, "authHTTPStreamKeys", "`authHTTPStreamKeys` has no effect without `authMethod: http`");
+    }
+    if let Some(message) = ignored_users(keys) {
+        warn(layers, "authInternalUsers", message);
     }
     if let Some((key, setting)) = path_credentials(layers).filter(|_| method != "internal") {
         let warning = Problem::new(&setting.origin, format!("`{key}` has no effect with `authMethod: {method}`"));

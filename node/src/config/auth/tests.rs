@@ -111,3 +111,18 @@ fn mistakes_are_named_without_the_secret() {
         assert!(errors.contains(expected) && !errors.contains("s3cret"), "{errors}");
     }
 }
+
+#[test]
+fn users_beside_an_endpoint_are_opt_in() {
+    let file = "authMethod: http\nauthHTTPAddress: http://localhost/\nauthInternalUsers: [{user: a, pass: b}, \
+        {user: any, permissions: [{action: read}]}, {user: any, ips: [10.0.0.1], permissions: [{action: read}]}]";
+    for (more, users, warning) in
+        [("", 0, "authInternalUsersFirst"), ("authInternalUsersFirst: yes", 1, "without `ips`")]
+    {
+        let LoadedConfig { config, warnings, .. } = loaded(&format!("{file}\n{more}"));
+        assert_eq!((config.auth.users().len(), warnings.len()), (users, 1));
+        assert!(warnings[0].message.contains(warning), "{warnings:?}");
+        assert_eq!(is_open(&config.auth, Action::Read, "cam", "10.0.0.1"), users == 1);
+        assert!(!is_open(&config.auth, Action::Read, "cam", "192.0.2.1"));
+    }
+}

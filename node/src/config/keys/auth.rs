@@ -1,6 +1,6 @@
 //! Keys that say who may do what.
 
-use super::Kind::{Choice, Duration, Records, Secret, Text, Texts};
+use super::Kind::{Bool, Choice, Duration, Records, Secret, Text, Texts};
 use super::{DAY, Key, Kind, key};
 
 const OPEN_MEDIA: &str = "[{user: any, permissions: [{action: publish}, {action: read}, {action: playback}]}, \
@@ -16,11 +16,25 @@ pub(super) static AUTH: &[Key] = &[
         OPEN_MEDIA,
         "Users and permissions. By default everybody may publish and read; API and metrics only from this machine.",
     ),
+    shared(
+        "authInternalUsersFirst",
+        Bool,
+        "no",
+        "With `http` or `jwt`, let `authInternalUsers` decide for the names and networks that it lists.",
+    )
+    .since("0.2.0"),
     shared("authHTTPAddress", Secret, "", "URL of the authentication server, for `http`."),
     shared("authHTTPFingerprint", Text, "", "Fingerprint of that server's certificate."),
     shared("authHTTPExclude", PERMISSIONS, "[]", "Actions that skip HTTP authentication."),
-    shared("authHTTPCacheDuration", Duration(0, 600_000), "5s", "How long its answers are reused; 0s asks each time."),
+    shared("authHTTPCacheDuration", Duration(0, 600_000), "0s", "How long its answers are reused; 0s asks each time."),
     shared("authHTTPRecheckInterval", Duration(0, DAY), "0s", "Ask it again about each session this often; 0s never."),
+    shared(
+        "authHTTPStreamKeys",
+        Bool,
+        "no",
+        "A publisher's path is a secret key, and that server's answer names the public `path` and the `user`.",
+    )
+    .since("0.2.0"),
     shared("authJWTJWKS", Text, "", "URL of the JWKS, for `jwt`."),
     shared("authJWTJWKSFingerprint", Text, "", "Fingerprint of that server's certificate."),
     shared("authJWTJWKSRefresh", Duration(1_000, DAY), "1h", "Fetch the keys again when they are this old."),

@@ -20,7 +20,7 @@ fn the_endpoint_is_asked_as_mediamtx_asks_it() {
     let session = &server.api("/v3/rtspsessions/list").json()["items"][0];
     let expected = json!({
         "ip": "127.0.0.1", "user": "publish", "password": "s3cret", "token": "s3cret", "action": "publish", "path": "a/b",
-        "protocol": "rtsp", "id": session["conns"][0], "query": "user=publish&pass=s3cret&x=1", "userAgent": session["userAgent"],
+        "protocol": "rtsp", "id": session["id"], "query": "user=publish&pass=s3cret&x=1", "userAgent": session["userAgent"],
     });
     assert_eq!(auth.requests(), [expected.clone(), expected], "before and after the redirect");
     for (status, target, answer) in
