@@ -74,6 +74,12 @@ impl Fabric {
         self.inner.directory.find(path).map(|shared| self.description(&shared))
     }
 
+    /// Whether a publisher, a filler or a relay feeds the path. It is false while readers are held without one.
+    pub fn is_available(&self, path: &PathName) -> bool {
+        let directory = &self.inner.directory;
+        directory.find(path).is_some_and(|shared| directory.is_available(&shared))
+    }
+
     /// The names of all live paths, in order.
     pub fn names(&self) -> Vec<PathName> {
         self.inner.directory.paths.read().keys().cloned().collect()

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use weft_proto::id::PathName;
 
 use super::Fabric;
-use crate::path::{PathShared, ReaderRole};
+use crate::path::{Directory, PathShared, ReaderRole};
 use crate::stream::Budget;
 
 /// Paths that are taken from the directory at once. A new path waits for its lock that long: a few microseconds.
@@ -49,7 +49,7 @@ impl Fabric {
             if piece.is_empty() {
                 return samples;
             }
-            samples.extend(piece.iter().map(|path| (path.stream.path().clone(), sample(path))));
+            samples.extend(piece.iter().map(|path| (path.stream.path().clone(), sample(path, &self.inner.directory))));
         }
     }
 
@@ -59,7 +59,7 @@ impl Fabric {
     }
 }
 
-fn sample(path: &PathShared) -> PathSample {
+fn sample(path: &PathShared, directory: &Directory) -> PathSample {
     let (mut readers, mut relays) = (Vec::new(), 0);
     for slot in path.readers.lock().values() {
         match slot.role {
@@ -75,7 +75,7 @@ fn sample(path: &PathShared) -> PathSample {
     let standbys = path.standbys.lock().len();
     let counters = path.stream.counters();
     PathSample {
-        is_ready: path.stream.tracks().is_some(),
+        is_ready: directory.is_available(path),
         is_relayed,
         is_online_here: path.active().is_some(),
         readers,

@@ -340,6 +340,9 @@ impl Handler<Subscribe> for PathActor {
         self.joining.insert(id, PendingReader { slot, reply });
         let elsewhere = self.is_elsewhere();
         self.feed(Event::Subscribe { id, role, elsewhere }, ctx);
+        if role != ReaderRole::Internal {
+            self.directory.report_reader(&self.shared);
+        }
         Box::pin(async { answer.await.unwrap_or(Err(SubscribeError::Unavailable)) })
     }
 }

@@ -68,6 +68,9 @@ impl PathPolicy {
 pub trait PublisherObserver: Send + Sync + 'static {
     /// The path has another publisher, or none. Called in order, on the control thread; must not wait.
     fn publisher_changed(&self, path: &PathName, publisher: Option<&SessionInfo>);
+
+    /// A reader or another node's relay has come to a path that has no publisher on this node. Called like the method above.
+    fn publisher_wanted(&self, _path: &PathName) {}
 }
 
 /// Answers for the configuration.
@@ -115,6 +118,21 @@ impl Directory {
                 observer.publisher_changed(shared.stream.path(), active.as_ref().map(|slot| &slot.info));
             }
         }
+    }
+
+    /// Notifies the observers of a new reader, if the path has no publisher for it.
+    pub(super) fn report_reader(&self, shared: &PathShared) {
+        if shared.active().is_none() {
+            self.observers.read().iter().for_each(|observer| observer.publisher_wanted(shared.stream.path()));
+        }
+    }
+
+    /// Whether a publisher, a filler or a relay from the path's owner feeds it. Readers that are held without one do not count.
+    pub(crate) fn is_available(&self, shared: &PathShared) -> bool {
+        let is_relayed = shared.publisher.lock().as_ref().map(|slot| slot.relayed);
+        // A relay outlives its owner's claim while its readers are held.
+        let is_fed = is_relayed.is_some_and(|is_relayed| !is_relayed || self.is_elsewhere(shared.stream.path()));
+        is_fed && shared.stream.tracks().is_some()
     }
 
     pub(crate) fn find(&self, path: &PathName) -> Option<Arc<PathShared>> {

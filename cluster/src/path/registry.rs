@@ -436,6 +436,11 @@ impl Handler<Reconfigured> for Registry {
         for shared in self.directory.list() {
             match self.directory.policy.path(shared.stream.path()) {
                 Some(policy) => {
+                    let name = shared.stream.path().as_str();
+                    // The path's own entry was deleted. Its clients may reconnect under the entry that matches now.
+                    if shared.policy().conf_name == name && policy.conf_name != name {
+                        shared.end_all(EndReason::NotConfigured);
+                    }
                     if shared.set_policy(policy) {
                         self.tell(&shared, SettingsChanged, ctx);
                         self.host_if_owned(shared.stream.path(), ctx);

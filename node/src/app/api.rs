@@ -88,7 +88,7 @@ impl NodeApi {
         PathInfo {
             name: path.name.to_string(),
             conf_name: path.conf_name.clone(),
-            available: path.tracks.is_some().then(|| timestamp(path.available_since)),
+            available: self.available_since(path).map(timestamp),
             online: path.online_since.map(timestamp),
             source: path.publisher.as_ref().map(peer).or_else(|| self.pulled(&path.name)),
             tracks: path
@@ -111,6 +111,14 @@ impl NodeApi {
 }
 
 impl NodeApi {
+    /// When `runOnAvailable` began, if that state holds. With a filler it lasts across publishers.
+    fn available_since(&self, path: &PathDescription) -> Option<WallClock> {
+        if self.policy.config.load().path(&path.name).is_some_and(|(_, config)| config.filler.is_some()) {
+            return path.tracks.is_some().then_some(path.available_since);
+        }
+        path.online_since.filter(|_| self.fabric.is_available(&path.name))
+    }
+
     /// What is to be pulled for a path, as MediaMTX shows it: whether it is there or not.
     fn pulled(&self, path: &PathName) -> Option<PeerRef> {
         if self.policy.config.load().path(path)?.1.source == PathSource::Redirect {

@@ -47,7 +47,7 @@ fn people(paths: &[Value]) -> String {
 pub(super) fn state(path: &Value) -> String {
     let (state, since) = if path["online"] == true {
         ("online", &path["onlineTime"])
-    } else if path["available"] == true {
+    } else if path["available"] == true || path["tracks"].as_array().is_some_and(|tracks| !tracks.is_empty()) {
         ("held", &Value::Null)
     } else if path["sourceError"].is_string() {
         ("failing", &path["sourceErrorTime"])

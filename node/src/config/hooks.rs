@@ -151,7 +151,7 @@ pub(super) fn check(layers: &mut Layers, config: &Config) {
 
 /// The message does not repeat the command, which may contain a password.
 fn warning(key: &'static str, command: &str) -> Option<Violation> {
-    let message = match shlex::split(command) {
+    let message = match super::command_words::split(command) {
         None => format!("`{key}` cannot run: close its last quote"),
         Some(words) => {
             let operator =

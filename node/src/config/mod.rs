@@ -10,6 +10,7 @@ pub mod acme;
 pub mod auth;
 mod build;
 mod check;
+pub mod command_words;
 pub mod docs;
 mod document;
 mod edit;

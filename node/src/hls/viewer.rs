@@ -190,7 +190,7 @@ impl RequestHead {
         permit.query = shown_query(&permit.query);
         record.grant(&permit);
         let record = Arc::new(record);
-        let _demand = server.services.hooks.demand(&permit.path, &permit.query);
+        let _demand = server.services.hooks.demand(&permit.path, &permit.query, &permit.user);
         let attending =
             Attending::begin(&server.services.fabric, permit.path, record.clone()).await.map_err(refusal)?;
         record.attach_hooks(&server.services.hooks);

@@ -32,7 +32,7 @@ impl SessionHooks {
             self.hooks.publishers.lock().insert(client.id.clone(), client);
         } else if self.reading.is_none() {
             self.forget_publisher();
-            let demand = self.hooks.remember_query(&path, &client.query);
+            let demand = self.hooks.demand(&path, &client.query, &client.user);
             self.reading =
                 Some((self.hooks.begin_if_used(HookSubject::new(HookKind::Read, Some(path), client)), demand));
         }

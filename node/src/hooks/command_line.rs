@@ -5,6 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::config::command_words;
+
 /// Why a command is not run.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum CommandLineError {
@@ -22,7 +24,7 @@ pub(super) fn arguments(
     variables: &BTreeMap<String, String>,
     environment: impl Fn(&str) -> Option<String>,
 ) -> Result<Vec<String>, CommandLineError> {
-    let words = shlex::split(command).filter(|words| !words.is_empty()).ok_or(CommandLineError::Syntax)?;
+    let words = command_words::split(command).filter(|words| !words.is_empty()).ok_or(CommandLineError::Syntax)?;
     words.iter().map(|word| expand(word, variables, &environment)).collect()
 }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use weft_proto::id::PathName;
 
-use super::Hooks;
+use super::{HookClient, Hooks};
 
 /// What hooks need to know of the other nodes.
 #[async_trait]
@@ -28,48 +28,55 @@ pub struct ReaderDemand {
     key: (PathName, u64),
 }
 
-/// The queries of this node's readers, by path and order of arrival.
+/// The queries and users of this node's readers, by path and order of arrival.
 #[derive(Default)]
 pub(super) struct DemandTable {
-    queries: BTreeMap<(PathName, u64), String>,
+    readers: BTreeMap<(PathName, u64), HookClient>,
     arrivals: u64,
 }
 
 impl Hooks {
     /// A permitted reader is about to ask the fabric for a path. Keep the result until the fabric has answered.
     #[must_use]
-    pub fn demand(self: &Arc<Self>, path: &PathName, query: &str) -> Option<ReaderDemand> {
-        let demand = self.remember_query(path, query)?;
-        self.restart_finished_demand(path);
-        Some(demand)
-    }
-
-    /// The query of this node's newest reader of an on-demand path. Older ones may be left over from an earlier demand.
-    pub fn local_query(&self, path: &PathName) -> Option<String> {
-        let demands = self.demands.lock();
-        demands.queries.range((path.clone(), 0)..(path.clone(), u64::MAX)).next_back().map(|(_, query)| query.clone())
-    }
-
-    /// The query of a reader on any node; empty if there is none.
-    pub async fn reader_query(&self, path: &PathName) -> String {
-        match (self.local_query(path), &self.peers) {
-            (None, Some(peers)) => peers.reader_query(path).await.unwrap_or_default(),
-            (local, _) => local.unwrap_or_default(),
-        }
-    }
-
-    pub(super) fn remember_query(self: &Arc<Self>, path: &PathName, query: &str) -> Option<ReaderDemand> {
+    pub fn demand(self: &Arc<Self>, path: &PathName, query: &str, user: &str) -> Option<ReaderDemand> {
         self.config.load().path(path)?.1.on_demand()?;
         let mut demands = self.demands.lock();
         demands.arrivals += 1;
         let key = (path.clone(), demands.arrivals);
-        demands.queries.insert(key.clone(), query.to_owned());
+        let reader = HookClient { query: query.to_owned(), user: user.to_owned(), ..HookClient::default() };
+        demands.readers.insert(key.clone(), reader);
         Some(ReaderDemand { hooks: self.clone(), key })
+    }
+
+    /// The query of this node's newest reader of an on-demand path.
+    pub fn local_query(&self, path: &PathName) -> Option<String> {
+        self.newest_reader(path).map(|reader| reader.query)
+    }
+
+    /// The query of a reader on any node; empty if there is none.
+    pub async fn reader_query(&self, path: &PathName) -> String {
+        self.demanding_client(path).await.query
+    }
+
+    /// A reader on any node. Other nodes report only its query.
+    pub(super) async fn demanding_client(&self, path: &PathName) -> HookClient {
+        match (self.newest_reader(path), &self.peers) {
+            (None, Some(peers)) => {
+                HookClient { query: peers.reader_query(path).await.unwrap_or_default(), ..HookClient::default() }
+            }
+            (local, _) => local.unwrap_or_default(),
+        }
+    }
+
+    /// Older readers may be left over from an earlier demand.
+    fn newest_reader(&self, path: &PathName) -> Option<HookClient> {
+        let demands = self.demands.lock();
+        demands.readers.range((path.clone(), 0)..(path.clone(), u64::MAX)).next_back().map(|(_, reader)| reader.clone())
     }
 }
 
 impl Drop for ReaderDemand {
     fn drop(&mut self) {
-        self.hooks.demands.lock().queries.remove(&self.key);
+        self.hooks.demands.lock().readers.remove(&self.key);
     }
 }

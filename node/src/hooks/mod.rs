@@ -35,6 +35,7 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 use uuid::Uuid;
 
 pub use self::access::HookAuthenticator;
@@ -69,6 +70,8 @@ pub struct ActiveHook {
     subject: Arc<HookSubject>,
     config: HookConfig,
     command: Option<CommandHandle>,
+    /// When the command was last started.
+    started_at: Instant,
 }
 
 /// How long a stopping node waits for its last commands and deliveries.
@@ -114,8 +117,8 @@ impl Hooks {
 
     /// Waits briefly for the last commands and deliveries, when all sessions have ended. The reaper ends what still runs then.
     pub async fn finish(&self) {
-        let deadline = tokio::time::Instant::now() + FINISH_WITHIN;
-        while !(self.runner.is_idle() && self.webhooks.is_idle()) && tokio::time::Instant::now() < deadline {
+        let deadline = Instant::now() + FINISH_WITHIN;
+        while !(self.runner.is_idle() && self.webhooks.is_idle()) && Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         self.webhooks.configure(&[]);
@@ -126,7 +129,13 @@ impl Hooks {
         subject.match_groups(&node_config);
         let config = subject.hook(&node_config).cloned().unwrap_or_default();
         self.webhooks.send(subject.kind.start().event, &subject);
-        let mut hook = ActiveHook { hooks: self.clone(), subject: Arc::new(subject), config, command: None };
+        let mut hook = ActiveHook {
+            hooks: self.clone(),
+            subject: Arc::new(subject),
+            config,
+            command: None,
+            started_at: Instant::now(),
+        };
         hook.start_command();
         hook
     }
@@ -147,6 +156,7 @@ impl Hooks {
 impl ActiveHook {
     /// Starts the command, in place of one that runs.
     fn start_command(&mut self) {
+        self.started_at = Instant::now();
         self.command = self.hooks.runner.start(&self.subject, &self.config);
     }
 

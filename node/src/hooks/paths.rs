@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::time::Instant;
 use weft_cluster::Fabric;
 use weft_cluster::path::{PublisherObserver, SessionInfo};
 use weft_proto::id::PathName;
@@ -24,8 +25,8 @@ pub(super) struct PathStates {
     assigned: BTreeMap<(PathName, HookKind), Option<ActiveHook>>,
     /// States that last as long as a publisher, in the order in which they end.
     published: BTreeMap<PathName, Vec<ActiveHook>>,
-    /// Paths whose publisher has come and gone since `runOnDemand` was started.
-    abandoned: BTreeSet<PathName>,
+    /// Paths whose `runOnDemand` has exited, and is about to be started again for a new reader.
+    retrying: BTreeSet<PathName>,
     is_stopped: bool,
 }
 
@@ -33,6 +34,9 @@ struct PublisherHooks(Arc<Hooks>);
 
 /// How often the node checks whether it is the first one of its cluster.
 const MEMBERS_POLL: Duration = Duration::from_secs(1);
+
+/// The least time between two starts of `runOnDemand`, however many readers come.
+const DEMAND_RETRY_PAUSE: Duration = Duration::from_secs(2);
 
 impl Hooks {
     /// Runs the hooks of the fabric's paths from now on. Call it on the control thread.
@@ -78,21 +82,24 @@ impl Hooks {
         [HookKind::Init, HookKind::Demand].into_iter().filter_map(command).map(|it| it.group.clone()).collect()
     }
 
-    /// Runs `runOnDemand` again for a new reader, if it has published and exited. Each new reader prolongs the demand, so players that
-    /// reconnect would otherwise keep the path empty for ever.
-    pub(super) fn restart_finished_demand(&self, path: &PathName) {
-        let PathStates { assigned, abandoned, .. } = &mut *self.paths.lock();
-        if let Some(Some(hook)) = assigned.get_mut(&(path.clone(), HookKind::Demand))
-            && hook.command.as_ref().is_some_and(CommandHandle::has_finished)
-            && abandoned.remove(path)
-        {
+    /// Starts `runOnDemand` again with the newest reader's query, unless a publisher has come by then.
+    async fn retry_demand(self: Arc<Self>, path: PathName, due: Instant) {
+        tokio::time::sleep_until(due).await;
+        let client = self.demanding_client(&path).await;
+        let mut paths = self.paths.lock();
+        paths.retrying.remove(&path);
+        if let Some(hook) = paths.exited_demand(&path) {
+            if !client.query.is_empty() || !client.user.is_empty() {
+                let groups = hook.subject.groups.clone();
+                hook.subject =
+                    Arc::new(HookSubject { groups, ..HookSubject::new(HookKind::Demand, Some(path), client) });
+            }
             hook.start_command();
         }
     }
 
     fn set_assigned(self: &Arc<Self>, mut wanted: BTreeSet<(PathName, HookKind)>) {
-        let PathStates { assigned, abandoned, is_stopped: false, .. } = &mut *self.paths.lock() else { return };
-        abandoned.retain(|path| wanted.contains(&(path.clone(), HookKind::Demand)));
+        let PathStates { assigned, is_stopped: false, .. } = &mut *self.paths.lock() else { return };
         assigned.retain(|key, _| wanted.remove(key));
         for (path, kind) in wanted {
             let hook = if kind == HookKind::Demand {
@@ -118,7 +125,7 @@ impl Hooks {
     }
 
     async fn begin_demand(self: Arc<Self>, path: PathName) {
-        let client = HookClient { query: self.reader_query(&path).await, ..HookClient::default() };
+        let client = self.demanding_client(&path).await;
         if let Some(hook @ None) = self.paths.lock().assigned.get_mut(&(path.clone(), HookKind::Demand)) {
             *hook = Some(self.begin(HookSubject::new(HookKind::Demand, Some(path), client)));
         }
@@ -126,6 +133,14 @@ impl Hooks {
 }
 
 impl PathStates {
+    /// The path's `runOnDemand`, if its command has exited and nobody publishes.
+    fn exited_demand(&mut self, path: &PathName) -> Option<&mut ActiveHook> {
+        let hook = self.assigned.get_mut(&(path.clone(), HookKind::Demand))?.as_mut()?;
+        let has_exited =
+            !hook.config.command.is_empty() && hook.command.as_ref().is_none_or(CommandHandle::has_finished);
+        (has_exited && !self.published.contains_key(path)).then_some(hook)
+    }
+
     fn reconfigure(&mut self, config: &Config) {
         for (path, hooks) in &mut self.published {
             if config.path(path).is_some_and(|(_, path)| path.filler.is_some()) {
@@ -142,13 +157,7 @@ impl PublisherObserver for PublisherHooks {
         let Self(hooks) = self;
         let mut paths = hooks.paths.lock();
         paths.published.remove(path);
-        let Some(publisher) = publisher.filter(|_| !paths.is_stopped) else {
-            if paths.assigned.contains_key(&(path.clone(), HookKind::Demand)) {
-                paths.abandoned.insert(path.clone());
-            }
-            return;
-        };
-        paths.abandoned.remove(path);
+        let Some(publisher) = publisher.filter(|_| !paths.is_stopped) else { return };
         // A source has no session.
         let session = hooks.publishers.lock().get(&publisher.id).cloned().unwrap_or_default();
         let client = HookClient { kind: publisher.kind.to_owned(), id: publisher.id.clone(), ..session };
@@ -156,6 +165,17 @@ impl PublisherObserver for PublisherHooks {
         let has_filler = hooks.config.load().path(path).is_some_and(|(_, config)| config.filler.is_some());
         let available = (!has_filler).then(|| begin(HookKind::Available));
         paths.published.insert(path.clone(), [begin(HookKind::Online)].into_iter().chain(available).collect());
+    }
+
+    /// Each new reader prolongs the demand, so without a new start, players that reconnect would keep the path empty for ever.
+    fn publisher_wanted(&self, path: &PathName) {
+        let Self(hooks) = self;
+        let mut paths = hooks.paths.lock();
+        if let Some(due) = paths.exited_demand(path).map(|hook| hook.started_at + DEMAND_RETRY_PAUSE)
+            && paths.retrying.insert(path.clone())
+        {
+            actix_rt::spawn(hooks.clone().retry_demand(path.clone(), due));
+        }
     }
 }
 

@@ -73,6 +73,9 @@ impl HookSubject {
         let mut variables = BTreeMap::from([("RTSP_PORT".to_owned(), port.unwrap_or_default())]);
         if let Some(path) = &self.path {
             variables.insert("MTX_PATH".to_owned(), path.to_string());
+            // MediaMTX's older name.
+            variables.insert("RTSP_PATH".to_owned(), path.to_string());
+            variables.insert("MTX_USER".to_owned(), escape_query(&self.client.user));
             variables.insert("MTX_QUERY".to_owned(), escape_query(&self.client.query));
         }
         variables.extend((1..).zip(&self.groups).map(|(number, text)| (format!("G{number}"), text.clone())));

@@ -38,8 +38,8 @@ async fn a_flood_of_connections_leaves_room_for_the_events_of_paths() {
 
 #[actix::test]
 async fn a_flood_of_connections_leaves_room_for_the_commands_of_paths() {
-    // These commands have no words, so they hold their slots without a process.
-    let node = TestNode::start("runOnConnect: '#'\nrunOnConnectRestart: yes\npathDefaults: {runOnOnline: '#'}");
+    // These commands have an unclosed quote, so they hold their slots without a process.
+    let node = TestNode::start("runOnConnect: a'\nrunOnConnectRestart: yes\npathDefaults: {runOnOnline: a'}");
     let hooks = &node.services.hooks;
     let connect = |id: usize| hooks.connected(HookClient { id: id.to_string(), ..HookClient::default() });
     let clients: Vec<_> = (0..CONNECTION_COMMANDS_MAX + COMMANDS_WAITING_MAX + 3).map(connect).collect();

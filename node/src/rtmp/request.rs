@@ -40,7 +40,7 @@ impl Session {
         let (services, record, worker) = (self.connection.services.clone(), self.record.clone(), self.worker.clone());
         let work = async move {
             let permit = permit.await?;
-            let _demand = services.hooks.demand(&permit.path, &permit.query);
+            let _demand = services.hooks.demand(&permit.path, &permit.query, &permit.user);
             Ok(services.fabric.subscribe(permit.path, record.info(), join, worker.gate()).await?)
         };
         self.answer_later(pending, Role::Reader, path, work, Self::start_playing);

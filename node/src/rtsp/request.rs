@@ -136,7 +136,7 @@ impl Session {
         let services = self.connection.services.clone();
         async move {
             let permit = permit.await?;
-            let _demand = services.hooks.demand(&permit.path, &permit.query);
+            let _demand = services.hooks.demand(&permit.path, &permit.query, &permit.user);
             let tracks = services.fabric.tracks(&permit.path, info).await?;
             Ok((permit, tracks))
         }

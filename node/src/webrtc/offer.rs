@@ -97,7 +97,7 @@ pub(super) async fn read(
     let fabric = &local_server.server.services.fabric;
     let (record, local) = new_record(local_server, head, &permit, Role::Reader, offer);
     let path = permit.path;
-    let _demand = local_server.server.services.hooks.demand(&path, &permit.query);
+    let _demand = local_server.server.services.hooks.demand(&path, &permit.query, &permit.user);
     let join = Join { from: Start::NewestGroup, times: Times::Squeezed, pace: Some(BURST_BYTES_PER_SECOND) };
     let subscribed = fabric.subscribe(path.clone(), record.info(), join, local_server.worker.gate()).await;
     let subscription = subscribed.map_err(Refusal::from)?;

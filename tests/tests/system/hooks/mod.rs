@@ -1,5 +1,6 @@
 //! Hooks, webhooks, and what paths do without a publisher.
 
+mod backends_follow_paths;
 mod commands_follow_clients_and_paths;
 mod commands_move_with_their_nodes;
 mod commands_publish_without_credentials;

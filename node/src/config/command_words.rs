@@ -1,0 +1,48 @@
+//! Splits the command of a hook into words.
+//!
+//! Quoting is that of a POSIX shell, but `#` starts no comment, as in MediaMTX: `notify #general` has two words. `shlex` and
+//! `shell-words` would drop the second.
+
+/// The words of a command; `None` if a quote is not closed or a backslash ends it.
+pub fn split(command: &str) -> Option<Vec<String>> {
+    let command = command.replace("\r\n", "\n");
+    let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
+    let mut chars = command.chars();
+    while let Some(c) = chars.next() {
+        match (c, quote) {
+            ('\'' | '"', None) => {
+                quote = Some(c);
+                word.get_or_insert_default();
+            }
+            _ if quote == Some(c) => quote = None,
+            ('\\', None | Some('"')) => match chars.next()? {
+                '\n' => {}
+                escaped if quote.is_none() || "$`\"\\".contains(escaped) => word.get_or_insert_default().push(escaped),
+                other => word.get_or_insert_default().extend(['\\', other]),
+            },
+            (' ' | '\t' | '\n', None) => words.extend(word.take()),
+            _ => word.get_or_insert_default().push(c),
+        }
+    }
+    words.extend(word);
+    quote.is_none().then_some(words)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn splits_like_a_shell_without_comments() {
+        for (command, expected) in [
+            ("notify #general done", &["notify", "#general", "done"][..]),
+            ("a \\\n  b \\\r\n c\\\nd", &["a", "b", "cd"]),
+            (r#"a '' "b 'c'"d 'e\' f\ g"#, &["a", "", "b 'c'd", "e\\", "f g"]),
+            (r#""\$ \" \\ \n""#, &[r#"$ " \ \n"#]),
+            (" \n", &[]),
+        ] {
+            assert_eq!(split(command).unwrap(), expected, "{command}");
+        }
+        assert!(["a 'b", "a \"b", "a\\"].into_iter().all(|command| split(command).is_none()));
+    }
+}
