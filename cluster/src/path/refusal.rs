@@ -19,7 +19,7 @@ pub enum PublishError {
     #[error("the cluster has no quorum: new publishers have to wait")]
     NoQuorum,
     /// No configuration entry allows the path, or there are too many paths.
-    #[error("the path is not configured")]
+    #[error("the path is not configured, or is disabled")]
     NotConfigured,
     /// A node pulls the path's stream.
     #[error("cannot publish to a path that has a `source`")]
@@ -49,7 +49,7 @@ pub enum SubscribeError {
     #[error("the path has reached its maximum number of readers")]
     TooManyReaders,
     /// No configuration entry allows the path, or there are too many paths.
-    #[error("the path is not configured")]
+    #[error("the path is not configured, or is disabled")]
     NotConfigured,
     /// The node takes no new sessions.
     #[error("the node is being drained")]

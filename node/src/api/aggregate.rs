@@ -11,8 +11,9 @@ use serde_json::Value;
 use weft_cluster::ownership::NodeId;
 use weft_cluster::query::{NodeResponse, QueryResponses};
 
+use super::config::{Caller, has_credentials};
 use super::fan_out::FanOut;
-use super::rows::{self, LocalRow, PATHS, PeerRequest, Row, SortKey};
+use super::rows::{self, LocalRow, PATHS, PeerRequest, Queries, Row, SortKey};
 use super::source::{ApiError, ApiSource};
 use crate::session::record::{CollectionKind, KickScope};
 
@@ -36,6 +37,7 @@ pub(super) const WITHIN: Duration = Duration::from_millis(200);
 pub(super) struct Aggregator {
     pub(super) source: Arc<dyn ApiSource>,
     pub(super) others: Option<Arc<dyn PeerNodes>>,
+    queries: Queries,
 }
 
 /// Who did not answer.
@@ -59,6 +61,15 @@ pub(super) enum RowLocation {
 pub(super) type MergedRow = (SortKey, Vec<(String, RowLocation)>);
 
 impl Aggregator {
+    pub(super) const fn new(source: Arc<dyn ApiSource>, others: Option<Arc<dyn PeerNodes>>) -> Self {
+        Self { source, others, queries: Queries::Redacted }
+    }
+
+    /// Shows a caller with credentials the secrets in queries, by which a backend recognises its sessions.
+    pub(super) fn for_caller(self, caller: &Caller) -> Self {
+        Self { queries: if has_credentials(caller) { Queries::Verbatim } else { Queries::Redacted }, ..self }
+    }
+
     /// Some of what there is, in order.
     pub(super) async fn list(
         &self,
@@ -66,7 +77,7 @@ impl Aggregator {
         (skip, take): (usize, usize),
         local: bool,
     ) -> Result<MergedPage, ApiError> {
-        let mut fan_out = FanOut::begin();
+        let mut fan_out = FanOut::begin(self.queries);
         let node = self.source.info().node;
         let mut own = rows::own(&*self.source, kind.name).await?;
         if kind == PATHS {
@@ -95,7 +106,7 @@ impl Aggregator {
         let mut values = Vec::with_capacity(parts.len());
         for (node, found) in parts {
             let value = match found {
-                RowLocation::Here(own) => own.whole(&*self.source, &node).await?,
+                RowLocation::Here(own) => own.whole(&*self.source, &node, self.queries).await?,
                 RowLocation::There(_, value) => value,
             };
             values.extend(value.map(|value| (node, value)));
@@ -110,8 +121,8 @@ impl Aggregator {
         name: &str,
         local: bool,
     ) -> Result<(Value, MissingNodes), ApiError> {
-        let own = rows::get(&*self.source, kind.name, name).await?;
-        let mut fan_out = FanOut::begin();
+        let own = rows::get(&*self.source, kind.name, name, self.queries).await?;
+        let mut fan_out = FanOut::begin(self.queries);
         let others = self.others.as_ref().filter(|_| !local);
         // A session is on one node only.
         let (own, others) = match (own, others) {
@@ -120,7 +131,8 @@ impl Aggregator {
             (Some(own), None) => return Ok((own, MissingNodes::new())),
             (None, None) => return Err(ApiError::not_found(kind)),
         };
-        let question = PeerRequest::Get { kind: kind.name.to_owned(), names: vec![name.to_owned()] };
+        let question =
+            PeerRequest::Get { kind: kind.name.to_owned(), names: vec![name.to_owned()], queries: self.queries };
         let mut parts: Vec<(String, Value)> = own.map(|own| (self.source.info().node, own)).into_iter().collect();
         for (_, from, rows) in fan_out.rows(others.ask_all(words(&question), WITHIN).await) {
             parts.extend(rows.rows.into_iter().filter_map(|Row(_, body)| Some((from.clone(), body?))));

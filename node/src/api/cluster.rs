@@ -203,7 +203,7 @@ pub(super) fn routes(
     node: Arc<dyn ApiSource>,
     access: &RouterOptions,
 ) -> Routes<Arc<dyn ApiSource>> {
-    let aggregator = Aggregator { source: node, others: access.others.clone() };
+    let aggregator = Aggregator::new(node, access.others.clone());
     let [for_status, for_token, for_backup] = [(); 3].map(|()| access.config.clone());
     let removal =
         delete("/cluster/nodes/{node}", "Remove a member").query("force", "boolean", "Even if the quorum is lost");

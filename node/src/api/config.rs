@@ -12,18 +12,21 @@ use axum::extract::{DefaultBodyLimit, Extension, Path, Query, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::future::BoxFuture;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::access::User;
 use super::aggregate::{MergedPage, MissingNodes};
-use super::list::PageQuery;
+use super::list::{PageQuery, is_set};
 use super::openapi::{KeyLevelSchema, Operation, Routes, Schema, delete, get, patch, post};
 use super::revisions;
-use super::source::{ApiError, ApiSource};
+use super::source::ApiSource;
 use super::{OK, OkBody, failure, needs_credentials};
 use crate::config::protected::is_protected;
-use crate::config::{Difference, Document, Edit, EditError, EditFields, EffectiveConfig, KeyValues, check_own, split};
+use crate::config::{
+    Difference, Document, Edit, EditError, EditFields, EffectiveConfig, KeyValues, check_own, keys, split,
+    without_nulls,
+};
 use crate::limits::HTTP_BODY_BYTES_MAX;
 
 /// An answer about the configuration.
@@ -39,6 +42,9 @@ pub enum ConfigError {
     /// The caller has no credentials, and this key needs them (401).
     #[error("changing `{0}` needs credentials")]
     Protected(String),
+    /// The caller has no credentials, and asks for secrets (401).
+    #[error("`secrets=true` needs credentials")]
+    SecretsHidden,
     /// Callers without credentials may be guessing secrets (429).
     #[error("too many requests without credentials have touched secrets or protected keys: wait, or send credentials")]
     Throttled,
@@ -136,13 +142,14 @@ pub(super) fn routes(source: Arc<dyn ConfigSource>) -> Routes<Arc<dyn ApiSource>
         (|| Schema::Keys(KeyLevelSchema::GlobalConf), || Schema::Keys(KeyLevelSchema::PathConf));
     let change = |operation| conditional(operation).returns(Schema::of::<OkBody>());
     let of_path = |operation| change(operation).may_take(path_keys());
+    let with_secrets = |operation: Operation| operation.query("secrets", "boolean", "Show the password in `source`");
     let mut routes = Routes::default()
         .route(get("/v3/config/global/get", "The global keys").returns(global_keys()), global)
         .route(change(patch("/v3/config/global/patch", "Change global keys")).may_take(global_keys()), patch_global)
-        .route(get("/v3/config/pathdefaults/get", "The path defaults").returns(path_keys()), defaults)
+        .route(with_secrets(get("/v3/config/pathdefaults/get", "The path defaults")).returns(path_keys()), defaults)
         .route(of_path(patch("/v3/config/pathdefaults/patch", "Change path defaults")), patch_defaults)
-        .route(get("/v3/config/paths/list", "List the configured paths").lists(path_keys()), paths)
-        .route(get("/v3/config/paths/get/{*name}", "The keys of a path").returns(path_keys()), path)
+        .route(with_secrets(get("/v3/config/paths/list", "List the configured paths")).lists(path_keys()), paths)
+        .route(with_secrets(get("/v3/config/paths/get/{*name}", "The keys of a path")).returns(path_keys()), path)
         .route(of_path(post("/v3/config/paths/add/{*name}", "Add a path")), add_path)
         .route(of_path(patch("/v3/config/paths/patch/{*name}", "Change keys of a path")), patch_path)
         .route(of_path(post("/v3/config/paths/replace/{*name}", "Replace or add a path")), replace_path)
@@ -165,30 +172,67 @@ async fn global(State(source): ConfigState) -> Response {
     tagged(in_force.revision, in_force.shown_global())
 }
 
-async fn defaults(State(source): ConfigState) -> Response {
-    let in_force = source.in_force();
-    tagged(in_force.revision, in_force.shown_defaults())
+async fn defaults(State(source): ConfigState, caller: Caller, Query(secrets): Query<SecretsQuery>) -> ConfigResult {
+    let (in_force, with_password) = (source.in_force(), secrets.is_granted(&caller)?);
+    Ok(tagged(in_force.revision, with_source(in_force.shown_defaults(), &in_force, with_password)))
 }
 
-async fn paths(State(source): ConfigState, Query(query): Query<PageQuery>) -> Result<Response, ApiError> {
-    let window = query.window()?;
-    let in_force = source.in_force();
+async fn paths(
+    State(source): ConfigState,
+    caller: Caller,
+    Query(query): Query<PageQuery>,
+    Query(secrets): Query<SecretsQuery>,
+) -> ConfigResult {
+    let window = query.window().map_err(|error| EditError::Invalid(error.to_string()))?;
+    let (in_force, with_password) = (source.in_force(), secrets.is_granted(&caller)?);
     let names = &in_force.shared.paths;
     let (skip, take) = window.range();
-    let page = names.keys().skip(skip).take(take);
-    let items = page.filter_map(|name| in_force.shown_path(name)).map(Value::Object).collect();
+    let page = names.keys().skip(skip).take(take).filter_map(|name| in_force.shown_path(name));
+    let items = page.map(|path| with_source(path, &in_force, with_password)).collect();
     let listed = MergedPage { count: names.len(), items, missing: MissingNodes::new() };
     Ok(tagged(in_force.revision, window.page(listed)))
 }
 
-async fn path(State(source): ConfigState, Path(name): Path<String>) -> ConfigResult {
-    let in_force = source.in_force();
+async fn path(
+    State(source): ConfigState,
+    caller: Caller,
+    Path(name): Path<String>,
+    Query(secrets): Query<SecretsQuery>,
+) -> ConfigResult {
+    let (in_force, with_password) = (source.in_force(), secrets.is_granted(&caller)?);
     let shown = in_force.shown_path(&name).ok_or(EditError::NotFound)?;
-    Ok(tagged(in_force.revision, shown))
+    Ok(tagged(in_force.revision, with_source(shown, &in_force, with_password)))
+}
+
+/// `?secrets=true`: show the password in `source`.
+#[derive(Deserialize)]
+struct SecretsQuery {
+    secrets: Option<String>,
+}
+
+impl SecretsQuery {
+    fn is_granted(&self, caller: &Caller) -> Result<bool, ConfigError> {
+        match is_set(self.secrets.as_deref()) {
+            true if !has_credentials(caller) => Err(ConfigError::SecretsHidden),
+            is_wanted => Ok(is_wanted),
+        }
+    }
+}
+
+fn with_source(mut keys: EditFields, in_force: &EffectiveConfig, with_password: bool) -> Value {
+    let source = in_force.source_with_password(keys.get("name").and_then(Value::as_str));
+    keys.extend(source.filter(|_| with_password).map(|source| ("source".to_owned(), source.clone())));
+    Value::Object(keys)
+}
+
+/// Whether the caller has proved to be a user, instead of being admitted by its address.
+pub(super) fn has_credentials(caller: &Caller) -> bool {
+    caller.as_ref().is_some_and(|Extension(User(user))| user.is_some())
 }
 
 async fn patch_global(State(source): ConfigState, caller: Caller, headers: HeaderMap, body: Bytes) -> ConfigResult {
-    let (in_force, mut fields) = (source.in_force(), fields(&body)?);
+    let in_force = source.in_force();
+    let mut fields = patch_fields(&in_force, &keys::GLOBAL, &body)?;
     // Clients send back what they got. These keys would be refused even so.
     let shown = in_force.shown_global();
     let is_guarded = |key: &str| is_protected(key) || matches!(key, "cluster" | "mode");
@@ -213,7 +257,7 @@ async fn patch_global(State(source): ConfigState, caller: Caller, headers: Heade
 }
 
 async fn patch_defaults(source: ConfigState, caller: Caller, headers: HeaderMap, body: Bytes) -> ConfigResult {
-    change(source, Edit::Defaults(fields(&body)?), caller, &headers).await
+    patch_path_keys(source, None, caller, &headers, &body).await
 }
 
 async fn add_path(
@@ -233,7 +277,7 @@ async fn patch_path(
     headers: HeaderMap,
     body: Bytes,
 ) -> ConfigResult {
-    change(source, Edit::PatchPath(name, fields(&body)?), caller, &headers).await
+    patch_path_keys(source, Some(name), caller, &headers, &body).await
 }
 
 async fn replace_path(
@@ -258,6 +302,37 @@ async fn delete_path(
 async fn change(State(source): ConfigState, edit: Edit, caller: Caller, headers: &HeaderMap) -> ConfigResult {
     let written = source.write(edit, write_request(headers, caller)?).await?;
     Ok(tagged(written.revision, OK))
+}
+
+/// Patches a path, or else `pathDefaults`.
+async fn patch_path_keys(
+    source: ConfigState,
+    path: Option<String>,
+    caller: Caller,
+    headers: &HeaderMap,
+    body: &[u8],
+) -> ConfigResult {
+    let in_force = source.in_force();
+    let fields = patch_fields(&in_force, &keys::PATH, body)?;
+    let before = path.as_ref().map_or(Some(&in_force.shared.path_defaults), |name| in_force.shared.paths.get(name));
+    let removes_source = fields.get("source").is_some_and(Value::is_null)
+        && before.and_then(|keys| keys.get("source")).is_some_and(|source| source != "publisher");
+    let edit = match path.clone() {
+        Some(name) => Edit::PatchPath(name, fields),
+        None => Edit::Defaults(fields),
+    };
+    let response = change(source, edit, caller, headers).await?;
+    if removes_source {
+        tracing::warn!(
+            path,
+            "a PATCH with `\"source\": null` removed the source; `apiPatchNull: ignore` would keep it"
+        );
+    }
+    Ok(response)
+}
+
+fn patch_fields(in_force: &EffectiveConfig, table: &keys::KeyTable, body: &[u8]) -> Result<EditFields, ConfigError> {
+    fields(body).map(|fields| if in_force.config.patch_ignores_null { without_nulls(table, fields) } else { fields })
 }
 
 /// The fields of a request. Nothing is no fields.
@@ -303,7 +378,7 @@ impl IntoResponse for ConfigError {
         let status = match &self {
             Self::Edit(EditError::Invalid(_)) => StatusCode::BAD_REQUEST,
             Self::Edit(EditError::NotFound) | Self::NoRevision(_) => StatusCode::NOT_FOUND,
-            Self::Protected(_) => return needs_credentials(&self.to_string()),
+            Self::Protected(_) | Self::SecretsHidden => return needs_credentials(&self.to_string()),
             Self::Throttled => {
                 return ([(header::RETRY_AFTER, "1")], failure(StatusCode::TOO_MANY_REQUESTS, &self.to_string()))
                     .into_response();

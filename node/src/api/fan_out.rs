@@ -8,7 +8,7 @@ use weft_cluster::ownership::NodeId;
 use weft_cluster::query::{NodeResponse, QueryResponses};
 
 use super::aggregate::{MergedRow, MissingNodes, PeerNodes, RowLocation, WITHIN, words};
-use super::rows::{PeerRequest, Row, Rows, SortKey};
+use super::rows::{PeerRequest, Queries, Row, Rows, SortKey};
 use crate::session::record::CollectionKind;
 
 /// Bytes of names in one question, which may have 64 KB.
@@ -20,12 +20,13 @@ const ROWS_MAX: usize = 1 << 20;
 /// One answer's time, and who is missing from it.
 pub(super) struct FanOut {
     deadline: Instant,
+    queries: Queries,
     pub(super) missing: MissingNodes,
 }
 
 impl FanOut {
-    pub(super) fn begin() -> Self {
-        Self { deadline: Instant::now() + WITHIN, missing: MissingNodes::new() }
+    pub(super) fn begin(queries: Queries) -> Self {
+        Self { deadline: Instant::now() + WITHIN, queries, missing: MissingNodes::new() }
     }
 
     fn left(&self) -> Duration {
@@ -52,7 +53,8 @@ impl FanOut {
         kind: CollectionKind,
         whole: usize,
     ) -> Vec<(SortKey, String, RowLocation)> {
-        let question = |after| words(&PeerRequest::List { kind: kind.name.to_owned(), after, whole });
+        let queries = self.queries;
+        let question = |after| words(&PeerRequest::List { kind: kind.name.to_owned(), after, whole, queries });
         let mut all = Vec::new();
         let mut answers = others.ask_all(question(None), self.left()).await;
         loop {
@@ -85,8 +87,9 @@ impl FanOut {
             if wanted.is_empty() {
                 return;
             }
-            let question =
-                |names: &Vec<String>| words(&PeerRequest::Get { kind: kind.name.to_owned(), names: names.clone() });
+            let question = |names: &Vec<String>| {
+                words(&PeerRequest::Get { kind: kind.name.to_owned(), names: names.clone(), queries: self.queries })
+            };
             let questions = wanted.iter().map(|(node, names)| (*node, question(names))).collect();
             let answers = others.ask_each(questions, self.left()).await;
             let answers: BTreeMap<NodeId, Rows> =

@@ -24,15 +24,37 @@ pub(super) const PATHS: CollectionKind = CollectionKind::by_path("paths", "path"
 #[expect(missing_docs, reason = "the variants describe their fields")]
 pub enum PeerRequest {
     /// All that there are, in order, and the first so many in full.
-    List { kind: String, after: Option<SortKey>, whole: usize },
+    List {
+        kind: String,
+        after: Option<SortKey>,
+        whole: usize,
+        #[serde(default)]
+        queries: Queries,
+    },
     /// These in full, if they are there.
-    Get { kind: String, names: Vec<String> },
+    Get {
+        kind: String,
+        names: Vec<String>,
+        #[serde(default)]
+        queries: Queries,
+    },
     /// End it.
     Kick { kind: String, name: String },
     /// Empty yourself, or do not, or say how far you are.
     Drain(DrainCommand),
     /// Pull the source of this path in place of the node that does.
     Take { path: String },
+}
+
+/// How the queries of sessions are shown. Older nodes neither send nor read this, and always redact.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Queries {
+    /// Without passwords and tokens.
+    #[default]
+    Redacted,
+    /// As the client sent them, for a caller with credentials.
+    Verbatim,
 }
 
 /// Where something stands in its list: when it was made, in nanoseconds since 1970 (0 where that does not count), and its
@@ -95,12 +117,17 @@ fn collection<'a>(source: &'a dyn ApiSource, kind: &str) -> Option<&'a Collectio
 
 impl LocalRow {
     /// In full, with the node's label; none when it is gone.
-    pub(super) async fn whole(&self, source: &dyn ApiSource, node: &str) -> Result<Option<Value>, ApiError> {
+    pub(super) async fn whole(
+        &self,
+        source: &dyn ApiSource,
+        node: &str,
+        queries: Queries,
+    ) -> Result<Option<Value>, ApiError> {
         let Some(body) = &self.body else { return path(source, &self.sort_key.1).await };
         let mut value = body();
         if let Some(fields) = value.as_object_mut() {
             fields.insert("node".into(), node.into());
-            if let Some(Value::String(query)) = fields.get_mut("query") {
+            if let Some(Value::String(query)) = fields.get_mut("query").filter(|_| queries == Queries::Redacted) {
                 *query = redact_query(query);
             }
         }
@@ -115,13 +142,18 @@ async fn path(source: &dyn ApiSource, name: &str) -> Result<Option<Value>, ApiEr
 }
 
 /// One of this node in full.
-pub(super) async fn get(source: &dyn ApiSource, kind: &str, name: &str) -> Result<Option<Value>, ApiError> {
+pub(super) async fn get(
+    source: &dyn ApiSource,
+    kind: &str,
+    name: &str,
+    queries: Queries,
+) -> Result<Option<Value>, ApiError> {
     if kind == PATHS.name {
         return path(source, name).await;
     }
     let node = source.info().node;
     match own(source, kind).await?.into_iter().find(|own| own.sort_key.1 == name) {
-        Some(own) => own.whole(source, &node).await,
+        Some(own) => own.whole(source, &node, queries).await,
         None => Ok(None),
     }
 }
@@ -134,10 +166,12 @@ pub(super) fn kick(source: &dyn ApiSource, kind: &str, name: &str) -> bool {
 /// Answers another node; `None` when this one cannot say.
 pub async fn answer(source: &dyn ApiSource, request: PeerRequest) -> Option<Vec<u8>> {
     let answered = match request {
-        PeerRequest::List { kind, after, whole } => {
-            list(source, &kind, after, whole).await.map(|rows| serde_json::to_vec(&rows))
+        PeerRequest::List { kind, after, whole, queries } => {
+            list(source, &kind, after, whole, queries).await.map(|rows| serde_json::to_vec(&rows))
         }
-        PeerRequest::Get { kind, names } => named(source, &kind, &names).await.map(|rows| serde_json::to_vec(&rows)),
+        PeerRequest::Get { kind, names, queries } => {
+            named(source, &kind, &names, queries).await.map(|rows| serde_json::to_vec(&rows))
+        }
         PeerRequest::Drain(request) => source.drain(request).await.map(|view| serde_json::to_vec(&view)),
         PeerRequest::Kick { kind, name } => Ok(serde_json::to_vec(&kick(source, &kind, &name))),
         PeerRequest::Take { path } => {
@@ -154,14 +188,20 @@ pub async fn answer(source: &dyn ApiSource, request: PeerRequest) -> Option<Vec<
     }
 }
 
-async fn list(source: &dyn ApiSource, kind: &str, after: Option<SortKey>, whole: usize) -> Result<Rows, ApiError> {
+async fn list(
+    source: &dyn ApiSource,
+    kind: &str,
+    after: Option<SortKey>,
+    whole: usize,
+    queries: Queries,
+) -> Result<Rows, ApiError> {
     let node = source.info().node;
     let all = own(source, kind).await?;
     let from = after.map_or(0, |after| all.partition_point(|own| own.sort_key <= after));
     let mut answer = RowsWriter::default();
     for (at, own) in all.iter().enumerate().skip(from) {
         let is_wanted = at < whole && answer.bytes < WHOLE_BYTES_MAX;
-        let body = if is_wanted { own.whole(source, &node).await? } else { None };
+        let body = if is_wanted { own.whole(source, &node, queries).await? } else { None };
         if !answer.takes(&own.sort_key, body) {
             break;
         }
@@ -169,7 +209,7 @@ async fn list(source: &dyn ApiSource, kind: &str, after: Option<SortKey>, whole:
     Ok(answer.rows)
 }
 
-async fn named(source: &dyn ApiSource, kind: &str, names: &[String]) -> Result<Rows, ApiError> {
+async fn named(source: &dyn ApiSource, kind: &str, names: &[String], queries: Queries) -> Result<Rows, ApiError> {
     let node = source.info().node;
     let wanted: BTreeSet<&String> = names.iter().collect();
     let found: Vec<LocalRow> = if kind == PATHS.name {
@@ -180,7 +220,7 @@ async fn named(source: &dyn ApiSource, kind: &str, names: &[String]) -> Result<R
     };
     let mut answer = RowsWriter::default();
     for own in found {
-        let Some(body) = own.whole(source, &node).await? else { continue };
+        let Some(body) = own.whole(source, &node, queries).await? else { continue };
         if !answer.takes(&own.sort_key, Some(body)) {
             break;
         }

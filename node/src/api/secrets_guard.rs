@@ -6,7 +6,7 @@ use axum::Extension;
 use axum::response::{IntoResponse, Response};
 
 use super::access::LocalCaller;
-use super::config::{Caller, ConfigSource};
+use super::config::{Caller, ConfigSource, has_credentials};
 use super::needs_credentials;
 use crate::config::protected::has_users;
 
@@ -17,7 +17,7 @@ pub(super) async fn guard_secrets(
     local: Option<Extension<LocalCaller>>,
     answer: impl Future<Output: IntoResponse>,
 ) -> Response {
-    if caller.is_none_or(|user| user.0.0.is_none()) {
+    if !has_credentials(&caller) {
         if local.is_none() {
             return needs_credentials("backups and join tokens need credentials from another host or through a proxy");
         }

@@ -114,6 +114,8 @@ pub struct PathInfo {
     pub name: String,
     /// The name of its configuration.
     pub conf_name: String,
+    /// Whether its configuration says `disabled: yes`.
+    pub is_disabled: bool,
     /// Since when it can be read, if it can.
     pub available: Option<Timestamp>,
     /// Since when its publisher or source is there, if it is.
@@ -164,6 +166,8 @@ pub(super) struct PathBody<'a> {
     bytes_received: u64,
     bytes_sent: u64,
     node: &'a str,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    disabled: bool,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     relays: &'a [RelayRef],
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
@@ -202,6 +206,7 @@ impl Serialize for PathInfo {
             bytes_received: self.inbound_bytes,
             bytes_sent: self.outbound_bytes,
             node: &self.node,
+            disabled: self.is_disabled,
             relays: &self.relays,
             standbys: &self.standbys,
             takeovers: self.takeovers,

@@ -31,6 +31,7 @@ fn at(seconds: u64, nanoseconds: u32) -> Timestamp {
 
 fn a_path() -> PathInfo {
     PathInfo {
+        is_disabled: false,
         name: "cam/front".into(),
         conf_name: "all_others".into(),
         available: Some(at(1_795_473_000, 123_456_789)),

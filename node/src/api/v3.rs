@@ -12,6 +12,7 @@ use uuid::Uuid;
 use weft_proto::id::PathName;
 
 use super::aggregate::{Aggregator, MissingNodes};
+use super::config::Caller;
 use super::list::PageQuery;
 use super::openapi::{Operation, Routes, Schema, get, post};
 use super::rows::PATHS;
@@ -34,7 +35,7 @@ pub(super) fn routes(source: Arc<dyn ApiSource>, access: &RouterOptions) -> Rout
         .merge(forwards::routes());
     first.router = first.router.route("/v3/paths/get/", axum::routing::get(no_name));
     let there = [PATHS].into_iter().chain(served.map(|collection| collection.kind));
-    there.fold(first, with).with_state(Aggregator { source, others: access.others.clone() })
+    there.fold(first, with).with_state(Aggregator::new(source, access.others.clone()))
 }
 
 fn with(routes: Routes<Aggregator>, kind: CollectionKind) -> Routes<Aggregator> {
@@ -47,8 +48,8 @@ fn with(routes: Routes<Aggregator>, kind: CollectionKind) -> Routes<Aggregator> 
     ]
     .map(|operation: Operation| operation.query("local", "boolean", "Ask only this node"));
     let routes = routes
-        .route(lists, move |source, query| list(kind, source, query))
-        .route(gets, move |source, name, query| one(kind, source, name, query));
+        .route(lists, move |source, caller, query| list(kind, source, caller, query))
+        .route(gets, move |source, caller, name, query| one(kind, source, caller, name, query));
     if kind.kick.is_none() {
         return routes;
     }
@@ -70,9 +71,14 @@ async fn no_name() -> ApiError {
     ApiError::BadRequest("invalid name".into())
 }
 
-async fn list(kind: CollectionKind, State(aggregator): AggregatorState, Query(query): Query<PageQuery>) -> ApiResult {
+async fn list(
+    kind: CollectionKind,
+    State(aggregator): AggregatorState,
+    caller: Caller,
+    Query(query): Query<PageQuery>,
+) -> ApiResult {
     let window = query.window()?;
-    let listed = aggregator.list(kind, window.range(), query.is_local()).await?;
+    let listed = aggregator.for_caller(&caller).list(kind, window.range(), query.is_local()).await?;
     let missing = listed.missing.clone();
     Ok(naming(&missing, Json(window.page(listed)).into_response()))
 }
@@ -92,11 +98,12 @@ impl ScopeQuery {
 async fn one(
     kind: CollectionKind,
     State(aggregator): AggregatorState,
+    caller: Caller,
     Path(name): Path<String>,
     Query(scope): Query<ScopeQuery>,
 ) -> ApiResult {
     let name = named(kind, name)?;
-    let (value, missing) = aggregator.get(kind, &name, scope.is_local()).await?;
+    let (value, missing) = aggregator.for_caller(&caller).get(kind, &name, scope.is_local()).await?;
     Ok(naming(&missing, Json(value).into_response()))
 }
 

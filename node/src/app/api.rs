@@ -88,6 +88,7 @@ impl NodeApi {
         PathInfo {
             name: path.name.to_string(),
             conf_name: path.conf_name.clone(),
+            is_disabled: self.is_disabled(&path.name),
             available: self.available_since(path).map(timestamp),
             online: path.online_since.map(timestamp),
             source: path.publisher.as_ref().map(peer).or_else(|| self.pulled(&path.name)),
@@ -134,6 +135,7 @@ impl NodeApi {
         Some(PathInfo {
             name: name.to_string(),
             conf_name: name.to_string(),
+            is_disabled: self.is_disabled(name),
             available: None,
             online: None,
             source: self.pulled(name),
@@ -148,6 +150,10 @@ impl NodeApi {
             trouble: self.trouble(name),
             node: String::new(),
         })
+    }
+
+    fn is_disabled(&self, path: &PathName) -> bool {
+        self.policy.config.load().path(path).is_some_and(|(_, config)| config.is_disabled)
     }
 
     fn trouble(&self, path: &PathName) -> Option<(String, Timestamp)> {

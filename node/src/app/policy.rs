@@ -76,7 +76,7 @@ impl Policy for ConfigPolicy {
     fn path(&self, path: &PathName) -> Option<PathPolicy> {
         let config = self.config.load();
         let (conf_name, found) = config.path(path)?;
-        if matches!(found.source, PathSource::Redirect | PathSource::NotServed(_)) {
+        if found.is_disabled || matches!(found.source, PathSource::Redirect | PathSource::NotServed(_)) {
             return None;
         }
         let pulled = match &found.source {

@@ -13,7 +13,7 @@ pub(super) struct PathFilter {
     #[command(flatten)]
     common: ListFilter,
     /// Only paths in this state; a held one has readers or a filler, but no publisher
-    #[arg(long, value_parser = ["online", "held", "failing", "waiting"])]
+    #[arg(long, value_parser = ["online", "held", "failing", "waiting", "disabled"])]
     state: Option<String>,
 }
 
@@ -45,7 +45,9 @@ fn people(paths: &[Value]) -> String {
 
 /// What a path does, and for how long.
 pub(super) fn state(path: &Value) -> String {
-    let (state, since) = if path["online"] == true {
+    let (state, since) = if path["disabled"] == true {
+        ("disabled", &Value::Null)
+    } else if path["online"] == true {
         ("online", &path["onlineTime"])
     } else if path["available"] == true || path["tracks"].as_array().is_some_and(|tracks| !tracks.is_empty()) {
         ("held", &Value::Null)

@@ -10,6 +10,7 @@ use super::filter::ListFilter;
 use super::list::ItemList;
 use super::table::{age, bytes, table, text};
 use crate::config::network::IpRange;
+use crate::text::redact_query;
 
 #[derive(Debug, Args)]
 pub(super) struct SessionFilter {
@@ -54,6 +55,10 @@ pub(super) fn run(filter: &SessionFilter, api: &ApiClient) -> Result<(), ApiClie
             session.insert("protocol".into(), protocol(kind).into());
             // A protocol that can only read lists no state.
             session.entry("state").or_insert_with(|| "read".into());
+            // The command sends credentials by itself, and its output ends up in terminals and tickets.
+            if let Some(Value::String(query)) = session.get_mut("query") {
+                *query = redact_query(query);
+            }
         }
         all.append(list);
     }

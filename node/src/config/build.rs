@@ -34,6 +34,7 @@ pub(crate) fn build(layers: &Layers) -> Config {
         mode: mode(layers, &view.text("mode")),
         cluster: cluster(layers),
         client_address_header: view.text("clientAddressHeader").parse().ok(),
+        patch_ignores_null: view.text("apiPatchNull") == "ignore",
         chaos: view.bool("chaos"),
         data_dir: view.path("dataDir"),
         workers: some_unless_zero(view.int("workers")),
@@ -153,6 +154,7 @@ fn path(layers: &Layers, own: &Values, default_record: &Arc<RecordConfig>) -> Pa
         },
     };
     PathConfig {
+        is_disabled: view.is_set("disabled") && view.bool("disabled"),
         // The rules report mistakes in these two.
         filler: FillerConfig::of(&view).ok().flatten(),
         redirect: RedirectTarget::of(&view, &source).ok().flatten(),

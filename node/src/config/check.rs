@@ -69,7 +69,12 @@ fn scalar(text: &str, style: Quoting, kind: &Kind) -> Option<Value> {
         Kind::Text | Kind::Secret => Some(Value::Text(text.to_owned())),
         Kind::Duration(min, max) => {
             let range = Duration::from_millis(*min)..=Duration::from_millis(*max);
-            parse_duration(text).filter(|d| range.contains(d)).map(Value::Duration)
+            // MediaMTX writes zero as an empty string.
+            text.is_empty()
+                .then_some(Duration::ZERO)
+                .or_else(|| parse_duration(text))
+                .filter(|d| range.contains(d))
+                .map(Value::Duration)
         }
         Kind::Size => parse_size(text).map(Value::Size),
         Kind::Address => Address::parse(text).map(Value::Address),

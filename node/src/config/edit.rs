@@ -8,7 +8,7 @@ use serde_json::{Map, Value as Json};
 
 use super::error::{Origin, Problem};
 use super::json;
-use super::keys::{self, KeyTable, Scope};
+use super::keys::{self, KeyTable, Replacement, Scope};
 use super::layers::{KeyLevel, Layers};
 use super::shared::{KeyValues, SharedConfig, in_a_line, is_shared};
 
@@ -123,7 +123,7 @@ impl Edit {
             }
             Self::AddPath(name, fields) | Self::ReplacePath(name, fields) => {
                 let old = now.paths.get(name).cloned().unwrap_or_default();
-                let (set, _) = checked(KeyLevel::Path(name), fields, &old)?;
+                let (set, _) = checked(KeyLevel::Path(name), &without_nulls(&keys::PATH, fields.clone()), &old)?;
                 wanted.paths.insert(name.clone(), set);
             }
             Self::PatchPath(name, fields) => {
@@ -140,6 +140,37 @@ impl Edit {
     }
 }
 
+/// Drops the keys that are `null`. Serializers write that for each field that is not set. An unknown key stays, to be reported.
+pub fn without_nulls(table: &KeyTable, mut fields: EditFields) -> EditFields {
+    fields
+        .retain(|name, value| !value.is_null() || table.find(name).is_none() && table.find_deprecated(name).is_none());
+    fields
+}
+
+/// Rewrites the deprecated global keys of a request. A current key in the same request wins.
+fn with_current_keys(mut fields: EditFields) -> EditFields {
+    for old in keys::GLOBAL.deprecated {
+        let Some(value) = fields.get(old.name).cloned() else { continue };
+        let current = match old.now {
+            _ if value.is_null() => Vec::new(),
+            Replacement::Is(new) => vec![(new, value)],
+            Replacement::OneOf(new) => vec![(new, Json::Array(vec![value]))],
+            Replacement::IsNot(new) => vec![(new, value.as_bool().map_or(value, |is| Json::Bool(!is)))],
+            Replacement::AuthEndpoint if value != "" => vec![("authMethod", "http".into()), ("authHTTPAddress", value)],
+            Replacement::AuthEndpoint | Replacement::Gone | Replacement::See(_) => Vec::new(),
+            Replacement::IceServers(_) | Replacement::PathDefault(_) | Replacement::Kept(..) => continue,
+        };
+        fields.remove(old.name);
+        for (name, value) in current {
+            // As in a file, a left-over `authMethod: internal` must not switch the endpoint off.
+            if matches!(old.now, Replacement::AuthEndpoint) || fields.get(name).is_none_or(Json::is_null) {
+                fields.insert(name.to_owned(), value);
+            }
+        }
+    }
+    fields
+}
+
 fn patch(values: &mut KeyValues, (set, unset): (KeyValues, Vec<String>)) {
     values.extend(set);
     unset.iter().for_each(|key| drop(values.remove(key)));
@@ -153,11 +184,8 @@ fn checked(level: KeyLevel<'_>, fields: &EditFields, old: &KeyValues) -> Result<
     }
     let mut unset = Vec::new();
     for (name, written) in fields {
-        if let (KeyLevel::Path(path), "name", Some(said)) = (level, name.as_str(), written.as_str()) {
-            // As it is shown.
-            if said != path {
-                layers.problem(&Origin::Request, format!("`name` is `{said}`, but the path is `{path}`"));
-            }
+        // Clients send back the `name` that they got, or an empty one. The URL names the path.
+        if name == "name" && !matches!(level, KeyLevel::Global) {
             continue;
         }
         let key = level.table().find(name);
@@ -195,7 +223,7 @@ fn checked(level: KeyLevel<'_>, fields: &EditFields, old: &KeyValues) -> Result<
 /// The fields of a request for the top level, apart: what the cluster shares, and what is this node's.
 pub fn split(fields: EditFields) -> Result<(EditFields, BTreeMap<String, Json>), EditError> {
     let (mut shared, mut own, mut problems) = (EditFields::new(), BTreeMap::new(), Vec::new());
-    for (name, value) in fields {
+    for (name, value) in with_current_keys(fields) {
         let found = keys::GLOBAL.find(&name);
         match name.as_str() {
             "pathDefaults" | "paths" => {

@@ -156,6 +156,12 @@ impl EffectiveConfig {
         shown.extend(edit::all(&keys::PATH, &[own, &self.shared.path_defaults], |_| None));
         Some(shown)
     }
+
+    /// The `source` of a path, or of `pathDefaults`, with its password.
+    pub fn source_with_password(&self, path: Option<&str>) -> Option<&Json> {
+        let own = path.and_then(|name| self.shared.paths.get(name)?.get("source"));
+        own.or_else(|| self.shared.path_defaults.get("source"))
+    }
 }
 
 /// The keys of a section, secrets struck out.
@@ -242,8 +248,11 @@ mod tests {
         assert!(add("x", json!({"source": 5})).starts_with("`source` expects a string"));
         assert!(add("x", json!({"source": "nonsense"})).starts_with("`source` expects `publisher`"));
         assert!(add("~^x", json!({"source": "rtsp://a/b"})).contains("needs `sourceOnDemand: yes`"));
-        assert!(add("x", json!({"forward": null})).contains("may not be empty"));
-        assert!(add("x", json!({"name": "y"})).contains("the path is `x`"));
+        assert!(add("x", json!({"maxReader": null})).starts_with("unknown key"));
+        assert!(
+            refused(&before, &Edit::PatchPath("cam".into(), fields(json!({"forward": null}))))
+                .contains("may not be empty")
+        );
         let patch = |value| refused(&before, &Edit::PatchPath("gone".into(), fields(value)));
         assert_eq!(patch(json!({})), "path configuration not found");
         assert_eq!(refused(&before, &Edit::DeletePath("gone".into())), "path configuration not found");

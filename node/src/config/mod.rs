@@ -53,7 +53,7 @@ pub mod value;
 pub mod webhooks;
 
 pub use document::{Document, RevisionInfo};
-pub use edit::{Edit, EditError, EditFields, check_own, split};
+pub use edit::{Edit, EditError, EditFields, check_own, split, without_nulls};
 pub use effective::{EffectiveConfig, ImportedConfig, LocalConfig, import};
 pub(crate) use error::suggestion;
 pub use error::{ConfigErrors, Location, Origin, Problem, SourceFile};

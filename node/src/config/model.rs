@@ -47,6 +47,8 @@ pub struct Config {
     pub auth: AuthConfig,
     /// `clientAddressHeader`.
     pub client_address_header: Option<HeaderName>,
+    /// `apiPatchNull: ignore`.
+    pub patch_ignores_null: bool,
     /// `chaos`: faults may be injected through the API.
     pub chaos: bool,
     /// The HTTP API.
@@ -223,6 +225,8 @@ pub struct StreamConfig {
 /// What is configured for a path.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PathConfig {
+    /// `disabled`.
+    pub is_disabled: bool,
     /// `source`.
     pub source: PathSource,
     /// `maxReaders`; `None` is no limit.
@@ -267,7 +271,7 @@ impl PathConfig {
             PathSource::Publisher => self.hooks.get(HookKind::Init).is_some() || self.filler.is_some(),
             PathSource::Redirect | PathSource::NotServed(_) => false,
         };
-        has_work && self.on_demand().is_none()
+        has_work && !self.is_disabled && self.on_demand().is_none()
     }
 }
 

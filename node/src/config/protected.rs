@@ -16,10 +16,10 @@ const USERS: &str = "authInternalUsers";
 
 /// Whether a key is protected. The name decides, so new keys and those of a newer release are covered too.
 pub fn is_protected(key: &str) -> bool {
-    let is_harmless =
-        key == USERS || ["Exclude", "Duration", "Interval", "Refresh"].iter().any(|end| key.ends_with(end));
-    ["runOn", "webhook", "acme"].iter().any(|prefix| key.starts_with(prefix))
-        || key.starts_with("auth") && !is_harmless
+    let harmless = ["Exclude", "Duration", "Interval", "Refresh", "Timeout", "CloseAfter"];
+    let is_harmless = key == USERS || harmless.iter().any(|end| key.ends_with(end));
+    ["webhook", "acme"].iter().any(|prefix| key.starts_with(prefix))
+        || ["runOn", "auth"].iter().any(|prefix| key.starts_with(prefix)) && !is_harmless
         || ["File", "Path", "Dir", "Directory", "ServerKey", "ServerCert"].iter().any(|suffix| key.ends_with(suffix))
 }
 
@@ -132,6 +132,7 @@ mod tests {
             shared_changes(&shared("{a: {}}"), &shared(paths)).join(" ")
         };
         assert_eq!(changed("{a: {runOnRead: x, runOnUnread: '', maxReaders: 1}, b: {}}"), "");
+        assert_eq!(changed("{a: {runOnDemandCloseAfter: 1s, runOnDemandStartTimeout: 1s}}"), "");
         assert_eq!(changed("{a: {runOnRead: ''}}"), "paths.a.runOnRead");
         assert_eq!(changed("{b.c: {runOnReady: y}}"), "paths.b.c.runOnAvailable");
         assert_eq!(changed("{a: {source: 'unix+mpegts://a.sock'}}"), "paths.a.source");

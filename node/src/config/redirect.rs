@@ -44,7 +44,10 @@ impl Config {
 
     /// A `fallback` in `pathDefaults` also applies to its own target, where it is ignored.
     fn next_redirect(&self, path: &PathName) -> Option<&RedirectTarget> {
-        self.path(path)?.1.redirect.as_ref().filter(|target| !matches!(target, RedirectTarget::Path(to) if to == path))
+        // A disabled path has no stream, so its `fallback` applies.
+        let (_, config) =
+            self.path(path).filter(|(_, path)| !path.is_disabled || path.source != PathSource::Redirect)?;
+        config.redirect.as_ref().filter(|target| !matches!(target, RedirectTarget::Path(to) if to == path))
     }
 
     fn leads_into_loop(&self, target: &RedirectTarget) -> bool {

@@ -133,7 +133,9 @@ pub(super) fn refusal(refusal: impl Into<Refusal>) -> HttpError {
         Refusal::Malformed(why) | Refusal::Unsupported(why) => HttpError::Bad(why.into()),
         Refusal::Auth(error) => HttpError::Auth(error),
         Refusal::Subscribe(SubscribeError::NoStream) => HttpError::NotFound("no one is publishing to this path"),
-        Refusal::Subscribe(SubscribeError::NotConfigured) => HttpError::NotFound("the path is not configured"),
+        Refusal::Subscribe(SubscribeError::NotConfigured) => {
+            HttpError::NotFound("the path is not configured, or is disabled")
+        }
         other => HttpError::Later(other.to_string().into()),
     }
 }

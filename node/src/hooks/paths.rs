@@ -192,7 +192,7 @@ fn assigned_states(config: &Config, name: &PathName) -> Vec<(PathName, HookKind)
 
 /// Paths that have `runOnInit` but not always an owner, such as those on demand.
 fn unplaced_with_init(config: &Config) -> Vec<PathName> {
-    let paths =
-        config.paths.iter().filter(|(_, path)| path.hooks.get(HookKind::Init).is_some() && !path.is_always_placed());
+    let enabled = config.paths.iter().filter(|(_, path)| !path.is_disabled);
+    let paths = enabled.filter(|(_, path)| path.hooks.get(HookKind::Init).is_some() && !path.is_always_placed());
     paths.filter_map(|(name, _)| PathName::new(name).ok()).collect()
 }

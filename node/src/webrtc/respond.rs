@@ -68,7 +68,7 @@ impl From<Refusal> for HttpError {
             Refusal::Auth(error) => Self::Auth(error),
             Refusal::Subscribe(SubscribeError::NoStream) => Self::NotFound("no one is publishing to this path"),
             Refusal::Subscribe(SubscribeError::NotConfigured) | Refusal::Publish(PublishError::NotConfigured) => {
-                Self::NotFound("the path is not configured")
+                Self::NotFound("the path is not configured, or is disabled")
             }
             Refusal::Publish(
                 PublishError::AlreadyPublished | PublishError::PublishedElsewhere | PublishError::Pulled,

@@ -225,7 +225,7 @@ async fn sessions(source: &dyn ApiSource, here: &str) -> Vec<Arc<SessionSummary>
     let mut all = Vec::new();
     for kind in source.collections().iter().map(|collection| collection.kind).filter(|kind| kind.kick.is_some()) {
         for row in rows::own(source, kind.name).await.unwrap_or_default() {
-            let Ok(Some(row)) = row.whole(source, here).await else { continue };
+            let Ok(Some(row)) = row.whole(source, here, rows::Queries::Redacted).await else { continue };
             let Ok(mut session) = serde_json::from_value::<SessionSummary>(row) else { continue };
             session.list = kind.name.into();
             // A list without states has only readers.

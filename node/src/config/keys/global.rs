@@ -86,6 +86,14 @@ pub(super) static WEFT: &[Key] = &[
         "The only header in which trusted HTTP proxies report the client; empty for `X-Forwarded-For` or `X-Real-IP`.",
     )
     .since("0.2.0"),
+    key(
+        "apiPatchNull",
+        Choice(&["remove", "ignore"]),
+        "remove",
+        "What `null` in a PATCH means: reset the key, or leave it as it is, like MediaMTX.",
+    )
+    .shared()
+    .since("0.2.0"),
     key("cluster", Section(CLUSTER), "", "Cluster settings of this node.").at_restart().served(),
 ];
 

@@ -62,6 +62,9 @@ pub(super) static SOURCE: &[Key] = &[
 ];
 
 pub(super) static WEFT: &[Key] = &[
+    key("disabled", Bool, "no", "Keep the path's settings and recordings, but end its stream and refuse its clients.")
+        .shared()
+        .since("0.2.0"),
     key(
         "sourceExclusive",
         Bool,

@@ -1,5 +1,6 @@
 //! `/v3` as a whole, and its description.
 
+mod backends_edit_paths;
 mod commands_and_files_need_credentials;
 mod readers_count_from_setup;
 mod routes_keep_to_their_description;

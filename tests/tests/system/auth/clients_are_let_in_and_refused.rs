@@ -76,10 +76,11 @@ fn try_all(node: &Protected, more: &[Case]) {
             assert!(said.contains("Unauthorized") || said.contains(": check "), "{command} gives no advice: {said}");
         }
     }
-    let shown =
-        ["/v3/rtspsessions/list", "/v3/hlssessions/list", "/v3/config/global/get"].map(|it| node.server.api(it));
-    assert!(shown[0].body.contains(r#""user":"publish""#), "{}", shown[0].body);
-    for text in shown.map(|answer| answer.body).into_iter().chain([node.server.process.log()]) {
+    let mut list = Command::new(tools::weft());
+    list.args(["sessions", "--json", "--api", &format!("http://{}", node.server.api_address()), "--data"]);
+    let sessions = tools::run(list.arg(node.server.folder().join("data")));
+    assert!(sessions.contains(r#""user":"publish""#), "{sessions}");
+    for text in [sessions, node.server.api("/v3/config/global/get").body, node.server.process.log()] {
         assert!(!text.contains(PASSWORD) && !text.contains("eyJhbGci"), "a secret shows: {text}");
     }
 }
