@@ -210,9 +210,8 @@ pub(super) enum ConfigCommand {
     Import {
         /// The file
         file: PathBuf,
-        /// Only show what would change
-        #[arg(long)]
-        dry_run: bool,
+        #[command(flatten)]
+        change: ChangeArgs,
         #[command(flatten)]
         ask: ApiArgs,
     },
@@ -234,9 +233,8 @@ pub(super) enum ConfigCommand {
         /// Its number; on a standalone node, 0 is the file without API changes
         #[arg(value_parser = number)]
         revision: u64,
-        /// Only show what would change
-        #[arg(long)]
-        dry_run: bool,
+        #[command(flatten)]
+        change: ChangeArgs,
         #[command(flatten)]
         ask: ApiArgs,
     },
@@ -245,6 +243,17 @@ pub(super) enum ConfigCommand {
     /// Print the table of keys as Markdown
     #[command(hide = true)]
     Docs,
+}
+
+/// Flags of an import or a rollback.
+#[derive(Clone, Copy, Debug, Args)]
+pub(super) struct ChangeArgs {
+    /// Only show what would change
+    #[arg(long)]
+    pub(super) dry_run: bool,
+    /// Do not ask on a terminal before removing paths, users or settings
+    #[arg(long, short)]
+    pub(super) yes: bool,
 }
 
 /// Flags of a node.
@@ -297,7 +306,10 @@ pub(super) fn command() -> Command {
         let help = format!("Port of `{}`; 0 picks a free port", keys.join("`, then `"));
         Arg::new(*flag).long(*flag).value_name("N").value_parser(port_number).help(help)
     };
-    Cli::command().args(PORTS.iter().map(port)).term_width(HELP_WIDTH)
+    Cli::command()
+        .args(PORTS.iter().map(port))
+        .mut_arg("api-port", |flag| flag.visible_alias("port"))
+        .term_width(HELP_WIDTH)
 }
 
 /// Help is read on terminals of any width, and in tickets.

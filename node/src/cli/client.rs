@@ -64,7 +64,14 @@ impl ApiClient {
 
     /// Asks with the given credentials, or else with the token of a node on this machine, and waits for the whole answer.
     pub(super) fn ask(&self, method: Method, path: &str, body: Option<Value>) -> Result<Vec<u8>, ApiClientError> {
-        self.ask_within(method, path, body, ANSWER_WITHIN)
+        self.ask_within(&json_request(method, body), path, ANSWER_WITHIN)
+    }
+
+    /// Posts a change that is refused if the configuration is no longer at `revision`.
+    pub(super) fn post_at_revision(&self, path: &str, body: Value, revision: u64) -> Result<Vec<u8>, ApiClientError> {
+        let mut request = json_request(Method::POST, Some(body));
+        request.headers_mut().insert(header::IF_MATCH, revision.into());
+        self.ask_within(&request, path, ANSWER_WITHIN)
     }
 
     /// Asks for JSON.
@@ -74,21 +81,12 @@ impl ApiClient {
 
     /// The same for a route that takes its time.
     pub(super) fn get_within<T: DeserializeOwned>(&self, path: &str, within: Duration) -> Result<T, ApiClientError> {
-        let body = self.ask_within(Method::GET, path, None, within)?;
+        let body = self.ask_within(&json_request(Method::GET, None), path, within)?;
         serde_json::from_slice(&body).map_err(|error| ApiClientError::BadAnswer(error.to_string()))
     }
 
-    fn ask_within(
-        &self,
-        method: Method,
-        path: &str,
-        body: Option<Value>,
-        within: Duration,
-    ) -> Result<Vec<u8>, ApiClientError> {
+    fn ask_within(&self, request: &Request<Bytes>, path: &str, within: Duration) -> Result<Vec<u8>, ApiClientError> {
         let (url, given) = (self.url()?, self.given()?.authorization.clone());
-        let mut request = Request::new(body.map(|body| Bytes::from(body.to_string())).unwrap_or_default());
-        *request.method_mut() = method;
-        request.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
         let send = |authorization: Option<HeaderValue>| {
             let mut request = request.clone();
             request.headers_mut().extend(authorization.map(|value| (header::AUTHORIZATION, value)));
@@ -161,6 +159,13 @@ impl ApiClient {
         let answered = runtime.block_on(async { tokio::time::timeout(within, exchange).await });
         answered.unwrap_or_else(|_| Err(unreachable(url, &"it does not answer")))
     }
+}
+
+fn json_request(method: Method, body: Option<Value>) -> Request<Bytes> {
+    let mut request = Request::new(body.map(|body| Bytes::from(body.to_string())).unwrap_or_default());
+    *request.method_mut() = method;
+    request.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    request
 }
 
 const HOW_TO_LOG_IN: &str = "log in with --user or --token; or, on the node's machine, run this as a user who may read \

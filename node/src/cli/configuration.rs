@@ -1,10 +1,13 @@
 //! `weft config import|diff|history|rollback`: what the nodes share, through any of them.
 
+use std::io::{IsTerminal as _, stderr, stdin};
 use std::path::Path;
 
 use axum::http::Method;
 use serde_json::{Value, json};
 
+use super::args::ChangeArgs;
+use super::change_summary::ChangeSummary;
 use super::client::{ApiClient, ApiClientError};
 use super::table::{some, table, text, time};
 use super::{complain, say};
@@ -12,7 +15,7 @@ use crate::config::encoding;
 use crate::exit::Exit;
 
 /// Lets the cluster take what a file says of what is shared.
-pub(super) fn import(how: &ApiClient, file: &Path, dry_run: bool) -> Exit {
+pub(super) fn import(how: &ApiClient, file: &Path, args: ChangeArgs) -> Exit {
     let said = match encoding::read(file) {
         Ok(saved) => saved.text,
         Err(error) => {
@@ -20,13 +23,13 @@ pub(super) fn import(how: &ApiClient, file: &Path, dry_run: bool) -> Exit {
             return Exit::Configuration;
         }
     };
-    let request = json!({"name": file.display().to_string(), "text": said, "dryRun": dry_run});
-    change(how, "/cluster/config/import", request)
+    let request = json!({"name": file.display().to_string(), "text": said});
+    change(how, "/cluster/config/import", request, args)
 }
 
 /// Goes back to what a revision said.
-pub(super) fn rollback(how: &ApiClient, revision: u64, dry_run: bool) -> Exit {
-    change(how, "/cluster/config/rollback", json!({"revision": revision, "dryRun": dry_run}))
+pub(super) fn rollback(how: &ApiClient, revision: u64, args: ChangeArgs) -> Exit {
+    change(how, "/cluster/config/rollback", json!({"revision": revision}), args)
 }
 
 /// Says what differs: between two revisions, one and what is in force, or that and the file of the node that is asked.
@@ -70,24 +73,57 @@ pub(super) fn history(how: &ApiClient) -> Exit {
     }
 }
 
-fn change(how: &ApiClient, path: &str, request: Value) -> Exit {
-    let answer = match get(how, Method::POST, path, Some(request)) {
-        Ok(answer) => answer,
+/// Sends an import or a rollback. On a terminal it first asks about removals; `None` if the user declines.
+fn send_change(
+    how: &ApiClient,
+    path: &str,
+    mut request: Value,
+    args: ChangeArgs,
+) -> Result<Option<Value>, ApiClientError> {
+    let is_interactive = !args.dry_run && !args.yes && stdin().is_terminal() && stderr().is_terminal();
+    request["dryRun"] = (args.dry_run || is_interactive).into();
+    let answer = get(how, Method::POST, path, Some(request.clone()))?;
+    if !is_interactive {
+        return Ok(Some(answer));
+    }
+    let summary = ChangeSummary::of(&answer["differences"]);
+    if summary.removes_something() {
+        complain(&format!("{}\nThis {summary}. Continue? [y/N]", differences(&answer["differences"])));
+        let mut reply = String::new();
+        if stdin().read_line(&mut reply).is_err() || !matches!(reply.trim().to_lowercase().as_str(), "y" | "yes") {
+            return Ok(None);
+        }
+    }
+    request["dryRun"] = false.into();
+    // A path that was added since the dry run must not be removed unseen.
+    parse(&how.post_at_revision(path, request, answer["revision"].as_u64().unwrap_or_default())?).map(Some)
+}
+
+fn change(how: &ApiClient, path: &str, request: Value, args: ChangeArgs) -> Exit {
+    let answer = match send_change(how, path, request, args) {
+        Ok(Some(answer)) => answer,
+        Ok(None) => {
+            complain("nothing was changed");
+            return Exit::Failure;
+        }
         Err(error) => return failed(&error),
     };
     let list = |key: &str| answer[key].as_array().into_iter().flatten().map(text).collect::<Vec<_>>();
     if !how.json {
         list("warnings").iter().for_each(|warning| complain(&format!("warning: {warning}")));
-        let own = list("own");
-        if !own.is_empty() {
-            complain(&format!("not imported, because these keys are node-local: {}", own.join(", ")));
-        }
     }
     let is_same = answer["differences"].as_array().is_none_or(Vec::is_empty);
     let is_dry = answer["dryRun"] == true;
     let lines = if is_same { "nothing changes".to_owned() } else { differences(&answer["differences"]) };
     let end = if is_dry { "nothing was changed".to_owned() } else { format!("revision {}", answer["revision"]) };
     show(how, &answer, &format!("{lines}\n{end}"));
+    // On standard error, so that scripts see the same output as ever.
+    if !how.json && !is_same {
+        complain(&format!("this {}", ChangeSummary::of(&answer["differences"])));
+    }
+    if !how.json && !list("own").is_empty() {
+        complain(&format!("not imported, because these keys are node-local: {}", list("own").join(", ")));
+    }
     if is_dry && !is_same { Exit::Differs } else { Exit::Ok }
 }
 
@@ -101,8 +137,11 @@ fn differences(differences: &Value) -> String {
 }
 
 fn get(how: &ApiClient, method: Method, path: &str, body: Option<Value>) -> Result<Value, ApiClientError> {
-    let bytes = how.ask(method, path, body)?;
-    serde_json::from_slice(&bytes).map_err(|error| ApiClientError::BadAnswer(error.to_string()))
+    parse(&how.ask(method, path, body)?)
+}
+
+fn parse(body: &[u8]) -> Result<Value, ApiClientError> {
+    serde_json::from_slice(body).map_err(|error| ApiClientError::BadAnswer(error.to_string()))
 }
 
 fn show(how: &ApiClient, answer: &Value, people: &str) {

@@ -1,6 +1,7 @@
 //! The `weft` command: flags, tasks and exit codes. Serving itself is handed in by whoever calls [`run`].
 
 mod args;
+mod change_summary;
 mod client;
 mod cluster;
 mod config;
@@ -54,13 +55,13 @@ where
     let api = |args| ApiClient::new(args, &source);
     match cli.command {
         Some(CliCommand::Config(ConfigCommand::Check { file })) => config::check(file, source),
-        Some(CliCommand::Config(ConfigCommand::Import { file, dry_run, ask })) => {
-            configuration::import(&api(ask), &file, dry_run)
+        Some(CliCommand::Config(ConfigCommand::Import { file, change, ask })) => {
+            configuration::import(&api(ask), &file, change)
         }
         Some(CliCommand::Config(ConfigCommand::Diff { from, to, ask })) => configuration::diff(&api(ask), from, to),
         Some(CliCommand::Config(ConfigCommand::History(ask))) => configuration::history(&api(ask)),
-        Some(CliCommand::Config(ConfigCommand::Rollback { revision, dry_run, ask })) => {
-            configuration::rollback(&api(ask), revision, dry_run)
+        Some(CliCommand::Config(ConfigCommand::Rollback { revision, change, ask })) => {
+            configuration::rollback(&api(ask), revision, change)
         }
         Some(CliCommand::Config(ConfigCommand::Sample)) => config::sample(),
         Some(CliCommand::Config(ConfigCommand::Docs)) => config::docs(),

@@ -103,3 +103,8 @@ fn a_file_may_be_named_as_in_mediamtx() {
     });
     assert_eq!((exit, level), (Exit::PortTaken, Some((crate::config::LogLevel::Error, true))));
 }
+
+#[test]
+fn port_is_an_alias_of_api_port() {
+    assert_eq!(config_of(&["--port", "1234"]).unwrap().api.listener.address.port, 1234);
+}

@@ -1,5 +1,6 @@
 //! The node's loop takes what is agreed: as a whole, and touching only what has changed.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use tokio::sync::watch;
@@ -96,12 +97,28 @@ impl Node {
         let file = self.effective.local.file.as_ref();
         let file =
             file.map_or_else(|| "this node's startup configuration".to_owned(), |file| file.display().to_string());
-        let keys = differs.iter().map(|one| one.key.as_str()).take(LOGGED_MAX).collect::<Vec<_>>().join(", ");
+        let cluster_paths = self.effective.shared.paths.keys();
+        let unlisted: BTreeSet<_> =
+            cluster_paths.filter(|name| !self.effective.local.shared.paths.contains_key(*name)).collect();
+        let is_of_unlisted = |key: &str| {
+            let rest = key.strip_prefix("paths.").unwrap_or_default();
+            [rest, rest.rsplit_once('.').unwrap_or_default().0].iter().any(|name| unlisted.contains(&name.to_string()))
+        };
+        let removal = format!("removes {} {}", unlisted.len(), if unlisted.len() == 1 { "path" } else { "paths" });
+        let keys: Vec<_> = differs.iter().map(|one| one.key.as_str()).filter(|key| !is_of_unlisted(key)).collect();
+        let (revision, count) = (self.effective.revision, differs.len());
+        if keys.is_empty() {
+            // Normal where a backend adds paths through the API.
+            return info!(revision, "the cluster has paths that {file} does not list; importing that file {removal}");
+        }
+        let caution =
+            if unlisted.is_empty() { String::new() } else { format!(", and {removal} that it does not list") };
         warn!(
-            revision = self.effective.revision,
-            count = differs.len(),
-            "{file} differs from the configuration of the cluster in {keys} and is not applied; run `weft config \
-             import` to apply it"
+            revision,
+            count,
+            "{file} differs from the configuration of the cluster in {} and is not applied; `weft config import` \
+             applies it{caution}",
+            keys[..keys.len().min(LOGGED_MAX)].join(", ")
         );
     }
 }

@@ -55,10 +55,10 @@ fn old_keys_and_empty_durations_are_patched() {
 #[test]
 fn secrets_show_only_with_credentials() {
     let _limit = Deadline::seconds(90);
-    let keys = format!("paths: {{door: {{source: '{CAMERA}', sourceOnDemand: yes}}, cam: }}");
+    let door = format!("source: '{CAMERA}', sourceOnDemand: yes");
     let users = "authInternalUsers: [{user: any, permissions: [{action: publish}, {action: api}]}, \
         {user: backend, pass: x, permissions: [{action: api}]}]";
-    let cluster = Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with(&format!("{keys}\n{users}"))));
+    let cluster = Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with(users).with_path("door", &door)));
     let _publisher = Publisher::start(cluster.nodes[0].rtsp_address(), "cam?key=s3cret").unwrap();
     for node in &cluster.nodes[..2] {
         let get = |route, header| {

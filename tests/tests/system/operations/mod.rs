@@ -2,6 +2,7 @@
 
 mod a_cluster_runs_in_containers;
 mod configuration_is_replicated;
+mod imports_ask_before_removing;
 mod logs_reach_their_destinations;
 mod operators_are_told_what_the_node_does;
 mod operators_look_from_a_terminal;
