@@ -73,7 +73,7 @@ resource "aws_instance" "node" {
     http_tokens = "required"
   }
 
-  # A change of these would stop all three machines at once.
+  # Changing these would stop all three machines at once.
   lifecycle {
     ignore_changes = [ami, instance_type, key_name, user_data]
   }

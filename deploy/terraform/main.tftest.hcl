@@ -28,3 +28,16 @@ run "three_machines" {
     error_message = "Clients must reach the media ports and no others."
   }
 }
+
+run "disks_for_recordings" {
+  command = plan
+  variables {
+    recordings_gib = 500
+  }
+  assert {
+    condition = alltrue([
+      for name, subnet in aws_subnet.node : aws_ebs_volume.recordings[name].availability_zone == subnet.availability_zone
+    ])
+    error_message = "Each node needs a disk in its own zone."
+  }
+}

@@ -23,3 +23,9 @@ variable "instance_type" {
   type        = string
   default     = "c6i.large"
 }
+
+variable "recordings_gib" {
+  description = "The size of each node's disk for recordings, in GiB. With 0, recordings share the root disk."
+  type        = number
+  default     = 0
+}

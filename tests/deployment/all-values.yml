@@ -1,4 +1,4 @@
-# Takes the branches of the chart that the defaults leave out, except for the PodMonitor, whose CRD is not installed.
+# Covers the template branches that the defaults skip, except for the PodMonitor, whose CRD is not installed.
 imagePullSecrets: [{name: registry}]
 replicas: 5
 existingSecret: mine
@@ -11,6 +11,7 @@ networkPolicy:
   apiFrom: [{podSelector: {}}]
   egress: [{to: [{ipBlock: {cidr: 192.0.2.0/24}}]}]
 persistence: {storageClass: fast}
+recordings: {enabled: true, storageClass: large, moveImage: busybox}
 antiAffinity: preferred
 nodeSelector: {a: b}
 tolerations: [{operator: Exists}]

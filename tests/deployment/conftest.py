@@ -16,7 +16,7 @@ def network() -> None:
     Path("/run/hosts").write_text("127.0.0.1 localhost\n")
     run("mount", "--bind", "/run/hosts", "/etc/hosts")
     run("ip", "link", "set", "lo", "up")
-    # Without an address of its own, a bridge changes it as ports are added.
+    # Set a fixed MAC address; otherwise the bridge changes it as ports are added.
     run("ip", "link", "add", "nodes", "up", "address", "02:00:00:00:00:01", "type", "bridge")
     run("ip", "addr", "add", f"{OWN_ADDRESS}/16", "dev", "nodes")
 

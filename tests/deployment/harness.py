@@ -1,6 +1,8 @@
 """Commands, servers and nodes for the checks. Each node has its own network, so its configuration runs unchanged."""
 
 import json
+import os
+import shutil
 import subprocess
 import time
 from collections.abc import Callable
@@ -14,7 +16,8 @@ import yaml
 
 DEPLOY = Path(__file__).resolve().parents[2] / "deploy"
 CHART = DEPLOY / "helm/weft"
-# In the network of the Terraform example.
+IMAGE = "--set=image.repository=weft"
+# Within the Terraform example's network.
 OWN_ADDRESS = "10.87.255.1"
 
 
@@ -32,9 +35,19 @@ def load(path: str | Path) -> Any:
     return yaml.safe_load((DEPLOY / path).read_text())
 
 
-def wait(what: str, holds: Callable[[], object]) -> None:
+def render(kind: str, *flags: str) -> Any:
+    documents = yaml.safe_load_all(run("helm", "template", "weft", CHART, IMAGE, *flags))
+    return next(document for document in documents if document["kind"] == kind)
+
+
+def compose_programs() -> set[Path]:
+    found = filter(None, (shutil.which("docker-compose", path=folder) for folder in os.get_exec_path()))
+    return {Path(program).resolve() for program in found}
+
+
+def wait(what: str, condition: Callable[[], object]) -> None:
     limit = time.monotonic() + 60
-    while not holds():
+    while not condition():
         assert time.monotonic() < limit, f"timed out waiting for {what}"
         time.sleep(0.2)
 
@@ -45,8 +58,8 @@ def http_status(url: str) -> int:
 
 def query(expression: str) -> list[float]:
     url = "http://127.0.0.1:9090/api/v1/query"
-    answer = json.loads(run("curl", "--silent", "--fail-with-body", url, "--data-urlencode", f"query={expression}"))
-    return [float(series["value"][1]) for series in answer["data"]["result"]]
+    response = json.loads(run("curl", "--silent", "--fail-with-body", url, "--data-urlencode", f"query={expression}"))
+    return [float(series["value"][1]) for series in response["data"]["result"]]
 
 
 @dataclass
@@ -72,7 +85,7 @@ class Node:
 
 
 class Servers(ExitStack):
-    """Kills what it has started when it is left. pytest shows their output if a test fails."""
+    """Kills the processes that it started on exit. pytest shows their output if a test fails."""
 
     def start(self, *command: str | Path) -> subprocess.Popen[bytes]:
         process = self.enter_context(subprocess.Popen(command))

@@ -1,4 +1,4 @@
-"""The decisions of deploy/canary/upgrade, with real Helm and API server; Prometheus and controller are stand-ins."""
+"""Tests deploy/canary/upgrade with real Helm and a real API server. Prometheus and the controller are mocked."""
 
 import json
 import subprocess
@@ -12,7 +12,7 @@ from harness import CHART, DEPLOY, Servers, run, wait
 
 
 class Release:
-    """A release whose pods become ready at once, and the versions that its StatefulSet went through."""
+    """A release whose pods become ready at once. Records each revision of its StatefulSet."""
 
     def __init__(self, name: str) -> None:
         run("helm", "install", name, CHART, "--set=image.repository=weft,image.tag=old")
@@ -46,7 +46,9 @@ class Release:
         pytest.param([], [], 2, [], id="no data"),
     ],
 )
-def test_the_metrics_decide(servers: Servers, before: list[str], after: list[str], code: int, steps: list[str]) -> None:
+def test_metrics_decide_the_rollout(
+    servers: Servers, before: list[str], after: list[str], code: int, steps: list[str]
+) -> None:
     name = f"weft-exit-{code}"
     release = Release(name)
 

@@ -6,18 +6,11 @@ from typing import Any
 import pytest
 import yaml
 
-from harness import CHART, Node, Servers, attempt, http_status, run, wait
-
-IMAGE = "--set=image.repository=weft"
-
-
-def render(kind: str, *flags: str) -> Any:
-    documents = yaml.safe_load_all(run("helm", "template", "weft", CHART, IMAGE, *flags))
-    return next(document for document in documents if document["kind"] == kind)
+from harness import CHART, IMAGE, Node, Servers, attempt, http_status, render, run, wait
 
 
 def node_of(statefulset: Any, ordinal: int) -> Node:
-    """What a kubelet makes of the template."""
+    """Builds a node from the pod template, as a kubelet would."""
     template, metadata = statefulset["spec"]["template"], statefulset["metadata"]
     (container,) = template["spec"]["containers"]
     name, address = f"{metadata['name']}-{ordinal}", f"10.87.10.{ordinal + 1}"
@@ -37,16 +30,17 @@ def node_of(statefulset: Any, ordinal: int) -> Node:
 
 @pytest.mark.usefixtures("kubernetes")
 @pytest.mark.parametrize(("level", "flags"), [("restricted", []), ("privileged", ["--values=all-values.yml"])])
-def test_kubernetes_admits_the_manifests_and_their_pod(level: str, flags: list[str]) -> None:
+def test_kubernetes_accepts_manifests_and_pod(level: str, flags: list[str]) -> None:
     run("helm", "lint", "--strict", CHART, IMAGE, *flags)
     run("kubectl", "create", "namespace", level)
     run("kubectl", "label", "namespace", level, f"pod-security.kubernetes.io/enforce={level}")
     create = ["kubectl", "create", "--namespace", level, "--validate=strict", "--filename=-"]
     run(*create, stdin=run("helm", "template", "weft", CHART, IMAGE, "--namespace", level, *flags))
     # The server validates little of a StatefulSet's template until it becomes a pod.
-    pod = render("StatefulSet", *flags)["spec"]["template"] | {"apiVersion": "v1", "kind": "Pod"}
+    spec = render("StatefulSet", *flags)["spec"]
+    pod = spec["template"] | {"apiVersion": "v1", "kind": "Pod"}
     pod["metadata"]["name"] = "weft-0"
-    pod["spec"]["volumes"].append({"name": "data", "emptyDir": {}})
+    pod["spec"]["volumes"] += [claim["metadata"] | {"emptyDir": {}} for claim in spec["volumeClaimTemplates"]]
     run(*create, stdin=json.dumps(pod))
 
 
@@ -62,11 +56,11 @@ def test_scaling_keeps_the_secret_and_the_pods() -> None:
 @pytest.mark.parametrize(
     "value", ["replicas=2", "replica=3", "chaos=maybe", "config.apiAddress=:1", "config.playbackAddress=:1"]
 )
-def test_the_schema_refuses(value: str) -> None:
+def test_schema_rejects_invalid_values(value: str) -> None:
     assert "schema" in attempt("helm", "template", CHART, IMAGE, "--set", value).stderr
 
 
-def test_the_api_and_chaos_are_closed_by_default() -> None:
+def test_api_and_chaos_closed_by_default() -> None:
     rules = render("NetworkPolicy")["spec"]["ingress"]
     assert all(rule["from"] for rule in rules), "a rule without peers admits everybody"
     assert {port["port"] for rule in rules for port in rule["ports"]} == {
@@ -82,19 +76,19 @@ def test_the_api_and_chaos_are_closed_by_default() -> None:
     assert yaml.safe_load(node_of(render("StatefulSet"), 0).config)["chaos"] is False
 
 
-def test_playback_is_reached_where_it_is_on() -> None:
+def test_playback_port_exposed_when_enabled() -> None:
     flag = "--set=config.playback=true"
     assert 9996 in [port["port"] for port in render("Service", flag)["spec"]["ports"]]
     assert 9996 in [port["port"] for rule in render("NetworkPolicy", flag)["spec"]["ingress"] for port in rule["ports"]]
 
 
-def test_the_pod_monitor_names_the_job_as_the_canary_expects() -> None:
+def test_pod_monitor_job_matches_canary() -> None:
     monitor = render("PodMonitor", "--set=podMonitor.enabled=true,podMonitor.labels.a=b")
     assert monitor["metadata"]["labels"]["a"] == "b"
     assert monitor["spec"]["podMetricsEndpoints"][0]["relabelings"][0]["replacement"] == "weft/default/weft"
 
 
-def test_pods_form_a_cluster_drain_return_and_stay_alive_without_a_quorum(servers: Servers) -> None:
+def test_probes_follow_drain_and_quorum(servers: Servers) -> None:
     statefulset = render("StatefulSet", "--set=chaos=true,publicHost=$(HOST_IP)")
     (container,) = statefulset["spec"]["template"]["spec"]["containers"]
     ports = {port["name"]: port["containerPort"] for port in container["ports"]}

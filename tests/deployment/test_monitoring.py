@@ -1,8 +1,7 @@
-"""The Compose overlay fits together, and all queries find data in a Prometheus that scrapes its nodes."""
+"""The Compose overlay is consistent, and all queries return data in a Prometheus that scrapes its nodes."""
 
 import json
 import math
-import os
 import re
 import shutil
 from pathlib import Path
@@ -10,7 +9,7 @@ from typing import Any
 
 import yaml
 
-from harness import DEPLOY, Node, Servers, http_status, load, query, run, wait
+from harness import DEPLOY, Node, Servers, compose_programs, http_status, load, query, run, wait
 
 FILES = [f"--file={DEPLOY}/compose/{name}.yml" for name in ["docker-compose", "monitoring"]]
 RULES = [rule for group in load("prometheus/alerts.yml")["groups"] for rule in group["rules"]]
@@ -49,18 +48,17 @@ def selectors(expression: str) -> list[str]:
 
 
 def wait_for_data(expression: str) -> None:
-    wait(f"data of {expression}", lambda: any(map(math.isfinite, query(expression))))
+    wait(f"data for {expression}", lambda: any(map(math.isfinite, query(expression))))
 
 
-def test_every_compose_merges_the_overlay() -> None:
-    found = filter(None, (shutil.which("docker-compose", path=folder) for folder in os.get_exec_path()))
-    for compose in {Path(program).resolve() for program in found}:
+def test_each_compose_version_merges_overlay() -> None:
+    for compose in compose_programs():
         node = yaml.safe_load(run(compose, *FILES, "config"))["services"]["a"]
         assert {"OTEL_EXPORTER_OTLP_ENDPOINT", "WEFT_WEBRTCLOCALUDPADDRESS"} <= set(node["environment"])
         assert len(node["volumes"]) == 2 and "monitoring/weft.yml" in str(node["volumes"])
 
 
-def test_the_files_of_the_overlay_agree() -> None:
+def test_overlay_files_are_consistent() -> None:
     merged = services()
     for service in merged.values():
         assert all(Path(one["source"]).exists() for one in service["volumes"] if one["type"] == "bind")
@@ -79,7 +77,7 @@ def test_every_alert_fires_when_it_should() -> None:
     run("promtool", "test", "rules", DEPLOY / "prometheus/alerts.test.yml")
 
 
-def test_every_check_of_the_canary_can_fail(tmp_path: Path) -> None:
+def test_every_canary_check_can_fail(tmp_path: Path) -> None:
     faults = {
         ("up", "c"): "1 1 0 1 1",
         ("process_start_time_seconds", "c"): "1 1 9 9 9",
@@ -102,7 +100,7 @@ def test_every_check_of_the_canary_can_fail(tmp_path: Path) -> None:
     run("promtool", "test", "rules", tmp_path / "test.yml")
 
 
-def test_dashboard_alerts_and_canary_read_real_series(servers: Servers, tmp_path: Path) -> None:
+def test_queries_match_real_series(servers: Servers, tmp_path: Path) -> None:
     merged = services()
     config = mounted(merged["a"], "/etc/weft/weft.yml").read_text()
     nodes = [Node(name, f"10.87.20.{at}", config, "/run/secrets/cluster_key") for at, name in enumerate("abc", 1)]

@@ -1,24 +1,42 @@
-"""The example fits the real provider's schema, and the files that it gives the machines form a cluster."""
+"""The example is valid for the real provider's schema, and nodes with its generated files form a cluster."""
 
 import json
 import os
+import re
 import shutil
 from pathlib import Path
+from typing import Any
 
+import pytest
 import yaml
 
 from harness import DEPLOY, Node, Servers, http_status, run
 
 
-def test_the_machines_form_a_cluster(servers: Servers, tmp_path: Path) -> None:
+@pytest.fixture(scope="module")
+def events(tmp_path_factory: pytest.TempPathFactory) -> list[Any]:
+    """The output of `tofu test`, which applies the defaults and then plans disks for recordings."""
+    tmp_path = tmp_path_factory.mktemp("tofu")
     local = shutil.ignore_patterns(".terraform*", "*.tfstate*", "*.tfvars", "*.key")
     shutil.copytree(DEPLOY / "terraform", tmp_path / "terraform", ignore=local)
     shutil.copy(DEPLOY / "weft.service", tmp_path)
     tofu = ["tofu", f"-chdir={tmp_path}/terraform"]
     run(*tofu, "fmt", "-check", "-diff")
     run(*tofu, "init", f"-plugin-dir={os.environ['PROVIDERS']}")
-    # It validates first, as `tofu validate` does.
-    events = map(json.loads, run(*tofu, "test", "-json", "-verbose").splitlines())
+    # `tofu test` includes the checks of `tofu validate`.
+    return [json.loads(line) for line in run(*tofu, "test", "-json", "-verbose").splitlines()]
+
+
+def test_adding_disks_changes_no_machine(events: list[Any]) -> None:
+    plan = next(event["test_plan"] for event in events if "test_plan" in event)
+    changes = [(one["type"], *one["change"]["actions"]) for one in plan["resource_changes"]]
+    expected = [("aws_ebs_volume", "create")] * 3 + [("aws_volume_attachment", "create")] * 3
+    assert sorted(change for change in changes if change[1] != "no-op") == expected
+    # The user data contains the unit, which changes between releases. A mocked provider cannot show the effect.
+    assert re.search(r"ignore_changes = \[.*\buser_data\b", (DEPLOY / "terraform/main.tf").read_text())
+
+
+def test_machines_form_a_cluster(servers: Servers, events: list[Any]) -> None:
     state = next(event["test_state"] for event in events if "test_state" in event)
 
     nodes = []

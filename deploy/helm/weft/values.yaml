@@ -10,11 +10,11 @@ imagePullSecrets: []
 
 # The first three pods form the cluster, and others join it.
 replicas: 3
-# Only pods from this ordinal on are upgraded. deploy/canary/upgrade sets it.
+# Only pods with this ordinal or higher are upgraded. deploy/canary/upgrade sets it.
 partition: 0
 # How long an upgraded pod must be ready before the next one stops.
 minReadySeconds: 10
-# How long clients have to leave a pod that stops.
+# How long clients have to leave a stopping pod.
 drainSeconds: 30
 
 # A Secret with the key `cluster.key`. Without one the chart generates it, which does not work with `helm template` or Argo CD.
@@ -23,7 +23,7 @@ existingSecret: ""
 # Allows faults to be injected through the API.
 chaos: false
 
-# Keys of weft.yml. Whoever may read pods can read them: put passwords in `env`, or hash them.
+# Keys of weft.yml. Anyone who can read pods can see them: put passwords in `env`, or hash them.
 # Paths and users are read once, when the cluster forms; change them later with `weft config import`.
 config:
   logStructured: true
@@ -41,7 +41,7 @@ config:
       ips: [10.0.0.0/8, 100.64.0.0/10, 172.16.0.0/12, 192.168.0.0/16, "fc00::/7"]
       permissions: [{action: metrics}]
 
-# Where clients reach one particular pod, for WebRTC and for redirects during a drain. May contain $(POD_NAME) and $(HOST_IP).
+# The address at which clients reach a specific pod, for WebRTC and for redirects during a drain. May contain $(POD_NAME) and $(HOST_IP).
 publicHost: ""
 # Opens the media ports on each pod's machine. The Pod Security levels `baseline` and `restricted` forbid that.
 hostPorts: false
@@ -52,7 +52,7 @@ service:
   # Sends clients to pods that are not ready. Set it while the quorum is lost, so that readers can still connect.
   publishNotReadyAddresses: false
 
-# Each list holds peers of a NetworkPolicy. An empty list admits nobody.
+# Each list holds NetworkPolicy peers. An empty list admits nobody.
 networkPolicy:
   enabled: true
   clientsFrom:
@@ -63,7 +63,7 @@ networkPolicy:
     - namespaceSelector:
         matchLabels: {kubernetes.io/metadata.name: monitoring}
   apiFrom: []
-  # Rules for cameras, webhooks and collectors. If there are any, pods reach only these, each other and DNS.
+  # Egress rules for cameras, webhooks and collectors. If there are any, pods reach only these, each other and DNS.
   egress: []
 
 # For the Prometheus Operator.
@@ -71,16 +71,26 @@ podMonitor:
   enabled: false
   labels: {}
 
+# The volume for each node's state. It also holds the recordings, unless they have their own.
 persistence:
   size: 1Gi
   storageClass: ""
+
+# A second volume for each pod, mounted at the default `recordPath`. Adding it to an existing release takes the steps in
+# docs/kubernetes.md, because Kubernetes does not allow a StatefulSet's volumes to change.
+recordings:
+  enabled: false
+  size: 100Gi
+  storageClass: ""
+  # An image with a shell, such as busybox. If set, each pod first moves earlier recordings from its state volume to this one.
+  moveImage: ""
 
 # No CPU limit: a throttled node misses heartbeats and is declared down.
 resources:
   requests: {cpu: 500m, memory: 1Gi}
   limits: {memory: 1Gi}
 
-# `required` puts each pod on its own machine. `preferred` also runs on fewer, where one machine can take the quorum with it.
+# `required` puts each pod on its own machine. `preferred` allows fewer machines, but losing one can then cost the quorum.
 antiAffinity: required
 nodeSelector: {}
 tolerations: []

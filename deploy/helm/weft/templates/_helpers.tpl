@@ -1,4 +1,4 @@
-{{/* A StatefulSet's name has at most 52 characters, because a label holds it with a hash. */}}
+{{/* A StatefulSet's name has at most 52 characters, because it is stored in a label with a hash appended. */}}
 {{- define "weft.name" -}}
 {{ ternary .Release.Name (printf "%s-weft" .Release.Name) (contains "weft" .Release.Name) | trunc 52 | trimSuffix "-" }}
 {{- end }}
@@ -17,7 +17,7 @@ labels:
   helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end }}
 
-{{/* The domain of the pods' names. The resolver's search list adds that of the Kubernetes cluster. */}}
+{{/* The pods' DNS domain. The resolver's search list appends the cluster domain. */}}
 {{- define "weft.domain" -}}
 {{ include "weft.name" . }}-nodes.{{ .Release.Namespace }}.svc
 {{- end }}
@@ -43,6 +43,31 @@ playback: 9996
 - {port: 8700, protocol: TCP}
 - {port: 8700, protocol: UDP}
 - {port: 8701, protocol: UDP}
+{{- end }}
+
+{{- define "weft.containerSecurity" -}}
+allowPrivilegeEscalation: false
+readOnlyRootFilesystem: true
+capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/* The spec of a volume claim, from `size` and `storageClass`. */}}
+{{- define "weft.claim" -}}
+accessModes: [ReadWriteOnce]
+{{- with .storageClass }}
+storageClassName: {{ quote . }}
+{{- end }}
+resources:
+  requests: {storage: {{ required "set the volume's size, such as recordings.size=100Gi" .size | quote }}}
+{{- end }}
+
+{{/* Fails before anything is applied if the installed StatefulSet lacks the claim, because Kubernetes would reject adding it. */}}
+{{- define "weft.requireRecordingsClaim" -}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "weft.name" .) }}
+{{- if eq (len .spec.volumeClaimTemplates) 1 }}
+{{- fail "Kubernetes cannot add a volume to an existing StatefulSet: follow \"Add the volume to an existing release\" in docs/kubernetes.md" }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{/* weft.yml. It does not depend on `replicas`, so scaling restarts no pod. */}}

@@ -1,4 +1,4 @@
-# It has no role: Weft does not use the Kubernetes API.
+# The account has no role, because Weft does not use the Kubernetes API.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

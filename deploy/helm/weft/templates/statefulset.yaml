@@ -1,6 +1,11 @@
 {{- $name := include "weft.name" . }}
 {{- $image := required "set image.repository to an image built from deploy/Dockerfile" .Values.image.repository }}
 {{- $scheme := ternary "HTTPS" "HTTP" (default false .Values.config.apiEncryption) }}
+{{- /* `helm upgrade --reuse-values` from an older chart leaves `recordings` unset. */}}
+{{- $recordings := .Values.recordings | default dict }}
+{{- if $recordings.enabled }}
+{{- include "weft.requireRecordingsClaim" . }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -21,7 +26,7 @@ spec:
     metadata:
       labels: {{- include "weft.selector" . | nindent 8 }}
       annotations:
-        # Not a ConfigMap: all nodes would reload that at once, past any canary. Here it belongs to the pod's revision.
+        # Not a ConfigMap: all nodes would reload that at once, bypassing any canary. An annotation is part of the pod's revision.
         weft.yml: | {{- include "weft.config" . | nindent 10 }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
@@ -29,7 +34,7 @@ spec:
     spec:
       serviceAccountName: {{ $name }}
       automountServiceAccountToken: false
-      # Variables named WEFT_… are configuration keys.
+      # Service links would add WEFT_… variables, which Weft reads as configuration keys.
       enableServiceLinks: false
       # The drain, then 5 s for closing sessions, and a margin.
       terminationGracePeriodSeconds: {{ add .Values.drainSeconds 15 }}
@@ -41,6 +46,30 @@ spec:
         # Otherwise each start makes the node's keys readable by the group.
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
+      {{- if and $recordings.enabled $recordings.moveImage }}
+      # The new volume is mounted over the old folder, which would hide its files and keep their space in use.
+      initContainers:
+        - name: move-recordings
+          image: {{ quote $recordings.moveImage }}
+          command:
+            - sh
+            - -ec
+            - |
+              [ -d /mnt/data/recordings ] || exit 0
+              cd /mnt/data/recordings
+              for entry in * .[!.]* ..?*; do
+                [ -e "$entry" ] || continue
+                cp -a "./$entry" /mnt/recordings/
+                sync -f /mnt/recordings
+                rm -r "./$entry"
+              done
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext: {{- include "weft.containerSecurity" . | nindent 12 }}
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /mnt/data}
+            - {name: recordings, mountPath: /mnt/recordings}
+      {{- end }}
       containers:
         - name: weft
           image: "{{ $image }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
@@ -69,7 +98,7 @@ spec:
             - {name: lifeline, containerPort: 8700}
             - {name: control, protocol: UDP, containerPort: 8700}
             - {name: relay, protocol: UDP, containerPort: 8701}
-          # Only readiness asks for a quorum. Streams continue without one, and a restart would end them.
+          # Only readiness requires a quorum. Streams continue without one, and a restart would end them.
           startupProbe:
             httpGet: {path: /health, port: api, scheme: {{ $scheme }}}
             periodSeconds: 2
@@ -88,13 +117,13 @@ spec:
               exec:
                 command: [weft, cluster, drain, --wait, --deadline, {{ .Values.drainSeconds }}s]
           terminationMessagePolicy: FallbackToLogsOnError
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+          securityContext: {{- include "weft.containerSecurity" . | nindent 12 }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/weft}
+            {{- if $recordings.enabled }}
+            - {name: recordings, mountPath: /var/lib/weft/recordings}
+            {{- end }}
             - {name: config, mountPath: /etc/weft, readOnly: true}
             - {name: secret, mountPath: /run/secrets/weft, readOnly: true}
             {{- with .Values.volumeMounts }}
@@ -137,10 +166,8 @@ spec:
       {{- end }}
   volumeClaimTemplates:
     - metadata: {name: data}
-      spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.persistence.storageClass }}
-        storageClassName: {{ quote . }}
-        {{- end }}
-        resources:
-          requests: {storage: {{ quote .Values.persistence.size }}}
+      spec: {{- include "weft.claim" .Values.persistence | nindent 8 }}
+    {{- if $recordings.enabled }}
+    - metadata: {name: recordings}
+      spec: {{- include "weft.claim" $recordings | nindent 8 }}
+    {{- end }}
