@@ -1,5 +1,5 @@
-# What a canary must show. `upgrade` runs these queries itself, or hands them to Argo Rollouts. See docs/canary.md.
-# Each query gives 1 for a healthy canary. Anything else fails, no data included.
+# Health checks for a canary. `upgrade` runs these queries itself, or passes them to Argo Rollouts. See docs/canary.md.
+# Each query returns 1 for a healthy canary. Any other result fails, including an empty one.
 apiVersion: argoproj.io/v1alpha1
 kind: AnalysisTemplate
 metadata:

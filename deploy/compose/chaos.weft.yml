@@ -1,4 +1,4 @@
-# The configuration of chaos.yml, which also sets the password.
+# The node configuration for chaos.yml, which also sets the password.
 chaos: yes
 metrics: yes
 authInternalUsers:

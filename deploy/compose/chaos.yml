@@ -1,10 +1,10 @@
-# Lets `weft-chaos` run experiments on the three nodes; see docs/chaos.md. Use it for a project of its own: a cluster reads
-# its users from the file only when it forms.
+# Lets `weft-chaos` run experiments on the three nodes; see docs/chaos.md. Use a separate Compose project, because a cluster
+# reads its users from the file only when it forms.
 
 x-node: &node
   environment: ["WEFT_AUTHINTERNALUSERS_0_PASS=${CHAOS_PASSWORD:?choose a password for the user chaos}"]
   volumes: ["./chaos.weft.yml:/etc/weft/weft.yml:ro"]
-  # The tool watches the nodes itself.
+  # weft-chaos monitors the nodes itself.
   healthcheck: {interval: 1m}
 
 services: {a: *node, b: *node, c: *node}

@@ -1,22 +1,22 @@
-# Three nodes of Weft in containers on one machine. README.md beside this file shows what can be done with them.
+# Three Weft nodes in containers on one machine. See README.md in this folder.
 #
-# Variables, in the environment or in a file .env:
-#   WEFT_BIND    address of this machine on which ports are opened; 0.0.0.0 is all of them
-#   WEFT_HOST    where browsers reach that address; media of WebRTC goes there, to the same port inside and outside
-#   WEFT_IMAGE   another image than the one that is built here
+# Variables, in the environment or in a .env file:
+#   WEFT_BIND    host address on which ports are published; 0.0.0.0 means all
+#   WEFT_HOST    address that browsers use for WebRTC media, whose host and container ports must match
+#   WEFT_IMAGE   image to use instead of the one built here
 
 x-node: &node
   image: ${WEFT_IMAGE:-weft}
   restart: unless-stopped
   # Sessions are closed within 5 seconds.
   stop_grace_period: 10s
-  # The volume is all that a node writes to.
+  # A node writes only to its volumes.
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   secrets: [cluster_key]
-  # Ready: the nodes can agree. Compose only shows it. What restarts containers that are not healthy, as an orchestrator
-  # does, must ask without --ready: streams go on where nodes cannot agree.
+  # Ready means that the cluster has a quorum; Compose only displays the result. An orchestrator that restarts unhealthy
+  # containers must check without --ready, because streams continue without a quorum.
   healthcheck:
     test: ["CMD", "weft", "health", "--ready"]
     interval: 1s
@@ -28,10 +28,10 @@ x-node: &node
     options: {max-size: 10m, max-file: "3"}
 
 services:
-  # The host name is the node's name, and what the others dial: names stay when containers get other addresses.
+  # The host name is both the node's name and the address that peers dial, because container IP addresses can change.
   a:
     <<: *node
-    # Builds the image for all.
+    # Builds the image for all nodes.
     build: {context: ../.., dockerfile: deploy/Dockerfile}
     hostname: a
     environment: ["WEFT_WEBRTCLOCALUDPADDRESS=:8189", "WEFT_WEBRTCADDITIONALHOSTS=${WEFT_HOST:-127.0.0.1}"]
@@ -40,7 +40,7 @@ services:
       - "${WEFT_BIND:-127.0.0.1}:1935:1935" # RTMP
       - "${WEFT_BIND:-127.0.0.1}:8888:8888" # HLS
       - "${WEFT_BIND:-127.0.0.1}:8889:8889" # WebRTC
-      - "${WEFT_BIND:-127.0.0.1}:8189:8189/udp" # media of WebRTC
+      - "${WEFT_BIND:-127.0.0.1}:8189:8189/udp" # WebRTC media
       - "${WEFT_BIND:-127.0.0.1}:9997:9997" # API
     volumes: ["./weft.yml:/etc/weft/weft.yml:ro", "state-a:/var/lib/weft"]
 
@@ -70,7 +70,7 @@ services:
       - "${WEFT_BIND:-127.0.0.1}:11997:9997"
     volumes: ["./weft.yml:/etc/weft/weft.yml:ro", "state-c:/var/lib/weft"]
 
-  # Joins the three with a token, once; only with `--profile more`.
+  # An optional fourth node (`--profile more`). It needs a join token on its first start.
   d:
     <<: *node
     profiles: [more]
@@ -85,7 +85,7 @@ services:
       - "${WEFT_BIND:-127.0.0.1}:12997:9997"
     volumes: ["./weft.yml:/etc/weft/weft.yml:ro", "state-d:/var/lib/weft"]
 
-# Not a, b and c: Compose 2 takes one letter before a colon for a drive.
+# Not named a, b and c, because Compose 2 parses a single letter before a colon as a Windows drive.
 volumes:
   state-a:
   state-b:

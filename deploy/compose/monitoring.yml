@@ -2,7 +2,7 @@
 #
 #     docker-compose -f docker-compose.yml -f monitoring.yml up -d
 #
-# Their ports stay on loopback whatever WEFT_BIND says, because they ask for no password.
+# Their ports stay on loopback regardless of WEFT_BIND, because they have no authentication.
 
 x-monitored: &monitored
   environment: ["OTEL_EXPORTER_OTLP_ENDPOINT=http://collector:4318"]
@@ -36,7 +36,7 @@ services:
     image: grafana/grafana:12.1.0
     ports: ["127.0.0.1:3000:3000"]
     environment:
-      # Everybody may look, and nobody can log in.
+      # Anonymous read-only access, with logins disabled.
       GF_AUTH_ANONYMOUS_ENABLED: "true"
       GF_AUTH_DISABLE_LOGIN_FORM: "true"
       GF_AUTH_BASIC_ENABLED: "false"

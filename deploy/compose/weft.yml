@@ -1,4 +1,4 @@
-# The same for every node. Its name and the address that the others dial follow from its host name.
+# Shared by all nodes. Each derives its name and advertised address from its host name.
 cluster:
   bootstrap:
     expect: 3

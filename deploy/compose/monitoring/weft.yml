@@ -8,6 +8,6 @@ cluster:
 metrics: yes
 metricsPerSession: no
 authInternalUsers:
-  # The port of the metrics is not published, so only this machine and the project's containers reach it.
+  # The metrics port is not published, so only this machine and the project's containers reach it.
   - {user: any, permissions: [{action: publish}, {action: read}, {action: metrics}]}
   - {user: any, ips: ['127.0.0.1', '::1'], permissions: [{action: api}]}
