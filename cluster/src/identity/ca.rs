@@ -23,18 +23,18 @@ use super::leaf::{Leaf, LeafKey, node_of, server_name};
 use super::{IdentityError, leaf};
 use crate::limits::SECRET_BYTES_MIN;
 
-/// What an authority's key is made of. Whoever has it can let anyone in.
+/// The seed of a CA's private key. Anyone who has it can admit nodes to the cluster.
 #[derive(Clone, PartialEq, Eq)]
 pub struct AuthoritySeed([u8; 32]);
 
 impl AuthoritySeed {
-    /// A new one, at random.
+    /// Generates a random seed.
     pub fn draw() -> Self {
         Self(rand::random())
     }
 
-    /// The one that everybody finds who has the secret, so that nodes that form a cluster need not exchange anything. Takes
-    /// a tenth of a second and 19 MB, so that guessing is dear.
+    /// Derives the seed from a shared secret, so that bootstrapping nodes need no key exchange. Takes about 100 ms and
+    /// 19 MB to make brute force expensive.
     pub fn from_secret(secret: &[u8]) -> Result<Self, IdentityError> {
         if secret.len() < SECRET_BYTES_MIN {
             return Err(IdentityError::ShortSecret(secret.len()));
@@ -53,25 +53,25 @@ impl fmt::Debug for AuthoritySeed {
     }
 }
 
-/// The certificate of an authority: what a node trusts.
+/// A CA certificate, used as a node's trust anchor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CaCertificate(CertificateDer<'static>);
 
 impl CaCertificate {
-    /// From the contents of `ca.pem`.
+    /// Parses the contents of `ca.pem`.
     pub fn from_pem(pem: &[u8]) -> Result<Self, IdentityError> {
         let der = CertificateDer::from_pem_slice(pem).map_err(|_| IdentityError::BadCertificate)?;
         Self::from_der(der)
     }
 
-    /// All that stand in a file.
+    /// Parses all certificates in a PEM file.
     pub fn all_from_pem(pem: &[u8]) -> Result<Vec<Self>, IdentityError> {
         CertificateDer::pem_slice_iter(pem)
             .map(|der| Self::from_der(der.map_err(|_| IdentityError::BadCertificate)?))
             .collect()
     }
 
-    /// From bytes that came over the wire.
+    /// Parses a DER certificate received from a peer.
     pub fn from_der(der: CertificateDer<'_>) -> Result<Self, IdentityError> {
         let (_, parsed) = x509_parser::parse_x509_certificate(&der).map_err(|_| IdentityError::BadCertificate)?;
         if !parsed.is_ca() {
@@ -80,7 +80,7 @@ impl CaCertificate {
         Ok(Self(der.into_owned()))
     }
 
-    /// As it goes over the wire.
+    /// Returns the DER encoding, as sent to peers.
     pub fn der(&self) -> &CertificateDer<'static> {
         &self.0
     }
@@ -90,7 +90,7 @@ impl CaCertificate {
         leaf::certificate_pem(&self.0)
     }
 
-    /// Its SHA-256, which tokens carry.
+    /// Returns the certificate's SHA-256 hash, which join tokens contain.
     pub fn hash(&self) -> [u8; 32] {
         hash(&self.0)
     }
@@ -103,7 +103,7 @@ pub(crate) fn hash(certificate: &[u8]) -> [u8; 32] {
     hash
 }
 
-/// An authority that can issue certificates: its key and certificate. The same seed gives the same bytes on every node.
+/// A CA's key and certificate, able to issue node certificates. The same seed yields identical bytes on every node.
 #[derive(Debug)]
 pub struct Authority {
     issuer: Issuer<'static, KeyPair>,
@@ -111,14 +111,14 @@ pub struct Authority {
 }
 
 impl Authority {
-    /// The authority of this seed.
+    /// Derives the CA from a seed.
     pub fn from_seed(seed: &AuthoritySeed) -> Result<Self, IdentityError> {
         let key = Ed25519KeyPair::from_seed_unchecked(&seed.0).map_err(|_| IdentityError::BadKey)?;
         let document = key.to_pkcs8v1().map_err(|_| IdentityError::BadKey)?;
         Self::from_key(&PrivatePkcs8KeyDer::from(document.as_ref()))
     }
 
-    /// The authority of a key that was kept: the contents of `ca.key`. Its certificate follows from the key.
+    /// Loads the CA from the contents of `ca.key`. The certificate is derived from the key.
     pub fn from_key_pem(pem: &[u8]) -> Result<Self, IdentityError> {
         match PrivateKeyDer::from_pem_slice(pem).map_err(|_| IdentityError::BadKey)? {
             PrivateKeyDer::Pkcs8(key) => Self::from_key(&key),
@@ -130,7 +130,7 @@ impl Authority {
         let key =
             KeyPair::from_pkcs8_der_and_sign_algo(key, &rcgen::PKCS_ED25519).map_err(|_| IdentityError::BadKey)?;
         let params = authority_params();
-        // Ed25519 signs without randomness (RFC 8032 section 5.1.6): equal keys make equal certificates.
+        // Ed25519 signatures are deterministic (RFC 8032 section 5.1.6), so equal keys yield equal certificates.
         let certificate = params.self_signed(&key).map_err(signing)?;
         let certificate = CaCertificate(certificate.der().clone());
         Ok(Self { issuer: Issuer::new(params, key), certificate })
@@ -141,19 +141,19 @@ impl Authority {
         self.issuer.key().serialize_pem()
     }
 
-    /// What the nodes trust.
+    /// Returns the CA certificate that nodes trust.
     pub fn certificate(&self) -> &CaCertificate {
         &self.certificate
     }
 
-    /// A certificate for a node that runs here, with a new key.
+    /// Generates a key and issues a certificate for a local node.
     pub fn issue(&self, node: NodeId, now: WallClock) -> Result<Leaf, IdentityError> {
         let key = LeafKey::draw()?;
         let certificate = self.sign(node, key.pair(), now)?;
         key.certified(certificate)
     }
 
-    /// A certificate for the key of a request. Nothing else of the request is taken over.
+    /// Issues a certificate for the public key in a signing request. All other fields of the request are ignored.
     pub fn issue_for(
         &self,
         node: NodeId,
@@ -165,8 +165,8 @@ impl Authority {
         self.sign(node, &request.public_key, now)
     }
 
-    /// Another certificate for a node that shows one of this authority, whose time may be over, and a request that is signed
-    /// with the same key. Whose it is; the caller knows whether that is still a member.
+    /// Renews a possibly expired certificate from this CA, given a request signed with the same key. Also returns the
+    /// node's id; the caller must check that it is still a member.
     pub fn renew(
         &self,
         old: &[u8],
@@ -184,7 +184,7 @@ impl Authority {
         Ok((node, self.sign(node, &request.public_key, now)?))
     }
 
-    /// Whose certificate this is, if this authority has signed it, at whatever time.
+    /// Returns the certificate's node if this CA signed it, ignoring expiry.
     fn issued(&self, certificate: &CertificateDer<'_>) -> Option<NodeId> {
         let (_, parsed) = x509_parser::parse_x509_certificate(certificate).ok()?;
         let began = u64::try_from(parsed.validity().not_before.timestamp()).ok()?;
@@ -207,7 +207,7 @@ impl Authority {
         let name = server_name(node);
         let mut params = CertificateParams::new([name.clone()]).map_err(signing)?;
         params.distinguished_name = common_name(name);
-        // One day back, for nodes whose clocks are behind this one's.
+        // Backdate by one day to tolerate nodes whose clocks are behind.
         params.not_before = now - Duration::days(1);
         params.not_after = now + Duration::days(LEAF_DAYS);
         params.serial_number = Some(SerialNumber::from_slice(&rand::random::<[u8; 16]>()));
@@ -239,10 +239,10 @@ fn signing(error: impl fmt::Display) -> IdentityError {
     IdentityError::Signing(error.to_string())
 }
 
-/// How long a node's certificate is valid. It is renewed after two thirds: a month without a voter is survived.
+/// Lifetime of a node certificate. Renewal starts after two thirds, so a node survives a month without a voter.
 const LEAF_DAYS: i64 = 90;
 
-// OWASP's least for argon2id. None of the three may change: a node of another release would find another authority.
+// OWASP's minimum for Argon2id. Never change these three: nodes of different releases would derive different CAs.
 const STRETCH_KIB: u32 = 19 << 10;
 const STRETCH_PASSES: u32 = 2;
 const STRETCH_SALT: &[u8] = b"weft cluster authority 1";
@@ -255,19 +255,19 @@ mod tests {
     const NOW: WallClock = WallClock::from_unix_micros(1_800_000_000_000_000);
 
     #[test]
-    fn the_same_secret_gives_the_same_authority_and_another_gives_another() {
+    fn authority_is_derived_from_secret() {
         let make = |secret: &[u8]| Authority::from_seed(&AuthoritySeed::from_secret(secret).unwrap()).unwrap();
         let (first, second, other) = (make(b"sixteen bytes it"), make(b"sixteen bytes it"), make(b"sixteen bytes at"));
         assert_eq!(first.certificate(), second.certificate());
         assert_eq!(first.key_pem(), second.key_pem());
         assert_ne!(first.certificate().hash(), other.certificate().hash());
-        // Fixed for ever: other releases must find the same.
+        // This must never change: all releases have to derive the same CA.
         let hash: String = first.certificate().hash().iter().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!(hash, "20bb2d0b06c7ba9fcad84d735e946d4e5d101c4ec2d33ed19ca0c4086bf50a57");
     }
 
     #[test]
-    fn a_certificate_that_has_run_out_is_renewed_for_who_has_its_key() {
+    fn expired_certificate_renews_with_same_key() {
         let [ours, other] = [(); 2].map(|()| Authority::from_seed(&AuthoritySeed::draw()).unwrap());
         let leaf = ours.issue(NodeId(7), NOW).unwrap();
         let later = WallClock::from_unix_micros(NOW.unix_micros() + 200 * 86_400 * 1_000_000);
@@ -283,12 +283,12 @@ mod tests {
     }
 
     #[test]
-    fn a_short_secret_is_refused() {
+    fn short_secret_is_rejected() {
         assert_eq!(AuthoritySeed::from_secret(b"short").unwrap_err(), IdentityError::ShortSecret(5));
     }
 
     #[test]
-    fn files_give_back_what_was_written() {
+    fn pem_round_trip() {
         let authority = Authority::from_seed(&AuthoritySeed::draw()).unwrap();
         let again = Authority::from_key_pem(authority.key_pem().as_bytes()).unwrap();
         assert_eq!(again.certificate(), authority.certificate());
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_gets_a_certificate_with_the_name_that_it_was_given_and_no_other() {
+    fn request_is_verified_and_gets_assigned_name() {
         let authority = Authority::from_seed(&AuthoritySeed::draw()).unwrap();
         let key = LeafKey::draw().unwrap();
         let certificate = authority.issue_for(NodeId(9), &key.request().unwrap(), NOW).unwrap();
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_is_renewed_after_two_thirds_or_when_the_clock_was_wrong() {
+    fn renewal_is_due_when_old_or_not_yet_valid() {
         let authority = Authority::from_seed(&AuthoritySeed::draw()).unwrap();
         let leaf = authority.issue(NodeId(7), NOW).unwrap();
         let after = |days: i64| WallClock::from_unix_micros(NOW.unix_micros() + days * 86_400_000_000);

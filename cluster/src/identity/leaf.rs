@@ -12,19 +12,19 @@ use x509_parser::extensions::GeneralName;
 
 use super::{CaCertificate, IdentityError};
 
-/// The name that stands in a node's certificate, and that a client asks for.
+/// Returns the name in a node's certificate, which clients use as the TLS server name.
 pub fn server_name(node: NodeId) -> String {
     format!("{NAME_PREFIX}{node}")
 }
 
-/// Whose certificate this is. Says nothing about who signed it.
+/// Extracts the node id from a certificate. Does not verify the signature.
 pub fn node_of(certificate: &CertificateDer<'_>) -> Option<NodeId> {
     let (_, parsed) = x509_parser::parse_x509_certificate(certificate).ok()?;
     let names = parsed.subject_alternative_name().ok()??;
     names.value.general_names.iter().find_map(|name| match name {
         GeneralName::DNSName(name) => {
             let id = name.strip_prefix(NAME_PREFIX)?;
-            // A `+` would be read as a number too.
+            // `from_str_radix` would also accept a leading `+`.
             let is_hex = id.len() == 16 && id.bytes().all(|byte| byte.is_ascii_hexdigit());
             u64::from_str_radix(id, 16).ok().filter(|_| is_hex).map(NodeId)
         }
@@ -32,28 +32,28 @@ pub fn node_of(certificate: &CertificateDer<'_>) -> Option<NodeId> {
     })
 }
 
-/// A key that waits for its certificate.
+/// A private key that has no certificate yet.
 #[derive(Debug)]
 pub struct LeafKey(KeyPair);
 
 impl LeafKey {
-    /// A new one.
+    /// Generates a new key.
     pub fn draw() -> Result<Self, IdentityError> {
         KeyPair::generate_for(&rcgen::PKCS_ED25519).map(Self).map_err(|_| IdentityError::BadKey)
     }
 
-    /// A request for a certificate, in DER (PKCS #10). It proves that its sender has the key, and says nothing else.
+    /// Creates a certificate signing request in DER (PKCS #10). It only proves possession of the key.
     pub fn request(&self) -> Result<Vec<u8>, IdentityError> {
         let request = CertificateParams::default().serialize_request(&self.0);
         Ok(request.map_err(|error| IdentityError::Signing(error.to_string()))?.der().to_vec())
     }
 
-    /// The contents of a file in which it waits.
+    /// Encodes the key as PEM, to store it until its certificate arrives.
     pub fn pem(&self) -> String {
         self.0.serialize_pem()
     }
 
-    /// From such a file.
+    /// Parses the output of [`Self::pem`].
     pub fn from_pem(key: &[u8]) -> Result<Self, IdentityError> {
         match PrivateKeyDer::from_pem_slice(key).map_err(|_| IdentityError::BadKey)? {
             PrivateKeyDer::Pkcs8(key) => Self::from_pkcs8(&key),
@@ -66,7 +66,7 @@ impl LeafKey {
         pair.map(Self).map_err(|_| IdentityError::BadKey)
     }
 
-    /// With the certificate that was issued for it.
+    /// Combines the key with the certificate that was issued for it.
     pub fn certified(&self, certificate: CertificateDer<'static>) -> Result<Leaf, IdentityError> {
         let node = node_of(&certificate).ok_or(IdentityError::BadCertificate)?;
         let (_, parsed) =
@@ -90,23 +90,23 @@ pub struct Leaf {
     node: NodeId,
     certificate: CertificateDer<'static>,
     key: KeyPair,
-    /// From and until, seconds since 1970.
+    /// Start and end of the validity period, in Unix seconds.
     validity: (i64, i64),
 }
 
 impl Leaf {
-    /// From the contents of `node.pem` and `node.key`.
+    /// Parses the contents of `node.pem` and `node.key`.
     pub fn from_pem(certificate: &[u8], key: &[u8]) -> Result<Self, IdentityError> {
         let certificate = CertificateDer::from_pem_slice(certificate).map_err(|_| IdentityError::BadCertificate)?;
         LeafKey::from_pem(key)?.certified(certificate)
     }
 
-    /// Whose.
+    /// Returns the node that the certificate was issued to.
     pub fn node(&self) -> NodeId {
         self.node
     }
 
-    /// As it goes over the wire.
+    /// Returns the certificate in DER, as sent to peers.
     pub fn certificate(&self) -> &CertificateDer<'static> {
         &self.certificate
     }
@@ -121,39 +121,39 @@ impl Leaf {
         self.key.serialize_pem()
     }
 
-    /// Until when it is valid.
+    /// Returns the end of the validity period.
     pub fn expires(&self) -> WallClock {
         WallClock::from_unix_micros(self.validity.1.saturating_mul(1_000_000))
     }
 
-    /// A request for another certificate of the same key, in DER (PKCS #10): it proves that this node has the key.
+    /// Creates a renewal request for the same key in DER (PKCS #10), which proves possession of the key.
     pub fn request(&self) -> Result<Vec<u8>, IdentityError> {
-        self.waiting()?.request()
+        self.leaf_key()?.request()
     }
 
-    /// With another certificate of the same key.
+    /// Combines the same key with a renewed certificate.
     pub fn renewed(&self, certificate: CertificateDer<'static>) -> Result<Self, IdentityError> {
-        self.waiting()?.certified(certificate)
+        self.leaf_key()?.certified(certificate)
     }
 
-    fn waiting(&self) -> Result<LeafKey, IdentityError> {
+    fn leaf_key(&self) -> Result<LeafKey, IdentityError> {
         LeafKey::from_pkcs8(&PrivatePkcs8KeyDer::from(self.key.serialize_der()))
     }
 
-    /// Nobody takes it any more.
+    /// Whether the certificate has expired.
     pub fn is_over(&self, now: WallClock) -> bool {
         now.unix_micros().div_euclid(1_000_000) >= self.validity.1
     }
 
-    /// It is time for a new one: two thirds of its life are over, or it lies in the future, as one does that was issued
-    /// while the clock was wrong.
+    /// Whether renewal is due: two thirds of the lifetime have passed, or the certificate is not valid yet, which
+    /// happens if it was issued with a wrong clock.
     pub fn is_due(&self, now: WallClock) -> bool {
         let (from, until) = self.validity;
         let now = now.unix_micros().div_euclid(1_000_000);
         now < from || now >= from + (until - from) * 2 / 3
     }
 
-    /// What TLS shows: the certificate, and its issuer's for those who know only that one's hash.
+    /// Returns the key and chain for TLS. The chain includes the issuer, for peers that only know its hash.
     pub(super) fn certified_key(&self, issuer: &CaCertificate) -> Result<CertifiedKey, IdentityError> {
         let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(self.key.serialized_der().to_vec()));
         let provider = aws_lc_rs::default_provider();
@@ -162,7 +162,7 @@ impl Leaf {
     }
 }
 
-/// A certificate in the form of RFC 7468.
+/// Encodes a certificate as PEM (RFC 7468).
 pub(super) fn certificate_pem(der: &[u8]) -> String {
     let base64 = base64::engine::general_purpose::STANDARD.encode(der);
     let mut pem = "-----BEGIN CERTIFICATE-----\n".to_owned();

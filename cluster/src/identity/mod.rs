@@ -1,7 +1,7 @@
-//! Who a node is: the cluster's own authority, a node's certificate, and tokens that let new nodes in.
+//! Node identity: the cluster's certificate authority (CA), node certificates and join tokens.
 //!
-//! Files are the caller's: this gives and takes bytes. `ca.pem` and `node.pem` may be read by anyone; `ca.key`, which only
-//! voters hold, and `node.key` are secrets.
+//! This module works on bytes; the caller does the file I/O. `ca.pem` and `node.pem` are public. `node.key` and
+//! `ca.key`, which only voters hold, are secret.
 
 mod ca;
 mod leaf;
@@ -14,26 +14,26 @@ pub use leaf::{Leaf, LeafKey, node_of, server_name};
 pub use tls_identity::TlsIdentity;
 pub use token::{draw_token, is_pinned};
 
-/// Why there is no key or certificate.
+/// An error while creating or loading a key or certificate.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum IdentityError {
-    /// A secret that could be guessed.
+    /// The cluster secret is short enough to be guessed.
     #[error("the cluster's secret has {0} bytes, but must have at least {least}", least = crate::limits::SECRET_BYTES_MIN)]
     ShortSecret(usize),
-    /// Bytes that are no key.
+    /// The private key is malformed.
     #[error("invalid private key")]
     BadKey,
-    /// Bytes that are no certificate of a node or of an authority.
+    /// The certificate is not a valid node or CA certificate.
     #[error("invalid certificate")]
     BadCertificate,
-    /// A certificate of another key.
+    /// The certificate belongs to a different key.
     #[error("the certificate does not match the private key")]
     OtherKey,
-    /// A request for a certificate that is not one, or is not signed by the key that it names.
+    /// The signing request is malformed, or is not signed by the key that it contains.
     #[error("invalid certificate request")]
     BadRequest,
-    /// The library could not sign.
+    /// The cryptography library failed to sign.
     #[error("cannot sign: {0}")]
     Signing(String),
 }

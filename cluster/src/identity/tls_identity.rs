@@ -1,4 +1,4 @@
-//! The certificate that a node shows at the moment. It is renewed while connections stand: TLS asks here at each handshake.
+//! The node's current certificate. TLS resolves it on every handshake, so it can be renewed while connections are open.
 
 use std::sync::Arc;
 
@@ -12,10 +12,10 @@ use weft_proto::wire::entry::NodeId;
 use super::trust::TrustStore;
 use super::{CaCertificate, IdentityError, Leaf};
 
-/// A node's certificate and whom the node trusts. Both can be replaced. Cheap to clone; clones show the same.
+/// A node's certificate and trusted CAs, both replaceable. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
 pub struct TlsIdentity {
-    shown: Arc<CertResolver>,
+    resolver: Arc<CertResolver>,
     node: NodeId,
     trust: Arc<ArcSwap<TrustStore>>,
 }
@@ -24,29 +24,29 @@ pub struct TlsIdentity {
 struct CertResolver(ArcSwap<CertifiedKey>);
 
 impl TlsIdentity {
-    /// Shows this certificate.
+    /// Creates an identity that presents `leaf` and trusts `authority`.
     pub fn new(leaf: &Leaf, authority: CaCertificate) -> Result<Self, IdentityError> {
-        let shown = Arc::new(CertResolver(ArcSwap::from_pointee(leaf.certified_key(&authority)?)));
+        let resolver = Arc::new(CertResolver(ArcSwap::from_pointee(leaf.certified_key(&authority)?)));
         let trust = Arc::new(ArcSwap::from_pointee(TrustStore::new(authority, &[])?));
-        Ok(Self { shown, node: leaf.node(), trust })
+        Ok(Self { resolver, node: leaf.node(), trust })
     }
 
-    /// Shows another certificate of the same node from now on. Connections that stand are not touched.
+    /// Switches to another certificate for the same node. Existing connections are unaffected.
     pub fn replace(&self, leaf: &Leaf) -> Result<(), IdentityError> {
         if leaf.node() != self.node {
             return Err(IdentityError::BadCertificate);
         }
-        self.shown.0.store(Arc::new(leaf.certified_key(&self.authority())?));
+        self.resolver.0.store(Arc::new(leaf.certified_key(&self.authority())?));
         Ok(())
     }
 
-    /// The node's authority is this one from now on; certificates of the others are taken as well.
+    /// Replaces the node's CA. Certificates issued by `others` are accepted as well.
     pub(crate) fn trust(&self, authority: CaCertificate, others: &[CaCertificate]) -> Result<(), IdentityError> {
         self.trust.store(Arc::new(TrustStore::new(authority, others)?));
         Ok(())
     }
 
-    /// Whose.
+    /// Returns the node that this identity belongs to.
     pub fn node(&self) -> NodeId {
         self.node
     }
@@ -56,12 +56,12 @@ impl TlsIdentity {
         self.trust.load().authority.clone()
     }
 
-    /// Who judges the certificates of others at the moment.
-    pub(crate) fn judges(&self) -> Arc<TrustStore> {
+    /// Returns the current verifiers for peer certificates.
+    pub(crate) fn verifiers(&self) -> Arc<TrustStore> {
         self.trust.load_full()
     }
 
-    /// The same certificate, but another authority is trusted: what a stranger does.
+    /// Keeps the certificate but trusts another CA, to simulate a node from outside the cluster.
     #[cfg(test)]
     pub(crate) fn trusting(self, authority: CaCertificate) -> Self {
         let trust = Arc::new(ArcSwap::from_pointee(TrustStore::new(authority, &[]).unwrap()));
@@ -69,11 +69,11 @@ impl TlsIdentity {
     }
 
     pub(crate) fn as_server(&self) -> Arc<dyn ResolvesServerCert> {
-        self.shown.clone()
+        self.resolver.clone()
     }
 
     pub(crate) fn as_client(&self) -> Arc<dyn ResolvesClientCert> {
-        self.shown.clone()
+        self.resolver.clone()
     }
 }
 

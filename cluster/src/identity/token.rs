@@ -1,16 +1,16 @@
-//! Join tokens: how they are made and compared. What they say is the wire's.
+//! Creates and checks join tokens. Their format is defined in `weft_proto::wire`.
 
 use subtle::ConstantTimeEq as _;
 use weft_proto::wire::token::{Token, TokenSecret};
 
 use super::{CaCertificate, ca};
 
-/// A new token of this cluster. The cluster keeps its secret's hash, and nobody the token.
+/// Generates a join token. The cluster stores only the hash of its secret, never the token itself.
 pub fn draw_token(authority: &CaCertificate, addresses: Vec<String>) -> Token {
     Token { secret: TokenSecret(rand::random()), authority: authority.hash(), addresses }
 }
 
-/// Whether a certificate is that of the authority that a token names.
+/// Whether a certificate matches the CA hash in a token.
 pub fn is_pinned(certificate: &[u8], authority: &[u8; 32]) -> bool {
     ca::hash(certificate).ct_eq(authority).into()
 }
@@ -21,7 +21,7 @@ mod tests {
     use crate::identity::{Authority, AuthoritySeed};
 
     #[test]
-    fn a_token_pins_its_own_authority_and_no_two_are_equal() {
+    fn tokens_are_unique_and_pin_authority() {
         let make = || Authority::from_seed(&AuthoritySeed::draw()).unwrap();
         let (ours, other) = (make(), make());
         let draw = || draw_token(ours.certificate(), vec!["a:1".to_owned()]);

@@ -1,4 +1,4 @@
-//! Whom a node trusts: its own authority, and others while the cluster changes its keys.
+//! The CAs that a node trusts: its own, plus others during a key rotation.
 
 use std::sync::Arc;
 
@@ -10,13 +10,13 @@ use rustls::server::danger::ClientCertVerifier;
 
 use super::{CaCertificate, IdentityError};
 
-/// Judges certificates.
+/// Verifies peer certificates.
 #[derive(Debug)]
 pub(crate) struct TrustStore {
     pub(super) authority: CaCertificate,
-    /// Those of who dials this node.
+    /// Verifies client certificates.
     pub(crate) clients: Arc<dyn ClientCertVerifier>,
-    /// Those of who is dialed.
+    /// Verifies server certificates.
     pub(crate) servers: Arc<WebPkiServerVerifier>,
 }
 

@@ -1,7 +1,7 @@
-//! Where other nodes are: where their names say, and where they were met.
+//! Peer addresses, both resolved from host names and observed on connections.
 //!
-//! The two are kept apart. A name that is wrong (a host name that nobody answers for, an address that has changed since it
-//! was agreed) must not part nodes that have found each other otherwise.
+//! The two kinds are stored separately, so that a bad name (one that does not resolve, or an address that has changed
+//! since it was committed) cannot separate nodes that have found each other by other means.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -12,19 +12,19 @@ use weft_proto::wire::entry::NodeId;
 
 use super::handshake_limiter::AddressTrust;
 
-/// What is known of all other nodes. Cheap to clone; clones know the same.
+/// The known addresses of all peers. Cheap to clone; clones share state.
 #[derive(Clone, Debug, Default)]
 pub struct AddressBook(Arc<Mutex<BTreeMap<NodeId, KnownAddresses>>>);
 
 #[derive(Debug, Default)]
 struct KnownAddresses {
-    /// What its name said last.
+    /// The latest result of resolving the node's name.
     named: Vec<SocketAddr>,
-    /// Where it was reached, or came from; the newest first.
+    /// Addresses observed on inbound or outbound connections, newest first.
     met: Vec<SocketAddr>,
 }
 
-/// Addresses that are tried of one node: as many by name, and as many where it was met.
+/// Maximum resolved addresses per node, and also the maximum observed addresses.
 pub(super) const ADDRESSES_MAX: usize = 4;
 
 impl KnownAddresses {
@@ -35,20 +35,20 @@ impl KnownAddresses {
 }
 
 impl AddressBook {
-    /// Where a node may be, the likeliest first.
+    /// Returns a node's candidate addresses, most likely first.
     pub fn of(&self, node: NodeId) -> Vec<SocketAddr> {
         self.0.lock().get(&node).map(|place| place.all().collect()).unwrap_or_default()
     }
 
-    /// Notes what a node's name says now.
+    /// Records the addresses that a node's name currently resolves to.
     pub(super) fn named(&self, node: NodeId, addresses: Vec<SocketAddr>) {
         self.0.lock().entry(node).or_default().named = addresses;
     }
 
-    /// Notes where a node was reached, or came from.
+    /// Records an address observed on a connection to or from a node.
     pub(crate) fn met(&self, node: NodeId, address: SocketAddr) {
         let mut places = self.0.lock();
-        // Who was there before is not: addresses go from one machine to the next.
+        // Addresses get reassigned, so remove this one from any other node.
         for (_, place) in places.iter_mut().filter(|(other, _)| **other != node) {
             place.named.retain(|one| *one != address);
             place.met.retain(|one| *one != address);
@@ -59,12 +59,12 @@ impl AddressBook {
         met.truncate(ADDRESSES_MAX);
     }
 
-    /// Forgets all but these.
+    /// Removes all nodes except `members`.
     pub(super) fn keep(&self, members: &BTreeSet<NodeId>) {
         self.0.lock().retain(|node, _| members.contains(node));
     }
 
-    /// What an address says about who comes from there.
+    /// Classifies a source address by how well it matches the members' addresses.
     pub(super) fn trust(&self, from: SocketAddr) -> AddressTrust {
         let places = self.0.lock();
         let all = || places.values().flat_map(KnownAddresses::all);
@@ -87,19 +87,19 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_is_wrong_hides_nobody_who_was_met() {
+    fn wrong_name_keeps_observed_addresses() {
         let known = AddressBook::default();
         known.named(NodeId(1), vec![at(1)]);
         known.met(NodeId(1), at(2));
         known.met(NodeId(1), at(1));
         assert_eq!(known.of(NodeId(1)), [at(1), at(2)]);
         known.named(NodeId(1), Vec::new());
-        assert_eq!(known.of(NodeId(1)), [at(1), at(2)], "the newest first");
+        assert_eq!(known.of(NodeId(1)), [at(1), at(2)], "newest first");
         assert_eq!(known.of(NodeId(2)), []);
     }
 
     #[test]
-    fn an_address_is_one_nodes_and_few_are_kept() {
+    fn addresses_are_exclusive_and_bounded() {
         let known = AddressBook::default();
         known.named(NodeId(1), vec![at(1)]);
         known.met(NodeId(2), at(1));

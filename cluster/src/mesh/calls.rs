@@ -1,4 +1,4 @@
-//! What goes over a control connection: each call is a stream of its own, a frame there and a frame back; signals are
+//! Traffic on a control connection. Each call uses its own stream, with one frame in each direction. Signals are
 //! datagrams.
 
 use std::sync::Arc;
@@ -23,35 +23,35 @@ use crate::limits::{
     SMALL_CALL_BYTES_MAX,
 };
 
-/// The unit in which memory for requests is counted.
+/// Granularity of memory accounting for requests, in bytes.
 pub(super) const MEMORY_UNIT: usize = 1 << 10;
 
-/// Kinds of requests that carry entries, a snapshot's part or a configuration: `Append`, `Snapshot`, `Propose`.
+/// Request kinds that carry log entries, a snapshot chunk or a configuration: `Append`, `Snapshot`, `Propose`.
 const LARGE_KINDS: [u16; 3] = [1, 4, 16];
 
-/// Kinds of answers that are long: `Inquired`.
-const LONG_ANSWERS: [u16; 1] = [25];
+/// Response kinds that can be large: `Inquired`.
+const LARGE_RESPONSE_KINDS: [u16; 1] = [25];
 
-/// A datagram is a packet at most.
+/// A datagram never exceeds one packet.
 const SIGNAL_BYTES_MAX: usize = 64 << 10;
 
-fn longest(kind: u16) -> usize {
+fn request_bytes_max(kind: u16) -> usize {
     if LARGE_KINDS.contains(&kind) { CALL_BYTES_MAX } else { SMALL_CALL_BYTES_MAX }
 }
 
-fn longest_answer(kind: u16) -> usize {
-    // The bytes stand behind their number.
-    if LONG_ANSWERS.contains(&kind) { QUERY_RESPONSE_BYTES_MAX + 16 } else { longest(kind) }
+fn response_bytes_max(kind: u16) -> usize {
+    // Allow for the length prefix.
+    if LARGE_RESPONSE_KINDS.contains(&kind) { QUERY_RESPONSE_BYTES_MAX + 16 } else { request_bytes_max(kind) }
 }
 
-/// Waits until there is room for what is to be read. All peers together can make this node hold so much and no more; small
-/// things do not wait behind large ones.
-async fn room(memory: &Semaphore, length: usize) -> Option<SemaphorePermit<'_>> {
+/// Reserves memory for a message body, waiting if necessary. This bounds the memory that all peers together can make
+/// this node hold. Small messages never wait behind large ones.
+async fn reserve_memory(memory: &Semaphore, length: usize) -> Option<SemaphorePermit<'_>> {
     let units = if length > SMALL_CALL_BYTES_MAX { u32::try_from(length.div_ceil(MEMORY_UNIT)).ok()? } else { 0 };
     memory.acquire_many(units).await.ok()
 }
 
-/// Asks a peer.
+/// Sends a request to a peer and waits for the response.
 pub(super) async fn call(
     shared: &Shared,
     connection: Option<Connection>,
@@ -62,39 +62,39 @@ pub(super) async fn call(
     timeout(within, ask(shared, &connection, &request)).await.unwrap_or(Err(CallError::TimedOut))
 }
 
-/// A question whose answer is waited for. When nobody does any more, what of it has not left yet is taken back: else
-/// the next attempt would share the link with it.
+/// A request in flight. Dropping it cancels any unsent data, which would otherwise compete with the retry for
+/// bandwidth.
 struct PendingCall(SendStream);
 
 impl Drop for PendingCall {
     fn drop(&mut self) {
-        // Fails, as it should, when all of it has arrived.
-        let _ = self.0.reset(VarInt::from_u32(WITHDRAWN));
+        // Fails harmlessly if the whole request has been delivered.
+        let _ = self.0.reset(VarInt::from_u32(CANCELLED));
     }
 }
 
-const WITHDRAWN: u32 = 0;
+const CANCELLED: u32 = 0;
 
 async fn ask(shared: &Shared, connection: &Connection, request: &ControlRequest) -> Result<ControlResponse, CallError> {
     let (question, mut answer) = connection.open_bi().await.map_err(|_| CallError::Unreachable)?;
     let mut question = PendingCall(question);
     if LARGE_KINDS.contains(&request.kind()) {
-        // What is small and urgent goes before.
+        // Let small, urgent messages go first.
         let _ = question.0.set_priority(-1);
     }
-    // From here on nobody knows whether the peer has read it.
+    // From here on, a failure leaves it unknown whether the peer has read the request.
     question.0.write_all(&request.encode()).await.map_err(|_| CallError::TimedOut)?;
     question.0.finish().map_err(|_| CallError::TimedOut)?;
-    let head = match read_head(&mut answer, longest_answer).await {
+    let head = match read_head(&mut answer, response_bytes_max).await {
         Some(head) => head,
         None => return Err(no_answer(&mut answer).await),
     };
-    let _room = room(&shared.answer_memory, head.length).await.ok_or(CallError::TimedOut)?;
+    let _room = reserve_memory(&shared.answer_memory, head.length).await.ok_or(CallError::TimedOut)?;
     let frame = read_body(&mut answer, head).await.ok_or(CallError::TimedOut)?;
     ControlResponse::decode(&frame).ok().flatten().ok_or(CallError::BadAnswer)
 }
 
-/// Why a stream ended without an answer: the peer has refused the question, or the connection is gone.
+/// Determines why a stream ended without a response: the peer rejected the request, or the connection was lost.
 async fn no_answer(answer: &mut RecvStream) -> CallError {
     let is_refused = matches!(answer.received_reset().await, Ok(Some(code)) if code == unreadable());
     if is_refused { CallError::BadAnswer } else { CallError::TimedOut }
@@ -104,7 +104,7 @@ fn unreadable() -> VarInt {
     VarInt::from_u32(ConnectionRefusal::BadRequest as u32)
 }
 
-/// Takes calls and signals of a peer until the connection ends. Says why it did.
+/// Handles a peer's calls and signals until the connection closes. Returns the close reason.
 pub(super) async fn serve(shared: &Arc<Shared>, node: NodeId, connection: &Connection) -> ConnectionError {
     loop {
         tokio::select! {
@@ -114,7 +114,7 @@ pub(super) async fn serve(shared: &Arc<Shared>, node: NodeId, connection: &Conne
             },
             stream = connection.accept_bi() => match stream {
                 Ok((answer, question)) => {
-                    shared.runtime.spawn(answer_one(shared.clone(), node, connection.clone(), answer, question));
+                    shared.runtime.spawn(handle_call(shared.clone(), node, connection.clone(), answer, question));
                 }
                 Err(error) => return error,
             },
@@ -122,7 +122,7 @@ pub(super) async fn serve(shared: &Arc<Shared>, node: NodeId, connection: &Conne
     }
 }
 
-async fn answer_one(
+async fn handle_call(
     shared: Arc<Shared>,
     node: NodeId,
     connection: Connection,
@@ -133,7 +133,7 @@ async fn answer_one(
     let response = match read {
         Ok(Some(Some(request))) => tokio::select! {
             response = shared.take_call(node, request) => response,
-            // The peer does not wait any more.
+            // The peer has stopped waiting.
             _ = answer.stopped() => return,
         },
         Ok(Some(None)) => {
@@ -141,7 +141,7 @@ async fn answer_one(
             ControlResponse::Unsupported(())
         }
         Ok(None) | Err(_) => {
-            if connection.close_reason().is_none() && !is_withdrawn(&mut question).await {
+            if connection.close_reason().is_none() && !is_cancelled(&mut question).await {
                 shared.refusal_log.note(ConnectionRefusal::BadRequest, canonical(connection.remote_address()), "call");
             }
             // Both fail only when the peer has ended the stream itself.
@@ -150,24 +150,24 @@ async fn answer_one(
             return;
         }
     };
-    if LONG_ANSWERS.contains(&response.kind()) {
-        // What is small and urgent goes before.
+    if LARGE_RESPONSE_KINDS.contains(&response.kind()) {
+        // Let small, urgent messages go first.
         let _ = answer.set_priority(-1);
     }
-    // A peer that does not take its answer has no use for it.
+    // If the peer does not read the response, it no longer needs it.
     let _ = timeout(ANSWER_DEADLINE, answer.write_all(&response.encode())).await;
 }
 
-/// Whether the peer has taken its question back, as it does when it has waited for long.
-async fn is_withdrawn(question: &mut RecvStream) -> bool {
+/// Whether the peer has cancelled its request, as it does on a timeout.
+async fn is_cancelled(question: &mut RecvStream) -> bool {
     let reset = timeout(Duration::ZERO, question.received_reset()).await;
-    matches!(reset, Ok(Ok(Some(code))) if code == VarInt::from_u32(WITHDRAWN))
+    matches!(reset, Ok(Ok(Some(code))) if code == VarInt::from_u32(CANCELLED))
 }
 
-/// A request: `None` if it is none, `Some(None)` if it is of a kind that is not known here.
+/// Reads a request. Returns `None` if it is malformed, and `Some(None)` if its kind is unknown.
 async fn read_request(shared: &Shared, from: &mut RecvStream) -> Option<Option<ControlRequest>> {
-    let head: WireFrameHead = read_head(from, longest).await?;
-    let _room = room(&shared.request_memory, head.length).await?;
+    let head: WireFrameHead = read_head(from, request_bytes_max).await?;
+    let _room = reserve_memory(&shared.request_memory, head.length).await?;
     let frame = read_body(from, head).await?;
     ControlRequest::decode(&frame).ok()
 }
@@ -209,7 +209,7 @@ impl Shared {
     }
 }
 
-/// A peer has closed because it leaves: the goodbye that it has sent as a signal may have been lost, this is not.
+/// Reports a goodbye for a peer that closed its connection in order to leave. Its goodbye datagram may have been lost.
 pub(super) async fn goodbye(shared: &Shared, from: NodeId, incarnation: u64) {
     let signal = Signal::Goodbye(Goodbye { incarnation });
     // Fails when the cluster thread is shutting down.

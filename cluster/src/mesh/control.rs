@@ -1,4 +1,4 @@
-//! The control connections: how they are made and accepted.
+//! Dials and accepts control connections.
 
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
@@ -29,7 +29,7 @@ use super::{MeshAlert, Shared, calls, join};
 use crate::identity::{TlsIdentity, server_name};
 use crate::limits::{CALLS_PER_PEER_MAX, HANDSHAKE_DEADLINE, HANDSHAKES_UNPROVEN_MAX};
 
-/// How other nodes are dialed.
+/// Builds the QUIC configuration for dialing other nodes.
 pub(super) fn client(identity: &TlsIdentity, servers: ServerAuth) -> io::Result<ClientConfig> {
     let config = tls::client(identity, servers, CONTROL_PROTOCOLS).and_then(tls::quic_client);
     let mut config = ClientConfig::new(config.map_err(io::Error::other)?);
@@ -37,13 +37,13 @@ pub(super) fn client(identity: &TlsIdentity, servers: ServerAuth) -> io::Result<
     Ok(config)
 }
 
-/// The endpoint, which listens and dials on one socket.
+/// Creates the endpoint, which listens and dials on the same socket.
 pub(super) fn endpoint(identity: &TlsIdentity, socket: UdpSocket, faults: Option<Faults>) -> io::Result<Endpoint> {
     let protocols = [CONTROL_PROTOCOLS, &[JOIN_PROTOCOL]].concat();
     let server = tls::server(identity, ClientAuth::Any, &protocols).and_then(tls::quic_server);
     let mut server = ServerConfig::with_crypto(server.map_err(io::Error::other)?);
     server.transport_config(transport());
-    server.incoming_buffer_size(FIRST_WINDOW_BYTES.into()).incoming_buffer_size_total(UNANSWERED_BYTES_MAX);
+    server.incoming_buffer_size(FIRST_WINDOW_BYTES.into()).incoming_buffer_size_total(UNACCEPTED_BYTES_MAX);
     let socket = TokioRuntime.wrap_udp_socket(socket)?;
     let socket = match faults {
         Some(faults) => faults::wrap(socket, faults),
@@ -52,7 +52,7 @@ pub(super) fn endpoint(identity: &TlsIdentity, socket: UdpSocket, faults: Option
     Endpoint::new_with_abstract_socket(EndpointConfig::default(), Some(server), socket, Arc::new(TokioRuntime))
 }
 
-/// What a newcomer may do: open one stream, and little memory. It may more when it is known.
+/// Initial transport limits: one stream and little memory. They are raised once the peer is authenticated.
 pub(super) fn transport() -> Arc<TransportConfig> {
     let mut transport = TransportConfig::default();
     transport
@@ -68,13 +68,13 @@ pub(super) fn transport() -> Arc<TransportConfig> {
     Arc::new(transport)
 }
 
-/// Takes in those who come, until the endpoint is closed.
+/// Accepts connections until the endpoint is closed.
 pub(super) async fn listen(shared: Arc<Shared>) {
     while let Some(incoming) = shared.endpoint.accept().await {
         let from = canonical(incoming.remote_address());
         let is_proven = incoming.remote_address_validated();
         if !is_proven && shared.handshakes.len() >= HANDSHAKES_UNPROVEN_MAX && incoming.may_retry() {
-            // Fails only for what cannot be asked again, which was just ruled out.
+            // Only fails if a retry is not allowed, which was ruled out above.
             let _ = incoming.retry();
             continue;
         }
@@ -99,19 +99,19 @@ async fn handle_incoming(shared: Arc<Shared>, incoming: quinn::Incoming, from: S
         Err(_) => return shared.refusal_log.note(ConnectionRefusal::Deadline, from, "control"),
     };
     let met = if protocol_of(&connection).as_deref() == Some(JOIN_PROTOCOL.as_bytes()) {
-        join::hear(&shared, &connection, from).await.map(|()| None)
+        join::handle_request(&shared, &connection, from).await.map(|()| None)
     } else {
-        let met = timeout(HANDSHAKE_DEADLINE, meet(&shared, &connection, from)).await;
+        let met = timeout(HANDSHAKE_DEADLINE, accept_peer(&shared, &connection, from)).await;
         met.unwrap_or(Err(ConnectionRefusal::Deadline))
     };
     drop(permit);
     match met {
         Ok(Some((node, link))) => run(shared, node, link).await,
         Ok(None) => {}
-        // The dialer has closed it: it was answered elsewhere, or it refuses this node.
+        // The dialer closed the connection, because another one won or because it refuses this node.
         Err(_) if matches!(connection.close_reason(), Some(ConnectionError::ApplicationClosed(_))) => {}
         Err(refusal) => {
-            // A cluster that has just formed calls those that are about to join it: that is nobody's fault.
+            // A newly formed cluster dials nodes that are about to join it, so this refusal is expected.
             let is_ordinary = refusal == ConnectionRefusal::Cluster && shared.me.read().cluster == ClusterId::NONE;
             if !is_ordinary && !shared.table.lock().is_leaving() {
                 shared.refusal_log.note(refusal, from, "control");
@@ -121,13 +121,13 @@ async fn handle_incoming(shared: Arc<Shared>, incoming: quinn::Incoming, from: S
     }
 }
 
-/// What TLS has agreed on (RFC 7301).
+/// Returns the protocol negotiated through ALPN (RFC 7301).
 fn protocol_of(connection: &Connection) -> Option<Vec<u8>> {
     connection.handshake_data()?.downcast::<HandshakeData>().ok()?.protocol
 }
 
-/// The answerer's part. The link, if there is one now.
-async fn meet(
+/// Runs the accepting side of the hello exchange. Returns the link if one was established.
+async fn accept_peer(
     shared: &Arc<Shared>,
     connection: &Connection,
     from: SocketAddr,
@@ -136,7 +136,7 @@ async fn meet(
     let (mut answer, mut first) = connection.accept_bi().await.map_err(|_| ConnectionRefusal::BadHello)?;
     let hello = read_hello(&mut first).await?;
     if hello.purpose == ConnectionPurpose::Acquaintance {
-        say(&mut answer, &shared.hello(ConnectionPurpose::Acquaintance)).await?;
+        send_hello(&mut answer, &shared.hello(ConnectionPurpose::Acquaintance)).await?;
         connection.closed().await;
         return Ok(None);
     }
@@ -149,12 +149,12 @@ async fn meet(
     }
     let attempt = heard?;
     let confirmed = async {
-        say(&mut answer, &shared.hello(ConnectionPurpose::Control)).await?;
+        send_hello(&mut answer, &shared.hello(ConnectionPurpose::Control)).await?;
         first.read_to_end(0).await.map_err(|_| ConnectionRefusal::BadHello)
     };
     let installed = match confirmed.await {
         Ok(_) => shared.table.lock().confirmed(certified, attempt, &hello, connection.clone()),
-        // The dialer has thought better of it: it was answered on another connection.
+        // The dialer abandoned this connection because another one won.
         Err(_) => None,
     };
     let Some((link, before)) = installed else {
@@ -169,11 +169,11 @@ async fn meet(
     Ok(Some((certified, link)))
 }
 
-async fn say(to: &mut SendStream, hello: &Hello) -> Result<(), ConnectionRefusal> {
+async fn send_hello(to: &mut SendStream, hello: &Hello) -> Result<(), ConnectionRefusal> {
     to.write_all(&HelloMessage::Hello(hello.clone()).encode()).await.map_err(|_| ConnectionRefusal::Handshake)
 }
 
-/// Uses a connection until it ends.
+/// Serves a connection until it closes.
 async fn run(shared: Arc<Shared>, node: NodeId, link: PeerLink<Connection>) {
     let connection = &link.connection;
     shared.counts.links.fetch_add(1, Ordering::Relaxed);
@@ -197,7 +197,7 @@ async fn run(shared: Arc<Shared>, node: NodeId, link: PeerLink<Connection>) {
     }
 }
 
-/// Keeps up the connection to a peer for as long as it is one.
+/// Maintains the connection to a node for as long as it is a peer.
 pub(super) async fn keep(shared: Arc<Shared>, node: NodeId) {
     let mut changes = shared.changed.subscribe();
     let mut backoff = Backoff::between(shared.me.read().node, node);
@@ -219,10 +219,10 @@ pub(super) async fn keep(shared: Arc<Shared>, node: NodeId) {
                 backoff.reset();
                 shared.runtime.spawn(run(shared.clone(), node, link));
             }
-            // The peer's own attempt was quicker, or this node refuses the peer.
+            // The peer's own attempt won, or this node refuses the peer.
             Ok(None) => {}
             Err(refusal) => {
-                if backoff.has_lasted() && refusal != ConnectionRefusal::Simultaneous {
+                if backoff.should_log() && refusal != ConnectionRefusal::Simultaneous {
                     tracing::info!(%node, %address, %refusal, "peer not reachable, retrying");
                 }
                 if matches!(refusal, ConnectionRefusal::OlderIncarnation | ConnectionRefusal::SecondProcess) {
@@ -238,8 +238,8 @@ pub(super) async fn keep(shared: Arc<Shared>, node: NodeId) {
     }
 }
 
-/// The dialer's part. `None` when the peer was answered meanwhile, or is refused by this node: a refusal is the peer's alone,
-/// for who is told that it was removed ends.
+/// Runs the dialing side of the hello exchange. Returns `None` if an inbound connection won or this node refuses the
+/// peer. Only the peer's refusals are errors, because a node exits when it is told that it was removed.
 async fn dial(
     shared: &Arc<Shared>,
     node: NodeId,
@@ -261,7 +261,7 @@ async fn dial(
     let link = shared.table.lock().greeted(node, attempt, &hello, connection.clone());
     match link {
         Ok(link) => {
-            // Fails when the connection has ended just now, which is noticed soon enough.
+            // Fails if the connection has just closed, which is detected elsewhere.
             let _ = first.finish();
             Ok(Some(link))
         }
@@ -277,7 +277,7 @@ async fn dial(
     }
 }
 
-/// A connection to the first of some addresses that answers: with its first messages within `patience`.
+/// Connects to the first address that responds, waiting up to `patience` for each one's first packets.
 async fn reach(
     shared: &Shared,
     config: &ClientConfig,
@@ -305,23 +305,23 @@ async fn reach(
     Err(last)
 }
 
-/// Says hello, and reads the answer.
+/// Sends our hello and reads the peer's.
 async fn greet(connection: &Connection, mine: &Hello) -> Result<(Hello, SendStream, RecvStream), ConnectionRefusal> {
-    // What the other side said when it closed is why there is no answer.
+    // If the peer closed the connection, its close code explains the failure.
     let why = |refusal| match connection.close_reason() {
-        Some(error) => ConnectionRefusal::said_by(&error).unwrap_or_else(|| ConnectionRefusal::of_handshake(&error)),
+        Some(error) => ConnectionRefusal::from_close(&error).unwrap_or_else(|| ConnectionRefusal::of_handshake(&error)),
         None => refusal,
     };
     let (mut first, mut answers) = connection.open_bi().await.map_err(|_| why(ConnectionRefusal::Handshake))?;
-    say(&mut first, mine).await.map_err(why)?;
+    send_hello(&mut first, mine).await.map_err(why)?;
     let hello = read_hello(&mut answers).await.map_err(why)?;
     Ok((hello, first, answers))
 }
 
-/// Finds out who is at an address, and to which of its addresses that was.
+/// Identifies the node at an address. Also returns the resolved address that responded.
 pub(super) async fn acquaint(shared: &Arc<Shared>, address: &str) -> Result<(Hello, SocketAddr), ConnectionRefusal> {
     let found = resolve(address, HELLO_DEADLINE).await;
-    // Some name must be asked for; the verifier takes the one that the certificate has.
+    // TLS requires a server name, but the verifier uses the name in the certificate instead.
     let connection = reach(shared, &shared.clients.anyone, &found, "node", HELLO_DEADLINE).await?;
     let greeted = timeout(HELLO_DEADLINE, greet(&connection, &shared.hello(ConnectionPurpose::Acquaintance))).await;
     let is_named = |hello: &Hello| tls::peer_of(&connection) == Some(hello.node);
@@ -331,7 +331,7 @@ pub(super) async fn acquaint(shared: &Arc<Shared>, address: &str) -> Result<(Hel
     hello.and_then(|hello| if is_named(&hello) { Ok((hello, at)) } else { Err(ConnectionRefusal::Certificate) })
 }
 
-/// What a name says now; nothing, where nobody answers for it within `patience`.
+/// Resolves an address. Returns an empty list if the lookup fails or takes longer than `patience`.
 pub(crate) async fn resolve(address: &str, patience: Duration) -> Vec<SocketAddr> {
     match timeout(patience, tokio::net::lookup_host(address)).await {
         Ok(Ok(found)) => found.take(ADDRESSES_MAX).collect(),
@@ -340,8 +340,9 @@ pub(crate) async fn resolve(address: &str, patience: Duration) -> Vec<SocketAddr
 }
 
 impl Shared {
-    /// Where a peer may be: where its name says, which is asked each time, for a node may come back at another address; then
-    /// where it was met. A name server that is away, or a name that is wrong, must not part nodes that reach each other.
+    /// Returns a peer's resolved addresses, followed by its observed ones. The name is resolved every time, because a
+    /// node may restart at another address. A DNS outage or a wrong name must not separate nodes that can reach each
+    /// other.
     async fn locate(&self, node: NodeId, address: &str, patience: Duration) -> Vec<SocketAddr> {
         let found = resolve(address, patience).await;
         if !found.is_empty() {
@@ -351,35 +352,39 @@ impl Shared {
     }
 }
 
-/// Time between attempts: it doubles up to a quarter of a second, and is spread so that nodes do not move in step.
+/// Delay between dial attempts. It doubles up to 250 ms, with jitter so that nodes do not retry in lockstep.
 #[derive(Debug, Default)]
 pub(crate) struct Backoff {
     attempts: u32,
-    /// Shifts the attempts that wait for longer.
+    /// Offsets which attempts use the long timeout.
     phase: u32,
 }
 
 impl Backoff {
-    /// Both ends lose a connection at the same moment. If they also waited for longer at the same time, neither would notice
-    /// for over a second that the network is back.
+    /// Staggers the long timeouts of the two ends, which lose a connection at the same moment. If their long attempts
+    /// coincided, neither would notice for over a second that the network is back.
     fn between(own: NodeId, peer: NodeId) -> Self {
-        Self { attempts: 0, phase: if own < peer { PATIENT_EVERY / 2 } else { 0 } }
+        Self { attempts: 0, phase: if own < peer { LONG_TIMEOUT_EVERY / 2 } else { 0 } }
     }
 
     pub(crate) fn reset(&mut self) {
         self.attempts = 0;
     }
 
-    /// How long the next attempt waits for the peer's first message. Its own first packet is lost where the link is
-    /// cut, and is sent again after ever longer times: a new attempt is the quicker one when the link is whole again.
-    /// Now and then one waits for longer, for a peer that is very far away.
+    /// Returns how long the next attempt waits for the peer's first message. QUIC retransmits a lost first packet with
+    /// exponential backoff, so a fresh attempt connects sooner once a broken link recovers. An occasional attempt waits
+    /// longer, for peers with a very high round-trip time.
     pub(crate) fn patience(&self) -> Duration {
-        if (self.attempts + self.phase) % PATIENT_EVERY == PATIENT_EVERY - 1 { HELLO_DEADLINE } else { SILENCE }
+        if (self.attempts + self.phase) % LONG_TIMEOUT_EVERY == LONG_TIMEOUT_EVERY - 1 {
+            HELLO_DEADLINE
+        } else {
+            FIRST_PACKET_TIMEOUT
+        }
     }
 
-    /// Whether the failures are worth a line by now. The first ones may just have come too early: a node that joins is dialed
-    /// before it has its certificate on disk.
-    fn has_lasted(&self) -> bool {
+    /// Whether the failures should be logged now. The first attempts may simply be too early: a joining node is dialed
+    /// before it has stored its certificate.
+    fn should_log(&self) -> bool {
         self.attempts == QUIET_ATTEMPTS
     }
 
@@ -387,7 +392,7 @@ impl Backoff {
         self.draw(&mut rand::rng())
     }
 
-    /// The next time, spread by this chance.
+    /// Returns the next delay, with jitter from `random`.
     pub(crate) fn draw(&mut self, random: &mut impl Rng) -> Duration {
         let longest = RETRY_FIRST.saturating_mul(1 << self.attempts.min(8)).min(RETRY_LAST);
         self.attempts = self.attempts.saturating_add(1);
@@ -395,31 +400,31 @@ impl Backoff {
     }
 }
 
-/// A peer that is gone is noticed after three.
+/// A dead peer is detected after three intervals.
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
 pub(crate) const IDLE_MILLIS: u32 = 3000;
-/// Nodes are seldom further apart. Three times this is how long a lost first packet takes.
+/// Nodes are rarely further apart. A lost first packet is retransmitted after three times this value.
 const INITIAL_RTT: Duration = Duration::from_millis(50);
-/// For TLS with one address, and for the hello.
+/// Time limit for the TLS handshake with one address, and for the hello exchange.
 pub(crate) const HELLO_DEADLINE: Duration = Duration::from_secs(2);
 const RETRY_FIRST: Duration = Duration::from_millis(50);
 const RETRY_LAST: Duration = Duration::from_millis(250);
 
-/// Failed attempts that the log does not mention: two seconds' worth or more.
+/// Number of failed attempts that are not logged, covering at least two seconds.
 const QUIET_ATTEMPTS: u32 = 12;
-/// A first packet and two repetitions, at 0, 150 and 450 ms: the next would come after 1,050 ms only.
-const SILENCE: Duration = Duration::from_millis(700);
-const PATIENT_EVERY: u32 = 4;
+/// Covers the first packet and two retransmissions, at 0, 150 and 450 ms. The next is not due until 1,050 ms.
+const FIRST_PACKET_TIMEOUT: Duration = Duration::from_millis(700);
+const LONG_TIMEOUT_EVERY: u32 = 4;
 
-/// Half a second of 16 Mbit/s, or 100 ms of 80 Mbit/s.
+/// Half a second at 16 Mbit/s, or 100 ms at 80 Mbit/s.
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
-/// Of all streams of a peer.
+/// Receive window across all streams of a peer.
 const WINDOW_BYTES: u32 = 8 << 20;
-/// Of a newcomer: more than a hello or a join request needs.
+/// Receive window before authentication, large enough for a hello or a join request.
 const FIRST_WINDOW_BYTES: u32 = 16 << 10;
-/// Of packets that come before their connection is accepted.
-const UNANSWERED_BYTES_MAX: u64 = 4 << 20;
-/// Some 50 signals.
+/// Buffer for packets that arrive before their connection is accepted.
+const UNACCEPTED_BYTES_MAX: u64 = 4 << 20;
+/// Holds about 50 signals.
 const DATAGRAM_BUFFER_BYTES: usize = 64 << 10;
 
 #[cfg(test)]
@@ -427,7 +432,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn attempts_come_between_25_and_250_ms_apart() {
+    fn backoff_ranges_from_25_to_250_ms() {
         let mut backoff = Backoff::default();
         let waits: Vec<Duration> = (0..20).map(|_| backoff.next()).collect();
         assert!((Duration::from_millis(25)..Duration::from_millis(50)).contains(&waits[0]), "{waits:?}");
@@ -437,22 +442,25 @@ mod tests {
     }
 
     #[test]
-    fn the_two_ends_never_wait_for_long_together() {
+    fn long_timeouts_are_staggered() {
         let mut ends = [Backoff::between(NodeId(1), NodeId(2)), Backoff::between(NodeId(2), NodeId(1))];
-        for _ in 0..2 * PATIENT_EVERY {
-            assert!(ends.iter().any(|end| end.patience() == SILENCE));
+        for _ in 0..2 * LONG_TIMEOUT_EVERY {
+            assert!(ends.iter().any(|end| end.patience() == FIRST_PACKET_TIMEOUT));
             ends.iter_mut().for_each(|end| end.attempts += 1);
         }
     }
 
     #[test]
-    fn one_attempt_in_four_waits_for_peers_that_are_very_far_away() {
+    fn every_fourth_attempt_waits_longer() {
         let mut backoff = Backoff::default();
         let mut patience = || {
             let patience = backoff.patience();
             backoff.next();
             patience
         };
-        assert_eq!([(); 5].map(|()| patience()), [SILENCE, SILENCE, SILENCE, HELLO_DEADLINE, SILENCE]);
+        assert_eq!(
+            [(); 5].map(|()| patience()),
+            [FIRST_PACKET_TIMEOUT, FIRST_PACKET_TIMEOUT, FIRST_PACKET_TIMEOUT, HELLO_DEADLINE, FIRST_PACKET_TIMEOUT]
+        );
     }
 }

@@ -1,7 +1,8 @@
-//! Looking for members that are not where they were: at the addresses that an operator has named, whoever is there.
+//! Finds members whose address has changed, by probing the seed addresses.
 //!
-//! What is agreed says where members are, and it cannot be corrected by nodes that do not find each other. Addresses of the
-//! configuration, or of a token, can. Certificates say who answers.
+//! Member addresses are part of the replicated state, which nodes cannot update while they cannot reach each other.
+//! Seed addresses from the configuration or a join token break that deadlock. Certificates identify the nodes that
+//! respond.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,25 +16,25 @@ use weft_proto::wire::entry::NodeId;
 use super::Shared;
 use super::control::acquaint;
 
-/// The first look comes soon, for a cluster that has moved as a whole. A member that stays away is looked for less often.
-const FIRST: Duration = Duration::from_millis(500);
-const LAST: Duration = Duration::from_secs(30);
+/// The first probe is early, in case the whole cluster has moved. Probes back off while the same members are missing.
+const INTERVAL_MIN: Duration = Duration::from_millis(500);
+const INTERVAL_MAX: Duration = Duration::from_secs(30);
 
-/// Looks there for as long as members are missing, until the mesh ends.
+/// Probes the seeds whenever members are missing, until the mesh shuts down.
 pub(super) async fn follow(shared: Arc<Shared>, seeds: Vec<String>) {
-    let (mut wait, mut missed) = (FIRST, BTreeSet::new());
+    let (mut wait, mut missed) = (INTERVAL_MIN, BTreeSet::new());
     loop {
         sleep(wait).await;
         let missing = shared.table.lock().missing();
-        wait = if missing.is_subset(&missed) { (wait * 2).min(LAST) } else { FIRST };
+        wait = if missing.is_subset(&missed) { (wait * 2).min(INTERVAL_MAX) } else { INTERVAL_MIN };
         if !missing.is_empty() {
-            look(&shared, &seeds, &missing).await;
+            probe(&shared, &seeds, &missing).await;
         }
         missed = missing;
     }
 }
 
-async fn look(shared: &Arc<Shared>, seeds: &[String], missing: &BTreeSet<NodeId>) {
+async fn probe(shared: &Arc<Shared>, seeds: &[String], missing: &BTreeSet<NodeId>) {
     let cluster = shared.me.read().cluster;
     let asked = seeds.iter().map(|address| async move { (address, acquaint(shared, address).await) });
     for (address, answer) in join_all(asked).await {

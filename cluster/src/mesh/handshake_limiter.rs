@@ -1,4 +1,4 @@
-//! Those who have not said yet who they are: how many there may be.
+//! Limits the number of connections that have not authenticated yet.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -8,18 +8,18 @@ use parking_lot::Mutex;
 
 use crate::limits::{HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS_MAX};
 
-/// What an address says about a newcomer.
+/// How far an unauthenticated client is trusted, based on its address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum AddressTrust {
-    /// Nothing.
+    /// An unknown address.
     Stranger,
-    /// A member has this address, with another port: strangers elsewhere must not shut it out.
+    /// A member's IP address with another port. Clients at other addresses must not be able to lock it out.
     Neighbour,
-    /// It is a member's, and proven.
+    /// A member's exact address, validated.
     Member,
 }
 
-/// Counts them. Clones count together.
+/// Counts pending handshakes. Clones share the counts.
 #[derive(Clone, Debug, Default)]
 pub(super) struct HandshakeLimiter(Arc<Mutex<HandshakeCounts>>);
 
@@ -29,7 +29,7 @@ struct HandshakeCounts {
     by_address: BTreeMap<IpAddr, usize>,
 }
 
-/// The place of one, until it is dropped.
+/// Reserves a slot for one handshake until it is dropped.
 #[derive(Debug)]
 pub(super) struct HandshakePermit {
     handshakes: HandshakeLimiter,
@@ -37,12 +37,12 @@ pub(super) struct HandshakePermit {
 }
 
 impl HandshakeLimiter {
-    /// How many there are.
+    /// Returns the number of pending handshakes.
     pub(super) fn len(&self) -> usize {
         self.0.lock().all
     }
 
-    /// A place for one, if there is any.
+    /// Reserves a slot, or returns `None` if a limit is reached.
     pub(super) fn enter(&self, address: IpAddr, trust: AddressTrust) -> Option<HandshakePermit> {
         let mut counted = self.0.lock();
         let here = counted.by_address.get(&address).copied().unwrap_or(0);
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn strangers_are_bounded_by_address_and_in_all_and_members_are_not_shut_out() {
+    fn limits_strangers_but_admits_members() {
         let handshakes = HandshakeLimiter::default();
         let address = |n: u8| IpAddr::from([10, 0, 0, n]);
         let enter = |n: u8, trust| handshakes.enter(address(n), trust);

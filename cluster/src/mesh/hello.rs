@@ -1,4 +1,4 @@
-//! Frames on streams, and the first of them.
+//! Reads frames from streams, including the initial hello.
 
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use weft_proto::limits::HELLO_BYTES_MAX;
@@ -7,7 +7,7 @@ use weft_proto::wire::{FRAME_HEAD_BYTES, WireFrame, WireFrameHead};
 
 use super::refusal::ConnectionRefusal;
 
-/// Reads the head of a frame; `None` if there is none, or it is too long for its kind.
+/// Reads a frame header. Returns `None` if it is missing or invalid, or if the frame is too long for its kind.
 pub(crate) async fn read_head(
     from: &mut (impl AsyncRead + Unpin),
     longest: impl Fn(u16) -> usize,
@@ -18,16 +18,16 @@ pub(crate) async fn read_head(
     (head.length <= longest(head.kind)).then_some(head)
 }
 
-/// Reads what follows a head.
+/// Reads the body that follows a header.
 pub(crate) async fn read_body(from: &mut (impl AsyncRead + Unpin), head: WireFrameHead) -> Option<WireFrame> {
-    // Grows with what comes, so that a length that is only claimed costs nothing.
-    let mut body = Vec::with_capacity(head.length.min(FIRST_BYTES));
+    // Grow the buffer as data arrives, so that a bogus length cannot force a large allocation.
+    let mut body = Vec::with_capacity(head.length.min(INITIAL_CAPACITY));
     let length = u64::try_from(head.length).ok()?;
     from.take(length).read_to_end(&mut body).await.ok()?;
     (body.len() == head.length).then(|| WireFrame { kind: head.kind, body: body.into() })
 }
 
-/// Reads who the other side is.
+/// Reads the peer's hello.
 pub(super) async fn read_hello(from: &mut (impl AsyncRead + Unpin)) -> Result<Hello, ConnectionRefusal> {
     let head = read_head(from, |_| HELLO_BYTES_MAX).await.ok_or(ConnectionRefusal::BadHello)?;
     let frame = read_body(from, head).await.ok_or(ConnectionRefusal::BadHello)?;
@@ -37,4 +37,4 @@ pub(super) async fn read_hello(from: &mut (impl AsyncRead + Unpin)) -> Result<He
     }
 }
 
-const FIRST_BYTES: usize = 16 << 10;
+const INITIAL_CAPACITY: usize = 16 << 10;

@@ -1,7 +1,7 @@
-//! How a node without certificate joins: one message there, one back, over the protocol `weft-join/1`.
+//! Lets a node without a certificate join, with one request and one response over the `weft-join/1` protocol.
 //!
-//! The newcomer knows the cluster by the hash of its authority's certificate, the cluster knows the newcomer by the
-//! token's secret. Whether it may come in is decided above; here is only the endpoint, with its rate limit.
+//! The new node authenticates the cluster by the hash of its CA certificate, and the cluster authenticates the node by
+//! the token's secret. A higher layer decides on admission; this module only provides the rate-limited endpoint.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -27,71 +27,71 @@ use super::{Shared, tls};
 use crate::identity::{CaCertificate, IdentityError, Leaf, LeafKey, is_pinned};
 use crate::limits::{HANDSHAKE_DEADLINE, JOINS_BURST, JOINS_PER_ADDRESS_BURST, JOINS_PER_SECOND, REFUSALS_LOGGED_MAX};
 
-/// Somebody wants to join.
+/// A join or renewal request from another node.
 #[derive(Debug)]
 pub struct IncomingJoin {
-    /// What it says.
+    /// The request.
     pub ask: JoinMessage,
-    /// Where it is.
+    /// The sender's address.
     pub from: SocketAddr,
-    /// Where the answer goes, within five seconds.
+    /// Receives the response, which is due within five seconds.
     pub reply: oneshot::Sender<JoinResponse>,
 }
 
-/// All that a node needs that has joined. It goes to disk before the node's mesh is started.
+/// The result of a successful join. It is written to disk before the node's mesh starts.
 #[derive(Debug)]
 pub struct JoinedCluster {
-    /// Its key and certificate.
+    /// The node's key and certificate.
     pub leaf: Leaf,
-    /// Whom it trusts.
+    /// The cluster's CA certificate.
     pub authority: CaCertificate,
-    /// Which cluster it is in.
+    /// The cluster's id.
     pub cluster: ClusterId,
-    /// The members and where they are.
+    /// The members and their addresses.
     pub members: Vec<(NodeId, String)>,
 }
 
-/// Why a node has not joined.
+/// An error while joining a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum JoinError {
-    /// The cluster does not let it in.
+    /// The cluster refused the request.
     #[error("{0}")]
     Refused(JoinRefusal),
-    /// Nobody could be asked: the last reason.
+    /// No node could be reached. Holds the last failure.
     #[error("cannot reach any node of the cluster: the peer {0}")]
     Unreachable(ConnectionRefusal),
-    /// What answered has another authority than the token names: it is another cluster, or somebody in between.
+    /// The responder's CA does not match the token. It belongs to another cluster or is a man in the middle.
     #[error("the node that responded does not belong to the join token's cluster")]
     OtherCluster,
-    /// The answer was none.
+    /// The response was malformed.
     #[error("malformed join response")]
     BadAnswer,
-    /// This machine has no more sockets or no network.
+    /// This machine has run out of sockets or has no network.
     #[error("cannot open a socket: {0}")]
     Socket(String),
-    /// The certificate does not fit.
+    /// The key or the issued certificate is invalid.
     #[error(transparent)]
     Identity(#[from] IdentityError),
 }
 
-/// Asks the nodes that a token names, one after the other, to be let in under an id that was drawn for this. Whoever has
-/// lost the answer gets it again with the same key, and only with that.
+/// Joins the cluster under a newly generated id, trying the token's addresses in order. If the response is lost, only a
+/// retry with the same key gets it again.
 pub async fn join(token: &Token, node: NodeId, key: &LeafKey, facts: MemberInfo) -> Result<JoinedCluster, JoinError> {
     let request = JoinRequest { secret: token.secret.0, node, csr: key.request()?, facts };
     let joined = ask(&token.addresses, token.authority, &JoinMessage::Join(request)).await?;
-    taken(joined, token.authority, node, |certificate| key.certified(certificate))
+    validate_accepted(joined, token.authority, node, |certificate| key.certified(certificate))
 }
 
-/// Asks the members at these addresses, one after the other, for another certificate instead of one that has run out.
+/// Renews an expired certificate, trying the members at `addresses` in order.
 pub async fn renew(addresses: &[String], leaf: &Leaf, authority: &CaCertificate) -> Result<JoinedCluster, JoinError> {
     let renewal = RenewalRequest { certificate: leaf.certificate().to_vec(), csr: leaf.request()? };
     let joined = ask(addresses, authority.hash(), &JoinMessage::Renew(renewal)).await?;
-    taken(joined, authority.hash(), leaf.node(), |certificate| leaf.renewed(certificate))
+    validate_accepted(joined, authority.hash(), leaf.node(), |certificate| leaf.renewed(certificate))
 }
 
-/// What a node was given, if it is right.
-fn taken(
+/// Validates the certificates in a join response.
+fn validate_accepted(
     joined: JoinAccepted,
     authority: [u8; 32],
     node: NodeId,
@@ -118,7 +118,7 @@ async fn ask(addresses: &[String], authority: [u8; 32], ask: &JoinMessage) -> Re
         for found in resolve(address, HELLO_DEADLINE).await {
             match ask_one(&config, found, &ask).await {
                 Ok(JoinResponse::Joined(joined)) => return Ok(joined),
-                // Another node may know more.
+                // Another node may be able to decide.
                 Ok(JoinResponse::Refused(refusal @ JoinRefusal::NotNow)) => last = JoinError::Refused(refusal),
                 Ok(JoinResponse::Refused(refusal)) => return Err(JoinError::Refused(refusal)),
                 Err(error) => last = error,
@@ -132,7 +132,7 @@ async fn ask_one(config: &ClientConfig, address: SocketAddr, ask: &[u8]) -> Resu
     let any = if address.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { IpAddr::from(Ipv6Addr::UNSPECIFIED) };
     let socket = |error: io::Error| JoinError::Socket(error.to_string());
     let endpoint = Endpoint::client(SocketAddr::new(any, 0)).map_err(socket)?;
-    // Some name must be asked for; the verifier takes the one that the certificate has.
+    // TLS requires a server name, but the verifier uses the name in the certificate instead.
     let connecting = endpoint.connect_with(config.clone(), address, "node");
     let connecting = connecting.map_err(|_| JoinError::Unreachable(ConnectionRefusal::Handshake))?;
     let connection = match timeout(CONNECT_DEADLINE, connecting).await {
@@ -145,7 +145,7 @@ async fn ask_one(config: &ClientConfig, address: SocketAddr, ask: &[u8]) -> Resu
     };
     let answer = timeout(ANSWER_DEADLINE, exchange(&connection, ask)).await;
     CloseReason::Done.close(&connection);
-    // The close is worth a moment: the other side would wait for it.
+    // Give the close frame a moment to go out, or the peer would keep waiting for it.
     let _ = timeout(CLOSE_DEADLINE, endpoint.wait_idle()).await;
     match answer {
         Ok(answer) => answer,
@@ -156,7 +156,9 @@ async fn ask_one(config: &ClientConfig, address: SocketAddr, ask: &[u8]) -> Resu
 async fn exchange(connection: &Connection, ask: &[u8]) -> Result<JoinResponse, JoinError> {
     let why = || {
         let error = connection.close_reason();
-        error.and_then(|error| ConnectionRefusal::said_by(&error)).map_or(JoinError::BadAnswer, JoinError::Unreachable)
+        error
+            .and_then(|error| ConnectionRefusal::from_close(&error))
+            .map_or(JoinError::BadAnswer, JoinError::Unreachable)
     };
     let (mut send, mut receive) = connection.open_bi().await.map_err(|_| why())?;
     send.write_all(ask).await.map_err(|_| why())?;
@@ -166,8 +168,8 @@ async fn exchange(connection: &Connection, ask: &[u8]) -> Result<JoinResponse, J
     JoinResponse::decode(&frame).ok().flatten().ok_or(JoinError::BadAnswer)
 }
 
-/// Handles one join request. Only this connection's one stream is looked at.
-pub(super) async fn hear(
+/// Handles one join request. Only the connection's first stream is read.
+pub(super) async fn handle_request(
     shared: &Arc<Shared>,
     connection: &Connection,
     from: SocketAddr,
@@ -199,12 +201,12 @@ pub(super) async fn hear(
         to.finish().ok()?;
         Some(connection.closed().await)
     };
-    // A newcomer that does not listen has to ask again.
+    // A client that does not read the response has to retry.
     let _ = timeout(HANDSHAKE_DEADLINE, told).await;
     Ok(())
 }
 
-/// The rate limit of join requests: so many a second from each address, and so many in all. Members do not come here.
+/// Rate-limits join requests per address and in total. Does not apply to member connections.
 #[derive(Debug)]
 pub(super) struct JoinRateLimiter(Mutex<TokenBuckets>);
 
@@ -230,7 +232,7 @@ impl JoinRateLimiter {
 
     fn admits(&self, from: IpAddr, now: Instant) -> bool {
         let TokenBuckets { all, by_address } = &mut *self.0.lock();
-        // A full bucket says nothing.
+        // A full bucket is equivalent to no bucket.
         by_address.retain(|_, bucket| bucket.refill(JOINS_PER_ADDRESS_BURST, now) < JOINS_PER_ADDRESS_BURST);
         if by_address.len() >= REFUSALS_LOGGED_MAX && !by_address.contains_key(&from) {
             return false;
@@ -255,9 +257,9 @@ impl TokenBucket {
     }
 }
 
-/// A node that is down costs so much until the next is asked.
+/// How long to wait for an unresponsive node before trying the next.
 const CONNECT_DEADLINE: Duration = Duration::from_secs(2);
-/// The cluster has five seconds to read, and five to decide.
+/// The cluster may take five seconds to read the request and five to decide.
 const ANSWER_DEADLINE: Duration = Duration::from_secs(12);
 const CLOSE_DEADLINE: Duration = Duration::from_millis(100);
 
@@ -266,7 +268,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn join_requests_are_limited_by_address_and_in_all() {
+    fn limits_per_address_and_in_total() {
         let start = Instant::now();
         let join_limiter = JoinRateLimiter::new(start);
         let address = |n: u8| IpAddr::from([10, 0, 0, n]);
@@ -276,6 +278,6 @@ mod tests {
         let all: usize = (2..200).map(|n| admitted(n, start + Duration::from_secs(1))).sum();
         assert_eq!(all, 24);
         assert_eq!(admitted(1, start + Duration::from_secs(60)), 8);
-        assert_eq!(join_limiter.0.lock().by_address.len(), 1, "who has not knocked for long is forgotten");
+        assert_eq!(join_limiter.0.lock().by_address.len(), 1, "idle addresses are removed");
     }
 }

@@ -1,9 +1,9 @@
-//! Lifelines: a TCP connection for each pair on which, after TLS and hellos, nothing is ever sent.
+//! Lifelines: one TCP connection per pair of nodes, which stays silent after the TLS handshake and the hellos.
 //!
-//! QUIC does not see that a process was killed, for nobody is left to say so. TCP does: the kernel closes what a process had
-//! open. A close without TLS's own goodbye (`close_notify`, RFC 8446 section 6.1) is therefore a cut, and told at once. One
-//! with it is an orderly end: the node leaves, or holds another lifeline. And one that ends because nobody answers any more
-//! is no news: heartbeats tell that better.
+//! QUIC cannot detect a killed process promptly, because nothing is left to send a close. TCP can, because the kernel
+//! closes the process's sockets. A close without `close_notify` (RFC 8446 section 6.1) therefore counts as a cut and is
+//! reported immediately. A close with it is orderly: the node is leaving or has a newer lifeline. A timeout is not
+//! reported, because heartbeats detect that case better.
 
 use std::io;
 use std::net::SocketAddr;
@@ -24,7 +24,7 @@ use super::faults::{self, FaultDirection};
 use super::handshake_limiter::{AddressTrust, HandshakePermit};
 use super::hello::read_hello;
 use super::refusal::ConnectionRefusal;
-use super::sockets::{canonical, keep_watch};
+use super::sockets::{canonical, enable_keepalive};
 use super::tls::{self, ClientAuth, LIFELINE_PROTOCOL, ServerAuth};
 use super::{Incoming, Shared};
 use crate::identity::{TlsIdentity, node_of, server_name};
@@ -40,20 +40,20 @@ pub(super) fn acceptor(identity: &TlsIdentity) -> io::Result<TlsAcceptor> {
     Ok(Arc::new(config).into())
 }
 
-/// Takes in those who come, for ever.
+/// Accepts lifeline connections forever.
 pub(super) async fn listen(shared: Arc<Shared>, listener: TcpListener, acceptor: TlsAcceptor) {
     let handshakes = super::HandshakeLimiter::default();
     loop {
         let (stream, from) = match listener.accept().await {
             Ok((stream, from)) => (stream, canonical(from)),
             Err(error) => {
-                // The newcomer has gone, or there are no descriptors left: some are freed soon.
+                // The client has gone, or file descriptors ran out. Some should be freed soon.
                 tracing::debug!(%error, "cannot accept a lifeline connection");
                 sleep(ACCEPT_PAUSE).await;
                 continue;
             }
         };
-        // Who dials has some other port, so that a member cannot be told from its neighbours.
+        // Dialers use ephemeral ports, so a member cannot be distinguished from other clients on its IP address.
         let trust = match shared.address_book.trust(from) {
             AddressTrust::Member | AddressTrust::Neighbour => AddressTrust::Neighbour,
             AddressTrust::Stranger => AddressTrust::Stranger,
@@ -74,7 +74,7 @@ async fn handle_incoming(
     from: SocketAddr,
     permit: HandshakePermit,
 ) {
-    let met = timeout(HANDSHAKE_DEADLINE, meet(&shared, &acceptor, stream)).await;
+    let met = timeout(HANDSHAKE_DEADLINE, accept_peer(&shared, &acceptor, stream)).await;
     drop(permit);
     match met.unwrap_or(Err(ConnectionRefusal::Deadline)) {
         Ok((hello, stream)) => hold(&shared, hello, stream).await,
@@ -84,12 +84,12 @@ async fn handle_incoming(
 
 type ServerStream = tokio_rustls::server::TlsStream<TcpStream>;
 
-async fn meet(
+async fn accept_peer(
     shared: &Shared,
     acceptor: &TlsAcceptor,
     stream: TcpStream,
 ) -> Result<(Hello, ServerStream), ConnectionRefusal> {
-    keep_watch(&stream).map_err(|_| ConnectionRefusal::Handshake)?;
+    enable_keepalive(&stream).map_err(|_| ConnectionRefusal::Handshake)?;
     let mut stream = acceptor.accept(stream).await.map_err(|error| of_tls(&error))?;
     let certified = certified(stream.get_ref().1.peer_certificates()).ok_or(ConnectionRefusal::NoCertificate)?;
     let hello = read_hello(&mut stream).await?;
@@ -98,7 +98,7 @@ async fn meet(
     }
     shared.passable(certified, FaultDirection::In).await;
     shared.passable(certified, FaultDirection::Out).await;
-    // The dialer confirms its connection before it dials this, but that may come later.
+    // The dialer confirms its control connection before dialing the lifeline, but the confirmation may arrive later.
     let mut changes = shared.changed.subscribe();
     let waiting = async {
         loop {
@@ -115,7 +115,7 @@ async fn meet(
     Ok((hello, stream))
 }
 
-/// Keeps up the lifeline to a peer whose connection this node has dialed, for as long as it is one.
+/// Maintains the lifeline to a node for as long as it is a peer, whenever this node dialed the control connection.
 pub(super) async fn keep(shared: Arc<Shared>, node: NodeId) {
     let mut changes = shared.changed.subscribe();
     let mut backoff = Backoff::default();
@@ -151,18 +151,18 @@ type ClientStream = tokio_rustls::client::TlsStream<TcpStream>;
 
 async fn dial(shared: &Shared, node: NodeId, remote: SocketAddr) -> Result<(Hello, ClientStream), ConnectionRefusal> {
     let stream = TcpStream::connect(remote).await.map_err(|_| ConnectionRefusal::Deadline)?;
-    keep_watch(&stream).map_err(|_| ConnectionRefusal::Handshake)?;
+    enable_keepalive(&stream).map_err(|_| ConnectionRefusal::Handshake)?;
     let name = ServerName::try_from(server_name(node)).map_err(|_| ConnectionRefusal::Handshake)?;
     let mut stream = shared.clients.lifeline.connect(name, stream).await.map_err(|error| of_tls(&error))?;
     let mine = HelloMessage::Hello(shared.hello(ConnectionPurpose::Lifeline)).encode();
     stream.write_all(&mine).await.map_err(|_| ConnectionRefusal::Handshake)?;
-    // A server that refuses closes without a word: it has logged why.
+    // A server that refuses the lifeline logs the reason and closes without responding.
     let hello = read_hello(&mut stream).await?;
     let is_right = hello.node == node && hello.purpose == ConnectionPurpose::Lifeline;
     if is_right { Ok((hello, stream)) } else { Err(ConnectionRefusal::BadHello) }
 }
 
-/// Holds a lifeline until it ends, and tells if it was cut.
+/// Holds a lifeline until it ends, and reports it if it was cut.
 async fn hold(shared: &Shared, hello: Hello, stream: impl AsyncRead + AsyncWrite + Unpin) {
     let Hello { node, incarnation, .. } = hello;
     let held = shared.table.lock().hold(node, &hello);
@@ -178,7 +178,7 @@ async fn hold(shared: &Shared, hello: Hello, stream: impl AsyncRead + AsyncWrite
     shared.table.lock().let_go(node, serial);
     shared.changed.send_replace(());
     if end == LifelineEnd::Cut {
-        // The kernel has seen it; across a partition it would not have.
+        // A real partition would have hidden the close, so wait until an injected one is lifted.
         shared.passable(node, FaultDirection::In).await;
         tracing::info!(%node, incarnation, "lifeline connection to a peer lost");
         // Fails when the cluster thread is shutting down.
@@ -188,11 +188,11 @@ async fn hold(shared: &Shared, hello: Hello, stream: impl AsyncRead + AsyncWrite
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum LifelineEnd {
-    /// By one of the two, with a goodbye.
+    /// Either side closed it with `close_notify`.
     Orderly,
-    /// The peer's kernel has closed it.
+    /// The peer's kernel closed it.
     Cut,
-    /// The network does not carry it any more, or the peer has sent what it must not.
+    /// The network failed, or the peer sent unexpected data.
     Lost,
 }
 
@@ -201,7 +201,7 @@ async fn watch(mut stream: impl AsyncRead + AsyncWrite + Unpin, close_signal: &N
     let read = tokio::select! {
         read = stream.read(&mut byte) => read,
         () = close_signal.notified() => {
-            // Whoever does not take the goodbye is gone already.
+            // If this fails, the peer is already gone.
             let _ = timeout(CLOSE_DEADLINE, stream.shutdown()).await;
             return LifelineEnd::Orderly;
         }

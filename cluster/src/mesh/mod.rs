@@ -1,10 +1,11 @@
 //! The connections between nodes: sockets, QUIC, TLS, the lifeline.
 //!
-//! Each pair of nodes has one control connection (QUIC; `control` makes it, `table` decides which one of several is kept,
-//! `calls` uses it, `join` is for those who have no
-//! certificate yet) and one lifeline (`lifeline`: TLS over TCP, on which nothing is ever sent: its end is the message). All
-//! of it runs on the cluster thread's runtime, and ends when that is dropped, without a word, as a killed process does;
-//! [`Mesh::leave`] is the orderly way.
+//! Each pair of nodes has one QUIC control connection and one lifeline. `control` establishes the control connection,
+//! `table` decides which of several to keep, and `calls` uses it. `join` serves nodes that have no certificate yet. The
+//! `lifeline` is a silent TLS connection over TCP whose only purpose is to signal the peer's death by closing.
+//!
+//! Everything runs on the cluster thread's runtime. Dropping the runtime ends the mesh abruptly, like a killed process;
+//! [`Mesh::leave`] shuts it down gracefully.
 
 mod address_book;
 mod calls;
@@ -68,79 +69,80 @@ pub use self::refusal::ConnectionRefusal;
 pub use self::status::{LinkStatus, MeshCounts, PeerStatus};
 pub use self::transport::{CallError, Incoming, NullTransport, PeerAddress, Transport};
 
-/// What a node's mesh is made of.
+/// Configuration for [`Mesh::start`].
 #[derive(Clone, Debug)]
 pub struct MeshConfig {
-    /// Where it listens: UDP and TCP. With port 0 the system chooses.
+    /// The listen address for UDP and TCP. With port 0, the OS picks one.
     pub bind: SocketAddr,
-    /// Who the node is.
+    /// The node's certificate and trusted CAs.
     pub identity: TlsIdentity,
-    /// Of which cluster.
+    /// The cluster that the node belongs to.
     pub cluster: ClusterId,
-    /// Counts the node's starts.
+    /// The node's incarnation, which increases on every start.
     pub incarnation: u64,
-    /// The lowest and the highest level that it speaks.
+    /// The lowest and highest supported protocol level.
     pub levels: (u32, u32),
-    /// Of its program, for people.
+    /// The program version, for display.
     pub version: String,
-    /// The faults that are injected into its sockets; none where that is not enabled.
+    /// The faults to inject into the sockets, or `None` if fault injection is disabled.
     pub faults: Option<Faults>,
 }
 
-/// What comes out of the mesh.
+/// The channels on which the mesh delivers events.
 #[derive(Debug)]
 pub struct MeshOutput {
-    /// What other nodes ask and tell.
+    /// Calls and signals from other nodes.
     pub incoming: mpsc::Receiver<Incoming>,
-    /// What a person or the parts above must know. Said again as long as it is so.
+    /// Alerts for the operator or higher layers. They repeat for as long as the condition persists.
     pub notices: mpsc::Receiver<MeshAlert>,
-    /// Nodes that want to join.
+    /// Requests from nodes that want to join.
     pub joins: mpsc::Receiver<IncomingJoin>,
 }
 
-/// Something that is wrong and that the mesh cannot mend.
+/// A problem that the mesh cannot fix by itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum MeshAlert {
     /// Another process has this node's id and certificate, and has just connected to this one.
     Twin {
-        /// Where it is.
+        /// The other process's address.
         address: SocketAddr,
-        /// Which incarnation it says it is.
+        /// The incarnation that it claims.
         incarnation: u64,
     },
-    /// A peer does not talk to this process, because it knows a later one of this node
-    /// ([`ConnectionRefusal::OlderIncarnation`]) or is connected to another one ([`ConnectionRefusal::SecondProcess`]).
+    /// A peer refuses this process because it knows a newer incarnation of this node
+    /// ([`ConnectionRefusal::OlderIncarnation`]) or is connected to another process
+    /// ([`ConnectionRefusal::SecondProcess`]).
     Superseded {
-        /// The peer.
+        /// The refusing peer.
         by: NodeId,
-        /// What it said.
+        /// The reason that it gave.
         refusal: ConnectionRefusal,
     },
-    /// A peer, which has proven to be one, knows that this node was removed from the cluster.
+    /// An authenticated peer reports that this node was removed from the cluster.
     Removed {
-        /// The peer.
+        /// The reporting peer.
         by: NodeId,
     },
 }
 
-/// The connections of this node to all others. Cheap to clone.
+/// This node's connections to all other nodes. Cheap to clone.
 #[derive(Clone)]
 pub struct Mesh(Arc<Shared>);
 
 struct Shared {
-    /// What this node says of itself; which cluster it is in, and its incarnation, may change.
+    /// This node's hello. Its cluster id and incarnation can change.
     me: RwLock<Hello>,
     address: SocketAddr,
     runtime: Handle,
     endpoint: quinn::Endpoint,
     clients: ClientConfigs,
     table: Mutex<PeerTable<Connection>>,
-    /// Says that something in the table has changed.
+    /// Signals changes to `table`.
     changed: watch::Sender<()>,
-    /// When links were taken into use, by their numbers.
+    /// When each link was established, by serial number.
     since: Mutex<BTreeMap<u64, Instant>>,
-    /// Where members were found: they are dialed there, and are no strangers.
+    /// Member addresses, used for dialing and to prioritize members' handshakes.
     address_book: AddressBook,
     faults: Option<Faults>,
     incoming: mpsc::Sender<Incoming>,
@@ -150,15 +152,16 @@ struct Shared {
     handshakes: HandshakeLimiter,
     refusal_log: RefusalLog,
     counts: MeshCounters,
-    /// Where queries go, once somebody answers them.
+    /// Destination of queries, once a handler has registered.
     queries: Mutex<Option<mpsc::Sender<IncomingQuery>>>,
-    /// KiB of large requests that may still be read.
+    /// Remaining memory for reading large requests, in KiB.
     request_memory: Semaphore,
-    /// The same for large answers, so that neither waits for the other: a node that reads answers has to answer, too.
+    /// Remaining memory for large responses. Kept separate so that a node that is reading responses can still serve
+    /// requests.
     answer_memory: Semaphore,
 }
 
-/// How others are dialed.
+/// Client configurations for dialing other nodes.
 struct ClientConfigs {
     member: quinn::ClientConfig,
     anyone: quinn::ClientConfig,
@@ -166,7 +169,7 @@ struct ClientConfigs {
 }
 
 impl Mesh {
-    /// Opens the sockets and begins to listen. To be called on the runtime on which all of it is to run.
+    /// Binds the sockets and starts listening. Must be called on the runtime that will run the mesh.
     pub fn start(config: MeshConfig) -> io::Result<(Self, MeshOutput)> {
         let sockets = sockets::bind(config.bind)?;
         let me = Hello {
@@ -216,36 +219,36 @@ impl Mesh {
         Ok((Self(shared), MeshOutput { incoming: incoming_out, notices: notices_out, joins: joins_out }))
     }
 
-    /// Where it listens.
+    /// Returns the listen address.
     pub fn address(&self) -> SocketAddr {
         self.0.address
     }
 
-    /// Finds out who is at an address, without being connected to it: for nodes that are to form a cluster and know only
-    /// where the others are. It must have a certificate of this node's authority.
+    /// Identifies the node at an address without becoming its peer. Used during bootstrap, when nodes only know each
+    /// other's addresses. The node must have a certificate from this node's CA.
     pub async fn acquaint(&self, address: &str) -> Result<Hello, ConnectionRefusal> {
         control::acquaint(&self.0, address).await.map(|(hello, _)| hello)
     }
 
-    /// Members that do not answer are looked for at these addresses too, for as long as the mesh lives.
+    /// Probes these addresses for unreachable members, for the lifetime of the mesh.
     pub fn discover_from(&self, seeds: Vec<String>) {
         if !seeds.is_empty() {
             self.0.runtime.spawn(discovery::follow(self.0.clone(), seeds));
         }
     }
 
-    /// Ends the connections of those that are not known to be members. Who is one comes back at once.
+    /// Disconnects all nodes that are not known members. Actual members reconnect immediately.
     pub fn dismiss_guests(&self) {
         let left = self.0.table.lock().dismiss_guests();
         self.0.end(left, CloseReason::Done);
     }
 
-    /// Where other nodes are.
+    /// Returns the known addresses of other nodes.
     pub fn address_book(&self) -> &AddressBook {
         &self.0.address_book
     }
 
-    /// The node is in this cluster from now on. Connections of before are of none, and there are none.
+    /// Sets the node's cluster id. The node had no cluster before, so it has no peer connections yet.
     pub fn set_cluster(&self, cluster: ClusterId) {
         self.change(|me| me.cluster = cluster);
     }
@@ -255,12 +258,13 @@ impl Mesh {
         self.0.table.lock().change(change);
     }
 
-    /// Leaves in an orderly way: all peers get a goodbye, no lifeline is cut. Afterwards nothing goes in or out any more.
+    /// Shuts down gracefully: every peer gets a goodbye, and no lifeline counts as cut. The mesh is unusable
+    /// afterwards.
     pub async fn leave(&self) {
         let left = self.0.table.lock().clear();
         self.0.changed.send_replace(());
         self.0.end(left, CloseReason::Leaving);
-        // The last packets need a moment, and lost ones are not waited for.
+        // Give the last packets a moment to go out, but do not wait for retransmissions.
         let _ = tokio::time::timeout(LEAVE_DEADLINE, self.0.endpoint.wait_idle()).await;
         self.0.endpoint.close(quinn::VarInt::from_u32(CloseReason::Leaving as u32), b"");
     }
@@ -295,7 +299,7 @@ impl Transport for Mesh {
         if let Some(connection) = link
             && connection.send_datagram(signal.encode().into()).is_err()
         {
-            // It is lost, as it may be: the connection has just ended, or the signal is too large for the path.
+            // Signals may be lost. Either the connection has just closed, or the signal exceeds the path MTU.
             tracing::debug!(%to, "cannot send a control datagram");
         }
     }
@@ -327,7 +331,7 @@ impl Transport for Mesh {
 }
 
 impl Shared {
-    /// Ends what is left of peers, in an orderly way.
+    /// Gracefully closes displaced connections and lifelines.
     fn end(&self, left: Vec<Displaced<Connection>>, end: CloseReason) {
         for one in left {
             if let Some(close_signal) = one.close_signal {
@@ -339,12 +343,12 @@ impl Shared {
         }
     }
 
-    /// What is said of this node on a connection.
+    /// Builds this node's hello for a connection.
     fn hello(&self, purpose: ConnectionPurpose) -> Hello {
         Hello { purpose, ..self.me.read().clone() }
     }
 
-    /// Notes where a member is, as its name says.
+    /// Records the resolved addresses of a member.
     fn found(&self, node: NodeId, addresses: Vec<SocketAddr>) {
         if let Some(faults) = &self.faults {
             faults.found(node, addresses.iter().copied());
@@ -352,7 +356,7 @@ impl Shared {
         self.address_book.named(node, addresses);
     }
 
-    /// Notes where a peer came from, or was reached. Its name may say more.
+    /// Records an address observed on a connection, in addition to the peer's resolved addresses.
     fn met(&self, node: NodeId, address: SocketAddr) {
         if let Some(faults) = &self.faults {
             faults.found(node, [address]);
@@ -360,7 +364,7 @@ impl Shared {
         self.address_book.met(node, address);
     }
 
-    /// Waits while a partition is injected that keeps a node's packets from going this way.
+    /// Waits while an injected partition blocks a node's packets in this direction.
     async fn passable(&self, node: NodeId, direction: FaultDirection) {
         if let Some(faults) = &self.faults {
             faults.passable(node, direction).await;
@@ -368,7 +372,7 @@ impl Shared {
     }
 
     fn notice(&self, notice: MeshAlert) {
-        // Nobody listens, or they have enough to do with those that they have: it will be said again.
+        // If the receiver is gone or full, drop the alert. It will be repeated.
         let _ = self.notices.try_send(notice);
     }
 }

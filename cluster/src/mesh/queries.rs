@@ -1,5 +1,5 @@
-//! Questions of those above the fabric, who alone know what is asked and how it is answered. The answers are made on a
-//! thread of theirs: the cluster thread only passes both on.
+//! Application-level queries between nodes, opaque to the fabric. The application handles them on its own thread; the
+//! cluster thread only forwards requests and responses.
 
 use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot};
@@ -9,32 +9,32 @@ use weft_proto::wire::entry::NodeId;
 use super::{Mesh, Shared};
 use crate::limits::{QUERIES_WAITING_MAX, QUERY_RESPONSE_BYTES_MAX};
 
-/// What another node wants to know. Dropped without an answer, it is told that this node cannot say.
+/// A query from another node. Dropping it without a response tells that node that this one is unable to answer.
 #[derive(Debug)]
 pub struct IncomingQuery {
-    /// Who asks.
+    /// The querying node.
     pub from: NodeId,
-    /// What, in words of those above.
+    /// The request, encoded by the application.
     pub question: Bytes,
     reply: oneshot::Sender<Vec<u8>>,
 }
 
 impl IncomingQuery {
-    /// Answers. More than [`QUERY_RESPONSE_BYTES_MAX`] is no answer.
+    /// Sends the response. One that exceeds [`QUERY_RESPONSE_BYTES_MAX`] is reported as a failure.
     pub fn answer(self, answer: Vec<u8>) {
-        // Who asked may not wait any more.
+        // The caller may have stopped waiting.
         let _ = self.reply.send(answer);
     }
 
-    /// Whether somebody still waits for the answer.
+    /// Whether the caller is still waiting for the response.
     pub fn is_wanted(&self) -> bool {
         !self.reply.is_closed()
     }
 }
 
 impl Mesh {
-    /// The questions of other nodes from now on. Until somebody takes them, and when nobody does any more, others are told
-    /// that this node cannot say.
+    /// Returns a receiver for future queries from other nodes. Queries fail before this is called and after the
+    /// receiver is dropped.
     pub fn queries(&self) -> mpsc::Receiver<IncomingQuery> {
         let (to, queries) = mpsc::channel(QUERIES_WAITING_MAX);
         *self.0.queries.lock() = Some(to);

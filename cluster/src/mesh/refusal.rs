@@ -1,4 +1,5 @@
-//! Why somebody is not talked to: said to it, counted, and logged once a minute for each address and reason.
+//! Reasons for refusing a peer. Each refusal is sent to the peer, counted, and logged at most once a minute per address
+//! and reason.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -15,73 +16,73 @@ use crate::limits::REFUSALS_LOGGED_MAX;
 #[non_exhaustive]
 #[repr(u8)]
 pub enum ConnectionRefusal {
-    /// It took too long to say who it is.
+    /// The peer took too long to identify itself.
     #[error("did not respond in time")]
     Deadline = 1,
-    /// Its first message was no hello.
+    /// The peer's first message was not a valid hello.
     #[error("does not speak Weft's cluster protocol")]
     BadHello = 2,
-    /// A control connection without a certificate.
+    /// The peer opened a control connection without a certificate.
     #[error("presented no certificate")]
     NoCertificate = 3,
-    /// Its certificate is another cluster's, another node's, or its time is over.
+    /// The peer's certificate has expired, or belongs to another cluster or node.
     #[error(
         "has no valid certificate: it has a different secret, belongs to another cluster, is not the node expected \
          at that address, or its certificate has expired"
     )]
     Certificate = 4,
-    /// TLS or QUIC failed otherwise.
+    /// The TLS or QUIC handshake failed for another reason.
     #[error("aborted the handshake")]
     Handshake = 5,
-    /// It is of another cluster, although of the same authority.
+    /// The peer has the same CA but belongs to another cluster.
     #[error("belongs to another cluster")]
     Cluster = 6,
-    /// It is not, or not any more, a member.
+    /// The peer is not, or no longer, a member.
     #[error("is not a member of the cluster")]
     NotAMember = 7,
-    /// A later process of the same node is known.
+    /// A newer incarnation of the same node is known.
     #[error("is an old process of a node that has restarted")]
     OlderIncarnation = 8,
-    /// It has this node's own id.
+    /// The peer has this node's own id.
     #[error("has this node's own id")]
     OwnId = 9,
     /// Another process of the same node and incarnation is connected.
     #[error("is a second process of a node that is already connected")]
     SecondProcess = 10,
-    /// There is no level that both speak.
+    /// The two nodes have no protocol level in common.
     #[error("runs an incompatible version (no common protocol level)")]
     Level = 11,
-    /// Both dialed at the same time; the other connection is kept.
+    /// Both nodes dialed at the same time, and the other connection is kept.
     #[error("is already being dialed")]
     Simultaneous = 12,
-    /// There are too many newcomers.
+    /// There are too many pending connections.
     #[error("exceeded the limit of pending connections")]
     TooMany = 13,
-    /// A request or what should have been one could not be read.
+    /// A request could not be read or parsed.
     #[error("sent a malformed request")]
     BadRequest = 14,
-    /// A lifeline of a process that is not connected.
+    /// A process opened a lifeline without having a control connection.
     #[error("opened a lifeline without a control connection")]
     NoConnection = 15,
-    /// It was a member, and never will be again.
+    /// The peer was permanently removed from the cluster.
     #[error("was removed from the cluster")]
     Removed = 16,
 }
 
-/// Ends of connections that are no refusals.
+/// Reasons for closing a connection that are not refusals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum CloseReason {
-    /// The node is shut down in an orderly way.
+    /// The node is shutting down gracefully.
     Leaving = 32,
-    /// A newer connection of the pair has taken its place.
+    /// A newer connection to the same peer has replaced this one.
     Replaced = 33,
-    /// All has been said.
+    /// The connection is no longer needed.
     Done = 34,
 }
 
 impl ConnectionRefusal {
-    /// All of them.
+    /// All variants, in order of their close codes.
     pub const ALL: [Self; 16] = [
         Self::Deadline,
         Self::BadHello,
@@ -105,13 +106,13 @@ impl ConnectionRefusal {
         connection.close(VarInt::from_u32(self as u32), self.to_string().as_bytes());
     }
 
-    /// What the other side said when it closed, if it did.
-    pub(super) fn said_by(error: &ConnectionError) -> Option<Self> {
+    /// Returns the refusal in the peer's close code, if any.
+    pub(super) fn from_close(error: &ConnectionError) -> Option<Self> {
         let ConnectionError::ApplicationClosed(ApplicationClose { error_code, .. }) = error else { return None };
         Self::ALL.into_iter().find(|one| u64::from(*one as u8) == error_code.into_inner())
     }
 
-    /// What it was that ended a handshake.
+    /// Classifies a handshake failure.
     pub(super) fn of_handshake(error: &ConnectionError) -> Self {
         let code = match error {
             ConnectionError::TransportError(error) => u64::from(error.code),
@@ -119,8 +120,9 @@ impl ConnectionRefusal {
             ConnectionError::TimedOut => return Self::Deadline,
             _ => return Self::Handshake,
         };
-        // RFC 9001 section 4.8: 0x100 and the alert of TLS. 42 to 48 and 116 are about certificates (RFC 8446 section 6.2), and
-        // so is 51 here: every cluster's authority has the same name, so that another's signature is a bad one.
+        // The code is 0x100 plus the TLS alert (RFC 9001 section 4.8). Alerts 42 to 48 and 116 are certificate errors
+        // (RFC 8446 section 6.2). So is 51 here: all cluster CAs have the same name, so a foreign certificate shows up
+        // as a bad signature.
         let is_certificate = matches!(code.wrapping_sub(0x100), 42..=48 | 51 | 116);
         if is_certificate { Self::Certificate } else { Self::Handshake }
     }
@@ -136,7 +138,7 @@ impl CloseReason {
     }
 }
 
-/// Counts refusals, and logs them so that nobody can fill the log.
+/// Counts refusals and logs them with a rate limit, so that a peer cannot flood the log.
 #[derive(Debug, Default)]
 pub(super) struct RefusalLog {
     counts: [AtomicU64; ConnectionRefusal::ALL.len()],
@@ -148,7 +150,7 @@ impl RefusalLog {
         if let Some(count) = self.counts.get(usize::from(refusal as u8 - 1)) {
             count.fetch_add(1, Ordering::Relaxed);
         }
-        // Happens whenever two nodes start together, and is nobody's fault.
+        // Simultaneous dials are normal when two nodes start together.
         if refusal != ConnectionRefusal::Simultaneous
             && self.may_log((from.ip().to_canonical(), refusal), Instant::now())
         {
@@ -178,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_address_is_logged_once_a_minute_and_not_too_many_are() {
+    fn logging_is_rate_limited_and_bounded() {
         let refusal_log = RefusalLog::default();
         let start = Instant::now();
         let address = |n: u32| (IpAddr::from(n.to_be_bytes()), ConnectionRefusal::Certificate);
@@ -190,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn every_refusal_is_counted_in_its_own_place() {
+    fn refusals_are_counted_by_reason() {
         let refusal_log = RefusalLog::default();
         for (times, refusal) in ConnectionRefusal::ALL.into_iter().enumerate() {
             for _ in 0..times {

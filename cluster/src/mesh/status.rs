@@ -1,4 +1,4 @@
-//! What people and metrics may know of the connections.
+//! Connection status for the API and metrics.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -17,55 +17,55 @@ use super::table::PeerLink;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct PeerStatus {
-    /// Which.
+    /// The peer's id.
     pub node: NodeId,
-    /// Where it is said to be.
+    /// The peer's advertised address.
     pub address: String,
     /// The connection, if there is one.
     pub link: Option<LinkStatus>,
-    /// Its lifeline is held.
+    /// Whether the lifeline is up.
     pub lifeline: bool,
 }
 
-/// A connection in use.
+/// An established control connection.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct LinkStatus {
-    /// Of which process.
+    /// The incarnation of the connected process.
     pub incarnation: u64,
-    /// For how long.
+    /// How long the connection has been up.
     pub connected: Duration,
-    /// The level that both speak on it.
+    /// The negotiated protocol level.
     pub level: u32,
-    /// This node has dialed it.
+    /// Whether this node dialed the connection.
     pub dialed: bool,
-    /// Where the peer is.
+    /// The peer's socket address.
     pub remote: SocketAddr,
-    /// The present estimate of the round trip.
+    /// The current round-trip time estimate.
     pub rtt: Duration,
     /// Bytes in UDP payloads, sent and received.
     pub bytes: (u64, u64),
-    /// Packets sent, and those of them that are believed lost.
+    /// Packets sent, and packets presumed lost.
     pub packets: (u64, u64),
 }
 
-/// What happened that nobody was told of, since the start.
+/// Counts of events since startup that are not reported elsewhere.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MeshCounts {
-    /// Connections that were taken into use: more than there are peers, when some were lost.
+    /// Connections established, including reconnections.
     pub links: u64,
     /// Signals that were dropped because the cluster thread was too slow.
     pub signals_dropped: u64,
-    /// Signals of kinds that are not known here.
+    /// Signals of an unknown kind.
     pub signals_unknown: u64,
     /// Calls that were answered with "busy" because the cluster thread was too slow.
     pub calls_busy: u64,
-    /// Calls of kinds that are not known here.
+    /// Calls of an unknown kind.
     pub calls_unknown: u64,
 }
 
-/// The same while it is counted.
+/// The atomic counters behind [`MeshCounts`].
 #[derive(Debug, Default)]
 pub(super) struct MeshCounters {
     pub(super) links: AtomicU64,
@@ -76,7 +76,7 @@ pub(super) struct MeshCounters {
 }
 
 impl Mesh {
-    /// All peers, as they are now.
+    /// Returns the current status of all peers.
     pub fn peers(&self) -> Vec<PeerStatus> {
         let (table, since) = (self.0.table.lock(), self.0.since.lock());
         let status = |link: &PeerLink<Connection>| {
@@ -101,12 +101,12 @@ impl Mesh {
         peers.collect()
     }
 
-    /// How often somebody was refused, by reason, since the start.
+    /// Returns the number of refusals since startup, by reason.
     pub fn refusals(&self) -> BTreeMap<ConnectionRefusal, u64> {
         self.0.refusal_log.counts()
     }
 
-    /// What happened that nobody was told of, since the start.
+    /// Returns the event counts since startup.
     pub fn counts(&self) -> MeshCounts {
         let MeshCounters { links, signals_dropped, signals_unknown, calls_busy, calls_unknown } = &self.0.counts;
         let read = |count: &AtomicU64| count.load(Ordering::Relaxed);

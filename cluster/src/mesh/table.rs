@@ -1,16 +1,17 @@
-//! Who is connected, and which of several connections of a pair is kept. Pure: connections are only held here.
+//! Tracks the connected peers and decides which of several connections to a peer is kept. Performs no I/O.
 //!
-//! Both nodes of a pair dial, for either may be unable to. Three messages make a connection: the dialer's hello, the
-//! answer, and the dialer's confirmation. The answerer takes the connection into use at the confirmation, the dialer
-//! when it confirms. When both dial at once, the connection that the node with the lower id has dialed is kept: the
-//! lower one refuses a hello while its own is under way, and the higher one gives up its own attempt when it hears one.
-//! So neither ever confirms one connection and answers another, and nothing in use is closed.
+//! Both nodes of a pair dial, because either may be unable to. Establishing a connection takes three messages: the
+//! dialer's hello, the acceptor's hello, and the dialer's confirmation. The dialer starts using the connection when it
+//! sends the confirmation, and the acceptor when it receives it. If both dial at once, the connection dialed by the
+//! lower id wins: that node refuses a hello while its own is in flight, and the other node abandons its attempt when it
+//! receives one. So a node never confirms one connection while accepting another, and no connection in use is closed.
 //!
-//! A node of the cluster that this one does not know is a guest: this one was away while it joined, and may hear of it from
-//! nobody else, for the newcomer may be the one who leads. What it may ask is decided above; it is not dialed.
+//! A node of the same cluster that this node does not know is admitted as a guest. It may have joined while this node
+//! was away, and if it is now the leader, there may be no other way to learn about it. Guests are never dialed, and a
+//! higher layer decides what they may request.
 //!
-//! A node dials only when it has no connection: one that dials again, in the same process, has lost the old one, even when
-//! this node has not noticed yet. The new one takes its place.
+//! A node only dials when it has no connection. If the same process dials again, it has lost the old connection, even
+//! if this node has not noticed yet, so the new one replaces it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,24 +29,24 @@ use crate::limits::MEMBERS_MAX;
 pub(crate) struct PeerTable<C> {
     me: Hello,
     slots: BTreeMap<NodeId, PeerSlot<C>>,
-    /// Those that were removed from the cluster.
+    /// Nodes that were removed from the cluster.
     removed: BTreeSet<NodeId>,
-    /// Numbers attempts, links and lifelines.
+    /// The last serial number given to an attempt, link or lifeline.
     serial: u64,
-    /// This node takes leave: nobody is a guest any more.
+    /// Whether this node is shutting down and no longer admits guests.
     is_leaving: bool,
 }
 
 #[derive(Debug)]
 struct PeerSlot<C> {
     peer: PeerAddress,
-    /// It has come with a certificate of the cluster, and is not known to be a member.
+    /// Whether the peer has a valid certificate but is not known to be a member.
     guest: bool,
     /// The highest incarnation that is known to have existed.
     known: u64,
     link: Option<PeerLink<C>>,
     dial: DialState,
-    /// The attempt of the peer that has our answer, and is to confirm.
+    /// The inbound attempt that we have responded to and that awaits the peer's confirmation.
     answered: Option<u64>,
     lifeline: Option<Lifeline>,
 }
@@ -53,13 +54,13 @@ struct PeerSlot<C> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum DialState {
     Idle,
-    /// Nothing has been said yet.
+    /// The TLS handshake is in progress, and no hello has been sent.
     Handshake(u64),
     /// The hello has been sent.
     Greeting(u64),
 }
 
-/// A connection in use.
+/// An established connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PeerLink<C> {
     pub(crate) connection: C,
@@ -67,7 +68,7 @@ pub(crate) struct PeerLink<C> {
     pub(crate) incarnation: u64,
     pub(crate) process: u64,
     pub(crate) level: u32,
-    /// This node dialed it.
+    /// Whether this node dialed the connection.
     pub(crate) dialed: bool,
 }
 
@@ -78,18 +79,18 @@ struct Lifeline {
     close_signal: Arc<Notify>,
 }
 
-/// What a node that has no connection to a peer does about it.
+/// The next step for the task that dials a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum DialAction {
-    /// Dials it there.
+    /// Dial the peer at this address.
     Dial { attempt: u64, address: String },
-    /// Nothing, until something changes.
+    /// Wait until the table changes.
     Wait,
-    /// Nothing any more: it is no peer.
+    /// Stop, because the node is no longer a peer.
     Stop,
 }
 
-/// What is left of a peer that is none any more, or of what a change has displaced.
+/// The connection and lifeline of a removed or superseded peer, which the caller must close.
 #[derive(Debug)]
 pub(crate) struct Displaced<C> {
     pub(crate) link: Option<PeerLink<C>>,
@@ -101,12 +102,12 @@ impl<C: Clone> PeerTable<C> {
         Self { me, slots: BTreeMap::new(), removed: BTreeSet::new(), serial: 0, is_leaving: false }
     }
 
-    /// This node says something else of itself from now on.
+    /// Updates this node's hello.
     pub(crate) fn change(&mut self, change: impl Fn(&mut Hello)) {
         change(&mut self.me);
     }
 
-    /// Takes over who was removed, for good.
+    /// Sets the nodes that were permanently removed.
     pub(crate) fn set_removed(&mut self, removed: BTreeSet<NodeId>) {
         self.removed = removed;
     }
@@ -116,8 +117,8 @@ impl<C: Clone> PeerTable<C> {
         self.serial
     }
 
-    /// Takes over who the peers are. Says which are new, and what is left of those that are not there any more or whose
-    /// connected process is known to be gone.
+    /// Replaces the set of peers. Returns the new peers, and the connections to close because their peer was dropped or
+    /// their process is known to be gone.
     pub(crate) fn set_peers(&mut self, peers: BTreeMap<NodeId, PeerAddress>) -> (Vec<NodeId>, Vec<Displaced<C>>) {
         let mut left = Vec::new();
         let gone = self.slots.extract_if(.., |node, _| !peers.contains_key(node));
@@ -147,7 +148,7 @@ impl<C: Clone> PeerTable<C> {
         (added, left)
     }
 
-    /// What to do about a peer.
+    /// Returns the next step for dialing a peer.
     pub(crate) fn next(&mut self, node: NodeId) -> DialAction {
         let attempt = self.number();
         let Some(slot) = self.slots.get_mut(&node).filter(|slot| !slot.guest) else { return DialAction::Stop };
@@ -158,7 +159,8 @@ impl<C: Clone> PeerTable<C> {
         DialAction::Dial { attempt, address: slot.peer.address.clone() }
     }
 
-    /// TLS has told that the peer was reached: may the hello be said? Not if the peer's own attempt was answered meanwhile.
+    /// Called after the TLS handshake. Returns whether to send the hello: not if the peer's own attempt has been
+    /// accepted in the meantime.
     pub(crate) fn may_greet(&mut self, node: NodeId, attempt: u64) -> bool {
         let Some(slot) = self.slots.get_mut(&node) else { return false };
         let is_current = slot.dial == DialState::Handshake(attempt);
@@ -168,8 +170,8 @@ impl<C: Clone> PeerTable<C> {
         is_current
     }
 
-    /// The peer has answered the hello of an attempt. The link, if it is to be confirmed and used; otherwise why not, or
-    /// `None` if the attempt was given up.
+    /// Handles the peer's response to our hello. Returns the link to confirm and use, or else the refusal, which is
+    /// `None` if the attempt was abandoned.
     pub(crate) fn greeted(
         &mut self,
         node: NodeId,
@@ -186,7 +188,7 @@ impl<C: Clone> PeerTable<C> {
         Ok(slot.install(PeerLink::of(hello, connection, attempt, level, true)).0)
     }
 
-    /// An attempt has failed.
+    /// Records that an outbound attempt has failed.
     pub(crate) fn gave_up(&mut self, node: NodeId, attempt: u64) {
         if let Some(slot) = self.slots.get_mut(&node)
             && [DialState::Handshake(attempt), DialState::Greeting(attempt)].contains(&slot.dial)
@@ -195,7 +197,7 @@ impl<C: Clone> PeerTable<C> {
         }
     }
 
-    /// A peer, as its certificate says, has said hello. If it is to be answered, the number of its attempt.
+    /// Handles a hello from the node that a certificate identifies. Returns the attempt's number if it is accepted.
     pub(crate) fn heard(&mut self, certified: NodeId, hello: &Hello) -> Result<u64, ConnectionRefusal> {
         self.check(certified, hello)?;
         let attempt = self.number();
@@ -221,7 +223,8 @@ impl<C: Clone> PeerTable<C> {
         !self.is_leaving && guests < MEMBERS_MAX && !crate::failpoints::NO_GUESTS.is_on()
     }
 
-    /// The peer has confirmed. The link and the one whose place it takes; `None` when a later attempt has been answered.
+    /// Handles the peer's confirmation. Returns the new link and the one it replaces, or `None` if a later attempt has
+    /// been accepted.
     pub(crate) fn confirmed(
         &mut self,
         node: NodeId,
@@ -238,7 +241,7 @@ impl<C: Clone> PeerTable<C> {
         Some(slot.install(PeerLink::of(hello, connection, attempt, level, false)))
     }
 
-    /// The peer did not confirm.
+    /// Records that the peer did not confirm an attempt.
     pub(crate) fn unconfirmed(&mut self, node: NodeId, attempt: u64) {
         if let Some(slot) = self.slots.get_mut(&node)
             && slot.answered == Some(attempt)
@@ -247,13 +250,13 @@ impl<C: Clone> PeerTable<C> {
         }
     }
 
-    /// A connection has ended. Whether it was in use.
+    /// Records that a connection has closed. Returns whether it was in use.
     pub(crate) fn lost(&mut self, node: NodeId, serial: u64) -> bool {
         let Some(slot) = self.slots.get_mut(&node) else { return false };
         slot.link.take_if(|link| link.serial == serial).is_some()
     }
 
-    /// Whether somebody may be talked to who says this and whose certificate says that; the level to speak.
+    /// Validates a hello against the peer's certificate and the table. Returns the protocol level to use.
     fn check(&self, certified: NodeId, hello: &Hello) -> Result<u32, ConnectionRefusal> {
         if hello.node != certified {
             return Err(ConnectionRefusal::Certificate);
@@ -276,18 +279,18 @@ impl<C: Clone> PeerTable<C> {
         if slot.link.as_ref().is_some_and(other) { Err(ConnectionRefusal::SecondProcess) } else { Ok(level) }
     }
 
-    /// Whether a node is let in without being known to be a member.
+    /// Whether a node was admitted without being a known member.
     #[cfg(test)]
     pub(crate) fn is_guest(&self, node: NodeId) -> bool {
         self.slots.get(&node).is_some_and(|slot| slot.guest)
     }
 
-    /// All connections in use, those of guests as well.
+    /// Returns all established connections, including those of guests.
     pub(crate) fn links(&self) -> impl Iterator<Item = (NodeId, &PeerLink<C>)> {
         self.slots.iter().filter_map(|(node, slot)| Some((*node, slot.link.as_ref()?)))
     }
 
-    /// The peers to which there is no connection.
+    /// Returns the peers that are not connected.
     pub(crate) fn missing(&self) -> BTreeSet<NodeId> {
         let missing = self.slots.iter().filter(|(_, slot)| !slot.guest && slot.link.is_none());
         missing.map(|(node, _)| *node).collect()
@@ -298,14 +301,14 @@ impl<C: Clone> PeerTable<C> {
         self.slots.get(&node)?.link.as_ref()
     }
 
-    /// All peers: their connections, and whether they have lifelines.
+    /// Returns all peers with their connection and whether they have a lifeline.
     pub(crate) fn peers(&self) -> impl Iterator<Item = (NodeId, &PeerAddress, Option<&PeerLink<C>>, bool)> {
         let peers = self.slots.iter().filter(|(_, slot)| !slot.guest);
         peers.map(|(node, slot)| (*node, &slot.peer, slot.link.as_ref(), slot.lifeline.is_some()))
     }
 
-    /// The link to whose peer this node is to dial a lifeline: the one who dials the connection dials that too. `Err` when
-    /// it is no peer any more.
+    /// Returns the link if this node should dial a lifeline for it. The node that dialed the control connection also
+    /// dials the lifeline. Returns `Err` if `node` is no longer a peer.
     pub(crate) fn wants_lifeline(&self, node: NodeId) -> Result<Option<PeerLink<C>>, ()> {
         let slot = self.slots.get(&node).ok_or(())?;
         let Some(link) = slot.link.as_ref().filter(|link| link.dialed) else { return Ok(None) };
@@ -313,15 +316,15 @@ impl<C: Clone> PeerTable<C> {
         Ok((!is_there).then(|| link.clone()))
     }
 
-    /// Whether a lifeline may be held with somebody who says this.
+    /// Checks whether a lifeline with this hello is acceptable.
     pub(crate) fn may_hold(&self, certified: NodeId, hello: &Hello) -> Result<(), ConnectionRefusal> {
         self.check(certified, hello)?;
         let is_connected = self.link(certified).is_some_and(|link| link.process == hello.process);
         if is_connected { Ok(()) } else { Err(ConnectionRefusal::NoConnection) }
     }
 
-    /// Holds a lifeline: its number, what ends it, and what ends the one whose place it takes. `None` when the peer is gone
-    /// or has started again meanwhile.
+    /// Registers a lifeline. Returns its serial number, its close signal, and the close signal of the lifeline it
+    /// replaces. Returns `None` if the peer has gone or restarted in the meantime.
     pub(crate) fn hold(&mut self, node: NodeId, hello: &Hello) -> Option<(u64, Arc<Notify>, Option<Arc<Notify>>)> {
         self.may_hold(node, hello).ok()?;
         let (serial, close_signal) = (self.number(), Arc::new(Notify::new()));
@@ -330,14 +333,14 @@ impl<C: Clone> PeerTable<C> {
         Some((serial, close_signal, before.map(|lifeline| lifeline.close_signal)))
     }
 
-    /// A lifeline has ended.
+    /// Records that a lifeline has ended.
     pub(crate) fn let_go(&mut self, node: NodeId, serial: u64) {
         if let Some(slot) = self.slots.get_mut(&node) {
             slot.lifeline.take_if(|lifeline| lifeline.serial == serial);
         }
     }
 
-    /// Forgets who is not known to be a member: what is left of them.
+    /// Removes all guests and returns their connections.
     pub(crate) fn dismiss_guests(&mut self) -> Vec<Displaced<C>> {
         let guests = self.slots.extract_if(.., |_, slot| slot.guest);
         guests
@@ -348,7 +351,7 @@ impl<C: Clone> PeerTable<C> {
             .collect()
     }
 
-    /// Forgets all peers: what is left of them.
+    /// Removes all peers and returns their connections.
     pub(crate) fn clear(&mut self) -> Vec<Displaced<C>> {
         self.is_leaving = true;
         self.set_peers(BTreeMap::new()).1

@@ -1,4 +1,4 @@
-//! Every order in which two nodes can meet, as lists of what they hear.
+//! Tests each order in which two nodes can exchange their hellos.
 
 use std::collections::BTreeMap;
 
@@ -45,7 +45,7 @@ const LOW: NodeId = NodeId(1);
 const HIGH: NodeId = NodeId(2);
 
 #[test]
-fn one_dials_and_both_use_it_from_the_confirmation_on() {
+fn link_is_used_after_confirmation() {
     let (mut low, mut high) = (table(1, &[2]), table(2, &[1]));
     let attempt = dial(&mut low, 2);
     assert!(low.may_greet(HIGH, attempt));
@@ -60,13 +60,13 @@ fn one_dials_and_both_use_it_from_the_confirmation_on() {
 }
 
 #[test]
-fn when_both_have_said_hello_the_lower_ones_connection_is_kept() {
+fn lower_id_wins_simultaneous_dial() {
     let (mut low, mut high) = (table(1, &[2]), table(2, &[1]));
     let (from_low, from_high) = (dial(&mut low, 2), dial(&mut high, 1));
     assert!(low.may_greet(HIGH, from_low) && high.may_greet(LOW, from_high));
     assert_eq!(low.heard(HIGH, &hello(2, 1)), Err(ConnectionRefusal::Simultaneous));
     let answered = high.heard(LOW, &hello(1, 1)).unwrap();
-    // An answer that comes all the same finds the attempt given up.
+    // A response that still arrives finds the attempt abandoned.
     assert_eq!(high.greeted(LOW, from_high, &hello(1, 1), "b"), Err(None));
     low.greeted(HIGH, from_low, &hello(2, 1), "a").unwrap();
     high.confirmed(LOW, answered, &hello(1, 1), "a").unwrap();
@@ -74,7 +74,7 @@ fn when_both_have_said_hello_the_lower_ones_connection_is_kept() {
 }
 
 #[test]
-fn a_dial_that_has_said_nothing_yet_gives_way() {
+fn dial_yields_before_sending_hello() {
     let mut low = table(1, &[2]);
     let attempt = dial(&mut low, 2);
     let answered = low.heard(HIGH, &hello(2, 1)).unwrap();
@@ -84,32 +84,32 @@ fn a_dial_that_has_said_nothing_yet_gives_way() {
 }
 
 #[test]
-fn an_answer_that_is_not_confirmed_leaves_all_as_it_was() {
+fn unconfirmed_attempt_changes_nothing() {
     let mut high = table(2, &[1]);
     let answered = high.heard(LOW, &hello(1, 1)).unwrap();
     high.unconfirmed(LOW, answered);
     dial(&mut high, 1);
-    // One that is heard later is confirmed later; the earlier one is void.
+    // A later attempt supersedes an earlier one.
     let (first, second) = (high.heard(LOW, &hello(1, 1)).unwrap(), high.heard(LOW, &hello(1, 1)).unwrap());
     assert!(high.confirmed(LOW, first, &hello(1, 1), "a").is_none());
     assert!(high.confirmed(LOW, second, &hello(1, 1), "b").is_some());
 }
 
 #[test]
-fn a_peer_that_dials_again_has_lost_its_connection() {
+fn redial_replaces_old_connection() {
     let mut high = table(2, &[1]);
     let first = high.heard(LOW, &hello(1, 1)).unwrap();
     let (old, _) = high.confirmed(LOW, first, &hello(1, 1), "old").unwrap();
     let second = high.heard(LOW, &hello(1, 1)).unwrap();
-    assert_eq!(high.link(LOW).unwrap().connection, "old", "it is used until the new one is confirmed");
+    assert_eq!(high.link(LOW).unwrap().connection, "old", "the old link is used until the new one is confirmed");
     let (_, before) = high.confirmed(LOW, second, &hello(1, 1), "new").unwrap();
     assert_eq!(before.unwrap().connection, "old");
-    assert!(!high.lost(LOW, old.serial), "the end of the old one is no loss");
+    assert!(!high.lost(LOW, old.serial), "closing the replaced link is not a loss");
     assert_eq!(high.link(LOW).unwrap().connection, "new");
 }
 
 #[test]
-fn only_the_last_process_of_a_node_is_talked_to() {
+fn only_newest_process_is_accepted() {
     let mut high = table(2, &[1]);
     let second = high.heard(LOW, &hello(1, 2)).unwrap();
     high.confirmed(LOW, second, &hello(1, 2), "second").unwrap();
@@ -117,7 +117,7 @@ fn only_the_last_process_of_a_node_is_talked_to() {
     let twin = Hello { process: 77, ..hello(1, 2) };
     assert_eq!(high.heard(LOW, &twin), Err(ConnectionRefusal::SecondProcess));
     assert!(high.heard(LOW, &hello(1, 3)).is_ok());
-    // What is agreed on about it counts too.
+    // The incarnation in the replicated state counts too.
     let known = BTreeMap::from([(LOW, PeerAddress { address: "n1:1".into(), incarnation: 5 })]);
     let (_, left) = high.set_peers(known);
     assert_eq!(left[0].link.as_ref().unwrap().connection, "second");
@@ -125,7 +125,7 @@ fn only_the_last_process_of_a_node_is_talked_to() {
 }
 
 #[test]
-fn strangers_are_refused_each_for_its_reason() {
+fn invalid_hellos_are_refused_by_reason() {
     let mut high = table(2, &[1]);
     assert_eq!(high.heard(LOW, &hello(9, 1)), Err(ConnectionRefusal::Certificate));
     assert_eq!(high.heard(HIGH, &hello(2, 1)), Err(ConnectionRefusal::OwnId));
@@ -136,19 +136,19 @@ fn strangers_are_refused_each_for_its_reason() {
 }
 
 #[test]
-fn a_node_that_is_not_known_is_a_guest_until_it_is() {
+fn unknown_node_is_admitted_as_guest() {
     let mut high = table(2, &[1]);
     let newcomer = NodeId(9);
     let attempt = high.heard(newcomer, &hello(9, 1)).unwrap();
     high.confirmed(newcomer, attempt, &hello(9, 1), "guest").unwrap();
     assert_eq!(high.link(newcomer).map(|link| link.connection), Some("guest"));
-    assert_eq!(high.next(newcomer), DialAction::Stop, "nobody knows where it is");
+    assert_eq!(high.next(newcomer), DialAction::Stop, "guests are not dialed");
     assert_eq!(high.peers().count(), 1);
     let address = |id: u64| (NodeId(id), PeerAddress { address: format!("n{id}:1"), incarnation: 1 });
     let (added, left) = high.set_peers([address(1), address(9)].into());
-    assert_eq!((added, left.len()), (vec![newcomer], 0), "its connection stays");
+    assert_eq!((added, left.len()), (vec![newcomer], 0), "the connection is kept");
     assert_eq!(high.next(newcomer), DialAction::Wait);
-    // Of guests there may be as many as of members.
+    // Guests have the same limit as members.
     let guests = (100..300).filter(|id| high.heard(NodeId(*id), &hello(*id, 1)).is_ok()).count();
     assert_eq!(guests, MEMBERS_MAX);
     high.set_removed([NodeId(50)].into());
@@ -156,13 +156,13 @@ fn a_node_that_is_not_known_is_a_guest_until_it_is() {
 }
 
 #[test]
-fn who_is_no_peer_any_more_is_let_go_and_not_dialed() {
+fn dropped_peer_is_closed_and_not_dialed() {
     let mut low = table(1, &[2, 3]);
     let attempt = dial(&mut low, 2);
     assert!(low.may_greet(HIGH, attempt));
     low.greeted(HIGH, attempt, &hello(2, 1), "a").unwrap();
     let (added, left) = low.set_peers(peers(&[1, 3, 4]));
-    assert_eq!(added, [NodeId(4)], "and not this node itself");
+    assert_eq!(added, [NodeId(4)], "the local node is not added");
     assert_eq!(left.len(), 1);
     assert_eq!(left[0].link.as_ref().unwrap().connection, "a");
     assert_eq!(low.next(HIGH), DialAction::Stop);
@@ -170,7 +170,7 @@ fn who_is_no_peer_any_more_is_let_go_and_not_dialed() {
 }
 
 #[test]
-fn the_dialer_dials_the_lifeline_and_only_of_the_connected_process_it_is_held() {
+fn lifeline_follows_control_connection() {
     let (mut low, mut high) = (table(1, &[2]), table(2, &[1]));
     let attempt = dial(&mut low, 2);
     assert!(low.may_greet(HIGH, attempt));
@@ -189,5 +189,5 @@ fn the_dialer_dials_the_lifeline_and_only_of_the_connected_process_it_is_held() 
     assert_eq!(low.wants_lifeline(HIGH), Ok(None), "the second one is still held");
     low.let_go(HIGH, second);
     assert!(low.wants_lifeline(HIGH).unwrap().is_some());
-    assert!(low.hold(HIGH, &hello(2, 2)).is_none(), "of another process");
+    assert!(low.hold(HIGH, &hello(2, 2)).is_none(), "another process cannot hold the lifeline");
 }

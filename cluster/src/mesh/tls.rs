@@ -1,7 +1,7 @@
-//! TLS between nodes: version 1.3 only, both sides with certificates of the cluster's authority. Control, lifelines and
-//! relays all take their configurations from here.
+//! TLS between nodes: TLS 1.3 only, with mutual authentication against the cluster's CA. Control connections, lifelines
+//! and relays all get their configuration here.
 //!
-//! Sessions are never resumed: a ticket would outlive the certificate that it stands for, and nodes connect seldom.
+//! Session resumption is disabled: a ticket could outlive its certificate, and nodes rarely connect.
 
 use std::sync::Arc;
 
@@ -20,29 +20,29 @@ use weft_proto::wire::entry::NodeId;
 
 use crate::identity::{TlsIdentity, is_pinned, node_of, server_name};
 
-/// The ALPN names (RFC 7301) of the versions of the control connection that this node speaks, the best first. TLS takes the
-/// first that both know.
+/// ALPN names (RFC 7301) of the supported control protocol versions, in order of preference. TLS picks the first one
+/// that both sides support.
 pub const CONTROL_PROTOCOLS: &[&str] = &["weft-control/1"];
-/// Of the connection on which a node without certificate asks to join.
+/// ALPN name for join requests from nodes without a certificate.
 pub const JOIN_PROTOCOL: &str = "weft-join/1";
-/// Of lifelines.
+/// ALPN name for lifelines.
 pub const LIFELINE_PROTOCOL: &str = "weft-lifeline/1";
 
-/// Whether a server lets clients in that show no certificate. One that is shown must be good in any case.
+/// Whether a server accepts clients without a certificate. A certificate that is presented must always be valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientAuth {
-    /// No.
+    /// A client certificate is required.
     Certified,
-    /// Yes: what they may do depends on the protocol.
+    /// A client certificate is optional. The application protocol decides what anonymous clients may do.
     Any,
 }
 
-/// How a client knows the server.
+/// Which servers a client accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ServerAuth {
-    /// It is the node that was dialed.
+    /// Only the node that was dialed.
     Dialed,
-    /// It is any node of the cluster.
+    /// Any node of the cluster.
     Any,
 }
 
@@ -66,24 +66,24 @@ pub fn client(identity: &TlsIdentity, servers: ServerAuth, protocols: &[&str]) -
     Ok(finished(config, protocols))
 }
 
-/// The configuration of a client that has no certificate yet, and knows the cluster by the hash of its authority's.
+/// Configures a client that has no certificate yet and authenticates the cluster by the hash of its CA certificate.
 pub fn newcomer(authority: [u8; 32]) -> Result<ClientConfig, Error> {
     let config = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&rustls::version::TLS13])?;
     let config = config.dangerous().with_custom_certificate_verifier(Arc::new(PinnedCaVerifier(authority)));
     Ok(finished(config.with_no_client_auth(), &[JOIN_PROTOCOL]))
 }
 
-/// The same for QUIC.
+/// Converts a server configuration for use with QUIC.
 pub fn quic_server(config: ServerConfig) -> Result<Arc<QuicServerConfig>, Error> {
     QuicServerConfig::try_from(config).map(Arc::new).map_err(|error| Error::General(error.to_string()))
 }
 
-/// The same for QUIC.
+/// Converts a client configuration for use with QUIC.
 pub fn quic_client(config: ClientConfig) -> Result<Arc<QuicClientConfig>, Error> {
     QuicClientConfig::try_from(config).map(Arc::new).map_err(|error| Error::General(error.to_string()))
 }
 
-/// Who is at the other end, by its certificate, which TLS has verified; `None` if it showed none.
+/// Returns the node id in the peer's verified certificate, or `None` if the peer presented no certificate.
 pub fn peer_of(connection: &quinn::Connection) -> Option<NodeId> {
     let chain = connection.peer_identity()?.downcast::<Vec<CertificateDer<'static>>>().ok()?;
     node_of(chain.first()?)
@@ -103,13 +103,13 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(aws_lc_rs::default_provider())
 }
 
-/// A certificate must carry some node's name, whichever that is.
+/// Returns the node name in a certificate. Any node's name is accepted.
 fn own_name(certificate: &CertificateDer<'_>) -> Result<ServerName<'static>, Error> {
     let node = node_of(certificate).ok_or(CertificateError::NotValidForName)?;
     ServerName::try_from(server_name(node)).map_err(|_| CertificateError::NotValidForName.into())
 }
 
-/// What is the same for everybody who judges certificates: whether a handshake was signed by who has the key of one.
+/// Implements the handshake signature checks, which are the same for all verifiers.
 macro_rules! signatures {
     () => {
         fn verify_tls12_signature(
@@ -138,7 +138,7 @@ macro_rules! signatures {
     };
 }
 
-/// Takes the clients that have certificates of whom the node trusts at the moment of the handshake.
+/// Verifies client certificates against the CAs that the node trusts at the time of the handshake.
 #[derive(Debug)]
 struct MemberClientVerifier {
     identity: TlsIdentity,
@@ -151,7 +151,7 @@ impl ClientCertVerifier for MemberClientVerifier {
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        // Nodes have one certificate, and show that.
+        // No hints are needed, because each node has only one certificate.
         &[]
     }
 
@@ -161,13 +161,13 @@ impl ClientCertVerifier for MemberClientVerifier {
         others: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.identity.judges().clients.verify_client_cert(certificate, others, now)
+        self.identity.verifiers().clients.verify_client_cert(certificate, others, now)
     }
 
     signatures!();
 }
 
-/// The same for those who are dialed.
+/// Verifies server certificates against the CAs that the node trusts at the time of the handshake.
 #[derive(Debug)]
 struct MemberServerVerifier {
     identity: TlsIdentity,
@@ -183,11 +183,11 @@ impl ServerCertVerifier for MemberServerVerifier {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let judges = self.identity.judges();
+        let verifiers = self.identity.verifiers();
         match self.servers {
-            ServerAuth::Dialed => judges.servers.verify_server_cert(certificate, others, dialed, ocsp, now),
+            ServerAuth::Dialed => verifiers.servers.verify_server_cert(certificate, others, dialed, ocsp, now),
             ServerAuth::Any => {
-                judges.servers.verify_server_cert(certificate, others, &own_name(certificate)?, ocsp, now)
+                verifiers.servers.verify_server_cert(certificate, others, &own_name(certificate)?, ocsp, now)
             }
         }
     }
@@ -195,7 +195,7 @@ impl ServerCertVerifier for MemberServerVerifier {
     signatures!();
 }
 
-/// Takes any node whose chain ends at the authority with this hash, which the node sends along.
+/// Accepts any node whose certificate chain includes, and is signed by, the CA with this hash.
 #[derive(Debug)]
 struct PinnedCaVerifier([u8; 32]);
 

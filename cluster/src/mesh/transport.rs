@@ -1,5 +1,5 @@
-//! What the parts above need of the connections between nodes. Behind it stand QUIC in a cluster, nothing in a node that is
-//! alone, and queues in a simulation.
+//! The interface that higher layers use to reach other nodes. It is backed by QUIC in a cluster, by a no-op on a
+//! standalone node, and by queues in the simulation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -9,9 +9,9 @@ use tokio::sync::oneshot;
 use weft_proto::wire::control::{ControlRequest, ControlResponse, Signal};
 use weft_proto::wire::entry::NodeId;
 
-/// Sends to the other nodes.
+/// Sends messages to other nodes.
 pub trait Transport: Clone + Send + Sync + 'static {
-    /// Sends a request and waits for the answer, at most so long.
+    /// Sends a request and waits up to `within` for the response.
     fn call(
         &self,
         to: NodeId,
@@ -19,77 +19,77 @@ pub trait Transport: Clone + Send + Sync + 'static {
         within: Duration,
     ) -> impl Future<Output = Result<ControlResponse, CallError>> + Send;
 
-    /// Sends a signal: it may be lost, and this never waits.
+    /// Sends a signal without waiting. Delivery is not guaranteed.
     fn signal(&self, to: NodeId, signal: Signal);
 
-    /// Who there is and where, instead of what was said before. Connections to these are kept up, those to others closed.
+    /// Replaces the set of peers. Connections to these nodes are maintained, and all others are closed.
     fn set_peers(&self, peers: BTreeMap<NodeId, PeerAddress>);
 
-    /// Who was removed from the cluster: they are told so when they come.
+    /// Sets the nodes that were removed from the cluster. They are told so when they connect.
     fn set_removed(&self, _: BTreeSet<NodeId>) {}
 
-    /// There and back to each node to which there is a connection, as far as that is measured here.
+    /// Returns the round-trip time to each connected node, if this transport measures it.
     fn round_trips(&self) -> BTreeMap<NodeId, Duration> {
         BTreeMap::new()
     }
 
-    /// The node goes on as another incarnation.
+    /// Sets the incarnation that this node announces from now on.
     fn set_incarnation(&self, _: u64) {}
 }
 
-/// Where a node is found.
+/// The address and incarnation of a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerAddress {
-    /// `host:port` of its control endpoint.
+    /// `host:port` of the peer's control endpoint.
     pub address: String,
-    /// A process of it that is known to have existed: older ones are not talked to.
+    /// The newest known incarnation. Older ones are refused.
     pub incarnation: u64,
 }
 
-/// Why there is no answer.
+/// The reason that a call failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CallError {
     /// There is no connection: the request was not sent.
     #[error("the node cannot be reached")]
     Unreachable,
-    /// It may have been sent, and nobody knows what came of it.
+    /// The request may have been sent, but its outcome is unknown.
     #[error("the node did not answer in time")]
     TimedOut,
-    /// The answer was no answer.
+    /// The response was invalid.
     #[error("the node sent an unexpected response")]
     BadAnswer,
 }
 
-/// What comes in from other nodes.
+/// A message or event from another node.
 #[derive(Debug)]
 pub enum Incoming {
     /// A request.
     Call {
-        /// Whose.
+        /// The sender.
         from: NodeId,
-        /// What is asked.
+        /// The request's content.
         request: ControlRequest,
-        /// Where the answer goes.
+        /// Receives the response.
         reply: oneshot::Sender<ControlResponse>,
     },
     /// A signal.
     Signal {
-        /// Whose.
+        /// The sender.
         from: NodeId,
-        /// What is told.
+        /// The signal's content.
         signal: Signal,
     },
     /// The lifeline of a process broke without a goodbye.
     Cut {
-        /// Whose.
+        /// The peer that the lifeline led to.
         node: NodeId,
-        /// Which of its processes.
+        /// The incarnation of the peer's process.
         incarnation: u64,
     },
 }
 
-/// The transport of a node that is alone.
+/// The transport of a standalone node.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NullTransport;
 

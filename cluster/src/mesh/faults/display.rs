@@ -1,4 +1,4 @@
-//! Faults as the log shows them.
+//! Formats faults for the log.
 
 use std::fmt;
 
@@ -15,7 +15,7 @@ impl fmt::Display for FaultTarget {
     }
 }
 
-/// Only what has an effect.
+/// Lists only the settings that have an effect.
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut effects = Vec::from_iter(self.partition.then(|| "partition".to_owned()));

@@ -1,79 +1,79 @@
-//! What a bad network does to packets that go one way. Pure: time and seed come from outside, and the same seed gives
-//! the same outcomes.
+//! Emulates one direction of an impaired network link. Pure: the caller supplies the time and the seed, and the same
+//! seed gives the same outcomes.
 
 use std::time::Duration;
 
 use smallvec::SmallVec;
 use weft_proto::time::Now;
 
-/// What is done to packets. All of it may be combined; nothing is done by default.
+/// Impairments applied to packets. They can be combined freely, and the default has no effect.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Fault {
-    /// Nothing passes.
+    /// Drops all packets.
     pub partition: bool,
-    /// The connections that exist are broken, once. New ones may follow at once.
+    /// Breaks existing connections once. New connections may be made immediately.
     pub reset: bool,
-    /// Each packet is late by this.
+    /// Fixed delay added to each packet.
     pub delay: Duration,
-    /// And by up to this more or less, but never so that packets overtake each other: that is `reorder`.
+    /// Maximum variation of the delay in either direction. Unlike `reorder`, it preserves packet order.
     pub jitter: Duration,
-    /// How much a packet's jitter is that of the one before: 0 to 1.
+    /// Correlation between the jitter of consecutive packets, from 0 to 1.
     pub jitter_correlation: f64,
-    /// The part of packets that is lost: 0 to 1.
+    /// Fraction of packets that are lost, from 0 to 1.
     pub loss: f64,
-    /// How much a packet's luck is that of the one before: 0 to 1. The part that is lost stays the same.
+    /// Correlation between the loss of consecutive packets, from 0 to 1. Does not change the overall loss rate.
     pub loss_correlation: f64,
-    /// Loss that comes in bursts.
+    /// Burst loss, applied in addition to `loss`.
     pub bursts: Option<BurstLoss>,
-    /// The part of packets that comes twice.
+    /// Fraction of packets that are duplicated.
     pub duplicate: f64,
-    /// The part of packets that is held back, so that others overtake it.
+    /// Fraction of packets that are held back so that others overtake them.
     pub reorder: f64,
-    /// For how long, at most.
+    /// Maximum time that a reordered packet is held back.
     pub reorder_by: Duration,
-    /// The part of packets in which a bit is turned.
+    /// Fraction of packets that have one bit flipped.
     pub corrupt: f64,
-    /// How much passes.
+    /// Bandwidth limit.
     pub bandwidth: Option<Bandwidth>,
 }
 
-/// Loss after Gilbert and Elliott: a good state and a bad one.
+/// The Gilbert-Elliott loss model, which has a good and a bad state.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct BurstLoss {
-    /// The probability, at each packet, that a bad time begins.
+    /// Per-packet probability of entering the bad state.
     pub begin: f64,
-    /// The probability, at each packet, that it ends: its mean length is one divided by this.
+    /// Per-packet probability of leaving the bad state. The mean burst length is its reciprocal.
     pub end: f64,
-    /// The part of packets that is lost in bad times.
+    /// Fraction of packets that are lost in the bad state.
     pub loss: f64,
 }
 
-/// A slow link with a queue before it.
+/// A rate-limited link with a drop-tail queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bandwidth {
-    /// Bits of UDP payload that pass each second.
+    /// Link rate, counting UDP payload only.
     pub bits_per_second: u64,
-    /// Bytes that wait. What comes when it is full is lost.
+    /// Queue capacity. Packets that arrive while the queue is full are dropped.
     pub queue_bytes: u64,
 }
 
-/// A fault that cannot be.
+/// An invalid fault setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum BadFault {
-    /// A part or probability that is not from 0 to 1.
+    /// A fraction or probability is outside the range 0 to 1.
     #[error("{0} must be from 0 to 1")]
     Chance(&'static str),
-    /// A time that is too long.
+    /// A delay is too long.
     #[error("{0} is longer than {longest} s", longest = DELAY_MAX.as_secs())]
     Delay(&'static str),
-    /// A link on which nothing ever passes; that is a partition.
+    /// The bandwidth is so low that it amounts to a partition.
     #[error("the bandwidth is below 1 kbit/s")]
     Bandwidth,
 }
 
 impl Fault {
-    /// Whether it can be.
+    /// Validates the settings.
     pub fn check(&self) -> Result<(), BadFault> {
         let bursts = self.bursts.unwrap_or(BurstLoss { begin: 0.0, end: 1.0, loss: 0.0 });
         let probabilities = [
@@ -101,15 +101,15 @@ impl Fault {
     }
 }
 
-/// What becomes of a packet: each time that it arrives. Never: it is lost.
+/// The deliveries of one packet: none if it is lost, several if it is duplicated.
 pub type PacketArrivals = SmallVec<[Arrival; 2]>;
 
-/// A packet that arrives.
+/// One delivery of a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Arrival {
-    /// When.
+    /// The delivery time.
     pub at: Now,
-    /// The bit of it that is turned, if one is.
+    /// Index of the flipped bit, if the packet is corrupted.
     pub turned: Option<usize>,
 }
 
@@ -117,27 +117,27 @@ pub struct Arrival {
 #[derive(Clone, Debug)]
 pub struct LinkEmulator {
     rng: SplitMix64,
-    /// The last values of what is correlated.
+    /// Previous random draws, kept for correlated loss and jitter.
     loss_draw: f64,
     shift: f64,
     is_bad: bool,
-    /// When the slow link has sent all that waits.
+    /// When the rate-limited link will have drained its queue.
     free_at: Now,
-    /// The latest arrival of those in order.
+    /// The latest arrival time among in-order packets.
     last: Now,
 }
 
 impl LinkEmulator {
-    /// A link whose outcomes follow from the seed.
+    /// Creates a link whose outcomes are determined by `seed`.
     pub fn new(seed: u64) -> Self {
         let mut rng = SplitMix64(seed);
         let (loss_draw, shift) = (rng.next(), rng.next());
         Self { rng, loss_draw, shift, is_bad: false, free_at: Now::default(), last: Now::default() }
     }
 
-    /// Decides about a packet of so many bytes.
+    /// Decides whether and when a packet of `bytes` bytes arrives.
     pub fn pass(&mut self, fault: &Fault, now: Now, bytes: usize) -> PacketArrivals {
-        // Every packet takes the same draws, so that a seed means the same whatever is switched on.
+        // Every packet consumes the same number of draws, so a seed behaves the same whichever faults are enabled.
         let is_lost = self.loses(fault);
         let [duplicate, reorder, hold, corrupt, bit] = [(); 5].map(|()| self.rng.next());
         if self.rng.next() >= fault.jitter_correlation {
@@ -168,7 +168,8 @@ impl LinkEmulator {
 
     fn loses(&mut self, fault: &Fault) -> bool {
         let (again, fresh, turn, burst) = (self.rng.next(), self.rng.next(), self.rng.next(), self.rng.next());
-        // The last value again, or a new one: so that values stay spread evenly and as many are lost as are to be.
+        // Either reuse the previous draw or take a new one. This keeps the distribution uniform and the loss rate as
+        // configured.
         if again >= fault.loss_correlation {
             self.loss_draw = fresh;
         }
@@ -179,7 +180,7 @@ impl LinkEmulator {
         self.loss_draw < fault.loss || in_burst
     }
 
-    /// When a packet has left the slow link; `None` if there is no place for it.
+    /// Returns when a packet leaves the rate-limited link, or `None` if the queue is full.
     fn send(&mut self, bandwidth: Option<Bandwidth>, now: Now, bytes: usize) -> Option<Now> {
         let Some(Bandwidth { bits_per_second, queue_bytes }) = bandwidth else { return Some(now) };
         let waiting = self.free_at.since(now).as_micros() * u128::from(bits_per_second) / 8_000_000;
@@ -192,12 +193,12 @@ impl LinkEmulator {
     }
 }
 
-/// SplitMix64 (Steele, Lea, Flood 2014). Our own, for a seed must mean the same in every release.
+/// SplitMix64 (Steele, Lea, Flood 2014). Implemented here because a seed must behave the same in every release.
 #[derive(Clone, Debug)]
 struct SplitMix64(u64);
 
 impl SplitMix64 {
-    /// From 0 up to, but not, 1.
+    /// Returns a uniform value in `[0, 1)`.
     fn next(&mut self) -> f64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
@@ -212,7 +213,7 @@ fn micros(time: Duration) -> f64 {
     time.as_micros() as f64
 }
 
-/// Rounded down, never below zero.
+/// Rounds down and clamps to zero.
 fn whole(micros: f64) -> u64 {
     micros.max(0.0) as u64
 }
@@ -221,5 +222,5 @@ fn scale(probability: f64, count: usize) -> usize {
     ((probability * count as f64) as usize).min(count.saturating_sub(1))
 }
 
-/// Longer delays are partitions that cost memory.
+/// A longer delay would act like a partition while also using memory.
 const DELAY_MAX: Duration = Duration::from_secs(30);

@@ -1,4 +1,4 @@
-//! Faults do what they say, in figures, with fixed seeds.
+//! Statistical tests of each fault, with fixed seeds.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use super::link::{Arrival, BadFault, Bandwidth, BurstLoss, Fault, LinkEmulator, 
 
 const COUNT: usize = 100_000;
 
-/// A packet each 100 µs.
+/// Sends one packet every 100 µs.
 fn run(fault: &Fault, seed: u64) -> Vec<(Now, PacketArrivals)> {
     let mut link = LinkEmulator::new(seed);
     let times = (0..COUNT as u64).map(|n| Now::from_micros(1_000_000 + n * 100));
@@ -36,7 +36,7 @@ fn assert_near(value: f64, expected: f64, by: f64) {
 }
 
 #[test]
-fn nothing_is_done_by_default_and_a_partition_lets_nothing_pass() {
+fn default_passes_all_and_partition_drops_all() {
     for (now, arrivals) in run(&Fault::default(), 1) {
         assert_eq!(arrivals.as_slice(), [Arrival { at: now, turned: None }]);
     }
@@ -45,11 +45,11 @@ fn nothing_is_done_by_default_and_a_partition_lets_nothing_pass() {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_fates_and_another_gives_others() {
+fn seed_determines_outcomes() {
     let fault = Fault { loss: 0.1, jitter: Duration::from_millis(5), duplicate: 0.1, ..Fault::default() };
     assert_eq!(run(&fault, 7), run(&fault, 7));
     assert_ne!(run(&fault, 7), run(&fault, 8));
-    // For ever: a seed that is written down in a report is worth something.
+    // This must never change, so that seeds recorded in reports stay reproducible.
     let first: Vec<usize> = run(&fault, 7)[..24].iter().map(|(_, arrivals)| arrivals.len()).collect();
     assert_eq!(first, FIRST_OUTCOMES);
 }
@@ -57,7 +57,7 @@ fn the_same_seed_gives_the_same_fates_and_another_gives_others() {
 const FIRST_OUTCOMES: [usize; 24] = [1, 1, 1, 0, 1, 1, 1, 1, 0, 1, 1, 1, 1, 1, 2, 1, 1, 1, 1, 0, 0, 1, 1, 1];
 
 #[test]
-fn so_much_is_lost_as_is_said_with_and_without_correlation() {
+fn loss_rate_and_correlation_match_settings() {
     for (loss, loss_correlation) in [(0.02, 0.0), (0.2, 0.0), (0.2, 0.5), (0.05, 0.9)] {
         let outcomes = lost(&run(&Fault { loss, loss_correlation, ..Fault::default() }, 3));
         assert_near(part(&outcomes), loss, loss * 0.15);
@@ -67,7 +67,7 @@ fn so_much_is_lost_as_is_said_with_and_without_correlation() {
 }
 
 #[test]
-fn bursts_are_as_long_and_as_often_as_is_said() {
+fn burst_length_and_rate_match_settings() {
     let bursts = BurstLoss { begin: 0.01, end: 0.2, loss: 1.0 };
     let outcomes = lost(&run(&Fault { bursts: Some(bursts), ..Fault::default() }, 4));
     assert_near(part(&outcomes), 0.01 / 0.21, 0.005);
@@ -77,11 +77,11 @@ fn bursts_are_as_long_and_as_often_as_is_said() {
 }
 
 #[test]
-fn delay_and_jitter_are_as_said_and_keep_the_order() {
+fn delay_and_jitter_preserve_order() {
     let (delay, jitter) = (Duration::from_millis(50), Duration::from_millis(10));
     let slow = |fault: &Fault| {
         let mut link = LinkEmulator::new(5);
-        // So slowly that keeping the order changes nothing.
+        // Send slowly enough that order preservation has no effect.
         let times = (1..20_000_u64).map(|n| Now::from_micros(n * 100_000));
         times.map(|now| link.pass(fault, now, 1000)[0].at.since(now).as_micros() as f64).collect::<Vec<f64>>()
     };
@@ -96,7 +96,7 @@ fn delay_and_jitter_are_as_said_and_keep_the_order() {
 }
 
 #[test]
-fn so_many_come_twice_turned_or_late_as_is_said() {
+fn duplicate_corrupt_and_reorder_rates_match() {
     let reorder_by = Duration::from_millis(10);
     let fault = Fault { duplicate: 0.1, corrupt: 0.05, reorder: 0.02, reorder_by, ..Fault::default() };
     let outcomes = run(&fault, 6);
@@ -113,7 +113,7 @@ fn so_many_come_twice_turned_or_late_as_is_said() {
 }
 
 #[test]
-fn so_much_passes_as_the_link_carries_and_no_more_waits_than_its_queue_holds() {
+fn bandwidth_and_queue_are_limited() {
     // 10,000 packets of 1,000 bytes a second are 80 Mbit/s.
     let bandwidth = Some(Bandwidth { bits_per_second: 8_000_000, queue_bytes: 50_000 });
     let outcomes = run(&Fault { bandwidth, ..Fault::default() }, 8);
@@ -121,14 +121,14 @@ fn so_much_passes_as_the_link_carries_and_no_more_waits_than_its_queue_holds() {
     let longest =
         outcomes.iter().flat_map(|(now, arrivals)| arrivals.iter().map(|one| one.at.since(*now))).max().unwrap();
     assert_near(longest.as_micros() as f64, 50_000.0, 1000.0);
-    // What is below passes as it comes.
+    // Traffic below the limit is not queued.
     let bandwidth = Some(Bandwidth { bits_per_second: 100_000_000, queue_bytes: 50_000 });
     let outcomes = run(&Fault { bandwidth, ..Fault::default() }, 8);
     assert!(outcomes.iter().all(|(now, arrivals)| arrivals[0].at.since(*now) == Duration::from_micros(80)));
 }
 
 #[test]
-fn what_cannot_be_is_refused() {
+fn invalid_faults_are_rejected() {
     assert_eq!(Fault::default().check(), Ok(()));
     assert_eq!(Fault { loss: 1.1, ..Fault::default() }.check(), Err(BadFault::Chance("loss")));
     assert_eq!(Fault { corrupt: f64::NAN, ..Fault::default() }.check(), Err(BadFault::Chance("corrupt")));

@@ -1,12 +1,13 @@
-//! Faults, injected where a node meets its sockets: for kernels that cannot do it, for one peer at a time, and with seeds.
+//! Network fault injection at a node's sockets. It needs no kernel support, can target a single peer, and is seeded.
 //!
-//! A [`Fault`] says what happens to packets, a [`LinkEmulator`] decides about each (both pure), and [`Faults`] is the
-//! table of those in force, which all sockets of a node ask. A fault is a lease: it ends by itself, so that nobody is
-//! left with a broken cluster by an experiment whose author has gone home. Where faults are not enabled, none of it is
-//! in the path.
+//! A [`Fault`] describes what happens to packets, and a [`LinkEmulator`] applies it to each one; both are pure.
+//! [`Faults`] is the table of active faults that all of a node's sockets consult. Every fault has a lease and expires
+//! automatically, so an abandoned experiment cannot leave a cluster broken. When fault injection is disabled, none of
+//! this code is on the packet path.
 //!
-//! Sockets of QUIC are wrapped ([`wrap`]). Lifelines are TCP, where packets cannot be touched: a partition keeps them from
-//! being made, and keeps their end from being told until it is lifted; a reset cuts them; other faults do not concern them.
+//! QUIC sockets are wrapped by [`wrap`]. Lifelines use TCP, whose packets cannot be intercepted. A partition stops them
+//! from being established and delays the report of their loss until it is lifted, and a reset cuts them. Other faults
+//! do not affect them.
 
 mod display;
 mod link;
@@ -35,20 +36,20 @@ pub use self::link::{Arrival, BadFault, Bandwidth, BurstLoss, Fault, LinkEmulato
 pub(crate) use self::reset::{reset, with_resets};
 pub use self::socket::wrap;
 
-/// Whose packets are concerned.
+/// Selects the peers that a fault applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FaultTarget {
-    /// Everybody's.
+    /// All peers.
     Everyone,
-    /// A node's, wherever it was found.
+    /// One node, at any of its known addresses.
     Node(NodeId),
-    /// Of all ports of an address.
+    /// All ports of an IP address.
     Host(IpAddr),
-    /// Of one port of an address.
+    /// One IP address and port.
     Socket(SocketAddr),
 }
 
-/// Which way packets go.
+/// The direction of packets, relative to this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FaultDirection {
     /// To this node.
@@ -57,49 +58,49 @@ pub enum FaultDirection {
     Out,
 }
 
-/// A fault that is in force for a while.
+/// A fault that is active for a limited time.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FaultLease {
-    /// Whose packets.
+    /// The affected peers.
     pub target: FaultTarget,
-    /// Those of one way, or of both.
+    /// The affected direction, or `None` for both.
     pub direction: Option<FaultDirection>,
-    /// What happens to them.
+    /// The impairments to apply.
     pub fault: Fault,
-    /// Decides about each, with the peer and the direction.
+    /// Seeds the per-packet decisions, combined with the peer and the direction.
     pub seed: u64,
-    /// When it ends by itself.
+    /// When the fault expires.
     pub until: Now,
-    /// Packets that it has lost, delayed, doubled or damaged, and connections that it has broken.
+    /// Number of packets dropped, delayed, duplicated or corrupted, plus connections reset.
     pub affected: u64,
 }
 
-/// Why a fault cannot be put in force.
+/// An error while adding, replacing or removing a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum FaultRefused {
-    /// It cannot be.
+    /// The fault's settings are invalid.
     #[error(transparent)]
     Bad(#[from] BadFault),
-    /// There are as many as there may be.
+    /// The maximum number of faults is already active.
     #[error("there are {FAULTS_MAX} faults already")]
     TooMany,
-    /// It would last too long.
+    /// The lease is too long.
     #[error("a fault lasts {longest} minutes at most", longest = FAULT_LEASE_MAX.as_secs() / 60)]
     TooLong,
-    /// There is none with this number.
+    /// No fault has this number.
     #[error("there is no such fault")]
     Unknown,
 }
 
-/// The faults in force on this node. Clones are the same table.
+/// The active faults on this node. Clones share the same table.
 #[derive(Clone, Debug)]
 pub struct Faults(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
     clock: Clock,
-    /// So that packets need not look into the table when there is nothing in it.
+    /// Lets the packet path skip the lock while the table is empty.
     is_any: AtomicBool,
     table: Mutex<FaultTable>,
     changed: Notify,
@@ -109,7 +110,7 @@ struct Shared {
 struct FaultTable {
     last: u64,
     leases: BTreeMap<u64, ActiveFault>,
-    /// Where nodes were found.
+    /// The known addresses of each node.
     nodes: BTreeMap<NodeId, Vec<SocketAddr>>,
 }
 
@@ -120,13 +121,13 @@ struct ActiveFault {
 }
 
 impl Faults {
-    /// An empty table.
+    /// Creates an empty table.
     pub fn new(clock: Clock) -> Self {
         let (is_any, table, changed) = (AtomicBool::new(false), Mutex::default(), Notify::new());
         Self(Arc::new(Shared { clock, is_any, table, changed }))
     }
 
-    /// Puts a fault in force, and gives its number.
+    /// Activates a fault and returns its number.
     pub fn add(
         &self,
         target: FaultTarget,
@@ -151,7 +152,7 @@ impl Faults {
         Ok(number)
     }
 
-    /// Puts another fault in the place of one; what it was doing begins anew.
+    /// Replaces a fault and resets its per-link state.
     pub fn replace(
         &self,
         number: u64,
@@ -171,27 +172,27 @@ impl Faults {
         Ok(())
     }
 
-    /// Ends a fault.
+    /// Removes a fault.
     pub fn remove(&self, number: u64) -> Result<(), FaultRefused> {
         self.0.table.lock().leases.remove(&number).ok_or(FaultRefused::Unknown)?;
         self.has_changed();
         Ok(())
     }
 
-    /// Ends all.
+    /// Removes all faults.
     pub fn clear(&self) {
         self.0.table.lock().leases.clear();
         self.has_changed();
     }
 
-    /// Those in force, by their numbers.
+    /// Returns the active faults by number.
     pub fn list(&self) -> BTreeMap<u64, FaultLease> {
         let mut table = self.0.table.lock();
         table.expire(self.0.clock.now());
         table.leases.iter().map(|(number, active)| (*number, active.lease.clone())).collect()
     }
 
-    /// Says where a node was found, for faults that name it.
+    /// Records a node's addresses, for faults that target the node.
     pub fn found(&self, node: NodeId, addresses: impl IntoIterator<Item = SocketAddr>) {
         let mut table = self.0.table.lock();
         let known = table.nodes.entry(node).or_default();
@@ -199,16 +200,16 @@ impl Faults {
             known.retain(|other| *other != address);
             known.push(address);
         }
-        // Each start of a node dials from new ports, so the oldest go.
+        // A node dials from new ports after every restart, so drop the oldest.
         known.drain(..known.len().saturating_sub(NODE_ADDRESSES_MAX));
     }
 
-    /// Whether any fault is in force. Others may have expired: then nothing happens to packets.
+    /// Whether any fault may be active. Can still be true after the last one has expired, which is harmless.
     pub fn is_any(&self) -> bool {
         self.0.is_any.load(Ordering::Relaxed)
     }
 
-    /// Decides about a packet.
+    /// Applies all active faults to a packet.
     pub fn pass(&self, peer: SocketAddr, direction: FaultDirection, bytes: usize) -> PacketArrivals {
         let now = self.0.clock.now();
         let mut table = self.0.table.lock();
@@ -217,12 +218,12 @@ impl Faults {
         table.pass(canonical(peer), direction, bytes, now)
     }
 
-    /// Waits until no partition keeps a node's packets from going this way.
+    /// Waits until no partition blocks a node's packets in this direction.
     pub(super) async fn passable(&self, node: NodeId, direction: FaultDirection) {
         while let Some(until) = self.partitioned_until(node, direction) {
             let left = until.since(self.0.clock.now());
             tokio::select! {
-                () = tokio::time::sleep(left.min(LOOK_AGAIN)) => {}
+                () = tokio::time::sleep(left.min(RECHECK_INTERVAL)) => {}
                 () = self.0.changed.notified() => {}
             }
         }
@@ -285,7 +286,7 @@ impl FaultTable {
         }
     }
 
-    /// Each fault does its part, one after the other.
+    /// Applies each matching fault in turn.
     fn pass(&mut self, peer: SocketAddr, direction: FaultDirection, bytes: usize, now: Now) -> PacketArrivals {
         let mut arrivals = PacketArrivals::from_slice(&[Arrival { at: now, turned: None }]);
         let concerned: Vec<u64> = self
@@ -298,7 +299,7 @@ impl FaultTable {
         for number in concerned {
             let Some(ActiveFault { lease, links }) = self.leases.get_mut(&number) else { continue };
             if !links.contains_key(&(peer, direction)) && links.len() >= FAULT_LINKS_MAX {
-                // Nothing is done to peers beyond the bound, rather than to the memory of the node.
+                // Leave peers beyond the limit unaffected, to keep memory bounded.
                 continue;
             }
             let link = links
@@ -315,24 +316,24 @@ impl FaultTable {
     }
 }
 
-/// Different for each peer and way, and the same in every release (FNV-1a).
+/// Hashes a peer and a direction with FNV-1a, which is stable across releases.
 fn mixed(peer: SocketAddr, direction: FaultDirection) -> u64 {
     let text = format!("{peer}{direction:?}");
     text.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
 }
 
-/// Copies of one packet that go on to the next fault.
+/// Maximum copies of one packet that are passed to the next fault.
 const COPIES_MAX: usize = 8;
-/// A port for each worker of a large machine, and those that listen.
+/// Allows one port per worker on a large machine, plus the listening ports.
 const NODE_ADDRESSES_MAX: usize = 256;
-const LOOK_AGAIN: Duration = Duration::from_millis(500);
+const RECHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_fault_finds_a_node_after_many_restarts_and_counts_what_it_does() {
+    async fn fault_follows_node_across_restarts() {
         let faults = Faults::new(Clock::start());
         let at = |port| SocketAddr::from(([127, 0, 0, 1], port));
         (1..=1000).for_each(|port| faults.found(NodeId(1), [at(port)]));

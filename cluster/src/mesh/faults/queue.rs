@@ -1,4 +1,4 @@
-//! Packets that are not there yet, in the order in which they arrive.
+//! A queue of delayed packets, ordered by delivery time.
 
 use std::collections::BinaryHeap;
 use std::net::{IpAddr, SocketAddr};
@@ -9,17 +9,17 @@ use weft_proto::time::Now;
 use super::link::Arrival;
 use crate::limits::FAULT_QUEUE_BYTES_MAX;
 
-/// A packet and where it goes to or comes from.
+/// A packet with its source or destination address.
 #[derive(Debug)]
 pub(super) struct Packet {
     pub(super) peer: SocketAddr,
-    /// Of this node.
+    /// The local IP address.
     pub(super) local: Option<IpAddr>,
     pub(super) ecn: Option<EcnCodepoint>,
     pub(super) bytes: Vec<u8>,
 }
 
-/// Holds back packets; bounded in bytes, beyond which they are lost.
+/// Holds back packets until they are due. Packets that exceed the byte limit are dropped.
 #[derive(Debug, Default)]
 pub(super) struct DelayQueue {
     waiting: BinaryHeap<DelayedPacket>,
@@ -49,12 +49,12 @@ impl DelayQueue {
         self.waiting.push(DelayedPacket { at: arrival.at, number: self.number, packet });
     }
 
-    /// When the next one arrives.
+    /// Returns when the next packet is due.
     pub(super) fn next(&self) -> Option<Now> {
         self.waiting.peek().map(|first| first.at)
     }
 
-    /// The next one, if it has arrived.
+    /// Removes the next packet if it is due.
     pub(super) fn pop(&mut self, now: Now) -> Option<Packet> {
         if self.next()? > now {
             return None;
@@ -67,7 +67,7 @@ impl DelayQueue {
 
 impl Ord for DelayedPacket {
     fn cmp(&self, other: &Self) -> std::cmp::Ordering {
-        // The heap gives the greatest first: that is the earliest.
+        // Reversed, so that the max-heap yields the earliest packet first.
         (other.at, other.number).cmp(&(self.at, self.number))
     }
 }
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn packets_come_out_at_their_time_and_those_of_one_time_in_their_order() {
+    fn packets_are_ordered_by_time_then_fifo() {
         let mut queue = DelayQueue::default();
         for (at, byte) in [(30, 3), (10, 1), (20, 2), (10, 4)] {
             queue.push(Arrival { at: Now::from_micros(at), turned: None }, packet(byte, 1));
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn no_more_waits_than_may() {
+    fn queue_size_is_bounded() {
         let mut queue = DelayQueue::default();
         for _ in 0..20_000 {
             queue.push(Arrival { at: Now::from_micros(1), turned: None }, packet(0, 1200));

@@ -1,4 +1,4 @@
-//! Resets: connections that break at once, as when a firewall between two nodes forgets them.
+//! Resets: connections that break abruptly, as when a firewall between two nodes drops their state.
 
 use std::future::pending;
 use std::pin::pin;
@@ -8,7 +8,7 @@ use weft_proto::wire::entry::NodeId;
 
 use super::{FaultTable, FaultTarget, Faults};
 
-/// Waits for the next reset of the connections to a node. Never ready where faults are not enabled.
+/// Waits for the next reset of the connections to a node. Never completes if fault injection is disabled.
 pub(crate) async fn reset(faults: Option<&Faults>, node: NodeId) {
     let Some(Faults(shared)) = faults else { return pending().await };
     let known = shared.table.lock().last;
@@ -21,7 +21,7 @@ pub(crate) async fn reset(faults: Option<&Faults>, node: NodeId) {
     }
 }
 
-/// Runs what serves a connection to its end, and closes the connection under it if a reset comes.
+/// Runs `serving` to completion, and closes its connection if a reset is injected.
 pub(crate) async fn with_resets<T>(
     faults: Option<&Faults>,
     node: NodeId,
@@ -37,7 +37,7 @@ pub(crate) async fn with_resets<T>(
 }
 
 impl FaultTable {
-    /// Whether a fault after number `known` resets this node's connections. It counts one.
+    /// Whether a fault newer than `known` resets the connections to `node`. If so, increments its `affected` count.
     fn take_reset(&mut self, node: NodeId, known: u64) -> bool {
         let addresses = self.nodes.get(&node).map_or(&[][..], Vec::as_slice);
         let means = |target| target == FaultTarget::Node(node) || addresses.iter().any(|at| self.concerns(target, *at));
@@ -49,5 +49,5 @@ impl FaultTable {
     }
 }
 
-/// A close code that means nothing to the peer.
+/// A close code that the peer does not recognize.
 const RESET: u32 = 0xfa17;

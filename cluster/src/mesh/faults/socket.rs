@@ -1,4 +1,4 @@
-//! A UDP socket of QUIC on which faults are injected.
+//! A UDP socket wrapper for QUIC that injects faults.
 
 use std::fmt;
 use std::io::{self, IoSliceMut};
@@ -17,8 +17,8 @@ use tokio::time::{Sleep, sleep_until};
 use super::queue::{DelayQueue, Packet};
 use super::{FaultDirection, Faults};
 
-/// Puts faults between a socket and the endpoint that uses it. To be called on the endpoint's runtime, where a task is
-/// started that sends what is late; it ends with the socket.
+/// Inserts fault injection between a socket and its endpoint. Must be called on the endpoint's runtime: it spawns a
+/// task that sends delayed packets until the socket is dropped.
 pub fn wrap(inner: Arc<dyn AsyncUdpSocket>, faults: Faults) -> Arc<dyn AsyncUdpSocket> {
     let late = Arc::new(DelayedSends {
         inner: inner.clone(),
@@ -39,7 +39,7 @@ struct FaultySocket {
     received: Mutex<DelayedReceives>,
 }
 
-/// What is to be sent later.
+/// Outgoing packets that are being delayed.
 struct DelayedSends {
     inner: Arc<dyn AsyncUdpSocket>,
     faults: Faults,
@@ -48,7 +48,7 @@ struct DelayedSends {
     is_over: AtomicBool,
 }
 
-/// What has come and is to be seen later.
+/// Incoming packets that are being delayed.
 struct DelayedReceives {
     queue: DelayQueue,
     timer: Option<Pin<Box<Sleep>>>,
@@ -122,18 +122,18 @@ impl AsyncUdpSocket for FaultySocket {
     }
 
     fn max_transmit_segments(&self) -> usize {
-        // Or one outcome would befall a whole batch; asked anew for each.
+        // Disable batching, or one outcome would apply to a whole batch. quinn calls this for every batch.
         if self.faults.is_any() { 1 } else { self.inner.max_transmit_segments() }
     }
 
     fn max_receive_segments(&self) -> usize {
-        // Asked once, for the size of buffers. Batches are taken apart here.
+        // quinn calls this once, to size its buffers. Received batches are split up in `take`.
         self.inner.max_receive_segments()
     }
 }
 
 impl DelayedReceives {
-    /// Decides about packets that have just come.
+    /// Applies the faults to newly received packets and queues them.
     fn take(&mut self, faults: &Faults, buffers: &[IoSliceMut<'_>], meta: &[RecvMeta]) {
         for (buffer, meta) in buffers.iter().zip(meta) {
             let batch = buffer.get(..meta.len).unwrap_or_default();
@@ -146,7 +146,7 @@ impl DelayedReceives {
         }
     }
 
-    /// Hands out those whose time has come.
+    /// Copies the packets that are due into `buffers` and returns their count.
     fn arrived(&mut self, faults: &Faults, buffers: &mut [IoSliceMut<'_>], meta: &mut [RecvMeta]) -> usize {
         let now = faults.clock().now();
         let mut count = 0;
@@ -163,7 +163,7 @@ impl DelayedReceives {
         count
     }
 
-    /// Ready when the next one's time has come.
+    /// Ready when the next packet is due.
     fn poll_timer(&mut self, faults: &Faults, context: &mut Context<'_>) -> Poll<()> {
         let Some(next) = self.queue.next() else { return Poll::Pending };
         let at = faults.clock().instant(next).into();
@@ -175,7 +175,7 @@ impl DelayedReceives {
     }
 }
 
-/// Sends what is late, when its time has come.
+/// Sends delayed packets as they become due.
 async fn send_late(late: Arc<DelayedSends>) {
     let clock = late.faults.clock();
     while !late.is_over.load(Ordering::Relaxed) {
@@ -216,7 +216,7 @@ impl DelayedSends {
                         return;
                     }
                 }
-                // What cannot be sent is lost, as it is on a network.
+                // Treat a failed send as packet loss.
                 Ok(()) | Err(_) => return,
             }
         }

@@ -1,4 +1,4 @@
-//! Real connections over bad networks.
+//! Tests real connections over impaired networks.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -8,7 +8,7 @@ use weft_proto::wire::control::{ControlRequest, ControlResponse, ProposeResponse
 use weft_proto::wire::control::{Goodbye, Heartbeat};
 use weft_proto::wire::entry::Entry;
 
-use super::{LONGEST, MeshNode, authority, introduce, until};
+use super::{MeshNode, TIMEOUT, authority, introduce, until};
 use crate::clock::Clock;
 use crate::identity::Authority;
 use crate::mesh::faults::{Bandwidth, Fault, FaultDirection, FaultTarget, Faults};
@@ -30,7 +30,7 @@ const PARTITION: Fault = Fault {
     bandwidth: None,
 };
 
-/// A pair, of which the first has the faults.
+/// Starts a connected pair, with fault injection on the first node.
 async fn pair(authority: &Authority) -> (MeshNode, MeshNode, Faults) {
     let faults = Faults::new(Clock::start());
     let any = SocketAddr::from(([127, 0, 0, 1], 0));
@@ -44,7 +44,7 @@ async fn pair(authority: &Authority) -> (MeshNode, MeshNode, Faults) {
 async fn send_documents(a: &MeshNode, b: &MeshNode, count: usize) {
     let document = "x".repeat(1 << 20);
     let propose = || ControlRequest::Propose(Entry::Configure { expected: 0, document: document.clone() });
-    let answers = join_all((0..count).map(|_| a.mesh.call(b.id, propose(), LONGEST))).await;
+    let answers = join_all((0..count).map(|_| a.mesh.call(b.id, propose(), TIMEOUT))).await;
     assert!(
         answers.iter().all(|one| *one == Ok(ControlResponse::Proposed(ProposeResponse::NotLeader(None)))),
         "{answers:?}"
@@ -52,7 +52,7 @@ async fn send_documents(a: &MeshNode, b: &MeshNode, count: usize) {
 }
 
 #[tokio::test]
-async fn streams_arrive_whole_over_a_network_that_loses_doubles_turns_and_mixes() {
+async fn calls_survive_impaired_network() {
     let (a, b, faults) = pair(&authority()).await;
     let b = super::traffic::echoing(b);
     let ms = Duration::from_millis;
@@ -66,22 +66,22 @@ async fn streams_arrive_whole_over_a_network_that_loses_doubles_turns_and_mixes(
         jitter: ms(2),
         ..Fault::default()
     };
-    faults.add(FaultTarget::Node(b.id), None, bad, 1, LONGEST).unwrap();
+    faults.add(FaultTarget::Node(b.id), None, bad, 1, TIMEOUT).unwrap();
     let start = Instant::now();
     send_documents(&a, &b, 1).await;
-    assert!(start.elapsed() > ms(12), "two ways of 3 ms, twice at least: {:?}", start.elapsed());
+    assert!(start.elapsed() > ms(12), "expected two round trips of 6 ms: {:?}", start.elapsed());
     let link = a.mesh.peers()[0].link.clone().unwrap();
-    assert!(link.packets.1 * 10 > link.packets.0, "a fifth was to be lost: {link:?}");
+    assert!(link.packets.1 * 10 > link.packets.0, "expected about 20 % loss: {link:?}");
     assert_eq!((a.mesh.counts().links, b.mesh.counts().links), (1, 1));
 }
 
 #[tokio::test]
-async fn a_slow_link_takes_its_time() {
+async fn bandwidth_limit_slows_transfer() {
     let (a, b, faults) = pair(&authority()).await;
     let b = super::traffic::echoing(b);
     let bandwidth = Some(Bandwidth { bits_per_second: 16_000_000, queue_bytes: 100_000 });
     faults
-        .add(FaultTarget::Everyone, Some(FaultDirection::Out), Fault { bandwidth, ..Fault::default() }, 1, LONGEST)
+        .add(FaultTarget::Everyone, Some(FaultDirection::Out), Fault { bandwidth, ..Fault::default() }, 1, TIMEOUT)
         .unwrap();
     let start = Instant::now();
     send_documents(&a, &b, 1).await;
@@ -93,9 +93,9 @@ fn heartbeat(number: u64) -> Signal {
 }
 
 #[tokio::test]
-async fn a_one_way_partition_is_silence_and_ends_with_its_lease() {
+async fn one_way_partition_expires_with_lease() {
     let (mut a, mut b, faults) = pair(&authority()).await;
-    // Long enough for all that is seen of it, on a busy machine too.
+    // Long enough for all checks below, even on a busy machine.
     faults.add(FaultTarget::Node(b.id), Some(FaultDirection::Out), PARTITION, 1, Duration::from_secs(15)).unwrap();
     a.mesh.signal(b.id, heartbeat(1));
     b.mesh.signal(a.id, heartbeat(2));
@@ -103,15 +103,15 @@ async fn a_one_way_partition_is_silence_and_ends_with_its_lease() {
         Incoming::Signal { signal, .. } => Some(signal),
         _ => None,
     });
-    assert_eq!(heard.await, heartbeat(2), "the other way is open");
+    assert_eq!(heard.await, heartbeat(2), "the other direction is open");
     let answer = a.mesh.call(b.id, ControlRequest::ReadIndex(()), Duration::from_millis(300)).await;
     assert_eq!(answer, Err(CallError::TimedOut));
-    assert!(b.output.incoming.try_recv().is_err(), "nothing came");
-    // The other end still hears something, and may not notice before it is over.
-    until("the deaf end notices", || b.mesh.peers()[0].link.is_none()).await;
+    assert!(b.output.incoming.try_recv().is_err(), "nothing arrived");
+    // Only `b` is sure to notice: `a` still receives packets and may not time out before the lease ends.
+    until("the cut-off end disconnects", || b.mesh.peers()[0].link.is_none()).await;
     assert_eq!(faults.list().len(), 1);
     until("connected again", || a.is_linked_with(&b) && b.is_linked_with(&a)).await;
-    assert!(faults.list().is_empty(), "nobody has ended it");
+    assert!(faults.list().is_empty(), "the fault expired by itself");
     for node in [&mut a, &mut b] {
         let told = std::iter::from_fn(|| node.output.incoming.try_recv().ok());
         assert!(!told.into_iter().any(|one| matches!(one, Incoming::Cut { .. })), "no process has died");
@@ -119,11 +119,11 @@ async fn a_one_way_partition_is_silence_and_ends_with_its_lease() {
 }
 
 #[tokio::test]
-async fn a_death_behind_a_partition_is_told_when_it_is_lifted() {
+async fn cut_is_reported_after_partition_lifts() {
     let (mut a, b, faults) = pair(&authority()).await;
-    let number = faults.add(FaultTarget::Node(b.id), None, PARTITION, 1, LONGEST).unwrap();
+    let number = faults.add(FaultTarget::Node(b.id), None, PARTITION, 1, TIMEOUT).unwrap();
     b.kill();
-    until("the kernel has seen it", || !a.mesh.peers()[0].lifeline).await;
+    until("the lifeline is closed", || !a.mesh.peers()[0].lifeline).await;
     tokio::time::sleep(Duration::from_millis(300)).await;
     assert!(a.output.incoming.try_recv().is_err(), "a partition lets nothing through");
     faults.remove(number).unwrap();
@@ -135,13 +135,13 @@ async fn a_death_behind_a_partition_is_told_when_it_is_lifted() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_partitioned_does_not_hinder_the_others() {
+async fn partition_leaves_other_peers_connected() {
     let ours = authority();
     let (a, b, faults) = pair(&ours).await;
     let c = MeshNode::start(&ours, 3);
     introduce([&a, &b, &c]);
     until("connected", || [&a, &b, &c].into_iter().all(|node| node.is_connected_with(2))).await;
-    faults.add(FaultTarget::Socket(b.mesh.address()), None, PARTITION, 1, LONGEST).unwrap();
+    faults.add(FaultTarget::Socket(b.mesh.address()), None, PARTITION, 1, TIMEOUT).unwrap();
     until("noticed", || !a.is_linked_with(&b) && !b.is_linked_with(&a) || a.mesh.peers()[0].link.is_none()).await;
     a.mesh.signal(c.id, Signal::Goodbye(Goodbye { incarnation: 1 }));
     let mut c = c;

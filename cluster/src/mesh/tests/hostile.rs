@@ -1,4 +1,4 @@
-//! Those who should not be talked to.
+//! Tests that invalid and hostile peers are refused.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::mesh::{ConnectionRefusal, Transport as _};
 
 fn identity(authority: &Authority, trusted: &Authority, node: u64, at: WallClock) -> TlsIdentity {
     let leaf = authority.issue(NodeId(node), at).unwrap();
-    // What a stranger shows is its own, whom it trusts is its own affair.
+    // An outsider can present a certificate from one CA while trusting another.
     let shown = TlsIdentity::new(&leaf, authority.certificate().clone()).unwrap();
     shown.trusting(trusted.certificate().clone())
 }
@@ -36,9 +36,12 @@ async fn with_identity(to: &MeshNode, identity: &TlsIdentity) -> Result<Connecti
     connect(to, tls::client(identity, ServerAuth::Dialed, CONTROL_PROTOCOLS).unwrap()).await
 }
 
-/// Waits until a node has closed a connection: this is its reason.
+/// Waits until the node closes a connection, and returns the reason.
 pub(super) async fn closed(connection: &Connection) -> String {
-    tokio::time::timeout(super::LONGEST, connection.closed()).await.expect("it is closed").to_string()
+    tokio::time::timeout(super::TIMEOUT, connection.closed())
+        .await
+        .expect("the connection should be closed")
+        .to_string()
 }
 
 fn hello(node: u64) -> Hello {
@@ -61,19 +64,19 @@ async fn say(connection: &Connection, bytes: &[u8]) -> quinn::SendStream {
 }
 
 #[tokio::test]
-async fn certificates_of_others_and_of_the_past_are_refused_and_the_peers_do_not_notice() {
+async fn foreign_and_expired_certificates_are_refused() {
     let ours = authority();
     let other = authority();
     let (a, b) = pair(&ours).await;
     let long_ago = WallClock::from_unix_micros(now().unix_micros() - 100 * 86_400_000_000);
     for (bad, count) in [(identity(&other, &ours, 2, now()), 1), (identity(&ours, &ours, 2, long_ago), 2)] {
-        // The client sees it late: TLS 1.3 lets it send before the server has looked.
+        // In TLS 1.3, the client completes its handshake before the server has checked its certificate.
         if let Ok(connection) = with_identity(&a, &bad).await {
             closed(&connection).await;
         }
         until("refused", || a.mesh.refusals()[&ConnectionRefusal::Certificate] == count).await;
     }
-    // A client refuses a server just so.
+    // A client likewise refuses a foreign server.
     let stranger = MeshNode::start(&other, 3);
     let fine = identity(&ours, &ours, 2, now());
     assert!(with_identity(&stranger, &fine).await.is_err());
@@ -82,21 +85,21 @@ async fn certificates_of_others_and_of_the_past_are_refused_and_the_peers_do_not
 }
 
 #[tokio::test]
-async fn without_a_certificate_nothing_is_read() {
+async fn missing_certificate_is_refused() {
     let (a, _b) = pair(&authority()).await;
     let mut config = tls::newcomer(a.identity.authority().hash()).unwrap();
     config.alpn_protocols = vec![CONTROL_PROTOCOLS[0].as_bytes().to_vec()];
     let connection = connect(&a, config).await.unwrap();
     assert!(closed(&connection).await.contains("presented no certificate"));
     assert_eq!(a.mesh.refusals()[&ConnectionRefusal::NoCertificate], 1);
-    // Nor with another protocol.
+    // An unknown ALPN protocol is refused too.
     let mut config = tls::newcomer(a.identity.authority().hash()).unwrap();
     config.alpn_protocols = vec![b"h3".to_vec()];
     assert!(connect(&a, config).await.is_err());
 }
 
 #[tokio::test]
-async fn hellos_that_are_wrong_are_refused_with_the_reason() {
+async fn bad_hellos_are_refused_with_reason() {
     let ours = authority();
     let (mut a, _b) = pair(&ours).await;
     let mine = identity(&ours, &ours, 2, now());
@@ -135,7 +138,7 @@ async fn a_hello_that_never_comes_is_not_waited_for() {
     let connection = with_identity(&a, &identity(&ours, &ours, 2, now())).await.unwrap();
     let half = HelloMessage::Hello(hello(2)).encode();
     let _stream = say(&connection, &half[..20]).await;
-    // Something must come, or the connection would end of itself.
+    // Keep sending, or the connection would hit its idle timeout first.
     let alive = async {
         loop {
             tokio::time::sleep(Duration::from_millis(300)).await;
@@ -150,7 +153,7 @@ async fn a_hello_that_never_comes_is_not_waited_for() {
 }
 
 #[tokio::test]
-async fn plain_bytes_are_thrown_away() {
+async fn non_tls_bytes_are_discarded() {
     let ours = authority();
     let (a, b) = pair(&ours).await;
     let udp = UdpSocket::bind("127.0.0.1:0").await.unwrap();
@@ -167,7 +170,7 @@ async fn plain_bytes_are_thrown_away() {
         let _ = tcp.shutdown().await;
         let mut answer = Vec::new();
         let _ = tcp.read_to_end(&mut answer).await;
-        assert!(answer.len() < 100, "an alert at most");
+        assert!(answer.len() < 100, "expected at most a TLS alert");
     }
     until("refused", || a.mesh.refusals()[&ConnectionRefusal::Handshake] >= 3).await;
     assert!(a.is_linked_with(&b) && b.is_linked_with(&a));
@@ -175,7 +178,7 @@ async fn plain_bytes_are_thrown_away() {
 }
 
 #[tokio::test]
-async fn lifelines_are_held_only_with_the_process_that_is_connected() {
+async fn lifeline_requires_connected_process() {
     let ours = authority();
     let (a, b) = pair(&ours).await;
     let dial = async |identity: &TlsIdentity, hello: Hello| {
@@ -194,7 +197,7 @@ async fn lifelines_are_held_only_with_the_process_that_is_connected() {
     dial(&mine, hello(2)).await;
     dial(&mine, Hello { node: NodeId(3), ..lifeline.clone() }).await;
     dial(&identity(&authority(), &ours, 2, now()), lifeline).await;
-    // The last one is refused after its client has seen the server's part.
+    // The last refusal happens after the client has completed its side of the handshake.
     until("refused", || a.mesh.refusals()[&ConnectionRefusal::Certificate] == 2).await;
     let refused = [ConnectionRefusal::SecondProcess, ConnectionRefusal::BadHello, ConnectionRefusal::Certificate]
         .map(|one| a.mesh.refusals()[&one]);
@@ -227,11 +230,11 @@ async fn a_crowd_of_strangers_does_not_keep_members_out() {
 }
 
 #[tokio::test]
-async fn old_keys_count_for_nothing_once_there_are_new_ones() {
+async fn old_ca_is_refused_after_rotation() {
     let (old, new) = (authority(), authority());
     let (a, b) = pair(&old).await;
     let [before, after] = [&old, &new].map(|authority| authority.certificate().clone());
-    // All trust both, then all show what the new one has signed, then nobody trusts the old one.
+    // Rotate in three steps: trust both CAs, present certificates from the new one, then stop trusting the old one.
     for node in [&a, &b] {
         node.identity.trust(before.clone(), std::slice::from_ref(&after)).unwrap();
     }
@@ -240,7 +243,7 @@ async fn old_keys_count_for_nothing_once_there_are_new_ones() {
         node.identity.replace(&new.issue(node.id, now()).unwrap()).unwrap();
     }
     let thief = identity(&old, &new, 2, now());
-    // Who is not there yet with a new certificate is talked to.
+    // A node that still has an old certificate is accepted during the rotation.
     let early = with_identity(&a, &thief).await.unwrap();
     let (mut send, mut receive) = early.open_bi().await.unwrap();
     let ask = Hello { purpose: ConnectionPurpose::Acquaintance, ..hello(2) };
@@ -254,6 +257,6 @@ async fn old_keys_count_for_nothing_once_there_are_new_ones() {
     }
     until("refused", || a.mesh.refusals()[&ConnectionRefusal::Certificate] == 1).await;
     assert!(with_identity(&a, &identity(&new, &new, 2, now())).await.is_ok());
-    assert!(a.is_linked_with(&b) && b.is_linked_with(&a), "connections that stand are not touched");
+    assert!(a.is_linked_with(&b) && b.is_linked_with(&a), "existing connections are unaffected");
     assert_eq!((a.mesh.counts().links, b.mesh.counts().links), (1, 1));
 }

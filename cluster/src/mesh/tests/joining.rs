@@ -1,4 +1,4 @@
-//! Nodes that have no certificate yet.
+//! Tests joining by nodes that have no certificate yet.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -36,7 +36,7 @@ impl Drop for MockJoinServer {
     }
 }
 
-/// Lets in who has the right secret, once.
+/// Starts a server that admits the first request with the right secret.
 fn join_server(node: &mut MeshNode, authority: Authority, mut secret: Option<TokenSecret>) -> MockJoinServer {
     let (_, nothing) = mpsc::channel(1);
     let mut joins = std::mem::replace(&mut node.output.joins, nothing);
@@ -73,12 +73,12 @@ fn facts() -> MemberInfo {
 }
 
 fn token_of(node: &MeshNode) -> Token {
-    // The first address leads nowhere, as that of a node that is down.
+    // The first address is unreachable, like a node that is down.
     draw_token(&node.identity.authority(), vec!["127.0.0.1:1".into(), node.mesh.address().to_string()])
 }
 
 #[tokio::test]
-async fn a_token_lets_one_node_in_which_then_belongs_to_all() {
+async fn token_admits_one_node() {
     let ours = authority();
     let (mut a, b) = pair(&ours).await;
     let token = token_of(&a);
@@ -102,7 +102,7 @@ async fn a_token_lets_one_node_in_which_then_belongs_to_all() {
 }
 
 #[tokio::test]
-async fn a_cluster_that_the_token_does_not_name_is_not_joined() {
+async fn join_fails_for_wrong_or_unreachable_cluster() {
     let ours = authority();
     let (a, _b) = pair(&ours).await;
     let token = draw_token(authority().certificate(), vec![a.mesh.address().to_string()]);
@@ -112,7 +112,7 @@ async fn a_cluster_that_the_token_does_not_name_is_not_joined() {
 }
 
 #[tokio::test]
-async fn nobody_who_decides_is_said_so() {
+async fn join_without_handler_is_refused() {
     let ours = authority();
     let (mut a, _b) = pair(&ours).await;
     a.output.joins.close();
@@ -121,7 +121,7 @@ async fn nobody_who_decides_is_said_so() {
 }
 
 #[tokio::test]
-async fn what_is_no_join_request_is_cut_and_counted() {
+async fn malformed_join_requests_are_refused() {
     let ours = authority();
     let (a, _b) = pair(&ours).await;
     let newcomer = || tls::newcomer(a.identity.authority().hash()).unwrap();
@@ -141,26 +141,26 @@ async fn what_is_no_join_request_is_cut_and_counted() {
         let _ = send.finish();
         assert!(closed(&connection).await.contains("malformed request"));
         assert_eq!(a.mesh.refusals()[&ConnectionRefusal::BadRequest], number as u64 + 1);
-        // It may not open a second stream, nor send what is not asked for.
+        // The client cannot open any further streams.
         assert!(connection.open_uni().await.is_err());
     }
 }
 
 #[tokio::test]
-async fn a_thousand_join_requests_a_second_are_refused_and_members_do_not_notice() {
+async fn join_flood_does_not_affect_members() {
     const CALL_MAX: Duration = Duration::from_secs(2);
-    // The crowd is on this machine, too, and may take all of it for a while: then once more.
+    // The flood runs on this machine too and may saturate it for a while, so allow retries.
     let mut slowest = Duration::MAX;
     for _ in 0..3 {
         if slowest >= CALL_MAX {
-            slowest = slowest.min(slowest_call_in_a_crowd().await);
+            slowest = slowest.min(slowest_call_during_flood().await);
         }
     }
     assert!(slowest < CALL_MAX, "a call took {slowest:?}");
 }
 
-/// How long a member's call takes at most while a thousand wish to join.
-async fn slowest_call_in_a_crowd() -> Duration {
+/// Returns the latency of a member's slowest call during a flood of a thousand join requests.
+async fn slowest_call_during_flood() -> Duration {
     let ours = authority();
     let (mut a, b) = pair(&ours).await;
     let token = Token { addresses: vec![a.mesh.address().to_string()], ..token_of(&a) };
@@ -184,10 +184,10 @@ async fn slowest_call_in_a_crowd() -> Duration {
         slowest
     };
     let (errors, slowest) = tokio::join!(crowd, calls);
-    // A clock that is read a little later has two more at most.
+    // Allow two extra requests for the imprecision of the elapsed time.
     let heard_max = JOINS_PER_ADDRESS_BURST + JOINS_PER_SECOND * start.elapsed().as_secs_f64() + 2.0;
     let heard = errors.iter().filter(|error| **error == JoinError::Refused(JoinRefusal::BadToken)).count();
-    assert!(heard as f64 <= heard_max, "{heard} were heard, not {heard_max}");
+    assert!(heard as f64 <= heard_max, "{heard} requests handled, limit {heard_max}");
     assert_eq!(join_server.asked(), heard as u64);
     assert!(a.mesh.refusals()[&ConnectionRefusal::TooMany] > 100, "{:?}", a.mesh.refusals());
     assert!(a.is_linked_with(&b) && b.is_linked_with(&a));

@@ -1,4 +1,4 @@
-//! Meshes on the loopback, each on a thread and a runtime of its own, as in a node.
+//! Tests meshes over loopback. Each has its own thread and runtime, as in a real node.
 
 mod faulty;
 mod hostile;
@@ -61,7 +61,7 @@ impl MeshNode {
         (self.id, PeerAddress { address: self.mesh.address().to_string(), incarnation: self.incarnation })
     }
 
-    /// Ends as a killed process does: without a word. Its address.
+    /// Stops abruptly, like a killed process. Returns the node's address.
     fn kill(mut self) -> SocketAddr {
         self.stop.take().unwrap().send(()).unwrap();
         self.thread.take().unwrap().join().unwrap();
@@ -78,17 +78,17 @@ impl MeshNode {
         self.mesh.peers().iter().any(|peer| peer.node == other.id && peer.link.is_some() && peer.lifeline)
     }
 
-    /// The next thing that comes in and is wanted.
+    /// Waits for the next incoming message that `wanted` accepts.
     async fn next<T>(&mut self, mut wanted: impl FnMut(Incoming) -> Option<T>) -> T {
         let found = async {
             loop {
-                let incoming = self.output.incoming.recv().await.expect("the mesh runs");
+                let incoming = self.output.incoming.recv().await.expect("the mesh should be running");
                 if let Some(found) = wanted(incoming) {
                     return found;
                 }
             }
         };
-        tokio::time::timeout(LONGEST, found).await.expect("it comes in time")
+        tokio::time::timeout(TIMEOUT, found).await.expect("timed out waiting for a message")
     }
 }
 
@@ -122,22 +122,22 @@ fn now() -> WallClock {
     WallClock::from_unix_micros(i64::try_from(since.as_micros()).unwrap())
 }
 
-/// Tells every node of all others.
+/// Makes all the nodes peers of each other.
 fn introduce<'a>(nodes: impl IntoIterator<Item = &'a MeshNode> + Clone) {
     let all: BTreeMap<NodeId, PeerAddress> = nodes.clone().into_iter().map(MeshNode::peer).collect();
     nodes.into_iter().for_each(|node| node.mesh.set_peers(all.clone()));
 }
 
-/// Waits for a state.
-async fn until(what: &str, is_so: impl Fn() -> bool) {
+/// Polls until a condition holds.
+async fn until(what: &str, condition: impl Fn() -> bool) {
     let start = Instant::now();
-    while !is_so() {
-        assert!(start.elapsed() < LONGEST, "still not: {what}");
+    while !condition() {
+        assert!(start.elapsed() < TIMEOUT, "timed out waiting for: {what}");
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
 }
 
-/// A pair that is connected.
+/// Starts two nodes and waits until they are connected.
 async fn pair(authority: &Authority) -> (MeshNode, MeshNode) {
     let (a, b) = (MeshNode::start(authority, 1), MeshNode::start(authority, 2));
     introduce([&a, &b]);
@@ -145,4 +145,4 @@ async fn pair(authority: &Authority) -> (MeshNode, MeshNode) {
     (a, b)
 }
 
-const LONGEST: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);

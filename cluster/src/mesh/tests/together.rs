@@ -1,4 +1,4 @@
-//! Nodes that come, go and come again.
+//! Tests nodes that connect, leave and restart.
 
 use std::time::{Duration, Instant};
 
@@ -7,13 +7,13 @@ use weft_proto::wire::control::Signal;
 use super::{MeshNode, authority, introduce, pair, until};
 use crate::mesh::{ConnectionRefusal, IDLE_MILLIS, Incoming, MeshAlert, Transport as _};
 
-/// A connection of which nothing is heard for so long is given up.
+/// The idle timeout of a control connection.
 const IDLE: Duration = Duration::from_millis(IDLE_MILLIS as u64);
 
-const AT_ONCE: Duration = Duration::from_millis(500);
+const DETECTION_MAX: Duration = Duration::from_millis(500);
 
 #[tokio::test]
-async fn two_nodes_that_dial_each_other_at_once_end_with_one_connection_and_never_use_another() {
+async fn simultaneous_dials_yield_one_connection() {
     let authority = authority();
     for _ in 0..20 {
         let (a, b) = pair(&authority).await;
@@ -24,28 +24,28 @@ async fn two_nodes_that_dial_each_other_at_once_end_with_one_connection_and_neve
 }
 
 #[tokio::test]
-async fn five_nodes_in_any_order_end_with_one_connection_and_one_lifeline_a_pair() {
+async fn five_nodes_form_full_mesh() {
     let authority = authority();
     let mut nodes: Vec<MeshNode> = Vec::new();
     for id in [3, 1, 5, 2, 4] {
         nodes.push(MeshNode::start(&authority, id));
-        // Those who were there are told when the next is, as members are.
+        // Existing nodes learn about each new node when it starts, as real members do.
         introduce(&nodes);
     }
     until("all connected", || nodes.iter().all(|node| node.is_connected_with(4))).await;
     tokio::time::sleep(Duration::from_secs(4)).await;
     for node in &nodes {
-        assert!(node.is_connected_with(4), "keep-alives hold what is idle: {:?}", node.mesh.peers());
-        assert_eq!(node.mesh.counts().links, 4, "nothing was ever connected twice");
+        assert!(node.is_connected_with(4), "keep-alives preserve idle links: {:?}", node.mesh.peers());
+        assert_eq!(node.mesh.counts().links, 4, "no peer was connected twice");
     }
 }
 
 #[tokio::test]
-async fn the_death_of_a_process_is_told_at_once_and_its_successor_is_connected() {
+async fn killed_process_is_reported_promptly() {
     let authority = authority();
     let (mut a, mut b) = pair(&authority).await;
     let mut least = Duration::MAX;
-    // A machine that stalls makes one of three slower, not all.
+    // Take the best of three, in case the machine stalls.
     for incarnation in 1..4 {
         let start = Instant::now();
         let address = b.kill();
@@ -62,19 +62,19 @@ async fn the_death_of_a_process_is_told_at_once_and_its_successor_is_connected()
         let is_next = |node: &MeshNode| node.mesh.peers()[0].link.as_ref().is_some_and(|link| link.incarnation == next);
         until("the next process is connected", || is_next(&a) && a.is_connected_with(1) && b.is_connected_with(1))
             .await;
-        if least < AT_ONCE {
+        if least < DETECTION_MAX {
             return;
         }
     }
-    panic!("a death was told after {least:?}");
+    panic!("the cut was only reported after {least:?}");
 }
 
 #[tokio::test]
-async fn a_process_that_starts_again_at_once_takes_the_place_of_the_old_connection() {
+async fn quick_restart_replaces_old_connection() {
     let authority = authority();
     let (a, mut b) = pair(&authority).await;
-    // Nobody tells `a` anything: it must not wait until the old connection is idle for too long. A machine that stalls makes one
-    // of three slower, not all.
+    // `a` is not told about the restart, but must not wait for the old connection's idle timeout. Take the best of
+    // three, in case the machine stalls.
     let mut least = Duration::MAX;
     for incarnation in 2..5 {
         if least < IDLE / 2 {
@@ -90,25 +90,25 @@ async fn a_process_that_starts_again_at_once_takes_the_place_of_the_old_connecti
 }
 
 #[tokio::test]
-async fn a_peer_whose_name_nobody_answers_for_is_found_where_it_was_last() {
+async fn unresolvable_peer_is_dialed_at_last_address() {
     let authority = authority();
     let (a, b) = pair(&authority).await;
     let (mut nameless, node) = (b.peer().1, b.id);
-    // RFC 2606 section 2: nobody has that name.
+    // `.invalid` never resolves (RFC 2606 section 2).
     nameless.address = "b.invalid:1".into();
     a.mesh.set_peers([a.peer(), (node, nameless)].into());
-    // It knows nobody, so that it dials nobody.
+    // The new process has no peers, so it does not dial.
     let b = MeshNode::start_at(&authority, 2, 2, b.kill());
     until("connected", || {
         a.mesh.peers().iter().any(|peer| peer.link.as_ref().is_some_and(|link| link.incarnation == 2))
     })
     .await;
-    // Each end sees it when its own handshake is over.
+    // Each end counts the link when its own handshake completes.
     until("connected at the other end", || b.mesh.counts().links == 1).await;
 }
 
 #[tokio::test]
-async fn an_address_at_which_another_node_is_met_is_nobody_elses() {
+async fn reused_address_is_removed_from_old_node() {
     let authority = authority();
     let (a, b) = pair(&authority).await;
     let (gone, address) = (b.id, b.kill());
@@ -121,58 +121,58 @@ async fn an_address_at_which_another_node_is_met_is_nobody_elses() {
 }
 
 #[tokio::test]
-async fn a_node_that_leaves_says_goodbye_and_is_not_cut() {
+async fn graceful_leave_sends_goodbye() {
     let authority = authority();
     let (mut a, b) = pair(&authority).await;
     b.mesh.leave().await;
     let goodbye = a.next(|incoming| match incoming {
         Incoming::Signal { signal: Signal::Goodbye(goodbye), .. } => Some(goodbye.incarnation),
-        Incoming::Cut { .. } => panic!("it was cut"),
+        Incoming::Cut { .. } => panic!("the lifeline was cut"),
         _ => None,
     });
     assert_eq!(goodbye.await, 1);
     b.kill();
-    until("the lifeline is let go", || !a.mesh.peers()[0].lifeline).await;
+    until("the lifeline is closed", || !a.mesh.peers()[0].lifeline).await;
     let other = a.output.incoming.try_recv();
-    assert!(other.is_err(), "nothing else is told: {other:?}");
+    assert!(other.is_err(), "unexpected message: {other:?}");
 }
 
 #[tokio::test]
-async fn who_is_removed_is_let_go_and_refused() {
+async fn removed_node_is_disconnected_and_refused() {
     let authority = authority();
     let (a, b) = pair(&authority).await;
     a.mesh.set_removed([b.id].into());
     a.mesh.set_peers([a.peer()].into());
     until("refused", || a.mesh.refusals()[&ConnectionRefusal::Removed] > 0).await;
     assert!(a.mesh.peers().is_empty());
-    until("let go", || a.mesh.0.endpoint.open_connections() == 0 && !b.mesh.peers()[0].lifeline).await;
+    until("disconnected", || a.mesh.0.endpoint.open_connections() == 0 && !b.mesh.peers()[0].lifeline).await;
 }
 
 #[tokio::test]
-async fn who_comes_back_after_its_removal_is_told() {
+async fn removed_node_is_alerted_on_reconnect() {
     let authority = authority();
     let (a, mut b) = pair(&authority).await;
     a.mesh.set_removed([b.id].into());
     a.mesh.set_peers([a.peer()].into());
     assert_eq!(b.output.notices.recv().await.unwrap(), MeshAlert::Removed { by: a.id });
-    assert_eq!(b.mesh.counts().links, 1, "never again");
+    assert_eq!(b.mesh.counts().links, 1, "the node must not reconnect");
 }
 
 #[tokio::test]
-async fn who_refuses_a_removed_node_is_not_taken_for_the_removed_one() {
+async fn refusing_removed_node_raises_no_local_alert() {
     let authority = authority();
     let (mut a, b) = (MeshNode::start(&authority, 1), MeshNode::start(&authority, 2));
-    // It has dialled before it reads of the removal, of which the other one has not heard.
+    // `a` still dials `b` although it knows of the removal, and `b` has not learned of it.
     a.mesh.set_removed([b.id].into());
     b.mesh.set_peers([a.peer()].into());
     a.mesh.set_peers([b.peer()].into());
-    until("refused by who dials as well", || a.mesh.refusals()[&ConnectionRefusal::Removed] > 3).await;
+    until("refused when dialing too", || a.mesh.refusals()[&ConnectionRefusal::Removed] > 3).await;
     let told = a.output.notices.try_recv();
     assert!(told.is_err(), "{told:?}");
 }
 
 #[tokio::test]
-async fn a_second_process_with_the_same_id_is_refused_and_both_are_told() {
+async fn duplicate_process_is_refused_and_alerted() {
     let authority = authority();
     let (mut a, _b) = pair(&authority).await;
     let mut twin = MeshNode::start(&authority, 2);
@@ -182,18 +182,18 @@ async fn a_second_process_with_the_same_id_is_refused_and_both_are_told() {
     assert_eq!(a.mesh.counts().links, 1);
 
     let own = MeshNode::start_at(&authority, 1, 3, ([127, 0, 0, 1], 0).into());
-    // It has a peer of another id at that address, and finds itself.
+    // It expects a peer with another id at that address, but finds its own id there.
     own.mesh.set_peers([(super::NodeId(9), a.peer().1)].into());
     let met = own.mesh.acquaint(&a.mesh.address().to_string()).await.unwrap();
     assert_eq!((met.node, met.incarnation), (a.id, 1));
-    assert!(a.output.notices.try_recv().is_err(), "to ask who is there harms nobody");
-    // As a node does that finds its own address among those of a formation.
+    assert!(a.output.notices.try_recv().is_err(), "a probe raises no alert");
+    // A node probes itself when its own address is among the bootstrap peers.
     let myself = a.mesh.acquaint(&a.mesh.address().to_string()).await.unwrap();
     assert_eq!((myself.node, myself.process), (met.node, met.process));
 }
 
 #[tokio::test]
-async fn a_process_that_is_known_to_be_older_is_refused_and_told() {
+async fn older_incarnation_is_refused_and_alerted() {
     let authority = authority();
     let mut b = MeshNode::start(&authority, 2);
     let a = MeshNode::start(&authority, 1);
@@ -207,7 +207,7 @@ async fn a_process_that_is_known_to_be_older_is_refused_and_told() {
 }
 
 #[tokio::test]
-async fn a_node_that_goes_on_as_another_incarnation_is_connected_as_that_one() {
+async fn new_incarnation_reconnects_without_cut() {
     let authority = authority();
     for is_told_first in [false, true] {
         let (mut a, b) = pair(&authority).await;
@@ -222,12 +222,12 @@ async fn a_node_that_goes_on_as_another_incarnation_is_connected_as_that_one() {
         tell(&a);
         let is_second = || a.mesh.peers()[0].link.as_ref().is_some_and(|link| link.incarnation == 2);
         until("connected", || is_second() && a.is_linked_with(&b) && b.is_linked_with(&a)).await;
-        assert!(a.output.incoming.try_recv().is_err(), "nobody has died");
+        assert!(a.output.incoming.try_recv().is_err(), "no process has died");
     }
 }
 
 #[tokio::test]
-async fn certificates_are_renewed_while_calls_run_and_none_fails() {
+async fn certificate_renewal_does_not_disturb_calls() {
     let authority = authority();
     let (a, b) = pair(&authority).await;
     let b = super::traffic::echoing(b);
@@ -243,22 +243,22 @@ async fn certificates_are_renewed_while_calls_run_and_none_fails() {
     }
     assert!(renewals > 3);
     assert_eq!((a.mesh.counts().links, b.mesh.counts().links), (1, 1));
-    // And the new ones are what a new connection shows.
+    // New connections use the renewed certificates.
     let c = MeshNode::start(&authority, 3);
     introduce([&a, &*b, &c]);
     until("connected", || c.is_connected_with(2)).await;
 }
 
 #[tokio::test]
-async fn a_member_that_has_moved_is_found_where_the_configuration_says() {
+async fn moved_member_is_found_through_seeds() {
     let authority = authority();
     let (a, b) = (MeshNode::start(&authority, 1), MeshNode::start(&authority, 2));
-    // What is agreed is out of date on both sides: where a was, there is nobody, and b's name is nobody's.
+    // Both nodes have an outdated address for the other, which no longer resolves.
     let was = super::PeerAddress { address: "b.invalid:1".into(), incarnation: 0 };
     a.mesh.set_peers([(b.id, was.clone())].into());
     b.mesh.set_peers([(a.id, was)].into());
     a.mesh.discover_from(vec!["nobody.invalid:1".into(), b.mesh.address().to_string()]);
     until("connected", || a.is_linked_with(&b) && b.is_linked_with(&a)).await;
     assert_eq!(a.mesh.address_book().of(b.id), [b.mesh.address()]);
-    assert_eq!(b.mesh.address_book().of(a.id), [a.mesh.address()], "and the other one learns it from that");
+    assert_eq!(b.mesh.address_book().of(a.id), [a.mesh.address()], "learned from the inbound connection");
 }

@@ -10,11 +10,11 @@ use weft_proto::wire::control::{ControlRequest, ControlResponse, Echo, Heartbeat
 use weft_proto::wire::entry::Entry;
 use weft_proto::wire::{WireFrame, WireFrameHead};
 
-use super::{LONGEST, MeshNode, authority, pair, until};
+use super::{MeshNode, TIMEOUT, authority, pair, until};
 use crate::limits::{INCOMING_FOR_SIGNALS, INCOMING_MAX, QUERIES_WAITING_MAX, QUERY_RESPONSE_BYTES_MAX};
 use crate::mesh::{CallError, ConnectionRefusal, Incoming, Transport as _};
 
-/// A node that answers each question for the read index with a running number, and takes proposals.
+/// A node that responds to read index requests with a counter, and to proposals with `NotLeader`.
 pub(super) struct EchoNode {
     node: MeshNode,
     task: JoinHandle<()>,
@@ -57,17 +57,17 @@ fn question() -> ControlRequest {
 
 pub(super) async fn call_many(from: &MeshNode, count: usize) {
     let peer = from.mesh.peers()[0].node;
-    let calls = (0..count).map(|_| from.mesh.call(peer, question(), LONGEST));
+    let calls = (0..count).map(|_| from.mesh.call(peer, question(), TIMEOUT));
     for answer in join_all(calls).await {
         assert!(matches!(answer, Ok(ControlResponse::ReadIndex(_))), "{answer:?}");
     }
 }
 
 #[tokio::test]
-async fn many_calls_are_answered_at_once_and_none_is_mixed_up() {
+async fn concurrent_calls_get_distinct_responses() {
     let (a, b) = pair(&authority()).await;
     let b = echoing(b);
-    let calls = (0..2000).map(|_| a.mesh.call(b.id, question(), LONGEST));
+    let calls = (0..2000).map(|_| a.mesh.call(b.id, question(), TIMEOUT));
     let mut numbers: Vec<u64> = Vec::new();
     for answer in join_all(calls).await {
         let Ok(ControlResponse::ReadIndex(ReadIndex::At(Some(number)))) = answer else { panic!("{answer:?}") };
@@ -78,13 +78,13 @@ async fn many_calls_are_answered_at_once_and_none_is_mixed_up() {
 }
 
 #[tokio::test]
-async fn large_requests_arrive_whole_and_small_ones_do_not_wait_for_them() {
+async fn large_requests_do_not_block_small_ones() {
     let (a, b) = pair(&authority()).await;
     let b = echoing(b);
     let document = "x".repeat(8 << 20);
     let propose = || ControlRequest::Propose(Entry::Configure { expected: 0, document: document.clone() });
-    // Twelve of 8 MB are more than may be held at once.
-    let large = join_all((0..12).map(|_| a.mesh.call(b.id, propose(), LONGEST)));
+    // Twelve requests of 8 MB exceed the memory limit.
+    let large = join_all((0..12).map(|_| a.mesh.call(b.id, propose(), TIMEOUT)));
     let (large, ()) = tokio::join!(large, call_many(&a, 50));
     assert!(
         large.iter().all(|one| *one == Ok(ControlResponse::Proposed(ProposeResponse::NotLeader(None)))),
@@ -93,16 +93,16 @@ async fn large_requests_arrive_whole_and_small_ones_do_not_wait_for_them() {
 }
 
 #[tokio::test]
-async fn what_comes_of_a_call_is_told() {
+async fn call_errors_identify_the_cause() {
     let authority = authority();
     let (a, mut b) = pair(&authority).await;
     let short = Duration::from_millis(100);
     assert_eq!(a.mesh.call(super::NodeId(77), question(), short).await, Err(CallError::Unreachable));
-    // It must be there before it is given up, on a busy machine too.
+    // Long enough for the request to arrive before it times out, even on a busy machine.
     assert_eq!(a.mesh.call(b.id, question(), Duration::from_secs(2)).await, Err(CallError::TimedOut));
-    // The one that was given up is still there; the next one is answered by nobody.
+    // The timed-out call is still queued. Take it, then drop the next call without responding.
     let calls: Vec<Incoming> = vec![b.next(Some).await];
-    let (answer, ()) = tokio::join!(a.mesh.call(b.id, question(), LONGEST), async { drop(b.next(Some).await) });
+    let (answer, ()) = tokio::join!(a.mesh.call(b.id, question(), TIMEOUT), async { drop(b.next(Some).await) });
     assert_eq!(answer, Ok(ControlResponse::Unable(())));
     drop(calls);
     b.kill();
@@ -113,16 +113,16 @@ async fn what_comes_of_a_call_is_told() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_too_slow_is_busy_and_signals_get_through() {
+async fn busy_node_still_receives_signals() {
     let (a, mut b) = pair(&authority()).await;
     let count = INCOMING_MAX - INCOMING_FOR_SIGNALS;
-    // As many as may run at once are never refused: what a node takes in is filled by peers together.
+    // Fill the queue directly, because a single peer cannot make enough concurrent calls to fill it.
     for from in 0..count {
         let (reply, _) = tokio::sync::oneshot::channel();
         let one = Incoming::Call { from: super::NodeId(from as u64), request: question(), reply };
         b.mesh.0.incoming.try_send(one).unwrap();
     }
-    assert_eq!(a.mesh.call(b.id, question(), LONGEST).await, Ok(ControlResponse::Busy(())));
+    assert_eq!(a.mesh.call(b.id, question(), TIMEOUT).await, Ok(ControlResponse::Busy(())));
     let signal = heartbeat(1);
     a.mesh.signal(b.id, signal.clone());
     let found = b.next(|incoming| match incoming {
@@ -138,7 +138,7 @@ fn heartbeat(number: u64) -> Signal {
 }
 
 #[tokio::test]
-async fn what_a_newer_node_says_is_answered_or_skipped_and_what_is_no_message_is_refused() {
+async fn unknown_messages_are_skipped_and_malformed_refused() {
     let (a, mut b) = pair(&authority()).await;
     let connection = a.mesh.0.table.lock().link(b.id).unwrap().connection.clone();
     let ask = |bytes: Vec<u8>| {
@@ -164,14 +164,14 @@ async fn what_a_newer_node_says_is_answered_or_skipped_and_what_is_no_message_is
     assert_eq!(b.mesh.refusals()[&ConnectionRefusal::BadRequest], 8);
     assert_eq!(b.mesh.counts().signals_unknown, 1);
     assert_eq!(b.mesh.counts().calls_unknown, 1);
-    assert_eq!(a.mesh.counts().links, 1, "the connection stands");
+    assert_eq!(a.mesh.counts().links, 1, "the connection stays open");
 }
 
 #[tokio::test]
-async fn queries_go_to_who_takes_them_and_long_answers_come_back() {
+async fn queries_reach_handler_with_limits() {
     let (a, b) = pair(&authority()).await;
-    let ask = |bytes: &[u8]| a.mesh.call(b.id, ControlRequest::Query(bytes.to_vec()), LONGEST);
-    assert_eq!(ask(b"?").await, Ok(ControlResponse::Unable(())), "nobody answers yet");
+    let ask = |bytes: &[u8]| a.mesh.call(b.id, ControlRequest::Query(bytes.to_vec()), TIMEOUT);
+    assert_eq!(ask(b"?").await, Ok(ControlResponse::Unable(())), "no handler is registered yet");
     let mut queries = b.mesh.queries();
     let from = a.id;
     let answering = tokio::spawn(async move {
@@ -199,7 +199,7 @@ async fn queries_go_to_who_takes_them_and_long_answers_come_back() {
     let _ignored = b.mesh.queries();
     let (mesh, to) = (a.mesh.clone(), b.id);
     let waiting = tokio::spawn(async move {
-        let call = |_| mesh.call(to, ControlRequest::Query(vec![]), LONGEST);
+        let call = |_| mesh.call(to, ControlRequest::Query(vec![]), TIMEOUT);
         join_all((0..QUERIES_WAITING_MAX).map(call)).await
     });
     until("the queue to be full", || b.mesh.0.queries.lock().as_ref().is_some_and(|to| to.capacity() == 0)).await;
