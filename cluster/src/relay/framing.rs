@@ -9,11 +9,11 @@ use weft_proto::wire::WireFrame;
 use crate::limits::RELAY_MESSAGE_BYTES_MAX;
 use crate::mesh::{read_body, read_head};
 
-/// The stream has ended, or what comes on it is no frame.
+/// The stream has ended, or its content is not a valid frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct NoFrame;
 
-/// The next frame, which must be whole within `within` once it has begun.
+/// Reads the next frame. Once its header has arrived, the body must follow before the timeout `within` expires.
 pub(super) async fn read(recv: &mut RecvStream, within: Duration) -> Result<WireFrame, NoFrame> {
     let head = read_head(recv, |_| RELAY_MESSAGE_BYTES_MAX).await.ok_or(NoFrame)?;
     timeout(within, read_body(recv, head)).await.ok().flatten().ok_or(NoFrame)

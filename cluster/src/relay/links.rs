@@ -1,4 +1,4 @@
-//! What a shard's connections carry and how the link is, measured once a second: for people, and for
+//! Measures the traffic and link quality of a shard's connections once a second, for the API and for
 //! [`super::shard_assignment`].
 
 use std::collections::HashMap;
@@ -12,37 +12,37 @@ use super::sender::RelaySender;
 use super::shard::Shard;
 use crate::metrics::METRICS;
 
-/// A connection over which paths go, as it was in the last second.
+/// Statistics of a relay connection over the last second.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct RelayLink {
-    /// With which node.
+    /// The node at the other end.
     pub node: NodeId,
-    /// The number of the worker whose it is.
+    /// The index of the worker that owns the connection.
     pub worker: usize,
-    /// Which way paths go.
+    /// The direction in which media flows.
     pub way: LinkDirection,
-    /// There and back, as QUIC estimates it.
+    /// QUIC's estimate of the round-trip time.
     pub round_trip: Duration,
-    /// Bits of UDP payload that were sent in a second.
+    /// UDP payload sent, in bits per second.
     pub sent_bits: u64,
-    /// And received.
+    /// UDP payload received, in bits per second.
     pub received_bits: u64,
-    /// Packets that were sent in that second.
+    /// Packets sent in the last second.
     pub packets: u64,
-    /// Packets that were found to be lost in it.
+    /// Packets declared lost in the last second.
     pub lost: u64,
-    /// Bytes that may be on their way at a time.
+    /// The congestion window in bytes.
     pub window: u64,
-    /// Bytes of the largest packet that the link is known to carry that far; known where much is sent, as by a parent.
+    /// The path MTU discovered so far, in bytes. Only meaningful on the side that sends the media (the parent).
     pub packet_bytes: u16,
-    /// Tracks whose next unit waits for a place in the connection.
+    /// Number of tracks whose next unit is waiting for space in the connection.
     pub waiting: usize,
-    /// For how long the one that has waited longest has done so.
+    /// The longest current wait among those tracks.
     pub longest_wait: Duration,
 }
 
-/// Which way paths go over a connection.
+/// The direction of media on a relay connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LinkDirection {
     /// From the other node to this one.
@@ -51,7 +51,7 @@ pub enum LinkDirection {
     To,
 }
 
-/// Connections with children, kept for as long as they last.
+/// A shard's open connections to its children.
 #[derive(Default)]
 pub(super) struct Children {
     next: u64,
@@ -70,24 +70,24 @@ impl Children {
     }
 }
 
-/// The counters of a second ago, by the connection's address in memory, which QUIC gives to no other one meanwhile.
+/// The previous second's counters, keyed by the connection's `stable_id`, which is unique while it is open.
 type PreviousCounters = HashMap<usize, ConnectionStats>;
 
-/// Measures once a second, for as long as the shard is there.
+/// Measures once a second for the lifetime of the shard.
 pub(super) async fn measure(shard: Rc<Shard>) {
     let mut before = PreviousCounters::new();
     loop {
-        tokio::time::sleep(EVERY).await;
+        tokio::time::sleep(INTERVAL).await;
         let mut now = PreviousCounters::new();
         let mut links = Vec::new();
         for (node, peer) in shard.peers.borrow().iter() {
             if let Some(connection) = peer.connection() {
-                let link = look(&shard, (*node, connection, None), &before, &mut now);
+                let link = measure_link(&shard, (*node, connection, None), &before, &mut now);
                 links.push(link);
             }
         }
         for (node, connection, sender) in shard.children.borrow().all.values() {
-            let link = look(&shard, (*node, connection, Some(sender)), &before, &mut now);
+            let link = measure_link(&shard, (*node, connection, Some(sender)), &before, &mut now);
             links.push(link);
         }
         before = now;
@@ -95,7 +95,7 @@ pub(super) async fn measure(shard: Rc<Shard>) {
     }
 }
 
-fn look(
+fn measure_link(
     shard: &Shard,
     (node, connection, sender): (NodeId, &Connection, Option<&Rc<RelaySender>>),
     before: &PreviousCounters,
@@ -109,7 +109,7 @@ fn look(
     METRICS.relay_received_bytes.inc_by(stats.udp_rx.bytes.saturating_sub(old.udp_rx.bytes));
     METRICS.relay_sent_packets.inc_by(stats.path.sent_packets.saturating_sub(old.path.sent_packets));
     METRICS.relay_lost_packets.inc_by(stats.path.lost_packets.saturating_sub(old.path.lost_packets));
-    let bits = |now: u64, old: u64| now.saturating_sub(old) * 8 / EVERY.as_secs();
+    let bits = |now: u64, old: u64| now.saturating_sub(old) * 8 / INTERVAL.as_secs();
     let (waiting, longest_wait) = sender.map(|sender| sender.waiting()).unwrap_or_default();
     RelayLink {
         node,
@@ -127,5 +127,5 @@ fn look(
     }
 }
 
-/// Short enough to see a link become narrow, long enough for many packets.
-const EVERY: Duration = Duration::from_secs(1);
+/// Short enough to notice a drop in bandwidth, and long enough to cover many packets.
+const INTERVAL: Duration = Duration::from_secs(1);

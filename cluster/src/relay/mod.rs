@@ -1,10 +1,10 @@
-//! Relays: a path that lives on another node, carried here once for all who read it here.
+//! Relays copy a path from another node to this one, once for all local readers.
 //!
-//! A relay is a reader at one end ([`parent`]) and a publisher at the other ([`upstream`]). Its log is a copy of the owner's,
-//! with the same positions, times and marks, and whoever reads it does not notice that it is one.
+//! A relay is a reader at one end ([`parent`]) and a publisher at the other ([`upstream`]). Its log is a copy of the
+//! owner's, with the same positions, timestamps and marks, so readers cannot tell the difference.
 //!
-//! All of it runs on the workers: each has a [`shard`] with sockets of its own, and a path belongs to one shard of the node
-//! that takes it: which one, [`shard_assignment`] says.
+//! Relays run on the workers. Each worker has a [`shard`] with its own sockets, and [`shard_assignment`] assigns each
+//! path to one shard of the receiving node.
 
 mod congestion;
 mod dns_cache;
@@ -59,22 +59,22 @@ pub use self::request::RequestHandler;
 pub use self::shard::RelaySocket;
 pub use self::upstream::RELAY_KIND;
 
-/// What relays are made of.
+/// Configuration for [`Relays::new`].
 #[derive(Clone)]
 pub struct RelayConfig {
-    /// Who the node is.
+    /// This node's id.
     pub me: NodeId,
-    /// Its certificate.
+    /// This node's certificate and trusted CAs.
     pub identity: TlsIdentity,
-    /// What is agreed.
+    /// The cluster's replicated state.
     pub state: SharedState,
     /// The node's clock.
     pub clock: Clock,
-    /// A group that is older than this is given up as soon as there is a newer one.
+    /// A group older than this is dropped as soon as a newer one exists.
     pub latency_max: Duration,
-    /// The faults that are injected into the sockets; none where that is not enabled.
+    /// The faults to inject into the sockets, or `None` if fault injection is disabled.
     pub faults: Option<Faults>,
-    /// Where other nodes are, besides what is agreed.
+    /// Known peer addresses, in addition to those in the replicated state.
     pub address_book: AddressBook,
 }
 
@@ -90,22 +90,23 @@ struct Shared {
     latency_max: Duration,
     faults: Option<Faults>,
     registry: OnceLock<Weak<RegistryHandle>>,
-    /// Who knows what other nodes ask.
+    /// Handlers for requests from other nodes.
     answers: Mutex<Vec<Arc<dyn RequestHandler>>>,
     shards: Mutex<Shards>,
-    /// Where nodes were found.
+    /// Resolved addresses of other nodes.
     names: DnsCache,
-    /// From whom nothing can be taken.
+    /// Nodes whose relays cannot be reached.
     unreachable_nodes: UnreachableNodes,
-    /// What is known of all shards' connections.
+    /// The latest statistics of all shards' connections.
     links: Mutex<Vec<RelayLink>>,
-    /// Through whom paths come here, the owner first.
+    /// The upstream nodes of each relayed path, starting with the owner.
     above: Mutex<HashMap<PathName, Vec<NodeId>>>,
-    /// Nodes that this one does not see well, and how often these have changed.
+    /// Nodes that this node suspects, and a counter of changes to the set.
     unseen: Mutex<(BTreeSet<NodeId>, u64)>,
 }
 
-/// The shards, and what each carries. One lock for both: a path's jobs come to its shard in the order of their decisions.
+/// The shards' job queues and path assignments. They share one lock, so that a path's jobs reach its shard in the order
+/// in which they were decided.
 #[derive(Default)]
 struct Shards {
     jobs: Vec<UnboundedSender<Job>>,
@@ -115,13 +116,13 @@ struct Shards {
 impl Shards {
     fn tell(&self, shard: Option<usize>, job: Job) {
         if let Some(jobs) = shard.and_then(|shard| self.jobs.get(shard)) {
-            // A worker that is gone carries nothing: the node is ending.
+            // Only fails if the worker is gone, which means that the node is shutting down.
             let _ = jobs.send(job);
         }
     }
 }
 
-/// The route by which a path comes.
+/// The parent and epoch from which a path is relayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Route {
     parent: NodeId,
@@ -129,7 +130,7 @@ struct Route {
 }
 
 impl Relays {
-    /// Relays without sockets: [`Self::open`] gives them some.
+    /// Creates the relays without any sockets. Add them with [`Self::open`].
     pub fn new(config: RelayConfig) -> Self {
         let RelayConfig { me, identity, state, clock, latency_max, faults, address_book } = config;
         Self(Arc::new(Shared {
@@ -150,12 +151,12 @@ impl Relays {
         }))
     }
 
-    /// Binds a socket for each shard, all to this address. With port 0 the system chooses one.
+    /// Binds one socket per shard, all to the same address. With port 0, the OS picks one.
     pub fn bind(address: SocketAddr, shards: usize) -> io::Result<Vec<RelaySocket>> {
         shard::bind(address, shards)
     }
 
-    /// Opens a shard on this thread, which must run a `LocalSet`, for as long as that runs.
+    /// Starts a shard on the current thread, which must run a `LocalSet`. The shard lives as long as the set runs.
     pub fn open(&self, socket: RelaySocket) -> io::Result<()> {
         Shard::open(self.clone(), socket).map(drop)
     }
@@ -168,12 +169,13 @@ impl Relays {
         self.0.registry.get()?.upgrade()
     }
 
-    /// Other nodes' questions go there.
+    /// Adds a handler for requests from other nodes.
     pub(crate) fn add_answers(&self, answers: Arc<dyn RequestHandler>) {
         self.0.answers.lock().push(answers);
     }
 
-    /// Asks another node; `None` when it knows nothing, says more than `bytes_max`, or does not answer `within` that time.
+    /// Sends a request to another node. Returns `None` if it has no response, the response exceeds `bytes_max`, or the
+    /// timeout `within` expires.
     pub(crate) async fn ask(
         &self,
         node: NodeId,
@@ -190,7 +192,7 @@ impl Relays {
         tokio::time::timeout(within, answered).await.ok()?.ok()?
     }
 
-    /// The nodes that may have something of a path, first the one that it comes from.
+    /// Returns the nodes that may hold data of a path, starting with its relay parent.
     pub(crate) fn others(&self, path: &PathName) -> Vec<NodeId> {
         let parent = self.route(path).map(|route| route.parent);
         let state = self.0.state.read();
@@ -201,7 +203,7 @@ impl Relays {
         parent.into_iter().chain(state.members().iter().filter_map(serves)).collect()
     }
 
-    /// Another shard, with its number and what it is to do.
+    /// Registers a new shard. Returns its index and its job queue.
     fn open_shard(&self) -> (usize, UnboundedReceiver<Job>) {
         let (jobs, queue) = mpsc::unbounded_channel();
         let mut shards = self.0.shards.lock();
@@ -209,7 +211,7 @@ impl Relays {
         (shards.assignment.open(), queue)
     }
 
-    /// How a shard's connections were in the last second.
+    /// Records the statistics of a shard's connections for the last second.
     fn measured(&self, shard: usize, links: Vec<RelayLink>) {
         let mut bits = HashMap::new();
         for link in links.iter().filter(|link| link.way == LinkDirection::From) {
@@ -221,20 +223,20 @@ impl Relays {
         all.extend(links);
     }
 
-    /// All connections over which paths go from node to node, as they were in the last second.
+    /// Returns the statistics of all relay connections for the last second.
     pub fn links(&self) -> Vec<RelayLink> {
         let mut links = self.0.links.lock().clone();
         links.sort_by_key(|link| (link.node, link.way == LinkDirection::To, link.worker));
         links
     }
 
-    /// The nodes from which no path can be taken for some time, and where their relays are looked for.
+    /// Returns the nodes whose relays have been unreachable for some time, with the addresses that were tried.
     pub fn unreachable(&self) -> BTreeMap<NodeId, String> {
-        self.0.unreachable_nodes.told()
+        self.0.unreachable_nodes.warned()
     }
 
-    /// This node does not see these well: nothing is taken through them, before it is agreed that they are gone. A wrong guess
-    /// costs another way for a while.
+    /// Sets the nodes that this node suspects. Routes avoid them even before they are declared down; a false suspicion
+    /// only causes a temporary detour.
     pub(crate) fn set_unseen(&self, nodes: BTreeSet<NodeId>) {
         let mut unseen = self.0.unseen.lock();
         if unseen.0 != nodes {
@@ -242,12 +244,12 @@ impl Relays {
         }
     }
 
-    /// What routes follow from: it changes when they may.
+    /// Returns a value that changes whenever routes may have changed.
     fn routing_version(&self) -> (Option<u64>, u64) {
         (self.0.state.applied(), self.0.unseen.lock().1)
     }
 
-    /// Tells the other ends of all connections that this one goes, for the end of the node: they need not wait for a timer.
+    /// Closes all connections at shutdown, so that peers do not have to wait for a timeout.
     pub(crate) async fn close(&self) {
         let closed: Vec<_> = {
             let shards = self.0.shards.lock();
@@ -264,7 +266,7 @@ impl Relays {
         }
     }
 
-    /// A shard has come to an end with a request for the path.
+    /// Records that a shard has finished with one request for the path.
     fn done(&self, path: &PathName) {
         self.0.shards.lock().assignment.done(path);
     }
@@ -274,12 +276,12 @@ impl Relays {
         self.0.shards.lock().assignment.shard_of(path)
     }
 
-    /// Whether a path that comes from this parent now belongs to another shard.
+    /// Whether a path has to move to another shard now that it has this parent.
     fn must_move(&self, path: &PathName, parent: NodeId) -> bool {
         self.0.shards.lock().assignment.must_move(path, parent)
     }
 
-    /// Gives a path to the shard that those of its parent belong to.
+    /// Moves a path to the shard that carries its new parent's paths.
     fn hand_over(&self, moving: ShardMigration) {
         let mut shards = self.0.shards.lock();
         let name = moving.path.stream.path().clone();
@@ -289,13 +291,13 @@ impl Relays {
         }
     }
 
-    /// From whom the path is to be taken; `None` when no other node owns it.
+    /// Returns the route for a path, or `None` if no other node owns it.
     fn route(&self, path: &PathName) -> Option<Route> {
         let state = self.0.state.read();
         let ownership = state.paths().get(path)?;
         let owner = ownership.owner_node().filter(|owner| *owner != self.0.me)?;
         let unseen = self.0.unseen.lock();
-        // Through a node that is drained nobody begins to take anything, but for what it owns.
+        // A draining node only serves as the parent for paths that it owns.
         let candidates = state.members().iter().filter(|(node, member)| match member.state {
             _ if member.facts.witness => false,
             _ if unseen.0.contains(node) && *node != owner => false,
@@ -307,7 +309,7 @@ impl Relays {
         Some(Route { parent, epoch: ownership.epoch })
     }
 
-    /// Of a node's present process, as far as is known.
+    /// Returns a node's latest known incarnation.
     fn incarnation(&self, node: NodeId) -> u64 {
         self.0.state.read().members().get(node).map_or(0, |member| member.incarnation)
     }
@@ -316,7 +318,7 @@ impl Relays {
         self.0.state.read().members().get(node).is_some()
     }
 
-    /// Where a node's relays listen: the port after that of its control.
+    /// Returns a node's relay address, which is its control port plus one.
     fn address(&self, node: NodeId) -> Option<String> {
         let state = self.0.state.read();
         let (host, port) = state.members().get(node)?.facts.address.rsplit_once(':')?;
@@ -324,7 +326,7 @@ impl Relays {
         Some(format!("{host}:{port}"))
     }
 
-    /// A child's place among the readers of a path here.
+    /// Registers a child as a reader of a local path.
     async fn attend(&self, path: &PathName, child: NodeId) -> Option<ReaderHandle> {
         let identity = Identity { user: String::new(), address: None };
         let info = SessionInfo { kind: RELAY_KIND, id: child.to_string(), identity };
@@ -335,7 +337,7 @@ impl Relays {
 impl RelayControl for Relays {
     fn want(&self, path: Arc<PathShared>) {
         let name = path.stream.path();
-        // Without another owner its shard finds out that there is nothing to bring.
+        // If no other node owns the path, the shard will find that there is nothing to relay.
         let parent = self.route(name).map_or(self.0.me, |route| route.parent);
         let mut shards = self.0.shards.lock();
         let shard = shards.assignment.want(name, parent);

@@ -1,4 +1,4 @@
-//! The parent's end: hears what a child wants and sends it.
+//! The parent's side of a relay: accepts a child's subscriptions and serves them.
 
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -19,7 +19,7 @@ use crate::limits::{RELAY_DEADLINE, RELAY_HANDED_ON_MAX};
 use crate::subscription::ReaderHandle;
 use crate::trace::{SpanKey, Trace, Waiter};
 
-/// Control messages for a child that wait: each is about a group that was given up.
+/// Maximum queued control messages per subscription. Each reports a dropped group.
 const CONTROL_QUEUE_MAX: usize = 256;
 
 /// Serves a child until its connection ends.
@@ -60,7 +60,7 @@ async fn subscription(
     let request = match ToParent::decode(&first) {
         Ok(Some(ToParent::Subscribe(request))) => request,
         Ok(Some(ToParent::Ask(what))) => {
-            // Nothing to say, or nobody there any more: the stream ends without an answer.
+            // If there is no response or the child has gone, the stream simply ends.
             let _ = request::reply(shard, what, &mut send).await;
             return Some(());
         }
@@ -98,7 +98,7 @@ async fn subscription(
         tokio::select! {
             message = framing::read(&mut recv, RELAY_DEADLINE) => match message.map(|frame| ToParent::decode(&frame)) {
                 Ok(Ok(Some(ToParent::KeyframeWanted(())))) => stream.want_keyframe(),
-                // A newer child may say more.
+                // Ignore messages from a newer release.
                 Ok(Ok(_)) => {}
                 Ok(Err(_)) | Err(_) => break,
             },
@@ -116,7 +116,7 @@ async fn subscription(
     Some(())
 }
 
-/// Whether the child may have the path from here. It may have to be brought here first.
+/// Decides whether to serve a child's subscription. The path may first have to be relayed to this node.
 async fn accept(
     shard: &Shard,
     child: NodeId,
@@ -138,8 +138,8 @@ async fn accept(
         return Err(RelayRefusal::NoStream);
     }
     let children = relays.registry().map(|registry| registry.children_of(path)).unwrap_or_default();
-    if let Some(others) = tree::hand_on(path, hops, &children)
-        && shard.handed_on.borrow_mut().note(path, child)
+    if let Some(others) = tree::redirect_targets(path, hops, &children)
+        && shard.redirected.borrow_mut().note(path, child)
     {
         return Err(RelayRefusal::Busy(others));
     }
@@ -148,14 +148,14 @@ async fn accept(
     Ok((handle, accepted))
 }
 
-/// Children that were sent to others lately. One that comes back has found none, and is served.
+/// Recently redirected children. A child that comes back has found no other parent, and is served.
 #[derive(Default)]
 pub(super) struct RedirectedChildren(HashMap<(PathName, NodeId), Instant>);
 
 impl RedirectedChildren {
-    /// Remembers that a child is sent to others; false when it has just been, or too many have.
+    /// Records a redirect. Returns false if the child was redirected recently or the table is full.
     fn note(&mut self, path: &PathName, child: NodeId) -> bool {
-        self.0.retain(|_, at| at.elapsed() < TRIES_OTHERS);
+        self.0.retain(|_, at| at.elapsed() < REDIRECT_TTL);
         let may = self.0.len() < RELAY_HANDED_ON_MAX && !self.0.contains_key(&(path.clone(), child));
         if may {
             self.0.insert((path.clone(), child), Instant::now());
@@ -164,10 +164,10 @@ impl RedirectedChildren {
     }
 }
 
-/// A child that was sent to others and comes back within this time is served: longer than it tries them.
-const TRIES_OTHERS: Duration = Duration::from_secs(20);
+/// A redirected child that comes back within this time is served. Longer than it takes to try the other nodes.
+const REDIRECT_TTL: Duration = Duration::from_secs(20);
 
-/// Through whom this node gets the path, the owner first, itself last.
+/// Returns the nodes that a path passes through, from the owner to this node.
 fn above(shard: &Shard, path: &PathName) -> Vec<NodeId> {
     let relays = &shard.relays.0;
     let mut above = relays.above.lock().get(path).cloned().unwrap_or_default();
@@ -175,5 +175,5 @@ fn above(shard: &Shard, path: &PathName) -> Vec<NodeId> {
     above
 }
 
-/// Control messages go before all media.
+/// Control messages take priority over all media.
 const CONTROL_PRIORITY: i32 = 3;

@@ -1,4 +1,4 @@
-//! A child's connection to one parent: all that it takes from there comes over it.
+//! A child's connection to one parent, shared by all of its subscriptions there.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::HashMap;
@@ -21,23 +21,23 @@ use crate::identity::server_name;
 use crate::limits::RELAY_DEADLINE;
 use crate::mesh::faults::with_resets;
 
-/// A connection that is being made, is there, or has ended.
+/// A connection to a parent, which may be pending, established or closed.
 pub(super) struct ParentConnection {
     node: NodeId,
-    /// Of which of its processes, as far as that was known.
+    /// The parent's incarnation, as known when dialing.
     incarnation: u64,
     connection: OnceCell<Connection>,
     closed: Cell<bool>,
-    /// There is another one in its place.
+    /// Whether a newer connection has replaced this one.
     retired: Cell<bool>,
     changed: Notify,
     receivers: RefCell<HashMap<u64, Rc<RelayReceiver>>>,
 }
 
-/// A node that is there answers within this, unless it is very far away.
+/// Delay before trying the next address. A live node responds within this time unless it is very far away.
 const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
 
-/// Bytes that are read from a stream at once.
+/// Maximum bytes per read from a stream.
 const CHUNK_BYTES: usize = 64 << 10;
 
 impl ParentConnection {
@@ -61,7 +61,7 @@ impl ParentConnection {
         self.incarnation
     }
 
-    /// There is another one in its place: it ends with its last subscription.
+    /// Marks the connection as replaced. It closes when its last subscription ends.
     pub(super) fn retire(&self) {
         self.retired.set(true);
         self.end_if_over();
@@ -84,7 +84,7 @@ impl ParentConnection {
         self.closed.get()
     }
 
-    /// Waits until it is there; false when it cannot be made.
+    /// Waits until the connection is established. Returns false if that fails.
     pub(super) async fn ready(&self) -> bool {
         loop {
             let changed = self.changed.notified();
@@ -98,18 +98,18 @@ impl ParentConnection {
         }
     }
 
-    /// Media of a subscription goes there.
+    /// Routes a subscription's media to `receiver`.
     pub(super) fn deliver(&self, subscription: u64, receiver: Rc<RelayReceiver>) {
         self.receivers.borrow_mut().insert(subscription, receiver);
     }
 
-    /// The end of [`Self::deliver`].
+    /// Undoes [`Self::deliver`].
     pub(super) fn forget(&self, subscription: u64) {
         self.receivers.borrow_mut().remove(&subscription);
         self.end_if_over();
     }
 
-    /// Dials, and takes what comes until the connection ends.
+    /// Dials the parent and receives media until the connection closes.
     pub(super) async fn run(self: Rc<Self>, shard: &Shard) {
         let dialed = timeout(RELAY_DEADLINE, self.dial(shard)).await;
         let relays = &shard.relays.0;
@@ -144,7 +144,7 @@ impl ParentConnection {
         receivers.values().for_each(|receiver| receiver.cut());
     }
 
-    /// Dials all addresses, each a little later than the one before: the first may be one at which nobody answers any more.
+    /// Dials all addresses with staggered starts, because the first one may be stale.
     async fn dial(&self, shard: &Shard) -> Option<Connection> {
         let address = shard.relays.address(self.node)?;
         let name = server_name(self.node);
@@ -176,7 +176,7 @@ impl ParentConnection {
         };
         let receiver = self.receivers.borrow().get(&head.subscription).cloned();
         let Some(receiver) = receiver else {
-            // It came after the end of its subscription.
+            // The stream arrived after its subscription ended.
             let _ = recv.stop(VarInt::from_u32(NOT_WANTED));
             return;
         };

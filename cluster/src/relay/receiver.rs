@@ -1,4 +1,4 @@
-//! A subscription at a parent: what is said to it, and where what comes from it goes.
+//! The child's side of one subscription: its control stream and the receiver for its media.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -16,9 +16,9 @@ use super::{Route, framing};
 use crate::clock::Clock;
 use crate::limits::RELAY_DEADLINE;
 
-/// A subscription at a parent.
+/// A subscription to a parent.
 pub(super) struct UpstreamSession {
-    /// The route that was asked for; the peer is another one when the parent has sent this node there.
+    /// The requested route. `peer` is a different node if the parent redirected us.
     pub(super) route: Route,
     pub(super) peer: Rc<ParentConnection>,
     pub(super) id: u64,
@@ -26,7 +26,7 @@ pub(super) struct UpstreamSession {
     pub(super) receiver: Rc<RelayReceiver>,
 }
 
-/// Where the media of one subscription goes.
+/// Receives the media of one subscription.
 pub(super) struct RelayReceiver {
     upstream: Rc<Upstream>,
     clock: Clock,
@@ -36,26 +36,26 @@ pub(super) struct RelayReceiver {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ReceiverPhase {
-    /// The parent has not answered, or the one before is still listened to.
+    /// The parent has not responded yet, or the previous parent is still in use.
     Waiting,
-    /// Its media is the path's.
+    /// Media is delivered to the path.
     Active,
-    /// It is over.
+    /// The subscription has ended.
     Over,
 }
 
 impl RelayReceiver {
-    /// One whose media is not the path's yet.
+    /// Creates a receiver that does not deliver media yet.
     pub(super) fn new(upstream: Rc<Upstream>, clock: Clock) -> Rc<Self> {
         Rc::new(Self { upstream, clock, phase: Cell::new(ReceiverPhase::Waiting), changed: Notify::new() })
     }
 
-    /// Its media is the path's from now on.
+    /// Starts delivering media to the path.
     pub(super) fn open(&self) {
         self.set_phase(ReceiverPhase::Active);
     }
 
-    /// Nothing is taken any more.
+    /// Stops accepting media.
     pub(super) fn close(&self) {
         self.set_phase(ReceiverPhase::Over);
     }
@@ -73,7 +73,7 @@ impl RelayReceiver {
         self.upstream.name()
     }
 
-    /// A stream of media begins: waits until it is this subscription's turn; false when that is over.
+    /// Starts a media stream, waiting until this subscription is active. Returns false if the stream is not wanted.
     pub(super) async fn begin(&self, head: &GroupHead) -> bool {
         loop {
             let changed = self.changed.notified();
@@ -86,7 +86,7 @@ impl RelayReceiver {
         self.with_reorder(|reorder| reorder.begin(head)).unwrap_or(false)
     }
 
-    /// Lets a reader know the tracks, so that equal ones stay one list.
+    /// Passes the current tracks to a reader, so that an identical track list is shared.
     pub(super) fn expect(&self, reader: &mut GroupReader) {
         if let Some(tracks) = self.upstream.tracks() {
             reader.expect(&tracks);
@@ -120,13 +120,13 @@ impl RelayReceiver {
         self.upstream.with_reorder(with)
     }
 
-    /// The connection has ended, or the parent has nothing more.
+    /// Ends the subscription because the connection closed or the parent has nothing more to send.
     pub(super) fn cut(&self) {
         self.close();
         self.upstream.wake();
     }
 
-    /// What the parent says, until it says no more.
+    /// Handles the parent's control messages until the stream ends.
     pub(super) async fn hear(&self, mut recv: RecvStream, connection: Connection) {
         while let Ok(frame) = framing::read(&mut recv, RELAY_DEADLINE).await {
             match ToChild::decode(&frame) {
@@ -137,7 +137,7 @@ impl RelayReceiver {
                     self.upstream.is_live(live, connection.rtt() / 2, self.clock.now());
                 }
                 Ok(Some(ToChild::Ended(()) | ToChild::Refused(_))) | Err(_) => break,
-                // A newer parent may say more.
+                // Ignore messages from a newer release.
                 Ok(_) => {}
             }
         }
@@ -145,7 +145,7 @@ impl RelayReceiver {
     }
 }
 
-/// A session whose parent has not answered: nothing is delivered to it when it fails.
+/// A session that the parent has not accepted yet. Dropping it cancels the subscription.
 pub(super) struct PendingSession(pub(super) Option<UpstreamSession>);
 
 impl Drop for PendingSession {

@@ -1,9 +1,9 @@
-//! Puts the units of a path back into the order of their positions. Pure.
+//! Restores the position order of a path's units. Pure.
 //!
-//! Each track of each group comes on its own stream, and one may be late while another is not. A unit is passed on when what
-//! it says comes before it has been passed on, or will not come: its stream was given up. What has waited too long is passed
-//! on all the same; what comes after that has missed its place and is left out, which readers see as a hole; the next one says that
-//! something was missed.
+//! Each track of each group arrives on its own stream, so one may be delayed while another is not. A unit is released
+//! once each predecessor that it names has been released or belongs to a dropped stream. A unit that has waited too
+//! long is released anyway. Predecessors that arrive after that are discarded, which readers see as a gap, and the unit
+//! after the gap is flagged as `missed`.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -16,7 +16,7 @@ use weft_proto::wire::relay::{GroupHead, ReceivedUnit};
 use crate::limits::RELAY_WAITING_BYTES_MAX;
 use crate::stream::RelayedUnit;
 
-/// A stream of a subscription: one track of one group.
+/// Identifies a stream of a subscription: one track of one group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct GroupStreamKey {
     pub(super) epoch: Epoch,
@@ -28,37 +28,37 @@ pub(super) struct GroupStreamKey {
 struct GroupQueue {
     publication: u32,
     waiting: VecDeque<(Now, ReceivedUnit)>,
-    /// The highest number that has come.
+    /// The highest sequence number received.
     highest: Option<u64>,
     end: Option<GroupEnd>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum GroupEnd {
-    /// All of it has come.
+    /// The whole stream has arrived.
     Whole,
-    /// The rest does not come.
+    /// The rest of the stream will not arrive.
     Dropped,
 }
 
-/// The order of one path.
+/// The reorder buffer of one path.
 #[derive(Debug)]
 pub(super) struct ReorderBuffer {
     wait_max: Duration,
     last: Option<Position>,
-    /// What was here before, and is not to be missed now.
+    /// The last position from before this buffer was created. Units up to it do not count as missed.
     begun: Option<Position>,
-    /// The last number of each track that was passed on, and of which epoch these are.
+    /// The current epoch, and the last sequence number released for each track in it.
     passed: (Epoch, BTreeMap<TrackId, u64>),
     queues: BTreeMap<GroupStreamKey, GroupQueue>,
     waiting: usize,
     waiting_bytes: usize,
 }
 
-/// Streams of one path that are remembered: three groups of as many tracks as there may be.
+/// Maximum tracked streams per path: three groups with the maximum number of tracks.
 pub(super) const QUEUES_MAX: usize = 96;
 
-/// How long units of an epoch that is over are still waited for when those of the next are there.
+/// How long to wait for units of an old epoch once units of the next one have arrived.
 const EPOCH_WAIT_MAX: Duration = Duration::from_millis(100);
 
 impl From<&GroupHead> for GroupStreamKey {
@@ -68,13 +68,13 @@ impl From<&GroupHead> for GroupStreamKey {
 }
 
 impl ReorderBuffer {
-    /// Goes on after `last`. Nothing waits for longer than `wait_max`.
+    /// Creates a buffer that continues after `last`. No unit waits longer than `wait_max`.
     pub(super) const fn new(last: Option<Position>, wait_max: Duration) -> Self {
         let passed = (Epoch(0), BTreeMap::new());
         Self { wait_max, last, begun: last, passed, queues: BTreeMap::new(), waiting: 0, waiting_bytes: 0 }
     }
 
-    /// A stream has begun. False when there are more than there can be in earnest.
+    /// Registers a new stream. Returns false if there are more streams than a well-behaved parent would open.
     pub(super) fn begin(&mut self, head: &GroupHead) -> bool {
         self.prune();
         if self.queues.len() >= QUEUES_MAX {
@@ -82,12 +82,12 @@ impl ReorderBuffer {
         }
         let queue = self.queues.entry(head.into()).or_default();
         queue.publication = head.publication;
-        // It may have been given up when another parent sent it.
+        // A previous parent may have dropped this stream.
         queue.end = None;
         true
     }
 
-    /// A unit has come on a stream that has begun.
+    /// Adds a unit that arrived on a registered stream.
     pub(super) fn arrived(&mut self, key: GroupStreamKey, relayed: ReceivedUnit, now: Now) {
         let Some(queue) = self.queues.get_mut(&key) else { return };
         let position = Position { epoch: key.epoch, seq: relayed.seq };
@@ -104,21 +104,21 @@ impl ReorderBuffer {
         self.waiting += 1;
     }
 
-    /// All of a stream has come.
+    /// Marks a stream as complete.
     pub(super) fn finished(&mut self, key: GroupStreamKey) {
         if let Some(queue) = self.queues.get_mut(&key) {
             queue.end.get_or_insert(GroupEnd::Whole);
         }
     }
 
-    /// The rest of a track's group does not come; nothing of it may have.
+    /// Marks the rest of a track's group as dropped. Its stream may never have been opened.
     pub(super) fn dropped(&mut self, key: GroupStreamKey) {
         if self.queues.len() < QUEUES_MAX || self.queues.contains_key(&key) {
             self.queues.entry(key).or_default().end = Some(GroupEnd::Dropped);
         }
     }
 
-    /// Takes what can be passed on now, in order.
+    /// Takes the units that can be released now, in order.
     pub(super) fn take(&mut self, now: Now, out: &mut Vec<RelayedUnit>) {
         while self.waiting > 0 {
             let Some(key) = self.next(now) else { return };
@@ -137,7 +137,7 @@ impl ReorderBuffer {
         }
     }
 
-    /// Passes a unit on; says whether one that comes before it was not.
+    /// Records a unit as released. Returns whether any of its predecessors was missed.
     fn pass(&mut self, key: GroupStreamKey, unit: &ReceivedUnit) -> bool {
         let (epoch, passed) = &mut self.passed;
         if *epoch != key.epoch {
@@ -145,7 +145,7 @@ impl ReorderBuffer {
             passed.clear();
         }
         let begun = self.begun;
-        // Where the parent no longer had what comes after the last unit here, it begins with its newest group.
+        // If the parent no longer had the unit after our last one, it resumed at its newest group.
         let is_later = begun.is_some_and(|begun| begun.epoch == key.epoch && unit.seq > begun.seq + 1);
         let resumed_late = passed.is_empty() && is_later;
         let missed = resumed_late
@@ -158,7 +158,7 @@ impl ReorderBuffer {
         missed
     }
 
-    /// When to look again although nothing has come.
+    /// Returns the next deadline at which to call `take`, even if nothing arrives.
     pub(super) fn wake_at(&self) -> Option<Now> {
         if self.waiting == 0 {
             return None;
@@ -171,12 +171,12 @@ impl ReorderBuffer {
         fronts.map(|(key, came, _)| due(key, came)).min()
     }
 
-    /// The first unit of each stream, with when it came; oldest epochs first.
+    /// Iterates over the first unit of each stream with its arrival time, oldest epoch first.
     fn fronts(&self) -> impl Iterator<Item = (GroupStreamKey, Now, &ReceivedUnit)> + Clone {
         self.queues.iter().filter_map(|(key, queue)| queue.waiting.front().map(|(came, unit)| (*key, *came, unit)))
     }
 
-    /// The stream whose first unit is the next.
+    /// Returns the stream that holds the next unit to release.
     fn next(&self, now: Now) -> Option<GroupStreamKey> {
         let lowest = self.fronts().min_by_key(|(key, _, unit)| (key.epoch, unit.seq))?;
         let (key, came, unit) = lowest;
@@ -186,7 +186,7 @@ impl ReorderBuffer {
         if self.waiting_bytes > RELAY_WAITING_BYTES_MAX {
             return Some(key);
         }
-        // Somebody has waited too long: then it is the turn of the lowest, whatever it waits for itself.
+        // If any unit has waited too long, release the lowest one even if its predecessors are missing.
         let is_over = |key: GroupStreamKey, came: Now| {
             let newer = key.epoch > lowest.0.epoch;
             now.since(came) >= if newer { EPOCH_WAIT_MAX.min(self.wait_max) } else { self.wait_max }
@@ -194,7 +194,7 @@ impl ReorderBuffer {
         self.fronts().any(|(key, came, _)| is_over(key, came)).then_some(key)
     }
 
-    /// Streams of an older epoch are still open, and it is not long that the first of this one is there.
+    /// Whether to keep waiting because streams of an older epoch are still open and this unit arrived only recently.
     fn waits_for_older(&self, key: GroupStreamKey, came: Now, now: Now) -> bool {
         now.since(came) < EPOCH_WAIT_MAX
             && self.last.is_some_and(|last| last.epoch < key.epoch)
@@ -204,7 +204,7 @@ impl ReorderBuffer {
                 .any(|(_, l)| l.end.is_none())
     }
 
-    /// Whether all that comes before a unit has been passed on or does not come.
+    /// Whether all predecessors of a unit have been released or dropped.
     fn is_ready(&self, key: GroupStreamKey, unit: &ReceivedUnit) -> bool {
         unit.after.iter().all(|(track, seq)| self.is_settled(key.epoch, *track, *seq))
     }
@@ -226,10 +226,10 @@ impl ReorderBuffer {
         })
     }
 
-    /// Forgets streams that nothing can wait for any more.
+    /// Removes the streams that no unit can be waiting for any more.
     fn prune(&mut self) {
         let Some(last) = self.last else { return };
-        // The newest of each track that has been passed in whole: a later one's first unit may name its units.
+        // Keep each track's newest fully released stream, because the first unit of a later stream may refer to it.
         let newer = |key: &GroupStreamKey, all: &BTreeSet<GroupStreamKey>| {
             all.range((std::ops::Bound::Excluded(*key), std::ops::Bound::Unbounded))
                 .any(|other| other.track == key.track && last >= (Position { epoch: other.epoch, seq: other.group }))

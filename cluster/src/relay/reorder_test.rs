@@ -3,7 +3,7 @@ use weft_proto::media::Payload;
 use super::*;
 use crate::stream::testing::{tracks, unit};
 
-const PATIENCE: Duration = Duration::from_millis(500);
+const WAIT_MAX: Duration = Duration::from_millis(500);
 
 const NOTHING: [u64; 0] = [];
 
@@ -29,7 +29,7 @@ fn taken(reorder: &mut ReorderBuffer, now: u64) -> Vec<u64> {
 }
 
 fn reorder() -> ReorderBuffer {
-    let mut reorder = ReorderBuffer::new(None, PATIENCE);
+    let mut reorder = ReorderBuffer::new(None, WAIT_MAX);
     assert!(reorder.begin(&head(1, 0, 0)));
     assert!(reorder.begin(&head(1, 0, 1)));
     reorder
@@ -40,7 +40,7 @@ fn queue(group: u64, track: u8) -> GroupStreamKey {
 }
 
 #[test]
-fn a_unit_waits_for_what_comes_before_it_on_another_track() {
+fn unit_waits_for_other_track() {
     let mut reorder = reorder();
     reorder.arrived(queue(0, 1), relayed(1, 1, &[(0, 0)]), ms(0));
     reorder.arrived(queue(0, 1), relayed(1, 3, &[(0, 2)]), ms(1));
@@ -53,7 +53,7 @@ fn a_unit_waits_for_what_comes_before_it_on_another_track() {
 }
 
 #[test]
-fn what_was_given_up_is_not_waited_for() {
+fn dropped_stream_is_not_awaited() {
     let mut reorder = reorder();
     reorder.arrived(queue(0, 0), relayed(0, 0, &[]), ms(0));
     reorder.arrived(queue(0, 1), relayed(1, 5, &[(0, 4)]), ms(1));
@@ -65,7 +65,7 @@ fn what_was_given_up_is_not_waited_for() {
 }
 
 #[test]
-fn what_came_before_a_stream_was_given_up_is_passed_on() {
+fn units_before_drop_are_released() {
     let mut reorder = reorder();
     reorder.arrived(queue(0, 0), relayed(0, 0, &[]), ms(0));
     reorder.arrived(queue(0, 1), relayed(1, 5, &[(0, 4)]), ms(1));
@@ -75,20 +75,20 @@ fn what_came_before_a_stream_was_given_up_is_passed_on() {
 }
 
 #[test]
-fn a_group_of_which_nothing_came_can_be_given_up_too() {
+fn unopened_group_can_be_dropped() {
     let mut reorder = reorder();
     reorder.arrived(queue(0, 0), relayed(0, 0, &[]), ms(0));
     assert_eq!(taken(&mut reorder, 0), [0]);
     reorder.arrived(queue(0, 1), relayed(1, 11, &[(0, 10)]), ms(1));
-    assert_eq!(taken(&mut reorder, 1), NOTHING, "the stream of group 0 is open, and may bring it");
+    assert_eq!(taken(&mut reorder, 1), NOTHING, "the open stream of group 0 may still deliver it");
     reorder.finished(queue(0, 0));
-    assert_eq!(taken(&mut reorder, 1), NOTHING, "it is whole, so there is another group");
+    assert_eq!(taken(&mut reorder, 1), NOTHING, "group 0 is complete, so it must be in a later group");
     reorder.dropped(queue(10, 0));
     assert_eq!(taken(&mut reorder, 1), [11]);
 }
 
 #[test]
-fn nothing_waits_for_ever() {
+fn wait_is_bounded() {
     let mut reorder = reorder();
     reorder.arrived(queue(0, 1), relayed(1, 1, &[(0, 0)]), ms(100));
     reorder.arrived(queue(0, 1), relayed(1, 3, &[(0, 2)]), ms(120));
@@ -99,14 +99,14 @@ fn nothing_waits_for_ever() {
 }
 
 #[test]
-fn an_older_epoch_never_follows_a_newer_one() {
+fn older_epoch_never_follows_newer() {
     let mut reorder = reorder();
     reorder.arrived(queue(0, 0), relayed(0, 7, &[]), ms(0));
     assert_eq!(taken(&mut reorder, 0), [7]);
     assert!(reorder.begin(&head(2, 0, 0)));
     let newer = GroupStreamKey::from(&head(2, 0, 0));
     reorder.arrived(newer, relayed(0, 0, &[]), ms(10));
-    assert_eq!(taken(&mut reorder, 10), NOTHING, "what is left of the older one may be on its way");
+    assert_eq!(taken(&mut reorder, 10), NOTHING, "units of the old epoch may still be in flight");
     reorder.arrived(queue(0, 0), relayed(0, 8, &[]), ms(20));
     assert_eq!(taken(&mut reorder, 20), [8]);
     assert_eq!(taken(&mut reorder, 110), [0]);
@@ -116,8 +116,8 @@ fn an_older_epoch_never_follows_a_newer_one() {
 }
 
 #[test]
-fn streams_are_forgotten_once_they_are_passed_and_too_many_are_refused() {
-    let mut reorder = ReorderBuffer::new(None, PATIENCE);
+fn streams_are_pruned_and_bounded() {
+    let mut reorder = ReorderBuffer::new(None, WAIT_MAX);
     for group in 0..1000 {
         assert!(reorder.begin(&head(1, group, 0)), "group {group}");
         reorder.arrived(queue(group, 0), relayed(0, group, &[]), ms(group));
@@ -129,7 +129,7 @@ fn streams_are_forgotten_once_they_are_passed_and_too_many_are_refused() {
     assert!(opened <= QUEUES_MAX);
 }
 
-/// What was taken, with whether something before it was missed.
+/// Takes the released units, each with its `missed` flag.
 fn missed(reorder: &mut ReorderBuffer, now: u64) -> Vec<(u64, bool)> {
     let mut out = Vec::new();
     reorder.take(ms(now), &mut out);
@@ -137,11 +137,11 @@ fn missed(reorder: &mut ReorderBuffer, now: u64) -> Vec<(u64, bool)> {
 }
 
 #[test]
-fn what_follows_something_missing_says_so() {
+fn unit_after_gap_is_flagged() {
     let mut reorder = reorder();
     reorder.arrived(queue(0, 0), relayed(0, 0, &[]), ms(0));
     reorder.arrived(queue(0, 1), relayed(1, 1, &[(0, 0)]), ms(0));
-    // The owner has lost number 2 itself: nobody has it.
+    // Unit 2 was lost before it reached the owner, so the relay has not missed it.
     reorder.arrived(queue(0, 0), relayed(0, 3, &[(1, 1)]), ms(0));
     assert_eq!(missed(&mut reorder, 0), [(0, false), (1, false), (3, false)]);
     reorder.arrived(queue(0, 1), relayed(1, 6, &[(0, 5)]), ms(1));
@@ -150,18 +150,18 @@ fn what_follows_something_missing_says_so() {
     let told = ReceivedUnit { missed: true, ..relayed(1, 7, &[]) };
     reorder.arrived(queue(0, 1), told, ms(2));
     reorder.arrived(queue(0, 1), relayed(1, 8, &[]), ms(2));
-    assert_eq!(missed(&mut reorder, 2), [(7, true), (8, false)], "the parent has missed something itself");
+    assert_eq!(missed(&mut reorder, 2), [(7, true), (8, false)], "the parent's own flag is preserved");
 }
 
 #[test]
-fn after_another_parent_was_asked_only_what_is_new_can_be_missed() {
+fn resuming_flags_only_new_gaps() {
     let begun = Some(Position { epoch: Epoch(1), seq: 10 });
     let resumed = |seq, after: &[(u8, u64)]| {
-        let mut reorder = ReorderBuffer::new(begun, PATIENCE);
+        let mut reorder = ReorderBuffer::new(begun, WAIT_MAX);
         assert!(reorder.begin(&head(1, 0, 0)));
         reorder.arrived(queue(0, 0), relayed(0, seq, after), ms(0));
         missed(&mut reorder, 0)
     };
     assert_eq!(resumed(11, &[(1, 9)]), [(11, false)]);
-    assert_eq!(resumed(20, &[]), [(20, true)], "the parent had nothing that old any more");
+    assert_eq!(resumed(20, &[]), [(20, true)], "the parent no longer had the older units");
 }

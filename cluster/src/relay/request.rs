@@ -1,8 +1,6 @@
-//! Questions to other nodes that are no request for units: what has been made of a path already, and need not be made
-//! again.
+//! Requests to other nodes for data that they have already derived from a path, to avoid producing it again.
 //!
-//! They go over relay connections, where bytes may be many. What is asked, and what an answer means, is known to those above
-//! alone.
+//! Responses can be large, so they use relay connections. Requests and responses are opaque to this module.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -18,13 +16,13 @@ use super::framing;
 use super::shard::Shard;
 use crate::limits::RELAY_DEADLINE;
 
-/// Who answers the other nodes' questions.
+/// Handles requests from other nodes.
 pub trait RequestHandler: Send + Sync {
-    /// Answers on the worker that was asked; `None` when there is nothing to say.
+    /// Handles a request on the worker that received it. Returns `None` if this handler has no response.
     fn answer(&self, question: Bytes) -> LocalBoxFuture<'static, Option<Vec<Bytes>>>;
 }
 
-/// A question on its way.
+/// An outgoing request.
 pub(super) struct PendingRequest {
     pub(super) node: NodeId,
     pub(super) question: Vec<u8>,
@@ -32,23 +30,23 @@ pub(super) struct PendingRequest {
     pub(super) answer: oneshot::Sender<Option<Bytes>>,
 }
 
-/// Bytes that are read at once.
+/// Maximum bytes per read.
 const CHUNK_BYTES: usize = 64 << 10;
 
-/// Media goes before answers: what is asked for is kept, and can wait.
-const ANSWERS: i32 = 0;
+/// Stream priority of responses. Media goes first, because the requested data is stored and can wait.
+const RESPONSE_PRIORITY: i32 = 0;
 
-/// How long an answer may take on its way, whatever the asker's patience.
+/// Time limit for transferring a response, regardless of the requester's timeout.
 const ANSWER_DEADLINE: Duration = Duration::from_secs(30);
 
 impl PendingRequest {
-    /// Asks, unless whoever wanted to know has given up.
+    /// Sends the request, unless the caller has given up.
     pub(super) async fn ask(mut self, shard: Rc<Shard>) {
         let answer = tokio::select! {
             () = self.answer.closed() => return,
             answer = answer(&shard, self.node, self.question, self.bytes_max) => answer,
         };
-        // Fails when nobody waits any more.
+        // Fails if the caller has stopped waiting.
         let _ = self.answer.send(answer);
     }
 }
@@ -66,7 +64,7 @@ async fn answer(shard: &Rc<Shard>, node: NodeId, question: Vec<u8>, bytes_max: u
     }
 }
 
-/// All that follows, if it is not too much.
+/// Reads the rest of the stream, or returns `None` if it exceeds `bytes_max`.
 async fn read(recv: &mut RecvStream, bytes_max: usize) -> Option<Bytes> {
     let mut answer = BytesMut::new();
     while let Some(chunk) = recv.read_chunk(CHUNK_BYTES, true).await.ok()? {
@@ -78,7 +76,7 @@ async fn read(recv: &mut RecvStream, bytes_max: usize) -> Option<Bytes> {
     Some(answer.freeze())
 }
 
-/// Answers a child.
+/// Responds to a child's request.
 pub(super) async fn reply(shard: &Shard, question: Vec<u8>, send: &mut SendStream) -> Option<()> {
     let (handlers, question) = (shard.relays.0.answers.lock().clone(), Bytes::from(question));
     let first_answer = async {
@@ -90,7 +88,7 @@ pub(super) async fn reply(shard: &Shard, question: Vec<u8>, send: &mut SendStrea
         None
     };
     let pieces = tokio::time::timeout(RELAY_DEADLINE, first_answer).await.ok()??;
-    send.set_priority(ANSWERS).ok()?;
+    send.set_priority(RESPONSE_PRIORITY).ok()?;
     framing::write(send, ToChild::Answered(()).encode()).await.ok()?;
     let written = async {
         for piece in pieces {

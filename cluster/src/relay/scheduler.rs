@@ -1,15 +1,15 @@
-//! Whose turn it is to be written, of all that wait for one connection. Pure.
+//! Decides which of the tracks waiting for a connection is written next. Pure.
 //!
-//! Sound goes before pictures, and what is too late to be shown goes last. Of pictures those go first with which a group begins,
-//! for a player that stands still goes on with them; and they in the order in which they came: from group to group each path
-//! waits equally long then. Among the others those go first that were given the
-//! least (start-time fair queueing, Goyal, Vin and Cheng 1996): on a narrow link each path gets as much as every other,
-//! and one that needs less than that gets all it needs. Who got nothing for a while, because what it had was too late,
-//! may go ahead of the others by [`CREDIT`].
+//! Audio goes before video, and video that is too late to be shown goes last. Frames that start a group go before other
+//! video, because they let a stalled player resume. They are served in arrival order, so that every path waits equally
+//! long from group to group. Among the rest, the sender that has been given the fewest bytes goes first (start-time
+//! fair queueing; Goyal, Vin and Cheng 1996). On a slow link all paths therefore get equal shares, and a path that
+//! needs less than its share gets all it needs. A sender that got nothing for a while because its frames were late may
+//! get ahead of the others by [`CREDIT`].
 //!
-//! On half the bandwidth that they need paths that were given less in one group than others stay in time in the next
-//! one, and the others are late soon after they have begun. That cannot be divided more evenly within a group: what
-//! comes late is shown to nobody. No path stands still for longer than a group.
+//! With half the required bandwidth, the paths that got less during one group stay on time during the next, while the
+//! others fall behind soon after it starts. A more even split within a group would not help, because late frames are
+//! never shown. No path stalls for longer than one group.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -17,23 +17,23 @@ use std::ops::Bound;
 use weft_proto::media::TrackId;
 use weft_proto::time::Now;
 
-/// The order of classes: sound first, for it is little and its gaps are heard.
+/// Priority classes, highest first. Audio comes first: it is small, and dropouts are audible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum SendPriority {
     Audio,
-    /// A group begins with it, which has waited since then.
+    /// The first frame of a group, with its arrival time.
     First(Now),
-    /// It comes soon after that, and has waited since then.
+    /// A frame shortly after the start of a group, with its arrival time.
     Early(Now),
     Video,
-    /// Pictures that are too old: they are sent where there is room, and the next group is waited for.
+    /// Video that is too old. It only uses spare capacity until the next group arrives.
     Late,
 }
 
-/// A track of a subscription.
+/// Identifies one track of one subscription.
 pub(super) type TrackSenderId = (u64, TrackId);
 
-/// A place in the order: how much the track sender was given, then its name.
+/// A position in the schedule, ordered by class, then by bytes given, then by sender id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct SendSlot {
     pub(super) class: SendPriority,
@@ -41,16 +41,15 @@ pub(super) struct SendSlot {
     pub(super) sender: TrackSenderId,
 }
 
-/// Bytes by which a track sender that was given nothing may go ahead of the others: a large picture, or 50 ms of 10
-/// Mbit/s.
+/// How many bytes a starved sender may get ahead of the others: one large frame, or 50 ms at 10 Mbit/s.
 const CREDIT: u64 = 64 << 10;
 
-/// All track senders of a connection.
+/// Schedules all track senders of a connection.
 #[derive(Debug, Default)]
 pub(super) struct SendScheduler {
     waiting: BTreeSet<SendSlot>,
     senders: BTreeMap<TrackSenderId, ScheduledSender>,
-    /// What those had been given whose turn it was: of sound, and of pictures.
+    /// The virtual time of audio and of video: the highest `given` among the senders served.
     reached: [u64; 2],
 }
 
@@ -65,18 +64,18 @@ impl SendScheduler {
         self.waiting.is_empty()
     }
 
-    /// The class in which a track sender waits, if it does.
+    /// Returns the class of a track sender, if it is waiting.
     pub(super) fn class_of(&self, sender: TrackSenderId) -> Option<SendPriority> {
         self.senders.get(&sender)?.slot.map(|slot| slot.class)
     }
 
-    /// The first, or the first one after that one.
+    /// Returns the slot after `last`, or the first slot.
     pub(super) fn next(&self, last: Option<SendSlot>) -> Option<SendSlot> {
         let from = last.map_or(Bound::Unbounded, Bound::Excluded);
         self.waiting.range((from, Bound::Unbounded)).next().copied()
     }
 
-    /// A track sender waits in this class from now on.
+    /// Queues a track sender in this class, replacing its previous slot.
     pub(super) fn wait(&mut self, sender: TrackSenderId, class: SendPriority) {
         let reached = self.reached[index(class)];
         let state = self.senders.entry(sender).or_default();
@@ -88,9 +87,9 @@ impl SendScheduler {
         self.waiting.insert(slot);
     }
 
-    /// It was a track sender's turn, and so many bytes were written. It still waits, at the same place.
+    /// Charges a track sender for the bytes that it wrote. It stays queued in the same slot.
     pub(super) fn wrote(&mut self, slot: SendSlot, bytes: u64) {
-        // Those that go before others say nothing of what the others have.
+        // Prioritized frames are sent out of turn, so they do not advance the virtual time.
         if !matches!(slot.class, SendPriority::First(_) | SendPriority::Early(_)) {
             let reached = &mut self.reached[index(slot.class)];
             *reached = slot.given.max(*reached);
@@ -100,21 +99,21 @@ impl SendScheduler {
         }
     }
 
-    /// A track sender has nothing to write.
+    /// Dequeues a track sender that has nothing to write.
     pub(super) fn idle(&mut self, sender: TrackSenderId) {
         if let Some(slot) = self.senders.get_mut(&sender).and_then(|state| state.slot.take()) {
             self.waiting.remove(&slot);
         }
     }
 
-    /// A subscription is over.
+    /// Removes all track senders of a subscription.
     pub(super) fn forget(&mut self, subscription: u64) {
         self.waiting.retain(|slot| slot.sender.0 != subscription);
         self.senders.retain(|(id, _), _| *id != subscription);
     }
 }
 
-/// Late pictures are pictures.
+/// Maps a class to its index in `reached`. Late video counts as video.
 const fn index(class: SendPriority) -> usize {
     match class {
         SendPriority::Audio => 0,

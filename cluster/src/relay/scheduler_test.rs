@@ -1,4 +1,4 @@
-//! The order alone, and ten paths on half the bandwidth that they need.
+//! Tests the scheduling order, and simulates ten paths on half the bandwidth that they need.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -8,7 +8,7 @@ fn sender(id: u64) -> TrackSenderId {
     (id, TrackId(0))
 }
 
-/// Gives whoever's turn it is so many bytes at a time, as often as said; what each got.
+/// Runs `times` turns of `piece` bytes each. Returns the bytes that each sender got.
 fn give(scheduler: &mut SendScheduler, piece: u64, times: usize) -> BTreeMap<u64, u64> {
     let mut got = BTreeMap::new();
     for _ in 0..times {
@@ -21,7 +21,7 @@ fn give(scheduler: &mut SendScheduler, piece: u64, times: usize) -> BTreeMap<u64
 }
 
 #[test]
-fn all_that_wait_get_the_same() {
+fn waiting_senders_get_equal_shares() {
     let mut scheduler = SendScheduler::default();
     (0..10).for_each(|id| scheduler.wait(sender(id), SendPriority::Video));
     let got = give(&mut scheduler, 1_000, 1_000);
@@ -29,7 +29,7 @@ fn all_that_wait_get_the_same() {
 }
 
 #[test]
-fn sound_goes_first_and_what_is_late_last() {
+fn audio_first_and_late_video_last() {
     let mut scheduler = SendScheduler::default();
     scheduler.wait(sender(1), SendPriority::Late);
     scheduler.wait(sender(2), SendPriority::Video);
@@ -42,7 +42,7 @@ fn sound_goes_first_and_what_is_late_last() {
 }
 
 #[test]
-fn groups_begin_before_others_go_on_in_the_order_in_which_they_came() {
+fn group_starts_go_first_in_arrival_order() {
     let mut scheduler = SendScheduler::default();
     let at = Now::from_micros;
     (0..5).for_each(|id| scheduler.wait(sender(id), SendPriority::Video));
@@ -57,19 +57,19 @@ fn groups_begin_before_others_go_on_in_the_order_in_which_they_came() {
         scheduler.idle(slot.sender);
     }
     assert_eq!(order, [7, 6, 5]);
-    // What they got is counted.
+    // Their bytes count against their fair share.
     (5..8).for_each(|id| scheduler.wait(sender(id), SendPriority::Video));
     let got = give(&mut scheduler, 1_000, 100);
     assert!((0..5).all(|id| got[&id] == 20_000) && got.len() == 5, "{got:?}");
 }
 
 #[test]
-fn who_needs_less_gets_all_it_needs() {
+fn light_sender_is_fully_served() {
     let mut scheduler = SendScheduler::default();
     scheduler.wait(sender(1), SendPriority::Video);
     for _ in 0..100 {
         give(&mut scheduler, 1_000, 5);
-        // A unit for the small one: it is next.
+        // As soon as the light sender has a unit, it is next.
         scheduler.wait(sender(2), SendPriority::Video);
         let slot = scheduler.next(None).unwrap();
         assert_eq!(slot.sender, sender(2));
@@ -79,7 +79,7 @@ fn who_needs_less_gets_all_it_needs() {
 }
 
 #[test]
-fn who_was_late_begins_its_next_group_at_once_and_takes_no_more_than_that() {
+fn late_sender_gets_bounded_credit() {
     let mut scheduler = SendScheduler::default();
     scheduler.wait(sender(1), SendPriority::Video);
     scheduler.wait(sender(2), SendPriority::Late);
@@ -93,7 +93,7 @@ fn who_was_late_begins_its_next_group_at_once_and_takes_no_more_than_that() {
 }
 
 #[test]
-fn who_is_idle_or_gone_has_no_turn() {
+fn idle_and_removed_senders_are_skipped() {
     let mut scheduler = SendScheduler::default();
     scheduler.wait(sender(1), SendPriority::Video);
     scheduler.wait(sender(2), SendPriority::Audio);
@@ -103,40 +103,40 @@ fn who_is_idle_or_gone_has_no_turn() {
     assert_eq!(scheduler.class_of(sender(1)), None);
 }
 
-/// A picture: when it was there (ms), its group, its place in it, and bytes that are not written yet.
-struct Picture(u64, u64, u64, u64);
+/// A frame: arrival time (ms), group, index within the group, and unwritten bytes.
+struct Frame(u64, u64, u64, u64);
 
 struct Path {
     phase: u64,
     next: u64,
-    waits: VecDeque<Picture>,
-    /// When those were written that came in time.
+    waits: VecDeque<Frame>,
+    /// The times at which on-time frames finished writing.
     shown: Vec<u64>,
 }
 
 const GROUP: u64 = 60;
-const PATIENCE: u64 = 500;
+const WAIT_MAX_MS: u64 = 500;
 
 impl Path {
-    /// 2 Mbit/s, 30 pictures a second.
+    /// Generates 2 Mbit/s at 30 fps.
     fn tick(&mut self, now: u64) {
         while self.phase + self.next * 1_000 / 30 <= now {
             let (group, place) = (self.next / GROUP, self.next % GROUP);
-            self.waits.push_back(Picture(now, group, place, if place == 0 { 46_300 } else { 7_700 }));
+            self.waits.push_back(Frame(now, group, place, if place == 0 { 46_300 } else { 7_700 }));
             self.next += 1;
         }
     }
 
-    /// As a track sender has it: what is old gives way to a newer group.
+    /// Mimics a track sender, which drops old frames in favor of a newer group.
     fn class(&mut self, now: u64) -> Option<SendPriority> {
         let newest = self.waits.back()?.1;
-        if self.waits.front().is_some_and(|picture| now - picture.0 > PATIENCE && picture.1 < newest) {
-            self.waits.retain(|picture| picture.1 == newest);
+        if self.waits.front().is_some_and(|frame| now - frame.0 > WAIT_MAX_MS && frame.1 < newest) {
+            self.waits.retain(|frame| frame.1 == newest);
         }
-        let Picture(at, _, place, _) = *self.waits.front()?;
+        let Frame(at, _, place, _) = *self.waits.front()?;
         let since = Now::from_micros(at * 1_000);
         Some(match place {
-            _ if now - at > PATIENCE => SendPriority::Late,
+            _ if now - at > WAIT_MAX_MS => SendPriority::Late,
             0 => SendPriority::First(since),
             1..3 => SendPriority::Early(since),
             _ => SendPriority::Video,
@@ -144,10 +144,10 @@ impl Path {
     }
 
     fn write(&mut self, bytes: u64, now: u64) {
-        let Some(picture) = self.waits.front_mut() else { return };
-        picture.3 = picture.3.saturating_sub(bytes);
-        if picture.3 == 0 {
-            if now - picture.0 <= PATIENCE {
+        let Some(frame) = self.waits.front_mut() else { return };
+        frame.3 = frame.3.saturating_sub(bytes);
+        if frame.3 == 0 {
+            if now - frame.0 <= WAIT_MAX_MS {
                 self.shown.push(now);
             }
             self.waits.pop_front();
@@ -155,7 +155,8 @@ impl Path {
     }
 }
 
-/// The longest stall (ms), and the fewest and the most pictures of ten paths whose groups begin within so many milliseconds.
+/// Simulates ten paths whose groups start within `within` ms of each other. Returns the longest stall (ms), and the
+/// fewest and the most frames shown by any path.
 fn halved(within: u64) -> (u64, usize, usize) {
     const PIECE: u64 = 1_200;
     let path = |n| Path { phase: n * within / 10, next: 0, waits: VecDeque::new(), shown: Vec::new() };
@@ -184,17 +185,17 @@ fn halved(within: u64) -> (u64, usize, usize) {
         }
         room = room.min(PIECE);
     }
-    // The first groups began while there was room for all.
+    // Skip the first groups, which started before the link was congested.
     let stall = |path: &Path| path.shown.windows(2).filter(|two| two[0] > 4_000).map(|two| two[1] - two[0]).max();
     let shown = paths.iter().map(|path| path.shown.len());
     (paths.iter().filter_map(stall).max().unwrap(), shown.clone().min().unwrap(), shown.max().unwrap())
 }
 
 #[test]
-fn on_half_the_way_no_path_stands_still_for_longer_than_a_group() {
+fn stalls_are_bounded_at_half_bandwidth() {
     for within in [2_000, 1_000, 600, 300, 50] {
         let (stall, fewest, most) = halved(within);
-        assert!(stall <= 2_000, "groups that begin within {within} ms: {stall} ms without a picture");
-        assert!(fewest * 4 >= most, "groups that begin within {within} ms: {fewest} to {most} pictures");
+        assert!(stall <= 2_000, "groups that begin within {within} ms: {stall} ms without a frame");
+        assert!(fewest * 4 >= most, "groups that begin within {within} ms: {fewest} to {most} frames");
     }
 }

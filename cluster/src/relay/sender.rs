@@ -1,8 +1,7 @@
-//! All that one child gets over one connection: its subscriptions, written in turn.
+//! Sends all of a child's subscriptions over one connection.
 //!
-//! One task writes for all of them. While the connection takes what is written, units go out as they arrive; when it
-//! does not, what waits stays in the logs, [`SendScheduler`] says whose turn it is, and what has become too old is
-//! given up.
+//! One task writes for all of them. While the connection keeps up, units go out as they arrive. When it does not, the
+//! backlog stays in the logs, [`SendScheduler`] decides what goes next, and units that become too old are dropped.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,7 +29,7 @@ pub(super) struct RelaySender {
     clock: Clock,
     wait_max: Duration,
     inner: RefCell<Inner>,
-    /// Subscriptions whose stream has more.
+    /// Subscriptions whose stream has new units.
     woken: RefCell<BTreeSet<u64>>,
     waker: Cell<Option<Waker>>,
 }
@@ -38,43 +37,43 @@ pub(super) struct RelaySender {
 #[derive(Default)]
 struct Inner {
     subscriptions: BTreeMap<u64, ChildSubscription>,
-    /// What waits to be written.
+    /// The track senders that are waiting to write.
     scheduler: SendScheduler,
     opening: Option<OpenStreamFuture>,
-    windowed: Option<Instant>,
+    window_updated: Option<Instant>,
 }
 
 type OpenStreamFuture = Pin<Box<dyn Future<Output = Result<SendStream, ConnectionError>>>>;
 
 struct ChildSubscription {
-    /// The child's place among the readers of the path.
+    /// The child's registration as a reader of the path.
     handle: ReaderHandle,
     ended: bool,
     senders: BTreeMap<TrackId, TrackSender>,
-    /// Where track senders begin that are not there yet.
+    /// The log index at which new track senders start.
     from: u64,
     messages: mpsc::Sender<ToChild>,
 }
 
-/// Attempts in vain after which the connection is taken to be full: the rest would fare no better.
-const ATTEMPTS: usize = 4;
+/// After this many blocked writes, the connection is considered full and the remaining senders are not tried.
+const BLOCKED_WRITES_MAX: usize = 4;
 
-/// How often what waits is looked at although nothing has become free: it may have become too old.
-const LOOK: Duration = Duration::from_millis(50);
+/// How often waiting units are rechecked while the connection is blocked, because they may have become too old.
+const RECHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How often the window is fitted to the link.
-const FIT: Duration = Duration::from_millis(20);
+/// How often the send window is adjusted.
+const WINDOW_UPDATE_INTERVAL: Duration = Duration::from_millis(20);
 
-/// What may wait inside the connection beyond what is on its way: 50 ms at its rate, within these bounds.
+/// How much may be buffered in the connection beyond the data in flight: 50 ms at its rate, within these bounds.
 const SLACK: Duration = Duration::from_millis(50);
 const SLACK_MIN: u64 = 64 << 10;
 const SLACK_MAX: u64 = 1 << 20;
 
 impl RelaySender {
-    /// For a child that has just connected.
+    /// Creates the sender for a newly connected child.
     pub(super) fn new(connection: Connection, clock: Clock, wait_max: Duration) -> Rc<Self> {
         let mut inner = Inner::default();
-        inner.fit(&connection);
+        inner.update_send_window(&connection);
         Rc::new(Self {
             connection,
             clock,
@@ -85,15 +84,14 @@ impl RelaySender {
         })
     }
 
-    /// Begins to send a stream from this index of its log on. `messages` go to the child on the subscription's own
-    /// stream.
+    /// Starts sending a stream from log index `from`. `messages` go to the child on the subscription's control stream.
     pub(super) fn add(&self, id: u64, handle: ReaderHandle, from: u64, messages: mpsc::Sender<ToChild>) {
         let subscription = ChildSubscription { handle, ended: false, senders: BTreeMap::new(), from, messages };
         self.inner.borrow_mut().subscriptions.insert(id, subscription);
         self.wake(id);
     }
 
-    /// Sends no more of a subscription. What has been written goes out.
+    /// Stops sending a subscription. Data that has already been written is still delivered.
     pub(super) fn remove(&self, id: u64) {
         let mut inner = self.inner.borrow_mut();
         inner.scheduler.forget(id);
@@ -102,7 +100,7 @@ impl RelaySender {
         }
     }
 
-    /// A subscription's stream has more.
+    /// Signals that a subscription's stream has new units.
     pub(super) fn wake(&self, id: u64) {
         self.woken.borrow_mut().insert(id);
         if let Some(waker) = self.waker.take() {
@@ -110,7 +108,7 @@ impl RelaySender {
         }
     }
 
-    /// How many tracks have units that wait for the connection, and for how long the first of them has.
+    /// Returns the number of tracks with units waiting for the connection, and the longest wait.
     pub(super) fn waiting(&self) -> (usize, Duration) {
         let inner = self.inner.borrow();
         let waits = inner.subscriptions.values().flat_map(|subscription| subscription.senders.values());
@@ -121,12 +119,12 @@ impl RelaySender {
 
     /// Writes until the connection ends.
     pub(super) async fn run(&self) {
-        let mut looks = interval(LOOK);
-        looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        poll_fn(|cx| self.poll(&mut looks, cx)).await;
+        let mut rechecks = interval(RECHECK_INTERVAL);
+        rechecks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        poll_fn(|cx| self.poll(&mut rechecks, cx)).await;
     }
 
-    fn poll(&self, looks: &mut Interval, cx: &mut Context<'_>) -> Poll<()> {
+    fn poll(&self, rechecks: &mut Interval, cx: &mut Context<'_>) -> Poll<()> {
         self.waker.set(Some(cx.waker().clone()));
         let now = self.clock.now();
         let mut inner = self.inner.borrow_mut();
@@ -137,10 +135,10 @@ impl RelaySender {
         if written.is_err() {
             return Poll::Ready(());
         }
-        inner.fit(&self.connection);
+        inner.update_send_window(&self.connection);
         if !inner.scheduler.is_empty() {
-            // Both: a tick that is due wakes this task again, and the next one is asked for.
-            while looks.poll_tick(cx).is_ready() {
+            // A due tick wakes this task again, and polling until `Pending` registers for the next tick.
+            while rechecks.poll_tick(cx).is_ready() {
                 cx.waker().wake_by_ref();
             }
         }
@@ -149,11 +147,11 @@ impl RelaySender {
 }
 
 impl Inner {
-    /// All track senders of a subscription are to look into the log.
+    /// Schedules all track senders of a subscription to check the log.
     fn wake(&mut self, id: u64, (now, wait_max): (Now, Duration)) {
         let Some(subscription) = self.subscriptions.get_mut(&id) else { return };
         if subscription.handle.ended().is_some() && !core::mem::replace(&mut subscription.ended, true) {
-            // When the child does not read what it is told, it finds out by its own means.
+            // If the child is not reading its messages, it has to detect the end by itself.
             let _ = subscription.messages.try_send(ToChild::Ended(()));
         }
         let tracks = subscription.handle.stream().tracks();
@@ -165,7 +163,7 @@ impl Inner {
             match self.scheduler.class_of((id, *track)) {
                 None => self.scheduler.wait((id, *track), sender.class()),
                 Some(SendPriority::Video | SendPriority::Late) => {
-                    // Its next group is there: it is in time again.
+                    // A newer group has arrived, so the sender is on time again.
                     if let Some(class) = sender.class_after(subscription.handle.stream(), now, wait_max) {
                         self.scheduler.wait((id, *track), class);
                     }
@@ -181,9 +179,9 @@ impl Inner {
         (now, wait_max): (Now, Duration),
         cx: &mut Context<'_>,
     ) -> Result<(), ConnectionClosed> {
-        let mut in_vain = 0;
+        let mut blocked = 0;
         let mut after = None;
-        while in_vain < ATTEMPTS {
+        while blocked < BLOCKED_WRITES_MAX {
             let Some(slot) = self.scheduler.next(after) else { break };
             after = Some(slot);
             let (id, track) = slot.sender;
@@ -195,7 +193,7 @@ impl Inner {
             let Some(sender) = senders.get_mut(&track) else { continue };
             let stream = handle.stream();
             if slot.class != SendPriority::Late && sender.is_late(stream, now, wait_max) {
-                // It comes up again after those that are in time.
+                // Requeue it behind the senders that are on time.
                 scheduler.wait(slot.sender, SendPriority::Late);
                 continue;
             }
@@ -206,7 +204,7 @@ impl Inner {
             match progress {
                 SendProgress::Idle => scheduler.idle(slot.sender),
                 SendProgress::Blocked => {
-                    in_vain += 1;
+                    blocked += 1;
                     let is_late = sender.is_late(stream, now, wait_max);
                     scheduler.wait(slot.sender, if is_late { SendPriority::Late } else { sender.class() });
                 }
@@ -215,12 +213,12 @@ impl Inner {
         Ok(())
     }
 
-    /// What may lie in the connection follows what is on its way: so little of a path waits where it cannot be dropped.
-    fn fit(&mut self, connection: &Connection) {
-        if self.windowed.is_some_and(|at| at.elapsed() < FIT) {
+    /// Sizes the send window from the congestion window, so that little media is buffered where it cannot be dropped.
+    fn update_send_window(&mut self, connection: &Connection) {
+        if self.window_updated.is_some_and(|at| at.elapsed() < WINDOW_UPDATE_INTERVAL) {
             return;
         }
-        self.windowed = Some(Instant::now());
+        self.window_updated = Some(Instant::now());
         let (window, rtt) = (connection.congestion_state().window(), connection.rtt().max(Duration::from_micros(100)));
         let slack = (window as f64 * SLACK.as_secs_f64() / rtt.as_secs_f64()) as u64;
         connection.set_send_window(window.saturating_add(slack.clamp(SLACK_MIN, SLACK_MAX)));
@@ -243,7 +241,7 @@ impl TrackSink for ConnectionSink<'_> {
     }
 
     fn dropped(&mut self, _: u64, dropped: DroppedGroup) {
-        // When the child does not read what it is told, it finds out by waiting.
+        // If the child is not reading its messages, it times out waiting for the group instead.
         let _ = self.messages.try_send(ToChild::Dropped(dropped));
     }
 }

@@ -1,4 +1,4 @@
-//! A worker's part in relays: its sockets, its connections both ways, and the paths that it carries here.
+//! One worker's share of the relays: its sockets, its inbound and outbound connections, and the paths that it relays.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, HashMap};
@@ -37,10 +37,10 @@ use crate::mesh::tls::{self, ClientAuth, ServerAuth};
 use crate::path::PathShared;
 use crate::stream::{StreamKey, WorkerWaker};
 
-/// The ALPN names (RFC 7301) of the versions of relay connections that this node speaks, the best first.
+/// ALPN names (RFC 7301) of the supported relay protocol versions, in order of preference.
 const RELAY_PROTOCOLS: &[&str] = &["weft-relay/1"];
 
-/// The socket of one shard, bound. Those of all shards have the same port, and the system spreads connections over them.
+/// The bound socket of one shard. All shards share a port, and the OS spreads connections across them.
 #[derive(Debug)]
 pub struct RelaySocket(UdpSocket);
 
@@ -51,7 +51,7 @@ impl RelaySocket {
     }
 }
 
-/// Sockets for so many shards, on one address. With port 0 the system chooses one for all.
+/// Binds one socket per shard to the same address. With port 0, the OS picks one port for all of them.
 pub(super) fn bind(mut address: SocketAddr, shards: usize) -> io::Result<Vec<RelaySocket>> {
     let mut sockets = Vec::with_capacity(shards);
     for _ in 0..shards {
@@ -62,49 +62,49 @@ pub(super) fn bind(mut address: SocketAddr, shards: usize) -> io::Result<Vec<Rel
     Ok(sockets)
 }
 
-/// A worker's part.
+/// The relay state of one worker.
 pub(super) struct Shard {
     pub(super) relays: Relays,
     pub(super) waker: Arc<WorkerWaker>,
-    /// Others connect here.
+    /// Accepts connections from children.
     server: Endpoint,
-    /// This one dials from here: answers must come to this shard, and to no other one of the same port. Made when it is
-    /// needed, for what it receives into takes 13 MB of address space.
+    /// Dials parents. It has its own port, so that responses reach this shard and not another one on the shared port.
+    /// Created on demand, because its receive buffer takes 13 MB of address space.
     client: OnceCell<Endpoint>,
-    /// Where that binds to.
+    /// The bind address for `client`.
     any: SocketAddr,
     config: ClientConfig,
     pub(super) peers: RefCell<HashMap<NodeId, Rc<ParentConnection>>>,
     pub(super) children: RefCell<Children>,
-    pub(super) handed_on: RefCell<RedirectedChildren>,
+    pub(super) redirected: RefCell<RedirectedChildren>,
     listeners: RefCell<HashMap<StreamKey, Listeners>>,
     upstreams: RefCell<BTreeMap<PathName, Rc<Upstream>>>,
-    /// Its number among the node's shards.
+    /// The shard's index on this node.
     pub(super) number: usize,
     connections: Cell<usize>,
-    /// Places for questions to other nodes.
+    /// Limits concurrent requests to other nodes.
     pub(super) asking: Semaphore,
 }
 
-/// Subscriptions that a stream is read for.
+/// The subscriptions that read a stream.
 type Listeners = Vec<(Weak<RelaySender>, u64)>;
 
-/// Something for a shard to do.
+/// A command for a shard.
 pub(super) enum Job {
-    /// Somebody reads a path that is elsewhere.
+    /// Start relaying a remote path that has a local reader.
     Want(Arc<PathShared>),
-    /// Nobody does any more.
+    /// Stop relaying a path that has no readers left.
     Forget(PathName),
-    /// Another node is asked something.
+    /// Send a request to another node.
     Ask(PendingRequest),
-    /// Another shard carried it so far.
+    /// Take over a path from another shard.
     Continue(ShardMigration),
-    /// The node ends. Answered once the other ends have been told.
+    /// Shut down, and respond once the peers have been notified.
     Close(oneshot::Sender<()>),
 }
 
 impl Shard {
-    /// Opens it on this thread, which must run a `LocalSet`.
+    /// Starts a shard on the current thread, which must run a `LocalSet`.
     pub(super) fn open(relays: Relays, socket: RelaySocket) -> io::Result<Rc<Self>> {
         let RelaySocket(socket) = socket;
         let mut any = socket.local_addr()?;
@@ -124,7 +124,7 @@ impl Shard {
             relays,
             peers: RefCell::default(),
             children: RefCell::default(),
-            handed_on: RefCell::default(),
+            redirected: RefCell::default(),
             listeners: RefCell::default(),
             upstreams: RefCell::default(),
             number,
@@ -155,7 +155,7 @@ impl Shard {
 
     async fn close(&self) {
         for endpoint in [Some(&self.server), self.client.get()].into_iter().flatten() {
-            endpoint.close(VarInt::from_u32(ENDS), b"the node ends");
+            endpoint.close(VarInt::from_u32(SHUTDOWN), b"the node ends");
         }
         let idle = async {
             self.server.wait_idle().await;
@@ -163,7 +163,7 @@ impl Shard {
                 client.wait_idle().await;
             }
         };
-        // What was to be sent is sent at once; whether it has come is not waited for.
+        // Give the close frames time to go out, but do not wait for acknowledgements.
         let _ = tokio::time::timeout(CLOSE_WITHIN, idle).await;
     }
 
@@ -172,11 +172,11 @@ impl Shard {
         let mut upstreams = self.upstreams.borrow_mut();
         match upstreams.get(&name) {
             Some(present) if present.carries(&upstream) => {
-                // It may be about to end because nobody owned the path.
+                // It may be about to end because the path had no owner, so recheck its route.
                 present.look(&self.relays);
                 return self.relays.done(&name);
             }
-            // The path was closed and made anew before the one for its former life has ended.
+            // The path was closed and recreated before its old upstream ended.
             Some(former) => former.end(),
             None => {}
         }
@@ -198,13 +198,13 @@ impl Shard {
     }
 
     fn forget(&self, path: &PathName) {
-        // Its task ends; another one may be begun meanwhile.
+        // Its task ends asynchronously, and a new one may start in the meantime.
         if let Some(upstream) = self.upstreams.borrow_mut().remove(path) {
             upstream.end();
         }
     }
 
-    /// Passes on the wake-ups of streams.
+    /// Forwards stream wake-ups to the senders.
     async fn pump(self: Rc<Self>) {
         let mut keys = Vec::new();
         loop {
@@ -218,14 +218,14 @@ impl Shard {
         }
     }
 
-    /// Wakes a sender for its subscription when the stream has more.
+    /// Wakes a sender whenever the stream of its subscription has new units.
     pub(super) fn listen_to(&self, stream: &crate::stream::Stream, sender: &Rc<RelaySender>, id: u64) {
         stream.wakers().add(&self.waker);
         let mut listeners = self.listeners.borrow_mut();
         listeners.entry(stream.key()).or_default().push((Rc::downgrade(sender), id));
     }
 
-    /// The end of [`Self::listen_to`].
+    /// Undoes [`Self::listen_to`].
     pub(super) fn stop_listening(&self, stream: &crate::stream::Stream, sender: &Rc<RelaySender>, id: u64) {
         stream.wakers().remove(&self.waker);
         let mut listeners = self.listeners.borrow_mut();
@@ -237,11 +237,11 @@ impl Shard {
         }
     }
 
-    /// Lets upstreams look again when something else is agreed.
+    /// Makes the upstreams recheck their routes when the routing state changes.
     async fn follow(self: Rc<Self>) {
         let mut seen = None;
         loop {
-            tokio::time::sleep(FOLLOW).await;
+            tokio::time::sleep(ROUTE_POLL_INTERVAL).await;
             let routing_version = Some(self.relays.routing_version());
             if routing_version != seen {
                 seen = routing_version;
@@ -278,7 +278,7 @@ impl Shard {
         };
         let Some(child) = tls::peer_of(&connection).filter(|node| self.relays.is_member(*node)) else {
             info!(%from, "relay connection refused: the peer is not a member of the cluster");
-            return connection.close(VarInt::from_u32(NO_MEMBER), b"no member");
+            return connection.close(VarInt::from_u32(NOT_A_MEMBER), b"no member");
         };
         if let Some(faults) = &self.relays.0.faults {
             faults.found(child, [from]);
@@ -287,7 +287,7 @@ impl Shard {
         faults::with_resets(self.relays.0.faults.as_ref(), child, &connection, serving).await;
     }
 
-    /// The connection to a node, made when it is needed first.
+    /// Returns the connection to a node, dialing it on first use.
     pub(super) async fn peer(self: &Rc<Self>, node: NodeId) -> Option<Rc<ParentConnection>> {
         let known = self.peers.borrow().get(&node).filter(|peer| !peer.is_closed()).cloned();
         let incarnation = self.relays.incarnation(node);
@@ -295,7 +295,7 @@ impl Shard {
             if peer.incarnation() == incarnation {
                 return peer.ready().await.then_some(peer);
             }
-            // What it was connected to may be gone: a dead process is missed by nobody but a timer.
+            // The old process may be dead, which only the idle timeout would detect.
             peer.retire();
         }
         let peer = ParentConnection::new(node, incarnation);
@@ -326,7 +326,7 @@ impl Shard {
     }
 }
 
-/// `packet_bytes`: of the largest packet that may come.
+/// Creates an endpoint. `packet_bytes` is the largest UDP payload that it accepts.
 fn endpoint(
     socket: UdpSocket,
     server: Option<ServerConfig>,
@@ -374,19 +374,19 @@ fn transport() -> Arc<TransportConfig> {
         .receive_window(VarInt::from_u32(RELAY_WINDOW))
         .datagram_receive_buffer_size(None);
     let mut discovery = MtuDiscoveryConfig::default();
-    // What the other end takes bounds it too.
+    // The peer's maximum UDP payload size also limits this.
     discovery.upper_bound(RELAY_PACKET_BYTES_MAX);
     transport.mtu_discovery_config(Some(discovery));
     Arc::new(transport)
 }
 
-/// How often what is agreed is looked at for changes. A reader's gap when a path moves is longer by this at most.
-const FOLLOW: Duration = Duration::from_millis(10);
+/// How often routing changes are polled. Adds at most this much to a reader's gap when a path moves.
+const ROUTE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
 const IDLE_MILLIS: u32 = 3000;
-/// Nodes are seldom further apart.
+/// Nodes are rarely further apart.
 const INITIAL_RTT: Duration = Duration::from_millis(50);
-/// For packets that say goodbye to leave this machine.
+/// Time allowed for the close frames to be sent.
 const CLOSE_WITHIN: Duration = Duration::from_millis(20);
-const NO_MEMBER: u32 = 1;
-const ENDS: u32 = 5;
+const NOT_A_MEMBER: u32 = 1;
+const SHUTDOWN: u32 = 5;

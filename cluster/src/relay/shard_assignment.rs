@@ -1,9 +1,9 @@
-//! Over which shard's connection a path comes from its parent. Pure.
+//! Assigns each relayed path to a shard, and thus to one of the connections to its parent. Pure.
 //!
-//! Each shard has a connection of its own to a parent, and each connection finds out by itself what the link carries.
-//! On a narrow link two of them fight, and one may get next to nothing for many seconds. So all paths of a parent come
-//! over one connection, in which the sender at its other end serves them in turn. Only when that one carries about what
-//! one core can take, the next shard is used as well: a link of that width is no narrow one.
+//! Each shard has its own connection to a parent, with its own congestion controller. On a slow link, two connections
+//! compete and one may starve for many seconds. So all paths from a parent share one connection, whose sender schedules
+//! them fairly. The next shard is only used once that connection approaches the capacity of one core, which implies a
+//! fast link.
 
 use std::collections::HashMap;
 
@@ -13,7 +13,7 @@ use weft_proto::wire::entry::NodeId;
 use crate::limits::RELAY_SHARD_BITS;
 use crate::placement::mix;
 
-/// Where paths of other nodes are carried, and how much comes from where.
+/// Tracks the shard of each relayed path and the load from each parent.
 #[derive(Debug, Default)]
 pub(super) struct ShardAssignment {
     shards: usize,
@@ -21,38 +21,38 @@ pub(super) struct ShardAssignment {
     loads: HashMap<(NodeId, usize), ShardLoad>,
 }
 
-/// A path's place.
+/// The assignment of one path.
 #[derive(Debug)]
 struct AssignedShard {
     parent: NodeId,
     shard: usize,
-    /// Requests for the path that its shard has not come to an end with.
+    /// Number of requests for the path that its shard has not finished with.
     requests: u32,
-    /// Nobody reads it since the last request.
+    /// Whether the path has lost its readers since the last request.
     is_forgotten: bool,
 }
 
-/// What comes from one parent over one shard's connection.
+/// The load from one parent on one shard's connection.
 #[derive(Debug, Default)]
 struct ShardLoad {
-    /// Bits of the last second.
+    /// Bits received in the last second.
     bits: u64,
-    /// Paths that were placed there since that was measured, and in the second before: they are not in it, or not wholly.
+    /// Paths placed since the last measurement and in the second before it, which `bits` does not fully reflect yet.
     placed: [u64; 2],
 }
 
-/// What a path counts for until it is measured: a camera's usual rate.
+/// The assumed bitrate of a path until it is measured, typical for a camera.
 const BITS_EXPECTED: u64 = 2_000_000;
 
 impl ShardAssignment {
-    /// Another shard is there; gives its number.
+    /// Adds a shard and returns its index.
     pub(super) fn open(&mut self) -> usize {
         self.shards += 1;
         self.shards - 1
     }
 
-    /// Somebody reads a path that is to come from `parent`. Gives the shard that is to carry it: the one that carries it
-    /// already, if one does. `None` without shards.
+    /// Requests a path from `parent`. Returns the shard that should relay it, which is its current shard if it has one,
+    /// or `None` if there are no shards.
     pub(super) fn want(&mut self, path: &PathName, parent: NodeId) -> Option<usize> {
         if !self.places.contains_key(path) {
             let shard = self.choose(parent)?;
@@ -64,7 +64,7 @@ impl ShardAssignment {
         Some(place.shard)
     }
 
-    /// Nobody reads it any more. Gives the shard that carries it.
+    /// Records that a path has no readers left. Returns its shard.
     pub(super) fn forget(&mut self, path: &PathName) -> Option<usize> {
         let place = self.places.get_mut(path)?;
         place.is_forgotten = true;
@@ -77,7 +77,7 @@ impl ShardAssignment {
         self.places.get(path).map(|place| place.shard)
     }
 
-    /// A shard has come to an end with one request for the path.
+    /// Records that a shard has finished with one request for the path.
     pub(super) fn done(&mut self, path: &PathName) {
         if let Some(place) = self.places.get_mut(path) {
             place.requests = place.requests.saturating_sub(1);
@@ -87,8 +87,8 @@ impl ShardAssignment {
         }
     }
 
-    /// Whether the path must leave this shard now that it comes from this parent: it does when another shard is connected
-    /// to that one, for it would have a second connection there.
+    /// Whether the path must leave its shard now that it has this parent. It must if another shard handles that parent,
+    /// because staying would open a second connection to it.
     pub(super) fn must_move(&mut self, path: &PathName, parent: NodeId) -> bool {
         let Some((before, shard)) = self.places.get(path).map(|place| (place.parent, place.shard)) else {
             return false;
@@ -103,7 +103,7 @@ impl ShardAssignment {
         moves
     }
 
-    /// Moves the path to where those of the parent are carried. `None` when nobody reads it.
+    /// Moves the path to the shard that handles `parent`. Returns `None` if the path has no readers.
     pub(super) fn move_to(&mut self, path: &PathName, parent: NodeId) -> Option<usize> {
         if self.places.get(path).is_none_or(|place| place.is_forgotten) {
             return None;
@@ -113,7 +113,7 @@ impl ShardAssignment {
         Some(shard)
     }
 
-    /// What has come over a shard's connections in the last second, in bits.
+    /// Records the bits that a shard received from each parent in the last second.
     pub(super) fn measured(&mut self, shard: usize, received: &HashMap<NodeId, u64>) {
         for ((parent, _), load) in self.loads.iter_mut().filter(|((_, at), _)| *at == shard) {
             load.bits = received.get(parent).copied().unwrap_or(0);
@@ -131,7 +131,7 @@ impl ShardAssignment {
         Some(shard)
     }
 
-    /// The first from the parent's own one on that is not full; when all are, the one with the least.
+    /// Picks the first shard that is not full, starting from the parent's default shard, or else the least loaded one.
     pub(super) fn choose_from(&self, parent: NodeId) -> Option<usize> {
         let first = mix("", parent) as usize % self.shards.max(1);
         let mut order = (0..self.shards).map(|n| (first + n) % self.shards);
@@ -167,13 +167,13 @@ mod tests {
         assignment
     }
 
-    /// The shards of these paths, in turn.
+    /// Requests these paths in order and returns their shards.
     fn placed(assignment: &mut ShardAssignment, parent: u64, paths: std::ops::Range<usize>) -> Vec<usize> {
         paths.map(|n| assignment.want(&path(n), NodeId(parent)).unwrap()).collect()
     }
 
     #[test]
-    fn the_paths_of_a_parent_come_over_one_connection() {
+    fn paths_of_parent_share_one_shard() {
         let mut assignment = assignment(8);
         let shards = placed(&mut assignment, 1, 0..100);
         assert!(shards.iter().all(|shard| *shard == shards[0]), "{shards:?}");
@@ -190,25 +190,25 @@ mod tests {
     }
 
     #[test]
-    fn a_full_connection_is_followed_by_the_next() {
+    fn full_shard_overflows_to_next() {
         let mut assignment = assignment(3);
         let first = placed(&mut assignment, 1, 0..1)[0];
         assignment.measured(first, &HashMap::from([(NodeId(1), RELAY_SHARD_BITS)]));
         let next = (first + 1) % 3;
-        assert_eq!(placed(&mut assignment, 1, 0..3), [first, next, next], "those that are carried stay");
-        // One that is less full again takes what is new.
+        assert_eq!(placed(&mut assignment, 1, 0..3), [first, next, next], "existing paths do not move");
+        // Once its load drops, the first shard takes new paths again.
         assignment.measured(first, &HashMap::from([(NodeId(1), RELAY_SHARD_BITS / 2)]));
         assert_eq!(placed(&mut assignment, 1, 3..4), [first]);
     }
 
     #[test]
-    fn many_paths_at_once_are_spread_before_they_are_measured() {
+    fn unmeasured_paths_are_spread() {
         let mut assignment = assignment(2);
         let paths = (RELAY_SHARD_BITS / BITS_EXPECTED) as usize;
         let shards = placed(&mut assignment, 1, 0..paths * 4);
         let first = shards.iter().filter(|shard| **shard == shards[0]).count();
-        assert_eq!(first, paths * 2, "when all are full they are filled evenly");
-        // Measured, they are what they are.
+        assert_eq!(first, paths * 2, "full shards are filled evenly");
+        // Measurements replace the estimates.
         for _ in 0..2 {
             (0..2).for_each(|shard| assignment.measured(shard, &HashMap::from([(NodeId(1), 1_000_000)])));
         }
@@ -216,11 +216,11 @@ mod tests {
     }
 
     #[test]
-    fn a_path_is_forgotten_where_it_is_carried() {
+    fn assignment_lasts_until_requests_finish() {
         let mut assignment = assignment(4);
         let shard = placed(&mut assignment, 1, 0..1)[0];
         assert_eq!(assignment.forget(&path(0)), Some(shard));
-        // Wanted again before its shard has come to an end with it, from wherever.
+        // A new request before the shard has finished keeps the same shard, whatever its parent.
         assert_eq!(assignment.want(&path(0), NodeId(2)), Some(shard));
         assignment.done(&path(0));
         assert_eq!(assignment.forget(&path(0)), Some(shard));
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_goes_to_the_connection_of_its_new_parent() {
+    fn path_follows_new_parent() {
         let mut assignment = assignment(4);
         let shards: Vec<usize> = (1..5).map(|parent| assignment.choose_from(NodeId(parent)).unwrap()).collect();
         let other = (2..5).find(|parent| shards[*parent as usize - 1] != shards[0]).map(NodeId).unwrap();
@@ -239,11 +239,11 @@ mod tests {
         assert!(assignment.must_move(&path(0), other));
         let shard = assignment.move_to(&path(0), other).unwrap();
         assert_eq!((shard, assignment.forget(&path(0))), (shards[other.0 as usize - 1], Some(shard)));
-        assert_eq!(assignment.move_to(&path(0), NodeId(1)), None, "nobody reads it");
+        assert_eq!(assignment.move_to(&path(0), NodeId(1)), None, "the path has no readers");
     }
 
     #[test]
-    fn a_connection_that_has_ended_leaves_nothing() {
+    fn closed_connection_leaves_no_load() {
         let mut assignment = assignment(2);
         let shard = placed(&mut assignment, 1, 0..1)[0];
         assignment.measured(shard, &HashMap::from([(NodeId(1), 5)]));
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn without_shards_nothing_is_carried() {
+    fn no_assignment_without_shards() {
         assert_eq!(ShardAssignment::default().want(&path(0), NodeId(1)), None);
     }
 }

@@ -1,4 +1,4 @@
-//! Two nodes' relays on one thread, over real sockets; and peers that have a certificate and behave as badly as they can.
+//! Tests the relays of two nodes on one thread over real sockets, including authenticated peers that misbehave.
 
 mod busy;
 mod fixed_ownership;
@@ -40,7 +40,7 @@ const A: NodeId = NodeId(1);
 const B: NodeId = NodeId(2);
 /// The epoch of the first node's claim.
 const EPOCH: Epoch = Epoch(1001);
-const LONGEST: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 struct AllowAllPolicy;
 
@@ -73,7 +73,7 @@ fn identity(authority: &Authority, node: NodeId, clock: Clock) -> TlsIdentity {
     TlsIdentity::new(&leaf, authority.certificate().clone()).unwrap()
 }
 
-/// Members, whose relays listen at these addresses; the first owns the path.
+/// Builds a state whose members have relays at these addresses. Node `A` owns the path.
 fn agreed(relays: &[(NodeId, SocketAddr)], clock: Clock) -> SharedState {
     let mut state = State::default();
     for (node, address) in relays.iter().copied() {
@@ -97,7 +97,7 @@ fn node(me: NodeId, socket: RelaySocket, authority: &Authority, state: &SharedSt
     node_with(me, vec![socket], authority, state, clock).0
 }
 
-/// With a shard for each socket.
+/// Starts a node with one shard per socket.
 fn node_with(
     me: NodeId,
     sockets: Vec<RelaySocket>,
@@ -130,7 +130,7 @@ fn authority() -> Authority {
     Authority::from_seed(&AuthoritySeed::draw()).unwrap()
 }
 
-/// Both nodes, and a client's configuration that has the second one's certificate.
+/// Starts two nodes. Also returns the first one's relay address and an identity for the second one.
 fn two() -> (RelayNode, RelayNode, SocketAddr, TlsIdentity) {
     let (clock, authority) = (Clock::start(), authority());
     let sockets = [socket(), socket()];
@@ -152,10 +152,10 @@ fn push(publication: &mut Publication, frames: std::ops::Range<i64>) {
 
 async fn subscribe(node: &RelayNode) -> Subscription {
     let join = Join { from: Start::Everything, times: Times::True, pace: None };
-    timeout(LONGEST, node.fabric.subscribe(cam(), info(), join, &WorkerWaker::new())).await.unwrap().unwrap()
+    timeout(TIMEOUT, node.fabric.subscribe(cam(), info(), join, &WorkerWaker::new())).await.unwrap().unwrap()
 }
 
-/// Reads until so many units are there.
+/// Reads until `count` units have arrived.
 async fn read(subscription: &mut Subscription, count: usize) -> Vec<Delivery> {
     let mut all = Vec::new();
     let reading = async {
@@ -164,12 +164,12 @@ async fn read(subscription: &mut Subscription, count: usize) -> Vec<Delivery> {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     };
-    timeout(LONGEST, reading).await.expect("all comes");
+    timeout(TIMEOUT, reading).await.expect("all units should arrive");
     all
 }
 
 #[actix::test]
-async fn a_path_is_the_same_on_another_node() {
+async fn relayed_units_match_the_original() {
     let (a, b, ..) = two();
     let mut publication = a.fabric.publish(cam(), info(), tracks()).await.unwrap();
     push(&mut publication, 0..30);
@@ -177,7 +177,7 @@ async fn a_path_is_the_same_on_another_node() {
     push(&mut publication, 30..60);
     let mut near = subscribe(&a).await;
     let near = read(&mut near, 120).await;
-    // The far one begins with the newest group: frame 25.
+    // The remote reader starts at the newest group: frame 25.
     let far = read(&mut far, 70).await;
     let near = &near[near.len() - far.len()..];
     for (near, far) in near.iter().zip(&far) {
@@ -192,7 +192,7 @@ async fn a_path_is_the_same_on_another_node() {
 }
 
 #[actix::test]
-async fn all_readers_of_a_node_share_one_relay() {
+async fn readers_share_one_relay() {
     let (a, b, ..) = two();
     let mut publication = a.fabric.publish(cam(), info(), tracks()).await.unwrap();
     push(&mut publication, 0..30);
@@ -201,7 +201,7 @@ async fn all_readers_of_a_node_share_one_relay() {
         readers.push(subscribe(&b).await);
     }
     let owner = a.fabric.describe(&cam()).unwrap();
-    assert_eq!(owner.readers.len(), 0, "a relay is no viewer: {:?}", owner.readers);
+    assert_eq!(owner.readers.len(), 0, "a relay is not a viewer: {:?}", owner.readers);
     assert_eq!(a.fabric.relays_of(&cam()), 1);
 }
 
@@ -212,13 +212,12 @@ async fn dial(address: SocketAddr, identity: &TlsIdentity) -> Connection {
 }
 
 #[actix::test]
-async fn a_child_that_says_nonsense_harms_nobody() {
+async fn malformed_subscriptions_are_refused() {
     let (a, b, address, identity) = two();
     let mut publication = a.fabric.publish(cam(), info(), tracks()).await.unwrap();
     push(&mut publication, 0..30);
     let bad = dial(address, &identity).await;
-    // Nonsense, a frame that is too long, half a frame, another first message, a path that nobody has, itself as its
-    // parent.
+    // Send garbage, an oversized frame, a truncated frame, a wrong first message, an unknown path and a routing loop.
     let message = |request: Subscribe| ToParent::Subscribe(request).encode();
     let request = |path: &str, hops| {
         let path = PathName::new(path).unwrap();
@@ -244,14 +243,14 @@ async fn a_child_that_says_nonsense_harms_nobody() {
     ] {
         let (mut send, mut recv) = bad.open_bi().await.unwrap();
         send.write_all(&first).await.unwrap();
-        let answer = framing::read(&mut recv, LONGEST).await.unwrap();
+        let answer = framing::read(&mut recv, TIMEOUT).await.unwrap();
         assert_eq!(ToChild::decode(&answer), Ok(Some(ToChild::Refused(refusal))));
     }
     let mut good = subscribe(&b).await;
     assert!(!read(&mut good, 10).await.is_empty());
 }
 
-/// Knows one question, and has a long answer to another.
+/// Has a short response to one request and a large response to another.
 struct MockHandler;
 
 impl RequestHandler for MockHandler {
@@ -266,21 +265,21 @@ impl RequestHandler for MockHandler {
 }
 
 #[actix::test]
-async fn nodes_ask_each_other_what_those_above_know() {
+async fn requests_reach_remote_handler() {
     let (a, b, ..) = two();
     a.fabric.set_answers(Arc::new(MockHandler));
-    let ask = |question: &[u8], most| b.fabric.ask(A, question.to_vec(), LONGEST, most);
+    let ask = |question: &[u8], most| b.fabric.ask(A, question.to_vec(), TIMEOUT, most);
     assert_eq!(ask(b"who?", 100).await.as_deref(), Some(&b"it is I"[..]));
     assert_eq!(ask(b"why?", 100).await, None);
     assert_eq!(ask(b"all", 4 << 20).await.map(|answer| answer.len()), Some(3 << 20));
-    assert_eq!(ask(b"all", 2 << 20).await, None, "more than is wanted");
-    assert_eq!(ask(b"who?", 100).await.as_deref(), Some(&b"it is I"[..]), "and the connection is still good");
-    assert_eq!(a.fabric.ask(B, b"who?".to_vec(), LONGEST, 100).await, None, "nobody answers there");
+    assert_eq!(ask(b"all", 2 << 20).await, None, "exceeds the size limit");
+    assert_eq!(ask(b"who?", 100).await.as_deref(), Some(&b"it is I"[..]), "the connection still works");
+    assert_eq!(a.fabric.ask(B, b"who?".to_vec(), TIMEOUT, 100).await, None, "B has no handler");
     assert_eq!((a.fabric.others(&cam()), b.fabric.others(&cam())), (vec![B], vec![A]));
 }
 
 #[actix::test]
-async fn strangers_get_no_connection() {
+async fn foreign_certificate_is_refused() {
     let (a, _b, address, _) = two();
     let _publication = a.fabric.publish(cam(), info(), tracks()).await.unwrap();
     let stranger = identity(&authority(), B, Clock::start());
@@ -294,8 +293,8 @@ fn accepted(parent: NodeId) -> ToChild {
     ToChild::Accepted(SubscribeOk { epoch: EPOCH, tracks, above: vec![parent], newest: None })
 }
 
-/// A parent that answers each subscription as it is told to, by their number, and after that does what it is told to.
-fn parent_that<F: Future<Output = ()> + 'static>(
+/// Starts a mock parent that responds to the nth subscription with `answer(n)`, and runs `act` if it accepted it.
+fn mock_parent<F: Future<Output = ()> + 'static>(
     identity: &TlsIdentity,
     socket: std::net::UdpSocket,
     answer: impl Fn(usize) -> ToChild + 'static,
@@ -309,7 +308,7 @@ fn parent_that<F: Future<Output = ()> + 'static>(
         while let Some(incoming) = endpoint.accept().await {
             let Ok(connection) = incoming.await else { continue };
             while let Ok((mut send, mut recv)) = connection.accept_bi().await {
-                let _ = framing::read(&mut recv, LONGEST).await;
+                let _ = framing::read(&mut recv, TIMEOUT).await;
                 let message = answer(number);
                 number += 1;
                 framing::write(&mut send, message.encode()).await.unwrap();
@@ -326,7 +325,7 @@ fn child_of_a_bad_parent<F: Future<Output = ()> + 'static>(act: impl Fn(Connecti
     let parents = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
     let own = socket();
     let state = agreed(&[(A, parents.local_addr().unwrap()), (B, own.address())], clock);
-    parent_that(&identity(&authority, A, clock), parents, |_| accepted(A), act);
+    mock_parent(&identity(&authority, A, clock), parents, |_| accepted(A), act);
     node(B, own, &authority, &state, clock)
 }
 
@@ -335,25 +334,25 @@ fn head(subscription: u64, epoch: Epoch, group: u64) -> GroupHead {
 }
 
 #[actix::test]
-async fn a_parent_that_sends_garbage_is_cut_off() {
+async fn parent_sending_garbage_is_disconnected() {
     let (told, mut closed) = tokio::sync::mpsc::unbounded_channel();
     let child = child_of_a_bad_parent(move |connection, subscription| {
         let told = told.clone();
         async move {
             let mut send = connection.open_uni().await.unwrap();
             send.write_all(&head(subscription, EPOCH, 0).encode()).await.unwrap();
-            // A head of a unit that is far too long.
+            // A unit header with a huge length.
             let _ = send.write_all(&[255, 255, 255, 255, 255]).await;
             let _ = told.send(connection.closed().await.to_string());
         }
     });
     let _reader = subscribe(&child).await;
-    let reason = timeout(LONGEST, closed.recv()).await.expect("it is cut off").unwrap();
+    let reason = timeout(TIMEOUT, closed.recv()).await.expect("the parent should be disconnected").unwrap();
     assert!(reason.contains("garbage"), "{reason}");
 }
 
 #[actix::test]
-async fn units_of_an_older_epoch_never_follow_newer_ones() {
+async fn stale_epoch_units_are_discarded() {
     let child = child_of_a_bad_parent(|connection, subscription| async move {
         for (epoch, group) in [(EPOCH, 50), (Epoch(EPOCH.0 - 1), 60), (EPOCH, 55)] {
             let mut send = connection.open_uni().await.unwrap();
@@ -374,9 +373,9 @@ async fn units_of_an_older_epoch_never_follow_newer_ones() {
 }
 
 #[actix::test]
-async fn streams_without_end_and_without_number_stay_within_bounds() {
+async fn unfinished_streams_are_bounded() {
     let child = child_of_a_bad_parent(|connection, subscription| async move {
-        // As many streams as it may open, each of a group of its own, none of which ends.
+        // Open as many streams as allowed, each for a different group, and never finish them.
         let mut open = Vec::new();
         while open.len() < 3000 {
             let Ok(Ok(mut send)) = timeout(Duration::from_secs(1), connection.open_uni()).await else { break };
@@ -386,7 +385,7 @@ async fn streams_without_end_and_without_number_stay_within_bounds() {
             }
             open.push(send);
         }
-        // Most of them were not wanted.
+        // The child should have stopped most of them.
         let mut refused = 0;
         for send in &mut open {
             if matches!(timeout(Duration::from_millis(1), send.stopped()).await, Ok(Ok(Some(_)))) {

@@ -1,4 +1,4 @@
-//! One track of one subscription on its way out: read from the log, written to a stream for each group.
+//! Sends one track of one subscription: reads it from the log and writes each group to its own stream.
 
 use std::collections::VecDeque;
 use std::future::Future;
@@ -20,22 +20,22 @@ use super::scheduler::SendPriority;
 use crate::metrics::{METRICS, SAMPLE_EVERY, SkipReason};
 use crate::stream::{Entry, Stream};
 
-/// Bytes of units that are read from the log at once; the rest stays there, where it can be dropped.
+/// Maximum bytes read ahead from the log. The rest stays in the log, where it can be dropped.
 const AHEAD_BYTES: usize = 64 << 10;
 
-/// What comes within this time after the first picture of a group goes before what others go on with, so that more than one
-/// picture of it is seen.
+/// Frames within this time after the start of a group are prioritized too, so that viewers see more than one frame of
+/// it.
 const EARLY: Duration = Duration::from_millis(100);
 
-/// Groups that begin more often do not go first.
+/// Minimum interval between prioritized group starts.
 const LEAD_EVERY: Duration = Duration::from_secs(1);
 
-/// What a track sender needs of the connection.
+/// The connection, as seen by a track sender.
 pub(super) trait TrackSink {
-    /// A new stream, when one may be opened.
+    /// Opens a new stream once flow control allows it.
     fn poll_open(&mut self, cx: &mut Context<'_>) -> Poll<Result<SendStream, ConnectionClosed>>;
 
-    /// Tells the child of units that do not come.
+    /// Tells the child that the rest of a group will not arrive.
     fn dropped(&mut self, subscription: u64, dropped: DroppedGroup);
 }
 
@@ -43,10 +43,10 @@ pub(super) trait TrackSink {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ConnectionClosed;
 
-/// How far a track sender came.
+/// The result of polling a track sender.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SendProgress {
-    /// All that is there is written.
+    /// All available units have been written.
     Idle,
     /// The next unit cannot be written yet.
     Blocked,
@@ -54,30 +54,30 @@ pub(super) enum SendProgress {
 
 type Predecessors = SmallVec<[(TrackId, u64); 2]>;
 
-/// One track of one subscription.
+/// Sends one track of one subscription.
 pub(super) struct TrackSender {
     subscription: u64,
     track: TrackId,
     is_audio: bool,
-    /// Since when there is this track sender: what was in the log before has not waited for longer.
+    /// When this sender was created. Older units only count as waiting since then.
     begun: Now,
-    /// Index in the log of what comes next.
+    /// Log index of the next unit to read.
     next: u64,
     ahead: VecDeque<(Arc<Entry>, Predecessors)>,
     ahead_bytes: usize,
     passed: PredecessorTracker,
-    /// Something was given up before the next unit.
+    /// Whether units were dropped before the next one.
     jumped: bool,
     out: Option<GroupStream>,
     /// The unit that is being written.
     writing: Option<Arc<Entry>>,
     chunks: SmallVec<[Bytes; 4]>,
-    /// Bytes that the connection took.
+    /// Total bytes written to the connection.
     written: u64,
     lead: KeyframePriority,
 }
 
-/// Epoch, publisher and group of a unit: what has a stream of its own.
+/// Epoch, publication and group of a unit. Each key gets its own stream.
 type GroupKey = (Epoch, u32, u64);
 
 struct GroupStream {
@@ -87,7 +87,7 @@ struct GroupStream {
 }
 
 impl TrackSender {
-    /// A track sender that begins now, at this index of the log.
+    /// Creates a track sender that starts at log index `next`.
     pub(super) fn new(subscription: u64, track: TrackId, kind: Kind, next: u64, begun: Now) -> Self {
         Self {
             subscription,
@@ -107,7 +107,7 @@ impl TrackSender {
         }
     }
 
-    /// Where it is served while it is not late.
+    /// Returns the sender's priority while it is not late.
     pub(super) fn class(&self) -> SendPriority {
         match self.next_unit() {
             _ if self.is_audio => SendPriority::Audio,
@@ -116,36 +116,36 @@ impl TrackSender {
         }
     }
 
-    /// Where it is served when what is next gives way to a newer group, because it has waited too long.
+    /// Returns the sender's new priority if its next unit has waited too long and will be skipped for a newer group.
     pub(super) fn class_after(&self, stream: &Stream, now: Now, wait_max: Duration) -> Option<SendPriority> {
-        if !self.gives_way(stream, now, wait_max) {
+        if !self.should_skip(stream, now, wait_max) {
             return None;
         }
         stream.newest_group().map(|(_, newest)| self.lead.class_of(&newest))
     }
 
-    /// Whether what is next has waited too long, and there is a newer group to go on with.
-    fn gives_way(&self, stream: &Stream, now: Now, wait_max: Duration) -> bool {
+    /// Whether the next unit has waited too long and there is a newer group to skip to.
+    fn should_skip(&self, stream: &Stream, now: Now, wait_max: Duration) -> bool {
         self.is_old(now, wait_max) && self.may_jump(stream)
     }
 
-    /// A child that comes back after its way was cut gets what the log still holds: that is old, but no connection was too
-    /// narrow for it.
+    /// Whether the next unit has waited too long. A child that reconnects is sent the backlog from the log, which is
+    /// old but no sign of congestion, so the wait counts from `begun` at the earliest.
     fn is_old(&self, now: Now, wait_max: Duration) -> bool {
         self.next_unit().is_some_and(|entry| now.since(entry.arrived.max(self.begun)) > wait_max)
     }
 
-    /// Bytes that the connection has taken so far.
+    /// Returns the total bytes written to the connection.
     pub(super) const fn written(&self) -> u64 {
         self.written
     }
 
-    /// Whether what is next has waited too long, and there is no newer group yet that it could give way to.
+    /// Whether the next video frame has waited too long, but there is no newer group to skip to yet.
     pub(super) fn is_late(&self, stream: &Stream, now: Now, wait_max: Duration) -> bool {
         !self.is_audio && self.is_old(now, wait_max) && !self.may_jump(stream)
     }
 
-    /// Whether there is a newer group than that of what is next.
+    /// Whether there is a newer group than that of the next unit.
     pub(super) fn may_jump(&self, stream: &Stream) -> bool {
         let Some((epoch, _, group)) = self.next_unit().map(|entry| key_of(entry)) else { return false };
         stream.newest_group().is_some_and(|(_, newest)| (newest.position.epoch, newest.group) > (epoch, group))
@@ -155,12 +155,12 @@ impl TrackSender {
         self.writing.as_ref().or_else(|| self.ahead.front().map(|(entry, _)| entry))
     }
 
-    /// Since when the unit that is next has been in the log, if one waits.
+    /// Returns the arrival time of the next unit, if one is waiting.
     pub(super) fn waits_since(&self) -> Option<Now> {
         self.next_unit().map(|entry| entry.arrived)
     }
 
-    /// Writes what can be written. `wait_max`: what is older is given up as soon as there is a newer group.
+    /// Writes as much as possible. Units older than `wait_max` are dropped as soon as there is a newer group.
     pub(super) fn poll(
         &mut self,
         stream: &Stream,
@@ -174,7 +174,7 @@ impl TrackSender {
                 match self.poll_write(cx) {
                     Poll::Ready(WriteOutcome::All) => self.finish_unit(now),
                     Poll::Ready(WriteOutcome::Some) => {}
-                    // The child does not want this group: it has been taken from elsewhere.
+                    // The child stopped this group because it got it from another parent.
                     Poll::Ready(WriteOutcome::Stopped) => self.forget_unit(),
                     Poll::Ready(WriteOutcome::Closed) => return Err(ConnectionClosed),
                     Poll::Pending => return Ok(SendProgress::Blocked),
@@ -238,7 +238,7 @@ impl TrackSender {
         if self.chunks.is_empty() {
             return Poll::Ready(WriteOutcome::All);
         }
-        // Polled once: if it cannot write it has noted the waker, and nothing was written.
+        // Polling once is safe: on `Pending`, the waker is registered and nothing has been written.
         let result = std::task::ready!(pin!(out.send.write_chunks(&mut self.chunks)).poll(cx));
         match result {
             Ok(written) => {
@@ -251,7 +251,7 @@ impl TrackSender {
         }
     }
 
-    /// Reads on in the log; false when there is nothing.
+    /// Reads ahead in the log. Returns false if there is nothing new.
     fn read(&mut self, stream: &Stream, sink: &mut impl TrackSink) -> bool {
         let Self { track, ahead, ahead_bytes, passed, next, .. } = self;
         let before = *next;
@@ -267,25 +267,25 @@ impl TrackSender {
         });
         match read {
             Some(next) => self.next = next,
-            // Trimmed: with the newest group it goes on.
+            // The log has been trimmed past our position, so skip to the newest group.
             None => self.jump(stream, sink),
         }
         self.next != before
     }
 
-    /// What has waited too long gives way to the newest group, when that is another one.
+    /// Skips to the newest group if the next unit belongs to an older one and has waited too long.
     fn give_up_old(&mut self, stream: &Stream, sink: &mut impl TrackSink, now: Now, wait_max: Duration) {
-        if self.gives_way(stream, now, wait_max) {
+        if self.should_skip(stream, now, wait_max) {
             self.jump(stream, sink);
         }
     }
 
-    /// Gives up what has not been sent, and goes on with the newest group.
+    /// Drops all unsent units and continues with the newest group.
     fn jump(&mut self, stream: &Stream, sink: &mut impl TrackSink) {
         let mut given_up: Vec<GroupKey> = Vec::new();
         if let Some(mut out) = self.out.take() {
             given_up.push(out.key);
-            // Fails when it is over already.
+            // Fails if the stream is already closed.
             let _ = out.send.reset(VarInt::from_u32(GIVEN_UP));
         }
         let (first, head) = stream.bounds();
@@ -332,11 +332,10 @@ impl TrackSender {
     }
 }
 
-/// Which pictures of a track sender go before those of others: with which a group begins, but not more of them than a
-/// usual stream has.
+/// Prioritizes the frames at the start of a group, but no more often than a typical stream has keyframes.
 #[derive(Debug, Default)]
 struct KeyframePriority {
-    /// When the first picture of the last group was there that went first.
+    /// Arrival time of the last prioritized group start.
     last: Option<Now>,
 }
 
@@ -354,7 +353,7 @@ impl KeyframePriority {
         self.last.is_none_or(|last| arrived == last || arrived.since(last) >= LEAD_EVERY)
     }
 
-    /// It is being written.
+    /// Records that a frame is being written.
     fn note(&mut self, entry: &Entry) {
         if entry.group_start && self.may_lead(entry.arrived) {
             self.last = Some(entry.arrived);
@@ -373,19 +372,19 @@ fn key_of(entry: &Entry) -> GroupKey {
     (entry.position.epoch, entry.publication, entry.group)
 }
 
-/// What a track sender has passed in the log: its units tell the child what comes before them on other tracks.
+/// Tracks the log entries that a sender has passed, so that its units can name their predecessors on other tracks.
 #[derive(Debug, Default)]
 struct PredecessorTracker {
-    /// Of the last unit, of whichever track.
+    /// The epoch of the last unit on any track.
     epoch: Option<Epoch>,
-    /// Of the last unit of the track sender's own track.
+    /// The group of the last unit on the sender's own track.
     key: Option<GroupKey>,
-    /// The last unit of each track in that epoch, and whether it was told in the present stream.
+    /// Each track's last sequence number in that epoch, and whether it has been announced on the current stream.
     last: SmallVec<[Option<(u64, bool)>; 4]>,
 }
 
 impl PredecessorTracker {
-    /// Passes an entry. For the track sender's own: what comes before it, as far as that is news in its stream.
+    /// Records an entry. For the sender's own track, returns the predecessors not yet announced on its stream.
     fn pass(&mut self, entry: &Entry, track: TrackId) -> Option<Predecessors> {
         let is_own = entry.unit.track == track;
         let key = key_of(entry);
@@ -393,7 +392,7 @@ impl PredecessorTracker {
             self.last.clear();
         }
         if is_own && self.key != Some(key) {
-            // A stream's first unit names what comes before it on all tracks.
+            // The first unit of a stream names its predecessors on all tracks.
             self.last.iter_mut().flatten().for_each(|(_, told)| *told = false);
             self.key = Some(key);
         }
@@ -409,7 +408,7 @@ impl PredecessorTracker {
         if self.last.len() <= index {
             self.last.resize(index + 1, None);
         }
-        // The own track's units are in order in their stream anyway.
+        // The stream already orders the units of its own track.
         self.last[index] = Some((entry.position.seq, is_own));
         after
     }
@@ -417,7 +416,7 @@ impl PredecessorTracker {
 
 const AUDIO: i32 = 2;
 const VIDEO: i32 = 1;
-/// Why a stream is reset: what it carries is too old.
+/// Stream reset code for a group that has become too old.
 const GIVEN_UP: u32 = 1;
 
 #[cfg(test)]
@@ -425,7 +424,7 @@ mod tests {
     use super::*;
     use crate::stream::testing::entry_on;
 
-    /// Unit `n` of a track under an epoch.
+    /// Builds unit `n` of a track in an epoch.
     fn at(epoch: u64, track: u8, n: u64) -> Entry {
         let mut entry = Arc::into_inner(entry_on(track, n, track == 0, 10)).unwrap();
         entry.position.epoch = Epoch(epoch);
@@ -433,14 +432,14 @@ mod tests {
     }
 
     #[test]
-    fn groups_go_first_once_a_second_and_the_pictures_right_after_with_them() {
+    fn group_start_priority_is_rate_limited() {
         let mut lead = KeyframePriority::default();
         let mut class = |millis: u64, group_start| {
             let mut entry = Arc::into_inner(entry_on(0, millis, group_start, 10)).unwrap();
             entry.arrived = Now::from_micros(millis * 1_000);
             let class = lead.class_of(&entry);
             lead.note(&entry);
-            // While it is being written it stays where it is.
+            // The class does not change while the frame is being written.
             assert_eq!(lead.class_of(&entry), class);
             class
         };
@@ -454,7 +453,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_there_before_a_child_asked_is_too_old_only_when_it_has_waited_since() {
+    fn backlog_ages_from_subscription_start() {
         let at = |millis: u64| Now::from_micros(millis * 1_000);
         let (wait_max, mut sender) =
             (Duration::from_millis(500), TrackSender::new(1, TrackId(0), Kind::Video, 0, at(9_000)));
@@ -469,15 +468,15 @@ mod tests {
     }
 
     #[test]
-    fn sound_of_a_new_epoch_says_that_it_comes_after_the_pictures_before_it() {
-        let (picture, sound) = (TrackId(0), TrackId(1));
+    fn predecessors_reset_on_new_epoch() {
+        let (video, audio) = (TrackId(0), TrackId(1));
         let mut passed = PredecessorTracker::default();
         let log = [at(1, 0, 0), at(1, 1, 1), at(1, 1, 2), at(2, 0, 0), at(2, 1, 1), at(2, 0, 2), at(2, 1, 3)];
-        let after: Vec<Predecessors> = log.iter().filter_map(|entry| passed.pass(entry, sound)).collect();
+        let after: Vec<Predecessors> = log.iter().filter_map(|entry| passed.pass(entry, audio)).collect();
         let says = |list: &[(TrackId, u64)]| Predecessors::from_slice(list);
-        // What comes before on the own track is named where a stream may begin; nothing of another epoch is.
-        assert_eq!(after[0], says(&[(picture, 0)]));
-        assert_eq!(after[2], says(&[(picture, 0)]), "the first sound of the second epoch");
-        assert_eq!(after[3], says(&[(picture, 2)]));
+        // A predecessor on the same track is only named at the start of a stream, and never across epochs.
+        assert_eq!(after[0], says(&[(video, 0)]));
+        assert_eq!(after[2], says(&[(video, 0)]), "the first audio unit of the second epoch");
+        assert_eq!(after[3], says(&[(video, 2)]));
     }
 }

@@ -1,7 +1,7 @@
-//! From whom a node takes a path. Pure: the same on every node that knows the same.
+//! Chooses a node's relay parent for a path. Pure, so nodes with the same state agree.
 //!
-//! A path crosses into each zone once: one node of the zone, found by rendezvous hashing of the path, takes it from the
-//! owner, the others of the zone take it from that one. In the owner's own zone everybody takes it from the owner.
+//! A path crosses into each zone only once. One node in the zone, chosen by rendezvous hashing, subscribes to the
+//! owner, and the others subscribe to that node. Nodes in the owner's zone subscribe to the owner directly.
 
 use weft_proto::id::PathName;
 use weft_proto::wire::entry::NodeId;
@@ -9,14 +9,14 @@ use weft_proto::wire::entry::NodeId;
 use crate::limits::{RELAY_CHILDREN_MAX, RELAY_DEPTH_MAX};
 use crate::placement::mix;
 
-/// A node that could pass a path on.
+/// A node that could relay a path.
 #[derive(Clone, Debug)]
 pub(super) struct RelayCandidate<'a> {
     pub(super) node: NodeId,
     pub(super) zone: &'a str,
 }
 
-/// From whom `me` takes a path of `owner`. `candidates`: the nodes that serve, `me` and the owner among them.
+/// Returns the parent of `me` for a path of `owner`. `candidates` are the serving nodes, including `me` and the owner.
 pub(super) fn parent<'a>(
     path: &PathName,
     me: NodeId,
@@ -35,23 +35,22 @@ pub(super) fn parent<'a>(
     entry.filter(|entry| *entry != me).unwrap_or(owner)
 }
 
-/// Whether a node that gets a path through `above` (the owner first, itself last) may pass it on to a child through which
-/// `below` get it (the nearest first).
+/// Whether a node may relay a path to a child without creating a loop or exceeding the maximum depth. `above` runs from
+/// the owner to this node, and `below` from the child to its descendants.
 pub(super) fn may_pass(above: &[NodeId], below: &[NodeId]) -> bool {
     above.len() + below.len() <= RELAY_DEPTH_MAX + 1 && !above.iter().any(|node| below.contains(node))
 }
 
-/// From whom a child may take a path instead of a node that has as many children as it wants; `None` when it is to have it
-/// from this one. `children`: those that take the path here, the new one among them; `below`: the new one and those that get
-/// the path through it.
-pub(super) fn hand_on(path: &PathName, below: &[NodeId], children: &[NodeId]) -> Option<Vec<NodeId>> {
+/// Returns the nodes to redirect a new child to if this node has too many children, or `None` to serve it here.
+/// `children` are this node's children, including the new one. `below` is the new child and its descendants.
+pub(super) fn redirect_targets(path: &PathName, below: &[NodeId], children: &[NodeId]) -> Option<Vec<NodeId>> {
     let child = *below.first()?;
     let is_again = children.iter().filter(|other| **other == child).count() > 1;
     if children.len() <= RELAY_CHILDREN_MAX || is_again {
         return None;
     }
     let mut others: Vec<NodeId> = children.iter().filter(|other| !below.contains(other)).copied().collect();
-    // Each child has another order, or all would go to the first.
+    // Use a different order for each child, or they would all pick the first.
     others.sort_by_key(|other| (mix(path.as_str(), NodeId(other.0 ^ child.0)), *other));
     others.dedup();
     (!others.is_empty()).then_some(others)
@@ -69,13 +68,13 @@ mod tests {
     }
 
     #[test]
-    fn in_the_owners_zone_everybody_asks_the_owner() {
+    fn owners_zone_subscribes_to_owner() {
         assert_eq!(parent_of("cam", 2, 1), 1);
         assert_eq!(parent_of("cam", 6, 1), 1, "alone in its zone");
     }
 
     #[test]
-    fn a_path_crosses_into_a_zone_once() {
+    fn path_enters_zone_once() {
         for n in 0..50 {
             let path = format!("cam/{n}");
             let parents = [3, 4, 5].map(|me| parent_of(&path, me, 1));
@@ -87,13 +86,13 @@ mod tests {
     }
 
     #[test]
-    fn entries_are_spread_over_a_zones_nodes() {
+    fn entry_nodes_are_spread() {
         let entries = |node| (0..300).filter(|n| parent_of(&format!("cam/{n}"), node, 1) == 1).count();
         assert!([3, 4, 5].iter().all(|node| (60..140).contains(&entries(*node))));
     }
 
     #[test]
-    fn nobody_gets_a_path_through_itself_or_over_too_many() {
+    fn loops_and_deep_chains_are_refused() {
         let nodes = |list: &[u64]| list.iter().map(|id| NodeId(*id)).collect::<Vec<_>>();
         assert!(may_pass(&nodes(&[1]), &nodes(&[2])));
         assert!(!may_pass(&nodes(&[1, 2]), &nodes(&[3, 1])));
@@ -102,25 +101,25 @@ mod tests {
     }
 
     #[test]
-    fn a_node_with_many_children_sends_others_to_them() {
+    fn full_node_redirects_to_children() {
         let path = PathName::new("cam").unwrap();
         let children: Vec<NodeId> = (10..=10 + RELAY_CHILDREN_MAX as u64).map(NodeId).collect();
         let (new, few) = (children[RELAY_CHILDREN_MAX], &children[1..]);
-        assert_eq!(hand_on(&path, &[new], few), None, "there is a place");
-        let others = hand_on(&path, &[new, children[3]], &children).unwrap();
-        assert_eq!(others.len(), RELAY_CHILDREN_MAX - 1, "not to itself, nor to those below it");
+        assert_eq!(redirect_targets(&path, &[new], few), None, "the node is not full");
+        let others = redirect_targets(&path, &[new, children[3]], &children).unwrap();
+        assert_eq!(others.len(), RELAY_CHILDREN_MAX - 1, "excludes the child and its descendants");
         assert!(!others.contains(&new) && !others.contains(&children[3]));
         let again: Vec<NodeId> = children.iter().chain([&new]).copied().collect();
-        assert_eq!(hand_on(&path, &[new], &again), None, "it is one of them already");
+        assert_eq!(redirect_targets(&path, &[new], &again), None, "already a child");
     }
 
     #[test]
-    fn those_that_are_handed_on_are_spread() {
+    fn redirects_are_spread() {
         let path = PathName::new("cam").unwrap();
         let children: Vec<NodeId> = (10..10 + RELAY_CHILDREN_MAX as u64).map(NodeId).collect();
         let first = |child: u64| {
             let all: Vec<NodeId> = children.iter().copied().chain([NodeId(child)]).collect();
-            hand_on(&path, &[NodeId(child)], &all).unwrap()[0]
+            redirect_targets(&path, &[NodeId(child)], &all).unwrap()[0]
         };
         let firsts: std::collections::BTreeSet<NodeId> = (100..200).map(first).collect();
         assert!(firsts.len() > RELAY_CHILDREN_MAX / 2, "{firsts:?}");

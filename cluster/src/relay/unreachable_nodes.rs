@@ -1,5 +1,5 @@
-//! Nodes from which no path can be taken, though the cluster says that they are well: their relays' port may be closed, or
-//! their address be wrong.
+//! Tracks nodes whose relays are unreachable although the cluster considers them healthy, for example because the relay
+//! port is blocked or the address is wrong.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,36 +9,36 @@ use tracing::{info, warn};
 use weft_proto::time::Now;
 use weft_proto::wire::entry::NodeId;
 
-/// For so long attempts fail in silence: a node that has just died is found out otherwise.
-const PATIENCE: Duration = Duration::from_secs(4);
+/// How long failures go unreported. A node that has just died is detected by other means.
+const WARN_AFTER: Duration = Duration::from_secs(4);
 
-/// Between two warnings about one node.
-const AGAIN: Duration = Duration::from_secs(60);
+/// Minimum time between two warnings about the same node.
+const WARN_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Which nodes those are.
+/// The nodes whose relays currently cannot be reached.
 #[derive(Debug, Default)]
 pub(super) struct UnreachableNodes(Mutex<BTreeMap<NodeId, UnreachableNode>>);
 
 #[derive(Debug)]
 struct UnreachableNode {
     since: Now,
-    told: Option<Now>,
+    warned: Option<Now>,
     address: String,
 }
 
 impl UnreachableNodes {
-    /// No connection to the node's relays could be made at this address.
+    /// Records a failed attempt to connect to the node's relays at this address.
     pub(super) fn failed(&self, node: NodeId, address: &str, now: Now) {
         let mut unreachable_nodes = self.0.lock();
-        let trouble = unreachable_nodes.entry(node).or_insert_with(|| UnreachableNode {
+        let failure = unreachable_nodes.entry(node).or_insert_with(|| UnreachableNode {
             since: now,
-            told: None,
+            warned: None,
             address: String::new(),
         });
-        address.clone_into(&mut trouble.address);
-        let is_long = now.since(trouble.since) >= PATIENCE;
-        if is_long && trouble.told.is_none_or(|told| now.since(told) >= AGAIN) {
-            trouble.told = Some(now);
+        address.clone_into(&mut failure.address);
+        let is_long = now.since(failure.since) >= WARN_AFTER;
+        if is_long && failure.warned.is_none_or(|warned| now.since(warned) >= WARN_INTERVAL) {
+            failure.warned = Some(now);
             warn!(
                 %node, %address,
                 "relay upstream unreachable: its paths cannot be read on this node; check that the address is right \
@@ -47,19 +47,19 @@ impl UnreachableNodes {
         }
     }
 
-    /// It could.
+    /// Records a successful connection.
     pub(super) fn over(&self, node: NodeId) {
-        let trouble = self.0.lock().remove(&node);
-        if trouble.is_some_and(|trouble| trouble.told.is_some()) {
+        let failure = self.0.lock().remove(&node);
+        if failure.is_some_and(|failure| failure.warned.is_some()) {
             info!(%node, "relay upstream reachable again");
         }
     }
 
-    /// The nodes of which people were told, and where they are looked for.
-    pub(super) fn told(&self) -> BTreeMap<NodeId, String> {
+    /// Returns the nodes for which a warning was logged, with their addresses.
+    pub(super) fn warned(&self) -> BTreeMap<NodeId, String> {
         let unreachable_nodes = self.0.lock();
-        let told = unreachable_nodes.iter().filter(|(_, trouble)| trouble.told.is_some());
-        told.map(|(node, trouble)| (*node, trouble.address.clone())).collect()
+        let warned = unreachable_nodes.iter().filter(|(_, failure)| failure.warned.is_some());
+        warned.map(|(node, failure)| (*node, failure.address.clone())).collect()
     }
 }
 
@@ -68,14 +68,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_fails_for_long_is_told_until_it_works() {
+    fn lasting_failure_is_reported_until_success() {
         let unreachable_nodes = UnreachableNodes::default();
         let at = |secs: u64| Now::from_micros(secs * 1_000_000);
         unreachable_nodes.failed(NodeId(1), "b:8701", at(10));
-        assert!(unreachable_nodes.told().is_empty(), "it may have died just now");
+        assert!(unreachable_nodes.warned().is_empty(), "the node may have just died");
         unreachable_nodes.failed(NodeId(1), "b:8701", at(14));
-        assert_eq!(unreachable_nodes.told(), [(NodeId(1), "b:8701".to_owned())].into());
+        assert_eq!(unreachable_nodes.warned(), [(NodeId(1), "b:8701".to_owned())].into());
         unreachable_nodes.over(NodeId(1));
-        assert!(unreachable_nodes.told().is_empty());
+        assert!(unreachable_nodes.warned().is_empty());
     }
 }

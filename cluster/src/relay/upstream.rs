@@ -1,8 +1,8 @@
-//! The child's end: one path of another node, as it is heard here.
+//! The child's side of a relay: receives one remote path and publishes it locally.
 //!
-//! As long as somebody reads the path here, it is subscribed to at the parent that the tree names. When another one is
-//! named (the path has moved, a node has come or gone), that one is subscribed to first, from the last unit on, and then the
-//! old one is let go.
+//! While the path has local readers, this node subscribes to the parent that the tree selects. When the parent changes
+//! (because the path has moved, or a node has joined or left), it first subscribes to the new parent, starting after
+//! the last unit, and then leaves the old one.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -33,29 +33,29 @@ use crate::publication::RelayPublication;
 use crate::stream::RelayedUnit;
 use crate::trace::{FirstFrame, SpanKey, Trace, Waiter};
 
-/// How long readers wait at most for the rest of what a parent had when it was asked, if it has not said where its live edge is.
+/// Maximum time that readers wait for the parent's backlog, if the parent has not reported its live edge.
 const CATCH_UP: Duration = Duration::from_millis(150);
 
-/// How many nodes are asked that a parent has named instead of itself, and how long each may take. They carry the path and are
-/// no further away than the parent; so all that can be wrong with them is known soon.
-const OTHERS_MAX: usize = 4;
-const OTHER_WITHIN: Duration = Duration::from_secs(1);
+/// How many redirect targets are tried, and the timeout for each. They already carry the path and are no further away
+/// than the parent, so any failure shows quickly.
+const REDIRECTS_MAX: usize = 4;
+const REDIRECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A path that nobody owns is not carried any more after this time; whoever reads it here is told nothing of that.
-const OWNERLESS: Duration = Duration::from_millis(300);
+/// How long a path without an owner is still relayed. Local readers are not notified when that ends.
+const OWNERLESS_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// Pause after an attempt in vain; it doubles up to a second.
+/// Delay after a failed attempt. It doubles up to one second.
 const RETRY_FIRST: Duration = Duration::from_millis(20);
 const RETRY_LAST: Duration = Duration::from_secs(1);
 
-/// One path of another node.
+/// Relays one remote path to this node.
 pub(super) struct Upstream {
     path: Arc<PathShared>,
     state: RefCell<State>,
-    /// The route, the feed or the session may have changed.
+    /// Signals that the route, the feed or the session may have changed.
     changed: Notify,
     route: Cell<Option<Route>>,
-    /// From whom it came last.
+    /// The most recent parent.
     parent: Cell<Option<NodeId>>,
     ended: Cell<bool>,
     first_frame: Cell<Option<FirstFrame>>,
@@ -63,24 +63,24 @@ pub(super) struct Upstream {
 
 struct State {
     reorder: Option<ReorderBuffer>,
-    /// Units that have their place and wait for readers to be let in.
+    /// Ordered units that are buffered until readers are admitted.
     units: Vec<RelayedUnit>,
     feed: Option<RelayPublication>,
-    /// The parent's last unit when it was asked; until it is here, readers wait.
+    /// The parent's newest position when we subscribed. Readers wait until it has arrived.
     newest: Option<Position>,
     tracks: Option<Tracks>,
     timer: bool,
 }
 
-/// How carrying a path on a shard ends.
+/// Why a shard stopped relaying a path.
 pub(super) enum UpstreamEnd {
-    /// It is not to be carried any more.
+    /// The path no longer needs to be relayed.
     Over,
-    /// Its new parent's paths are carried by another shard.
+    /// Another shard handles the path's new parent.
     Moves(ShardMigration),
 }
 
-/// A path on its way from one shard to another. Its subscription is over: the next one goes on after the last unit.
+/// A path that is moving to another shard. Its subscription has ended, and the next one resumes after the last unit.
 pub(super) struct ShardMigration {
     pub(super) path: Arc<PathShared>,
     pub(super) parent: NodeId,
@@ -93,7 +93,7 @@ impl Upstream {
         Self::with(path, None, None)
     }
 
-    /// Goes on with a path that another shard has carried.
+    /// Takes over a path from another shard.
     pub(super) fn continued(ShardMigration { path, feed, tracks, .. }: ShardMigration) -> Rc<Self> {
         Self::with(path, feed, tracks)
     }
@@ -111,7 +111,7 @@ impl Upstream {
         })
     }
 
-    /// Whether both are for the same life of the path.
+    /// Whether both relay the same instance of the path.
     pub(super) fn carries(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.path, &other.path)
     }
@@ -120,13 +120,13 @@ impl Upstream {
         self.path.stream.path()
     }
 
-    /// Nobody reads it any more.
+    /// Stops relaying because the path has no readers left.
     pub(super) fn end(&self) {
         self.ended.set(true);
         self.changed.notify_one();
     }
 
-    /// Something else is agreed: looks whether the path comes another way now.
+    /// Recomputes the route after a routing change, and wakes the task if it differs.
     pub(super) fn look(&self, relays: &Relays) {
         let route = relays.route(self.name());
         if self.route.replace(route) != route {
@@ -134,7 +134,7 @@ impl Upstream {
         }
     }
 
-    /// Carries the path for as long as it is read here and another node has it.
+    /// Relays the path for as long as it has local readers and a remote owner.
     pub(super) async fn run(self: &Rc<Self>, shard: &Rc<Shard>) -> UpstreamEnd {
         let relays = &shard.relays;
         self.route.set(relays.route(self.name()));
@@ -151,9 +151,9 @@ impl Upstream {
             });
             match route {
                 None if session.is_none() => {
-                    // Between two owners there may be none for a moment.
-                    if timeout(OWNERLESS, self.leads_elsewhere(None)).await.is_err() {
-                        // One may be agreed on that was not looked for yet.
+                    // A path may briefly have no owner while it changes hands.
+                    if timeout(OWNERLESS_TIMEOUT, self.route_changed(None)).await.is_err() {
+                        // A new owner may have been committed since the last check.
                         self.look(relays);
                         if self.route.get().is_none() {
                             break;
@@ -166,11 +166,11 @@ impl Upstream {
                     return UpstreamEnd::Moves(self.move_to(relays, parent));
                 }
                 Some(route) if session.as_ref().is_none_or(|session| session.route != route) => {
-                    // A parent that is gone does not answer: another one may be named meanwhile.
+                    // A dead parent never responds, so watch for a route change in the meantime.
                     let found = tokio::select! {
                         biased;
                         found = self.find(shard, route) => found,
-                        () = self.leads_elsewhere(Some(route)) => Err(None),
+                        () = self.route_changed(Some(route)) => Err(None),
                     };
                     match found {
                         Ok((next, _)) if relays.must_move(self.name(), route.parent) => {
@@ -186,7 +186,7 @@ impl Upstream {
                         }
                         Err(refusal) => {
                             debug!(path = %self.name(), ?route, ?refusal, "no relay yet");
-                            if timeout(pause, self.leads_elsewhere(Some(route))).await.is_ok() {
+                            if timeout(pause, self.route_changed(Some(route))).await.is_ok() {
                                 pause = RETRY_FIRST;
                             } else {
                                 pause = (pause * 2).min(RETRY_LAST);
@@ -207,23 +207,23 @@ impl Upstream {
         UpstreamEnd::Over
     }
 
-    /// Waits until the path is to come another way than this, or not at all.
-    async fn leads_elsewhere(&self, route: Option<Route>) {
+    /// Waits until the route differs from `route`, or the upstream ends.
+    async fn route_changed(&self, route: Option<Route>) {
         while !self.ended.get() && self.route.get() == route {
             self.changed.notified().await;
         }
     }
 
-    /// Takes along what another shard needs to go on.
+    /// Extracts the state that another shard needs to continue.
     fn move_to(&self, relays: &Relays, parent: NodeId) -> ShardMigration {
         relays.0.above.lock().remove(self.name());
         let mut state = self.state.borrow_mut();
-        // Readers have what was passed on; the rest is asked for again.
+        // Readers already have the released units. The rest is requested again.
         state.reorder = None;
         ShardMigration { path: self.path.clone(), parent, feed: state.feed.take(), tracks: state.tracks.take() }
     }
 
-    /// Asks the parent for the path, or those that it names instead; and it again, when none of them has the path.
+    /// Subscribes to the parent, or to the nodes that it redirects to. Retries the parent if none of them has the path.
     async fn find(
         self: &Rc<Self>,
         shard: &Rc<Shard>,
@@ -231,7 +231,7 @@ impl Upstream {
     ) -> Result<(UpstreamSession, SubscribeOk), Option<RelayRefusal>> {
         let ask = |node, wait_max| async move {
             let span = Trace::Path(self.name()).span("open relay").on_behalf_of(Waiter::Reader, self.name());
-            let span = span.set("weft.peer", node).epoch(route.epoch).fail("the node did not answer");
+            let span = span.set("weft.peer", node).epoch(route.epoch).fail("the node did not respond");
             let answer = timeout(wait_max, self.subscribe(shard, route, node, span.key())).await.unwrap_or(Err(None));
             match &answer {
                 Ok(_) => self.first_frame.set(span.succeed().key().map(FirstFrame::after)),
@@ -244,18 +244,18 @@ impl Upstream {
             Err(Some(RelayRefusal::Busy(others))) => others,
             answer => return answer,
         };
-        for node in others.into_iter().filter(|node| *node != shard.relays.0.me).take(OTHERS_MAX) {
+        for node in others.into_iter().filter(|node| *node != shard.relays.0.me).take(REDIRECTS_MAX) {
             if self.ended.get() || self.route.get() != Some(route) {
                 return Err(None);
             }
-            if let Ok(found) = ask(node, OTHER_WITHIN).await {
+            if let Ok(found) = ask(node, REDIRECT_TIMEOUT).await {
                 return Ok(found);
             }
         }
         ask(route.parent, RELAY_DEADLINE).await
     }
 
-    /// Asks a node for the path.
+    /// Subscribes to the path on one node.
     async fn subscribe(
         self: &Rc<Self>,
         shard: &Rc<Shard>,
@@ -268,7 +268,7 @@ impl Upstream {
         let (send, mut recv) = connection.open_bi().await.map_err(|_| None)?;
         let id = send.id().index();
         let receiver = RelayReceiver::new(self.clone(), shard.relays.0.clock);
-        // Before it is asked for: media may be quicker than the answer.
+        // Register the receiver first, because media may arrive before the response.
         peer.deliver(id, receiver.clone());
         let session = UpstreamSession { route, peer: peer.clone(), id, send, receiver };
         let mut session = PendingSession(Some(session));
@@ -293,7 +293,7 @@ impl Upstream {
         Ok((session, accepted))
     }
 
-    /// Listens to a session from now on.
+    /// Makes a session the active one.
     fn switch(self: &Rc<Self>, relays: &Relays, session: &UpstreamSession, accepted: SubscribeOk) {
         let SubscribeOk { epoch, tracks, above, newest } = accepted;
         info!(path = %self.name(), parent = %session.peer.node(), epoch = epoch.0, "relaying path from another node");
@@ -302,7 +302,7 @@ impl Upstream {
         let mut state = self.state.borrow_mut();
         let wait_max = relays.0.latency_max;
         let last = self.path.stream.newest();
-        // What the parent before has sent and not been passed on is asked for again.
+        // Units from the previous parent that were not released yet are requested again.
         state.reorder = Some(ReorderBuffer::new(last, wait_max));
         state.units.clear();
         state.newest = newest;
@@ -321,9 +321,9 @@ impl Upstream {
         }
     }
 
-    /// Waits until something is to be done; false when the path is not to be carried any more.
+    /// Waits for the next event. Returns false if the path should no longer be relayed.
     async fn attend(self: &Rc<Self>, shard: &Rc<Shard>, session: Option<&mut UpstreamSession>) -> bool {
-        if self.state.borrow().feed.is_none() && !self.let_in(shard).await {
+        if self.state.borrow().feed.is_none() && !self.admit_readers(shard).await {
             return false;
         }
         let event = poll_fn(|cx| match &mut self.state.borrow_mut().feed {
@@ -350,11 +350,12 @@ impl Upstream {
         true
     }
 
-    /// Lets readers in once all of them can begin at the live edge: it is known where that is, or all that the parent had is here.
-    async fn let_in(self: &Rc<Self>, shard: &Rc<Shard>) -> bool {
+    /// Admits readers once they can start at the live edge: either its position is known, or the parent's whole backlog
+    /// has arrived.
+    async fn admit_readers(self: &Rc<Self>, shard: &Rc<Shard>) -> bool {
         let clock = shard.relays.0.clock;
         let ready = async {
-            while !self.knows_the_edge(clock.now()) && !self.has_caught_up() && !self.ended.get() {
+            while !self.knows_live_edge(clock.now()) && !self.has_caught_up() && !self.ended.get() {
                 self.changed.notified().await;
             }
         };
@@ -370,7 +371,7 @@ impl Upstream {
                 self.pass_on();
                 true
             }
-            // A publisher has come here meanwhile.
+            // A local publisher has taken the path in the meantime.
             Err(error) => {
                 debug!(path = %self.name(), %error, "relay no longer needed");
                 false
@@ -378,8 +379,9 @@ impl Upstream {
         }
     }
 
-    /// Readers begin there by themselves, whatever before it is still missing. The first unit makes the epoch known.
-    fn knows_the_edge(&self, now: Now) -> bool {
+    /// Whether readers can start at the live edge even if earlier units are missing. One unit is needed to learn the
+    /// epoch.
+    fn knows_live_edge(&self, now: Now) -> bool {
         self.path.stream.live(now).is_some() && !self.state.borrow().units.is_empty()
     }
 
@@ -389,7 +391,7 @@ impl Upstream {
         state.units.last().is_some_and(|unit| unit.position >= newest)
     }
 
-    /// A unit has come, as the parent places it.
+    /// Handles a unit received from the parent.
     pub(super) fn arrived(&self, key: GroupStreamKey, relayed: ReceivedUnit, now: Now) {
         if let Some(wait) = self.first_frame.take() {
             wait.finish("first frame relayed", self.name());
@@ -403,7 +405,7 @@ impl Upstream {
         }
     }
 
-    /// The parent's live edge, as it was so long ago.
+    /// Records the parent's live edge, which was measured `ago` before `now`.
     pub(super) fn is_live(&self, live: LiveEdge, ago: Duration, now: Now) {
         self.path.stream.expect(live, ago, now);
         self.wake();
@@ -417,12 +419,12 @@ impl Upstream {
         self.state.borrow_mut().reorder.as_mut().map(with)
     }
 
-    /// There is something to be looked at.
+    /// Wakes the task to recheck its state.
     pub(super) fn wake(&self) {
         self.changed.notify_one();
     }
 
-    /// Puts what has come in order, and into the log.
+    /// Puts the received units in order and appends them to the log.
     pub(super) fn flush(self: &Rc<Self>, clock: Clock) {
         let now = clock.now();
         let mut state = self.state.borrow_mut();
@@ -456,7 +458,7 @@ impl Upstream {
         let mut state = self.state.borrow_mut();
         let State { feed, units, .. } = &mut *state;
         let Some(feed) = feed else { return };
-        // A feed that was replaced says so itself.
+        // If the feed was replaced, it reports that as an event.
         let _ = feed.push(units);
         if self.path.stream.is_keyframe_wanted() {
             self.changed.notify_one();
@@ -464,5 +466,5 @@ impl Upstream {
     }
 }
 
-/// What a relay is called among publishers and readers.
+/// The session type of relays, both as publishers and as readers.
 pub const RELAY_KIND: &str = "relay";

@@ -1,54 +1,53 @@
-//! How quickly what is sent arrives (draft-cheng-iccrg-delivery-rate-estimation). Pure.
+//! Delivery rate estimation (draft-cheng-iccrg-delivery-rate-estimation). Pure.
 //!
-//! A packet that is acknowledged says what was delivered since it was sent. Over that time, or that in which it was
-//! sent, if that is longer, it is the rate: so neither acknowledgements that come at once nor bursts that leave at once
-//! make a link look quicker than it is.
+//! Each acknowledgement shows how much was delivered since its packet was sent. The rate is that amount divided by the
+//! longer of the ACK interval and the send interval, so that neither ACK compression nor send bursts inflate it.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// Packets that leave within this time share what is noted of them.
-const TOGETHER: Duration = Duration::from_micros(500);
+/// Packets sent within this interval share one `SendState`.
+const COALESCE_WINDOW: Duration = Duration::from_micros(500);
 
-/// What is noted at most: two seconds of them.
-const NOTED_MAX: usize = 4096;
+/// Maximum number of send states: two seconds' worth.
+const SEND_STATES_MAX: usize = 4096;
 
-/// The link as it was when packets were sent.
+/// The delivery state at the time a packet was sent.
 #[derive(Clone, Copy, Debug)]
 struct SendState {
     at: Instant,
-    /// Bytes that had arrived, and when the last of them had.
+    /// Total bytes delivered, and the time of the last delivery.
     delivered: u64,
     delivered_at: Instant,
-    /// When the packet was sent that was acknowledged last.
+    /// Send time of the most recently acknowledged packet.
     first_at: Instant,
     limited: bool,
 }
 
-/// What acknowledgements say that come together.
+/// A rate sample from one batch of acknowledgements.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RateSample {
-    /// Bytes that they acknowledge.
+    /// Bytes acknowledged by this batch.
     pub(super) bytes: u64,
     delivered: u64,
-    /// In which time.
+    /// The interval over which the rate was measured.
     pub(super) interval: Duration,
-    /// There was not always something to send.
+    /// Whether the sender was application-limited.
     pub(super) limited: bool,
-    /// Counts round trips.
+    /// The round-trip count.
     pub(super) round: u64,
-    /// A round trip is over.
+    /// Whether this sample ends a round trip.
     pub(super) ends_round: bool,
 }
 
 impl RateSample {
-    /// Bytes a second.
+    /// Returns the rate in bytes per second.
     pub(super) fn rate(&self) -> f64 {
         self.delivered as f64 / self.interval.as_secs_f64().max(1e-6)
     }
 }
 
-/// What was sent and has arrived.
+/// Tracks sent and acknowledged packets to produce rate samples.
 #[derive(Clone, Debug)]
 pub(super) struct DeliveryRateEstimator {
     sent: VecDeque<SendState>,
@@ -56,13 +55,13 @@ pub(super) struct DeliveryRateEstimator {
     delivered_at: Instant,
     first_at: Instant,
     limited: bool,
-    /// Nothing was on its way after the last acknowledgements.
+    /// Whether nothing was in flight after the last batch of acknowledgements.
     idle: bool,
-    /// What the present acknowledgements say so far.
+    /// Bytes acknowledged so far in the current batch.
     bytes: u64,
     latest: Option<(SendState, Instant)>,
     round: u64,
-    /// A packet that was sent when so much had arrived ends the round trip.
+    /// The round trip ends when a packet sent at or after this delivered count is acknowledged.
     round_ends: u64,
 }
 
@@ -87,11 +86,11 @@ impl DeliveryRateEstimator {
             (self.delivered_at, self.first_at) = (now, now);
         } else if let Some(last) = self.sent.back()
             && last.delivered == self.delivered
-            && now.saturating_duration_since(last.at) < TOGETHER
+            && now.saturating_duration_since(last.at) < COALESCE_WINDOW
         {
             return;
         }
-        if self.sent.len() >= NOTED_MAX {
+        if self.sent.len() >= SEND_STATES_MAX {
             self.sent.pop_front();
         }
         let Self { delivered, delivered_at, first_at, limited, .. } = *self;
@@ -114,7 +113,7 @@ impl DeliveryRateEstimator {
         self.bytes
     }
 
-    /// What the acknowledgements since the last call say; `limited`: nothing more is there to be sent.
+    /// Takes a sample from the acknowledgements since the last call. `limited` means application-limited.
     pub(super) fn sample(&mut self, now: Instant, in_flight: u64, limited: bool) -> Option<RateSample> {
         self.idle = in_flight == 0;
         self.limited = limited;

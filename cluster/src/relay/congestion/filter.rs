@@ -1,15 +1,15 @@
-//! The greatest rate and the least round trip of the last time. Pure.
+//! Windowed filters for the maximum rate and the minimum round-trip time (RTT). Pure.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// For as many round trips a rate is remembered.
+/// Window of the rate filter, in round trips.
 const ROUNDS: u64 = 10;
 
-/// The greatest of the last [`ROUNDS`] round trips.
+/// Tracks the maximum rate over the last [`ROUNDS`] round trips.
 #[derive(Clone, Debug, Default)]
 pub(super) struct MaxRateFilter {
-    /// By round trip; each one is greater than all after it.
+    /// Pairs of round trip and rate, with strictly decreasing rates.
     kept: VecDeque<(u64, f64)>,
 }
 
@@ -28,22 +28,22 @@ impl MaxRateFilter {
         }
     }
 
-    /// Forgets all but what came last: the link has changed.
+    /// Discards all but the newest sample, because the link has changed.
     pub(super) fn forget_older(&mut self) {
         self.kept = self.kept.pop_back().into_iter().collect();
     }
 }
 
-/// A round trip is remembered for so many seconds.
+/// Window of the RTT filter, in seconds.
 const SECONDS: usize = 10;
 
-/// What a round trip is taken for before there is one.
-const UNKNOWN: Duration = Duration::from_millis(50);
+/// The assumed RTT before the first sample.
+const INITIAL_RTT: Duration = Duration::from_millis(50);
 
-/// The least of the last [`SECONDS`].
+/// Tracks the minimum RTT over the last [`SECONDS`] seconds.
 #[derive(Clone, Debug)]
 pub(super) struct MinRttFilter {
-    /// Of each of the past seconds.
+    /// The minimum of each past second.
     past: VecDeque<Duration>,
     present: Option<Duration>,
     since: Instant,
@@ -55,14 +55,14 @@ impl MinRttFilter {
     }
 
     pub(super) fn get(&self) -> Duration {
-        self.past.iter().copied().chain(self.present).min().unwrap_or(UNKNOWN)
+        self.past.iter().copied().chain(self.present).min().unwrap_or(INITIAL_RTT)
     }
 
     pub(super) fn note(&mut self, value: Duration) {
         self.present = Some(self.present.map_or(value, |known| known.min(value)));
     }
 
-    /// The least of the second that is over, once for each.
+    /// Advances the window once per second, and returns the minimum of the second that has just ended.
     pub(super) fn turn(&mut self, now: Instant) -> Option<Duration> {
         if now.saturating_duration_since(self.since) < Duration::from_secs(1) {
             return None;
@@ -76,7 +76,7 @@ impl MinRttFilter {
         Some(least)
     }
 
-    /// It is known to be this one now.
+    /// Replaces all samples with a freshly probed value.
     pub(super) fn set(&mut self, value: Duration) {
         self.past.clear();
         self.present = Some(value);

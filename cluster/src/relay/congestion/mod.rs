@@ -1,14 +1,13 @@
-//! How much may be on its way to a child: congestion control for live media.
+//! Congestion control for live media, which limits the data in flight to a child.
 //!
-//! A model of the link, as BBR has it (draft-ietf-ccwg-bbr): the rate at which it delivers, and its round trip while
-//! nothing queues. Twice their product may be on its way, so that a link which becomes wider is found out in a round
-//! trip, and a loss that is not congestion costs nothing. What several round trips long is lost in heaps is taken for
-//! the end of a queue.
+//! Like BBR (draft-ietf-ccwg-bbr), it models the link by its delivery rate and its round-trip time (RTT) without
+//! queueing. The window is twice their product (the BDP), so extra bandwidth is discovered within a round trip and
+//! random loss costs nothing. Sustained heavy loss is treated as a queue overflow.
 //!
-//! Why not quinn's: its Cubic stands still where a packet in fifty is lost. Its BBR takes the shortest time between two
-//! acknowledgements that it has ever seen for the rate, and the shortest round trip for that of today; so it bounds nothing,
-//! until the round trip grows, and then too much. Nor are the bytes that it is told of packets that leave together those of each
-//! one; so nothing here is made of them.
+//! quinn's controllers are unsuitable. Its Cubic stalls at 2 % loss. Its BBR derives the rate from the shortest ACK
+//! interval and the RTT from the shortest sample it has ever seen, so it imposes no limit until the RTT grows, and then
+//! limits too much. quinn also does not report per-packet sizes for packets sent in one batch, so this controller does
+//! not rely on them.
 
 mod delivery_rate;
 mod filter;
@@ -25,7 +24,7 @@ use quinn_proto::RttEstimator;
 use delivery_rate::{DeliveryRateEstimator, RateSample};
 use filter::{MaxRateFilter, MinRttFilter};
 
-/// Makes a controller for each connection.
+/// Creates a controller for each connection.
 #[derive(Debug, Default)]
 pub(super) struct LiveControllerFactory;
 
@@ -35,54 +34,55 @@ impl ControllerFactory for LiveControllerFactory {
     }
 }
 
-/// What may be on its way before anything is known: 50 Mbit/s over 40 ms. A path's newest group is wanted at once, and
-/// what is too much for a link comes back as lost within a round trip.
+/// The initial window: about 50 Mbit/s at 40 ms. A path's newest group is needed immediately, and any excess shows up
+/// as loss within a round trip.
 const INITIAL_BYTES: u64 = 240_000;
 
-/// What may be on its way in any case, in packets; and after nothing came through for long.
+/// The minimum window, and the window after persistent congestion, in packets.
 const PACKETS_MIN: u64 = 4;
-const PACKETS_AFRESH: u64 = 16;
+const PACKETS_RESTART: u64 = 16;
 
-/// And while the round trip is measured: more would queue behind each other where packets are large and the link
-/// narrow, and one alone is acknowledged late.
+/// The minimum window during an RTT probe. More packets would queue up if they are large and the link is slow, and a
+/// single packet would get a delayed ACK.
 const PACKETS_PROBE: u64 = 2;
 
-/// More than the product, that a burst of acknowledgements does not stop what is sent.
-const PACKETS_MORE: u64 = 3;
+/// Headroom above the BDP, so that bursty acknowledgements do not stall the sender.
+const PACKETS_HEADROOM: u64 = 3;
 
-/// For so long a busy machine may keep the other end from acknowledging what has come. Where the link is short, the
-/// product is a few packets, and a picture would go in as many pieces.
-const HELD_BACK: Duration = Duration::from_millis(5);
+/// How long a busy receiver may delay its acknowledgements. Without this allowance, the BDP of a short link is only a
+/// few packets, and every frame would be sent in many small flights.
+const ACK_DELAY_ALLOWANCE: Duration = Duration::from_millis(5);
 
-/// Gains over the product of rate and round trip: while the rate is still found to grow (2 / ln 2), and then.
+/// Window gains over the BDP: during startup (2 / ln 2), and afterwards.
 const GAIN_STARTUP: f64 = 2.885;
 const GAIN: f64 = 2.0;
 
-/// The link is full when so many round trips have not made it this much quicker.
+/// Startup ends after `FULL_ROUNDS` round trips in which the rate has not grown by the factor `GROWTH`.
 const FULL_ROUNDS: u32 = 3;
 const GROWTH: f64 = 1.25;
 
-/// A round trip that loses this share, and as many packets, is one too much.
+/// Loss is heavy if a round trip loses more than this fraction and at least this many packets.
 const HEAVY_LOSS: f64 = 0.1;
 const HEAVY_LOSS_PACKETS: u64 = 8;
 
-/// After heavy losses a bound of this much over what came through; each round trip without them it grows by as much.
+/// After heavy loss, the window is capped at this multiple of the bytes delivered. The cap grows by the same factor in
+/// each round trip without heavy loss.
 const CEILING: f64 = 1.25;
 
-/// How long less is sent at least so that queues go empty: only then the round trip is known.
-const PROBE: Duration = Duration::from_millis(50);
+/// Minimum duration of an RTT probe, which reduces sending so that queues drain and the true RTT can be measured.
+const PROBE_DURATION: Duration = Duration::from_millis(50);
 
-/// After so many seconds in which they never did by themselves.
+/// Probe after this many seconds in which the queues never drained by themselves.
 const PROBE_SECONDS: u32 = 10;
 
-/// Or after so long in which the round trip was longer than its own queue makes it: this many times, and by this much.
-/// A link that has become longer is not filled before that is known; if it has become narrow too, players stand still
-/// meanwhile.
-const SOON: Duration = Duration::from_millis(50);
-const GROWN: f64 = 2.5;
-const GROWN_BY: Duration = Duration::from_millis(2);
+/// Also probe if, for this long, the RTT exceeds what our own queue explains: the minimum RTT times the factor below,
+/// plus the margin. A link whose RTT has grown is underused until it is probed. If its bandwidth has also dropped,
+/// players stall in the meantime.
+const RTT_INTERVAL: Duration = Duration::from_millis(50);
+const RTT_GROWTH_FACTOR: f64 = 2.5;
+const RTT_GROWTH_MARGIN: Duration = Duration::from_millis(2);
 
-/// But not sooner after the last time: less goes over the link meanwhile.
+/// Minimum time between such probes, because probing reduces throughput.
 const PROBE_EVERY: Duration = Duration::from_secs(1);
 
 /// The controller of one connection.
@@ -92,49 +92,49 @@ struct LiveController {
     window: u64,
     startup: Option<Startup>,
     deliveries: DeliveryRateEstimator,
-    /// Bytes a second.
+    /// The delivery rate in bytes per second.
     rate: MaxRateFilter,
     round_trip: MinRttFilter,
-    /// Little was on its way at some time in the present second, so that its least round trip is true.
+    /// Whether the data in flight was low at some point in the current second, so that its minimum RTT is accurate.
     drained: bool,
-    /// Seconds in which it never was.
+    /// Consecutive seconds in which the link never drained.
     full_seconds: u32,
     probe: Option<ProbeRtt>,
-    /// When the last one was over.
+    /// When the last probe ended.
     probed: Option<Instant>,
-    moment: RttInterval,
-    /// Above this packets were lost in heaps.
+    rtt_interval: RttInterval,
+    /// The window cap set after heavy loss.
     ceiling: Option<u64>,
     round: RoundStats,
 }
 
 #[derive(Clone, Debug)]
 struct Startup {
-    /// The window is not made smaller than this.
+    /// Lower bound of the window during startup.
     floor: u64,
-    /// The rate when it last grew, and the round trips since then.
+    /// The rate when it last grew, and the number of round trips since then.
     rate: f64,
     rounds: u32,
 }
 
-/// Little is sent, to see the round trip.
+/// An RTT probe in progress, during which little is sent.
 #[derive(Clone, Copy, Debug)]
 struct ProbeRtt {
     until: Instant,
     least: Option<Duration>,
 }
 
-/// The least round trip of a moment of [`SOON`], which begins with an acknowledgement: nothing is known of the time before, in
-/// which nothing was sent or somebody was kept from saying anything.
+/// The minimum RTT over one [`RTT_INTERVAL`]. The interval starts with an acknowledgement, because the time before it
+/// says nothing about the link: the sender was idle or the receiver was stalled.
 #[derive(Clone, Copy, Debug)]
 struct RttInterval {
     since: Instant,
     least: Option<Duration>,
-    /// Little was on its way at some time in it.
+    /// Whether the data in flight was low at some point in the interval.
     drained: bool,
 }
 
-/// What happened in a round trip.
+/// Byte counts for one round trip.
 #[derive(Clone, Copy, Debug, Default)]
 struct RoundStats {
     delivered: u64,
@@ -154,7 +154,7 @@ impl LiveController {
             full_seconds: 0,
             probe: None,
             probed: None,
-            moment: RttInterval { since: now, least: None, drained: true },
+            rtt_interval: RttInterval { since: now, least: None, drained: true },
             ceiling: None,
             round: RoundStats::default(),
         }
@@ -166,23 +166,23 @@ impl LiveController {
         let round_trip = now.saturating_duration_since(sent);
         self.round_trip.note(round_trip);
         let least = |known: Option<Duration>| Some(known.map_or(round_trip, |known| known.min(round_trip)));
-        if self.moment.least.is_none() {
-            self.moment.since = now;
+        if self.rtt_interval.least.is_none() {
+            self.rtt_interval.since = now;
         }
-        self.moment.least = least(self.moment.least);
+        self.rtt_interval.least = least(self.rtt_interval.least);
         if let Some(probe) = &mut self.probe {
             probe.least = least(probe.least);
         }
     }
 
-    /// `limited`: there was not always something to send.
+    /// Handles the end of a batch of acknowledgements. `limited` means application-limited.
     fn acknowledged_all(&mut self, now: Instant, in_flight: u64, limited: bool) {
-        // Nor is it the link that bounds what is sent while the window is not nearly full.
+        // The sender also counts as application-limited while the window is not nearly full.
         let limited = limited || in_flight + self.deliveries.newly() < self.in_flight_max() / 4 * 3;
         let Some(sample) = self.deliveries.sample(now, in_flight, limited) else { return };
-        let is_drained = in_flight <= self.product(0.75);
+        let is_drained = in_flight <= self.bdp(0.75);
         self.drained |= is_drained;
-        self.moment.drained |= is_drained;
+        self.rtt_interval.drained |= is_drained;
         self.learn(now, &sample);
         if sample.ends_round {
             self.end_round(limited);
@@ -192,7 +192,7 @@ impl LiveController {
 
     fn learn(&mut self, now: Instant, sample: &RateSample) {
         let is_free = !sample.limited && self.probe.is_none();
-        // What was not sent as quickly as it could be says what the link carries at least.
+        // An application-limited sample is only a lower bound of the link's rate.
         if sample.interval >= self.round_trip.get() && (is_free || sample.rate() > self.rate.get()) {
             self.rate.note(sample.round, sample.rate());
         }
@@ -210,27 +210,27 @@ impl LiveController {
                 self.probe(now, past);
             }
         }
-        if now.saturating_duration_since(self.moment.since) >= SOON {
-            self.end_moment(now);
+        if now.saturating_duration_since(self.rtt_interval.since) >= RTT_INTERVAL {
+            self.end_rtt_interval(now);
         }
     }
 
-    fn end_moment(&mut self, now: Instant) {
+    fn end_rtt_interval(&mut self, now: Instant) {
         let RttInterval { least, drained, .. } =
-            core::mem::replace(&mut self.moment, RttInterval { since: now, least: None, drained: false });
-        let is_soon = self.probed.is_some_and(|at| now.saturating_duration_since(at) < PROBE_EVERY);
-        if let Some(past) = least.filter(|_| !drained && !is_soon)
-            && past > self.round_trip.get().mul_f64(GROWN) + GROWN_BY
+            core::mem::replace(&mut self.rtt_interval, RttInterval { since: now, least: None, drained: false });
+        let probed_recently = self.probed.is_some_and(|at| now.saturating_duration_since(at) < PROBE_EVERY);
+        if let Some(past) = least.filter(|_| !drained && !probed_recently)
+            && past > self.round_trip.get().mul_f64(RTT_GROWTH_FACTOR) + RTT_GROWTH_MARGIN
         {
             self.probe(now, past);
         }
     }
 
-    /// Sends little for a moment, whose round trips are about this long so far.
+    /// Starts an RTT probe. `past` is the recently observed RTT.
     fn probe(&mut self, now: Instant, past: Duration) {
         if self.probe.is_none() {
             self.full_seconds = 0;
-            self.probe = Some(ProbeRtt { until: now + PROBE.max(past * 2), least: None });
+            self.probe = Some(ProbeRtt { until: now + PROBE_DURATION.max(past * 2), least: None });
         }
     }
 
@@ -243,7 +243,7 @@ impl LiveController {
             self.ceiling = Some((delivered as f64 * CEILING) as u64);
         } else if let Some(ceiling) = self.ceiling {
             let raised = (ceiling as f64 * CEILING) as u64 + self.packet;
-            self.ceiling = Some(raised).filter(|ceiling| *ceiling < self.product(GAIN));
+            self.ceiling = Some(raised).filter(|ceiling| *ceiling < self.bdp(GAIN));
         }
         if let Some(startup) = self.startup.as_mut().filter(|_| !limited) {
             if self.rate.get() >= startup.rate * GROWTH {
@@ -257,32 +257,32 @@ impl LiveController {
         }
     }
 
-    /// Brings the window to what the model says: down at once, up by what has come through.
+    /// Moves the window towards the model's target. It shrinks immediately, and grows by the bytes delivered.
     fn fit(&mut self, delivered: u64, limited: bool) {
         let target = match &self.startup {
-            Some(startup) => self.product(GAIN_STARTUP).max(startup.floor),
-            None => self.product(1.0) + self.product(GAIN - 1.0).max(self.held_back()) + PACKETS_MORE * self.packet,
+            Some(startup) => self.bdp(GAIN_STARTUP).max(startup.floor),
+            None => self.bdp(1.0) + self.bdp(GAIN - 1.0).max(self.ack_delay_bytes()) + PACKETS_HEADROOM * self.packet,
         };
         let target = target.min(self.ceiling.unwrap_or(u64::MAX)).max(PACKETS_MIN * self.packet);
         let grown = if limited { self.window } else { self.window + delivered };
         self.window = grown.min(target);
     }
 
-    /// What comes through while the other end is kept from saying so, bytes.
-    fn held_back(&self) -> u64 {
-        (self.rate.get() * HELD_BACK.as_secs_f64()) as u64
+    /// Returns the bytes delivered while the receiver delays its acknowledgements.
+    fn ack_delay_bytes(&self) -> u64 {
+        (self.rate.get() * ACK_DELAY_ALLOWANCE.as_secs_f64()) as u64
     }
 
-    /// This much of what the link holds, bytes.
-    fn product(&self, gain: f64) -> u64 {
+    /// Returns the BDP in bytes, multiplied by `gain`.
+    fn bdp(&self, gain: f64) -> u64 {
         (self.rate.get() * self.round_trip.get().as_secs_f64() * gain) as u64
     }
 
     fn lost(&mut self, is_persistent: bool, bytes: u64) {
         self.round.lost += bytes;
         if is_persistent {
-            // Nothing came through for long: whatever was known is of another time.
-            let floor = PACKETS_AFRESH * self.packet;
+            // Persistent congestion invalidates the model, so start over.
+            let floor = PACKETS_RESTART * self.packet;
             self.window = floor;
             self.startup = Some(Startup { floor, rate: 0.0, rounds: 0 });
             self.rate = MaxRateFilter::default();
@@ -292,8 +292,8 @@ impl LiveController {
 
     fn in_flight_max(&self) -> u64 {
         match self.probe {
-            // QUIC sends while less than that is on its way, with what it is about to send.
-            Some(_) => self.window.min(self.product(0.5)).max(PACKETS_PROBE * self.packet + 1),
+            // Add one, because quinn only sends while the bytes in flight plus the next packet are below the window.
+            Some(_) => self.window.min(self.bdp(0.5)).max(PACKETS_PROBE * self.packet + 1),
             None => self.window,
         }
     }

@@ -1,34 +1,34 @@
 use super::*;
 use std::collections::VecDeque;
 
-/// A link, and a queue before it.
+/// A link with a queue in front of it.
 #[derive(Clone, Copy)]
 struct Bottleneck {
     bytes_per_ms: u64,
     queue: u64,
-    /// Each way.
+    /// One-way delay.
     delay_ms: u64,
-    /// Every so many packets one is lost; 0 for none.
+    /// Drops every nth packet; 0 for no loss.
     loses_every: u64,
 }
 
 const PACKET: u64 = 1200;
 
-/// 10.5 Mbit/s with 49 ms of queue, 10 ms away.
+/// 10.5 Mbit/s with a 49 ms queue and a one-way delay of 10 ms.
 const NARROW: Bottleneck = Bottleneck { bytes_per_ms: 1312, queue: 64_000, delay_ms: 10, loses_every: 0 };
 
 struct SentPacket {
     sent_ms: u64,
-    /// When its acknowledgement is back.
+    /// When the packet's acknowledgement arrives.
     arrives_ms: u64,
-    /// Nothing has come behind it, so that it is not acknowledged at once (RFC 9000 section 13.2.1).
+    /// Whether no packet has followed it yet, so that its ACK is delayed (RFC 9000 section 13.2.1).
     alone: bool,
 }
 
-/// For so long the other end may keep an acknowledgement back.
-const KEPT_BACK_MS: u64 = 25;
+/// The receiver's maximum ACK delay.
+const ACK_DELAY_MS: u64 = 25;
 
-/// Sends over a link as quinn does: as much as the window allows, spread over the round trip.
+/// Simulates sending over a link as quinn does: up to the window, paced over the round trip.
 struct LinkSimulation {
     begin: Instant,
     packet: u64,
@@ -36,7 +36,7 @@ struct LinkSimulation {
     link: Bottleneck,
     live: LiveController,
     in_flight: VecDeque<SentPacket>,
-    /// When what is queued has left.
+    /// When the queue will be empty.
     free_at: f64,
     count: u64,
     tokens: f64,
@@ -74,7 +74,7 @@ impl LinkSimulation {
         self.begin + Duration::from_millis(ms)
     }
 
-    /// A millisecond in which `offered` packets are there to be sent; those that are not are not kept.
+    /// Simulates one millisecond with `offered` packets to send. Unsent packets are discarded.
     fn step(&mut self, offered: u64) {
         self.ms += 1;
         self.take_acknowledgements(offered);
@@ -106,7 +106,7 @@ impl LinkSimulation {
         self.queued_max_ms = self.queued_max_ms.max(queued_ms);
         self.free_at = begins + self.packet as f64 / self.link.bytes_per_ms as f64;
         let arrives_ms = self.free_at as u64 + 2 * self.link.delay_ms;
-        let mut packet = SentPacket { sent_ms: self.ms, arrives_ms: arrives_ms + KEPT_BACK_MS, alone: true };
+        let mut packet = SentPacket { sent_ms: self.ms, arrives_ms: arrives_ms + ACK_DELAY_MS, alone: true };
         if let Some(before) = self.in_flight.back_mut().filter(|before| before.alone) {
             (packet.arrives_ms, packet.alone) = (arrives_ms, false);
             (before.arrives_ms, before.alone) = (before.arrives_ms.min(arrives_ms), false);
@@ -131,7 +131,7 @@ impl LinkSimulation {
         }
     }
 
-    /// As much as goes for so long; the share of the link that was used.
+    /// Sends as fast as possible for `ms` milliseconds. Returns the link's utilization.
     fn fill(&mut self, ms: u64) -> f64 {
         let before = self.arrived;
         (self.queued_max_ms, self.lost) = (0.0, 0);
@@ -143,17 +143,17 @@ impl LinkSimulation {
 }
 
 #[test]
-fn a_link_is_used_whole_and_its_queue_is_not_filled() {
+fn saturates_link_without_filling_queue() {
     let mut world = LinkSimulation::new(NARROW);
     world.fill(2_000);
     let used = world.fill(10_000);
     assert!(used > 0.97, "{used}");
-    assert!(world.queued_max_ms < 30.0, "{} ms wait", world.queued_max_ms);
+    assert!(world.queued_max_ms < 30.0, "{} ms of queueing", world.queued_max_ms);
     assert_eq!(world.lost, 0);
 }
 
 #[test]
-fn large_packets_do_not_make_a_link_look_longer() {
+fn large_packets_do_not_inflate_rtt() {
     let near = Bottleneck { delay_ms: 0, ..NARROW };
     let mut world = LinkSimulation::with_packets(near, 6400);
     world.fill(2_000);
@@ -162,12 +162,12 @@ fn large_packets_do_not_make_a_link_look_longer() {
     let used = world.fill(10_000);
     assert!(used > 0.95, "{used}");
     let round_trip = world.live.round_trip.get();
-    assert!(round_trip < Duration::from_millis(22), "{round_trip:?} where 10 ms and a packet of 5 are the least");
+    assert!(round_trip < Duration::from_millis(22), "{round_trip:?} (the minimum is 10 ms plus 5 ms per packet)");
     assert_eq!(world.lost, 0);
 }
 
 #[test]
-fn a_link_that_loses_a_packet_in_fifty_is_used_whole() {
+fn tolerates_two_percent_loss() {
     let far = Bottleneck { delay_ms: 30, loses_every: 50, ..NARROW };
     let mut world = LinkSimulation::new(far);
     world.fill(2_000);
@@ -176,7 +176,7 @@ fn a_link_that_loses_a_packet_in_fifty_is_used_whole() {
 }
 
 #[test]
-fn a_link_that_becomes_longer_is_used_whole_again() {
+fn recovers_from_rtt_increase() {
     let near = Bottleneck { delay_ms: 0, ..NARROW };
     let mut world = LinkSimulation::new(near);
     world.fill(5_000);
@@ -187,7 +187,7 @@ fn a_link_that_becomes_longer_is_used_whole_again() {
 }
 
 #[test]
-fn a_link_that_becomes_narrow_and_longer_is_used_soon() {
+fn recovers_from_slower_and_longer_link() {
     for delay_ms in [5, 15] {
         let mut world = LinkSimulation::new(Bottleneck { bytes_per_ms: 12_000, delay_ms: 0, ..NARROW });
         world.fill(3_000);
@@ -200,7 +200,7 @@ fn a_link_that_becomes_narrow_and_longer_is_used_soon() {
 }
 
 #[test]
-fn a_link_that_becomes_narrow_loses_little_and_not_for_long() {
+fn loss_stops_after_bandwidth_drop() {
     let mut world = LinkSimulation::new(Bottleneck { bytes_per_ms: 12_000, ..NARROW });
     world.fill(3_000);
     world.link.bytes_per_ms = 1312;
@@ -212,7 +212,7 @@ fn a_link_that_becomes_narrow_loses_little_and_not_for_long() {
 }
 
 #[test]
-fn a_link_that_becomes_wide_is_used_within_a_second() {
+fn uses_new_bandwidth_within_one_second() {
     let mut world = LinkSimulation::new(NARROW);
     world.fill(5_000);
     world.link.bytes_per_ms *= 8;
@@ -222,10 +222,10 @@ fn a_link_that_becomes_wide_is_used_within_a_second() {
 }
 
 #[test]
-fn who_sends_little_may_still_send_much_at_once() {
+fn app_limited_sender_keeps_its_window() {
     let mut world = LinkSimulation::new(Bottleneck { bytes_per_ms: 12_000, ..NARROW });
     for frame in 0..1000u64 {
-        // Eight packets a picture, 80 a keyframe, for 40 s.
+        // Eight packets per frame and 80 per keyframe, for 40 s.
         let packets = if frame % 50 == 0 { 80 } else { 8 };
         (0..40).for_each(|ms| world.step(if ms == 0 { packets } else { 0 }));
     }
@@ -233,7 +233,7 @@ fn who_sends_little_may_still_send_much_at_once() {
 }
 
 #[test]
-fn an_acknowledgement_that_is_kept_back_after_a_pause_is_no_longer_way() {
+fn late_ack_after_idle_starts_no_probe() {
     let mut world = LinkSimulation::new(Bottleneck { bytes_per_ms: 12_000, delay_ms: 0, ..NARROW });
     world.fill(3_000);
     for _ in 0..20 {
@@ -249,10 +249,10 @@ fn an_acknowledgement_that_is_kept_back_after_a_pause_is_no_longer_way() {
 }
 
 #[test]
-fn after_a_long_silence_it_begins_small() {
+fn persistent_congestion_resets_window() {
     let mut world = LinkSimulation::new(NARROW);
     world.fill(2_000);
     world.live.lost(true, 10 * PACKET);
-    assert_eq!(world.live.window(), PACKETS_AFRESH * PACKET);
+    assert_eq!(world.live.window(), PACKETS_RESTART * PACKET);
     assert!(world.fill(2_000) > 0.9);
 }

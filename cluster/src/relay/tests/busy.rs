@@ -1,4 +1,4 @@
-//! A parent with many children sends others to these, and a child that finds none of them comes back.
+//! Tests that a full parent redirects to its children, and that a child comes back if none of them can serve it.
 
 use std::net::UdpSocket;
 
@@ -7,19 +7,19 @@ use crate::limits::RELAY_CHILDREN_MAX;
 
 const C: NodeId = NodeId(3);
 
-/// What the owner says to a child that asks for the path.
+/// Subscribes as `child` and returns the owner's response.
 async fn ask(connection: &Connection, child: NodeId) -> ToChild {
     let request = Subscribe { path: cam(), from: SubscribeFrom::NewestGroup, epoch: EPOCH, hops: vec![child] };
     let (mut send, mut recv) = connection.open_bi().await.unwrap();
     framing::write(&mut send, ToParent::Subscribe(request).encode()).await.unwrap();
-    let answer = framing::read(&mut recv, LONGEST).await.unwrap();
+    let answer = framing::read(&mut recv, TIMEOUT).await.unwrap();
     // The subscription lasts for as long as its stream.
     std::mem::forget((send, recv));
     ToChild::decode(&answer).unwrap().unwrap()
 }
 
 #[actix::test]
-async fn an_owner_with_enough_children_names_them_and_serves_who_comes_back() {
+async fn full_parent_redirects_once() {
     let (clock, authority, own) = (Clock::start(), authority(), socket());
     let address = own.address();
     let children: Vec<NodeId> = (10..=10 + RELAY_CHILDREN_MAX as u64).map(NodeId).collect();
@@ -36,15 +36,16 @@ async fn an_owner_with_enough_children_names_them_and_serves_who_comes_back() {
     }
     let connection = dial(address, &identity(&authority, *last, clock)).await;
     let ToChild::Refused(RelayRefusal::Busy(mut others)) = ask(&connection, *last).await else {
-        panic!("there are enough");
+        panic!("expected a redirect");
     };
     others.sort_unstable();
     assert_eq!(others, first);
-    assert_eq!(a.fabric.relays_of(&cam()), RELAY_CHILDREN_MAX, "who is refused has no place");
-    assert!(matches!(ask(&connection, *last).await, ToChild::Accepted(_)), "none of them had it");
+    assert_eq!(a.fabric.relays_of(&cam()), RELAY_CHILDREN_MAX, "a redirected child is not registered");
+    assert!(matches!(ask(&connection, *last).await, ToChild::Accepted(_)), "a returning child is served");
 }
 
-/// A child B of two parents, A and C, which answer like this; each says who it is by the number of the unit that it sends.
+/// Starts child B with mock parents A and C that give these responses. Each sends one unit whose sequence number is its
+/// own node id.
 fn child_of(answer: impl Fn(usize) -> ToChild + 'static, other: impl Fn(usize) -> ToChild + 'static) -> RelayNode {
     let (clock, authority, own) = (Clock::start(), authority(), socket());
     let sockets = [(); 2].map(|()| UdpSocket::bind("127.0.0.1:0").unwrap());
@@ -63,12 +64,12 @@ fn child_of(answer: impl Fn(usize) -> ToChild + 'static, other: impl Fn(usize) -
         }
     };
     let [to_a, to_c] = sockets;
-    parent_that(&identity(&authority, A, clock), to_a, answer, send(A));
-    parent_that(&identity(&authority, C, clock), to_c, other, send(C));
+    mock_parent(&identity(&authority, A, clock), to_a, answer, send(A));
+    mock_parent(&identity(&authority, C, clock), to_c, other, send(C));
     node(B, own, &authority, &state, clock)
 }
 
-async fn from_whom(child: &RelayNode) -> NodeId {
+async fn serving_parent(child: &RelayNode) -> NodeId {
     let mut reader = subscribe(child).await;
     NodeId(read(&mut reader, 1).await[0].entry.position.seq)
 }
@@ -78,14 +79,14 @@ fn busy() -> ToChild {
 }
 
 #[actix::test]
-async fn a_child_takes_the_path_from_whom_its_parent_names() {
+async fn child_follows_redirect() {
     let child = child_of(|_| busy(), |_| accepted(C));
-    assert_eq!(from_whom(&child).await, C);
+    assert_eq!(serving_parent(&child).await, C);
 }
 
 #[actix::test]
-async fn a_child_comes_back_when_those_have_nothing() {
+async fn child_returns_after_failed_redirect() {
     let first = |number| if number == 0 { busy() } else { accepted(A) };
     let child = child_of(first, |_| ToChild::Refused(RelayRefusal::NoStream));
-    assert_eq!(from_whom(&child).await, A);
+    assert_eq!(serving_parent(&child).await, A);
 }

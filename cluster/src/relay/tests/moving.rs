@@ -1,4 +1,4 @@
-//! A path whose parent changes goes on at the worker that has the other paths of the new one, and its reader misses nothing.
+//! Tests that a path whose parent changes moves to the shard that handles the new parent, without a gap for readers.
 
 use std::net::UdpSocket;
 
@@ -7,7 +7,7 @@ use crate::path::RelayControl;
 use crate::relay::shard_assignment::ShardAssignment;
 use crate::relay::tree::{self, RelayCandidate};
 
-/// Nodes whose paths belong to the other shard of two than those of the first node.
+/// Returns node ids that map to a different shard than `A` does, given two shards.
 fn of_the_other_shard() -> impl Iterator<Item = NodeId> {
     let shard = |node| {
         let mut assignment = ShardAssignment::default();
@@ -18,7 +18,7 @@ fn of_the_other_shard() -> impl Iterator<Item = NodeId> {
 }
 
 #[actix::test]
-async fn a_parent_is_kept_until_the_next_one_answers() {
+async fn old_parent_is_kept_until_new_responds() {
     let (clock, authority, owners) = (Clock::start(), authority(), socket());
     let own = Relays::bind(SocketAddr::from(([127, 0, 0, 1], 0)), 2).unwrap();
     let (silent, address) = (tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap(), own[0].address());
@@ -30,7 +30,7 @@ async fn a_parent_is_kept_until_the_next_one_answers() {
     let mut reader = subscribe(&child).await;
     read(&mut reader, 10).await;
 
-    // A node comes up that is to bring the path into the child's zone.
+    // A new node comes up and becomes the path's entry point into the child's zone.
     let brings_it = |entry: &NodeId| {
         let nodes = [(A, ""), (B, "west"), (*entry, "west")].map(|(node, zone)| RelayCandidate { node, zone });
         tree::parent(&cam(), B, A, nodes.into_iter()) == *entry
@@ -44,14 +44,14 @@ async fn a_parent_is_kept_until_the_next_one_answers() {
     state.apply(EPOCH.0 + 1, &Entry::NodeUp { node: B, incarnation: 2, facts: in_west(address) });
     state.apply(EPOCH.0 + 2, &Entry::Join { node: entry, facts: facts.clone(), token: None });
     state.apply(EPOCH.0 + 3, &Entry::NodeUp { node: entry, incarnation: 1, facts });
-    timeout(LONGEST, silent.recv(&mut [0; 2048])).await.expect("it is dialed").unwrap();
+    timeout(TIMEOUT, silent.recv(&mut [0; 2048])).await.expect("the new parent should be dialed").unwrap();
 
     push(&mut publication, 5..10);
     read(&mut reader, 10).await;
 }
 
 #[actix::test]
-async fn a_path_goes_on_where_those_of_its_new_parent_are() {
+async fn path_moves_to_new_parents_shard() {
     let (clock, authority) = (Clock::start(), authority());
     let owners = [A, of_the_other_shard().next().unwrap()];
     let sockets = owners.map(|_| UdpSocket::bind("127.0.0.1:0").unwrap());
@@ -59,7 +59,7 @@ async fn a_path_goes_on_where_those_of_its_new_parent_are() {
     let mut own = Relays::bind(SocketAddr::from(([127, 0, 0, 1], 0)), 2).unwrap();
     let address = own[0].address();
     let state = agreed(&[(owners[0], at[0]), (owners[1], at[1]), (B, address)], clock);
-    // What the second owner has is of the epoch of its claim, which is the number of its entry.
+    // The second owner's epoch is the log index of its claim.
     let epochs = [EPOCH, Epoch(EPOCH.0 + 1)];
     for ((owner, socket), epoch) in owners.into_iter().zip(sockets).zip(epochs) {
         let tracks_of = move |_| {
@@ -69,7 +69,7 @@ async fn a_path_goes_on_where_those_of_its_new_parent_are() {
         let send = move |connection: Connection, subscription: u64| async move {
             let mut send = connection.open_uni().await.unwrap();
             send.write_chunk(head(subscription, epoch, owner.0).encode()).await.unwrap();
-            // Of the second owner it comes later.
+            // The second owner's frame has a later timestamp.
             let frame = unit(0, (epoch.0 - EPOCH.0) as i64 * 3600, true, 10);
             let placed = UnitMeta { seq: owner.0, group_start: true, ..UnitMeta::default() };
             let bytes = UnitWriter::new(owner.0).write(placed, &frame, &tracks(), []);
@@ -78,7 +78,7 @@ async fn a_path_goes_on_where_those_of_its_new_parent_are() {
             let _ = send.finish();
             let _ = send.stopped().await;
         };
-        parent_that(&identity(&authority, owner, clock), socket, tracks_of, send);
+        mock_parent(&identity(&authority, owner, clock), socket, tracks_of, send);
     }
     let (second, first) = (own.pop().unwrap(), own.pop().unwrap());
     let (child, relays) = node_with(B, vec![first, second], &authority, &state, clock);
@@ -100,5 +100,5 @@ async fn a_path_goes_on_where_those_of_its_new_parent_are() {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     };
-    timeout(LONGEST, gone).await.expect("it is forgotten where it is");
+    timeout(TIMEOUT, gone).await.expect("the new shard should release the path");
 }
