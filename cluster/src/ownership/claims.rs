@@ -1,4 +1,4 @@
-//! Claims that were decided, so that each id is granted once, however often and however late it is proposed.
+//! Remembers decided claims, so that each id is granted only once, however often or late it is proposed.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use weft_proto::wire::entry::{ClaimId, EntryRefusal, EntryResponse, NodeId};
 
 use crate::limits::CLAIMS_REMEMBERED;
 
-/// What became of claims: the answers of each node's present process.
+/// The claim results of each node's current incarnation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(super) struct Claims {
     by_node: BTreeMap<NodeId, DecidedClaims>,
@@ -17,12 +17,13 @@ pub(super) struct Claims {
 struct DecidedClaims {
     incarnation: u64,
     answers: BTreeMap<u64, EntryResponse>,
-    /// Numbers up to this one have been forgotten.
+    /// Results up to this claim number have been discarded.
     forgotten: Option<u64>,
 }
 
 impl Claims {
-    /// What was answered, or [`EntryRefusal::Expired`] where that is no longer known; `None` for a claim that is new.
+    /// Returns a claim's earlier result, [`EntryRefusal::Expired`] if that has been discarded, or `None` for a new
+    /// claim.
     pub(super) fn decided(&self, id: ClaimId) -> Option<EntryResponse> {
         let decided = self.by_node.get(&id.node).filter(|decided| decided.incarnation == id.incarnation)?;
         let known = decided.answers.get(&id.number).copied();
@@ -30,7 +31,7 @@ impl Claims {
         known.or(forgotten.then_some(EntryResponse::Refused(EntryRefusal::Expired)))
     }
 
-    /// Keeps an answer. Refusals are kept as well: a claim that was refused is not granted later under the same id.
+    /// Stores a result. Refusals are stored too, so that a refused claim is never granted later under the same id.
     pub(super) fn decide(&mut self, id: ClaimId, answer: EntryResponse) {
         let fresh = || DecidedClaims { incarnation: id.incarnation, answers: BTreeMap::new(), forgotten: None };
         let decided = self.by_node.entry(id.node).or_insert_with(fresh);
@@ -40,14 +41,14 @@ impl Claims {
         decided.answers.insert(id.number, answer);
         if decided.answers.len() > CLAIMS_REMEMBERED
             && let Some((number, _)) = decided.answers.pop_first()
-            // Planned claims come with a `NodeDown`, which is void when it is proposed again.
+            // Planned claims are part of a `NodeDown`, which has no effect if it is proposed again.
             && number < ClaimId::PLANNED
         {
             decided.forgotten = decided.forgotten.max(Some(number));
         }
     }
 
-    /// Another process of the node, or none: nobody asks for the answers any more.
+    /// Discards a node's results once its process has been replaced or is gone.
     pub(super) fn forget(&mut self, node: NodeId) {
         self.by_node.remove(&node);
     }

@@ -1,4 +1,4 @@
-//! What path actors need of the cluster: to own a path before they take a publisher.
+//! The cluster interface that path actors use to acquire a path before accepting a publisher.
 
 use std::pin::Pin;
 
@@ -8,41 +8,41 @@ use weft_proto::wire::relay::PathProgress;
 
 use super::{NodeId, State};
 
-/// Why a path was not given to this node.
+/// The reason that a claim failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ClaimError {
-    /// Another node owns it, and the claim was not to take it over.
+    /// Another node owns the path, and the claim did not request a takeover.
     #[error("another node owns the path")]
     Owned(NodeId),
-    /// In all the time there was no quorum.
+    /// No quorum was available before the timeout.
     #[error("the cluster has no quorum: the path cannot be claimed")]
     NoQuorum,
-    /// The node takes no publishers: it is being drained, was removed, or has lost its disk.
+    /// The node does not accept publishers because it is draining, was removed, or has lost its disk.
     #[error("the node does not accept publishers")]
     NotServing,
-    /// There are as many paths as there may be.
+    /// The maximum number of paths has been reached.
     #[error("the cluster has reached its maximum number of paths")]
     TooMany,
 }
 
-/// What is agreed about a path, for those that wait for it.
+/// The committed ownership of a path, from this node's point of view.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PathOwnership {
-    /// Whose it is.
+    /// The current owner.
     pub owner: OwnedBy,
-    /// Under which epoch.
+    /// The current epoch.
     pub epoch: Epoch,
-    /// The rank with which this node waits for it, if it does.
+    /// The rank of this node's registered standby, if any.
     pub registered: Option<u8>,
-    /// This node is the next.
+    /// Whether this node's standby is next in line.
     pub is_next: bool,
-    /// The best rank of the nodes that wait beside this one.
+    /// The best rank among the standbys of other nodes.
     pub best_elsewhere: Option<u8>,
 }
 
 impl PathOwnership {
-    /// What the state says of a path, as `node` sees it.
+    /// Looks up a path in the state, from the point of view of `node`.
     pub(crate) fn of(state: &State, node: NodeId, path: &PathName) -> Self {
         let Some(ownership) = state.paths().get(path) else { return Self::default() };
         let owner = match ownership.owner_node() {
@@ -61,93 +61,95 @@ impl PathOwnership {
     }
 }
 
-/// Whose a path is.
+/// The owner of a path, relative to this node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OwnedBy {
-    /// Nobody's.
+    /// The path has no owner.
     #[default]
     Nobody,
-    /// This node's.
+    /// This node owns the path.
     This,
-    /// Another node's.
+    /// Another node owns the path.
     Other,
 }
 
-/// A future of an [`OwnershipClient`].
+/// Resolves to the epoch of a granted claim.
 pub type ClaimFuture = Pin<Box<dyn Future<Output = Result<Epoch, ClaimError>> + Send>>;
 
-/// A future of an [`OwnershipClient`].
+/// Resolves when a standby has been registered.
 pub type StandbyFuture = Pin<Box<dyn Future<Output = Result<(), ClaimError>> + Send>>;
 
-/// A future of an [`OwnershipClient`].
+/// Resolves to the progress of a path on other nodes, if known.
 pub type ProgressFuture = Pin<Box<dyn Future<Output = Option<PathProgress>> + Send>>;
 
-/// Owns paths on behalf of this node.
+/// Claims and releases paths on behalf of this node.
 pub trait OwnershipClient: Send + Sync + 'static {
-    /// Makes this node the path's owner, or says under which epoch it is that already. With `take_over` also from another
-    /// node.
+    /// Makes this node the path's owner and returns the epoch, or the current epoch if it is the owner already. With
+    /// `take_over`, the path may be taken from another node.
     fn claim(&self, path: &PathName, take_over: bool) -> ClaimFuture;
 
-    /// The same for a path whose source this node pulls, or is about to.
+    /// Like [`Self::claim`], for a path whose source this node is pulling or is about to pull.
     fn claim_source(&self, path: &PathName, take_over: bool) -> ClaimFuture {
         self.claim(path, take_over)
     }
 
-    /// Under which epoch this node is the path's owner already; asks for nothing that it has not.
+    /// Returns the epoch under which this node already owns the path, without acquiring it.
     fn held(&self, path: &PathName) -> ClaimFuture {
         self.claim(path, false)
     }
 
-    /// The path is not served any more. It is released a little later, unless it is claimed again before.
+    /// Marks a path as no longer served. It is released after a short delay, unless it is claimed again first.
     fn let_go(&self, path: &PathName);
 
-    /// How far others have come with a path that this node owns now; nothing where nobody says so in time.
+    /// Asks how far a path that this node now owns has progressed on other nodes. Yields `None` if none responds in
+    /// time.
     fn reached(&self, _: &PathName) -> ProgressFuture {
         Box::pin(std::future::ready(None))
     }
 
-    /// What is agreed about a path, for those that wait for it.
+    /// Returns the committed ownership of a path.
     fn standing(&self, _: &PathName) -> PathOwnership {
         PathOwnership::default()
     }
 
-    /// When a path was born, as it is agreed: the zero of its path time.
+    /// Returns the committed origin of a path: the wall clock time at which its path time is zero.
     fn birth_time(&self, _: &PathName) -> Option<WallClock> {
         None
     }
 
-    /// The index of the last Raft entry that was applied here. No path changes its owner while it stays the same.
+    /// Returns the index of the last Raft entry applied on this node. Ownership cannot change while it stays the same.
     fn applied_index(&self) -> Option<u64> {
         None
     }
 
-    /// The paths of this node for which publishers of others wait, and those for which it has a standby registered itself.
+    /// Returns this node's paths that have standbys on other nodes, and the paths for which it has registered a
+    /// standby.
     fn awaited(&self) -> Vec<PathName> {
         Vec::new()
     }
 
-    /// Lets the others know that a publisher of this node waits for another one's path; the lower its rank the sooner its turn
-    /// comes.
+    /// Registers a standby on this node for a path that another node owns. Lower ranks take over first.
     fn stand_by(&self, _: &PathName, _: u8) -> StandbyFuture {
         Box::pin(std::future::ready(Err(ClaimError::NotServing)))
     }
 
-    /// No publisher of this node waits for the path any more.
+    /// Unregisters this node's standby for a path.
     fn stand_down(&self, _: &PathName) {}
 
-    /// Gives a path of this node to the next of the other nodes that wait for it, if any do.
+    /// Transfers one of this node's paths to the next standby on another node, if there is one.
     fn hand_over(&self, _: &PathName) {}
 
-    /// The label of the node that owns a path, if any is known to, and the epoch.
+    /// Returns the owner's label and the epoch, if the path has a known owner.
     fn owner(&self, path: &PathName) -> Option<(String, Epoch)>;
 
-    /// The public host of another node to which clients may go, if there is one: those of this node's zone in turn, or others.
+    /// Returns the public host of another node that clients can be redirected to. Rotates through the nodes in this
+    /// node's zone, and falls back to other zones.
     fn elsewhere(&self) -> Option<String> {
         None
     }
 }
 
-/// A node that is alone and needs nobody's word. For tests.
+/// Grants every claim locally, without consensus. For tests.
 #[cfg(test)]
 #[derive(Debug, Default)]
 pub(crate) struct LocalOwnership(parking_lot::Mutex<(u64, std::collections::BTreeMap<PathName, Epoch>)>);

@@ -1,24 +1,24 @@
-//! Fencing: media of an ownership that has passed is not taken any more.
+//! Fencing: rejects media from an outdated ownership epoch.
 
 use std::collections::BTreeMap;
 
 use weft_proto::id::{Epoch, PathName};
 
-/// The highest epoch of each path that a node knows, from what is agreed and from what it has received.
+/// The highest known epoch of each path, from both the replicated state and received media.
 #[derive(Clone, Debug, Default)]
 pub struct Fence {
     highest: BTreeMap<PathName, Epoch>,
 }
 
 impl Fence {
-    /// Whether media of this epoch may be taken. Then nothing lower may any more.
+    /// Returns whether media of this epoch is accepted. From then on, all lower epochs are rejected.
     pub fn admit(&mut self, path: &PathName, epoch: Epoch) -> bool {
         let highest = self.highest.entry(path.clone()).or_insert(epoch);
         *highest = (*highest).max(epoch);
         epoch == *highest || crate::failpoints::NO_FENCING.is_on()
     }
 
-    /// A path is not carried any more.
+    /// Removes a path that this node no longer carries.
     pub fn forget(&mut self, path: &PathName) {
         self.highest.remove(path);
     }
@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn once_an_epoch_is_known_nothing_lower_is_taken() {
+    fn lower_epochs_are_rejected() {
         let (mut fence, path) = (Fence::default(), PathName::new("cam").unwrap());
         assert!(fence.admit(&path, Epoch(5)));
         assert!(fence.admit(&path, Epoch(5)));

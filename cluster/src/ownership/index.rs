@@ -1,5 +1,5 @@
-//! Which paths a node owns or waits for, and which nobody owns: found without going through all. Made of the paths, and kept
-//! by [`Paths`](super::Paths) with each change of one.
+//! Indexes paths by owner and by standby node, and tracks unowned paths, to avoid full scans. [`Paths`](super::Paths)
+//! updates the index on every change.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use weft_proto::wire::entry::NodeId;
 
 use super::PathRecord;
 
-/// Paths by what they are to whom.
+/// Path names grouped by owner, by standby node, and by having no owner.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct PathIndex {
     owned: BTreeMap<NodeId, BTreeSet<PathName>>,
@@ -17,14 +17,14 @@ pub(super) struct PathIndex {
 }
 
 impl PathIndex {
-    /// Of all paths.
+    /// Builds the index from all paths.
     pub(super) fn of<'a>(paths: impl IntoIterator<Item = (&'a PathName, &'a PathRecord)>) -> Self {
         let mut index = Self::default();
         paths.into_iter().for_each(|(path, ownership)| index.add(path, ownership));
         index
     }
 
-    /// A path is so from now on.
+    /// Adds the entries for a path's record.
     pub(super) fn add(&mut self, path: &PathName, ownership: &PathRecord) {
         match ownership.owner_node() {
             Some(node) => drop(self.owned.entry(node).or_default().insert(path.clone())),
@@ -35,7 +35,7 @@ impl PathIndex {
         }
     }
 
-    /// A path is not so any more.
+    /// Removes the entries for a path's record.
     pub(super) fn remove(&mut self, path: &PathName, ownership: &PathRecord) {
         match ownership.owner_node() {
             Some(node) => take(&mut self.owned, node, path),
@@ -46,33 +46,33 @@ impl PathIndex {
         }
     }
 
-    /// Those of a node, by name.
+    /// Returns the paths that a node owns, sorted by name.
     pub(super) fn owned_by(&self, node: NodeId) -> impl Iterator<Item = &PathName> {
         self.owned.get(&node).into_iter().flatten()
     }
 
-    /// How many those are.
+    /// Returns the number of paths that a node owns.
     pub(super) fn count(&self, node: NodeId) -> usize {
         self.owned.get(&node).map_or(0, BTreeSet::len)
     }
 
-    /// Those that a node waits for.
+    /// Returns the paths for which a node has a standby.
     pub(super) fn awaited_by(&self, node: NodeId) -> impl Iterator<Item = &PathName> {
         self.awaited.get(&node).into_iter().flatten()
     }
 
-    /// Those for which anybody waits, each as often as nodes do.
+    /// Returns the paths that have standbys, once per standby node.
     pub(super) fn awaited(&self) -> impl Iterator<Item = &PathName> {
         self.awaited.values().flatten()
     }
 
-    /// Those of nobody.
+    /// Returns the paths that have no owner.
     pub(super) fn idle(&self) -> impl Iterator<Item = &PathName> {
         self.idle.iter()
     }
 }
 
-/// Nodes without paths are not kept: they come and go.
+/// Removes a path from a node's set. Empty sets are dropped, because nodes come and go.
 fn take(sets: &mut BTreeMap<NodeId, BTreeSet<PathName>>, node: NodeId, path: &PathName) {
     if let Some(set) = sets.get_mut(&node) {
         set.remove(path);

@@ -1,4 +1,4 @@
-//! Who belongs to the cluster.
+//! The cluster's members.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use weft_proto::wire::entry::{EntryRefusal, EntryResponse, MemberInfo, NodeId};
 
 use crate::limits::MEMBERS_MAX;
 
-/// How a member is.
+/// The lifecycle state of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum MemberState {
     /// Not started since it joined.
@@ -23,11 +23,11 @@ pub enum MemberState {
 /// A node of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct MemberRecord {
-    /// What it says of itself.
+    /// The information that the node advertises.
     pub facts: MemberInfo,
-    /// Counts its starts; 0 before the first.
+    /// Increases on every start; 0 before the first.
     pub incarnation: u64,
-    /// How it is.
+    /// The member's lifecycle state.
     pub state: MemberState,
 }
 
@@ -35,44 +35,44 @@ pub struct MemberRecord {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Members {
     members: BTreeMap<NodeId, MemberRecord>,
-    /// Ids of nodes that were removed: they never come back.
+    /// Ids of removed nodes, which can never rejoin.
     removed: BTreeSet<NodeId>,
 }
 
 impl MemberRecord {
-    /// Whether it may own paths that it does not own yet.
+    /// Whether the member may acquire new paths.
     pub fn is_serving(&self) -> bool {
         self.state == MemberState::Up && !self.facts.witness
     }
 }
 
 impl Members {
-    /// Whether a node may own paths that it does not own yet.
+    /// Whether a node may acquire new paths.
     pub fn is_serving(&self, node: NodeId) -> bool {
         self.get(node).is_some_and(MemberRecord::is_serving)
     }
 
-    /// A member.
+    /// Looks up a member.
     pub fn get(&self, node: NodeId) -> Option<&MemberRecord> {
         self.members.get(&node)
     }
 
-    /// All, by id.
+    /// Iterates over all members, sorted by id.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (NodeId, &MemberRecord)> + Clone {
         self.members.iter().map(|(id, member)| (*id, member))
     }
 
-    /// Whether a node belonged to the cluster and does not any more.
+    /// Whether a node was removed from the cluster.
     pub fn was_removed(&self, node: NodeId) -> bool {
         self.removed.contains(&node)
     }
 
-    /// All of those.
+    /// Returns the ids of all removed nodes.
     pub const fn removed(&self) -> &BTreeSet<NodeId> {
         &self.removed
     }
 
-    /// The highest level that every member knows.
+    /// Returns the highest protocol level that every member supports.
     pub fn common_level(&self) -> Option<u32> {
         self.members.values().map(|member| member.facts.level).min()
     }
@@ -131,7 +131,7 @@ impl Members {
         }
     }
 
-    /// Whether this process of the node may own what it does not own yet.
+    /// Checks that this incarnation of the node may acquire new paths.
     pub(super) fn check_serving(&self, node: NodeId, incarnation: u64) -> Result<(), EntryRefusal> {
         let member = self.members.get(&node).ok_or(EntryRefusal::NotAMember)?;
         if member.incarnation != incarnation {

@@ -1,14 +1,14 @@
-//! What the nodes of a cluster agree on, and how each agreed entry changes it. Pure: no clock, no randomness, no
-//! network.
+//! The cluster's replicated state machine. Pure: it uses no clock, randomness or network.
 //!
-//! [`State::apply`] is the whole of it: the same entries at the same indexes make the same state on every node, and
-//! each entry's [`EntryResponse`]. Who proposes entries, and when, is decided elsewhere. The rules that always hold,
-//! whatever is proposed in whatever order:
+//! [`State::apply`] is the only entry point. The same entries at the same indexes produce the same state and the same
+//! [`EntryResponse`]s on every node. Other modules decide which entries to propose and when. These invariants hold for
+//! any sequence of entries:
 //!
-//! - A path has at most one owner, and each change of owner has a higher epoch than all before, also after a restore.
-//! - A claim id is granted once. Asked again it gets the answer that it got.
-//! - An owner is a member in the incarnation in which it claimed; what an earlier incarnation owned is released.
-//! - What names an epoch or an incarnation that has passed changes nothing.
+//! - A path has at most one owner, and every change of owner has a higher epoch than all earlier ones, even after a
+//!   restore.
+//! - A claim id is granted at most once. Proposing it again returns the original result.
+//! - An owner is a member in the incarnation that made the claim. Paths of earlier incarnations are released.
+//! - An entry that refers to an outdated epoch or incarnation has no effect.
 
 mod claims;
 mod client;

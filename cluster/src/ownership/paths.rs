@@ -1,4 +1,4 @@
-//! Who owns which path.
+//! The ownership records of all paths.
 
 use std::collections::BTreeMap;
 
@@ -18,42 +18,42 @@ use crate::limits::{PATHS_MAX, STANDBYS_MAX};
 pub struct Owner {
     /// The claim that was granted, with the node and its incarnation.
     pub claim: ClaimId,
-    /// What feeds the path there.
+    /// The kind of publisher that feeds the path.
     pub kind: PublisherKind,
 }
 
-/// A publisher that waits for its turn.
+/// A publisher that is waiting to take over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Standby {
-    /// The claim that is granted when its turn comes.
+    /// The claim that is granted when it takes over.
     pub claim: ClaimId,
-    /// The lower the sooner; among equals the one that came first.
+    /// Lower ranks take over first. Ties go to the earlier registration.
     pub rank: u8,
 }
 
-/// What is agreed about one path.
+/// The replicated state of one path.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PathRecord {
     /// The epoch of the last change of owner.
     pub epoch: Epoch,
-    /// Who owns it; `None` while nobody does and its birth is remembered.
+    /// The owner, or `None` while the record is only kept for its origin time.
     pub owner: Option<Owner>,
-    /// When it was born, microseconds since 1970: zero of its path time.
+    /// The origin (zero) of the path time, in Unix microseconds.
     pub born_micros: i64,
-    /// Who waits, the next one first.
+    /// The standbys, in takeover order.
     pub standbys: Vec<Standby>,
 }
 
-/// All paths that are known.
+/// All known paths.
 #[derive(Clone, Debug, Default)]
 pub struct Paths {
     paths: BTreeMap<PathName, PathRecord>,
     index: PathIndex,
-    /// What the last entry has changed.
+    /// The paths that the last entry changed.
     changed: Vec<PathName>,
 }
 
-/// Two are the same when their paths are: the index is made of these, and what has changed last is no part of it.
+/// Compares only the records: `index` is derived from them, and `changed` is transient.
 impl PartialEq for Paths {
     fn eq(&self, other: &Self) -> bool {
         self.paths == other.paths
@@ -79,60 +79,60 @@ impl<Context> Decode<Context> for Paths {
 bincode::impl_borrow_decode!(Paths);
 
 impl PathRecord {
-    /// The node that owns it.
+    /// Returns the owning node.
     pub fn owner_node(&self) -> Option<NodeId> {
         self.owner.map(|owner| owner.claim.node)
     }
 }
 
 impl Paths {
-    /// A path.
+    /// Looks up a path.
     pub fn get(&self, path: &PathName) -> Option<&PathRecord> {
         self.paths.get(path)
     }
 
-    /// All, by name.
+    /// Iterates over all paths, sorted by name.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&PathName, &PathRecord)> {
         self.paths.iter()
     }
 
-    /// Those of a node, by name.
+    /// Returns the paths that a node owns, sorted by name.
     pub fn owned_by(&self, node: NodeId) -> impl Iterator<Item = (&PathName, &PathRecord)> {
         self.index.owned_by(node).filter_map(|path| self.paths.get_key_value(path))
     }
 
-    /// Those of a node for which others wait.
+    /// Returns the paths of a node that have standbys on other nodes.
     pub fn awaited_of(&self, node: NodeId) -> impl Iterator<Item = &PathName> {
         let is_its = move |path: &&PathName| self.get(path).is_some_and(|known| known.owner_node() == Some(node));
         self.index.awaited().filter(is_its)
     }
 
-    /// The same, and those for which the node itself has a standby registered.
+    /// Like [`Self::awaited_of`], plus the paths for which the node itself has registered a standby.
     pub(crate) fn with_standbys_concerning(&self, node: NodeId) -> impl Iterator<Item = &PathName> {
         self.awaited_of(node).chain(self.index.awaited_by(node))
     }
 
-    /// How many a node owns.
+    /// Returns the number of paths that a node owns.
     pub fn owned_count(&self, node: NodeId) -> usize {
         self.index.count(node)
     }
 
-    /// Those that nobody owns, by name.
+    /// Returns the paths that have no owner, sorted by name.
     pub fn idle(&self) -> impl Iterator<Item = (&PathName, &PathRecord)> {
         self.index.idle().filter_map(|path| self.paths.get_key_value(path))
     }
 
-    /// The paths that the last entry has changed, or forgotten.
+    /// Returns the paths that the last entry changed or removed.
     pub fn changed(&self) -> &[PathName] {
         &self.changed
     }
 
-    /// An entry is about to be applied.
+    /// Clears the change list before an entry is applied.
     pub(super) fn begin(&mut self) {
         self.changed.clear();
     }
 
-    /// Changes a path that is known; the index with it.
+    /// Modifies an existing path and updates the index.
     fn edit<R>(&mut self, path: &PathName, change: impl FnOnce(&mut PathRecord) -> R) -> Option<R> {
         let Self { paths, index, changed } = self;
         let ownership = paths.get_mut(path)?;
@@ -143,7 +143,7 @@ impl Paths {
         Some(result)
     }
 
-    /// Gives a path to a claimant. Whoever owned it does no longer.
+    /// Assigns a path to a new owner, replacing any previous one.
     pub(super) fn own(
         &mut self,
         path: &PathName,
@@ -162,25 +162,25 @@ impl Paths {
         self.edit(path, |ownership| {
             ownership.epoch = epoch;
             ownership.owner = Some(owner);
-            // Who owns the path does not wait for it.
+            // The owner cannot also be a standby.
             ownership.standbys.retain(|standby| standby.claim.node != owner.claim.node);
         });
         Ok(())
     }
 
-    /// The path, if it has this epoch.
+    /// Returns the path's record if it has this epoch.
     pub(super) fn at(&self, path: &PathName, epoch: Epoch) -> Result<&PathRecord, EntryRefusal> {
         self.paths.get(path).filter(|ownership| ownership.epoch == epoch).ok_or(EntryRefusal::OtherEpoch)
     }
 
-    /// Nobody owns the path any more.
+    /// Clears the path's owner.
     pub(super) fn release(&mut self, path: &PathName, epoch: Epoch) -> Result<(), EntryRefusal> {
         self.at(path, epoch)?;
         self.edit(path, |ownership| ownership.owner = None);
         Ok(())
     }
 
-    /// Forgets a path that nobody owns.
+    /// Removes a path that has no owner.
     pub(super) fn forget(&mut self, path: &PathName, epoch: Epoch) -> Result<(), EntryRefusal> {
         if self.at(path, epoch)?.owner.is_some() {
             return Err(EntryRefusal::OtherEpoch);
@@ -192,7 +192,7 @@ impl Paths {
         Ok(())
     }
 
-    /// Takes everything from a node: what it owned has no owner, and it waits for nothing.
+    /// Releases all of a node's paths and removes its standbys.
     pub(super) fn take_from(&mut self, node: NodeId) {
         let its: Vec<PathName> = self.index.owned_by(node).chain(self.index.awaited_by(node)).cloned().collect();
         for path in its {
@@ -203,7 +203,7 @@ impl Paths {
         }
     }
 
-    /// Lets somebody wait; a second claim of the same node replaces its first.
+    /// Registers a standby. A second claim from the same node replaces the first.
     pub(super) fn add_standby(&mut self, path: &PathName, standby: Standby) -> Result<(), EntryRefusal> {
         let ownership = self.paths.get(path).ok_or(EntryRefusal::OtherEpoch)?;
         let Some(owner) = ownership.owner_node() else { return Err(EntryRefusal::OtherEpoch) };
@@ -231,7 +231,7 @@ impl Paths {
         Ok(())
     }
 
-    /// Whether what is found by the index is what is found by going through all.
+    /// Whether the index matches a full scan of the paths.
     #[cfg(test)]
     pub(super) fn is_indexed(&self) -> bool {
         self.index == PathIndex::of(&self.paths)

@@ -1,4 +1,4 @@
-//! The state that all nodes share, and how an entry changes it.
+//! The replicated state, and how each entry changes it.
 
 use std::collections::VecDeque;
 
@@ -15,7 +15,7 @@ use super::paths::{Owner, Paths, Standby};
 use super::tokens::Tokens;
 use crate::limits::{DOCUMENT_BYTES_MAX, REVISIONS_BYTES_MAX, REVISIONS_KEPT};
 
-/// What is agreed.
+/// The cluster's replicated state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct State {
     base: u64,
@@ -24,59 +24,59 @@ pub struct State {
     paths: Paths,
     claims: Claims,
     tokens: Tokens,
-    /// Configurations with their revisions, the newest last.
+    /// Configurations with their revision numbers, oldest first.
     revisions: VecDeque<(u64, String)>,
     signing_key: Option<TokenSigningKey>,
 }
 
 impl State {
-    /// Who belongs to the cluster.
+    /// Returns the cluster's members.
     pub const fn members(&self) -> &Members {
         &self.members
     }
 
-    /// Who owns what.
+    /// Returns the ownership records of all paths.
     pub const fn paths(&self) -> &Paths {
         &self.paths
     }
 
-    /// What all epochs are above; 0 before it was raised for the first time, and nothing is owned before that.
+    /// Returns the base that all epochs exceed. It is 0 until it is first raised, and no path is owned before then.
     pub const fn base(&self) -> u64 {
         self.base
     }
 
-    /// The level that the cluster speaks.
+    /// Returns the cluster's protocol level.
     pub const fn level(&self) -> u32 {
         self.level
     }
 
-    /// The revision and the text of the configuration; `None` before the first.
+    /// Returns the revision and text of the current configuration, or `None` if there is none yet.
     pub fn configuration(&self) -> Option<(u64, &str)> {
         self.revisions.back().map(|(revision, document)| (*revision, document.as_str()))
     }
 
-    /// The configurations that are kept, the oldest first.
+    /// Returns the retained configurations, oldest first.
     pub fn revisions(&self) -> impl ExactSizeIterator<Item = (u64, &str)> {
         self.revisions.iter().map(|(revision, document)| (*revision, document.as_str()))
     }
 
-    /// Signs what any node gives to clients and any other checks; `None` before it is agreed.
+    /// Returns the key for client tokens, which one node signs and any other can verify. `None` until it is committed.
     pub const fn signing_key(&self) -> Option<TokenSigningKey> {
         self.signing_key
     }
 
-    /// The epoch that an entry at this index of the log gives.
+    /// Returns the epoch that an entry at this log index grants.
     pub const fn epoch(&self, index: u64) -> Epoch {
         Epoch(self.base.saturating_add(index))
     }
 
-    /// The same, without secrets: tokens that could let somebody in, the key that signs.
+    /// Returns a copy without secrets, namely the join tokens and the signing key.
     pub fn without_secrets(&self) -> Self {
         Self { tokens: Tokens::default(), signing_key: None, ..self.clone() }
     }
 
-    /// The same, as if this node had been left alone: all others are removed, and nobody owns anything. Epochs are above
-    /// `base` and above all that were given.
+    /// Returns a copy without secrets in which `node` is the only member and no path has an owner. Future epochs exceed
+    /// both `base` and all epochs granted so far.
     pub fn alone(&self, node: NodeId, facts: &MemberInfo, base: u64) -> Self {
         let highest = self.paths.iter().map(|(_, ownership)| ownership.epoch.0).max().unwrap_or(0);
         let mut state = self.without_secrets();
@@ -88,13 +88,14 @@ impl State {
         }
         state.lose(node, EntryResponse::Done);
         if state.members.get(node).is_none() {
-            // A restored node is new: its id was drawn for this.
+            // A restored node has a newly generated id, so it is not a member yet.
             state.members.join(node, facts);
         }
         state
     }
 
-    /// Applies the entry at `index`, which is higher than all before. Never fails: what cannot be done changes nothing.
+    /// Applies the entry at `index`, which must be higher than all earlier indexes. Never fails: an invalid entry is
+    /// refused and changes nothing.
     pub fn apply(&mut self, index: u64, entry: &Entry) -> EntryResponse {
         self.paths.begin();
         match entry {
@@ -137,8 +138,8 @@ impl State {
         }
     }
 
-    /// The registrations of a node's standbys that can never be promoted, because their claim id has had its one answer: a
-    /// promotion came with an old epoch, or the id has expired.
+    /// Returns a node's standby registrations that can never be promoted because their claim id has already been
+    /// decided: a promotion had an outdated epoch, or the id has expired.
     pub(crate) fn spent_standbys(&self, node: NodeId) -> Vec<(PathName, ClaimId)> {
         let spent = |path: &PathName| {
             let standby = self.paths.get(path)?.standbys.iter().find(|standby| standby.claim.node == node)?;
@@ -147,9 +148,9 @@ impl State {
         self.paths.with_standbys_concerning(node).filter_map(spent).collect()
     }
 
-    /// What this claim comes to, now and whenever it is proposed again.
+    /// Decides a claim once, and returns the same result whenever it is proposed again.
     fn once(&mut self, id: ClaimId, decide: impl FnOnce(&mut Self) -> Result<Epoch, EntryRefusal>) -> EntryResponse {
-        // A process that is gone asks for nothing, and must not be remembered in place of the present one.
+        // Refuse claims from an old process, so that they do not displace the results of the current one.
         match self.members.get(id.node) {
             None => return EntryResponse::Refused(EntryRefusal::NotAMember),
             Some(member) if member.incarnation != id.incarnation => {
@@ -222,7 +223,8 @@ impl State {
         answer
     }
 
-    /// A path of a dead node goes to another one; when that cannot have it, it waits for a claim like any other.
+    /// Moves a dead node's path to its planned owner. If that node cannot take it, the path stays unowned until
+    /// claimed.
     fn hand_over(&mut self, index: u64, planned: &PathMove, kind: PublisherKind) {
         let PathMove { path, epoch, to, claim } = planned;
         if claim.node == *to {
@@ -236,7 +238,7 @@ impl State {
         }
     }
 
-    /// Takes everything from a node whose process is no longer there, if the entry that says so was done.
+    /// Drops a departed process's paths, standbys and claim results, if the entry that reported it succeeded.
     fn lose(&mut self, node: NodeId, answer: EntryResponse) -> EntryResponse {
         if answer == EntryResponse::Done {
             self.paths.take_from(node);
@@ -247,7 +249,7 @@ impl State {
 
     fn join(&mut self, node: NodeId, facts: &MemberInfo, token: Option<PresentedToken>) -> EntryResponse {
         if let Some(invitation) = token {
-            // The same node asks again: it was let in, and has not heard of it.
+            // A retry from a node that was admitted but did not receive the response.
             let waits = self.members.get(node).is_some_and(|member| member.state == MemberState::Joined);
             if waits && self.tokens.was_spent(&invitation, node) {
                 return EntryResponse::Done;
@@ -282,7 +284,7 @@ impl State {
         if document.len() > DOCUMENT_BYTES_MAX {
             return EntryResponse::Refused(EntryRefusal::TooMany);
         }
-        // After a restore the log begins anew, and its indexes are below the revisions that were kept.
+        // A restore restarts the log, so its indexes can be below the retained revisions.
         let next = index.max(revision + 1);
         self.revisions.push_back((next, document.to_owned()));
         let bytes = |revisions: &VecDeque<(u64, String)>| revisions.iter().map(|(_, text)| text.len()).sum::<usize>();

@@ -1,4 +1,4 @@
-//! Each rule alone.
+//! Tests each rule of the state machine in isolation.
 
 use weft_proto::id::{Epoch, PathName};
 
@@ -26,7 +26,7 @@ fn up(node: NodeId, incarnation: u64) -> Entry {
     Entry::NodeUp { node, incarnation, facts: MemberInfo::default() }
 }
 
-/// Applies entries one behind the other, from index 1.
+/// Applies entries in sequence, starting at index 1.
 #[derive(Default)]
 struct TestLog {
     state: State,
@@ -34,7 +34,7 @@ struct TestLog {
 }
 
 impl TestLog {
-    /// Three nodes that have started once, and epochs above 1000.
+    /// Creates three nodes that have each started once, with an epoch base of 1000.
     fn of_three() -> Self {
         let mut log = Self::default();
         log.apply(&Entry::RaiseBase { base: 1000 });
@@ -67,19 +67,19 @@ fn refused(refusal: EntryRefusal) -> EntryResponse {
 }
 
 #[test]
-fn a_claim_is_granted_once_however_often_it_is_proposed() {
+fn repeated_claim_is_granted_once() {
     let mut log = TestLog::of_three();
     let granted = log.apply(&claim(id(A, 1), false));
     assert_eq!(granted, EntryResponse::Owned(Epoch(1008)));
     assert_eq!(log.apply(&claim(id(A, 1), false)), granted);
     assert_eq!(log.apply(&claim(id(B, 1), true)), EntryResponse::Owned(Epoch(1010)));
-    // It comes once more, late: what it was granted is over, and it is not granted again.
+    // A late duplicate returns the original result but does not take the path back.
     assert_eq!(log.apply(&claim(id(A, 1), true)), granted);
     assert_eq!((log.owner(), log.epoch()), (Some(B), Epoch(1010)));
 }
 
 #[test]
-fn a_refused_claim_is_not_granted_later_under_the_same_id() {
+fn refused_claim_id_stays_refused() {
     let mut log = TestLog::of_three();
     log.apply(&claim(id(A, 1), false));
     assert_eq!(log.apply(&claim(id(B, 1), false)), refused(EntryRefusal::Owned(A)));
@@ -89,7 +89,7 @@ fn a_refused_claim_is_not_granted_later_under_the_same_id() {
 }
 
 #[test]
-fn a_new_process_releases_what_the_old_one_owned() {
+fn restart_releases_owned_paths() {
     let mut log = TestLog::of_three();
     log.apply(&claim(id(A, 1), false));
     assert_eq!(log.apply(&up(A, 1)), refused(EntryRefusal::OtherIncarnation));
@@ -102,17 +102,17 @@ fn a_new_process_releases_what_the_old_one_owned() {
 }
 
 #[test]
-fn a_path_keeps_its_birth_over_owners_until_it_is_forgotten() {
+fn origin_survives_owner_changes() {
     let mut log = TestLog::of_three();
     let at =
         |id, now_micros| Entry::Claim { id, path: cam(), kind: PublisherKind::Pushed, now_micros, take_over: false };
     log.apply(&at(id(A, 1), 100));
     let epoch = log.epoch();
-    assert_eq!(log.apply(&Entry::Forget { path: cam(), epoch }), refused(EntryRefusal::OtherEpoch), "it is owned");
+    assert_eq!(log.apply(&Entry::Forget { path: cam(), epoch }), refused(EntryRefusal::OtherEpoch), "still owned");
     log.apply(&Entry::Release { path: cam(), epoch });
     log.apply(&at(id(B, 1), 900));
     assert_eq!(log.state.paths().get(&cam()).unwrap().born_micros, 100);
-    assert_eq!(log.apply(&Entry::Release { path: cam(), epoch }), refused(EntryRefusal::OtherEpoch), "an old release");
+    assert_eq!(log.apply(&Entry::Release { path: cam(), epoch }), refused(EntryRefusal::OtherEpoch), "stale release");
     let epoch = log.epoch();
     log.apply(&Entry::Release { path: cam(), epoch });
     assert_eq!(log.apply(&Entry::Forget { path: cam(), epoch }), EntryResponse::Done);
@@ -120,7 +120,7 @@ fn a_path_keeps_its_birth_over_owners_until_it_is_forgotten() {
 }
 
 #[test]
-fn a_dead_nodes_paths_go_where_its_plan_says_and_the_others_wait() {
+fn node_down_moves_paths_as_planned() {
     let mut log = TestLog::of_three();
     log.apply(&claim(id(A, 1), false));
     let epoch = log.epoch();
@@ -129,12 +129,12 @@ fn a_dead_nodes_paths_go_where_its_plan_says_and_the_others_wait() {
     assert_eq!(log.apply(&down), EntryResponse::Done);
     assert_eq!(log.owner(), Some(B));
     assert!(log.epoch() > epoch);
-    assert_eq!(log.apply(&down), refused(EntryRefusal::NotServing), "twice");
-    assert_eq!(log.apply(&claim(id(A, 2), true)), refused(EntryRefusal::NotServing), "a dead node claims");
+    assert_eq!(log.apply(&down), refused(EntryRefusal::NotServing), "already down");
+    assert_eq!(log.apply(&claim(id(A, 2), true)), refused(EntryRefusal::NotServing), "claim from a dead node");
 }
 
 #[test]
-fn a_plan_for_another_epoch_or_a_node_that_is_gone_moves_nothing() {
+fn stale_plan_moves_nothing() {
     for wrong in 0..2 {
         let mut log = TestLog::of_three();
         log.apply(&claim(id(A, 1), false));
@@ -149,7 +149,7 @@ fn a_plan_for_another_epoch_or_a_node_that_is_gone_moves_nothing() {
 }
 
 #[test]
-fn a_death_of_the_last_process_does_not_touch_the_present_one() {
+fn late_node_down_spares_new_incarnation() {
     let mut log = TestLog::of_three();
     log.apply(&up(A, 2));
     log.apply(&claim(ClaimId { node: A, incarnation: 2, number: 1 }, false));
@@ -159,12 +159,12 @@ fn a_death_of_the_last_process_does_not_touch_the_present_one() {
 }
 
 #[test]
-fn the_first_standby_is_promoted_once_and_only_against_the_epoch_it_saw() {
+fn promotion_requires_current_epoch() {
     let mut log = TestLog::of_three();
     log.apply(&claim(id(A, 1), false));
     let epoch = log.epoch();
     let wait = |id, rank| Entry::AddStandby { id, path: cam(), rank };
-    assert_eq!(log.apply(&wait(id(A, 2), 0)), refused(EntryRefusal::Owned(A)), "its own standby");
+    assert_eq!(log.apply(&wait(id(A, 2), 0)), refused(EntryRefusal::Owned(A)), "owner as standby");
     assert_eq!(log.apply(&wait(id(C, 1), 5)), EntryResponse::Done);
     assert_eq!(log.apply(&wait(id(B, 1), 1)), EntryResponse::Done);
     let standbys = |log: &TestLog| {
@@ -175,14 +175,14 @@ fn the_first_standby_is_promoted_once_and_only_against_the_epoch_it_saw() {
     let granted = log.apply(&promote);
     assert!(matches!(granted, EntryResponse::Owned(_)));
     assert_eq!((log.owner(), standbys(&log)), (Some(B), vec![C]));
-    assert_eq!(log.apply(&promote), granted, "once");
+    assert_eq!(log.apply(&promote), granted, "promotion is idempotent");
     let stale = Entry::Promote { path: cam(), epoch, id: id(C, 1) };
     assert_eq!(log.apply(&stale), refused(EntryRefusal::OtherEpoch));
     assert_eq!(log.owner(), Some(B));
 }
 
 #[test]
-fn a_draining_node_keeps_what_it_has_and_gets_nothing_new() {
+fn draining_node_gets_no_new_paths() {
     let mut log = TestLog::of_three();
     log.apply(&claim(id(A, 1), false));
     log.apply(&Entry::Drain { node: A, incarnation: 1, drained: true });
@@ -193,7 +193,7 @@ fn a_draining_node_keeps_what_it_has_and_gets_nothing_new() {
 }
 
 #[test]
-fn a_token_lets_one_node_in_until_it_expires() {
+fn token_is_single_use_and_expires() {
     let mut log = TestLog::of_three();
     let hash = TokenHash([7; 32]);
     let join = |node, now_micros| {
@@ -214,7 +214,7 @@ fn a_token_lets_one_node_in_until_it_expires() {
 }
 
 #[test]
-fn who_has_lost_the_answer_of_a_token_gets_it_again_and_nobody_else_does() {
+fn join_retry_requires_same_node_and_key() {
     let mut log = TestLog::of_three();
     let hash = TokenHash([7; 32]);
     let join = |node, request, now_micros| {
@@ -224,18 +224,18 @@ fn who_has_lost_the_answer_of_a_token_gets_it_again_and_nobody_else_does() {
     log.apply(&Entry::AddToken { hash, expires_micros: 100 });
     assert_eq!(log.apply(&join(7, 1, 50)), EntryResponse::Done);
     let before = log.state.clone();
-    assert_eq!(log.apply(&join(7, 1, 60)), EntryResponse::Done, "asked again");
+    assert_eq!(log.apply(&join(7, 1, 60)), EntryResponse::Done, "retry");
     assert_eq!(log.apply(&join(8, 1, 60)), refused(EntryRefusal::BadToken), "another node");
     assert_eq!(log.apply(&join(7, 2, 60)), refused(EntryRefusal::BadToken), "another key");
     assert_eq!(log.apply(&join(7, 1, 100)), refused(EntryRefusal::BadToken), "too late");
-    assert!(log.state == before, "none of them changes anything");
-    // It has come up, so it has its identity files: whoever asks now is somebody else.
+    assert!(log.state == before, "retries must not change the state");
+    // Once the node is up it has its identity files, so any further request comes from someone else.
     log.apply(&up(NodeId(7), 1));
     assert_eq!(log.apply(&join(7, 1, 61)), refused(EntryRefusal::BadToken));
 }
 
 #[test]
-fn a_level_is_raised_when_every_member_knows_it() {
+fn raising_level_requires_all_members() {
     let mut log = TestLog::of_three();
     assert_eq!(log.apply(&Entry::RaiseLevel { level: 1 }), refused(EntryRefusal::BadLevel));
     for node in [A, B, C] {
@@ -244,13 +244,13 @@ fn a_level_is_raised_when_every_member_knows_it() {
     }
     assert_eq!(log.apply(&Entry::RaiseLevel { level: 1 }), EntryResponse::Done);
     let old = Entry::Join { node: NodeId(9), facts: MemberInfo::default(), token: None };
-    assert_eq!(log.apply(&old), refused(EntryRefusal::BadLevel), "an old program cannot join");
+    assert_eq!(log.apply(&old), refused(EntryRefusal::BadLevel), "an old release cannot join");
     let older = Entry::NodeUp { node: A, incarnation: 3, facts: MemberInfo::default() };
-    assert_eq!(log.apply(&older), refused(EntryRefusal::TooOld), "nor come back");
+    assert_eq!(log.apply(&older), refused(EntryRefusal::TooOld), "an old release cannot restart");
 }
 
 #[test]
-fn a_configuration_is_written_by_who_saw_the_last_one() {
+fn configure_requires_current_revision() {
     let mut log = TestLog::of_three();
     let write = |expected, text: &str| Entry::Configure { expected, document: text.into() };
     assert_eq!(log.apply(&write(0, "one")), EntryResponse::Revision(8));
@@ -258,22 +258,22 @@ fn a_configuration_is_written_by_who_saw_the_last_one() {
     assert_eq!(log.apply(&write(8, "two")), EntryResponse::Revision(10));
     assert_eq!(log.state.configuration(), Some((10, "two")));
     assert_eq!(log.state.revisions().collect::<Vec<_>>(), [(8, "one"), (10, "two")]);
-    // After a restore the log begins anew, and revisions go on all the same.
+    // A restore restarts the log, but revisions keep increasing.
     log.index = 0;
     assert_eq!(log.apply(&write(10, "three")), EntryResponse::Revision(11));
 }
 
 #[test]
-fn a_restored_cluster_gives_no_epoch_twice() {
+fn restore_never_reuses_epochs() {
     let mut log = TestLog::of_three();
     log.apply(&claim(id(A, 1), false));
     let before = log.epoch();
-    // The log begins anew; only the base tells that time has passed.
+    // The log restarts, so only the base keeps epochs increasing.
     log.index = 0;
     log.apply(&Entry::RaiseBase { base: before.0 + 1 });
     log.apply(&claim(id(B, 1), true));
     assert!(log.epoch() > before);
     log.apply(&Entry::RaiseBase { base: 5 });
     log.apply(&claim(id(B, 2), true));
-    assert!(log.epoch().0 > before.0 + 1, "a base never shrinks");
+    assert!(log.epoch().0 > before.0 + 1, "the base never decreases");
 }

@@ -1,4 +1,4 @@
-//! Tokens that let one node in each. Only their hashes are kept.
+//! Single-use join tokens. Only their hashes are stored.
 
 use std::collections::BTreeMap;
 
@@ -7,14 +7,14 @@ use weft_proto::wire::entry::{EntryRefusal, EntryResponse, NodeId, PresentedToke
 
 use crate::limits::TOKENS_MAX;
 
-/// Tokens and until when they may be used, or asked about again.
+/// Unused and spent tokens, each with its expiry time. Spent tokens are kept so that a join can be retried.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(super) struct Tokens {
     valid: BTreeMap<TokenHash, i64>,
     spent: BTreeMap<TokenHash, SpentToken>,
 }
 
-/// Whom a token has let in.
+/// Records which node a token has admitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 struct SpentToken {
     node: NodeId,
@@ -24,19 +24,19 @@ struct SpentToken {
 
 impl Tokens {
     pub(super) fn add(&mut self, hash: TokenHash, expires_micros: i64) -> EntryResponse {
-        // The one that expires first goes: somebody who makes tokens without end harms only those.
+        // Evict the token that expires first, so that creating too many tokens only affects other tokens.
         make_room(&mut self.valid, |expires| *expires);
         self.valid.insert(hash, expires_micros);
         EntryResponse::Done
     }
 
-    /// Whether the token lets somebody in at this time.
+    /// Checks that the token is unused and has not expired.
     pub(super) fn check(&self, invitation: &PresentedToken) -> Result<(), EntryRefusal> {
         let valid = self.valid.get(&invitation.hash).is_some_and(|expires| invitation.now_micros < *expires);
         if valid { Ok(()) } else { Err(EntryRefusal::BadToken) }
     }
 
-    /// Whether this was asked before, by this node, and granted.
+    /// Whether this is a retry of a request from this node that was already granted.
     pub(super) fn was_spent(&self, invitation: &PresentedToken, node: NodeId) -> bool {
         let spent = self.spent.get(&invitation.hash);
         spent.is_some_and(|spent| {

@@ -1,7 +1,7 @@
-//! Where sources that nodes pull are to be: members, loads and paths in, a wanted layout out. Pure.
+//! Decides which node pulls each source: a pure function from members, loads and paths to a desired layout.
 //!
-//! Another part makes the layout true and may be run again at any time; the plan of a dead node is carried in the entry
-//! that says it is down.
+//! Another module applies the layout, and can be rerun at any time. The plan for a dead node's sources is part of the
+//! entry that declares it down.
 
 mod plan;
 

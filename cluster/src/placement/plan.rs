@@ -1,9 +1,9 @@
 //! Rendezvous hashing, weighted by load and by zone.
 //!
-//! Every node gives every path a number that depends on both names alone; the highest takes it. So nodes that come or go
-//! move only the paths that they take or leave, and nobody keeps a table. A busier node's numbers are scaled down
-//! (Schindelhauer and Schomaker, "Weighted distributed hash tables", 2005), and so are those of other zones than the
-//! source's own.
+//! Each pair of node and path gets a score from a hash of their names, and the node with the highest score takes the
+//! path. So adding or removing a node only moves the paths that it gains or loses, and no table is needed. Scores are
+//! scaled down for busier nodes (Schindelhauer and Schomaker, "Weighted distributed hash tables", 2005) and for nodes
+//! outside the source's zone.
 
 use std::collections::BTreeMap;
 
@@ -11,39 +11,39 @@ use weft_proto::id::PathName;
 
 use crate::ownership::NodeId;
 
-/// A node that may take sources.
+/// A node that can pull sources.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PlacementCandidate {
-    /// Which.
+    /// The node's id.
     pub node: NodeId,
-    /// Its zone; empty for none.
+    /// The node's zone, or empty if it has none.
     pub zone: String,
-    /// How much it does of what it can, from 0 to 1.
+    /// The node's utilization, from 0 to 1.
     pub load: f64,
 }
 
-/// A source that somebody must pull.
+/// A source that needs a node to pull it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Source {
-    /// For which path.
+    /// The path that the source feeds.
     pub path: PathName,
-    /// Where it is best pulled from; empty where that is all the same.
+    /// The preferred zone, or empty for no preference.
     pub zone: String,
 }
 
-/// How much less a node of another zone is wanted.
+/// Weight factor for nodes outside the preferred zone.
 const OTHER_ZONE: f64 = 1.0 / 16.0;
 
-/// The least weight: a full node takes a source that nobody else can.
+/// Minimum weight, so that a fully loaded node still takes a source if no other node can.
 const WEIGHT_MIN: f64 = 0.001;
 
-/// Who is to pull a source; `None` where nobody can.
+/// Picks the node that should pull a source, or `None` if there are no candidates.
 pub fn place(source: &Source, candidates: &[PlacementCandidate]) -> Option<NodeId> {
     place_with(source, candidates, &BTreeMap::new(), 0.0)
 }
 
-/// Who is to pull each of these sources, in their order. Each one that is placed adds `cost` to its node's load, so that
-/// the sources of a dead node spread over all others although none has reported its load meanwhile.
+/// Picks a node for each source, in order. Each placement adds `cost` to that node's load, so that a dead node's
+/// sources spread over the remaining nodes before any of them reports a new load.
 pub fn spread(sources: &[Source], candidates: &[PlacementCandidate], cost: f64) -> Vec<Option<NodeId>> {
     let mut placed = BTreeMap::new();
     let mut place_one = |source| {
@@ -68,16 +68,16 @@ fn place_with(
         -weight / unit(mix(source.path.as_str(), candidate.node)).ln()
     };
     let scored = candidates.iter().map(|candidate| (score(candidate), candidate.node));
-    // Equal scores are next to impossible; then the id decides, as everywhere the same.
+    // Ties are very unlikely. Break them by id, so that all nodes agree.
     scored.max_by(|(a, node_a), (b, node_b)| a.total_cmp(b).then(node_a.cmp(node_b))).map(|(_, node)| node)
 }
 
-/// A number between 0 and 1, neither of them.
+/// Maps a hash to the open interval (0, 1).
 fn unit(hash: u64) -> f64 {
     ((hash >> 11) as f64 + 0.5) / (1u64 << 53) as f64
 }
 
-/// A hash that is the same on every node and in every version: FNV-1a, finished by the mixer of SplitMix64.
+/// A hash that is stable across nodes and releases: FNV-1a, followed by the SplitMix64 finalizer.
 pub(crate) fn mix(path: &str, NodeId(node): NodeId) -> u64 {
     let bytes = path.bytes().chain(node.to_le_bytes());
     let fnv = bytes
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn equal_nodes_take_equal_shares_and_busier_ones_less() {
+    fn shares_follow_free_capacity() {
         let even = shares(&sources(3000), &nodes(&[0.5, 0.5, 0.5]));
         assert!(even.values().all(|share| (900..1100).contains(share)), "{even:?}");
         let uneven = shares(&sources(3000), &nodes(&[0.0, 0.5, 0.5]));
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_goes_moves_only_its_own() {
+    fn removing_node_moves_only_its_sources() {
         let sources = sources(1000);
         let before = nodes(&[0.2, 0.2, 0.2]);
         let after: Vec<PlacementCandidate> =
@@ -131,26 +131,26 @@ mod tests {
     }
 
     #[test]
-    fn the_sources_of_a_dead_node_spread_although_no_load_is_reported() {
+    fn spread_accounts_for_placed_sources() {
         let placed = spread(&sources(200), &nodes(&[0.0, 0.9]), 0.01);
         let second = placed.iter().filter(|node| **node == Some(NodeId(2))).count();
         assert!(second > 50, "the first node was filled with {} of 200", 200 - second);
     }
 
     #[test]
-    fn a_source_stays_in_its_zone_while_a_node_there_has_room() {
+    fn sources_prefer_their_zone() {
         let zone = |name: &str, node, load| PlacementCandidate { node: NodeId(node), zone: name.into(), load };
         let here = Source { zone: "a".into(), ..sources(1).remove(0) };
         let all: Vec<Source> = sources(400).into_iter().map(|source| Source { zone: "a".into(), ..source }).collect();
         let at_home = shares(&all, &[zone("a", 1, 0.3), zone("b", 2, 0.3)])[&NodeId(1)];
         assert!(at_home > 360, "{at_home} of 400");
-        assert_eq!(place(&here, &[zone("b", 2, 1.0)]), Some(NodeId(2)), "better far and full than nowhere");
+        assert_eq!(place(&here, &[zone("b", 2, 1.0)]), Some(NodeId(2)), "a full node in another zone is the fallback");
         assert_eq!(place(&here, &[]), None);
     }
 
     #[test]
-    fn the_hash_is_what_it_always_was() {
-        // Nodes of two versions must agree: these numbers never change.
+    fn hash_is_stable() {
+        // Nodes of different releases must agree, so this value must never change.
         assert_eq!(mix("cam/front", NodeId(1)), 0xeb4e_8d2a_3ecc_f185);
     }
 }

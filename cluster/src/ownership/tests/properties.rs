@@ -1,4 +1,4 @@
-//! All rules, under entries in any order.
+//! Property tests of the invariants under arbitrary sequences of entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// Entries that mostly make sense: few nodes, few paths, incarnations and epochs near those in force.
+/// Generates mostly valid entries: few nodes and paths, with incarnations and epochs close to the current ones.
 fn entry() -> impl Strategy<Value = EntryTemplate> {
     let node = 1..=3u64;
     prop_oneof![
@@ -47,7 +47,7 @@ fn name(path: u8) -> PathName {
 }
 
 impl EntryTemplate {
-    /// What it means to the state as it is.
+    /// Builds a concrete entry relative to the current state.
     fn entry(&self, state: &State, index: u64) -> Option<Entry> {
         let incarnation = |node| state.members().get(NodeId(node)).map_or(0, |member| member.incarnation);
         let epoch =
@@ -89,7 +89,7 @@ impl EntryTemplate {
     }
 }
 
-/// What has ever been granted, looked at from outside.
+/// An independent record of all grants.
 #[derive(Default)]
 struct GrantHistory {
     highest: BTreeMap<PathName, Epoch>,
@@ -97,7 +97,7 @@ struct GrantHistory {
 }
 
 impl GrantHistory {
-    fn look(&mut self, before: &State, after: &State) -> Result<(), TestCaseError> {
+    fn check(&mut self, before: &State, after: &State) -> Result<(), TestCaseError> {
         for (path, ownership) in after.paths().iter() {
             let known = before.paths().get(path);
             let changed = known.is_none_or(|known| known.owner != ownership.owner || known.epoch != ownership.epoch);
@@ -114,16 +114,16 @@ impl GrantHistory {
                     member.is_some_and(
                         |member| member.incarnation == claim.incarnation && member.state != MemberState::Down
                     ),
-                    "{path}: {claim:?} is of a process that is gone"
+                    "{path}: {claim:?} belongs to a dead process"
                 );
             }
             let nodes: BTreeSet<NodeId> = ownership.standbys.iter().map(|standby| standby.claim.node).collect();
-            prop_assert!(nodes.len() == ownership.standbys.len(), "{path}: a node waits twice");
-            prop_assert!(ownership.owner_node().is_none_or(|owner| !nodes.contains(&owner)), "the owner waits");
+            prop_assert!(nodes.len() == ownership.standbys.len(), "{path}: duplicate standby node");
+            prop_assert!(ownership.owner_node().is_none_or(|owner| !nodes.contains(&owner)), "the owner is a standby");
         }
-        prop_assert!(after.paths().is_indexed(), "the index is another one than that of all paths");
+        prop_assert!(after.paths().is_indexed(), "the index does not match the paths");
         for path in (0..3).map(name).filter(|path| before.paths().get(path) != after.paths().get(path)) {
-            prop_assert!(after.paths().changed().contains(&path), "{path} is not among what has changed");
+            prop_assert!(after.paths().changed().contains(&path), "{path} is missing from the change list");
         }
         Ok(())
     }
@@ -133,27 +133,27 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 512, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_rules_hold_under_entries_in_any_order(drafts in prop::collection::vec(entry(), 1..120)) {
+    fn invariants_hold_for_any_entries(drafts in prop::collection::vec(entry(), 1..120)) {
         let mut log = TestLog::of_three();
         let mut witness = GrantHistory::default();
         for draft in drafts {
             let Some(entry) = draft.entry(&log.state, log.index) else { continue };
             let before = log.state.clone();
             let answer = log.apply(&entry);
-            witness.look(&before, &log.state)?;
+            witness.check(&before, &log.state)?;
             if let EntryResponse::Refused(refusal) = answer
                 && !matches!(entry, Entry::Claim { .. } | Entry::Promote { .. })
             {
-                prop_assert!(before == log.state, "refused ({refusal}) and changed all the same");
+                prop_assert!(before == log.state, "a refused entry ({refusal}) changed the state");
             }
         }
         let bytes = weft_proto::wire::to_bytes(&log.state);
-        let read: State = weft_proto::wire::from_bytes(&bytes).expect("what was written can be read");
+        let read: State = weft_proto::wire::from_bytes(&bytes).expect("the state should round-trip");
         prop_assert!(read == log.state && read.paths().is_indexed());
     }
 
     #[test]
-    fn the_same_entries_make_the_same_state(drafts in prop::collection::vec(entry(), 1..60)) {
+    fn apply_is_deterministic(drafts in prop::collection::vec(entry(), 1..60)) {
         let (mut one, mut other) = (TestLog::of_three(), TestLog::of_three());
         for draft in drafts {
             let Some(entry) = draft.entry(&one.state, one.index) else { continue };
