@@ -1,4 +1,4 @@
-//! The interface that protocol servers see, the same whether a path lives here or on another node.
+//! The interface for protocol servers. It is the same for local paths and paths on other nodes.
 
 #[cfg(test)]
 mod claiming_test;
@@ -35,15 +35,15 @@ pub use description::{PathDescription, SessionDescription, StandbyDescription};
 pub use drain::Occupants;
 pub use samples::PathSample;
 
-/// How a fabric begins.
+/// Configuration for [`Fabric::start`].
 pub struct FabricConfig {
     /// The node's label.
     pub node: String,
-    /// Owns paths for this node.
+    /// Claims and releases paths for this node.
     pub claimant: Arc<dyn OwnershipClient>,
-    /// Bytes that all stream logs may hold together.
+    /// Memory budget shared by all stream logs, in bytes.
     pub budget_bytes: usize,
-    /// The configuration.
+    /// Provides the settings of each path.
     pub policy: Arc<dyn Policy>,
     /// The node's clock.
     pub clock: Clock,
@@ -55,7 +55,7 @@ pub struct Fabric {
     inner: Arc<Inner>,
 }
 
-/// What the fabric's parts share.
+/// State shared by all clones of a fabric.
 struct Inner {
     node: String,
     directory: Arc<Directory>,
@@ -72,7 +72,7 @@ impl std::fmt::Debug for Inner {
 }
 
 impl Fabric {
-    /// Begins on the current thread, which must run an actix system: the control thread.
+    /// Starts the fabric on the current thread, which must run an actix system and becomes the control thread.
     pub fn start(config: FabricConfig) -> Self {
         let directory = Arc::new(Directory {
             ownership: config.claimant,
@@ -105,8 +105,9 @@ impl Fabric {
         self.publish_as(path, info, tracks, None).await
     }
 
-    /// The same, for a publisher that may be a standby: then it publishes when the active publisher fails, and at once where
-    /// there is none. Until then its newest group is kept on this node. The lower its rank, the sooner its turn comes.
+    /// Like [`Self::publish`], but the publisher may be a standby. A standby takes over when the active publisher
+    /// fails, or immediately if there is none. Until then, this node buffers its newest group. Lower ranks take over
+    /// first.
     pub async fn publish_as(
         &self,
         path: PathName,
@@ -124,7 +125,7 @@ impl Fabric {
         self.push(PublishRequest { path, info, tracks, standby, origin: PublisherOrigin::Client }).await
     }
 
-    /// Publishes what a source of this node's [`assignments`](Self::assignments) gives.
+    /// Publishes a pulled source from this node's [`assignments`](Self::assignments).
     pub async fn publish_source(
         &self,
         path: PathName,
@@ -137,8 +138,8 @@ impl Fabric {
         self.push(PublishRequest { path, info, tracks, standby: None, origin: PublisherOrigin::Source }).await
     }
 
-    /// Publishes to a path of this node's [`assignments`](Self::assignments) that has no publisher. Any other publisher replaces this
-    /// one, whatever the path's settings say.
+    /// Publishes a filler to a path in this node's [`assignments`](Self::assignments) that has no publisher. Any other
+    /// publisher replaces it, regardless of the path's settings.
     pub async fn publish_filler(&self, path: PathName, tracks: Tracks) -> Result<Publication, PublishError> {
         let identity = Identity { user: String::new(), address: None };
         let info = SessionInfo { kind: "filler", id: String::new(), identity };
@@ -149,8 +150,8 @@ impl Fabric {
         Publication::open(self.inner.registry.clone(), request).await
     }
 
-    /// Whether publishing to a path would be accepted now. For protocols that must answer before they know the tracks;
-    /// [`Self::publish_as`] still decides.
+    /// Checks whether a publisher would currently be accepted. Intended for protocols that must respond before they
+    /// know the tracks; [`Self::publish_as`] makes the final decision.
     pub fn may_publish(&self, path: &PathName, identity: &Identity, stands_by: bool) -> Result<(), PublishError> {
         if self.is_draining() {
             return Err(PublishError::Draining);
@@ -182,23 +183,24 @@ impl Fabric {
         shared.is_some_and(|shared| shared.publisher.lock().as_ref().is_some_and(|slot| !slot.relayed))
     }
 
-    /// The same, but a filler does not count.
+    /// Like [`Self::is_published_here`], but ignores fillers.
     pub fn is_online_here(&self, path: &PathName) -> bool {
         self.inner.directory.find(path).is_some_and(|shared| shared.active().is_some())
     }
 
-    /// The [generation](crate::stream::Entry::generation) of what the path's publisher pushes, if it [is here](Self::is_online_here).
+    /// Returns the [generation](crate::stream::Entry::generation) of the path's publisher, if it [is on this
+    /// node](Self::is_online_here).
     pub fn publisher_generation(&self, path: &PathName) -> Option<u32> {
         let publisher = self.inner.directory.find(path)?.active()?;
         Some(publisher.target.lock().generation)
     }
 
-    /// Reports this node's publishers from now on.
+    /// Registers an observer for future events of this node's publishers.
     pub fn add_publisher_observer(&self, observer: Arc<dyn PublisherObserver>) {
         self.inner.directory.observers.write().push(observer);
     }
 
-    /// Reads a path. `waker` is woken when there is something to read.
+    /// Subscribes to a path. `waker` is woken when there is something to read.
     pub async fn subscribe(
         &self,
         path: PathName,
@@ -209,8 +211,8 @@ impl Fabric {
         self.read(path, info, ReaderRole::Viewer, join, waker).await
     }
 
-    /// Reads a path for the node itself, on behalf of viewers who [`attend`](Self::attend), or of a recording: counts
-    /// for nobody, is not listed and wants no publisher.
+    /// Subscribes to a path internally, for a recording or on behalf of viewers that [`attend`](Self::attend). The
+    /// subscription is not counted or listed as a reader, and creates no demand for a publisher.
     pub async fn subscribe_internal(
         &self,
         path: PathName,
@@ -221,14 +223,14 @@ impl Fabric {
         self.read(path, info, ReaderRole::Internal, join, waker).await
     }
 
-    /// Takes a viewer's place among the readers of a path without reading from its log: somebody who is served by an
-    /// internal reader. Bound by `maxReaders`, listed, kicked and held as any other.
+    /// Registers a viewer that is served by an internal reader and does not read the log itself. Like any other reader,
+    /// it counts towards `maxReaders`, is listed, can be kicked and is held while the publisher is away.
     pub async fn attend(&self, path: PathName, info: SessionInfo) -> Result<ReaderHandle, SubscribeError> {
         self.place(path, info, ReaderRole::Viewer).await
     }
 
-    /// The tracks that a reader would get now, of a path here or on another node; where its publisher has to be brought it is
-    /// waited for, as if to read.
+    /// Returns the tracks that a reader of a local or remote path would get now. If the stream has to be pulled or
+    /// relayed first, waits for it as a reader would.
     pub async fn tracks(&self, path: &PathName, info: SessionInfo) -> Result<Tracks, SubscribeError> {
         let live = self.inner.directory.find(path).filter(|shared| shared.publisher.lock().is_some());
         if let Some(tracks) = live.and_then(|shared| shared.stream.tracks()) {
@@ -249,7 +251,8 @@ impl Fabric {
         self.subscribe_at(Arc::new(self.place(path, info, role).await?), join, waker)
     }
 
-    /// Reads at a place that [`attend`](Self::attend) has given, for a viewer who counts before it reads and while it pauses.
+    /// Subscribes with a handle from [`attend`](Self::attend), for a viewer that also counts as a reader before it
+    /// starts playing and while it is paused.
     pub fn subscribe_at(
         &self,
         place: Arc<ReaderHandle>,
@@ -262,19 +265,19 @@ impl Fabric {
     }
 
     async fn place(&self, path: PathName, info: SessionInfo, role: ReaderRole) -> Result<ReaderHandle, SubscribeError> {
-        // Other nodes still take what is published here, and whoever reads here still gets it.
+        // While draining, still serve relays to other nodes and the internal readers that feed existing viewers.
         if self.is_draining() && matches!(role, ReaderRole::Viewer | ReaderRole::Asking) {
             return Err(SubscribeError::Draining);
         }
         ReaderHandle::open(self.inner.registry.clone(), path, info, role).await
     }
 
-    /// Which sources this node is to pull, as that changes.
+    /// Watches the list of sources that this node should pull.
     pub fn assignments(&self) -> watch::Receiver<Vec<Assignment>> {
         self.inner.directory.assignments.watch()
     }
 
-    /// Ends the session with this public id; says whether there was one.
+    /// Ends the session with this public id. Returns whether it existed.
     pub fn kick(&self, id: &str) -> bool {
         self.inner.directory.paths.read().values().any(|shared| {
             let publisher = shared.publisher_with(|slot| slot.info.id == id);
@@ -290,8 +293,8 @@ impl Fabric {
         })
     }
 
-    /// Pulls the source of a path that another node pulls, and takes the path over when it is published here. Whether the
-    /// configuration has a source for it.
+    /// Starts pulling a source that another node is pulling, and takes over the path once it is published here. Returns
+    /// whether the path has a source configured.
     pub fn take_source(&self, path: &PathName) -> bool {
         let has_source = self.inner.directory.policy.path(path).is_some_and(|policy| policy.source.is_some());
         if has_source {
@@ -300,18 +303,18 @@ impl Fabric {
         has_source
     }
 
-    /// Whether this node is part of a quorum, as it changes: only then sources may be pulled that are exclusive.
+    /// Watches whether this node is part of a quorum. Exclusive sources may only be pulled while it is.
     pub fn quorum(&self) -> watch::Receiver<bool> {
         self.inner.quorum.subscribe()
     }
 
-    /// The [`Policy`] answers differently from now on: live paths follow it. Publishers and readers stay, unless their
-    /// path is not allowed any more.
+    /// Applies a changed [`Policy`] to live paths. Publishers and readers stay connected unless their path is no longer
+    /// allowed.
     pub fn reconfigured(&self) {
         self.inner.registry.notify(Reconfigured);
     }
 
-    /// Ends every session: the node shuts down.
+    /// Ends every session because the node is shutting down.
     pub fn shut_down(&self) {
         self.inner.draining.store(true, Ordering::Release);
         for shared in self.inner.directory.paths.read().values() {
@@ -329,7 +332,7 @@ impl Fabric {
         self.inner.directory.clock
     }
 
-    /// Makes the path's actor panic at its next message; for the test of the rebuild.
+    /// Makes the path's actor panic on its next message, to test that it is rebuilt.
     #[doc(hidden)]
     pub fn panic_next(&self, path: &PathName) {
         if let Some(shared) = self.inner.directory.find(path) {
@@ -337,7 +340,7 @@ impl Fabric {
         }
     }
 
-    /// What the cluster tells this fabric of its paths.
+    /// Returns the handler through which the cluster reports ownership changes to this fabric.
     pub fn host(&self) -> Arc<dyn OwnershipEvents> {
         self.inner.clone()
     }

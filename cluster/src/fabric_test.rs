@@ -6,7 +6,7 @@ use crate::publication::RelayPublication;
 use crate::stream::testing::{tracks, unit};
 use crate::stream::{Delivery, LogLimits, Start, StartLimits, StreamSettings, Times};
 
-/// Allows every path, until it is changed.
+/// A policy that applies the same replaceable settings to every path.
 struct MutablePolicy(parking_lot::Mutex<Option<PathSettings>>);
 
 impl Policy for MutablePolicy {
@@ -62,7 +62,7 @@ pub(super) fn seqs(subscription: &mut Subscription) -> Vec<u64> {
     out.iter().map(|delivery| delivery.entry.position.seq).collect()
 }
 
-/// Waits until `condition` holds: states, never times.
+/// Polls until `condition` holds.
 pub(super) async fn until(mut condition: impl FnMut() -> bool) {
     while !condition() {
         tokio::time::sleep(Duration::from_millis(1)).await;
@@ -70,7 +70,7 @@ pub(super) async fn until(mut condition: impl FnMut() -> bool) {
 }
 
 #[actix::test]
-async fn what_is_published_is_read_and_the_worker_is_woken_once() {
+async fn published_units_wake_reader_once() {
     let fabric = fabric(PathSettings::default());
     let mut publication = publish(&fabric, "p").await;
     push(&mut publication, 0..30);
@@ -85,7 +85,7 @@ async fn what_is_published_is_read_and_the_worker_is_woken_once() {
 }
 
 #[actix::test]
-async fn readers_outlive_a_publisher_that_is_replaced() {
+async fn readers_survive_publisher_replacement() {
     let fabric = fabric(PathSettings::default());
     let mut first = publish(&fabric, "p1").await;
     push(&mut first, 0..2);
@@ -106,7 +106,7 @@ async fn readers_outlive_a_publisher_that_is_replaced() {
 }
 
 #[actix::test]
-async fn a_reader_whose_picture_comes_back_in_another_codec_is_told_to_come_anew() {
+async fn codec_change_ends_dependent_readers() {
     use weft_proto::media::{Codec, H265Config, Track, TrackId};
     let fabric = fabric(PathSettings::default());
     let mut first = publish(&fabric, "p1").await;
@@ -118,9 +118,9 @@ async fn a_reader_whose_picture_comes_back_in_another_codec_is_told_to_come_anew
     };
     let (mut viewer, mut listener) = (subscribe("viewer", 0).await, subscribe("listener", 1).await);
     assert_eq!((seqs(&mut viewer), viewer.ended()), (vec![0, 1], None));
-    let (picture, sound) = (tracks().get(TrackId(0)).unwrap().clone(), tracks().get(TrackId(1)).unwrap().clone());
-    let hevc = Track { codec: Codec::H265(H265Config::default()), ..picture };
-    let other = Tracks::new(vec![hevc, sound]).unwrap();
+    let (video, audio) = (tracks().get(TrackId(0)).unwrap().clone(), tracks().get(TrackId(1)).unwrap().clone());
+    let hevc = Track { codec: Codec::H265(H265Config::default()), ..video };
+    let other = Tracks::new(vec![hevc, audio]).unwrap();
     let mut second = fabric.publish(cam(), info("p2"), other).await.unwrap();
     push(&mut second, 0..2);
     drop((seqs(&mut viewer), seqs(&mut listener)));
@@ -128,7 +128,7 @@ async fn a_reader_whose_picture_comes_back_in_another_codec_is_told_to_come_anew
 }
 
 #[actix::test]
-async fn a_path_without_publisher_and_readers_is_forgotten() {
+async fn unused_path_is_removed() {
     let fabric = fabric(PathSettings::default());
     let publication = publish(&fabric, "p").await;
     assert_eq!(fabric.list().len(), 1);
@@ -140,7 +140,7 @@ async fn a_path_without_publisher_and_readers_is_forgotten() {
 }
 
 #[actix::test]
-async fn held_readers_are_told_when_nobody_returns() {
+async fn held_readers_end_after_timeout() {
     let fabric = fabric(PathSettings { reader_hold: Duration::from_millis(20), ..PathSettings::default() });
     let mut publication = publish(&fabric, "p").await;
     push(&mut publication, 0..1);
@@ -153,7 +153,7 @@ async fn held_readers_are_told_when_nobody_returns() {
 }
 
 #[actix::test]
-async fn a_lost_actor_is_rebuilt_and_nobody_notices() {
+async fn panicked_actor_is_rebuilt_transparently() {
     let fabric = fabric(PathSettings { override_publisher: false, ..PathSettings::default() });
     let mut publication = publish(&fabric, "p").await;
     push(&mut publication, 0..1);
@@ -161,21 +161,21 @@ async fn a_lost_actor_is_rebuilt_and_nobody_notices() {
     let mut subscription = fabric.subscribe(cam(), info("r"), JOIN, &waker).await.unwrap();
     fabric.panic_next(&cam());
     let other = fabric.subscribe(cam(), info("r2"), JOIN, &waker).await.unwrap();
-    // The rebuilt actor still knows the publisher: a second one is refused. It is somebody else, for on a busy machine the panic
-    // takes longer than a publisher may be silent before it can come back.
+    // The rebuilt actor still knows the publisher, so it refuses a second one. Use a different identity: on a busy
+    // machine the panic can outlast the silence after which the same client may replace its own session.
     let identity = Identity { user: "somebody else".into(), address: None };
     let refused = fabric.publish(cam(), SessionInfo { identity, ..info("p2") }, tracks()).await;
     assert_eq!(refused.err(), Some(PublishError::AlreadyPublished));
     push(&mut publication, 1..2);
     assert_eq!(seqs(&mut subscription), [0, 1]);
-    // And it ends like any other.
+    // The path is still cleaned up normally.
     fabric.panic_next(&cam());
     drop((publication, subscription, other));
     until(|| fabric.list().is_empty()).await;
 }
 
 #[actix::test]
-async fn sessions_can_be_kicked_and_a_draining_node_takes_nobody() {
+async fn kick_ends_sessions_and_drain_refuses_new_ones() {
     let fabric = fabric(PathSettings::default());
     let mut publication = publish(&fabric, "p").await;
     push(&mut publication, 0..1);
@@ -193,7 +193,7 @@ async fn sessions_can_be_kicked_and_a_draining_node_takes_nobody() {
 }
 
 #[actix::test]
-async fn who_is_there_when_a_node_is_drained_is_asked_once_and_stays() {
+async fn drain_notifies_sessions_once() {
     let fabric = fabric(PathSettings::default());
     let mut publication = publish(&fabric, "p").await;
     push(&mut publication, 0..1);
@@ -205,18 +205,18 @@ async fn who_is_there_when_a_node_is_drained_is_asked_once_and_stays() {
     fabric.drain();
     assert_eq!(publication.event().await, PublisherEvent::Drain);
     assert_eq!([reader.take_drain(), reader.take_drain()], [true, false]);
-    // Who was not asked before the drain was called off is not asked.
+    // Cancelling the drain discards notifications that were not taken yet.
     fabric.undrain();
     assert!(!viewer.take_drain());
     push(&mut publication, 1..2);
     assert_eq!(seqs(&mut reader), [0, 1]);
     assert_eq!((reader.ended(), viewer.ended()), (None, None));
     fabric.drain();
-    assert!(reader.take_drain() && viewer.take_drain(), "another drain asks again");
+    assert!(reader.take_drain() && viewer.take_drain(), "a second drain notifies again");
 }
 
 #[actix::test]
-async fn a_changed_policy_reaches_live_paths_and_disturbs_nobody() {
+async fn policy_change_keeps_existing_sessions() {
     let policy = Arc::new(MutablePolicy(Some(PathSettings::default()).into()));
     let fabric = fabric_with(policy.clone());
     let _publication = publish(&fabric, "p").await;
@@ -230,7 +230,7 @@ async fn a_changed_policy_reaches_live_paths_and_disturbs_nobody() {
 }
 
 #[actix::test]
-async fn a_path_that_is_not_allowed_any_more_ends() {
+async fn unconfigured_path_ends_its_sessions() {
     let policy = Arc::new(MutablePolicy(Some(PathSettings::default()).into()));
     let fabric = fabric_with(policy.clone());
     let mut publication = publish(&fabric, "p").await;
@@ -243,7 +243,7 @@ async fn a_path_that_is_not_allowed_any_more_ends() {
 }
 
 #[actix::test]
-async fn a_path_that_may_not_be_taken_over_is_let_go_when_its_publisher_leaves() {
+async fn non_overridable_path_is_released_with_publisher() {
     for override_publisher in [true, false] {
         let claimant = Arc::new(crate::ownership::LocalOwnership::default());
         let fabric = Fabric::start(FabricConfig {
@@ -272,13 +272,13 @@ async fn a_path_that_may_not_be_taken_over_is_let_go_when_its_publisher_leaves()
 }
 
 #[actix::test]
-async fn what_another_node_sends_for_a_path_that_was_closed_meanwhile_is_refused() {
+async fn relay_to_closed_path_is_refused() {
     let fabric = fabric(PathSettings::default());
     let publication = publish(&fabric, "p").await;
     let former = fabric.inner.directory.find(&cam()).unwrap();
     drop(publication);
     until(|| fabric.inner.directory.find(&cam()).is_none()).await;
-    // Others make it anew.
+    // Another publisher recreates the path.
     let _publication = publish(&fabric, "q").await;
     let relayed = RelayPublication::open(fabric.inner.registry.clone(), former, info("r"), tracks()).await;
     assert_eq!(relayed.err(), Some(PublishError::Unavailable));
@@ -291,7 +291,7 @@ async fn stand_by(fabric: &Fabric, id: &str, rank: u8) -> Publication {
 }
 
 #[actix::test]
-async fn a_standby_takes_over_when_the_publisher_leaves_and_no_reader_sees_what_it_sent_before_its_group() {
+async fn standby_takes_over_from_newest_group() {
     let fabric = fabric(PathSettings::default());
     let mut first = publish(&fabric, "p").await;
     push(&mut first, 0..5);
@@ -300,7 +300,7 @@ async fn a_standby_takes_over_when_the_publisher_leaves_and_no_reader_sees_what_
     let mut second = stand_by(&fabric, "s", 1).await;
     assert!(first.is_active() && !second.is_active());
     push(&mut second, 0..30);
-    assert_eq!(seqs(&mut subscription), [0, 1, 2, 3, 4], "what waits is read by nobody");
+    assert_eq!(seqs(&mut subscription), [0, 1, 2, 3, 4], "standby media must not reach readers");
     let path = fabric.describe(&cam()).unwrap();
     assert_eq!((path.publisher.unwrap().id.as_str(), path.takeovers), ("p", 0));
     assert!(matches!(&path.standbys[..], [one] if one.session.id == "s" && one.rank == 1 && one.ready));
@@ -319,7 +319,7 @@ async fn a_standby_takes_over_when_the_publisher_leaves_and_no_reader_sees_what_
 }
 
 #[actix::test]
-async fn a_publisher_that_stalls_changes_places_with_its_standby_and_stands_by_when_it_wakes_up() {
+async fn stalled_publisher_swaps_with_standby() {
     let fabric = fabric(PathSettings::default());
     let mut first = publish(&fabric, "p").await;
     push(&mut first, 0..5);
@@ -331,7 +331,7 @@ async fn a_publisher_that_stalls_changes_places_with_its_standby_and_stands_by_w
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     assert!(!first.is_active());
-    // Nothing of it reaches the path any more, and it is not told to end.
+    // The first publisher stays connected, but its media no longer reaches the path.
     let before = fabric.describe(&cam()).unwrap().inbound_bytes;
     push(&mut first, 25..30);
     let path = fabric.describe(&cam()).unwrap();
@@ -344,7 +344,7 @@ async fn a_publisher_that_stalls_changes_places_with_its_standby_and_stands_by_w
 }
 
 #[actix::test]
-async fn where_the_path_says_so_every_second_publisher_stands_by_and_a_lost_actor_knows_them_again() {
+async fn implicit_standby_survives_actor_rebuild() {
     let fabric = fabric(PathSettings { standby: true, override_publisher: false, ..PathSettings::default() });
     let mut first = publish(&fabric, "p").await;
     push(&mut first, 0..5);
@@ -365,7 +365,7 @@ async fn where_the_path_says_so_every_second_publisher_stands_by_and_a_lost_acto
 }
 
 #[actix::test]
-async fn who_waits_in_vain_ends_like_anybody() {
+async fn standby_can_be_kicked_and_drained() {
     let fabric = fabric(PathSettings::default());
     let first = publish(&fabric, "p").await;
     let mut second = stand_by(&fabric, "s", 1).await;
@@ -379,7 +379,7 @@ async fn who_waits_in_vain_ends_like_anybody() {
 }
 
 #[actix::test]
-async fn what_is_not_parsed_cannot_stand_by() {
+async fn opaque_video_cannot_stand_by() {
     use weft_proto::media::{Codec, Kind, OpaqueConfig, Track};
     let opaque = |kind| {
         let config = OpaqueConfig { kind, label: "M-JPEG", payload_type: 26, rtpmap: None, fmtp: None, in_band: None };
@@ -392,5 +392,5 @@ async fn what_is_not_parsed_cannot_stand_by() {
     };
     let refused = with(opaque(Kind::Video)).await.err();
     assert_eq!(refused, Some(PublishError::NoRandomAccess("M-JPEG")));
-    assert!(with(opaque(Kind::Data)).await.is_ok(), "what describes a picture goes along with it");
+    assert!(with(opaque(Kind::Data)).await.is_ok(), "opaque data tracks are allowed");
 }

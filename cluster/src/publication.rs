@@ -1,4 +1,4 @@
-//! A publisher's handle. Ends when dropped.
+//! A publisher's handle. Dropping it ends the publication.
 
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -15,7 +15,7 @@ use crate::path::{
 use crate::stream::{RelayedUnit, Replaced, Stream};
 use crate::trace::{FirstFrame, Trace, Waiter};
 
-/// What a publisher pushes into.
+/// The handle through which a publisher pushes units.
 #[derive(Debug)]
 pub struct Publication {
     registry: Arc<RegistryHandle>,
@@ -51,22 +51,23 @@ impl Publication {
         opened
     }
 
-    /// The path.
+    /// Returns the published path.
     pub fn path(&self) -> &PathName {
         self.shared.stream.path()
     }
 
-    /// The stream that is published.
+    /// Returns the published stream.
     pub fn stream(&self) -> &Arc<Stream> {
         &self.shared.stream
     }
 
-    /// Whether this publisher is the active one; a standby waits its turn.
+    /// Whether this publisher is the active one, as opposed to a standby.
     pub fn is_active(&self) -> bool {
         self.slot.ended.get().is_none() && !self.slot.waits(&self.shared)
     }
 
-    /// Stages a unit. Its times are the publisher's own, with one zero for all tracks; the fabric ties them to path time.
+    /// Stages a unit. Its timestamps use the publisher's timeline, which all tracks share; the fabric maps them to path
+    /// time.
     pub fn push(&mut self, unit: Unit) {
         self.staged.push(unit);
     }
@@ -76,7 +77,8 @@ impl Publication {
         self.flush_arrived(self.registry.now())
     }
 
-    /// The same for units that were held back: they count as having come `at` then, not after what was flushed later.
+    /// Like [`Self::flush`], for units that were held back. Uses `at` as their arrival time, so that they do not appear
+    /// newer than units flushed in the meantime.
     pub fn flush_arrived(&mut self, at: Now) -> Result<(), Replaced> {
         if self.staged.is_empty() {
             return Ok(());
@@ -86,19 +88,19 @@ impl Publication {
         }
         let (now, wall) = self.registry.clocks();
         self.slot.stall_detector.note_activity(now);
-        // Whoever makes it the active publisher, or no longer, waits until the batch has its place.
+        // Hold the lock so that a promotion or demotion waits until the batch is appended.
         let target = self.slot.target.lock();
         target.stream.see_clocks(now, wall);
         target.stream.push(target.generation, &mut self.staged, at.min(now))
     }
 
-    /// Units were lost on the way in; readers see a hole in positions.
+    /// Reports that inbound units were lost. Readers see a gap in the positions.
     pub fn lose(&mut self, units: u32) {
         let target = self.slot.target.lock();
         target.stream.lose(target.generation, units);
     }
 
-    /// A track's parameters changed in the stream. What is staged is flushed under the old ones.
+    /// Updates a track's codec parameters mid-stream. Staged units are first flushed with the old parameters.
     pub fn set_codec(&mut self, track: TrackId, codec: Codec) -> Result<(), Replaced> {
         self.flush()?;
         self.tracks = self.tracks.with_codec(track, codec);
@@ -106,27 +108,27 @@ impl Publication {
         target.stream.set_tracks(target.generation, self.tracks.clone())
     }
 
-    /// Whether a reader waits for a random access point. Requests are coalesced until this takes them.
+    /// Takes the pending keyframe request, if any. Requests are coalesced until they are taken.
     pub fn take_keyframe_wanted(&self) -> bool {
         self.slot.target.lock().stream.take_keyframe_wanted()
     }
 
-    /// Whether there is such a request.
+    /// Whether a keyframe request is pending.
     pub fn is_keyframe_wanted(&self) -> bool {
         self.slot.target.lock().stream.is_keyframe_wanted()
     }
 
-    /// Whether anybody reads, be it the node itself.
+    /// Whether the path has any readers, including internal ones.
     pub fn is_read(&self) -> bool {
         !self.shared.readers.lock().is_empty()
     }
 
-    /// Waits for what the fabric has to say.
+    /// Waits for the next event from the fabric.
     pub async fn event(&mut self) -> PublisherEvent {
         std::future::poll_fn(|cx| self.poll_event(cx)).await
     }
 
-    /// The same for a session that polls by hand. After [`PublisherEvent::Ended`] it says so for ever.
+    /// Polling version of [`Self::event`]. After [`PublisherEvent::Ended`], it keeps returning that event.
     pub fn poll_event(&mut self, cx: &mut Context<'_>) -> Poll<PublisherEvent> {
         self.slot.poll_event(&mut self.events, cx)
     }
@@ -143,14 +145,14 @@ impl Drop for Publication {
     }
 }
 
-/// What a relay pushes into: another node's publisher, as it is heard here. Ends when dropped.
+/// The handle through which a relay pushes the units of a remote publisher. Dropping it ends the publication.
 #[derive(Debug)]
 pub(crate) struct RelayPublication {
     registry: Arc<RegistryHandle>,
     shared: Arc<PathShared>,
     slot: Arc<PublisherSlot>,
     generation: u32,
-    /// The publisher of the last unit, as its owner counts it.
+    /// The epoch and the owner's publication number of the last unit.
     last: Option<(Epoch, u32)>,
     events: mpsc::Receiver<PublisherEvent>,
 }
@@ -178,7 +180,7 @@ impl RelayPublication {
         self.shared.stream.relay(&mut self.generation, &mut self.last, units, now)
     }
 
-    /// What the path's actor has to say; see [`Publication::poll_event`].
+    /// Polls for an event from the path's actor; see [`Publication::poll_event`].
     pub(crate) fn poll_event(&mut self, cx: &mut Context<'_>) -> Poll<PublisherEvent> {
         self.slot.poll_event(&mut self.events, cx)
     }

@@ -1,7 +1,7 @@
-//! A reader's handle. Ends when dropped.
+//! A reader's handle. Dropping it ends the subscription.
 //!
-//! A [`Subscription`] takes units from the log. A [`ReaderHandle`] takes none: it stands for a viewer who is served by
-//! a reader that several share (a viewer of ready-made segments, a member of a multicast group).
+//! A [`Subscription`] reads units from the log. A [`ReaderHandle`] reads none: it represents a viewer that is served by
+//! a shared reader, such as a viewer of prebuilt segments or a member of a multicast group.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -16,7 +16,7 @@ use crate::path::{
 use crate::stream::{Cursor, Delivery, Join, ReadState, Start, StartLimits, Stream, StreamKey, Times, WorkerWaker};
 use crate::trace::{FirstFrame, SpanKey, TraceSpan};
 
-/// A place among the readers of a path. Ends when dropped.
+/// A registration as a reader of a path. Dropping it unregisters the reader.
 #[derive(Debug)]
 pub struct ReaderHandle {
     registry: Arc<RegistryHandle>,
@@ -40,7 +40,8 @@ impl ReaderHandle {
             ReaderRole::Asking => TraceSpan::of_reader("describe", &path),
             _ => TraceSpan::of_reader("subscribe", &path),
         };
-        let (span_key, span) = (span.key(), span.session(info.kind, &info.id).fail("the client left while it waited"));
+        let (span_key, span) =
+            (span.key(), span.session(info.kind, &info.id).fail("the client disconnected while waiting"));
         let request = SubscribeRequest { path, info, role };
         let handle = move |registry, (shared, slot)| Self { registry, shared, slot, span_key };
         let opened = registry.open(request, handle).await.unwrap_or(Err(SubscribeError::Unavailable));
@@ -48,18 +49,18 @@ impl ReaderHandle {
         opened
     }
 
-    /// The stream that is read.
+    /// Returns the stream being read.
     pub fn stream(&self) -> &Arc<Stream> {
         &self.shared.stream
     }
 
-    /// Why it is over, if it is.
+    /// Returns why the reader was ended, if it was.
     pub fn ended(&self) -> Option<EndReason> {
         self.slot.ended.get().copied()
     }
 
-    /// Whether the node is being drained and this reader was not asked to connect elsewhere yet; says so once. The
-    /// worker is woken when it is.
+    /// Returns true once per drain, when this reader should be asked to reconnect elsewhere. The worker is woken when a
+    /// drain starts.
     pub fn take_drain(&self) -> bool {
         self.slot.drain.load(Ordering::Relaxed) && self.slot.drain.swap(false, Ordering::AcqRel)
     }
@@ -77,16 +78,16 @@ impl Drop for ReaderHandle {
     }
 }
 
-/// What a reader reads from.
+/// The handle through which a reader reads units.
 #[derive(Debug)]
 pub struct Subscription {
     handle: Arc<ReaderHandle>,
     waker: Arc<WorkerWaker>,
     cursor: Cursor,
     joined: Tracks,
-    /// Those of them that the reader has set up.
+    /// The tracks in `joined` that the reader has set up.
     relied: Vec<TrackId>,
-    /// The publication that it was last compared with.
+    /// The publisher generation whose tracks were last checked.
     generation: u32,
     /// Batches until the next one is measured.
     until_sample: u8,
@@ -111,12 +112,12 @@ impl Subscription {
         }
     }
 
-    /// The stream's name for the worker's pump.
+    /// Returns the key that identifies the stream in the worker's wake-ups.
     pub fn key(&self) -> StreamKey {
         self.stream().key()
     }
 
-    /// The stream that is read.
+    /// Returns the stream being read.
     pub fn stream(&self) -> &Arc<Stream> {
         self.handle.stream()
     }
@@ -126,16 +127,16 @@ impl Subscription {
         &self.joined
     }
 
-    /// The reader has set up these of the tracks. When a publisher comes with something else in place of one of them, the
-    /// subscription ends ([`EndReason::TracksChanged`]), so that the reader comes anew and is told what there is now. One that merely
-    /// lacks it ends nobody, and neither does a programme that is cut into a source.
+    /// Declares the tracks that the reader has set up. If a new publisher replaces one of them with an incompatible
+    /// track, the subscription ends with [`EndReason::TracksChanged`], so that the client reconnects and learns the new
+    /// tracks. It does not end if the track is merely absent, or if a programme is spliced into a source.
     #[must_use]
     pub fn relying_on(mut self, tracks: impl IntoIterator<Item = TrackId>) -> Self {
         self.relied = tracks.into_iter().collect();
         self
     }
 
-    /// Looks whether another publisher has come, and what it has.
+    /// Checks whether the publisher has changed and, if so, whether its tracks are compatible.
     fn compare(&mut self, out: &[Delivery]) {
         let Some(entry) = out.last().map(|last| &last.entry).filter(|entry| entry.generation != self.generation) else {
             return;
@@ -144,7 +145,7 @@ impl Subscription {
         if self.relied.iter().any(|track| is_replaced(&self.joined, &entry.tracks, *track))
             && !self.handle.shared.policy().life.has_cuts
         {
-            // It may have ended for another reason: the first counts.
+            // If the reader has already ended, keep the original reason.
             let _ = self.handle.slot.ended.set(EndReason::TracksChanged);
         }
     }
@@ -154,10 +155,13 @@ impl Subscription {
         self.read_within(None, out)
     }
 
-    /// The same for a reader whose way carries a known rate: `room` bytes of pictures may go now, and the picture that
-    /// crosses that. What waits for more than a second is skipped up to the newest random access point, also within a burst; where
-    /// none comes pictures are left out after three seconds, and the publisher is asked for one. Not before: narrow ways of few must not
-    /// cost all others the quality that keyframes take.
+    /// Like [`Self::read`], for a reader whose link has a known rate. Takes `room` bytes of video, plus the frame that
+    /// crosses that limit.
+    ///
+    /// Video that has waited for more than a second is skipped up to the newest random access point, even within a
+    /// burst. If there is none, frames are dropped after three seconds and a keyframe is requested from the publisher.
+    /// This is not done earlier because keyframes cost quality, and a few slow readers must not degrade the stream for
+    /// everyone.
     pub fn read_within(&mut self, room: Option<usize>, out: &mut Vec<Delivery>) -> ReadState {
         let ReaderHandle { registry, shared, slot, .. } = &*self.handle;
         let state = shared.stream.read(&mut self.cursor, registry.now(), room, out);
@@ -167,7 +171,7 @@ impl Subscription {
         state
     }
 
-    /// The sample of a batch that was read, if it is one of the few that are timed. Finish it when the batch is written.
+    /// Takes the latency sample of the last batch, if it was sampled. Finish it once the batch is written.
     pub const fn take_latency_sample(&mut self) -> Option<LatencySample> {
         self.latency_sample.take()
     }
@@ -189,18 +193,19 @@ impl Subscription {
         self.until_sample -= 1;
     }
 
-    /// Takes of the next batch only what depends on nothing before it: sound goes on while a reader has no room for pictures, which
-    /// wait for [`Self::read`] and are skipped there when they have waited for too long.
+    /// Reads only the units of the next batch that do not depend on earlier ones, so that audio continues while the
+    /// reader has no capacity for video. Video waits for [`Self::read`], which skips it if it has waited too long.
     pub fn read_independent(&mut self, out: &mut Vec<Delivery>) -> ReadState {
         let state = self.handle.shared.stream.read_independent(&mut self.cursor, out);
         self.compare(out);
         state
     }
 
-    /// The reader cannot decode what it was given: goes on at the newest random access point, if that is still to come
-    /// or, where `again` is set, was given before. It is not done for a group of more than `bytes_max` bytes or beyond
-    /// `startMax`, nor again before pictures have waited for a tenth of a second, into which their times are
-    /// compressed. Says whether it was done.
+    /// Recovers a reader that cannot decode by jumping to the newest random access point, if that is still ahead or
+    /// `again` allows replaying it. Returns whether it jumped.
+    ///
+    /// It does not jump if the group exceeds `bytes_max` bytes or `startMax`. It also does not jump again until video
+    /// has waited for 100 ms, the interval into which the group's timestamps are compressed.
     pub fn repair(&mut self, again: bool, bytes_max: usize) -> bool {
         let ReaderHandle { registry, shared, slot, .. } = &*self.handle;
         let is_done = shared.stream.repair(&mut self.cursor, registry.now(), again, bytes_max);
@@ -208,15 +213,15 @@ impl Subscription {
         is_done
     }
 
-    /// The beginning of what is kept, without moving this reader's place.
+    /// Reads the oldest retained units without moving this reader's cursor.
     pub fn peek(&self, out: &mut Vec<Delivery>) {
         let ReaderHandle { registry, shared, .. } = &*self.handle;
         let everything = Join { from: Start::Everything, times: Times::True, pace: None };
         shared.stream.read(&mut Cursor::new(everything, StartLimits::default()), registry.now(), None, out);
     }
 
-    /// This reader cannot decode what it gets: the publisher should make a random access point, if it can. Requests are
-    /// coalesced.
+    /// Asks the publisher for a random access point, if it can produce one, because this reader cannot decode. Requests
+    /// are coalesced.
     pub fn want_keyframe(&self) {
         self.stream().want_keyframe();
     }
@@ -226,12 +231,12 @@ impl Subscription {
         self.handle.slot.skipped.swap(0, Ordering::Relaxed)
     }
 
-    /// Why it is over, if it is.
+    /// Returns why the subscription was ended, if it was.
     pub fn ended(&self) -> Option<EndReason> {
         self.handle.ended()
     }
 
-    /// The same as [`ReaderHandle::take_drain`].
+    /// See [`ReaderHandle::take_drain`].
     pub fn take_drain(&self) -> bool {
         self.handle.take_drain()
     }
@@ -241,7 +246,7 @@ impl Subscription {
         self.handle.count_sent(bytes);
     }
 
-    /// Which of the tracks the reader joined with continues each of `current`.
+    /// Maps each track in `current` to the track that the reader joined with; see [`map_tracks`].
     pub fn map_tracks(&self, current: &Tracks) -> Vec<Option<TrackId>> {
         map_tracks(&self.joined, current)
     }
@@ -253,8 +258,8 @@ impl Drop for Subscription {
     }
 }
 
-/// For each track of `current` the one of `old` that it continues: matched by kind, codec, clock rate and channels, then
-/// by order. An old track continues in one new track at most.
+/// Maps each track in `current` to the track in `old` that it continues. Tracks are matched by kind, codec, clock rate
+/// and channels, and then by order. Each old track is matched at most once.
 pub fn map_tracks(old: &Tracks, current: &Tracks) -> Vec<Option<TrackId>> {
     let mut taken = vec![false; old.len()];
     current
@@ -267,8 +272,8 @@ pub fn map_tracks(old: &Tracks, current: &Tracks) -> Vec<Option<TrackId>> {
         .collect()
 }
 
-/// Whether `current` has something else in place of this track of `old`: nothing continues it, and there is a picture, or sound, that
-/// continues nothing.
+/// Whether `current` replaces this track of `old`: no track continues it, and there is an unmatched new track of the
+/// same kind. Data tracks are never replaced.
 fn is_replaced(old: &Tracks, current: &Tracks, track: TrackId) -> bool {
     let Some(kind) = old.get(track).map(Track::kind).filter(|kind| *kind != Kind::Data) else { return false };
     let map = map_tracks(old, current);
@@ -296,20 +301,20 @@ mod tests {
     }
 
     #[test]
-    fn a_track_is_replaced_by_another_of_its_kind_and_by_nothing_else() {
-        let (picture, sound) = (TrackId(0), TrackId(1));
+    fn only_same_kind_replaces_track() {
+        let (video_id, audio_id) = (TrackId(0), TrackId(1));
         let old = tracks();
-        let (video, audio) = (old.get(picture).unwrap().clone(), old.get(sound).unwrap().clone());
+        let (video, audio) = (old.get(video_id).unwrap().clone(), old.get(audio_id).unwrap().clone());
         let hevc = Track { codec: Codec::H265(H265Config::default()), ..video };
         let mono = Track { codec: Codec::Opus(OpusConfig { channels: 1 }), ..audio };
         let replaced = |new: &[&Track]| {
             let new = Tracks::new(new.iter().copied().cloned().collect()).unwrap();
-            [picture, sound].map(|track| is_replaced(&old, &new, track))
+            [video_id, audio_id].map(|track| is_replaced(&old, &new, track))
         };
         assert_eq!(replaced(&[&audio, &video]), [false, false]);
         assert_eq!(replaced(&[&hevc, &audio]), [true, false]);
         assert_eq!(replaced(&[&video, &mono]), [false, true]);
-        assert_eq!(replaced(&[&video]), [false, false], "it has no sound now");
-        assert_eq!(replaced(&[&hevc, &video, &audio]), [false, false], "one picture more");
+        assert_eq!(replaced(&[&video]), [false, false], "audio removed");
+        assert_eq!(replaced(&[&hevc, &video, &audio]), [false, false], "video track added");
     }
 }

@@ -1,4 +1,4 @@
-//! What happens between the moment in which a claim is agreed on and that in which its publisher is let in.
+//! Tests for the window between committing a claim and accepting its publisher.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -10,18 +10,18 @@ use super::*;
 use crate::ownership::{ClaimError, ClaimFuture, OwnedBy, PathOwnership};
 use crate::stream::testing::tracks;
 
-/// Longer than some looks.
-const WHILE: Duration = Duration::from_millis(200);
+/// Long enough for several periodic ownership checks to run.
+const CLAIM_DELAY: Duration = Duration::from_millis(200);
 
-/// A cluster in which another node's publisher waits for the path, and answers take a while.
+/// Simulates a cluster that responds slowly and in which a publisher on another node is waiting for the path.
 #[derive(Default)]
 struct SlowOwnershipClient {
     owned: parking_lot::Mutex<OwnedBy>,
-    /// A claim is agreed on, and whoever asked does not know it yet.
+    /// A claim is committed, but the caller has not received the response yet.
     answering: AtomicBool,
     handed_over_meanwhile: AtomicUsize,
-    /// The path is given to another node, which lets it go, while the first publisher is let in.
-    robs: AtomicBool,
+    /// While the first publisher is being accepted, the path moves to another node, which releases it.
+    loses_next_claim: AtomicBool,
     epoch: AtomicU64,
 }
 
@@ -31,9 +31,9 @@ impl OwnershipClient for Arc<SlowOwnershipClient> {
         *this.owned.lock() = OwnedBy::This;
         this.answering.store(true, Ordering::Relaxed);
         Box::pin(async move {
-            tokio::time::sleep(WHILE).await;
+            tokio::time::sleep(CLAIM_DELAY).await;
             this.answering.store(false, Ordering::Relaxed);
-            if this.robs.swap(false, Ordering::Relaxed) {
+            if this.loses_next_claim.swap(false, Ordering::Relaxed) {
                 *this.owned.lock() = OwnedBy::Nobody;
             }
             Ok::<_, ClaimError>(Epoch(this.epoch.fetch_add(1, Ordering::Relaxed)))
@@ -79,10 +79,10 @@ fn cam() -> PathName {
 }
 
 #[actix::test]
-async fn a_path_is_handed_to_nobody_while_its_publisher_is_let_in() {
+async fn no_handover_during_claim() {
     let ownership = Arc::new(SlowOwnershipClient::default());
     let fabric = fabric_of(ownership.clone());
-    // Nobody knows the path, and then it has a reader.
+    // Claim once while the path is unknown, and again when it has a reader.
     let first = fabric.publish(cam(), info("p"), tracks()).await.unwrap();
     let waker = WorkerWaker::new();
     let reader = fabric.subscribe(cam(), info("r"), JOIN, &waker).await.unwrap();
@@ -94,9 +94,9 @@ async fn a_path_is_handed_to_nobody_while_its_publisher_is_let_in() {
 }
 
 #[actix::test]
-async fn a_path_that_was_lost_while_its_publisher_was_let_in_is_claimed_again() {
+async fn path_lost_during_claim_is_reclaimed() {
     let ownership = Arc::new(SlowOwnershipClient::default());
-    ownership.robs.store(true, Ordering::Relaxed);
+    ownership.loses_next_claim.store(true, Ordering::Relaxed);
     let fabric = fabric_of(ownership.clone());
     let mut publication = fabric.publish(cam(), info("p"), tracks()).await.unwrap();
     assert_eq!(*ownership.owned.lock(), OwnedBy::Nobody);
@@ -109,7 +109,7 @@ async fn a_path_that_was_lost_while_its_publisher_was_let_in_is_claimed_again() 
 }
 
 #[actix::test]
-async fn a_path_that_is_published_here_is_kept_when_its_assignment_comes_late() {
+async fn late_assignment_keeps_published_path() {
     use crate::membership::OwnershipEvents as _;
     let fabric = fabric_of(Arc::new(SlowOwnershipClient::default()));
     assert!(!fabric.inner.assigned(&cam(), Epoch(0)));

@@ -1,4 +1,4 @@
-//! Live paths as the API shows them.
+//! Descriptions of live paths for the API.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,65 +11,65 @@ use super::Fabric;
 use crate::ownership::NodeId;
 use crate::path::{PathShared, PublisherSlot, ReaderRole, SessionInfo};
 
-/// A session in a description.
+/// Identifies a publisher or reader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionDescription {
-    /// The protocol server's name for its kind.
+    /// The session type, as named by the protocol server.
     pub kind: &'static str,
-    /// Its public id.
+    /// The session's public id.
     pub id: String,
 }
 
-/// A publisher that waits for its turn.
+/// A publisher that is waiting to take over.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StandbyDescription {
-    /// Who it is.
+    /// The standby's session.
     pub session: SessionDescription,
-    /// The lower the sooner its turn comes; 0 for one that came to be the active publisher.
+    /// Lower ranks take over first. 0 means that it connected as a regular publisher.
     pub rank: u8,
-    /// It could take over now: it sends, and decoding can begin with what it has sent.
+    /// Whether it could take over now: it is sending and has delivered a random access point.
     pub ready: bool,
 }
 
 /// A path as the API shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PathDescription {
-    /// The path.
+    /// The path's name.
     pub name: PathName,
     /// The configuration entry that it matched.
     pub conf_name: String,
     /// The owner's label.
     pub node: String,
-    /// The ownership.
+    /// The current ownership epoch.
     pub epoch: Epoch,
-    /// Since when somebody publishes; `None` while nobody does.
+    /// When the publisher started, or `None` if there is no publisher.
     pub online_since: Option<WallClock>,
-    /// Since when the path lives.
+    /// When the path became available.
     pub available_since: WallClock,
-    /// Who publishes.
+    /// The active publisher or pulled source.
     pub publisher: Option<SessionDescription>,
-    /// Who waits on this node to publish, the next one first.
+    /// The standbys on this node, in takeover order.
     pub standbys: Vec<StandbyDescription>,
-    /// How often a standby has taken over on this node.
+    /// Number of standby takeovers on this node.
     pub takeovers: u64,
-    /// Who reads.
+    /// The viewers on this node.
     pub readers: Vec<SessionDescription>,
-    /// To which nodes it is relayed from here.
+    /// The nodes that this node relays the path to.
     pub relays: Vec<NodeId>,
-    /// The tracks in force.
+    /// The current tracks.
     pub tracks: Option<Tracks>,
-    /// Payload bytes from publishers.
+    /// Payload bytes received from publishers.
     pub inbound_bytes: u64,
-    /// Bytes to readers.
+    /// Bytes sent to readers.
     pub outbound_bytes: u64,
-    /// Units lost or damaged on the way in.
+    /// Number of inbound units that were lost or damaged.
     pub inbound_units_in_error: u64,
-    /// The newest group outgrew `groupMax`: new readers start live.
+    /// Whether the newest group exceeded `groupMax`, in which case new readers start at the live edge.
     pub group_overgrown: bool,
 }
 
 impl Fabric {
-    /// What is known of a path; `None` when it is not live.
+    /// Describes a path, or returns `None` if it is not live.
     pub fn describe(&self, path: &PathName) -> Option<PathDescription> {
         self.inner.directory.find(path).map(|shared| self.description(&shared))
     }
@@ -85,12 +85,12 @@ impl Fabric {
         self.inner.directory.paths.read().keys().cloned().collect()
     }
 
-    /// All live paths, by name.
+    /// Describes all live paths, sorted by name.
     pub fn list(&self) -> Vec<PathDescription> {
         self.inner.directory.list().iter().map(|shared| self.description(shared)).collect()
     }
 
-    /// Who owns a path, since when, under which epoch: in a sentence.
+    /// Explains in one sentence which node owns a path, under which epoch, and who is publishing.
     pub fn why(&self, path: &PathName) -> String {
         let Some(description) = self.describe(path) else {
             return match self.inner.directory.ownership.owner(path) {

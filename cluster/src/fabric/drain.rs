@@ -1,4 +1,4 @@
-//! Emptying a node: who is asked to go, who is still there, and the end of their time.
+//! Draining a node: asking sessions to leave, counting the remaining ones, and evicting them at the deadline.
 
 use std::sync::atomic::Ordering;
 
@@ -7,46 +7,46 @@ use weft_proto::id::PathName;
 use super::Fabric;
 use crate::path::{EndReason, PulledSource, ReaderRole};
 
-/// Who is still here of those that a drain asks to go. Other nodes that take paths from here are none of them.
+/// Counts the sessions that a drain is still waiting for. Relays to other nodes are not included.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Occupants {
-    /// Publishers and those that wait to be one, but for those of other nodes that are heard here.
+    /// Active publishers and standbys, excluding streams relayed from other nodes.
     pub publishers: usize,
-    /// Viewers.
+    /// Number of viewers.
     pub readers: usize,
 }
 
 impl Fabric {
-    /// Takes no new sessions and asks publishers and readers to connect elsewhere. Idempotent.
+    /// Refuses new sessions and asks publishers and readers to reconnect elsewhere. Idempotent.
     pub fn drain(&self) {
         if !self.inner.draining.swap(true, Ordering::AcqRel) {
             self.inner.directory.paths.read().values().for_each(|shared| shared.set_draining(true));
         }
     }
 
-    /// Takes new sessions again. Readers that were not asked yet are not.
+    /// Accepts new sessions again. Readers that have not been asked to leave yet will not be.
     pub fn undrain(&self) {
         if self.inner.draining.swap(false, Ordering::AcqRel) {
             self.inner.directory.paths.read().values().for_each(|shared| shared.set_draining(false));
         }
     }
 
-    /// Whether the node takes no new sessions.
+    /// Whether the node is refusing new sessions.
     pub fn is_draining(&self) -> bool {
         self.inner.draining.load(Ordering::Acquire)
     }
 
-    /// The public host of another node to which clients may be sent.
+    /// Returns the public host of another node that clients can be redirected to.
     pub fn elsewhere(&self) -> Option<String> {
         self.inner.directory.ownership.elsewhere()
     }
 
-    /// Whether another node can go on with an assigned path. One with a filler stays while a client publishes to it.
+    /// Whether an assigned path can move to another node. A path with a filler stays while a client publishes to it.
     pub fn is_movable(&self, path: &PathName) -> bool {
         self.inner.directory.assignments.of(path) != Some(PulledSource::FILLER) || !self.is_online_here(path)
     }
 
-    /// Who is here.
+    /// Counts the publishers and viewers on this node.
     pub fn occupants(&self) -> Occupants {
         let mut all = Occupants::default();
         for shared in self.inner.directory.paths.read().values() {
@@ -57,16 +57,16 @@ impl Fabric {
         all
     }
 
-    /// Ends all of them: their time to go is over.
+    /// Ends all remaining publishers and viewers once the drain deadline has passed.
     pub fn evict(&self) {
         for shared in self.inner.directory.paths.read().values() {
-            // Those that wait first, or they would take over.
+            // End standbys first, or they would take over.
             shared.standbys.lock().iter().for_each(|slot| slot.end(EndReason::Drained));
             if let Some(slot) = shared.active() {
                 slot.end(EndReason::Drained);
             }
             for slot in shared.readers.lock().values().filter(|slot| slot.role == ReaderRole::Viewer) {
-                // The first reason counts.
+                // If the reader has already ended, keep the original reason.
                 let _ = slot.ended.set(EndReason::Drained);
             }
             shared.stream.wakers().wake();

@@ -1,4 +1,4 @@
-//! What the fabric does when the cluster thread reports that a path was given to this node, or taken from it.
+//! Handles the cluster thread's notifications that this node has gained or lost a path.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ impl OwnershipEvents for Inner {
         let Some(shared) = self.directory.find(path) else { return };
         let Some(slot) = shared.publisher.lock().clone() else { return };
         if slot.rank > 0 && owner.is_some() {
-            // Who has come to stand by goes on doing so.
+            // A publisher that connected as a standby goes back to standing by.
             self.passed(path);
         } else {
             slot.end(EndReason::Replaced);
@@ -53,7 +53,8 @@ impl OwnershipEvents for Inner {
             return true;
         }
         let Some(source) = self.directory.policy.path(path).and_then(|policy| policy.source) else {
-            // This news waits for a new configuration; the registry does not, and may have promoted the standby already.
+            // This event can be delayed by a configuration change. The registry is not, so it may already have promoted
+            // the standby.
             if self.directory.find(path).is_some_and(|shared| shared.active().is_some()) {
                 return true;
             }

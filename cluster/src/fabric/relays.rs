@@ -11,10 +11,10 @@ use crate::ownership::NodeId;
 use crate::relay::{Relays, RequestHandler};
 
 impl Fabric {
-    /// Paths of other nodes are brought here from now on.
+    /// Enables relaying paths from other nodes.
     pub fn set_relays(&self, relays: &Relays) {
         relays.set_registry(&self.inner.registry);
-        // Set once, at the start.
+        // Only set once, at startup.
         let _ = self.inner.relays.set(relays.clone());
         let _ = self.inner.directory.relays.set(Box::new(relays.clone()));
     }
@@ -23,32 +23,33 @@ impl Fabric {
         self.inner.relays.get()
     }
 
-    /// Tells the nodes that take paths from here, and those that paths come from, that this one goes. Behind [`Self::shut_down`].
+    /// Notifies relay parents and children that this node is leaving. Call after [`Self::shut_down`].
     pub async fn close_relays(&self) {
         if let Some(relays) = self.inner.relays.get() {
             relays.close().await;
         }
     }
 
-    /// How many other nodes take a path from here.
+    /// Returns the number of nodes that this node relays a path to.
     pub fn relays_of(&self, path: &PathName) -> usize {
         self.inner.registry.children_of(path).len()
     }
 
-    /// What other nodes ask is answered there, unless a handler that was set before has an answer.
+    /// Adds a handler for requests from other nodes. Handlers that were added earlier take precedence.
     pub fn set_answers(&self, answers: Arc<dyn RequestHandler>) {
         if let Some(relays) = self.relays() {
             relays.add_answers(answers);
         }
     }
 
-    /// The other nodes that may have something of a path, first the one that it comes from. None for a node that is alone.
+    /// Returns the other nodes that may hold data of a path, starting with its relay parent. Empty on a standalone
+    /// node.
     pub fn others(&self, path: &PathName) -> Vec<NodeId> {
         self.relays().map_or_else(Vec::new, |relays| relays.others(path))
     }
 
-    /// Asks another node what its [`RequestHandler`] may know: `None` when it does not, says more than `bytes_max`, or
-    /// has not answered `within` that time.
+    /// Sends a request to another node's [`RequestHandler`]. Returns `None` if it has no response, the response exceeds
+    /// `bytes_max`, or the timeout `within` expires.
     pub async fn ask(&self, node: NodeId, question: Vec<u8>, within: Duration, bytes_max: usize) -> Option<Bytes> {
         self.relays()?.ask(node, question, within, bytes_max).await
     }

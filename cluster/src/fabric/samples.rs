@@ -1,4 +1,4 @@
-//! Live paths as metrics need them: numbers only, read without a message to the control thread.
+//! Per-path numbers for metrics, read without sending a message to the control thread.
 
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::atomic::Ordering;
@@ -9,35 +9,35 @@ use super::Fabric;
 use crate::path::{Directory, PathShared, ReaderRole};
 use crate::stream::Budget;
 
-/// Paths that are taken from the directory at once. A new path waits for its lock that long: a few microseconds.
+/// Paths copied per acquisition of the directory lock. Limits the wait for a new path to a few microseconds.
 const PATHS_PER_LOCK: usize = 128;
 
-/// The figures of one path on this node.
+/// The metrics of one path on this node.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct PathSample {
-    /// It has tracks and can be read.
+    /// Whether the path has tracks and can be read.
     pub is_ready: bool,
-    /// It comes from another node.
+    /// Whether the path is relayed from another node.
     pub is_relayed: bool,
-    /// Its publisher is on this node, and is no filler.
+    /// Whether the publisher is on this node and is not a filler.
     pub is_online_here: bool,
-    /// The number of viewers of each kind that it has.
+    /// Number of viewers by session type.
     pub readers: Vec<(&'static str, u64)>,
-    /// Nodes that take it from here.
+    /// Number of nodes that this node relays the path to.
     pub relays: usize,
-    /// Publishers that wait here.
+    /// Number of standbys on this node.
     pub standbys: usize,
     /// Payload bytes received.
     pub inbound_bytes: u64,
-    /// Bytes to readers.
+    /// Bytes sent to readers.
     pub outbound_bytes: u64,
-    /// Units lost or damaged on the way in.
+    /// Number of inbound units that were lost or damaged.
     pub inbound_units_in_error: u64,
 }
 
 impl Fabric {
-    /// The figures of all live paths, by name.
+    /// Returns the metrics of all live paths, sorted by name.
     pub fn samples(&self) -> Vec<(PathName, PathSample)> {
         let mut samples: Vec<(PathName, PathSample)> = Vec::new();
         loop {
@@ -53,7 +53,7 @@ impl Fabric {
         }
     }
 
-    /// The memory that the media of all paths shares.
+    /// Returns the memory budget shared by the media of all paths.
     pub fn budget(&self) -> &Budget {
         &self.inner.directory.budget
     }

@@ -1,11 +1,11 @@
-//! The end of a fabric whose node fails to start.
+//! Tests dropping a fabric when its node fails to start.
 
 use super::*;
 use crate::path::PathPolicy;
 
 #[test]
-fn a_fabric_that_never_ran_ends_without_a_panic() {
-    // The runtime catches the panic, so it shows only in what is dropped while the thread unwinds.
+fn drop_before_first_poll_does_not_panic() {
+    // The runtime catches the panic, so it is only observable from a destructor that runs during unwinding.
     struct ShutdownProbe(Arc<AtomicBool>);
     impl Policy for ShutdownProbe {
         fn path(&self, _: &PathName) -> Option<PathPolicy> {
