@@ -1,12 +1,12 @@
-//! Durable claims at three nodes, through the cluster's handle alone: no protocol servers, no clients. The nodes are
-//! three threads of this process with three storage threads, real disks (a temporary folder) and a real mesh on the
-//! loopback.
+//! Benchmarks durable claims on three nodes, using only the cluster handle (no protocol servers or clients). Each node
+//! is a thread of this process with its own storage thread. Storage is a real temporary directory, and the mesh runs
+//! over loopback.
 //!
 //! ```text
-//! cargo bench -p weft-cluster --bench claims                  # claims a second, one to 256 at a time
-//! cargo bench -p weft-cluster --bench claims -- --owned       # and what 100,000 owned paths cost an idle node
+//! cargo bench -p weft-cluster --bench claims                  # claims per second, 1 to 256 concurrently
+//! cargo bench -p weft-cluster --bench claims -- --owned       # also the idle cost of 100,000 owned paths
 //! ```
-#![allow(clippy::print_stdout, missing_docs, reason = "a program that measures")]
+#![allow(clippy::print_stdout, missing_docs, reason = "a benchmark prints its results")]
 
 #[path = "../src/sys/cpu_time.rs"]
 mod cpu_time;
@@ -27,15 +27,15 @@ use weft_proto::id::{Epoch, PathName};
 
 use self::cpu_time::cpu;
 
-/// Claims of one measurement.
+/// Number of claims per measurement.
 const CLAIMS: usize = 12_000;
 
-/// How long an idle node is watched.
+/// How long idle CPU usage is measured.
 const IDLE: Duration = Duration::from_secs(10);
 
-struct Nobody;
+struct NoopEvents;
 
-impl OwnershipEvents for Nobody {
+impl OwnershipEvents for NoopEvents {
     fn lost(&self, _: &PathName, _: Epoch, _: Option<NodeId>) {}
     fn renewed(&self, _: &PathName, _: Epoch) {}
     fn assigned(&self, _: &PathName, _: Epoch) -> bool {
@@ -43,7 +43,7 @@ impl OwnershipEvents for Nobody {
     }
 }
 
-/// An address that is free for both.
+/// Returns an address that is free for both TCP and UDP.
 fn address() -> SocketAddr {
     loop {
         let tcp = TcpListener::bind("127.0.0.1:0").expect("a free port");
@@ -79,7 +79,7 @@ async fn node(
         disk: Arc::new(storage.clone()),
         transport: (),
         clock: Clock::start(),
-        events: Arc::new(Nobody),
+        events: Arc::new(NoopEvents),
         observer: None,
     };
     let mode = BootstrapMode::Bootstrap { expect: addresses.len(), peers, secret };
@@ -87,11 +87,11 @@ async fn node(
     let (seeds, progress) = Default::default();
     let bootstrap =
         BootstrapOptions { mode, seeds, bind, folder, storage: Some(storage), state, version, faults, progress };
-    let (tell, ended) = oneshot::channel();
-    (Cluster::start(ClusterConfig { bootstrap, member }, tell).await.expect("the node starts"), ended)
+    let (exit_sender, ended) = oneshot::channel();
+    (Cluster::start(ClusterConfig { bootstrap, member }, exit_sender).await.expect("the node starts"), ended)
 }
 
-/// Claims in parallel, spread over the nodes. Says how long each took, in order of length.
+/// Claims paths concurrently, spread over the nodes. Returns the latencies in ascending order.
 async fn claim(clusters: &[Cluster], prefix: &str, clients: usize, claims: usize) -> Vec<Duration> {
     let mut tasks = JoinSet::new();
     for client in 0..clients {
@@ -100,9 +100,9 @@ async fn claim(clusters: &[Cluster], prefix: &str, clients: usize, claims: usize
             let mut took = Vec::new();
             for n in 0..claims / clients {
                 let path = PathName::new(&format!("{prefix}-{client}-{n}")).expect("a name");
-                let begun = Instant::now();
+                let started = Instant::now();
                 cluster.claim(&path, false).await.expect("claimed");
-                took.push(begun.elapsed());
+                took.push(started.elapsed());
             }
             took
         });
@@ -113,9 +113,9 @@ async fn claim(clusters: &[Cluster], prefix: &str, clients: usize, claims: usize
 }
 
 async fn idle(what: &str) {
-    let (cpu_before, begun) = (cpu(), Instant::now());
+    let (cpu_before, started) = (cpu(), Instant::now());
     tokio::time::sleep(IDLE).await;
-    let share = (cpu() - cpu_before).as_secs_f64() / begun.elapsed().as_secs_f64();
+    let share = (cpu() - cpu_before).as_secs_f64() / started.elapsed().as_secs_f64();
     println!("idle, {what}: {:.2} % of a core for three nodes", share * 100.0);
 }
 
@@ -142,9 +142,9 @@ async fn measure() {
     let claims = std::env::var("WEFT_CLAIMS").ok().and_then(|claims| claims.parse().ok()).unwrap_or(CLAIMS);
     for clients in [1, 8, 64, 256].into_iter().filter(|clients| only.is_none_or(|only| only == *clients)) {
         let claims = if clients == 1 { claims / 12 } else { claims };
-        let (begun, cpu_before) = (Instant::now(), cpu());
+        let (started, cpu_before) = (Instant::now(), cpu());
         let took = claim(&clusters, &format!("c{clients}"), clients, claims).await;
-        let seconds = begun.elapsed().as_secs_f64();
+        let seconds = started.elapsed().as_secs_f64();
         let at = |share: f64| took[((took.len() - 1) as f64 * share) as usize];
         println!(
             "{clients} at a time: {:.0} a second; p50 {:.2?}, p99 {:.2?}, max {:.2?}; {:.0} µs of CPU each",
@@ -156,7 +156,7 @@ async fn measure() {
         );
     }
     if std::env::args().any(|argument| argument == "--owned") {
-        idle("with what was claimed").await;
+        idle("after the claims").await;
         let owned = clusters[0].state().read().paths().iter().len();
         claim(&clusters, "owned", 256, 99_900 - owned).await;
         idle(&format!("{} owned paths", clusters[0].state().read().paths().iter().len())).await;

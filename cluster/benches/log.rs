@@ -1,5 +1,5 @@
-//! Log push with 1, 100 and 1,000 readers: each iteration appends one frame and every reader takes it.
-#![allow(missing_docs, reason = "criterion's macros make undocumented functions")]
+//! Benchmarks the log with 1, 100 and 1,000 readers. Each iteration appends one frame, which every reader then reads.
+#![allow(missing_docs, reason = "criterion's macros generate undocumented functions")]
 
 use std::sync::Arc;
 

@@ -1,10 +1,10 @@
 //! Publishes a stream to a fabric and reads it back: `cargo run -p weft-cluster --example publish_and_subscribe`.
 //!
-//! This file uses the released names: everything that `weft_cluster` exported at its root at commit 266df0e, and the types of
-//! its public modules that those need. It is exempt from renames. If it stops compiling, so do the programs of users: add an
-//! alias to the library and leave this file as it is.
+//! This file uses the released names: everything that `weft_cluster` exported at its root at commit 266df0e, plus the
+//! types those items need from its public modules. It is exempt from renames. If it stops compiling, so will users'
+//! programs: add an alias to the library and leave this file unchanged.
 #![allow(deprecated, reason = "released names stay usable after they are deprecated")]
-#![expect(clippy::print_stdout, reason = "an example shows what it did")]
+#![expect(clippy::print_stdout, reason = "the example prints its results")]
 
 use std::error::Error;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ type Outcome<T = ()> = Result<T, Box<dyn Error>>;
 const NODE: &str = "example";
 const FRAMES: i64 = 5;
 
-// What a node of a cluster calls besides.
+// Additional methods that a cluster node calls.
 const _: fn(&Fabric, &Relays) = Fabric::set_relays;
 const _: fn(&Fabric, Arc<dyn Answers>) = Fabric::set_answers;
 const _: fn(&Fabric) -> Arc<dyn Host> = Fabric::host;
@@ -62,7 +62,7 @@ async fn publish_and_read(fabric: &Fabric) -> Outcome {
     let _standby = fabric.publish_as(path.clone(), session("spare"), tracks(), Some(STANDBY_RANK)).await?;
     let (gate, join) = (WakeGate::new(), Join { from: Start::NewestGroup, times: Times::Squeezed, pace: None });
     let mut subscription: Subscription = fabric.subscribe(path.clone(), session("player"), join, &gate).await?;
-    // A viewer who counts as a reader, but takes no units itself.
+    // A viewer that counts as a reader but does not read units itself.
     let viewer: Attendance = fabric.attend(path.clone(), session("viewer")).await?;
 
     (0..FRAMES).for_each(|number| publication.push(frame(number)));
@@ -154,7 +154,7 @@ fn tracks() -> Tracks {
     Tracks::new(vec![video]).expect("one track is allowed")
 }
 
-/// One of 25 frames a second; the first is a keyframe.
+/// Builds a frame of a 25 fps stream. Only the first frame is a keyframe.
 fn frame(number: i64) -> Unit {
     Unit {
         track: TrackId(0),

@@ -1,4 +1,4 @@
-//! The node's clocks. The only place of the fabric that asks the machine for the time.
+//! The node's clocks. No other part of the fabric reads the system time.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use weft_proto::time::{Now, WallClock};
 
-/// A monotonic clock that all parts of a node share, and the wall clock beside it.
+/// A monotonic clock shared by all parts of a node, paired with the wall clock.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     start: Instant,
@@ -17,34 +17,34 @@ pub struct Clock {
 #[derive(Clone, Copy, Debug)]
 enum WallSource {
     Machine,
-    /// Microseconds since 1970 at the clock's start; it goes on with the monotonic clock, and a simulation sets it.
+    /// Unix time in microseconds at the clock's start. The simulation sets it; elapsed monotonic time is added to it.
     Simulated(&'static AtomicI64),
 }
 
 impl Clock {
-    /// A clock whose [`Now`] begins one hour in, so that "a while ago" never falls before its start.
+    /// Starts a clock whose [`Now`] begins at one hour, so that subtracting a short duration never underflows.
     pub fn start() -> Self {
         Self { start: Instant::now(), wall: WallSource::Machine }
     }
 
-    /// A clock of a simulation: time is the runtime's, which may be paused, and the wall clock is what `start_micros` says
-    /// plus the time that has passed.
+    /// Starts a simulated clock. It follows the runtime's time, which may be paused. Its wall clock is `start_micros`
+    /// plus the elapsed time.
     pub fn simulated(start_micros: &'static AtomicI64) -> Self {
         Self { start: Instant::now(), wall: WallSource::Simulated(start_micros) }
     }
 
-    /// The present on the monotonic clock.
+    /// Returns the current monotonic time.
     pub fn now(&self) -> Now {
         Now::from_micros(HEAD_START_MICROS + u64::try_from(self.start.elapsed().as_micros()).unwrap_or(u64::MAX / 2))
     }
 
-    /// Both clocks at one instant, or nearly: nothing may come between that lasts, for their difference tells whether the wall
-    /// clock was set.
+    /// Reads both clocks as close together as possible. Their difference is used to detect wall clock steps, so the
+    /// reading is retried if there was a delay in between.
     pub(crate) fn both(&self) -> (Now, WallClock) {
         let read = || (self.now(), self.wall(), self.now());
         let (mut before, mut wall, mut after) = read();
-        for _ in 0..READ_AGAIN {
-            if after.since(before) < AT_ONCE {
+        for _ in 0..READ_RETRIES {
+            if after.since(before) < READ_GAP_MAX {
                 break;
             }
             (before, wall, after) = read();
@@ -52,12 +52,12 @@ impl Clock {
         (before, wall)
     }
 
-    /// The monotonic instant as the runtime's timers want it.
+    /// Converts `at` to an instant for the runtime's timers.
     pub fn instant(&self, at: Now) -> std::time::Instant {
         self.start.into_std() + Duration::from_micros(at.micros().saturating_sub(HEAD_START_MICROS))
     }
 
-    /// The present on the wall clock. For people and capture times only: no rule depends on it.
+    /// Returns the current wall clock time. Only for display and capture times: correctness never depends on it.
     pub fn wall(&self) -> WallClock {
         if let WallSource::Simulated(start) = self.wall {
             let passed = i64::try_from(self.start.elapsed().as_micros()).unwrap_or(i64::MAX);
@@ -70,8 +70,8 @@ impl Clock {
 
 const HEAD_START_MICROS: u64 = 3_600_000_000;
 
-/// Two readings of a clock are less than this apart, unless the thread had to wait in between.
-const AT_ONCE: Duration = Duration::from_millis(1);
+/// Two consecutive clock readings are closer than this, unless the thread was preempted in between.
+const READ_GAP_MAX: Duration = Duration::from_millis(1);
 
-/// A thread that has to wait three times in a row has other troubles.
-const READ_AGAIN: u32 = 2;
+/// Limits retries: a thread that is preempted three times in a row has bigger problems.
+const READ_RETRIES: u32 = 2;

@@ -1,8 +1,10 @@
-//! Rules that tests break on purpose, to see that they are missed. In a release build they cannot be broken.
+//! Failpoints disable a safety rule so that tests can verify that the violation is detected. They have no effect in
+//! release builds.
 //!
-//! The simulation breaks one on its own thread. A whole-system test names one in `TEST_WEFT_FAILPOINT`, for a whole process.
+//! The simulation enables one for its own thread. A system test enables one for a whole process through
+//! `TEST_WEFT_FAILPOINT`.
 
-/// A rule that can be broken, and its name.
+/// A named switch that disables one safety rule.
 pub(crate) struct Failpoint(&'static str);
 
 pub(crate) static NO_DEMOTION: Failpoint = Failpoint("no-demotion");

@@ -1,14 +1,15 @@
-//! The fabric of Weft: stream logs, path actors, ownership. Blind to protocols.
+//! Weft's protocol-agnostic fabric: stream logs, path actors and ownership.
 //!
-//! Protocol servers see [`Fabric`]: publish, subscribe, describe. A protocol server never learns where a path's owner
-//! is. Actors decide who may publish and when to let go; media never passes through a mailbox: a [`Publication`]
-//! appends to the stream's log, a [`Subscription`] reads from it, and the readers' workers are woken once per batch.
+//! Protocol servers use [`Fabric`] to publish, subscribe and describe paths, and never learn where a path's owner is.
+//! Actors decide who may publish and when to release a path, but media never passes through a mailbox: a
+//! [`Publication`] appends to the stream's log, a [`Subscription`] reads from it, and the readers' workers are woken
+//! once per batch.
 //!
-//! # Floors
+//! # Layers
 //!
-//! A module imports only from lower floors. Tests may use any, to set up what they test.
+//! A module imports only from lower layers. Tests may import from any layer.
 //!
-//! | floor | modules |
+//! | layer | modules |
 //! |---|---|
 //! | 7 | `simulation` |
 //! | 6 | `fabric` |
@@ -50,7 +51,7 @@ pub use fabric::{
 };
 pub use path::{Assignment, PathPolicy, Policy, PublishError, PulledSource, SubscribeError};
 pub use publication::Publication;
-/// Names a cluster that begins now.
+/// Generates a random id for a new cluster.
 pub fn draw_cluster_id() -> weft_proto::wire::hello::ClusterId {
     weft_proto::wire::hello::ClusterId(rand::random())
 }

@@ -1,182 +1,182 @@
-//! Every bound of the fabric, and their sum.
+//! The fabric's resource limits, and the memory they add up to.
 //!
-//! Memory that the network can make the fabric hold is `Budget` (25 % of the machine by default) for all stream logs
-//! and what protocol servers have made of them together, plus per path [`PATH_EVENTS_MAX`] control events of a few
-//! hundred bytes, plus [`READERS_PER_PATH_MAX`] reader records of about 300 bytes: 100,000 readers are 30 MB.
+//! Network input can make the fabric hold at most `Budget` (by default 25 % of the machine's memory) for all stream
+//! logs and the data that protocol servers derive from them. Each path adds up to [`PATH_EVENTS_MAX`] control events of
+//! a few hundred bytes and [`READERS_PER_PATH_MAX`] reader records of about 300 bytes (30 MB for 100,000 readers).
 
 use core::time::Duration;
 
-/// Events waiting for one publisher; more are coalesced or dropped, the last one (an end) never is.
+/// Maximum queued events per publisher. Further events are coalesced or dropped, except for the final end event.
 pub const PATH_EVENTS_MAX: usize = 16;
 
-/// Readers of one path on one node; beyond, the path's own `maxReaders` notwithstanding, joins are refused.
+/// Maximum readers of one path on one node. Further readers are refused regardless of `maxReaders`.
 pub const READERS_PER_PATH_MAX: usize = 100_000;
 
-/// Paths alive on one node. Each costs at most 64 KB beyond its media.
+/// Maximum live paths on one node. Each costs at most 64 KB in addition to its media.
 pub const PATHS_MAX: usize = 100_000;
 
-/// Units a reader takes in one batch, so that one reader that is far behind cannot hold up its worker's others.
+/// Maximum units per read, so that a reader that is far behind cannot delay the other readers on its worker.
 pub const BATCH_UNITS_MAX: usize = 256;
 
-/// Mailbox of a path actor. Callers wait when it is full; nothing is lost.
+/// Mailbox capacity of a path actor. Callers wait when it is full, so no message is lost.
 pub const PATH_MAILBOX: usize = 1024;
 
-/// Members of a cluster. Every member is a peer of every other: 64 nodes have 2,016 connections.
+/// Maximum members of a cluster. The mesh is fully connected: 64 nodes have 2,016 connections.
 pub const MEMBERS_MAX: usize = 64;
 
-/// Answers to claims that are kept for each node. A claim is proposed again for `claimTimeout` (3 s) at most, in which a
-/// node makes 3,000 claims a second where it makes as many as it can. Each is 40 bytes: 640 KB a node.
+/// Claim results remembered per node. A claim is retried for at most `claimTimeout` (3 s), and a node makes at most
+/// about 3,000 claims per second. At 40 bytes each, this is 640 KB per node.
 pub const CLAIMS_REMEMBERED: usize = 16 << 10;
 
-/// Standbys of one path.
+/// Maximum standbys per path.
 pub const STANDBYS_MAX: usize = 8;
 
-/// Join tokens that have not been used, and as many that have: their nodes may ask again.
+/// Maximum unused join tokens. The same number of used tokens is kept, because their nodes may retry.
 pub const TOKENS_MAX: usize = 256;
 
-/// Bytes of the configuration that all nodes share. 10,000 paths of ten keys are 3 MB.
+/// Maximum size of the replicated configuration. 10,000 paths with ten keys each take 3 MB.
 pub const DOCUMENT_BYTES_MAX: usize = 4 << 20;
 
-/// Configurations that are kept, to go back to.
+/// Number of configuration revisions kept for rollback.
 pub const REVISIONS_KEPT: usize = 32;
 
-/// Bytes of all configurations that are kept: four of the largest. They are part of every snapshot.
+/// Maximum total size of the kept revisions: four of the largest size. Every snapshot includes them.
 pub const REVISIONS_BYTES_MAX: usize = 16 << 20;
 
-/// Bytes of Raft's log in memory, and as many on the disk, from which on a snapshot is taken: sixteen of the largest
-/// configurations. What is written while it is taken comes on top.
+/// Size of the Raft log, both in memory and on disk, that triggers a snapshot: sixteen of the largest configurations.
+/// Entries written while the snapshot is being taken come on top of this.
 pub const LOG_BYTES_MAX: usize = 64 << 20;
 
-/// Bytes of a snapshot of what is agreed: 100,000 paths are 15 MB, and configurations 16 MB.
+/// Maximum size of a snapshot of the replicated state: 100,000 paths take 15 MB, and configurations 16 MB.
 pub const SNAPSHOT_BYTES_MAX: usize = 48 << 20;
 
-/// Bytes of a snapshot that are sent in one message.
+/// Size of the snapshot chunk sent in one message.
 pub const SNAPSHOT_PART_BYTES: usize = 256 << 10;
 
-/// Bytes of the secret that nodes form a cluster by: below 128 bits one can guess.
+/// Minimum length of the bootstrap secret. Fewer than 128 bits could be guessed.
 pub const SECRET_BYTES_MIN: usize = 16;
 
-/// Connections that have not said who they are, in all. Each holds below 100 KB: 25 MB.
+/// Maximum unauthenticated connections in total. Each holds less than 100 KB, so 25 MB altogether.
 pub const HANDSHAKES_MAX: usize = 256;
 
-/// Of these, from one address; addresses of members are not counted. Nodes behind one address are few.
+/// Maximum unauthenticated connections from one non-member address. Few nodes ever share an address.
 pub const HANDSHAKES_PER_ADDRESS_MAX: usize = 64;
 
-/// From so many on, newcomers must prove their address first (QUIC Retry): an attacker who lies about it gets nowhere.
+/// Above this many pending handshakes, clients must validate their address first (QUIC Retry), which defeats spoofing.
 pub const HANDSHAKES_UNPROVEN_MAX: usize = 32;
 
-/// Time from a newcomer's first packet until it has said who it is: a round trip for each of TLS, certificate and hello,
-/// three times over on a path that loses half.
+/// Time limit from a client's first packet until it has identified itself. Allows three attempts at each round trip
+/// (TLS, certificate and hello) on a link with 50 % loss.
 pub const HANDSHAKE_DEADLINE: Duration = Duration::from_secs(5);
 
-/// Requests of one peer that are answered at the same time. More wait at the peer.
+/// Maximum concurrent requests from one peer. Further requests queue at the peer.
 pub const CALLS_PER_PEER_MAX: u32 = 256;
 
-/// Bytes of one request or answer of a kind that carries entries or a configuration; of others it is
+/// Maximum size of a request or response that carries log entries or a configuration. Other kinds are limited to
 /// [`SMALL_CALL_BYTES_MAX`].
 pub const CALL_BYTES_MAX: usize = 16 << 20;
 
-/// Bytes of a request or answer that carries neither.
+/// Maximum size of a request or response that carries no log entries or configuration.
 pub const SMALL_CALL_BYTES_MAX: usize = 64 << 10;
 
-/// Bytes of large requests that are being read, from all peers together. Others wait.
+/// Maximum total size of the large requests being read from all peers. Further requests wait.
 pub const CALLS_BYTES_MAX: usize = 64 << 20;
 
-/// Bytes of large answers that are being read, from all peers together. Others wait.
+/// Maximum total size of the large responses being read from all peers. Further responses wait.
 pub const ANSWERS_BYTES_MAX: usize = 64 << 20;
 
-/// Questions of other nodes that wait to be answered by those above. More are told that this node is busy.
+/// Maximum queries from other nodes waiting for the application's handler. Further queries get a busy response.
 pub const QUERIES_WAITING_MAX: usize = 64;
 
-/// Bytes of an answer to one: 6,000 sessions at 700 bytes. Those above say the rest when they are asked again.
+/// Maximum size of a query response: 6,000 sessions at 700 bytes. The application returns the rest in later queries.
 pub const QUERY_RESPONSE_BYTES_MAX: usize = 4 << 20;
 
-/// Bytes of the answers of all nodes to one question. Who says more than fits counts as missing.
+/// Maximum total size of all responses to one query. A node whose response does not fit counts as missing.
 pub const QUERY_BYTES_MAX: usize = 32 << 20;
 
-/// Questions to all nodes that are asked at the same time: 256 MB of answers at most. More wait.
+/// Maximum concurrent cluster-wide queries, which bounds their responses to 256 MB. Further queries wait.
 pub const QUERIES_IN_FLIGHT_MAX: usize = 8;
 
-/// Time that a peer has to send a request once it has begun.
+/// Time limit for a peer to finish sending a request.
 pub const REQUEST_DEADLINE: Duration = Duration::from_secs(10);
 
-/// Time after which nobody waits for an answer any more.
+/// Time limit for producing or sending a response.
 pub const ANSWER_DEADLINE: Duration = Duration::from_secs(60);
 
-/// Things from other nodes that wait for the cluster thread, and how many of these places calls leave to signals.
+/// Capacity of the cluster thread's queue of peer messages. Calls leave [`INCOMING_FOR_SIGNALS`] slots free.
 pub const INCOMING_MAX: usize = 2048;
-/// See [`INCOMING_MAX`].
+/// Slots of [`INCOMING_MAX`] that are reserved for signals.
 pub const INCOMING_FOR_SIGNALS: usize = 512;
 
-/// Addresses whose last warning in the log is remembered, so that each is logged once a second.
+/// Maximum addresses tracked in order to limit refusal warnings to one per minute for each address and reason.
 pub const REFUSALS_LOGGED_MAX: usize = 256;
 
-/// Join requests that are heard each second, from one address and from all together: each costs a signature.
+/// Rate limit for join requests, both per address and in total. Each request costs a signature.
 pub const JOINS_PER_SECOND: f64 = 4.0;
 
-/// Join requests at once, from all addresses: half of the largest cluster.
+/// Burst size for join requests from all addresses: half of the largest cluster.
 pub const JOINS_BURST: f64 = 32.0;
 
-/// Join requests at once, from one address.
+/// Burst size for join requests from one address.
 pub const JOINS_PER_ADDRESS_BURST: f64 = 8.0;
 
-/// Join requests that wait for a decision.
+/// Maximum join requests waiting for a decision.
 pub const JOINS_WAITING_MAX: usize = 16;
 
-/// Faults in force at a time.
+/// Maximum simultaneously active faults.
 pub const FAULTS_MAX: usize = 64;
 
-/// How long a fault may last. An experiment that takes longer renews its faults.
+/// Maximum lease of a fault. Longer experiments renew their faults.
 pub const FAULT_LEASE_MAX: Duration = Duration::from_secs(3600);
 
-/// Peers whose state one fault keeps, each way: 100 bytes each.
+/// Maximum peers that one fault keeps state for, per direction. Each takes 100 bytes.
 pub const FAULT_LINKS_MAX: usize = 1024;
 
-/// Bytes of packets that a fault holds back, each way of each socket: half a second of 250 Mbit/s.
+/// Maximum bytes of packets that faults delay, per socket and direction: half a second at 250 Mbit/s.
 pub const FAULT_QUEUE_BYTES_MAX: usize = 16 << 20;
 
-/// Bytes of one path that have come from another node and wait for what comes before them: two of the largest units. What is
-/// missing then is given up.
+/// Maximum bytes of one relayed path that are buffered for reordering: two of the largest units. When the buffer is
+/// full, the missing units are skipped.
 pub const RELAY_WAITING_BYTES_MAX: usize = 32 << 20;
 
-/// Streams of media that a parent may have open to one child: 1,000 paths of four tracks. Each costs 1 KB.
+/// Maximum open media streams from a parent to one child: 1,000 paths with four tracks. Each costs 1 KB.
 pub const RELAY_STREAMS_MAX: u32 = 4096;
 
-/// Subscriptions of one child to one shard of a parent.
+/// Maximum subscriptions from one child to one shard of a parent.
 pub const RELAY_SUBSCRIPTIONS_MAX: u32 = 4096;
 
-/// Bytes of one stream of media that a parent may send before the child has read them: the largest unit goes in pieces.
+/// Flow control window of one media stream, in bytes. The largest units are sent in several pieces.
 pub const RELAY_STREAM_WINDOW: u32 = 2 << 20;
 
-/// Bytes of all streams of a connection that a parent may send before the child has read them.
+/// Flow control window of a whole relay connection, in bytes.
 pub const RELAY_WINDOW: u32 = 32 << 20;
 
-/// Bytes of a message about a subscription: a path name, tracks with all their parameter sets.
+/// Maximum size of a subscription message, which may hold a path name and tracks with all their parameter sets.
 pub const RELAY_MESSAGE_BYTES_MAX: usize = 1 << 20;
 
-/// Time that a peer has for its first messages.
+/// Time limit for a peer's first messages.
 pub const RELAY_DEADLINE: Duration = Duration::from_secs(5);
 
-/// Questions that one shard asks other nodes at a time; the answers are held until they are whole.
+/// Maximum concurrent requests from one shard to other nodes. Each response is buffered until it is complete.
 pub const RELAY_QUESTIONS_MAX: usize = 8;
 
-/// Nodes between an owner and a reader.
+/// Maximum nodes between an owner and a reader.
 pub const RELAY_DEPTH_MAX: usize = 4;
 
-/// Connections from other nodes to one shard.
+/// Maximum inbound connections per shard.
 pub const RELAY_CONNECTIONS_MAX: usize = 256;
 
-/// Bits a second from one parent over one connection, from which on new paths come over another one: about half of what
-/// one core carries at either end. Below that, several connections would only fight for the link.
+/// Bitrate from one parent on one connection above which new paths use another connection. This is about half of what
+/// one core can handle at either end. Below it, several connections would only compete for the link.
 pub const RELAY_SHARD_BITS: u64 = 400_000_000;
 
-/// Nodes that take one path from the same node; it sends others to these. 16 times 20 Mbit/s are what one core can send; and
-/// two levels of 16 are more than a cluster has members.
+/// Maximum children that a node serves per path; further nodes are redirected to these children. One core can send 16
+/// streams of 20 Mbit/s, and two levels of 16 cover the largest cluster.
 pub const RELAY_CHILDREN_MAX: usize = 16;
 
-/// Nodes that were sent to others with a path and are remembered by a shard for it: those that ask again are served.
+/// Maximum redirects that a shard remembers. A redirected node that requests the same path again is served directly.
 pub const RELAY_HANDED_ON_MAX: usize = 4096;
 
-/// Bytes of the largest packet that is tried between nodes, where the link carries more than Ethernet's 1,500: ten of
-/// them are sent at once, and a send has 64 KB.
+/// Largest packet size probed between nodes, for links whose MTU exceeds Ethernet's 1,500 bytes. Ten packets are
+/// batched into one send, which is limited to 64 KB.
 pub const RELAY_PACKET_BYTES_MAX: u16 = 6400;

@@ -1,6 +1,7 @@
-//! Counters and histograms of events in the fabric, for the whole process.
+//! Process-wide counters and histograms of events in the fabric.
 //!
-//! The fabric only writes them, so they change no decision and no simulation. State that can be read at a scrape is not kept here.
+//! The fabric only writes to them, so they never affect its decisions or a simulation. State that can be read at scrape
+//! time is not kept here.
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -10,61 +11,61 @@ use prometheus::proto::MetricFamily;
 use prometheus::{Histogram, HistogramOpts, IntCounter, IntCounterVec, Opts, Registry};
 use tokio::time::Instant;
 
-/// The media path measures one batch in so many. A prime, so that it does not fall in step with keyframes.
+/// The media path samples one in this many batches. A prime, so that sampling does not align with keyframes.
 pub(crate) const SAMPLE_EVERY: u8 = 31;
 
 pub(crate) static METRICS: LazyLock<FabricMetrics> = LazyLock::new(FabricMetrics::new);
 
-/// The present values.
+/// Returns the current values of all fabric metrics.
 pub fn gather() -> Vec<MetricFamily> {
     METRICS.registry.gather()
 }
 
-/// A histogram of times from 100 µs to 10 s.
+/// A histogram of durations from 100 µs to 10 s.
 #[derive(Clone, Debug)]
 pub struct DurationHistogram(Histogram);
 
 impl DurationHistogram {
-    /// Panics if `name` is not a valid name of a metric.
+    /// Creates a histogram. Panics if `name` is not a valid metric name.
     pub fn new(name: &'static str, help: &'static str) -> Self {
         let seconds = [1e-4, 2.5e-4, 5e-4, 1e-3, 2.5e-3, 5e-3, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
         Self(histogram(name, help, &seconds))
     }
 
-    /// Counts one time.
+    /// Records a duration.
     pub fn observe(&self, duration: Duration) {
         self.0.observe(duration.as_secs_f64());
     }
 
-    /// The present values.
+    /// Returns the current values.
     pub fn gather(&self) -> Vec<MetricFamily> {
         self.0.collect()
     }
 }
 
-/// A frame that is timed on its way through this node. It travels behind the frame's bytes; dropped, it counts nothing.
+/// Measures a frame's latency through this node. It is queued behind the frame's bytes, and records nothing if dropped.
 #[derive(Debug)]
 pub struct LatencySample {
     pub(crate) arrived: Instant,
 }
 
 impl LatencySample {
-    /// The socket has taken the frame.
+    /// Records the latency, once the frame has been written to the socket.
     pub fn finish(self) {
         METRICS.frame_latency.observe(self.arrived.elapsed());
     }
 }
 
-/// Why units were left out.
+/// The reason that units were skipped.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum SkipReason {
     /// A reader fell behind.
     SlowReader,
-    /// The log dropped them before a reader came to them.
+    /// The log evicted them before a reader reached them.
     Evicted,
     /// They were late, and no other unit refers to them.
     Discardable,
-    /// A reader lost packets and went on at a newer keyframe.
+    /// A reader lost packets and resumed at a newer keyframe.
     Repair,
     /// The link to another node was too slow.
     SlowRelay,
@@ -85,14 +86,14 @@ impl SkipReason {
     }
 }
 
-/// What was believed of a process that turned out to be alive.
+/// How far failure detection went for a process that turned out to be alive.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum FalseAlarm {
     /// This node suspected it.
     Suspected,
     /// This node voted it down.
     VotedDown,
-    /// It is this node, and a majority declared it down.
+    /// A majority declared this node down.
     DeclaredDown,
 }
 
@@ -131,9 +132,9 @@ impl FabricMetrics {
             register(&registry, IntCounterVec::new(Opts::new(name, help), &[label]).expect("valid names"))
         };
         let skipped = labelled("weft_frames_skipped_total", "Frames left out, per reader or relay.", "reason");
-        let alarms = labelled("weft_false_alarms_total", "Times that a living node was taken for dead.", "stage");
+        let alarms = labelled("weft_false_alarms_total", "Times that a live node was mistaken for dead.", "stage");
         let frames = [1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0];
-        let queue = histogram("weft_reader_queue_frames", "Frames that wait when a reader reads; sampled.", &frames);
+        let queue = histogram("weft_reader_queue_frames", "Frames queued for a reader at each read; sampled.", &frames);
         Self {
             skipped: SkipReason::LABELS.map(|reason| skipped.with_label_values(&[reason])),
             false_alarms: FalseAlarm::LABELS.map(|stage| alarms.with_label_values(&[stage])),
@@ -166,7 +167,7 @@ fn histogram(name: &str, help: &str, buckets: &[f64]) -> Histogram {
 }
 
 fn register<C: Collector + Clone + 'static>(registry: &Registry, collector: C) -> C {
-    registry.register(Box::new(collector.clone())).expect("a name of its own");
+    registry.register(Box::new(collector.clone())).expect("a unique name");
     collector
 }
 
@@ -176,10 +177,10 @@ thread_local! {
     static SKIPPED: std::cell::RefCell<[u64; 6]> = const { std::cell::RefCell::new([0; 6]) };
 }
 
-/// What this test has added to `weft_frames_skipped_total` under a reason.
+/// Returns how much the current test has added to `weft_frames_skipped_total` for a reason.
 #[cfg(test)]
 pub(crate) fn skipped_on_this_thread(reason: &str) -> u64 {
-    let index = SkipReason::LABELS.iter().position(|label| *label == reason).expect("a reason");
+    let index = SkipReason::LABELS.iter().position(|label| *label == reason).expect("a known reason");
     let units = SKIPPED.with_borrow(|skipped| skipped[index]);
     assert!(METRICS.skipped[index].get() >= units);
     units

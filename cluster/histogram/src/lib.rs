@@ -1,7 +1,7 @@
-//! What openraft uses of the crate `base2histogram`, in half a kilobyte for each histogram.
+//! The subset of the `base2histogram` crate that openraft uses, in half a kilobyte per histogram.
 //!
-//! openraft counts batches and stages of its own with it. Nobody here reads those figures; they are for its debug output.
-//! One bucket for each power of two, so a percentile is at most twice too small.
+//! openraft uses it for batch and stage statistics, which only appear in its debug output. There is one bucket per
+//! power of two, so percentiles are underestimated by at most a factor of two.
 #![forbid(unsafe_code)]
 
 use std::fmt;
@@ -10,7 +10,7 @@ use std::marker::PhantomData;
 /// Bit lengths of a `u64`: 0 to 64.
 const BUCKETS: usize = 65;
 
-/// How often values of each bit length were recorded. `T` is there for the original's sake, which keeps periods apart by it.
+/// Counts recorded values by bit length. `T` exists for compatibility with the original, which uses it to tag periods.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Histogram<T = ()> {
     counts: [u64; BUCKETS],
@@ -24,28 +24,28 @@ impl<T> Default for Histogram<T> {
 }
 
 impl<T> Histogram<T> {
-    /// Nothing recorded.
+    /// Creates an empty histogram.
     pub const fn new() -> Self {
         Self { counts: [0; BUCKETS], periods: PhantomData }
     }
 
-    /// Counts a value.
+    /// Records a value.
     pub const fn record(&mut self, value: u64) {
         self.record_n(value, 1);
     }
 
-    /// Counts a value so many times.
+    /// Records a value `times` times.
     pub const fn record_n(&mut self, value: u64, times: u64) {
         let bits = (u64::BITS - value.leading_zeros()) as usize;
         self.counts[bits] = self.counts[bits].saturating_add(times);
     }
 
-    /// How many values were counted.
+    /// Returns the number of recorded values.
     pub fn total(&self) -> u64 {
         self.counts.iter().fold(0, |sum, count| sum.saturating_add(*count))
     }
 
-    /// A lower bound of the value below which `share` (0 to 1) of all lie; zero when there are none.
+    /// Returns a lower bound of the quantile `share` (0 to 1), or zero if the histogram is empty.
     pub fn percentile(&self, share: f64) -> u64 {
         let wanted = (share * self.total() as f64).ceil().max(1.0) as u64;
         let mut seen = 0u64;
@@ -74,7 +74,7 @@ impl<T> Histogram<T> {
 
 /// Percentiles of a [`Histogram`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[allow(missing_docs, reason = "the names say it: p99_9 is below which 99.9 % lie")]
+#[allow(missing_docs, reason = "self-explanatory: p99_9 is the 99.9th percentile")]
 pub struct PercentileStats {
     pub samples: u64,
     pub p0_1: u64,
@@ -99,14 +99,14 @@ impl fmt::Display for PercentileStats {
 pub struct AsciiChart(Vec<(String, PercentileStats)>);
 
 impl AsciiChart {
-    /// An empty one.
+    /// Creates an empty chart.
     pub const fn new() -> Self {
         Self(Vec::new())
     }
 
-    /// One more line.
+    /// Adds a line for a histogram.
     #[must_use]
-    #[allow(clippy::needless_pass_by_value, reason = "as the original takes it")]
+    #[allow(clippy::needless_pass_by_value, reason = "matches the original signature")]
     pub fn add(mut self, name: impl Into<String>, histogram: Histogram) -> Self {
         self.0.push((name.into(), histogram.percentile_stats()));
         self
@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn percentiles_are_at_most_twice_too_small() {
+    fn percentiles_are_within_factor_two() {
         let mut histogram = Histogram::<()>::new();
         (1..=1000).for_each(|value| histogram.record(value));
         let stats = histogram.percentile_stats();

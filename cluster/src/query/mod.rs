@@ -1,7 +1,7 @@
-//! Asking the other nodes for what only they know: their sessions, their part of a path.
+//! Queries other nodes for their local state, such as their sessions or their view of a path.
 //!
-//! What is asked, and what an answer means, is known to those above alone. Here is whom to ask, how long to wait, and who
-//! did not answer. An answer for the whole cluster is worth little without the last of these: who is not heard is named.
+//! Requests and responses are opaque to this module. It decides which nodes to query and how long to wait. It also
+//! names the nodes that did not respond, because a cluster-wide result is misleading without that list.
 
 use std::fmt;
 use std::sync::Arc;
@@ -21,27 +21,27 @@ use crate::raft::SharedState;
 #[cfg(test)]
 mod tests;
 
-/// What one node has answered.
+/// One node's response to a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeResponse {
-    /// Which node.
+    /// The responding node.
     pub node: NodeId,
-    /// Its label.
+    /// The node's label.
     pub name: String,
-    /// What it said.
+    /// The response body.
     pub answer: Bytes,
 }
 
-/// What the others have answered.
+/// The responses of the other nodes to a query.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QueryResponses {
-    /// By the order in which they came.
+    /// The responses, in order of arrival.
     pub parts: Vec<NodeResponse>,
-    /// The labels of those who did not answer in time, by name.
+    /// The sorted labels of the nodes that did not respond in time.
     pub missing: Vec<String>,
 }
 
-/// Asks. Cheap to clone, and usable on any thread that runs tokio.
+/// Sends queries to other nodes. Cheap to clone, and usable on any thread with a tokio runtime.
 #[derive(Clone)]
 pub struct QueryClient<T> {
     me: NodeId,
@@ -65,14 +65,14 @@ impl<T: Transport> QueryClient<T> {
         &self.transport
     }
 
-    /// Asks all other members, and waits so long for them. Who is known to be down is missing at once.
+    /// Queries all other members and waits up to `within`. Members known to be down count as missing immediately.
     pub async fn ask_all(&self, question: &[u8], within: Duration) -> QueryResponses {
         let QueryTargets { ask, missing } = round(self.me, &self.state.read());
         let asked = ask.into_iter().map(|(node, name)| (node, name, question.to_vec())).collect();
         self.gather(asked, missing, within).await
     }
 
-    /// Asks each of these its own question.
+    /// Sends each of the given nodes its own query.
     pub async fn ask_each(&self, questions: Vec<(NodeId, Vec<u8>)>, within: Duration) -> QueryResponses {
         let named = |(node, question)| (node, label(&self.state.read(), node), question);
         let asked = questions.into_iter().map(named).collect();
@@ -94,7 +94,7 @@ impl<T: Transport> QueryClient<T> {
 
 type QueryFuture = (NodeId, String, Vec<u8>);
 
-/// Whom to ask, with their labels, and who need not be asked.
+/// The nodes to query, with their labels, and the labels of the nodes already known to be missing.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct QueryTargets {
     ask: Vec<(NodeId, String)>,
@@ -111,7 +111,7 @@ fn round(me: NodeId, state: &State) -> QueryTargets {
     for (node, member) in members() {
         let name = member.facts.name.clone();
         match member.state {
-            // A machine that was set up anew is another node with the same label; the one before it never comes back.
+            // A reinstalled machine is a new node with the same label. Its predecessor will never return.
             MemberState::Down if is_back(&name) => {}
             MemberState::Down => round.missing.push(name),
             MemberState::Joined | MemberState::Up | MemberState::Draining => round.ask.push((node, name)),

@@ -1,4 +1,4 @@
-//! Whom to ask, and who did not answer.
+//! Tests target selection and the reporting of missing nodes.
 
 use std::collections::BTreeMap;
 
@@ -28,23 +28,23 @@ fn down(state: &mut State, node: u64) {
 }
 
 #[test]
-fn all_others_are_asked_and_who_is_down_is_missing_at_once() {
+fn down_members_are_missing_immediately() {
     let mut state = cluster(&[(1, "a"), (2, "b"), (3, "c")]);
     let ask = |nodes: &[(u64, &str)]| nodes.iter().map(|(node, name)| (NodeId(*node), (*name).into())).collect();
     assert_eq!(round(NodeId(1), &state), QueryTargets { ask: ask(&[(2, "b"), (3, "c")]), missing: vec![] });
     down(&mut state, 3);
     assert_eq!(round(NodeId(1), &state), QueryTargets { ask: ask(&[(2, "b")]), missing: vec!["c".into()] });
-    assert_eq!(round(NodeId(1), &State::default()), QueryTargets::default(), "a node that is alone asks nobody");
+    assert_eq!(round(NodeId(1), &State::default()), QueryTargets::default(), "a standalone node has no targets");
 }
 
 #[test]
-fn a_machine_that_was_set_up_anew_is_not_missing() {
+fn reinstalled_machine_is_not_missing() {
     let mut state = cluster(&[(1, "a"), (2, "b"), (3, "b")]);
     down(&mut state, 2);
     assert_eq!(round(NodeId(1), &state), QueryTargets { ask: vec![(NodeId(3), "b".into())], missing: vec![] });
 }
 
-/// Node 2 answers, 3 never does, 4 cannot be reached, 5 does not know the question, 6 says more than can be held.
+/// Node 2 responds, 3 times out, 4 is unreachable, 5 does not support the query, and 6 exceeds the size limit.
 #[derive(Clone)]
 struct MockTransport;
 
@@ -69,7 +69,7 @@ impl Transport for MockTransport {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_does_not_answer_in_time_or_too_much_is_missing() {
+async fn failed_and_oversized_responses_are_missing() {
     let asked = |nodes: &[u64]| nodes.iter().map(|node| (NodeId(*node), node.to_string(), b"who?".to_vec())).collect();
     let begun = Instant::now();
     let within = Duration::from_millis(200);
@@ -80,5 +80,5 @@ async fn who_does_not_answer_in_time_or_too_much_is_missing() {
     assert_eq!(answers, QueryResponses { parts: vec![part], missing });
     let quick = gather(&MockTransport, asked(&[4, 2]), vec![], Instant::now() + within).await;
     assert_eq!((quick.parts.len(), quick.missing), (1, vec!["4".to_owned()]));
-    assert_eq!(begun.elapsed().as_millis(), 200, "nobody is waited for who cannot answer");
+    assert_eq!(begun.elapsed().as_millis(), 200, "an unreachable node must not cause a wait");
 }

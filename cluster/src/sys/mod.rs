@@ -1,6 +1,6 @@
-//! Everything of this crate that differs by operating system: file modes, syncing a folder, socket options.
+//! This crate's OS-specific code: file modes, directory syncing and socket options.
 //!
-//! `cpu_time.rs` beside this file is no part of the library; the `claims` benchmark includes it.
+//! `cpu_time.rs` in this directory is not part of the library; the `claims` benchmark includes it.
 
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io;
@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use socket2::{Socket, TcpKeepalive};
 
-/// Creates a folder and its parents, closed to all but the owner and its group.
+/// Creates a directory and its parents, accessible only to the owner and the group.
 pub(crate) fn create_private_folder(folder: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o750).create(folder)
 }
 
-/// Options with which a new file is open to its owner only.
+/// Returns options that create a file accessible only to its owner.
 pub(crate) fn private_file_options() -> OpenOptions {
     let mut options = OpenOptions::new();
     options.mode(0o600);
@@ -32,12 +32,13 @@ pub(crate) fn reuse_port(socket: &Socket) -> io::Result<()> {
     socket.set_reuse_port(true)
 }
 
-/// Lets a listener bind a port that has connections in `TIME_WAIT` (`SO_REUSEADDR`, which means something else on Windows).
+/// Lets a listener bind a port that has connections in `TIME_WAIT` (`SO_REUSEADDR`, which means something else on
+/// Windows).
 pub(crate) fn reuse_address(socket: &Socket) -> io::Result<()> {
     socket.set_reuse_address(true)
 }
 
-/// Ends a TCP connection whose peer does not answer so many probes, or acknowledges no data for as long.
+/// Makes a TCP connection fail if the peer misses `probes` keepalive probes, or acknowledges no data for as long.
 pub(crate) fn set_keepalive(socket: &Socket, interval: Duration, probes: u32) -> io::Result<()> {
     socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(interval).with_interval(interval).with_retries(probes))?;
     socket.set_tcp_user_timeout(Some(interval * probes))

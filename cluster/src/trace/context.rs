@@ -1,4 +1,4 @@
-//! How a span finds what caused it, across the tasks, actors and threads of one node.
+//! Links spans to their causes across the tasks, actors and threads of one node.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Display;
@@ -8,13 +8,13 @@ use weft_proto::id::PathName;
 
 use super::{SpanKey, recorder};
 
-/// Sessions whose caller is remembered. The oldest makes room, and its span then has no link.
+/// Maximum sessions whose caller is remembered. The oldest is evicted, and its span then has no link.
 const CALLERS_MAX: usize = 256;
 
 /// The length of a `traceparent` (W3C Trace Context section 3.2). Later versions only append to it.
 const TRACEPARENT_BYTES: usize = 55;
 
-/// The first open span of each kind for a path. A claim or relay serves all who wait, and becomes the child of that one.
+/// The first open span of each kind per path. A claim or relay serves all waiters, and becomes a child of this span.
 pub(super) static WAITING: Mutex<BTreeMap<(Waiter, PathName), SpanKey>> = Mutex::new(BTreeMap::new());
 
 /// Session ids, and the `traceparent` of the requests that opened them.
@@ -22,20 +22,20 @@ static CALLERS: Mutex<VecDeque<(String, Box<str>)>> = Mutex::new(VecDeque::new()
 
 tokio::task_local!(static CALLER: Option<Box<str>>);
 
-/// Who waits for a path.
+/// The kind of session that is waiting for a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Waiter {
     Publisher,
     Reader,
 }
 
-/// Answers a request. Spans that begin meanwhile link to its `traceparent`.
+/// Runs a request handler. Spans started inside it link to the request's `traceparent`.
 pub fn with_caller<F: Future>(traceparent: Option<&str>, answer: F) -> impl Future<Output = F::Output> + use<F> {
     let traceparent = traceparent.filter(|_| recorder::is_installed()).and_then(|text| text.get(..TRACEPARENT_BYTES));
     CALLER.scope(traceparent.map(Box::from), answer)
 }
 
-/// Keeps the caller for a session that publishes after its request is answered.
+/// Remembers the current caller for a session that starts publishing after its request has completed.
 pub fn remember_caller(session: impl Display) {
     if let Some(traceparent) = caller() {
         let mut callers = CALLERS.lock();

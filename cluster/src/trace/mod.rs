@@ -1,8 +1,8 @@
-//! Short spans of what happens to paths and nodes, for the node's exporter.
+//! Short spans for path and node events, consumed by the node's exporter.
 //!
-//! A span names its [`Trace`] by what it is about, and its parent by a [`SpanKey`]. The exporter turns both into ids, in the same way on
-//! every node. Spans go to a subscriber of their own, so logs and traces do not affect each other. Until [`install`] is called, which no
-//! simulation does, nothing here reads a clock or draws a number.
+//! A span identifies its [`Trace`] by subject and its parent by a [`SpanKey`]. The exporter derives ids from both,
+//! identically on every node. Spans go to a dedicated subscriber, so logs and traces do not affect each other. Until
+//! [`install`] is called, which the simulation never does, this module reads no clock and generates no random numbers.
 
 mod context;
 mod recorder;
@@ -20,25 +20,25 @@ pub use self::recorder::{count_dropped, dropped, install, set_paused};
 pub(crate) use self::span::FirstFrame;
 pub use self::span::{TraceSpan, fields};
 
-/// What a trace is about. Nodes of different releases must display it alike.
+/// The subject of a trace. Its `Display` output must be the same in all releases.
 #[derive(Clone, Copy, Debug)]
 pub enum Trace<'a> {
-    /// The present life of a path.
+    /// The current lifetime of a path.
     Path(&'a PathName),
-    /// The entry that took paths from their owner, by the epoch that it gives.
+    /// The entry that took paths from their owner, identified by the epoch that it grants.
     Failover(Epoch),
     /// A revision of the configuration.
     Configuration(u64),
-    /// Something that only this node does, under a random key.
+    /// An operation local to this node, identified by a random key.
     Local(SpanKey),
 }
 
-/// Names a span within its trace.
+/// Identifies a span within its trace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SpanKey(pub u64);
 
 impl Trace<'_> {
-    /// The path in a displayed trace, if it is about one.
+    /// Extracts the path from a trace's `Display` output, if it is a path trace.
     pub fn path_in(displayed: &str) -> Option<PathName> {
         PathName::new(displayed.strip_prefix("path ")?).ok()
     }
@@ -56,15 +56,15 @@ impl fmt::Display for Trace<'_> {
 }
 
 impl SpanKey {
-    /// The span without a parent.
+    /// The key of the root span.
     pub const ROOT: Self = Self(0);
 
-    /// A new one.
+    /// Generates a random key.
     pub fn random() -> Self {
         Self(rand::random())
     }
 
-    /// The leader finds a claim's span by the id in its entry, so entries need carry nothing for traces.
+    /// Derives a span key from a claim id. The leader can do the same, so entries need no trace context.
     pub(crate) fn of_claim(id: ClaimId) -> Self {
         let hash = Sha256::digest([id.node.0, id.incarnation, id.number].map(u64::to_be_bytes).as_flattened());
         Self(u64::from_be_bytes(std::array::from_fn(|index| hash[index])))

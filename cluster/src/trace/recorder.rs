@@ -1,4 +1,4 @@
-//! Whether a span is recorded: there must be a subscriber, and room within the limits.
+//! Decides whether a span is recorded, which requires a subscriber and room within the rate limits.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -7,22 +7,22 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tracing::Dispatch;
 
-/// Spans of paths in a second. Within 2 % of a core, that leaves 20 µs for each.
+/// Rate limit for path spans. A budget of 2 % of a core allows 20 µs for each.
 pub(super) static PATH_SPANS: SpanLimit = SpanLimit::per_second(1000);
 
-/// Readers that get spans in a second, so that a crowd leaves room for a failover.
+/// Rate limit for reader spans, so that a surge of readers leaves room for the spans of a failover.
 pub(super) static READERS: SpanLimit = SpanLimit::per_second(100);
 
 static SUBSCRIBER: OnceLock<Dispatch> = OnceLock::new();
 static IS_PAUSED: AtomicBool = AtomicBool::new(false);
 static DROPPED: AtomicU64 = AtomicU64::new(0);
 
-/// Spans go there from now on. Only the first call counts.
+/// Installs the subscriber that receives spans. Only the first call has an effect.
 pub fn install(subscriber: Dispatch) {
     SUBSCRIBER.get_or_init(|| subscriber);
 }
 
-/// While nobody takes spans, they are only counted.
+/// Pauses or resumes recording. While paused, spans are only counted as dropped.
 pub fn set_paused(is_paused: bool) {
     IS_PAUSED.store(is_paused, Ordering::Relaxed);
 }
@@ -32,7 +32,7 @@ pub fn count_dropped(spans: usize) {
     DROPPED.fetch_add(spans as u64, Ordering::Relaxed);
 }
 
-/// How many those are.
+/// Returns the number of dropped spans.
 pub fn dropped() -> u64 {
     DROPPED.load(Ordering::Relaxed)
 }
@@ -41,7 +41,7 @@ pub(super) fn is_installed() -> bool {
     SUBSCRIBER.get().is_some()
 }
 
-/// The subscriber for one more span, if each of the limits has room.
+/// Returns the subscriber for a new span, if all of the limits allow it.
 pub(super) fn admit(limits: &[&SpanLimit]) -> Option<&'static Dispatch> {
     let subscriber = SUBSCRIBER.get()?;
     if IS_PAUSED.load(Ordering::Relaxed) || !limits.iter().all(|limit| limit.take(Instant::now())) {
@@ -51,10 +51,10 @@ pub(super) fn admit(limits: &[&SpanLimit]) -> Option<&'static Dispatch> {
     Some(subscriber)
 }
 
-/// Allows so many in each second.
+/// A rate limit with a fixed window of one second.
 pub(super) struct SpanLimit {
     max: u32,
-    /// When the present second began, and how many have asked in it.
+    /// The start of the current window, and the number of attempts in it.
     window: Mutex<Option<(Instant, u32)>>,
 }
 
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_second_has_its_own_allowance() {
+    fn limit_resets_every_second() {
         let (limit, start) = (SpanLimit::per_second(2), Instant::now());
         let taken = [0, 1, 2, 999, 1000].map(|millis| limit.take(start + Duration::from_millis(millis)));
         assert_eq!(taken, [true, true, false, false, true]);

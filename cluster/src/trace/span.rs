@@ -1,4 +1,4 @@
-//! One span, from its start until it is dropped.
+//! A span that lasts from its creation until it is dropped.
 
 use std::fmt::Display;
 use std::time::{Duration, Instant};
@@ -10,19 +10,19 @@ use super::context::{self, WAITING, Waiter};
 use super::recorder::{self, PATH_SPANS, READERS, SpanLimit};
 use super::{SpanKey, Trace};
 
-/// The fields that give a span its place. The exporter consumes them.
+/// The fields that locate a span in its trace. The exporter consumes them.
 pub mod fields {
-    /// Its trace, displayed.
+    /// The span's trace, in `Display` format.
     pub const TRACE: &str = "place.trace";
-    /// Its key.
+    /// The span's key.
     pub const KEY: &str = "place.key";
-    /// The key of its parent.
+    /// The parent's key.
     pub const PARENT: &str = "place.parent";
-    /// A trace whose root it links to, displayed.
+    /// A trace whose root the span links to, in `Display` format.
     pub const LINK: &str = "place.link";
-    /// A `traceparent` that it links to.
+    /// A `traceparent` that the span links to.
     pub const CALLER: &str = "place.caller";
-    /// By how many microseconds it began before it was made.
+    /// How many microseconds the span's start is backdated.
     pub const EARLIER: &str = "place.earlier";
 }
 
@@ -41,7 +41,7 @@ struct OpenSpan {
     waits: Option<(Waiter, PathName)>,
 }
 
-/// The wait for a first frame. It becomes a span only when the frame comes, which may be never.
+/// Times the wait for a first frame. It only becomes a span if the frame arrives.
 #[derive(Debug)]
 pub(crate) struct FirstFrame {
     parent: SpanKey,
@@ -49,7 +49,7 @@ pub(crate) struct FirstFrame {
 }
 
 impl Trace<'_> {
-    /// Begins a child of the root.
+    /// Starts a child of the trace's root span.
     pub fn span(self, name: &'static str) -> TraceSpan {
         match self {
             Self::Path(path) => self.begin(name, &[&PATH_SPANS]).set("weft.path", path),
@@ -57,7 +57,7 @@ impl Trace<'_> {
         }
     }
 
-    /// Begins the root, which one node does once.
+    /// Starts the root span. Only one node does this, once per trace.
     pub fn root(self, name: &'static str) -> TraceSpan {
         self.span(name).keyed(SpanKey::ROOT)
     }
@@ -94,50 +94,50 @@ impl Trace<'_> {
 }
 
 impl TraceSpan {
-    /// One that is not recorded.
+    /// A span that is not recorded.
     pub(crate) const NONE: Self = Self(None);
 
-    /// Begins a reader's span, of which there may be fewer.
+    /// Starts a reader's span, which has a stricter rate limit.
     pub(crate) fn of_reader(name: &'static str, path: &PathName) -> Self {
         Trace::Path(path).begin(name, &[&READERS, &PATH_SPANS]).set("weft.path", path).waiting_as(Waiter::Reader, path)
     }
 
-    /// Sets one of the `weft.` attributes that `Trace::begin` lists. Never give it a query, a URL or a user.
+    /// Sets one of the `weft.` attributes listed in `Trace::begin`. Never pass a query string, URL or user name.
     pub fn set(self, attribute: &'static str, value: impl Display) -> Self {
         self.record(attribute, display(value))
     }
 
-    /// The same for a number.
+    /// Like [`Self::set`], for a numeric value.
     pub fn set_number(self, attribute: &'static str, value: u64) -> Self {
         self.record(attribute, value.cast_signed())
     }
 
-    /// It began so long ago.
+    /// Backdates the span's start by `elapsed`.
     pub fn took(self, elapsed: Duration) -> Self {
         self.record(fields::EARLIER, i64::try_from(elapsed.as_micros()).unwrap_or(0))
     }
 
-    /// It has failed, unless [`Self::outcome`] says otherwise later.
+    /// Marks the span as failed. A later [`Self::outcome`] overrides this.
     pub fn fail(self, error: impl Display) -> Self {
         self.outcome(&Err::<(), _>(error))
     }
 
-    /// Takes its status from a result.
+    /// Sets the span's status from a result.
     pub fn outcome<T>(self, result: &Result<T, impl Display>) -> Self {
         self.change(|open| open.error = result.as_ref().err().map(ToString::to_string))
     }
 
-    /// It has not failed after all.
+    /// Clears an earlier failure.
     pub fn succeed(self) -> Self {
         self.change(|open| open.error = None)
     }
 
-    /// Its key, if it is recorded.
+    /// Returns the span's key, if it is recorded.
     pub(crate) fn key(&self) -> Option<SpanKey> {
         self.0.as_ref().map(|open| open.key)
     }
 
-    /// Under a key that others can work out.
+    /// Sets a key that other nodes can derive.
     pub(crate) fn keyed(self, key: SpanKey) -> Self {
         self.change(|open| open.key = key)
     }
@@ -154,13 +154,13 @@ impl TraceSpan {
         self.set_number("weft.epoch", epoch)
     }
 
-    /// Names its session, and links to the request that opened that.
+    /// Sets the session attributes, and links to the request that opened the session.
     pub(crate) fn session(self, kind: &str, id: &str) -> Self {
         let linked = self.change(|open| open.caller = context::take_caller_of(id).or(open.caller.take()));
         linked.set("weft.session.kind", kind).set("weft.session.id", id)
     }
 
-    /// While it is open, it is the parent of what is done [on behalf of](Self::on_behalf_of) such waiters.
+    /// While this span is open, makes it the parent of work done [on behalf of](Self::on_behalf_of) such waiters.
     pub(crate) fn waiting_as(self, waiter: Waiter, path: &PathName) -> Self {
         self.change(|open| {
             let is_first = *WAITING.lock().entry((waiter, path.clone())).or_insert(open.key) == open.key;
@@ -200,12 +200,12 @@ impl Drop for OpenSpan {
 }
 
 impl FirstFrame {
-    /// The wait begins now.
+    /// Starts timing the wait.
     pub(crate) fn after(parent: SpanKey) -> Self {
         Self { parent, since: Instant::now() }
     }
 
-    /// The frame has come.
+    /// Records the span now that the frame has arrived.
     #[cold]
     pub(crate) fn finish(self, name: &'static str, path: &PathName) {
         Trace::Path(path).span(name).child_of(self.parent).took(self.since.elapsed());
