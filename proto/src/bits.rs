@@ -1,6 +1,6 @@
-//! A reader of bits, as the parameter sets of video codecs are written (ITU-T H.264 section 7.2, 9.1).
+//! A bit reader for the parameter sets of video codecs (ITU-T H.264 sections 7.2 and 9.1).
 
-/// The bits ended before the syntax did.
+/// The input ended in the middle of a syntax element.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("bitstream ended early")]
 pub struct EndOfBits;
@@ -18,17 +18,17 @@ impl<'a> BitReader<'a> {
         Self { bytes, bit: 0 }
     }
 
-    /// Bits not yet read.
+    /// Returns the number of unread bits.
     pub const fn remaining(&self) -> usize {
         self.bytes.len() * 8 - self.bit
     }
 
-    /// One bit as a flag.
+    /// Reads one bit as a flag.
     pub fn flag(&mut self) -> Result<bool, EndOfBits> {
         Ok(self.bits(1)? == 1)
     }
 
-    /// Up to 32 bits as an unsigned number.
+    /// Reads up to 32 bits as an unsigned integer.
     pub fn bits(&mut self, count: u32) -> Result<u32, EndOfBits> {
         debug_assert!(count <= 32);
         if self.remaining() < count as usize {
@@ -43,7 +43,7 @@ impl<'a> BitReader<'a> {
         Ok(value as u32)
     }
 
-    /// Passes over `count` bits.
+    /// Skips `count` bits.
     pub fn skip(&mut self, count: usize) -> Result<(), EndOfBits> {
         if self.remaining() < count {
             return Err(EndOfBits);
@@ -52,7 +52,7 @@ impl<'a> BitReader<'a> {
         Ok(())
     }
 
-    /// An unsigned Exp-Golomb number, `ue(v)` (ITU-T H.264 section 9.1).
+    /// Reads an unsigned Exp-Golomb code, `ue(v)` (ITU-T H.264 section 9.1).
     pub fn ue(&mut self) -> Result<u32, EndOfBits> {
         let mut zeros = 0;
         while !self.flag()? {
@@ -64,7 +64,7 @@ impl<'a> BitReader<'a> {
         Ok((1u32 << zeros) - 1 + self.bits(zeros)?)
     }
 
-    /// A signed Exp-Golomb number, `se(v)` (ITU-T H.264 section 9.1.1).
+    /// Reads a signed Exp-Golomb code, `se(v)` (ITU-T H.264 section 9.1.1).
     pub fn se(&mut self) -> Result<i32, EndOfBits> {
         let k = self.ue()? as i64;
         Ok(if k % 2 == 1 { (k + 1) / 2 } else { -(k / 2) } as i32)
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn exp_golomb_reads_the_table_of_the_standard() {
+    fn reads_unsigned_exp_golomb() {
         // 1, 010, 011, 00100, 00101 => 0, 1, 2, 3, 4
         let mut reader = BitReader::new(&[0b1010_0110, 0b0100_0010, 0b1000_0000]);
         let read: Vec<u32> = (0..5).map(|_| reader.ue().unwrap()).collect();
@@ -84,14 +84,14 @@ mod tests {
     }
 
     #[test]
-    fn signed_numbers_alternate() {
+    fn reads_signed_exp_golomb() {
         let mut reader = BitReader::new(&[0b1010_0110, 0b0100_0010, 0b1000_0000]);
         let read: Vec<i32> = (0..5).map(|_| reader.se().unwrap()).collect();
         assert_eq!(read, [0, 1, -1, 2, -2]);
     }
 
     #[test]
-    fn running_out_is_an_error_not_a_panic() {
+    fn truncated_input_is_an_error() {
         let mut reader = BitReader::new(&[0]);
         assert_eq!(reader.ue(), Err(EndOfBits));
         assert_eq!(BitReader::new(&[]).bits(1), Err(EndOfBits));

@@ -7,41 +7,41 @@ use crate::bits::BitReader;
 use crate::limits::PARAMETER_SET_BYTES_MAX;
 use crate::media::AacConfig;
 
-/// Samples per second by index (table 1.18).
+/// Sample rates by `samplingFrequencyIndex` (table 1.18).
 const RATES: [u32; 13] =
     [96_000, 88_200, 64_000, 48_000, 44_100, 32_000, 24_000, 22_050, 16_000, 12_000, 11_025, 8_000, 7_350];
 
-/// AAC LC, the object type nearly everybody uses.
+/// AAC LC, by far the most common object type.
 pub const LOW_COMPLEXITY: u8 = 2;
 const SPECTRAL_BAND_REPLICATION: u8 = 5;
 const PARAMETRIC_STEREO: u8 = 29;
 
-/// What an AudioSpecificConfig says.
+/// A parsed AudioSpecificConfig.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AudioSpecificConfig {
     /// `audioObjectType` of the core: 2 is AAC LC.
     pub object_type: u8,
-    /// Samples per second of the core.
+    /// Sample rate of the core codec.
     pub sample_rate: u32,
-    /// Channels of the core; 0 where only the stream itself says.
+    /// Channel count of the core codec; 0 if it is only signalled in band.
     pub channels: u8,
-    /// Samples per second behind spectral band replication, where that is signalled.
+    /// Output sample rate after spectral band replication, if signalled.
     pub extension_rate: Option<u32>,
-    /// Parametric stereo is signalled: a decoder makes two channels of one.
+    /// Whether parametric stereo is signalled, so that one channel decodes to two.
     pub parametric_stereo: bool,
-    /// Samples of the core in an access unit and channel: 1024, 960, or 512 and 480 for low delay.
+    /// Core samples per channel in an access unit: 1024 or 960, or 512 or 480 for low delay.
     pub frame_samples: u16,
 }
 
 impl AudioSpecificConfig {
-    /// Reads a config. Signalling of SBR and PS is understood in its hierarchical and its backward compatible form.
+    /// Parses a config. Supports both hierarchical and backward compatible signalling of SBR and PS.
     pub fn parse(asc: &[u8]) -> Result<Self, BitstreamError> {
         if asc.len() > PARAMETER_SET_BYTES_MAX {
             return Err(BitstreamError::Bad("AudioSpecificConfig length"));
         }
         let bits = &mut BitReader::new(asc);
         let (mut config, channel_config) = Self::read_head(bits)?;
-        // What follows may be cut or unknown to us; the facts above stand.
+        // The rest may be truncated or unsupported; the fields read so far remain valid.
         let _ = config.read_core(bits, channel_config);
         if config.extension_rate.is_none() {
             let _ = config.read_sync_extension(bits);
@@ -49,14 +49,15 @@ impl AudioSpecificConfig {
         Ok(config)
     }
 
-    /// Reads a config that other syntax follows: of AAC whose channels are not listed, else its end is not to be known.
+    /// Reads a config embedded in other syntax. Only supports AAC without a program config element, because the end
+    /// of other configs cannot be determined.
     pub(super) fn read_exactly(bits: &mut BitReader<'_>) -> Result<Self, BitstreamError> {
         let (mut config, channel_config) = Self::read_head(bits)?;
         if channel_config == 0 || !matches!(config.object_type, 1..=4) {
             return Err(BitstreamError::Bad("audioObjectType"));
         }
         config.read_core(bits, channel_config)?;
-        // GStreamer hands on what ffmpeg's encoder puts behind the core: that there is no SBR.
+        // GStreamer forwards the "no SBR" extension that ffmpeg's encoder appends to the core config.
         let mut ahead = bits.clone();
         if config.read_sync_extension(&mut ahead) == Ok(true) {
             *bits = ahead;
@@ -64,7 +65,7 @@ impl AudioSpecificConfig {
         Ok(config)
     }
 
-    /// The facts up to where codecs differ, and `channelConfiguration`.
+    /// Reads the fields common to all object types, and also returns `channelConfiguration`.
     fn read_head(bits: &mut BitReader<'_>) -> Result<(Self, u8), BitstreamError> {
         let mut object_type = read_object_type(bits)?;
         let sample_rate = read_rate(bits)?;
@@ -86,7 +87,7 @@ impl AudioSpecificConfig {
         Ok((config, channel_config))
     }
 
-    /// `GASpecificConfig` (section 4.4.1): frame length, and channels where they are listed.
+    /// Reads `GASpecificConfig` (section 4.4.1): the frame length, and the channels of a program config element.
     fn read_core(&mut self, bits: &mut BitReader<'_>, channel_config: u8) -> Result<(), BitstreamError> {
         const LOW_DELAY: u8 = 23;
         if !matches!(self.object_type, 1..=4 | 6 | 7 | 17 | 19..=23) {
@@ -117,7 +118,7 @@ impl AudioSpecificConfig {
         Ok(())
     }
 
-    /// SBR and PS signalled behind a config that older decoders understand. Whether there is such a thing; reads to its end.
+    /// Reads the backward compatible SBR and PS extension to its end. Returns whether it is present.
     fn read_sync_extension(&mut self, bits: &mut BitReader<'_>) -> Result<bool, BitstreamError> {
         const SYNC_SBR: u32 = 0x2b7;
         const SYNC_PS: u32 = 0x548;
@@ -136,7 +137,7 @@ impl AudioSpecificConfig {
     }
 }
 
-/// Writes a config of two bytes (five, where the rate is not in the table) without extensions.
+/// Builds a config without extensions: two bytes, or five if the rate is not in the table.
 pub fn build_asc(object_type: u8, sample_rate: u32, channels: u8) -> Option<Bytes> {
     let channel_config = match channels {
         1..=6 => u64::from(channels),
@@ -159,7 +160,7 @@ pub fn build_asc(object_type: u8, sample_rate: u32, channels: u8) -> Option<Byte
     })
 }
 
-/// The facts of a track from its AudioSpecificConfig.
+/// Builds a track's codec configuration from its AudioSpecificConfig.
 pub fn config_from_asc(asc: Bytes) -> Result<AacConfig, BitstreamError> {
     let parsed = AudioSpecificConfig::parse(&asc)?;
     Ok(AacConfig { asc, sample_rate: parsed.sample_rate, channels: parsed.channels })
@@ -182,7 +183,7 @@ fn read_rate(bits: &mut BitReader<'_>) -> Result<u32, BitstreamError> {
     if rate == 0 { Err(BitstreamError::Bad("samplingFrequency")) } else { Ok(rate) }
 }
 
-/// Channels by `channelConfiguration` (table 1.19).
+/// Maps `channelConfiguration` to a channel count (table 1.19).
 fn channels(config: u8) -> Result<u8, BitstreamError> {
     Ok(match config {
         0..=6 => config,
@@ -192,7 +193,7 @@ fn channels(config: u8) -> Result<u8, BitstreamError> {
     })
 }
 
-/// Channels of a `program_config_element` (section 4.4.1.1).
+/// Reads the channel count from a `program_config_element` (section 4.4.1.1).
 fn read_program_channels(bits: &mut BitReader<'_>) -> Result<u8, BitstreamError> {
     bits.skip(4 + 2 + 4)?;
     let (front, side, back) = (bits.bits(4)?, bits.bits(4)?, bits.bits(4)?);
@@ -223,16 +224,16 @@ pub struct Adts {
     pub object_type: u8,
     /// Samples per second.
     pub sample_rate: u32,
-    /// Channels; 0 where only the stream itself says.
+    /// Channel count; 0 if it is only signalled in the payload.
     pub channels: u8,
-    /// Bytes of the header: 7, or 9 with a checksum.
+    /// Header length in bytes: 7, or 9 with a checksum.
     pub header_len: usize,
-    /// Bytes of header and access unit.
+    /// Frame length in bytes, including the header.
     pub frame_len: usize,
 }
 
 impl Adts {
-    /// Reads the header at the beginning of `bytes`. Frames with several access units are refused: nobody sends them.
+    /// Parses the header at the start of `bytes`. Rejects frames with several access units; no encoder sends them.
     pub fn parse(bytes: &[u8]) -> Result<Self, BitstreamError> {
         let head: &[u8; 7] = bytes.first_chunk().ok_or(BitstreamError::Ended)?;
         if head[0] != 0xff || head[1] & 0xf6 != 0xf0 {
@@ -253,7 +254,7 @@ impl Adts {
         })
     }
 
-    /// Writes the header before an access unit of `unit_len` bytes; `None` where ADTS cannot say it.
+    /// Builds the header for an access unit of `unit_len` bytes. Returns `None` if ADTS cannot represent it.
     pub fn build(object_type: u8, sample_rate: u32, channels: u8, unit_len: usize) -> Option<[u8; 7]> {
         let rate = RATES.iter().position(|rate| *rate == sample_rate)? as u8;
         let channels = if channels == 8 { 7 } else { channels };

@@ -1,4 +1,4 @@
-//! Configs as encoders and devices signal them.
+//! Tests with AAC configs from real encoders and devices.
 
 use proptest::prelude::*;
 
@@ -31,15 +31,15 @@ fn ps_in_hierarchical_signalling() {
 }
 
 #[test]
-fn sbr_and_ps_behind_a_plain_config() {
-    // As ffmpeg writes it for AAC LC, 22,050 Hz mono, made to 44,100 Hz stereo.
+fn backward_compatible_sbr_and_ps() {
+    // ffmpeg's config for an AAC LC core at 22,050 Hz mono that decodes to 44,100 Hz stereo.
     let config = asc("138856e5a5 4880".replace(' ', "").as_str());
     assert_eq!((config.sample_rate, config.channels), (22_050, 1));
     assert_eq!((config.extension_rate, config.parametric_stereo), (Some(44_100), true));
 }
 
 #[test]
-fn ffmpeg_appends_an_extension_that_says_nothing() {
+fn ffmpeg_extension_without_sbr() {
     let config = asc("119056e500");
     assert_eq!((config.sample_rate, config.channels, config.extension_rate), (48_000, 2, None));
 }
@@ -52,7 +52,7 @@ fn channels_listed_in_the_config() {
 }
 
 #[test]
-fn adts_of_ffmpeg() {
+fn ffmpeg_adts_header_round_trips() {
     let adts = Adts::parse(&hex("fff14c8024fffcde")).unwrap();
     assert_eq!((adts.object_type, adts.sample_rate, adts.channels), (2, 48_000, 2));
     assert_eq!((adts.header_len, adts.frame_len), (7, 295));

@@ -1,29 +1,28 @@
-//! Closed captions that stand in the picture (ANSI/CTA-708, carried as ATSC A/53 part 4 says). Whether there are any, not what
-//! they say.
+//! Detects closed captions embedded in video (ANSI/CTA-708, carried per ATSC A/53 part 4). Does not decode them.
 
 use super::nal::{RbspBytes, sei_number, trimmed};
 use super::{h264, h265};
 use crate::media::{Codec, Unit};
 
-/// Which captions a picture has.
+/// The kinds of captions present in a frame.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Captions {
     /// Line 21 of the first field: CC1.
     pub first: bool,
-    /// Line 21 of the second field: CC3. Padding does not count, which encoders write there beside CC1.
+    /// Line 21 of the second field: CC3. Ignores the padding that encoders write there alongside CC1.
     pub second: bool,
-    /// Digital ones (CTA-708).
+    /// Digital captions (CTA-708).
     pub digital: bool,
 }
 
 /// Payload type `user_data_registered_itu_t_t35` (ITU-T H.264 section D.1.6).
 const REGISTERED: usize = 4;
 
-/// Country and provider of ATSC, "GA94", and the type of caption data.
+/// ATSC's country and provider codes, "GA94", and the type code for caption data.
 const ATSC_CAPTIONS: [u8; 8] = [0xb5, 0, 0x31, b'G', b'A', b'9', b'4', 3];
 
 impl Captions {
-    /// Those of a picture's unit.
+    /// Detects the captions in a video unit.
     pub fn of(codec: &Codec, unit: &Unit) -> Self {
         let head = match codec {
             Codec::H264(_) => 1,
@@ -45,7 +44,7 @@ impl Captions {
         found
     }
 
-    /// Both together.
+    /// Returns the union of both sets.
     pub const fn and(self, other: Self) -> Self {
         Self {
             first: self.first || other.first,
@@ -54,7 +53,7 @@ impl Captions {
         }
     }
 
-    /// Reads supplemental enhancement information; `body` is what follows the NAL header.
+    /// Scans an SEI NAL unit. `body` excludes the NAL header.
     fn read(body: &[u8]) -> Self {
         let mut found = Self::default();
         let mut bytes = RbspBytes::new(trimmed(body));
@@ -74,7 +73,7 @@ impl Captions {
 
     fn read_registered(message: impl Iterator<Item = u8>) -> Self {
         const VALID: u8 = 4;
-        /// A character of nothing, with its parity bit.
+        /// Two null characters with their parity bits.
         const PADDING: [u8; 2] = [0x80, 0x80];
         let message: Vec<u8> = message.collect();
         let Some([flags, _, triples @ ..]) = message.strip_prefix(&ATSC_CAPTIONS) else { return Self::default() };
@@ -113,18 +112,18 @@ mod tests {
         }
     }
 
-    /// The message with these triples behind another one, which has a byte of emulation prevention.
+    /// Builds an SEI body: an unrelated message with an emulation prevention byte, then these caption triples.
     fn message(triples: &[[u8; 3]]) -> Vec<u8> {
         let data = [&ATSC_CAPTIONS[..], &[0x40 | triples.len() as u8, 0xff], &triples.concat(), &[0xff]].concat();
         [&[1, 4, 0, 0, 3, 0, 7, 4, data.len() as u8][..], &data, &[0x80]].concat()
     }
 
     #[test]
-    fn captions_are_found_by_their_channels() {
+    fn detects_each_caption_channel() {
         let h264 = Codec::H264(H264Config::default());
         let of = |triples: &[[u8; 3]]| Captions::of(&h264, &unit(&[&[6][..], &message(triples)].concat()));
         let none = Captions::default();
-        // Encoders fill both fields, and the digital channel with triples that are not valid.
+        // Encoders pad both fields, and fill the digital channel with triples marked invalid.
         assert_eq!(of(&[[0xfc, 0x80, 0x80], [0xfd, 0x80, 0x80], [0xfa, 0, 0]]), Captions { first: true, ..none });
         assert_eq!(of(&[[0xfd, 0x94, 0x2c]]), Captions { second: true, ..none });
         assert_eq!(of(&[[0xff, 2, 0x21]]), Captions { digital: true, ..none });
@@ -132,11 +131,11 @@ mod tests {
         let h265 = Codec::H265(H265Config::default());
         let nal = [&[0x4e, 1][..], &message(&[[0xfc, 0x94, 0x20]])].concat();
         assert!(Captions::of(&h265, &unit(&nal)).first);
-        assert_eq!(Captions::of(&h264, &unit(&nal)), none, "no such type there");
+        assert_eq!(Captions::of(&h264, &unit(&nal)), none, "not an SEI type in H.264");
     }
 
     #[test]
-    fn what_is_cut_short_has_no_captions() {
+    fn truncated_sei_has_no_captions() {
         let whole = [&[6][..], &message(&[[0xfc, 0x94, 0x20]])].concat();
         for length in 0..whole.len() - 2 {
             let found = Captions::of(&Codec::H264(H264Config::default()), &unit(&whole[..length]));

@@ -1,12 +1,12 @@
-//! How a picture is to be shown: the head of the video usability information, which H.264 and H.265 have alike.
+//! Display properties from the first part of the VUI, which is the same in H.264 and H.265.
 
 use super::{BitstreamError, skip_ue};
 use crate::bits::BitReader;
 
-/// The dynamic range of a picture, by its transfer characteristics (ITU-T H.273 table 3).
+/// The dynamic range of video, derived from its transfer characteristics (ITU-T H.273 table 3).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DynamicRange {
-    /// Standard, or not said.
+    /// Standard, or unspecified.
     #[default]
     Standard,
     /// Perceptual quantisation: HDR10, Dolby Vision.
@@ -16,7 +16,7 @@ pub enum DynamicRange {
 }
 
 impl DynamicRange {
-    /// Of `transfer_characteristics`.
+    /// Maps `transfer_characteristics` to a dynamic range.
     pub const fn of_transfer(characteristics: u32) -> Self {
         match characteristics {
             16 => Self::Pq,
@@ -26,7 +26,7 @@ impl DynamicRange {
     }
 }
 
-/// Aspect ratio, overscan, colours and chroma location (ITU-T H.264 section E.1.1, H.265 section E.2.1).
+/// Reads the aspect ratio, overscan, colour and chroma location fields (ITU-T H.264 section E.1.1, H.265 E.2.1).
 pub(super) fn read_range(bits: &mut BitReader<'_>) -> Result<DynamicRange, BitstreamError> {
     const EXTENDED_SAR: u32 = 255;
     let mut range = DynamicRange::default();

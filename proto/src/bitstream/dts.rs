@@ -1,4 +1,4 @@
-//! Decoding times for streams that carry presentation times only.
+//! DTS estimation for streams that carry only a PTS.
 
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -8,14 +8,13 @@ use crate::media::Codec;
 
 /// Derives decoding times for streams that carry only presentation times (RTP).
 ///
-/// With a reorder depth of n, at most n of the frames decoded before a frame are shown after it. So when a frame is
-/// decoded, the one with the (n + 1)-th highest presentation time so far is shown: that is its decoding time. The depth
-/// comes from the sequence parameter set; a frame that needs more raises it. Where the set does not say, the depth
-/// starts at 0, and a decoding time does not follow a leap of the presentation time at once, because frames in between
-/// may be about to come.
+/// With a reorder depth of n, at most n of the frames decoded before a frame are shown after it. A frame's DTS is
+/// therefore the (n + 1)-th highest PTS so far. The depth comes from the SPS and grows if a frame needs more. If the
+/// SPS does not specify it, the depth starts at 0 and the DTS does not immediately follow a forward jump of the PTS,
+/// because the skipped frames may still arrive.
 ///
-/// A result is never after `pts`. It never decreases, but where `pts` itself goes back behind what was already given:
-/// by more than ten seconds or sixteen frames (a restart), or by an order that differs from what the set announced.
+/// The DTS never exceeds `pts`. It only decreases if `pts` falls below an earlier DTS: after a restart (a step back
+/// of more than ten seconds or sixteen frames), or when frames are reordered more than the SPS declared.
 #[derive(Clone, Debug)]
 pub struct DtsEstimator {
     depth: ReorderDepth,
@@ -29,9 +28,9 @@ pub struct DtsEstimator {
 #[derive(Clone, Copy, Debug)]
 struct ReorderDepth {
     frames: usize,
-    /// The stream says so; else it is a guess that grows.
+    /// Whether the SPS declares the depth. Otherwise it is an estimate that can grow.
     certain: bool,
-    /// Ticks of a frame, as far as is known.
+    /// Estimated frame duration in ticks.
     step: i64,
 }
 
@@ -39,30 +38,30 @@ struct ReorderDepth {
 struct LastTimestamps {
     pts: i64,
     dts: i64,
-    /// From the presentation time before to this one.
+    /// The difference between this PTS and the previous one.
     leap: i64,
 }
 
-/// Frames of the deepest reordering that H.264 and H.265 allow.
+/// The maximum reorder depth of H.264 and H.265, in frames.
 const DEPTH_MAX: usize = 16;
 
-/// Ticks of a second: streams without decoding times come over RTP, where video counts at 90 kHz (RFC 3551 section 5).
+/// Ticks per second. Streams without a DTS arrive over RTP, where video uses a 90 kHz clock (RFC 3551 section 5).
 const SECOND: i64 = 90_000;
 
-/// A leap of more than this is a new beginning.
+/// A larger PTS jump counts as a restart.
 const JUMP: i64 = 10 * SECOND;
 
-/// Ticks of a frame where nothing says more: a sixtieth of a second, the shortest that is usual.
+/// The default frame duration in ticks: 1/60 s, the shortest in common use.
 const STEP: i64 = SECOND / 60;
 
 impl DtsEstimator {
-    /// Starts with what the codec knows already.
+    /// Creates an estimator from the codec's current parameter sets.
     pub fn new(codec: &Codec) -> Self {
         let sps = sps_of(codec).cloned().unwrap_or_default();
         Self { depth: ReorderDepth::of(codec), highest: SmallVec::new(), last: None, sps }
     }
 
-    /// The decoding time of the next unit, in decoding order. `codec` is the codec as it is with this unit.
+    /// Returns the DTS of the next unit in decoding order. `codec` must include any changes that this unit brings.
     pub fn dts(&mut self, pts: i64, random_access: bool, codec: &Codec) -> i64 {
         if !matches!(codec, Codec::H264(_) | Codec::H265(_)) {
             return pts;
@@ -80,7 +79,7 @@ impl DtsEstimator {
         dts
     }
 
-    /// Takes up a changed SPS. A guess that has grown is kept where the new one is silent too.
+    /// Applies a changed SPS. Keeps the estimated depth if the new SPS does not declare one.
     fn follow(&mut self, codec: &Codec) {
         if let Some(sps) = sps_of(codec).filter(|sps| **sps != self.sps) {
             self.sps = sps.clone();
@@ -95,7 +94,7 @@ impl DtsEstimator {
         self.last = None;
     }
 
-    /// Frames so far that are shown after `pts`.
+    /// Counts the frames seen so far that are shown after `pts`.
     fn later_than(&self, pts: i64) -> usize {
         self.highest.partition_point(|high| *high > pts)
     }
@@ -113,14 +112,14 @@ impl DtsEstimator {
         let step_on = last.dts.saturating_add(self.depth.step);
         let dts = match self.highest.get(self.depth.frames) {
             Some(shown) if !leaps && !grown => *shown,
-            // Too few frames yet, or a leap: one step, but not beyond what is shown.
+            // Too few frames so far, or a jump: advance one frame, but not past the frame being shown.
             Some(shown) => step_on.min(*shown),
             None => step_on.min(self.highest.last().copied().unwrap_or(pts)),
         };
         dts.max(last.dts)
     }
 
-    /// Whether `pts` leaves out frames that may be yet to come. Two leaps in a row have left nothing out.
+    /// Whether `pts` skips frames that may still arrive. Two forward steps in a row update the frame duration instead.
     fn leaps(&mut self, pts: i64, last: LastTimestamps) -> bool {
         let leap = pts.saturating_sub(last.pts);
         if leap > 0 && last.leap > 0 {
@@ -151,7 +150,7 @@ impl ReorderDepth {
     }
 }
 
-/// Ticks of a frame, where the rate is one that a video can have: 1 to 240 frames per second.
+/// Returns the frame duration in ticks if the rate is plausible: 1 to 240 frames per second.
 fn step_of(rate: FrameRate) -> Option<i64> {
     let step = i64::from(rate.den) * SECOND / i64::from(rate.num);
     (SECOND / 240..=SECOND).contains(&step).then_some(step)

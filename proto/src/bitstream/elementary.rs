@@ -1,33 +1,33 @@
-//! One elementary stream out of a container on its way in: access units to units.
+//! Converts the access units of a demuxed elementary stream into units.
 
 use super::samples::{SampleClock, rates, samples_of};
 use super::{DtsEstimator, Inspector};
 use crate::media::{Codec, Payload, Track, TrackId, Unit};
 use crate::time::ClockRate;
 
-/// Makes units of the access units of one stream, as a container stamps them.
+/// Converts one stream's access units and container timestamps into units.
 #[derive(Clone, Debug)]
 pub struct ElementaryStream {
     inspector: Inspector,
     clock_rate: ClockRate,
     samples: Option<SampleClock>,
-    /// The container does not say when to decode.
+    /// Created if the container provides no DTS.
     estimated: Option<DtsEstimator>,
 }
 
-/// A unit, and the codec where its parameters change with it.
+/// A unit, with the new codec parameters if it changes them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ElementaryUnit {
-    /// The unit, in the time of whoever sent it.
+    /// The unit, with timestamps on the sender's timeline.
     pub unit: Unit,
-    /// The track's codec, where it is not what it was.
+    /// The track's codec, if it changed.
     pub codec: Option<Codec>,
-    /// The clock of the unit's times.
+    /// The clock rate of the unit's timestamps.
     pub clock_rate: ClockRate,
 }
 
 impl ElementaryStream {
-    /// Begins with what the container says of the codec.
+    /// Creates a stream with the codec that the container declares.
     pub fn new(codec: Codec) -> Self {
         let (clock_rate, samples) = rates(&codec);
         Self { inspector: Inspector::new(codec), clock_rate, samples: samples.map(SampleClock::new), estimated: None }
@@ -38,19 +38,19 @@ impl ElementaryStream {
         self.inspector.codec()
     }
 
-    /// The track, once all is known that a reader must know.
+    /// Returns the track once all its codec parameters are known.
     pub fn track(&self) -> Option<Track> {
         let codec = self.inspector.codec();
         codec.has_parameters().then(|| Track { codec: codec.clone(), clock_rate: self.clock_rate })
     }
 
-    /// The clock of the units' times.
+    /// The clock rate of the units' timestamps.
     pub const fn clock_rate(&self) -> ClockRate {
         self.clock_rate
     }
 
-    /// Takes an access unit whose times are ticks of `rate`. Without a decoding time it is found out. `None`: nothing is
-    /// left of it, or it is unusable.
+    /// Processes an access unit whose timestamps are in ticks of `rate`, and estimates a missing DTS. Returns `None`
+    /// if the unit is unusable, or empty after cleaning.
     pub fn take(
         &mut self,
         track: TrackId,
@@ -61,7 +61,7 @@ impl ElementaryStream {
         let inspected = self.inspector.inspect(payload)?;
         let codec = inspected.codec_changed.then(|| self.inspector.codec().clone());
         let (pts, dts) = match &mut self.samples {
-            // What counts in samples is not rounded again.
+            // Timestamps that already count samples need no correction.
             Some(_) if rate == self.clock_rate => (pts, pts),
             Some(clock) => {
                 let samples = samples_of(self.inspector.codec(), &inspected.payload);
@@ -104,7 +104,7 @@ mod tests {
     use crate::media::H264Config;
 
     #[test]
-    fn pictures_are_known_with_their_parameter_sets() {
+    fn video_track_needs_parameter_sets() {
         let mut stream = ElementaryStream::new(Codec::H264(H264Config::default()));
         assert_eq!(stream.track(), None);
         let sets = crate::bitstream::h264::parse_avcc(&hex(AVCC)).unwrap().config;
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn sound_keeps_to_its_samples() {
+    fn audio_timestamps_are_sample_accurate() {
         let asc = build_asc(2, 44_100, 2).unwrap();
         let mut stream = ElementaryStream::new(Codec::Aac(config_from_asc(asc).unwrap()));
         for frame in 0..1_000 {

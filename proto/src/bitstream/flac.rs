@@ -6,16 +6,16 @@ use super::BitstreamError;
 use crate::bits::BitReader;
 use crate::media::FlacConfig;
 
-/// Bytes of STREAMINFO without its block header (section 8.2).
+/// Length of STREAMINFO in bytes, without its block header (section 8.2).
 pub const STREAM_INFO_BYTES: usize = 34;
 
-/// What a file begins with (section 7), before its metadata blocks.
+/// The signature that precedes a file's metadata blocks (section 7).
 pub const MARKER: [u8; 4] = *b"fLaC";
 
-/// Bytes of a metadata block's header: a flag and type, and a length of three bytes (section 8.1).
+/// Length of a metadata block header: one byte of flag and type, and a three-byte length (section 8.1).
 const BLOCK_HEADER_BYTES: usize = 4;
 
-/// The facts of a track from the body of its STREAMINFO block (section 8.2).
+/// Builds a track's codec configuration from the body of its STREAMINFO block (section 8.2).
 pub fn config_from_stream_info(stream_info: &Bytes) -> Result<FlacConfig, BitstreamError> {
     if stream_info.len() < STREAM_INFO_BYTES {
         return Err(BitstreamError::Ended);
@@ -36,8 +36,8 @@ pub fn config_from_stream_info(stream_info: &Bytes) -> Result<FlacConfig, Bitstr
     Ok(FlacConfig { stream_info, sample_rate, channels, bit_depth })
 }
 
-/// Reads what stands before the frames of a stream: the marker and STREAMINFO, or STREAMINFO alone, with or without its
-/// block header. Other metadata is passed over.
+/// Parses a stream header: the marker and STREAMINFO, or STREAMINFO alone with or without its block header. Other
+/// metadata is ignored.
 pub fn parse_header(header: &Bytes) -> Result<FlacConfig, BitstreamError> {
     if header.len() == STREAM_INFO_BYTES {
         return config_from_stream_info(header);
@@ -55,21 +55,21 @@ pub fn parse_header(header: &Bytes) -> Result<FlacConfig, BitstreamError> {
 pub fn build_header(config: &FlacConfig) -> Bytes {
     let mut header = BytesMut::with_capacity(MARKER.len() + BLOCK_HEADER_BYTES + STREAM_INFO_BYTES);
     header.put_slice(&MARKER);
-    // The highest bit says that no other block follows.
+    // The high bit marks the last metadata block.
     header.put_slice(&[0x80, 0, 0, STREAM_INFO_BYTES as u8]);
     header.put_slice(&config.stream_info);
     header.freeze()
 }
 
-/// Bytes of a frame that [`frame_samples`] wants to see: the longest header.
+/// Number of bytes that [`frame_samples`] needs: the maximum header length.
 pub const HEAD: usize = 16;
 
-/// Samples of a frame and channel, from its header (section 9.1); `None` where that is broken.
+/// Reads the samples per channel from a frame header (section 9.1). Returns `None` if it is malformed.
 pub fn frame_samples(head: &[u8]) -> Option<u32> {
     if head.len() < 5 || head[0] != 0xff || head[1] & 0xfe != 0xf8 {
         return None;
     }
-    // The coded number between the fixed head and the block size is as long as its first byte says (section 9.1.5).
+    // The block size follows a coded number, whose first byte gives its length (section 9.1.5).
     let number_bytes = match head[4].leading_ones() {
         0 => 1,
         ones @ 2..=7 => ones as usize,
@@ -97,7 +97,7 @@ mod tests {
     const STREAM_INFO: &str = "1200120000000a0000230ac442f000000000000000000000000000000000000000000000";
 
     #[test]
-    fn stream_info_tells_rate_channels_and_depth() {
+    fn parses_stream_info() {
         let config = config_from_stream_info(&hex(STREAM_INFO).slice(..34)).unwrap();
         assert_eq!((config.sample_rate, config.channels, config.bit_depth), (44_100, 2, 16));
         assert_eq!(parse_header(&build_header(&config)).unwrap(), config);
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_and_foreign_headers_are_refused() {
+    fn truncated_or_wrong_header_is_rejected() {
         let config = config_from_stream_info(&hex(STREAM_INFO).slice(..34)).unwrap();
         let header = build_header(&config);
         for len in (0..header.len()).filter(|len| *len != 34) {
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn block_sizes_of_the_table() {
+    fn decodes_block_size_codes() {
         let frame = |code: u8, more: &[u8]| [&[0xff, 0xf8, code << 4 | 9, 0x18, 0x00][..], more].concat();
         assert_eq!(frame_samples(&frame(1, &[0])), Some(192));
         assert_eq!(frame_samples(&frame(5, &[0])), Some(4608));

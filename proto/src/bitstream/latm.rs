@@ -1,6 +1,6 @@
-//! LATM (ISO/IEC 14496-3 section 1.7.3): AAC access units out of `AudioMuxElement`s.
+//! LATM (ISO/IEC 14496-3 section 1.7.3): extracts AAC access units from `AudioMuxElement`s.
 //!
-//! One program of one layer, as everybody sends it; more than one access unit in an element is understood.
+//! Supports one program with one layer, the only form used in practice, and several access units per element.
 
 use bytes::Bytes;
 
@@ -10,10 +10,10 @@ use crate::bits::BitReader;
 use crate::limits::PARAMETER_SET_BYTES_MAX;
 use crate::media::{AacConfig, OpaqueConfig};
 
-/// What a `StreamMuxConfig` says (table 1.42).
+/// A parsed `StreamMuxConfig` (table 1.42).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StreamMuxConfig {
-    /// The AAC inside.
+    /// The embedded AAC configuration.
     pub aac: AacConfig,
     /// Access units in an element, 1 to 64.
     pub access_units: u8,
@@ -22,15 +22,15 @@ pub struct StreamMuxConfig {
 }
 
 impl StreamMuxConfig {
-    /// Reads a configuration that stands alone, as the `config` of an SDP.
+    /// Parses a standalone configuration, such as the `config` parameter in SDP.
     ///
     /// # Errors
-    /// When it ends early, or describes what we have no use for: several programs or layers, other codecs than AAC.
+    /// Fails if it is truncated or unsupported: several programs or layers, or a codec other than AAC.
     pub fn parse(bytes: &[u8]) -> Result<Self, BitstreamError> {
         Self::read(&mut BitReader::new(bytes), true)
     }
 
-    /// `alone`: nothing follows. GStreamer leaves out what then stands behind the `AudioSpecificConfig`.
+    /// `alone` means that no data follows. GStreamer then omits the fields after the `AudioSpecificConfig`.
     fn read(bits: &mut BitReader<'_>, alone: bool) -> Result<Self, BitstreamError> {
         let version = bits.bits(1)?;
         if version == 1 {
@@ -55,7 +55,7 @@ impl StreamMuxConfig {
         if alone && bits.remaining() < TAIL_BITS {
             return Ok(Self { aac, access_units, other_data_bits: 0 });
         }
-        // frameLengthType: only elements that say their length are in use. Then latmBufferFullness.
+        // frameLengthType: only variable-length frames are used in practice. latmBufferFullness follows.
         if bits.bits(3)? != 0 {
             return Err(BitstreamError::Bad("frameLengthType"));
         }
@@ -75,12 +75,12 @@ impl StreamMuxConfig {
 /// `frameLengthType`, `latmBufferFullness`, `otherDataPresent` and `crcCheckPresent`.
 const TAIL_BITS: usize = 3 + 8 + 1 + 1;
 
-/// Takes the access units out of an `AudioMuxElement` (table 1.41).
+/// Extracts the access units from an `AudioMuxElement` (table 1.41).
 ///
-/// With `in_band` (`muxConfigPresent`) the element may bring a configuration, which replaces `config`.
+/// With `in_band` (`muxConfigPresent`) the element may contain a configuration, which replaces `config`.
 ///
 /// # Errors
-/// When the element is cut, or there is no configuration for it.
+/// Fails if the element is truncated or no configuration is known.
 pub fn access_units(
     config: &mut Option<StreamMuxConfig>,
     in_band: bool,
@@ -107,16 +107,16 @@ pub fn access_units(
     Ok(units)
 }
 
-/// The name of tracks that come so (RFC 6416).
+/// The codec label of LATM tracks (RFC 6416).
 pub const LABEL: &str = "MPEG-4 Audio LATM";
 
-/// Whether the stream itself brings its configuration (`cpresent`); it does where nothing is said.
+/// Whether the configuration is sent in band (`cpresent`), which is the default.
 pub fn is_configured_in_band(opaque: &OpaqueConfig) -> bool {
     opaque.label == LABEL && opaque.parameter("cpresent") != Some("0")
 }
 
-/// The configuration that stands in an `AudioMuxElement`, as bytes of its own. Only an element that is whole and nothing
-/// else is believed: a fragment of one may look like anything.
+/// Extracts the configuration from an `AudioMuxElement` into a byte-aligned buffer. Requires exactly one complete
+/// element, because a fragment could be mistaken for a configuration.
 pub fn in_band(element: &Bytes) -> Option<Bytes> {
     let mut bits = BitReader::new(element);
     if bits.flag().ok()? {
@@ -133,7 +133,7 @@ pub fn in_band(element: &Bytes) -> Option<Bytes> {
     (rest < 8).then_some(config)
 }
 
-/// A payload: shared where it begins with a byte, else shifted.
+/// Reads a payload, without copying if it is byte-aligned.
 fn read_payload(bits: &mut BitReader<'_>, element: &Bytes, length: usize) -> Result<Bytes, BitstreamError> {
     let left = bits.remaining();
     if left.is_multiple_of(8) {
@@ -144,7 +144,7 @@ fn read_payload(bits: &mut BitReader<'_>, element: &Bytes, length: usize) -> Res
     shifted(bits, length * 8)
 }
 
-/// Bits as bytes of their own, zeros behind the last. There are so many, or nothing is read.
+/// Copies `count` bits into a byte-aligned, zero-padded buffer. Reads nothing if fewer remain.
 fn shifted(bits: &mut BitReader<'_>, count: usize) -> Result<Bytes, BitstreamError> {
     if bits.remaining() < count {
         return Err(BitstreamError::Ended);
@@ -167,20 +167,20 @@ fn read_bits(bits: &mut BitReader<'_>, count: usize) -> Result<Bytes, BitstreamE
     shifted(bits, count)
 }
 
-/// Version 0 does not say how long the `AudioSpecificConfig` is: it must be understood to the end.
+/// Measures the `AudioSpecificConfig` by parsing it, because version 0 has no length field.
 fn core_bits(bits: &BitReader<'_>) -> Result<usize, BitstreamError> {
     let mut ahead = bits.clone();
     AudioSpecificConfig::read_exactly(&mut ahead)?;
     Ok(bits.remaining() - ahead.remaining())
 }
 
-/// `LatmGetValue` (table 1.43): how many bytes follow less one, then the bytes.
+/// Reads a `LatmGetValue` (table 1.43): the byte count minus one, then the bytes.
 fn read_value(bits: &mut BitReader<'_>) -> Result<u32, BitstreamError> {
     let bytes = bits.bits(2)? + 1;
     Ok(bits.bits(bytes * 8)?)
 }
 
-/// `otherDataLenBits` of version 0: bytes, each with a flag before it whether another follows.
+/// Reads `otherDataLenBits` of version 0: a sequence of bytes, each preceded by a continuation flag.
 fn read_other_length(bits: &mut BitReader<'_>) -> Result<u32, BitstreamError> {
     const BYTES_MAX: u32 = 3;
     let mut length = 0;
@@ -199,19 +199,19 @@ mod tests {
     use super::*;
     use crate::bitstream::testdata::hex;
 
-    /// What ffmpeg 5.1 writes for AAC LC of one channel at 44,100 Hz.
+    /// ffmpeg 5.1's configuration for mono AAC LC at 44,100 Hz.
     const FFMPEG: &str = "400024103fc0";
 
     #[test]
-    fn the_configuration_of_ffmpeg_holds_the_one_of_aac() {
+    fn parses_ffmpeg_config() {
         let config = StreamMuxConfig::parse(&hex(FFMPEG)).unwrap();
         assert_eq!((config.aac.sample_rate, config.aac.channels, config.access_units), (44_100, 1, 1));
         assert_eq!(config.aac.asc[..], [0x12, 0x08]);
     }
 
     #[test]
-    fn the_configuration_of_gstreamer_ends_with_the_one_of_aac() {
-        // What rtpmp4apay makes of ffmpeg's 1188 56e500: AAC LC of one channel at 48,000 Hz, and no SBR.
+    fn parses_truncated_gstreamer_config() {
+        // rtpmp4apay's output for ffmpeg's 1188 56e500: mono AAC LC at 48,000 Hz, without SBR.
         let config = StreamMuxConfig::parse(&hex("40002310adca00")).unwrap();
         assert_eq!((config.aac.sample_rate, config.aac.channels, config.access_units), (48_000, 1, 1));
         assert_eq!(config.aac.asc[..2], [0x11, 0x88]);
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn elements_hold_as_many_access_units_as_the_configuration_says() {
+    fn element_with_several_access_units() {
         // numSubFrames 1.
         let config = StreamMuxConfig::parse(&hex("410024103fc0")).unwrap();
         let units = access_units(&mut Some(config), false, &Bytes::from_static(&[2, 7, 8, 1, 9])).unwrap();
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn long_access_units_have_their_length_in_steps() {
+    fn long_access_unit_has_multibyte_length() {
         let element = Bytes::from([&[255, 1][..], &[5; 256]].concat());
         let config = StreamMuxConfig::parse(&hex(FFMPEG)).unwrap();
         let units = access_units(&mut Some(config.clone()), false, &element).unwrap();
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_configuration_in_the_element_holds_until_the_next() {
+    fn in_band_config_applies_to_later_elements() {
         // useSameStreamMux 0, the 44 bits of the configuration, one byte of length, two of payload.
         let same = u128::from_str_radix(FFMPEG, 16).unwrap() >> 4;
         let bits = (same << 24 | 0x02_aa_bb) << (128 - 1 - 44 - 24);
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_configuration_is_found_in_whole_elements_only() {
+    fn in_band_config_needs_complete_element() {
         let same = u128::from_str_radix(FFMPEG, 16).unwrap() >> 4;
         let bits = (same << 24 | 0x02_aa_bb) << (128 - 1 - 44 - 24);
         let element = Bytes::copy_from_slice(&bits.to_be_bytes()[..9]);
@@ -266,14 +266,14 @@ mod tests {
     }
 
     #[test]
-    fn version_1_says_how_long_its_configuration_is() {
-        // audioMuxVersion 1, taraBufferFullness 0, one of everything, 16 bits of configuration.
+    fn version_1_has_explicit_config_length() {
+        // audioMuxVersion 1, taraBufferFullness 0, one subframe, program and layer, and a 16-bit configuration.
         let config = StreamMuxConfig::parse(&hex("80080001012081fe00")).unwrap();
         assert_eq!((&config.aac.asc[..], config.aac.sample_rate), (&[0x12, 0x08][..], 44_100));
     }
 
     #[test]
-    fn what_is_not_one_program_of_one_layer_is_refused() {
+    fn unsupported_configs_are_rejected() {
         for other in ["000024103fc0", "402024103fc0", "400424103fc0", "c00024103fc0", "4000", ""] {
             assert!(StreamMuxConfig::parse(&hex(other)).is_err(), "{other}");
         }

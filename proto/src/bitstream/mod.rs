@@ -1,7 +1,7 @@
-//! What the bytes of a codec say of themselves: parameter sets, random access, decoding order, config records.
+//! Codec bitstream parsing: parameter sets, random access points, decoding order and configuration records.
 //!
-//! One codec a file. [`Inspector`] looks at each unit as it arrives; [`DtsEstimator`] finds decoding times where the
-//! wire has none; [`codec_props`] names what people want to know of a track. No pixel or sample is ever decoded.
+//! Each codec has its own module. [`Inspector`] examines each incoming unit, [`DtsEstimator`] derives a DTS where the
+//! transport has none, and [`codec_props`] describes a track for the API. No pixels or samples are decoded.
 
 pub mod aac;
 pub mod ac3;
@@ -37,11 +37,11 @@ pub use props::{CodecProp, codec_props};
 
 use crate::bits::{BitReader, EndOfBits};
 
-/// Why bytes are not what they claim to be.
+/// An error while parsing a bitstream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum BitstreamError {
-    /// The bytes ended before the syntax did.
+    /// The input ended in the middle of a syntax element.
     #[error("bitstream ended early")]
     Ended,
     /// A value that the standard forbids, or that exceeds our limits.
@@ -71,7 +71,7 @@ impl FrameRate {
     }
 }
 
-/// Passes over `count` Exp-Golomb numbers.
+/// Skips `count` Exp-Golomb codes.
 fn skip_ue(bits: &mut BitReader<'_>, count: u32) -> Result<(), EndOfBits> {
     (0..count).try_for_each(|_| bits.ue().map(drop))
 }

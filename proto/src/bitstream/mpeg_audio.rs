@@ -3,17 +3,17 @@
 use super::BitstreamError;
 use crate::media::MpegAudioConfig;
 
-/// Bytes of a frame header.
+/// Length of a frame header in bytes.
 pub const HEADER: usize = 4;
 
-/// What a frame header says.
+/// A parsed frame header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MpegAudioFrameHeader {
     /// Rate, channels and layer.
     pub config: MpegAudioConfig,
-    /// Samples in the frame and channel.
+    /// Samples per channel in the frame.
     pub samples: u16,
-    /// Bytes of the frame, header included; `None` for the free format, which does not say.
+    /// Frame length in bytes, including the header; `None` for the free format, which does not specify it.
     pub len: Option<usize>,
 }
 
@@ -27,13 +27,13 @@ const BITRATES: [[u16; 14]; 5] = [
 ];
 
 impl MpegAudioFrameHeader {
-    /// Reads the header at the beginning of `frame`. MPEG-2.5 (half the rates of MPEG-2) is understood too.
+    /// Parses the header at the start of `frame`. Also supports MPEG-2.5, which halves the MPEG-2 rates.
     pub fn parse(frame: &[u8]) -> Result<Self, BitstreamError> {
         let head: &[u8; HEADER] = frame.first_chunk().ok_or(BitstreamError::Ended)?;
         if head[0] != 0xff || head[1] & 0xe0 != 0xe0 {
             return Err(BitstreamError::Bad("MPEG audio syncword"));
         }
-        // How often the rates of MPEG-1 are halved.
+        // How many times the MPEG-1 rate is halved.
         let halved = match head[1] >> 3 & 3 {
             0 => 2,
             2 => 1,
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_of_real_encoders() {
+    fn parses_real_encoder_headers() {
         assert_eq!(facts([0xff, 0xfd, 0xe0, 0x04]), (44_100, 2, 2, 1152, Some(1253)), "ffmpeg mp2, 384 kbit/s");
         assert_eq!(facts([0xff, 0xfb, 0x54, 0x00]), (48_000, 2, 3, 1152, Some(192)), "lame, 64 kbit/s");
         assert_eq!(facts([0xff, 0xf3, 0x84, 0xc4]), (24_000, 1, 3, 576, Some(192)), "MPEG-2, 64 kbit/s");
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn other_bytes_are_refused() {
+    fn invalid_headers_are_rejected() {
         assert!(MpegAudioFrameHeader::parse(b"ID3\x04").is_err());
         assert!(MpegAudioFrameHeader::parse(&[0xff, 0xfb, 0x5c, 0]).is_err(), "a reserved rate");
         assert!(MpegAudioFrameHeader::parse(&[0xff, 0xfb]).is_err());

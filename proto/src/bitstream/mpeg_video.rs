@@ -1,34 +1,34 @@
-//! MPEG-1 and MPEG-2 video (ISO/IEC 11172-2, ITU-T H.262) and MPEG-4 video (ISO/IEC 14496-2): what headers say.
+//! Header parsing for MPEG-1 and MPEG-2 video (ISO/IEC 11172-2, ITU-T H.262) and MPEG-4 video (ISO/IEC 14496-2).
 
 use super::BitstreamError;
 use crate::bits::BitReader;
 use crate::limits::PARAMETER_SET_BYTES_MAX;
 
-/// Start codes, the byte behind `00 00 01`.
+/// Start code values: the byte after `00 00 01`.
 mod start {
     /// MPEG-1 and MPEG-2.
     pub(super) const PICTURE: u8 = 0x00;
     pub(super) const SEQUENCE: u8 = 0xb3;
     pub(super) const EXTENSION: u8 = 0xb5;
     pub(super) const GROUP: u8 = 0xb8;
-    /// MPEG-4; its group of planes has the number of MPEG-1's sequence.
+    /// MPEG-4. Its group-of-planes code has the same value as MPEG-1's sequence header code.
     pub(super) const LAYERS: core::ops::RangeInclusive<u8> = 0x20..=0x2f;
     pub(super) const GROUP_OF_PLANES: u8 = 0xb3;
     pub(super) const PLANE: u8 = 0xb6;
 }
 
-/// What the headers before the first picture say.
+/// Properties from the headers that precede the first picture.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MpegVideoHeaders {
     /// Width in pixels.
     pub width: u16,
     /// Height in pixels.
     pub height: u16,
-    /// A sequence extension is there: MPEG-2, not MPEG-1. Never set for MPEG-4.
+    /// Whether a sequence extension is present, which distinguishes MPEG-2 from MPEG-1. Never set for MPEG-4.
     pub is_mpeg2: bool,
 }
 
-/// Where start codes are: the byte behind each, and the offset of its first zero.
+/// Yields the value and offset of each start code.
 fn start_codes(bytes: &[u8]) -> impl Iterator<Item = (u8, usize)> {
     bytes.windows(4).enumerate().filter(|(_, four)| four[..3] == [0, 0, 1]).map(|(at, four)| (four[3], at))
 }
@@ -36,7 +36,7 @@ fn start_codes(bytes: &[u8]) -> impl Iterator<Item = (u8, usize)> {
 /// Reads the sequence header and extension of MPEG-1 or MPEG-2 video (H.262 sections 6.2.2.1 and 6.2.2.3).
 ///
 /// # Errors
-/// When there is no sequence header, or no picture in what it describes.
+/// Fails if there is no sequence header, or if the picture size is zero.
 pub fn mpeg12_headers(bytes: &[u8]) -> Result<MpegVideoHeaders, BitstreamError> {
     let bytes = bytes.get(..PARAMETER_SET_BYTES_MAX).unwrap_or(bytes);
     let find =
@@ -56,10 +56,10 @@ pub fn mpeg12_headers(bytes: &[u8]) -> Result<MpegVideoHeaders, BitstreamError> 
     sized(MpegVideoHeaders { width, height, is_mpeg2 })
 }
 
-/// Reads the video object layer of MPEG-4 video (section 6.2.3) of rectangular shape.
+/// Reads the video object layer of MPEG-4 video (section 6.2.3). Only rectangular shapes are supported.
 ///
 /// # Errors
-/// When there is none, or none with a picture that we understand.
+/// Fails if the layer is missing, malformed or unsupported.
 pub fn mpeg4_headers(bytes: &[u8]) -> Result<MpegVideoHeaders, BitstreamError> {
     let bytes = bytes.get(..PARAMETER_SET_BYTES_MAX).unwrap_or(bytes);
     let layer = start_codes(bytes).find(|(code, _)| start::LAYERS.contains(code));
@@ -76,7 +76,7 @@ pub fn mpeg4_headers(bytes: &[u8]) -> Result<MpegVideoHeaders, BitstreamError> {
     if bits.flag()? {
         bits.skip(2 + 1)?;
         if bits.flag()? {
-            // The buffer of the decoder, with markers between.
+            // VBV parameters and their marker bits.
             bits.skip(79)?;
         }
     }
@@ -103,12 +103,12 @@ fn sized(headers: MpegVideoHeaders) -> Result<MpegVideoHeaders, BitstreamError> 
     }
 }
 
-/// The headers at the beginning of a frame of MPEG-1 or MPEG-2 video, up to the group or picture; empty where none are.
+/// Returns the headers before the first group or picture of an MPEG-1 or MPEG-2 frame; empty if there are none.
 pub fn mpeg12_head(frame: &[u8]) -> &[u8] {
     head(frame, start::SEQUENCE, |code| matches!(code, start::PICTURE | start::GROUP))
 }
 
-/// The headers at the beginning of a frame of MPEG-4 video, up to the group or plane; empty where none are.
+/// Returns the headers before the first group or plane of an MPEG-4 frame; empty if there are none.
 pub fn mpeg4_head(frame: &[u8]) -> &[u8] {
     const SEQUENCE: u8 = 0xb0;
     head(frame, SEQUENCE, |code| matches!(code, start::GROUP_OF_PLANES | start::PLANE))
@@ -140,7 +140,7 @@ mod tests {
     use crate::bitstream::testdata::hex;
 
     #[test]
-    fn headers_of_ffmpeg_say_the_size() {
+    fn reads_size_from_ffmpeg_headers() {
         let mpeg4 = hex("000001B001000001B58913000001000000012000C48D8800550204061443");
         assert_eq!(mpeg4_headers(&mpeg4), Ok(MpegVideoHeaders { width: 64, height: 48, is_mpeg2: false }));
         let mpeg2 = hex("000001b304003023ffffe018000001b5148a00010000");
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_headers_are_errors() {
+    fn truncated_headers_are_errors() {
         let mpeg4 = hex("000001B001000001B58913000001000000012000C48D8800550204061443");
         assert!((0..26).all(|len| mpeg4_headers(&mpeg4[..len]).is_err()));
         assert!((0..7).all(|len| mpeg12_headers(&hex("000001b304003023")[..len]).is_err()));

@@ -1,14 +1,14 @@
-//! Opus: how long a packet lasts (RFC 6716 section 3) and the heads of files (RFC 7845 section 5.1).
+//! Opus: packet durations (RFC 6716 section 3) and identification headers (RFC 7845 section 5.1).
 
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::BitstreamError;
 
-/// Samples per second of Opus in RTP and in files, whatever was recorded.
+/// The Opus clock rate in RTP and containers, regardless of the input sample rate.
 pub const SAMPLE_RATE: u32 = 48_000;
 
-/// Samples at 48 kHz in a packet, from its first two bytes; `None` when it is empty or lasts longer than the 120 ms
-/// that the standard allows.
+/// Returns a packet's duration in 48 kHz samples, from its first two bytes. Returns `None` if it is empty or exceeds
+/// the standard's limit of 120 ms.
 pub fn packet_samples(packet: &[u8]) -> Option<u32> {
     const SAMPLES_MAX: u32 = SAMPLE_RATE / 1000 * 120;
     let toc = *packet.first()?;
@@ -20,7 +20,7 @@ pub fn packet_samples(packet: &[u8]) -> Option<u32> {
     Some(frame_samples(toc) * frames).filter(|samples| (1..=SAMPLES_MAX).contains(samples))
 }
 
-/// Samples of one frame, from the configuration number in the TOC byte (table 2).
+/// Returns the samples per frame for the configuration number in the TOC byte (table 2).
 const fn frame_samples(toc: u8) -> u32 {
     let config = toc >> 3;
     match config {
@@ -30,23 +30,23 @@ const fn frame_samples(toc: u8) -> u32 {
     }
 }
 
-/// The head of an Opus stream: `OpusHead` in Ogg and Matroska, `dOps` in MP4.
+/// The header of an Opus stream: `OpusHead` in Ogg and Matroska, `dOps` in MP4.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OpusHead {
     /// Channels, never 0.
     pub channels: u8,
-    /// Samples at 48 kHz to throw away at the beginning.
+    /// Number of 48 kHz samples to discard at the start.
     pub pre_skip: u16,
-    /// What was recorded, samples per second; informative.
+    /// The original sample rate; informational only.
     pub input_rate: u32,
     /// Gain in dB as Q7.8.
     pub gain: i16,
-    /// Channel mapping family, and the table behind it where the family is not 0.
+    /// The channel mapping family and its table; `None` for family 0.
     pub mapping: Option<(u8, Bytes)>,
 }
 
 impl OpusHead {
-    /// The usual head of `channels` channels, mono or stereo.
+    /// Creates the default header for mono or stereo.
     pub const fn new(channels: u8) -> Self {
         Self { channels, pre_skip: 0, input_rate: SAMPLE_RATE, gain: 0, mapping: None }
     }
@@ -58,7 +58,7 @@ impl OpusHead {
         }
         let body = head.slice(8..);
         let fixed: &[u8; 11] = body.first_chunk().ok_or(BitstreamError::Ended)?;
-        // The upper four bits of the version are the incompatible ones.
+        // The upper four bits are the major version, which signals incompatible changes.
         if fixed[0] & 0xf0 != 0 {
             return Err(BitstreamError::Bad("OpusHead version"));
         }
@@ -141,7 +141,7 @@ mod tests {
     use crate::bitstream::testdata::hex;
 
     #[test]
-    fn packets_last_what_their_toc_says() {
+    fn packet_duration_follows_toc() {
         assert_eq!(packet_samples(&[0xfc, 0]), Some(960), "CELT, 20 ms");
         assert_eq!(packet_samples(&[0xfd]), Some(1920), "two frames");
         assert_eq!(packet_samples(&[0x1b, 2]), Some(5760), "SILK, two frames of 60 ms");
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn heads_of_ffmpeg_read_and_write_back() {
+    fn ffmpeg_headers_round_trip() {
         let ogg = hex("4f707573486561640102380180bb0000000000");
         let mp4 = hex("000201380000bb80000000");
         let head = OpusHead::parse_ogg(&ogg).unwrap();
@@ -162,7 +162,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn heads_round_trip(channels in 1u8.., pre_skip: u16, input_rate: u32, gain: i16, family: u8) {
+        fn headers_round_trip(channels in 1u8.., pre_skip: u16, input_rate: u32, gain: i16, family: u8) {
             let table = Bytes::from(vec![7; 2 + usize::from(channels)]);
             let mapping = (family != 0).then_some((family, table));
             let head = OpusHead { channels, pre_skip, input_rate, gain, mapping };

@@ -1,4 +1,4 @@
-//! What people want to know of a track, as MediaMTX's API shows it in `codecProps`.
+//! Track properties, as MediaMTX's API reports them in `codecProps`.
 
 use std::borrow::Cow;
 
@@ -16,8 +16,8 @@ pub enum CodecProp {
     Flag(bool),
 }
 
-/// Names and values in the API's order; none (JSON `null`) for codecs without any. What the stream has not said yet is
-/// 0 or empty.
+/// Returns a codec's properties in the API's order; empty (JSON `null`) if it has none. Values that are not yet known
+/// are 0 or empty.
 pub fn codec_props(codec: &Codec) -> Vec<(&'static str, CodecProp)> {
     match codec {
         Codec::H264(config) => h264_props(config),
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn video_props_name_profile_and_level() {
+    fn video_props_include_profile_and_level() {
         let config = H264Config { sps: vec![hex(H264_SPS_BASELINE)], pps: vec![] };
         let expected = [
             ("width", CodecProp::Number(1920)),
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_unknown_is_empty() {
+    fn unknown_props_are_empty() {
         let props = codec_props(&Codec::H264(H264Config::default()));
         assert_eq!((&props[0].1, &props[3].1), (&CodecProp::Number(0), &text("")));
         assert_eq!(codec_props(&Codec::Vp8(Vp8Config::default())), []);

@@ -1,11 +1,11 @@
-//! Sound counted in samples: how many a frame has, and exact times out of rounded ones.
+//! Audio sample counts, and recovery of exact timestamps from rounded ones.
 
 use super::{aac, ac3, flac, mpeg_audio, opus};
 use crate::media::{Codec, Payload};
 use crate::time::ClockRate;
 
-/// Exact times of sound out of rounded ones: a frame begins where the one before ended, unless its timestamp says that
-/// something lies between.
+/// Recovers exact audio timestamps from rounded ones. A frame starts where the previous one ended, unless its
+/// timestamp indicates a gap.
 #[derive(Clone, Copy, Debug)]
 pub struct SampleClock {
     sample_rate: ClockRate,
@@ -13,17 +13,17 @@ pub struct SampleClock {
     next: Option<i64>,
 }
 
-/// Containers that count milliseconds round them down or to the nearest, both at the first frame and at this one.
+/// Tolerance for containers with millisecond timestamps, which round both the first frame and the current one.
 const ROUNDING_MICROS: i64 = 1_200;
 
 impl SampleClock {
-    /// For sound with so many samples a second.
+    /// Creates a clock for the given sample rate.
     pub const fn new(sample_rate: ClockRate) -> Self {
         Self { sample_rate, next: None }
     }
 
-    /// Ticks of `rate` at which a frame of so many samples begins, whose timestamp is `micros`. `None`: it is not known
-    /// how long the frame is.
+    /// Returns the exact start, in ticks of `rate`, of a frame with the timestamp `micros`. `samples` is the frame's
+    /// length, if known.
     pub fn ticks(&mut self, micros: i64, samples: Option<u32>, rate: ClockRate) -> i64 {
         let stamped = self.sample_rate.from_micros(micros);
         let tolerance = self.sample_rate.from_micros(ROUNDING_MICROS);
@@ -37,8 +37,8 @@ impl SampleClock {
     }
 }
 
-/// The clock in which units of a codec are counted outside of RTP, and samples a second, where the codec has samples.
-/// RFC 3551 section 4.5.13: MPEG audio counts like video.
+/// Returns a codec's clock rate outside of RTP and, for audio, its sample rate. MPEG audio uses the video clock
+/// (RFC 3551 section 4.5.13).
 pub fn rates(codec: &Codec) -> (ClockRate, Option<ClockRate>) {
     let sample_rate = match codec {
         Codec::Aac(config) => config.sample_rate,
@@ -55,7 +55,7 @@ pub fn rates(codec: &Codec) -> (ClockRate, Option<ClockRate>) {
     (clock, samples)
 }
 
-/// Samples in a frame and channel; `None` where neither codec nor frame say.
+/// Returns the samples per channel in a frame, if the codec or the frame specifies them.
 pub fn samples_of(codec: &Codec, payload: &Payload) -> Option<u32> {
     let head = |head: &mut [u8]| payload.frames().next().map_or(0, |frame| frame.copy_prefix(head));
     let mut bytes = [0; flac::HEAD];
@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rounded_times_of_sound_become_exact() {
+    fn rounded_timestamps_become_exact() {
         let rate = ClockRate::new(44_100).unwrap();
         let mut clock = SampleClock::new(rate);
         for frame in 0..5_000i64 {
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hole_stays_a_hole() {
+    fn gaps_are_preserved() {
         let rate = ClockRate::new(48_000).unwrap();
         let mut clock = SampleClock::new(rate);
         clock.ticks(0, Some(960), rate);
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn another_clock_counts_the_same_samples() {
+    fn converts_samples_to_other_clock_rates() {
         let mut clock = SampleClock::new(ClockRate::new(44_100).unwrap());
         let ticks: Vec<i64> =
             (0..4).map(|n| clock.ticks(n * 26_122 / 1_000 * 1_000, Some(1152), ClockRate::VIDEO)).collect();
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn times_at_the_ends_of_the_world_make_no_panic() {
+    fn extreme_timestamps_do_not_panic() {
         let rate = ClockRate::new(48_000).unwrap();
         let mut clock = SampleClock::new(rate);
         for micros in [i64::MAX, i64::MIN, 0, i64::MAX] {

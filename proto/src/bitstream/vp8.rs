@@ -2,7 +2,7 @@
 
 use crate::media::Vp8Config;
 
-/// Bytes of a frame that [`keyframe`] wants to see.
+/// Number of bytes that [`keyframe`] needs.
 pub const HEAD: usize = 10;
 
 /// Whether the frame depends on no other: the lowest bit of the frame tag is 0.
@@ -10,7 +10,7 @@ pub const fn is_keyframe(first: u8) -> bool {
     first & 1 == 0
 }
 
-/// The size of the picture, from the head of a keyframe; `None` for other frames.
+/// Reads the picture size from a keyframe header. Returns `None` for other frames.
 pub fn keyframe(head: &[u8]) -> Option<Vp8Config> {
     let head: &[u8; HEAD] = head.first_chunk()?;
     if !is_keyframe(head[0]) || head[3..6] != [0x9d, 0x01, 0x2a] {
@@ -27,7 +27,7 @@ mod tests {
     use crate::bitstream::testdata::*;
 
     #[test]
-    fn frames_of_libvpx() {
+    fn parses_libvpx_frames() {
         assert_eq!(keyframe(&hex(VP8_KEY)), Some(Vp8Config { width: 640, height: 360 }));
         assert_eq!(keyframe(&hex(VP8_DELTA)), None);
         assert_eq!(keyframe(&hex(VP8_KEY)[..9]), None);

@@ -4,20 +4,20 @@ use super::BitstreamError;
 use crate::bits::BitReader;
 use crate::media::Vp9Config;
 
-/// Bytes of a frame that [`Vp9FrameHeader::parse`] wants to see at most.
+/// The maximum number of bytes that [`Vp9FrameHeader::parse`] needs.
 pub const HEAD: usize = 20;
 
-/// What the first frame of a unit says.
+/// The parsed header of a unit's first frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Vp9FrameHeader {
     /// Size and profile, on keyframes.
     pub keyframe: Option<Vp9Config>,
-    /// The frame changes no reference: no other frame can depend on it.
+    /// The frame updates no reference buffer, so no other frame depends on it.
     pub discardable: bool,
 }
 
 impl Vp9FrameHeader {
-    /// Reads the head of a frame.
+    /// Parses a frame header.
     pub fn parse(head: &[u8]) -> Result<Self, BitstreamError> {
         let bits = &mut BitReader::new(head);
         if bits.bits(2)? != 2 {
@@ -44,12 +44,12 @@ impl Vp9FrameHeader {
     }
 }
 
-/// Whether a unit is a superframe (Annex B): several frames, with an index behind them.
+/// Whether a unit is a superframe (Annex B): several frames followed by an index.
 pub const fn is_superframe(last_byte: u8) -> bool {
     last_byte & 0xe0 == 0xc0
 }
 
-/// Reads on to `refresh_frame_flags` of a frame that is no keyframe.
+/// Reads a non-keyframe header up to `refresh_frame_flags`, and returns whether they are all zero.
 fn refreshes_nothing(
     bits: &mut BitReader<'_>,
     profile: u8,
@@ -90,7 +90,7 @@ mod tests {
     use crate::bitstream::testdata::*;
 
     #[test]
-    fn frames_of_libvpx() {
+    fn parses_libvpx_frames() {
         let key = Vp9FrameHeader::parse(&hex(VP9_KEY)).unwrap();
         assert_eq!(key.keyframe, Some(Vp9Config { width: 640, height: 360, profile: 0 }));
         let key = Vp9FrameHeader::parse(&hex(VP9_KEY_PROFILE_2)).unwrap();

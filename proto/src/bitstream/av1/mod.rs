@@ -40,12 +40,12 @@ pub const fn has_size(header: u8) -> bool {
     header & 2 != 0
 }
 
-/// Bytes of the header itself: two with an extension.
+/// Returns the header length in bytes: 1, or 2 with an extension.
 pub const fn header_len(header: u8) -> usize {
     if header & 4 != 0 { 2 } else { 1 }
 }
 
-/// Reads an unsigned `leb128` (section 4.10.5): its value and how many bytes it takes.
+/// Reads an unsigned `leb128` (section 4.10.5). Returns its value and its length in bytes.
 pub fn read_leb128(bytes: &[u8]) -> Option<(u32, usize)> {
     let mut value = 0u64;
     for (i, byte) in bytes.iter().take(8).enumerate() {
@@ -57,7 +57,7 @@ pub fn read_leb128(bytes: &[u8]) -> Option<(u32, usize)> {
     None
 }
 
-/// Writes an unsigned `leb128` into `out`, which it may fill; gives the bytes used.
+/// Writes an unsigned `leb128` into `out` and returns the bytes written.
 pub fn write_leb128(mut value: u32, out: &mut [u8; 5]) -> &[u8] {
     let mut len = 0;
     loop {
@@ -71,35 +71,35 @@ pub fn write_leb128(mut value: u32, out: &mut [u8; 5]) -> &[u8] {
     }
 }
 
-/// Whether an OBU with a frame header begins a keyframe that is shown at once (section 5.9.2). `head` is the beginning
-/// of the OBU without size.
+/// Whether an OBU with a frame header starts a keyframe that is shown immediately (section 5.9.2). `head` is the
+/// start of an OBU without a size field.
 pub fn is_shown_keyframe(head: &[u8], still: bool) -> bool {
     let Some(first) = head.first().and_then(|header| head.get(header_len(*header))) else { return false };
     // show_existing_frame 0, frame_type 0 (KEY_FRAME), show_frame 1.
     still || first >> 4 == 0b0001
 }
 
-/// Whether a sequence header says that every frame of its sequence is a keyframe (`reduced_still_picture_header`).
+/// Whether a sequence header sets `reduced_still_picture_header`, which makes every frame a keyframe.
 pub fn is_still(sequence_header: &[u8]) -> bool {
     let body = sequence_header.first().and_then(|header| sequence_header.get(header_len(*header)));
     body.is_some_and(|first| first & 0x08 != 0)
 }
 
-/// An OBU apart: its header without size flag, and what follows the size.
+/// An OBU split into header and body, without its size field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Obu {
     /// One or two bytes; the size flag is cleared.
     pub header: Bytes,
-    /// The rest, sharing the memory it came in.
+    /// The payload, which shares the input buffer.
     pub body: Bytes,
 }
 
-/// The OBUs of a temporal unit in low-overhead format. One without size reaches to the end.
+/// Splits a temporal unit in low-overhead format into OBUs. An OBU without a size field extends to the end.
 pub fn split_obus(stream: &Bytes) -> ObuSplitter {
     ObuSplitter { rest: stream.clone() }
 }
 
-/// The iterator of [`split_obus`]; ends after an error.
+/// Iterator returned by [`split_obus`]. Stops after the first error.
 #[derive(Clone, Debug)]
 pub struct ObuSplitter {
     rest: Bytes,

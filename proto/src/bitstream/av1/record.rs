@@ -6,7 +6,7 @@ use super::{Obu, SequenceHeader, has_size, header_len, obu, obu_type, split_obus
 use crate::bitstream::BitstreamError;
 use crate::media::Av1Config;
 
-/// Reads an `av1C` record (AV1 in ISOBMFF, section 2.3.3): the first sequence header of its OBUs.
+/// Parses an `av1C` record (AV1 in ISOBMFF, section 2.3.3) and returns its first sequence header.
 pub fn parse_av1c(record: &Bytes) -> Result<Av1Config, BitstreamError> {
     match record.first() {
         None => return Err(BitstreamError::Ended),
@@ -25,7 +25,7 @@ pub fn parse_av1c(record: &Bytes) -> Result<Av1Config, BitstreamError> {
     Ok(Av1Config::default())
 }
 
-/// Writes an `av1C` record; `None` without a sequence header that can be read.
+/// Builds an `av1C` record. Returns `None` without a valid sequence header.
 pub fn build_av1c(config: &Av1Config) -> Option<Bytes> {
     let unit = &config.sequence_header;
     let sequence = SequenceHeader::parse(unit).ok()?;
@@ -46,7 +46,7 @@ pub fn build_av1c(config: &Av1Config) -> Option<Bytes> {
     Some(record.freeze())
 }
 
-/// Writes an OBU with its size ("low-overhead format", section 5.2), as files want it.
+/// Writes an OBU with a size field ("low-overhead format", section 5.2), as containers require.
 fn put_sized(out: &mut BytesMut, unit: &[u8]) -> Option<()> {
     let header = *unit.first()?;
     if has_size(header) {

@@ -5,7 +5,7 @@ use crate::bits::BitReader;
 use crate::bitstream::{BitstreamError, DynamicRange};
 use crate::limits::PARAMETER_SET_BYTES_MAX;
 
-/// What we need of a sequence header.
+/// The sequence header fields that Weft uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SequenceHeader {
     /// `seq_profile`: 0 Main, 1 High, 2 Professional.
@@ -14,13 +14,13 @@ pub struct SequenceHeader {
     pub level_idx: u8,
     /// `seq_tier` of the first operating point: 1 is High.
     pub tier: u8,
-    /// Largest width in pixels.
+    /// Maximum frame width in pixels.
     pub width: u32,
-    /// Largest height in pixels.
+    /// Maximum frame height in pixels.
     pub height: u32,
     /// `reduced_still_picture_header`: every frame is a keyframe.
     pub still: bool,
-    /// Bits of a sample: 8, 10 or 12.
+    /// Bits per sample: 8, 10 or 12.
     pub bit_depth: u8,
     /// No chroma.
     pub monochrome: bool,
@@ -35,7 +35,7 @@ pub struct SequenceHeader {
 }
 
 impl SequenceHeader {
-    /// Reads an OBU of type 1, header included, with or without size (section 5.5.1).
+    /// Parses an OBU of type 1, including its header, with or without a size field (section 5.5.1).
     pub fn parse(unit: &[u8]) -> Result<Self, BitstreamError> {
         if unit.len() > PARAMETER_SET_BYTES_MAX {
             return Err(BitstreamError::Bad("sequence header length"));
@@ -116,7 +116,7 @@ impl SequenceHeader {
     }
 }
 
-/// Timing, decoder model and operating points; gives level and tier of the first.
+/// Reads the timing info, decoder model and operating points. Returns the first point's level and tier.
 fn read_operating_points(bits: &mut BitReader<'_>) -> Result<(u8, u8), BitstreamError> {
     let mut delay_bits = None;
     if bits.flag()? {
@@ -148,7 +148,7 @@ fn read_operating_points(bits: &mut BitReader<'_>) -> Result<(u8, u8), Bitstream
     first.ok_or(BitstreamError::Ended)
 }
 
-/// From `frame_id_numbers_present_flag` to `film_grain_params_present`, which stands behind the colours.
+/// Skips the coding tool flags from `frame_id_numbers_present_flag` up to the colour config.
 fn skip_tools(bits: &mut BitReader<'_>, still: bool) -> Result<(), BitstreamError> {
     if !still && bits.flag()? {
         bits.skip(7)?;
@@ -160,7 +160,7 @@ fn skip_tools(bits: &mut BitReader<'_>, still: bool) -> Result<(), BitstreamErro
         if order_hint {
             bits.skip(2)?;
         }
-        // Screen content tools: chosen per frame, or forced on or off; integer motion likewise where they can be on.
+        // Screen content tools are chosen per frame or forced. If they can be on, integer motion flags follow.
         let screen_content = bits.flag()? || bits.flag()?;
         if screen_content && !bits.flag()? {
             bits.skip(1)?;

@@ -1,4 +1,4 @@
-//! Sequence headers and records of real encoders.
+//! Tests with sequence headers and records from real encoders.
 
 use proptest::prelude::*;
 
@@ -6,14 +6,14 @@ use super::*;
 use crate::bitstream::testdata::*;
 
 #[test]
-fn sequence_header_of_libaom() {
+fn parses_libaom_sequence_header() {
     let header = SequenceHeader::parse(&hex(AV1_SEQUENCE_HEADER)).unwrap();
     assert_eq!((header.profile, header.level_idx, header.tier), (0, 1, 0));
     assert_eq!((header.width, header.height, header.bit_depth), (640, 360, 8));
 }
 
 #[test]
-fn golden_record_reads_and_writes_back() {
+fn golden_record_round_trips() {
     let golden = hex(AV1C);
     let config = parse_av1c(&golden).unwrap();
     assert_eq!(config.sequence_header, hex(AV1_SEQUENCE_HEADER));
@@ -21,8 +21,8 @@ fn golden_record_reads_and_writes_back() {
 }
 
 #[test]
-fn a_temporal_unit_falls_into_its_obus() {
-    // Delimiter, sequence header, and a frame that reaches to the end without a size.
+fn temporal_unit_splits_into_obus() {
+    // A delimiter, a sequence header and a final frame without a size field.
     let stream = hex(&format!("12000a0b{}3010aa", &AV1_SEQUENCE_HEADER[2..]));
     let obus: Vec<Obu> = split_obus(&stream).map(Result::unwrap).collect();
     let types: Vec<u8> = obus.iter().map(|obu| obu_type(obu.header[0])).collect();
@@ -32,18 +32,18 @@ fn a_temporal_unit_falls_into_its_obus() {
 }
 
 #[test]
-fn a_size_beyond_the_end_is_an_error() {
+fn oversized_obu_is_an_error() {
     let split: Vec<_> = split_obus(&Bytes::from_static(&[0x32, 0x7f, 1])).collect();
     assert_eq!(split, [Err(BitstreamError::Ended)]);
 }
 
 #[test]
-fn keyframes_are_told_by_the_first_bits() {
+fn detects_shown_keyframes() {
     assert!(is_shown_keyframe(&[0x30, 0x10], false));
     assert!(!is_shown_keyframe(&[0x30, 0x30], false), "an inter frame");
     assert!(!is_shown_keyframe(&[0x30, 0x00], false), "a keyframe that is shown later");
     assert!(!is_shown_keyframe(&[0x30, 0x90], false), "a frame shown again");
-    assert!(is_shown_keyframe(&[0x34, 0x20, 0x10], false), "behind an extension");
+    assert!(is_shown_keyframe(&[0x34, 0x20, 0x10], false), "after an extension header");
     assert!(!is_shown_keyframe(&[0x34, 0x20], false));
 }
 

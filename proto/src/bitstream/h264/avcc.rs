@@ -8,16 +8,16 @@ use crate::bitstream::nal::trimmed;
 use crate::limits::PARAMETER_SET_BYTES_MAX;
 use crate::media::H264Config;
 
-/// What the record says.
+/// A parsed `avcC` record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AvcC {
     /// The parameter sets.
     pub config: H264Config,
-    /// Bytes of the length before each NAL unit: 1, 2 or 4.
+    /// Size of each NAL unit's length prefix in bytes: 1, 2 or 4.
     pub length_size: u8,
 }
 
-/// Reads a record. Sets share its memory.
+/// Parses a record. The parameter sets share its buffer.
 pub fn parse_avcc(record: &Bytes) -> Result<AvcC, BitstreamError> {
     let mut rest = record.clone();
     let head = take(&mut rest, 6)?;
@@ -34,7 +34,7 @@ pub fn parse_avcc(record: &Bytes) -> Result<AvcC, BitstreamError> {
     Ok(AvcC { config: H264Config { sps, pps }, length_size })
 }
 
-/// Writes a record with lengths of four bytes; `None` without an SPS, or with sets beyond what the record can count.
+/// Builds a record with four-byte length prefixes. Returns `None` without an SPS, or if the sets do not fit.
 pub fn build_avcc(config: &H264Config) -> Option<Bytes> {
     let first = config.sps.first().filter(|sps| sps.len() >= 4)?;
     if config.sps.len() > 31 || config.pps.len() > 255 {
@@ -45,7 +45,7 @@ pub fn build_avcc(config: &H264Config) -> Option<Bytes> {
     put_sets(&mut record, &config.sps)?;
     record.put_u8(config.pps.len() as u8);
     put_sets(&mut record, &config.pps)?;
-    // Profiles above Extended carry their sample format, where it can be known.
+    // Profiles above Extended also carry the sample format, if the SPS can be parsed.
     if !matches!(first[1], 66 | 77 | 88)
         && let Ok(sps) = Sps::parse(first)
     {
@@ -90,7 +90,7 @@ mod tests {
     use crate::bitstream::testdata::{AVCC, hex};
 
     #[test]
-    fn golden_record_reads_and_writes_back() {
+    fn golden_record_round_trips() {
         let golden = hex(AVCC);
         let parsed = parse_avcc(&golden).unwrap();
         assert_eq!((parsed.config.sps.len(), parsed.config.pps.len(), parsed.length_size), (1, 1, 4));
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_records_are_refused() {
+    fn truncated_records_are_rejected() {
         let golden = hex(AVCC);
         for len in 0..golden.len() - 4 {
             assert!(parse_avcc(&golden.slice(..len)).is_err(), "{len}");

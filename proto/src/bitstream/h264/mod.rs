@@ -41,7 +41,7 @@ pub mod nal {
     pub const END_OF_STREAM: u8 = 11;
     /// Filler data.
     pub const FILLER: u8 = 12;
-    /// First of the types that RTP uses for itself (RFC 6184 section 5.2).
+    /// The first of the types reserved for RTP packetization (RFC 6184 section 5.2).
     pub const RTP: u8 = 24;
 }
 
@@ -57,7 +57,7 @@ pub fn pps_id(pps: &[u8]) -> Option<u32> {
     BitReader::new(&prefix).ue().ok().filter(|id| *id < 256)
 }
 
-/// What people call a profile (Annex A); the number where it has no name.
+/// Returns the name of a profile (Annex A), or `None` if it is unknown.
 pub fn profile_name(profile_idc: u8) -> Option<&'static str> {
     Some(match profile_idc {
         44 => "CAVLC 4:4:4 Intra",
@@ -72,7 +72,7 @@ pub fn profile_name(profile_idc: u8) -> Option<&'static str> {
     })
 }
 
-/// A level as people write it: 40 is `4`, 41 is `4.1`.
+/// Formats a level: 40 is `4`, 41 is `4.1`.
 pub fn level_name(level_idc: u8) -> String {
     match (level_idc / 10, level_idc % 10) {
         (major, 0) => major.to_string(),

@@ -5,7 +5,7 @@ use crate::bitstream::nal::unescape;
 use crate::bitstream::{BitstreamError, DynamicRange, FrameRate, display, skip_ue};
 use crate::limits::PARAMETER_SET_BYTES_MAX;
 
-/// What we need of a sequence parameter set.
+/// The SPS fields that Weft uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sps {
     /// `profile_idc`.
@@ -18,19 +18,19 @@ pub struct Sps {
     pub id: u32,
     /// `chroma_format_idc`: 1 is 4:2:0.
     pub chroma_format: u8,
-    /// Bits of a luma sample.
+    /// Luma bit depth.
     pub luma_bits: u8,
-    /// Bits of a chroma sample.
+    /// Chroma bit depth.
     pub chroma_bits: u8,
     /// Width in pixels after cropping.
     pub width: u32,
     /// Height in pixels after cropping.
     pub height: u32,
-    /// Frame rate, where the VUI has it.
+    /// Frame rate, if the VUI specifies it.
     pub frame_rate: Option<FrameRate>,
-    /// Standard or high dynamic range, as the VUI has it.
+    /// Dynamic range, from the VUI.
     pub range: DynamicRange,
-    /// Frames that may precede a frame in decoding and follow it in output; `None` where the stream does not say.
+    /// How many frames may precede a frame in decoding order and follow it in output order, if known.
     pub reorder_frames: Option<u8>,
 }
 
@@ -55,7 +55,7 @@ impl Sps {
         let _max_num_ref_frames = bits.ue()?;
         let _gaps_allowed = bits.flag()?;
         let (width, height) = read_size(bits, &chroma)?;
-        // Some encoders cut their SPS short behind the picture's size: what follows is optional for us.
+        // Some encoders truncate the SPS after the picture size, so the rest is optional.
         let vui = if bits.flag().unwrap_or(false) { Vui::read(bits) } else { Vui::default() };
         Ok(Self {
             profile_idc,
@@ -74,7 +74,7 @@ impl Sps {
     }
 }
 
-/// Whether output order is decoding order by profile or by picture order count (sections 8.2.1.3, A.2.1 and E.2.1).
+/// Whether the profile or picture order count type rules out reordering (sections 8.2.1.3, A.2.1 and E.2.1).
 const fn is_in_order(profile_idc: u8, constraints: u8, poc_type: u32) -> bool {
     let intra_only = constraints & 0x10 != 0 && matches!(profile_idc, 44 | 86 | 100 | 110 | 122 | 244);
     poc_type == 2 || profile_idc == 66 || intra_only
@@ -115,7 +115,7 @@ impl Chroma {
         Ok(Self { format: format as u8, separate_planes, luma_bits: luma as u8 + 8, chroma_bits: chroma as u8 + 8 })
     }
 
-    /// Luma pixels of a unit of cropping, across and down (table 6-1).
+    /// Returns the horizontal and vertical crop unit in luma pixels (table 6-1).
     const fn crop_unit(&self) -> (u32, u32) {
         match self.format {
             _ if self.separate_planes => (1, 1),
@@ -138,7 +138,7 @@ fn skip_scaling_list(bits: &mut BitReader<'_>, size: u32) -> Result<(), Bitstrea
     Ok(())
 }
 
-/// Passes over the picture order count fields; gives `pic_order_cnt_type`.
+/// Skips the picture order count fields and returns `pic_order_cnt_type`.
 fn skip_picture_order(bits: &mut BitReader<'_>) -> Result<u32, BitstreamError> {
     let poc_type = bits.ue()?;
     match poc_type {
@@ -164,7 +164,7 @@ fn skip_picture_order(bits: &mut BitReader<'_>) -> Result<u32, BitstreamError> {
 }
 
 fn read_size(bits: &mut BitReader<'_>, chroma: &Chroma) -> Result<(u32, u32), BitstreamError> {
-    /// 16,384 pixels; level 6.2 ends below.
+    /// 16,384 pixels, which is more than level 6.2 uses.
     const MACROBLOCKS_MAX: u32 = 1024;
     let (wide, high) = (bits.ue()?, bits.ue()?);
     if wide >= MACROBLOCKS_MAX || high >= MACROBLOCKS_MAX {
@@ -189,7 +189,7 @@ fn read_size(bits: &mut BitReader<'_>, chroma: &Chroma) -> Result<(u32, u32), Bi
     }
 }
 
-/// What we need of the video usability information (section E.1.1).
+/// The fields of the video usability information that Weft uses (section E.1.1).
 #[derive(Default)]
 struct Vui {
     frame_rate: Option<FrameRate>,
@@ -198,7 +198,7 @@ struct Vui {
 }
 
 impl Vui {
-    /// A VUI that ends early is taken as far as it goes: several cameras write it short.
+    /// Keeps the fields read before any error, because several cameras truncate the VUI.
     fn read(bits: &mut BitReader<'_>) -> Self {
         let mut vui = Self::default();
         let _ = vui.fill(bits);
@@ -210,7 +210,7 @@ impl Vui {
         if bits.flag()? {
             let (tick, scale) = (bits.bits(32)?, bits.bits(32)?);
             let _fixed = bits.flag()?;
-            // Two fields a frame; a tick that cannot be doubled is nonsense anyway.
+            // A frame has two fields. A tick that overflows when doubled is invalid anyway.
             self.frame_rate = tick.checked_mul(2).and_then(|tick| FrameRate::new(scale, tick));
         }
         let nal_hrd = skip_hrd(bits)?;
@@ -231,7 +231,7 @@ impl Vui {
     }
 }
 
-/// Section E.1.2; says whether there was one.
+/// Skips the HRD parameters (section E.1.2). Returns whether they were present.
 fn skip_hrd(bits: &mut BitReader<'_>) -> Result<bool, BitstreamError> {
     if !bits.flag()? {
         return Ok(false);

@@ -1,4 +1,4 @@
-//! Parameter sets of real encoders and devices.
+//! Tests with parameter sets from real encoders and devices.
 
 use proptest::prelude::*;
 
@@ -17,7 +17,7 @@ fn high_profile_with_pyramid() {
 }
 
 #[test]
-fn the_range_is_what_the_colours_say() {
+fn dynamic_range_follows_transfer_function() {
     assert_eq!(sps(H264_SPS_HLG).range, DynamicRange::Hlg);
     assert_eq!(sps(H264_SPS_HIGH).range, DynamicRange::Standard);
 }
@@ -35,20 +35,20 @@ fn full_chroma_crops_by_the_pixel() {
 }
 
 #[test]
-fn without_vui_the_order_is_unknown() {
+fn reorder_depth_unknown_without_vui() {
     let sps = sps(H264_SPS_NO_VUI);
     assert_eq!((sps.width, sps.height, sps.frame_rate, sps.reorder_frames), (1920, 1080, None, None));
 }
 
 #[test]
-fn a_short_vui_is_taken_as_far_as_it_goes() {
+fn truncated_vui_is_partly_read() {
     let whole = hex(H264_SPS_HIGH);
     let cut = Sps::parse(&whole[..whole.len() - 3]).unwrap();
     assert_eq!((cut.width, cut.frame_rate, cut.reorder_frames), (640, FrameRate::new(50, 2), None));
 }
 
 #[test]
-fn trailing_zeros_do_no_harm() {
+fn trailing_zeros_are_ignored() {
     let mut padded = hex(H264_SPS_HIGH).to_vec();
     padded.extend([0, 0, 0]);
     assert_eq!(Sps::parse(&padded), Ok(sps(H264_SPS_HIGH)));

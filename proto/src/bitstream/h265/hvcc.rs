@@ -8,19 +8,19 @@ use crate::bitstream::nal::trimmed;
 use crate::limits::{PARAMETER_SET_BYTES_MAX, PARAMETER_SETS_MAX};
 use crate::media::H265Config;
 
-/// What the record says.
+/// A parsed `hvcC` record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HvcC {
     /// The parameter sets.
     pub config: H265Config,
-    /// Bytes of the length before each NAL unit: 1, 2 or 4.
+    /// Size of each NAL unit's length prefix in bytes: 1, 2 or 4.
     pub length_size: u8,
 }
 
-/// Bytes of the record before its arrays.
+/// Length of the fixed part of the record, before its arrays.
 const HEAD: usize = 23;
 
-/// Reads a record. Sets share its memory; NAL units of other types (SEI) are passed over.
+/// Parses a record. The parameter sets share its buffer; other NAL units, such as SEI, are skipped.
 pub fn parse_hvcc(record: &Bytes) -> Result<HvcC, BitstreamError> {
     let mut rest = record.clone();
     let head = take(&mut rest, HEAD)?;
@@ -59,7 +59,7 @@ fn keep(config: &mut H265Config, set: &Bytes) -> Result<(), BitstreamError> {
     Ok(())
 }
 
-/// Writes a record with lengths of four bytes; `None` without an SPS that can be read.
+/// Builds a record with four-byte length prefixes. Returns `None` without a valid SPS.
 pub fn build_hvcc(config: &H265Config) -> Option<Bytes> {
     let sps = Sps::parse(config.sps.first()?).ok()?;
     let mut record = BytesMut::with_capacity(128);
@@ -77,7 +77,7 @@ pub fn build_hvcc(config: &H265Config) -> Option<Bytes> {
     Some(record.freeze())
 }
 
-/// All but the number of arrays. Segmentation, parallelism and average rate are left unsaid.
+/// Writes the fixed part except the array count. Segmentation, parallelism and average frame rate are unspecified.
 fn put_head(record: &mut BytesMut, sps: &Sps) {
     let general = &sps.general;
     record.put_u8(1);
@@ -105,7 +105,7 @@ mod tests {
     use crate::bitstream::testdata::*;
 
     #[test]
-    fn golden_record_reads_and_writes_back() {
+    fn golden_record_round_trips() {
         let golden = hex(HVCC);
         let parsed = parse_hvcc(&golden).unwrap();
         let config = &parsed.config;
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_records_are_refused() {
+    fn truncated_records_are_rejected() {
         let golden = hex(HVCC);
         for len in 0..golden.len() {
             assert!(parse_hvcc(&golden.slice(..len)).is_err(), "{len}");

@@ -26,17 +26,17 @@ pub const fn temporal_id(header: [u8; 2]) -> u8 {
 
 /// NAL unit types (table 7-1).
 pub mod nal {
-    /// The last type of sub-layer non-reference pictures; those are the even ones up to here.
+    /// The last sub-layer non-reference picture type. All even types up to this one are non-reference.
     pub const SUB_LAYER_NON_REFERENCE_LAST: u8 = 14;
-    /// First of the pictures that decoding may start with (BLA).
+    /// The first random access picture type (BLA).
     pub const IRAP_FIRST: u8 = 16;
     /// An IDR picture with leading pictures.
     pub const IDR_W_RADL: u8 = 19;
     /// A clean random access picture.
     pub const CRA: u8 = 21;
-    /// Last of the types of such pictures.
+    /// The last random access picture type.
     pub const IRAP_LAST: u8 = 23;
-    /// Last of the types of slices.
+    /// The last slice type.
     pub const SLICE_LAST: u8 = 31;
     /// Video parameter set.
     pub const VPS: u8 = 32;
@@ -54,7 +54,7 @@ pub mod nal {
     pub const FILLER: u8 = 38;
     /// Supplemental enhancement information before the picture.
     pub const PREFIX_SEI: u8 = 39;
-    /// First of the types that RTP uses for itself (RFC 7798 section 4.4).
+    /// The first of the types reserved for RTP packetization (RFC 7798 section 4.4).
     pub const RTP: u8 = 48;
 }
 
@@ -65,7 +65,7 @@ pub fn vps_id(vps: &[u8]) -> Option<u32> {
 
 /// `sps_seq_parameter_set_id` (section 7.3.2.2), 0 to 15.
 pub fn sps_id(sps: &[u8]) -> Option<u32> {
-    /// Header of the set, profile, tier and level of seven sub-layers, and the number itself.
+    /// Enough bytes for the first fields, the `profile_tier_level` of seven sub-layers, and the ID.
     const PREFIX: usize = 1 + 12 + 2 + 6 * 12 + 8;
     let prefix: [u8; PREFIX] = unescape_prefix(sps.get(2..)?);
     let mut bits = BitReader::new(&prefix);
@@ -87,7 +87,7 @@ pub fn highest_temporal_id(sps: &[u8]) -> Option<u8> {
     sps.get(2).map(|byte| byte >> 1 & 7)
 }
 
-/// What people call a profile (Annex A); `None` where it has no name.
+/// Returns the name of a profile (Annex A), or `None` if it is unknown.
 pub fn profile_name(profile_idc: u8) -> Option<&'static str> {
     Some(match profile_idc {
         1 => "Main",
@@ -104,7 +104,7 @@ pub fn profile_name(profile_idc: u8) -> Option<&'static str> {
     })
 }
 
-/// A level as people write it: 120 is `4`, 123 is `4.1`.
+/// Formats a level: 120 is `4`, 123 is `4.1`.
 pub fn level_name(level_idc: u8) -> String {
     match (level_idc / 30, level_idc % 30 / 3) {
         (major, 0) => major.to_string(),
@@ -118,7 +118,7 @@ mod tests {
     use crate::bitstream::testdata::*;
 
     #[test]
-    fn ids_of_real_sets() {
+    fn reads_parameter_set_ids() {
         assert_eq!(vps_id(&hex(H265_VPS_MAIN)), Some(0));
         assert_eq!(sps_id(&hex(H265_SPS_MAIN)), Some(0));
         assert_eq!(pps_id(&hex(H265_PPS_MAIN)), Some(0));
@@ -126,12 +126,12 @@ mod tests {
     }
 
     #[test]
-    fn headers_of_two_bytes() {
+    fn reads_nal_header_fields() {
         assert_eq!((nal_type(0x42), layer_id([0x43, 0x0a]), temporal_id([0x42, 0x03])), (33, 33, 2));
     }
 
     #[test]
-    fn levels_as_people_write_them() {
+    fn formats_level_names() {
         assert_eq!([level_name(120), level_name(123), level_name(93)], ["4", "4.1", "3.1"]);
     }
 }

@@ -5,7 +5,7 @@ use crate::bitstream::nal::unescape;
 use crate::bitstream::{BitstreamError, DynamicRange, FrameRate, display, skip_ue};
 use crate::limits::PARAMETER_SET_BYTES_MAX;
 
-/// What we need of a sequence parameter set.
+/// The SPS fields that Weft uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sps {
     /// Profile, tier and level.
@@ -18,19 +18,19 @@ pub struct Sps {
     pub id: u32,
     /// `chroma_format_idc`: 1 is 4:2:0.
     pub chroma_format: u8,
-    /// Bits of a luma sample.
+    /// Luma bit depth.
     pub luma_bits: u8,
-    /// Bits of a chroma sample.
+    /// Chroma bit depth.
     pub chroma_bits: u8,
     /// Width in pixels inside the conformance window.
     pub width: u32,
     /// Height in pixels inside the conformance window.
     pub height: u32,
-    /// Pictures that may precede a picture in decoding and follow it in output.
+    /// How many pictures may precede a picture in decoding order and follow it in output order.
     pub reorder_pictures: u8,
-    /// Frame rate, where the VUI has it.
+    /// Frame rate, if the VUI specifies it.
     pub frame_rate: Option<FrameRate>,
-    /// Standard or high dynamic range, as the VUI has it.
+    /// Dynamic range, from the VUI.
     pub range: DynamicRange,
 }
 
@@ -105,7 +105,7 @@ impl Sps {
             return Err(BitstreamError::Bad("log2_max_pic_order_cnt_lsb"));
         }
         let reorder_pictures = read_reorder(bits, sub_layers_minus1)?;
-        // These are a help, not a need: what cannot be read is left out.
+        // The VUI is optional, so errors in it are ignored.
         let mut vui = Vui::default();
         let _ = vui.fill(bits, poc_bits);
         Ok(Self {
@@ -125,9 +125,9 @@ impl Sps {
     }
 }
 
-/// Chroma format, and width and height inside the conformance window.
+/// Reads the chroma format, and the width and height inside the conformance window.
 fn read_size(bits: &mut BitReader<'_>) -> Result<(u8, u32, u32), BitstreamError> {
-    /// Level 6.2 ends at 8,192 by 4,320; a picture may be up to eight times its square root wide.
+    /// Well above level 6.2, which allows 8,192 by 4,320 and a width of up to the square root of eight times that area.
     const PIXELS_MAX: u32 = 65_536;
     let chroma = bits.ue()?;
     if chroma > 3 {
@@ -170,7 +170,7 @@ fn read_reorder(bits: &mut BitReader<'_>, sub_layers_minus1: u32) -> Result<u8, 
     u8::try_from(reorder).ok().filter(|reorder| *reorder <= 16).ok_or(BitstreamError::Bad("sps_max_num_reorder_pics"))
 }
 
-/// What we need of the video usability information (section E.2.1).
+/// The fields of the video usability information that Weft uses (section E.2.1).
 #[derive(Default)]
 struct Vui {
     frame_rate: Option<FrameRate>,
@@ -178,7 +178,7 @@ struct Vui {
 }
 
 impl Vui {
-    /// Reads from `log2_min_luma_coding_block_size_minus3` to the timing.
+    /// Reads from `log2_min_luma_coding_block_size_minus3` through the timing info.
     fn fill(&mut self, bits: &mut BitReader<'_>, poc_bits: u32) -> Result<(), BitstreamError> {
         skip_ue(bits, 6)?;
         if bits.flag()? && bits.flag()? {
@@ -241,7 +241,7 @@ fn skip_short_term_sets(bits: &mut BitReader<'_>) -> Result<(), BitstreamError> 
     if count > 64 {
         return Err(BAD);
     }
-    // Pictures of the set before, from which the next may be predicted.
+    // Picture count of the previous set, from which the next may be predicted.
     let mut pictures = 0;
     for set in 0..count {
         if set > 0 && bits.flag()? {
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn ten_bits_in_a_cropped_picture() {
+    fn main10_with_cropping() {
         let sps = Sps::parse(&hex(H265_SPS_MAIN10)).unwrap();
         assert_eq!((sps.general.profile_idc, sps.general.level_idc, sps.luma_bits), (2, 123, 10));
         assert_eq!((sps.width, sps.height, sps.frame_rate), (1920, 1080, FrameRate::new(50, 1)));

@@ -1,4 +1,4 @@
-//! The look that every unit gets as it arrives.
+//! Inspects and cleans each incoming unit.
 
 mod nal;
 mod obu;
@@ -10,32 +10,32 @@ use nal::NalInspector;
 use super::{ac3, latm, mpeg_audio, vp8, vp9};
 use crate::media::{Codec, OpaqueConfig, Payload, Vp8Config, Vp9Config};
 
-/// Looks at every unit of one track as it arrives, cleans it and says what the fabric must know of it.
+/// Cleans the incoming units of one track and classifies them for the fabric.
 ///
-/// Delimiters, filler and end marks are dropped. Parameter sets are collected into the codec, and each unit at which
-/// decoding can start begins with all that are in force, once. A unit that needs no change is given back as it came.
+/// Drops delimiters, filler and end markers. Collects parameter sets into the codec, and starts each random access
+/// unit with one copy of every active set. A unit that needs no change is returned as is.
 #[derive(Clone, Debug)]
 pub struct Inspector {
     codec: Codec,
     nal: NalInspector,
-    /// The codec changed with a unit of which nothing was left.
+    /// Whether a dropped unit changed the codec. The change is reported with the next unit.
     changed: bool,
 }
 
-/// What is left of a unit, and what it is.
+/// A cleaned unit and its classification.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InspectedUnit {
-    /// The unit without what nobody needs.
+    /// The payload without delimiters, filler and redundant parameter sets.
     pub payload: Payload,
-    /// Decoding may start here: keyframe or recovery point, with its parameter sets in front.
+    /// Decoding can start here: a keyframe or recovery point, preceded by its parameter sets.
     pub random_access: bool,
-    /// No other unit refers to this one. Never set for sound: it is little, and a hole in it is heard.
+    /// No other unit refers to this one. Never set for audio, which is small and whose dropouts are audible.
     pub discardable: bool,
-    /// [`Inspector::codec`] is not what it was before.
+    /// Whether [`Inspector::codec`] changed since the previous unit.
     pub codec_changed: bool,
 }
 
-/// What a codec's own look found.
+/// The result of a codec-specific inspection.
 #[derive(Debug)]
 struct CodecInspection {
     payload: Payload,
@@ -44,14 +44,14 @@ struct CodecInspection {
 }
 
 impl CodecInspection {
-    /// A unit that stands alone.
+    /// A unit that can be decoded independently.
     const fn alone(payload: Payload) -> Self {
         Self { payload, random_access: true, discardable: false }
     }
 }
 
 impl Inspector {
-    /// Starts with what is known of the codec from signalling. Parameter sets in there are cleaned like all others.
+    /// Creates an inspector from the signalled codec, and cleans its parameter sets like in-band ones.
     pub fn new(codec: Codec) -> Self {
         let codec = match codec {
             Codec::H264(_) | Codec::H265(_) => nal::cleaned(codec),
@@ -66,7 +66,7 @@ impl Inspector {
         &self.codec
     }
 
-    /// Looks at the next unit. `None`: nothing is left (only delimiters or parameter sets), or it is unusable.
+    /// Inspects the next unit. Returns `None` if it is unusable or holds only delimiters and parameter sets.
     pub fn inspect(&mut self, payload: Payload) -> Option<InspectedUnit> {
         if payload.is_empty() {
             return None;
@@ -105,7 +105,7 @@ impl Inspector {
     }
 }
 
-/// The configuration that a payload of LATM brings. It comes in one piece: sound is short.
+/// Extracts an in-band LATM configuration. Only checks single-slice payloads, because audio frames are small.
 fn latm_configuration(config: &OpaqueConfig, payload: &Payload) -> Option<Bytes> {
     let mut slices = payload.frames().flat_map(|frame| frame.slices());
     let only = slices.next().filter(|_| latm::is_configured_in_band(config))?;
@@ -116,7 +116,7 @@ fn inspect_vp8(config: &mut Vp8Config, payload: Payload, changed: &mut bool) -> 
     let mut head = [0; vp8::HEAD];
     let head = head_of(&payload, &mut head);
     let seen = vp8::keyframe(head);
-    // A keyframe whose head is broken can be decoded by nobody, nor can what follows it.
+    // A keyframe with a corrupt header cannot be decoded, nor can the frames that follow it.
     if vp8::is_keyframe(*head.first()?) && seen.is_none() {
         return None;
     }
@@ -134,7 +134,7 @@ fn inspect_vp9(config: &mut Vp9Config, payload: Payload, changed: &mut bool) -> 
     Some(CodecInspection { payload, random_access: header.keyframe.is_some(), discardable })
 }
 
-/// The beginning of the first frame, as much as there is of it.
+/// Copies as much of the first frame as fits into `head`.
 fn head_of<'a>(payload: &Payload, head: &'a mut [u8]) -> &'a [u8] {
     let len = payload.frames().next().map_or(0, |frame| frame.copy_prefix(head));
     &head[..len]

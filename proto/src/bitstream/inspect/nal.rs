@@ -1,4 +1,4 @@
-//! Units of H.264 and H.265: frames are NAL units.
+//! Inspects H.264 and H.265 units, whose frames are NAL units.
 
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -9,10 +9,10 @@ use crate::bitstream::{h264, h265, nal as wire};
 use crate::limits::UNIT_FRAMES_MAX;
 use crate::media::{Codec, Frame, H264Config, H265Config, Payload, PayloadBuilder};
 
-/// What a NAL unit is to us.
+/// How the inspector treats a NAL unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum NalRole {
-    /// Nobody needs it.
+    /// Not needed for decoding.
     Drop,
     /// A parameter set.
     Set(ParameterSetKind),
@@ -20,11 +20,11 @@ enum NalRole {
     Slice { random: bool, referenced: bool },
     /// May hold a recovery point.
     Sei,
-    /// Anything else that stays where it is.
+    /// Any other type; kept in place.
     Keep,
 }
 
-/// Kinds of parameter sets, in the order in which they are needed.
+/// Kinds of parameter sets, in dependency order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ParameterSetKind {
     Video,
@@ -32,25 +32,25 @@ enum ParameterSetKind {
     Picture,
 }
 
-/// What is remembered from unit to unit beside the codec.
+/// State kept between units, in addition to the codec.
 #[derive(Clone, Debug, Default)]
 pub(super) struct NalInspector {
-    /// A recovery point came in a unit without a picture, as from devices that set the marker bit on every packet.
+    /// A recovery point arrived in a unit without slices. Devices that set the marker bit on every packet cause this.
     recovery: bool,
 }
 
-/// What one pass over a unit found.
+/// The result of one pass over a unit.
 #[derive(Default)]
 struct NalScan {
     slices: bool,
     random: bool,
     recovery: bool,
     referenced: bool,
-    /// NAL units that nobody needs.
+    /// Number of NAL units to drop.
     drops: usize,
-    /// Parameter sets, all of them.
+    /// Number of parameter sets.
     sets: usize,
-    /// Which frames are parameter sets that are new with this unit.
+    /// Frame indices of the parameter sets that are new or changed.
     fresh: SmallVec<[usize; 8]>,
 }
 
@@ -85,7 +85,7 @@ impl NalScan {
                 NalRole::Drop => scan.drops += 1,
                 NalRole::Keep => {}
                 NalRole::Sei => {
-                    // Only a picture that is no keyframe needs it, but the order within a unit is not ours to trust.
+                    // Only non-keyframes need this, but the order of NAL units within a unit is unreliable.
                     let message = frame.to_bytes();
                     scan.recovery |= message.get(header_len(codec)..).is_some_and(wire::has_recovery_point);
                 }
@@ -107,7 +107,7 @@ impl NalScan {
     }
 }
 
-/// The unit with all parameter sets in force in front, once, and without what nobody needs.
+/// Puts one copy of each active parameter set at the front of the unit, and removes unneeded NAL units.
 fn lead_with_sets(codec: &Codec, payload: Payload, scan: &NalScan) -> Payload {
     let in_force = lists(codec).into_iter().flatten();
     let count = in_force.clone().count();
@@ -126,7 +126,7 @@ fn lead_with_sets(codec: &Codec, payload: Payload, scan: &NalScan) -> Payload {
     builder.finish()
 }
 
-/// The unit without what nobody needs: of its parameter sets only those that are new.
+/// Removes unneeded NAL units and unchanged parameter sets.
 fn tidy(codec: &Codec, payload: Payload, scan: &NalScan) -> Payload {
     if scan.drops == 0 && scan.sets == scan.fresh.len() {
         return payload;
@@ -142,8 +142,8 @@ fn tidy(codec: &Codec, payload: Payload, scan: &NalScan) -> Payload {
     builder.finish()
 }
 
-/// Whether what should be one NAL unit holds start codes: cameras that put a piece of byte stream into RTP do so, and
-/// each piece begins with a start code or with one of the small NAL units that stand before a picture.
+/// Whether a supposed NAL unit contains start codes. Some cameras put Annex B data into RTP; it then begins with a
+/// start code or with one of the small NAL units that precede a picture.
 fn hides_start_code(codec: &Codec, frame: Frame<'_>) -> bool {
     let mut head = [0; 4];
     let len = frame.copy_prefix(&mut head);
@@ -178,7 +178,7 @@ fn push(builder: &mut PayloadBuilder, frame: Frame<'_>) {
     builder.end_frame();
 }
 
-/// The codec with its parameter sets cleaned: some devices signal them with start codes, zeros behind them, or twice.
+/// Cleans signalled parameter sets. Some devices send them with start codes, trailing zeros or duplicates.
 pub(super) fn cleaned(codec: Codec) -> Codec {
     let (signalled, mut clean) = match codec {
         Codec::H264(config) => ([Vec::new(), config.sps, config.pps], Codec::H264(H264Config::default())),
@@ -206,7 +206,7 @@ fn keep_set(codec: &mut Codec, kind: ParameterSetKind, set: &Bytes) -> Parameter
     }
 }
 
-/// Parameter sets in the order in which they are needed.
+/// Returns the parameter sets in dependency order.
 fn lists(codec: &Codec) -> [&[Bytes]; 3] {
     match codec {
         Codec::H264(config) => [&[], &config.sps, &config.pps],
@@ -258,7 +258,7 @@ fn h264_role(header: u8) -> NalRole {
 
 fn h265_role(header: [u8; 2], highest_tid: Option<u8>) -> NalRole {
     use h265::nal;
-    // Layers above the base (multiview, scalability) are carried, not understood.
+    // Enhancement layers (multiview, scalability) are passed through unparsed.
     let base = h265::layer_id(header) == 0;
     match h265::nal_type(header[0]) {
         nal::IRAP_FIRST..=nal::IRAP_LAST if base => NalRole::Slice { random: true, referenced: true },

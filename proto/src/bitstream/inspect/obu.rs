@@ -1,4 +1,4 @@
-//! Units of AV1: frames are OBUs without size.
+//! Inspects AV1 units, whose frames are OBUs without size fields.
 
 use bytes::Bytes;
 
@@ -8,16 +8,16 @@ use crate::bitstream::av1::{self, SequenceHeader, obu};
 use crate::limits::UNIT_FRAMES_MAX;
 use crate::media::{Av1Config, Frame, Payload, PayloadBuilder};
 
-/// What one pass over a unit found.
+/// The result of one pass over a unit.
 #[derive(Default)]
 struct ObuScan {
-    /// An OBU of a frame was there.
+    /// Whether the unit contains frame data.
     picture: bool,
-    /// The first frame is a keyframe that is shown.
+    /// Whether the first frame is a shown keyframe.
     keyframe: bool,
     drops: usize,
     headers: usize,
-    /// The last sequence header that was new with this unit.
+    /// Frame index of the last sequence header that was new or changed.
     fresh: Option<usize>,
 }
 
@@ -92,7 +92,7 @@ fn tidy(payload: Payload, scan: &ObuScan) -> Payload {
     builder.finish()
 }
 
-/// Takes sizes out of OBUs that have them, and falls into their OBUs what came in one piece. What is broken is left out.
+/// Removes size fields and splits concatenated OBUs. Drops malformed ones.
 fn without_sizes(payload: &Payload) -> Payload {
     let mut builder = PayloadBuilder::default();
     for frame in payload.frames() {
@@ -109,7 +109,7 @@ fn without_sizes(payload: &Payload) -> Payload {
     builder.finish()
 }
 
-/// The config with a sequence header that is one: signalled ones may have a size.
+/// Validates a signalled sequence header and removes its size field, if any.
 pub(super) fn cleaned(config: Av1Config) -> Av1Config {
     let mut clean = Av1Config::default();
     let sized = without_sizes(&Payload::single(config.sequence_header));
@@ -119,7 +119,7 @@ pub(super) fn cleaned(config: Av1Config) -> Av1Config {
     clean
 }
 
-/// One sequence header is in force: the last.
+/// Stores a valid sequence header. Only the most recent one is active.
 fn keep(config: &mut Av1Config, header: &Bytes) -> ParameterSetUpdate {
     let mut kept: Vec<Bytes> = Vec::new();
     if *header == config.sequence_header {

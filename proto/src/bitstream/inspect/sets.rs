@@ -1,22 +1,22 @@
-//! The parameter sets that a track keeps, one for each id.
+//! Stores a track's parameter sets, one per ID.
 
 use bytes::Bytes;
 
 use crate::limits::{PARAMETER_SET_BYTES_MAX, PARAMETER_SETS_MAX};
 
-/// What a parameter set that arrived is to those that are kept.
+/// The outcome of storing a parameter set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ParameterSetUpdate {
-    /// It is kept already.
+    /// The set is already stored.
     Known,
-    /// It is new, or replaces the one with its id.
+    /// The set is new, or replaces the one with the same ID.
     Changed,
-    /// It has no id, or is beyond our limits.
+    /// The set has no valid ID, or exceeds a limit.
     Refused,
 }
 
-/// Takes a parameter set into `kept`. What is kept is a copy: a set lives for hours, and must not keep alive the large
-/// buffer in which it arrived.
+/// Stores a parameter set in `kept`. Copies it, because a set lives for hours and must not pin the large receive
+/// buffer.
 pub(super) fn update(kept: &mut Vec<Bytes>, set: &[u8], id_of: impl Fn(&[u8]) -> Option<u32>) -> ParameterSetUpdate {
     if kept.iter().any(|kept| kept == set) {
         return ParameterSetUpdate::Known;
@@ -36,7 +36,7 @@ pub(super) fn update(kept: &mut Vec<Bytes>, set: &[u8], id_of: impl Fn(&[u8]) ->
 mod tests {
     use super::*;
 
-    /// The first byte is the id; 0 is none.
+    /// Uses the first byte as the ID; 0 is invalid.
     fn id(set: &[u8]) -> Option<u32> {
         set.first().map(|byte| u32::from(*byte)).filter(|id| *id > 0)
     }
@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn sets_without_id_or_beyond_the_limits_are_refused() {
+    fn invalid_or_excess_sets_are_rejected() {
         let mut kept = Vec::new();
         assert_eq!(update(&mut kept, &[0, 1], id), ParameterSetUpdate::Refused);
         assert_eq!(update(&mut kept, &[1; PARAMETER_SET_BYTES_MAX + 1], id), ParameterSetUpdate::Refused);

@@ -1,4 +1,4 @@
-//! Units as devices send them.
+//! Tests with units like those that real devices send.
 
 use bytes::Bytes;
 
@@ -28,7 +28,7 @@ fn known_h264() -> Inspector {
 }
 
 #[test]
-fn keyframes_begin_with_parameter_sets_known_from_signalling() {
+fn signalled_sets_precede_keyframes() {
     let mut inspector = known_h264();
     let inspected = inspector.inspect(payload(&[AUD, IDR])).unwrap();
     assert_eq!(frames(&inspected), [&hex(H264_SPS_HIGH)[..], &hex(H264_PPS_HIGH), IDR]);
@@ -36,7 +36,7 @@ fn keyframes_begin_with_parameter_sets_known_from_signalling() {
 }
 
 #[test]
-fn a_clean_keyframe_comes_back_as_it_was() {
+fn clean_keyframe_is_unchanged() {
     let clean = payload(&[&hex(H264_SPS_HIGH), &hex(H264_PPS_HIGH), IDR]);
     let inspected = empty_h264().inspect(clean.clone()).unwrap();
     assert_eq!(
@@ -46,7 +46,7 @@ fn a_clean_keyframe_comes_back_as_it_was() {
 }
 
 #[test]
-fn deltas_come_back_as_they_were() {
+fn delta_frames_are_unchanged() {
     let inspected = known_h264().inspect(payload(&[DELTA, DELTA])).unwrap();
     assert!(!inspected.random_access && !inspected.discardable);
     assert_eq!(frames(&inspected), [DELTA, DELTA]);
@@ -55,7 +55,7 @@ fn deltas_come_back_as_they_were() {
 }
 
 #[test]
-fn parameter_sets_in_a_unit_of_their_own_are_collected() {
+fn standalone_parameter_sets_are_collected() {
     let mut inspector = empty_h264();
     assert_eq!(inspector.inspect(payload(&[&hex(H264_SPS_HIGH)])), None);
     assert_eq!(inspector.inspect(payload(&[&hex(H264_PPS_HIGH)])), None);
@@ -67,12 +67,12 @@ fn parameter_sets_in_a_unit_of_their_own_are_collected() {
 }
 
 #[test]
-fn a_keyframe_without_parameter_sets_is_no_entry() {
+fn no_random_access_without_parameter_sets() {
     assert!(!empty_h264().inspect(payload(&[IDR])).unwrap().random_access);
 }
 
 #[test]
-fn cameras_that_repeat_parameter_sets_before_every_slice() {
+fn repeated_parameter_sets_are_deduplicated() {
     let (sps, pps) = (hex(H264_SPS_HIGH), hex(H264_PPS_HIGH));
     let mut padded = sps.to_vec();
     padded.extend([0, 0]);
@@ -85,7 +85,7 @@ fn cameras_that_repeat_parameter_sets_before_every_slice() {
 }
 
 #[test]
-fn a_changed_set_stays_in_place_and_leads_the_next_keyframe() {
+fn changed_set_is_kept_and_precedes_keyframes() {
     let mut inspector = known_h264();
     let inspected = inspector.inspect(payload(&[&hex(H264_SPS_MAIN), DELTA])).unwrap();
     assert_eq!(frames(&inspected), [&hex(H264_SPS_MAIN)[..], DELTA]);
@@ -96,7 +96,7 @@ fn a_changed_set_stays_in_place_and_leads_the_next_keyframe() {
 }
 
 #[test]
-fn cameras_that_leave_start_codes_between_nal_units() {
+fn embedded_start_codes_are_split() {
     let (sps, pps) = (hex(H264_SPS_HIGH), hex(H264_PPS_HIGH));
     let start = &[0, 0, 0, 1][..];
     let piece = [&sps[..], start, &pps, start, IDR].concat();
@@ -115,7 +115,7 @@ fn signalled_sets_with_start_codes_are_cleaned() {
 }
 
 #[test]
-fn intra_refresh_is_entered_at_its_recovery_point() {
+fn recovery_point_allows_random_access() {
     let mut inspector = known_h264();
     assert!(inspector.inspect(payload(&[&hex(H264_SEI_RECOVERY), DELTA])).unwrap().random_access);
     assert_eq!(inspector.inspect(payload(&[&hex(H264_SEI_RECOVERY)])), None);
@@ -124,7 +124,7 @@ fn intra_refresh_is_entered_at_its_recovery_point() {
 }
 
 #[test]
-fn h265_enters_at_clean_random_access_and_drops_what_nobody_refers_to() {
+fn h265_cra_and_discardable_frames() {
     let (vps, sps, pps) = (hex(H265_VPS_MAIN), hex(H265_SPS_MAIN), hex(H265_PPS_MAIN));
     let mut inspector = Inspector::new(Codec::H265(H265Config::default()));
     let cra: &[u8] = &[0x2a, 0x01, 0xac];
@@ -140,7 +140,7 @@ fn h265_enters_at_clean_random_access_and_drops_what_nobody_refers_to() {
 }
 
 #[test]
-fn av1_in_low_overhead_format_is_taken_apart() {
+fn av1_low_overhead_format_is_split() {
     let frame: &[u8] = &[0x32, 0x03, 0x10, 0xaa, 0xbb];
     let unit = [&[0x12, 0x00, 0x0a, 0x0b][..], &hex(AV1_SEQUENCE_HEADER)[1..], frame].concat();
     let mut inspector = Inspector::new(Codec::Av1(Av1Config::default()));
@@ -156,7 +156,7 @@ fn av1_in_low_overhead_format_is_taken_apart() {
 }
 
 #[test]
-fn vp8_and_vp9_keyframes_tell_their_size() {
+fn vp8_and_vp9_keyframes_update_codec() {
     let mut inspector = Inspector::new(Codec::Vp8(Vp8Config::default()));
     let inspected = inspector.inspect(Payload::single(hex(VP8_KEY))).unwrap();
     assert!(inspected.random_access && inspected.codec_changed);
@@ -168,7 +168,7 @@ fn vp8_and_vp9_keyframes_tell_their_size() {
 }
 
 #[test]
-fn sound_passes_through() {
+fn audio_passes_through() {
     let mut inspector = Inspector::new(Codec::G711(G711Law::A, AudioLayout { sample_rate: 8000, channels: 1 }));
     let inspected = inspector.inspect(payload(&[&[0xd5; 160]])).unwrap();
     assert!(inspected.random_access && !inspected.discardable && !inspected.codec_changed);

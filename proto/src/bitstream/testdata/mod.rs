@@ -1,8 +1,8 @@
-//! Bytes that real encoders and devices made, in hexadecimal.
+//! Test vectors from real encoders and devices, in hexadecimal.
 
 use bytes::Bytes;
 
-/// The bytes of a hexadecimal text.
+/// Decodes a hexadecimal string.
 pub(crate) fn hex(text: &str) -> Bytes {
     assert!(text.len().is_multiple_of(2));
     (0..text.len()).step_by(2).map(|i| u8::from_str_radix(&text[i..i + 2], 16).unwrap()).collect()
@@ -10,7 +10,7 @@ pub(crate) fn hex(text: &str) -> Bytes {
 
 /// x264, High@3.0, 640x360 at 25 fps, two B frames, pyramid.
 pub(crate) const H264_SPS_HIGH: &str = "6764001eacd940a02ff97011000003000100000300320f162d96";
-/// The PPS to it.
+/// The matching PPS.
 pub(crate) const H264_PPS_HIGH: &str = "68ebe3cb22c0";
 /// x264, Constrained Baseline@4.0, 1920x1080 (cropped from 1088) at 30 fps.
 pub(crate) const H264_SPS_BASELINE: &str = "6742c028da01e0089f970110000003001000000303c0f1832a";
@@ -31,7 +31,7 @@ pub(crate) const H265_VPS_MAIN: &str = "40010c01ffff0160000003009000000300000300
 /// x265, Main@2.1, 640x360 at 25 fps.
 pub(crate) const H265_SPS_MAIN: &str =
     "42010101600000030090000003000003003fa0050201696595964932bc05a02000000300200000030321";
-/// The PPS to it.
+/// The matching PPS.
 pub(crate) const H265_PPS_MAIN: &str = "4401c172b46240";
 /// x265, Main 10@4.1, 1920x1080 (cropped from 1088) at 50 fps.
 pub(crate) const H265_SPS_MAIN10: &str =
@@ -46,16 +46,16 @@ pub(crate) const HVCC: &str = "0101600000009000000000003ff000fcfdf8f800000f03200
 
 /// libaom, the first bytes of a temporal unit with a keyframe of 640x360: delimiter, sequence header, frame.
 pub(crate) const AV1_SEQUENCE_HEADER: &str = "080000000cc4ff6736be4010";
-/// `av1C` as ffmpeg 5.1 writes it for it.
+/// `av1C` as ffmpeg 5.1 writes it for [`AV1_SEQUENCE_HEADER`].
 pub(crate) const AV1C: &str = "81010c000a0b0000000cc4ff6736be4010";
 
-/// libvpx, the head of a VP8 keyframe of 640x360.
+/// libvpx, the start of a 640x360 VP8 keyframe.
 pub(crate) const VP8_KEY: &str = "f0c6009d012a8002680100070885858885848802021be7bffac032dfef014f03";
-/// The head of the frame behind it.
+/// The start of the following frame.
 pub(crate) const VP8_DELTA: &str = "d11c001111fc0018870111d8109581d7ad7b1667fe00b7a5a290ce55e11626bf";
-/// libvpx, the head of a VP9 keyframe of 640x360, profile 0.
+/// libvpx, the start of a 640x360 VP9 keyframe, profile 0.
 pub(crate) const VP9_KEY: &str = "824983420027f016760838241c18b61005107fd9fa3e8fe7766f84ffd3fe9fba";
-/// The head of the frame behind it.
+/// The start of the following frame.
 pub(crate) const VP9_DELTA: &str = "86004092f0d15b040038768657f8e457a134104062662a4e6c05116e06627f46";
-/// libvpx, the head of a VP9 keyframe of 640x360, profile 2 (ten bits).
+/// libvpx, the start of a 640x360 VP9 keyframe, profile 2 (10-bit).
 pub(crate) const VP9_KEY_PROFILE_2: &str = "924983420013f80b3b041c120e0c5d08028c7fd5f9be8fe777d87c37edfd3f17";
