@@ -1,13 +1,16 @@
-//! The media playlist as script players in browsers get it: hls.js, Shaka Player, video.js.
+//! The media playlist for JavaScript players: hls.js, Shaka Player and video.js.
 //!
-//! It is copied out of the shared playlist for each request, and conforms like that one. It differs in three ways:
+//! It is derived from the shared playlist for each request, and also conforms to the spec. There are three differences:
 //!
-//! - It starts one segment before the viewer joined, and grows like that of a new stream. Players that ignore parts would otherwise
-//!   start three target durations back. `HOLD-BACK` must not be less (section 4.4.3.8), and `EXT-X-START` delays the other players too.
-//! - The first segment after a pause has no date. Shaka Player 5.3 subtracts a jump of the date at a discontinuity from its timeline,
-//!   again with each reload once any date was corrected by a millisecond, and stalls. A jump one segment later is a gap that it skips.
-//! - A player that waits for a segment's last part learns of the segment's end one reload later. If hls.js 1.7 learns both while it
-//!   appends the part before, it takes the segment for buffered, and stalls until those parts have left the playlist.
+//! - It starts one segment before the viewer joined, and grows like the playlist of a new stream. Players that ignore
+//!   parts would otherwise start three target durations behind. `HOLD-BACK` cannot be lower (section 4.4.3.8), and
+//!   `EXT-X-START` would delay other players too.
+//! - The first segment after a pause has no date. Shaka Player 5.3 subtracts a date jump at a discontinuity from its
+//!   timeline. Once any date has been corrected by a millisecond, it does so again on each reload, and stalls. It
+//!   treats a jump one segment later as a gap, and skips it.
+//! - A player that waits for a segment's last part learns of the segment's end one reload later. If hls.js 1.7 learns
+//!   both while appending the previous part, it considers the segment buffered, and stalls until those parts have left
+//!   the playlist.
 
 use core::ops::Range;
 
@@ -15,18 +18,18 @@ use super::file::{BlockingReload, MediaFile};
 use super::media::{put_map, put_sequence};
 use super::template::PlaylistTemplate;
 
-/// What a script player asks for, and where it is.
+/// A JavaScript player's playlist request and position.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct BrowserRequest {
-    /// The segment that was open when it came.
+    /// The segment that was in progress when the player joined.
     pub joined: u64,
-    /// What it waited for.
+    /// The segment and part that the request blocked on.
     pub reload: BlockingReload,
-    /// The part that it will request next, if it plays parts.
+    /// The part that the player will request next, if it uses parts.
     pub next_part: Option<u64>,
 }
 
-/// Where things are in the text of a media playlist.
+/// Byte offsets into the text of a media playlist.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Outline {
     /// The tags with the first segment's sequence numbers.
@@ -38,22 +41,23 @@ pub(super) struct Outline {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct SegmentOutline {
     pub(super) number: u64,
-    /// Its discontinuity sequence number.
+    /// The discontinuity sequence number.
     pub(super) discontinuities: u64,
     pub(super) map: Option<MediaFile>,
-    /// Its first tag.
+    /// Offset of the segment's first tag.
     pub(super) start: usize,
-    /// Its date, which only parts and the segment itself follow.
+    /// The date tag. Only parts and the segment itself follow it.
     pub(super) date: Range<usize>,
-    /// The numbers of its listed parts, if it is complete, and where their tags end.
+    /// The numbers of the listed parts, if the segment is complete. Their tags end at `parts_end`.
     pub(super) parts: Range<u64>,
     pub(super) parts_end: usize,
     pub(super) follows_pause: bool,
-    /// A viewer's playlist may start with it.
+    /// Whether a viewer's playlist may start with this segment.
     pub(super) can_start: bool,
 }
 
-/// The playlist for one request. `asked` is `full` or its delta update; `None` if that serves.
+/// Builds the playlist for one request. `asked` is `full` or its delta update. Returns `None` if `asked` can be served
+/// unchanged.
 pub fn browser_playlist(
     full: &PlaylistTemplate,
     asked: &PlaylistTemplate,
@@ -89,7 +93,7 @@ pub fn browser_playlist(
 }
 
 impl BrowserRequest {
-    /// Whether it waited for a part of this complete segment, and has yet to request the last one.
+    /// Whether the player blocked on a part of this complete segment, and has yet to request the last one.
     fn awaits_part_of(&self, segment: &SegmentOutline) -> bool {
         self.reload.segment == Some(segment.number)
             && self.reload.part.is_some_and(|index| u64::from(index) < segment.parts.end - segment.parts.start)
@@ -97,7 +101,7 @@ impl BrowserRequest {
     }
 }
 
-/// Index of the segment that a viewer's playlist starts with.
+/// Returns the index of the first segment in a viewer's playlist.
 fn first_segment(outline: &Outline, joined: u64) -> usize {
     // A number from the future would keep the playlist at one segment.
     if outline.segments.last().is_none_or(|last| last.number < joined.saturating_sub(1)) {

@@ -1,4 +1,4 @@
-//! The run of a node that was cut off as the owner, and goes on with the epoch of the others when the way is whole.
+//! Tests the window of an owner that is partitioned from the cluster and later resumes with the majority's epoch.
 
 use std::collections::BTreeMap;
 
@@ -12,14 +12,14 @@ use crate::time::ClockRate;
 
 const FRAME_MICROS: i64 = 40_000;
 
-/// What one publisher sends under one ownership, and where the next one goes on.
+/// The entries of one publisher in one epoch, and the numbers that the next publisher continues from.
 struct EpochLog {
     epoch: Epoch,
     entries: Vec<TestEntry>,
     numbers: Numbers,
 }
 
-/// 25 frames a second with a keyframe after each `gop`; `next`: behind a discontinuity.
+/// Builds a 25 fps log with a keyframe every `gop` frames. With `next`, it starts with a discontinuity.
 fn owned(epoch: u64, from_micros: i64, frames: i64, gop: i64, (numbers, next): (Numbers, bool)) -> EpochLog {
     let own = tracks([h264()]);
     let mut stamper = Stamper::new(Cadence::default(), numbers, next);
@@ -34,18 +34,18 @@ fn owned(epoch: u64, from_micros: i64, frames: i64, gop: i64, (numbers, next): (
     EpochLog { epoch: Epoch(epoch), entries, numbers: stamper.numbers() }
 }
 
-/// A viewer who believes nothing, at one node.
+/// Checks that one node's successive playlists are consistent.
 #[derive(Default)]
 struct StrictViewer {
-    /// Media sequence, discontinuity sequence, and the number after the last.
+    /// The media sequence, the discontinuity sequence and the number of the next segment.
     last: Option<(u64, u64, u64)>,
-    /// Name, discontinuities, begin, length, and whether it is a gap.
+    /// By segment number: file ID, discontinuities, start, duration, and whether it is a gap.
     known: BTreeMap<u64, (u64, u64, i64, i64, bool)>,
     target: Option<u32>,
 }
 
 impl StrictViewer {
-    /// Looks at what is listed, if anything is listed anew.
+    /// Checks the current playlist, unless the window is not ready or is holding segments back.
     fn look(&mut self, window: &Window) {
         if !window.is_ready() || window.held_back().is_some() {
             return;
@@ -55,7 +55,7 @@ impl StrictViewer {
         let now = (first.mark.number, first.place.discontinuities - first.place.breaks, last.mark.number + 1);
         if let Some((number, discontinuities, next)) = self.last.replace(now) {
             assert!(now.0 >= number && now.1 >= discontinuities && now.2 >= next, "{now:?} after {:?}", self.last);
-            assert!(now.0 <= next, "a hole in the run, from {next} to {}", now.0);
+            assert!(now.0 <= next, "segments skipped from {next} to {}", now.0);
         }
         assert_eq!(*self.target.get_or_insert(window.target_seconds()), window.target_seconds());
         for segment in &listed {
@@ -69,9 +69,13 @@ impl StrictViewer {
             assert_eq!(pair[1].mark.number, pair[0].mark.number + 1);
             assert_eq!(pair[1].place.discontinuities, pair[0].place.discontinuities + pair[1].place.breaks);
             let between = pair[1].start_micros - pair[0].start_micros - pair[0].duration_micros.unwrap();
-            let told = pair[1].place.breaks > 0;
+            let is_break = pair[1].place.breaks > 0;
             assert!(between >= -1_000, "time goes back by {} us before {}", -between, pair[1].mark.number);
-            assert!(told || between.abs() < 2_000, "{between} us before {}, which continues", pair[1].mark.number);
+            assert!(
+                is_break || between.abs() < 2_000,
+                "{between} us gap before {}, without a discontinuity",
+                pair[1].mark.number
+            );
         }
     }
 }
@@ -81,7 +85,7 @@ struct TestNode {
     window: Window,
     segmenter: Segmenter,
     viewer: StrictViewer,
-    /// Segments that begin while the others are asked for one.
+    /// How many segments start before the peers respond to a fetch.
     patience: u32,
     waited: u32,
 }
@@ -92,7 +96,7 @@ impl TestNode {
         Self { window: Window::new(limits, 1), segmenter, viewer: StrictViewer::default(), patience, waited: 0 }
     }
 
-    /// Takes what comes, and what the others answer.
+    /// Processes log entries, and fetches missing segments from the peers' window.
     fn take(&mut self, epoch: Epoch, entries: &[TestEntry], others: Option<&Window>) {
         for TestEntry { unit, dts_micros, marks, tracks } in entries {
             let mut cuts = Vec::new();
@@ -127,11 +131,11 @@ impl TestNode {
     }
 }
 
-/// What the others have: an epoch that ends at this frame, and that of a standby, who has come so many frames before.
+/// Builds the majority's view: an epoch that ends at frame `cut`, then a standby's epoch of 400 + `ahead` frames.
 fn takeover(cut: i64, ahead: i64, gops: [i64; 2]) -> (EpochLog, EpochLog, Window) {
     let begun = Numbers::default();
     let first = owned(1, 0, cut, gops[0], (begun, false));
-    // Not in step with the others.
+    // Not aligned with the first epoch's frames.
     let from_micros = (cut - 1) * FRAME_MICROS + 207_000;
     let second = owned(2, from_micros, 400 + ahead, gops[1], (first.numbers, true));
     let mut others = TestNode::new(WindowLimits { listed: 100 }, 1);
@@ -140,7 +144,7 @@ fn takeover(cut: i64, ahead: i64, gops: [i64; 2]) -> (EpochLog, EpochLog, Window
     (first, second, others.window)
 }
 
-/// Where a stream goes on that has had units up to this time: with a group.
+/// Returns the index of the first keyframe after `micros`, where a stream would resume.
 fn after(owned: &EpochLog, micros: i64) -> usize {
     let is_it = |entry: &TestEntry| entry.unit.random_access && entry.dts_micros > micros;
     owned.entries.iter().position(is_it).unwrap()
@@ -149,10 +153,10 @@ fn after(owned: &EpochLog, micros: i64) -> usize {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 192, ..ProptestConfig::default() })]
 
-    /// Whatever it told while it was alone, and whatever it loses afterwards: what is listed never changes, nothing goes back,
-    /// and in the end it lists what the others list.
+    /// Regardless of what the node listed while isolated or loses afterwards, listed segments never change, nothing
+    /// goes backwards, and it ends up with the same playlist as its peers.
     #[test]
-    fn a_node_that_was_cut_off_goes_on_with_the_others(
+    fn isolated_owner_converges_with_peers(
         cut in 40i64..120,
         alone in 0i64..90,
         ahead in 0i64..50,
@@ -162,7 +166,7 @@ proptest! {
         patience in 1u32..4,
     ) {
         let gops = [gops.0, gops.1];
-        // Both at once, and in step, look like one publisher that goes on.
+        // With long groups, the two reconnected publishers could align and look like one that continues.
         let again = again.filter(|_| gops[1] <= 25);
         let (_, second, others) = takeover(cut, ahead, gops);
         let mut node = TestNode::new(LIMITS, patience);
@@ -170,20 +174,20 @@ proptest! {
         node.take(own.epoch, &own.entries, None);
         let mut last = (cut + alone - 1) * FRAME_MICROS;
         if let Some(frames) = again {
-            // Its encoder has come again meanwhile: as many discontinuities as the others have, of another kind.
+            // Its encoder reconnected meanwhile: the same discontinuity count as the peers, from a different event.
             let more = owned(1, last + 200_000, frames, gops[0], (own.numbers, true));
             node.take(more.epoch, &more.entries, None);
             last = more.entries.last().unwrap().dts_micros;
         }
-        let heard = &second.entries[after(&second, last)..];
+        let received = &second.entries[after(&second, last)..];
         let hole = lost.map_or(0..0, |(from, count)| from..from + count);
-        node.take(second.epoch, &heard[..hole.start], Some(&others));
+        node.take(second.epoch, &received[..hole.start], Some(&others));
         if !hole.is_empty() {
             let mut cuts = Vec::new();
             node.segmenter.missed(second.epoch, &mut cuts);
             cuts.into_iter().for_each(|cut| node.window.take(cut));
         }
-        node.take(second.epoch, &heard[hole.end..], Some(&others));
+        node.take(second.epoch, &received[hole.end..], Some(&others));
         node.ask(Some(&others));
         let complete: Vec<&Segment> = node.window.listed().filter(|one| one.duration_micros.is_some()).collect();
         for segment in complete.iter().rev().take(3) {
@@ -191,21 +195,21 @@ proptest! {
             prop_assert_eq!((segment.whole_id(), segment.start_micros), (there.whole_id(), there.start_micros));
             prop_assert!(again.is_some() || segment.place == there.place, "{:?}, there {:?}", segment.place, there.place);
         }
-        // Whoever begins now is told nothing of what only this node had.
-        let told = node.window.snapshot().segments;
+        // The snapshot for a new muxer excludes segments that only this node had.
+        let shared = node.window.snapshot().segments;
         let is_lone = |segment: &&Segment| segment.id == 1 && others.segment(segment.mark.number).is_none_or(|one| one.id != 1);
-        prop_assert_eq!(told.iter().find(is_lone), None);
+        prop_assert_eq!(shared.iter().find(is_lone), None);
     }
 }
 
-/// What the others have made under the number after the last one here comes at once, with its discontinuity.
+/// A segment between the last local one and the resumed stream is fetched from a peer, with its discontinuity.
 #[test]
-fn what_is_between_is_taken_from_the_others() {
+fn skipped_segment_is_fetched_from_peers() {
     let (_, second, others) = takeover(75, 0, [25, 25]);
     let mut node = TestNode::new(LIMITS, 9);
     let own = owned(1, 0, 80, 25, (Numbers::default(), false));
     node.take(own.epoch, &own.entries, None);
-    // The first segment of the others is number 3, and so is the one here; what comes next here is number 5.
+    // The peers' first segment and the last local one are both number 3; the stream resumes here at number 5.
     let begins = second
         .entries
         .iter()
@@ -221,12 +225,12 @@ fn what_is_between_is_taken_from_the_others() {
     assert_eq!(places, [(1, 0, 0), (2, 1, 1), (2, 1, 0)]);
 }
 
-/// What the others have made in the time of what was told here has no place, and is not waited for.
+/// A peer's segment that overlaps one already listed here does not fit, and is not waited for.
 #[test]
-fn what_is_of_a_time_that_was_told_is_refused() {
+fn overlapping_peer_segment_is_refused() {
     let (_, second, others) = takeover(75, 0, [25, 25]);
     let mut node = TestNode::new(LIMITS, 9);
-    // Alone it began a segment less in the same time.
+    // While isolated, it started one segment fewer in the same time.
     let own = owned(1, 0, 75 + 35, 40, (Numbers::default(), false));
     node.take(own.epoch, &own.entries, None);
     let last = node.window.live_edge().segment;
@@ -237,16 +241,16 @@ fn what_is_of_a_time_that_was_told_is_refused() {
     assert!(node.window.refuses(others.segment(first - 1).unwrap()));
 }
 
-/// A segment of which nothing is here is not named by that.
+/// A broken segment is not named after its incomplete local content.
 #[test]
-fn what_is_lost_to_its_end_has_the_name_that_the_others_give_it() {
+fn broken_segment_takes_name_from_peers() {
     let (first, second, others) = takeover(75, 0, [25, 25]);
     let mut node = TestNode::new(LIMITS, 9);
     node.take(first.epoch, &first.entries[..60], None);
     let mut cuts = Vec::new();
     node.segmenter.missed(first.epoch, &mut cuts);
     cuts.into_iter().for_each(|cut| node.window.take(cut));
-    assert_eq!(node.window.held_back(), Some(2), "it is broken while it is still made");
+    assert_eq!(node.window.held_back(), Some(2), "held back while still in progress");
     node.take(second.epoch, &second.entries[..30], None);
     assert_eq!((node.window.segment(2).unwrap().whole_id(), node.window.hole()), (1, Some(2)));
     node.ask(Some(&others));

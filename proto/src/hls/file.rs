@@ -1,4 +1,4 @@
-//! What players ask for: names of files, and the words of a blocking reload.
+//! Parses player requests: file names and blocking reload directives.
 
 use core::fmt;
 
@@ -7,47 +7,47 @@ use sha2::{Digest, Sha256};
 use super::rendition::Rendition;
 use crate::id::Epoch;
 
-/// The part of an epoch that stands in names: 48 bits of microseconds go round in nine years.
+/// The bits of an epoch that appear in file names. 48 bits of microseconds wrap after nine years.
 const ID_MASK: u64 = (1 << 48) - 1;
 
-/// A file below a path.
+/// The name of a media file within a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MediaFile {
-    /// Of the epoch, or of an initialisation segment's content.
+    /// Derived from the epoch, or from the content for an initialisation segment.
     pub id: u64,
-    /// Of which playlist.
+    /// The rendition that the file belongs to.
     pub rendition: Rendition,
-    /// What it is.
+    /// The file's type and number.
     pub kind: FileKind,
 }
 
-/// What a file is.
+/// The type of a media file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileKind {
     /// An initialisation segment.
     Init,
-    /// A segment of fragmented MP4.
+    /// A fragmented MP4 segment.
     Segment(u64),
-    /// A segment of a transport stream.
+    /// An MPEG-TS segment.
     TsSegment(u64),
     /// A part.
     Part(u64),
 }
 
-/// The digits that an initialisation segment is named by.
+/// Hashes an initialisation segment into the ID used in its file name.
 pub fn init_id(content: &[u8]) -> u64 {
     let digest = Sha256::digest(content);
     digest.iter().take(6).fold(0, |id, byte| id << 8 | u64::from(*byte))
 }
 
 impl MediaFile {
-    /// The digits that an epoch's files are named by.
+    /// Returns the ID used in the file names of an epoch.
     pub const fn epoch_id(epoch: Epoch) -> u64 {
         epoch.0 & ID_MASK
     }
 
-    /// Reads a name. `None` for anything that [`fmt::Display`] would not have written, but for `.mp` in the place of
-    /// `.mp4`, which some players make of it.
+    /// Parses a file name. Accepts only what [`fmt::Display`] writes, and `.mp`, to which some players truncate
+    /// `.mp4`.
     pub fn parse(name: &str) -> Option<Self> {
         let (digits, rest) = name.split_once('_')?;
         let plain = |c: char| c.is_ascii_digit() || ('a'..='f').contains(&c);
@@ -84,7 +84,7 @@ impl fmt::Display for MediaFile {
     }
 }
 
-/// A number without sign and without zeros in front.
+/// Parses a number without a sign or leading zeros.
 fn decimal(text: &str) -> Option<u64> {
     let plain = text.bytes().all(|byte| byte.is_ascii_digit()) && (text.len() == 1 || !text.starts_with('0'));
     text.parse().ok().filter(|_| plain)
@@ -97,24 +97,24 @@ pub struct BlockingReload {
     pub segment: Option<u64>,
     /// `_HLS_part`: wait for this part of it.
     pub part: Option<u32>,
-    /// `_HLS_skip`: leave out what the player has.
+    /// `_HLS_skip`: omit the segments that the player already has.
     pub skip: bool,
 }
 
-/// A directive that cannot be meant so.
+/// An invalid playlist directive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReloadError {
-    /// A number is none, or a word is unknown.
+    /// The value is not a valid number or keyword.
     #[error("invalid value of {0}")]
     Value(&'static str),
-    /// A part of no segment.
+    /// A part was requested without a segment.
     #[error("_HLS_part without _HLS_msn")]
     PartAlone,
 }
 
 impl BlockingReload {
-    /// Reads the directives out of a query; other parameters are passed over.
+    /// Parses the directives in a query and ignores other parameters.
     pub fn parse(query: &str) -> Result<Self, ReloadError> {
         let mut reload = Self::default();
         for pair in query.split('&') {
@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_read_as_they_are_written() {
+    fn file_names_round_trip() {
         for name in [
             "0005a1b2c3d4_main_init.mp4",
             "0005a1b2c3d4_video1_seg17.mp4",
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn other_names_are_refused() {
+    fn invalid_file_names_are_rejected() {
         for name in [
             "",
             "_",
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn directives_are_read_among_others() {
+    fn parses_reload_directives() {
         let reload = BlockingReload::parse("session=x&_HLS_msn=12&_HLS_part=3&_HLS_skip=YES").unwrap();
         assert_eq!(reload, BlockingReload { segment: Some(12), part: Some(3), skip: true });
         assert_eq!(BlockingReload::parse(""), Ok(BlockingReload::default()));

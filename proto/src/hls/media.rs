@@ -9,43 +9,44 @@ use super::template::PlaylistTemplate;
 use super::window::{PartBody, Segment, Window};
 use crate::time::{CivilTime, WallClock};
 
-/// What a media playlist is made of.
+/// The inputs for rendering a media playlist.
 #[derive(Clone, Copy, Debug)]
 pub struct MediaPlaylist<'a> {
-    /// The run.
+    /// The segments to list.
     pub window: &'a Window,
     /// All renditions, in the order of the window's bodies.
     pub renditions: &'a [Rendition],
-    /// Which of them this is.
+    /// Index of this playlist's rendition in `renditions`.
     pub index: usize,
-    /// Kind of segments.
+    /// The segment format.
     pub variant: Variant,
-    /// The wall clock at zero of path time, for segments that were stamped without it.
+    /// The wall clock at path time zero, for segments whose marks do not carry it.
     pub born: WallClock,
-    /// Leave out what players already have (`_HLS_skip`).
+    /// Omit the segments that players already have (`_HLS_skip`).
     pub skip: bool,
 }
 
-/// Players of low latency stay so many parts behind the end (section 4.4.3.8: better three than two).
+/// How many parts low-latency players stay behind the live edge (section 4.4.3.8 recommends three).
 const HOLD_BACK_PARTS: i64 = 3;
 
-/// So many are the least, where a pause of the publisher has made a part much longer than others: players that join then stay as far
-/// behind for good.
+/// The minimum hold-back in parts. It applies when a publisher's pause has made one part much longer than the rest,
+/// because players that join then keep their delay permanently.
 const HOLD_BACK_PARTS_MIN: i64 = 2;
 
-/// What is older than so many target durations may be skipped (section 4.4.3.8: at least six).
+/// Segments older than this many target durations may be skipped (section 4.4.3.8 requires at least six).
 const SKIP_TARGETS: i64 = 6;
 
-/// Parts are listed for so many target durations before the end (section 4.4.4.9).
+/// Parts are listed for this many target durations before the end (section 4.4.4.9).
 const PARTS_TARGETS: i64 = 3;
 
-/// Shaka Player treats a jump of the date by more than a second as a pause; dates are rounded and corrected, so a little less counts.
+/// Shaka Player treats a date jump of over a second as a pause. This is slightly less, to allow for rounding and
+/// corrections.
 const DATE_JUMP_MICROS: i64 = 900_000;
 
-/// A shorter segment is too little to start a viewer with, microseconds.
+/// The minimum duration of the first segment in a viewer's playlist, in microseconds.
 const START_MICROS_MIN: i64 = 900_000;
 
-/// Writes the playlist.
+/// Renders a media playlist.
 pub fn media_playlist(playlist: &MediaPlaylist<'_>) -> PlaylistTemplate {
     let mut text = PlaylistTemplate::default();
     let window = playlist.window;
@@ -54,7 +55,7 @@ pub fn media_playlist(playlist: &MediaPlaylist<'_>) -> PlaylistTemplate {
         window.listed().filter(|segment| low_latency || segment.duration_micros.is_some()).collect();
     let target = i64::from(window.target_seconds()) * 1_000_000;
     let behind = behind(&listed);
-    // video.js and Shaka Player do not count a skipped discontinuity, and misplace all that follows it.
+    // video.js and Shaka Player do not count a skipped discontinuity, and misplace everything after it.
     let can_skip =
         |(segment, behind): &(&&Segment, &i64)| **behind > SKIP_TARGETS * target && segment.place.breaks == 0;
     let skipped = match playlist.skip && low_latency {
@@ -65,7 +66,7 @@ pub fn media_playlist(playlist: &MediaPlaylist<'_>) -> PlaylistTemplate {
     if skipped > 0 {
         text.line(format_args!("#EXT-X-SKIP:SKIPPED-SEGMENTS={skipped}"));
     }
-    // Said by each playlist of what it lists: what will follow is not known (section 4.4.2.1).
+    // The tag covers only the listed segments, because later ones may be dependent (section 4.4.2.1).
     if listed.iter().all(|segment| segment.mark.independent) {
         text.line(format_args!("#EXT-X-INDEPENDENT-SEGMENTS"));
     }
@@ -81,8 +82,8 @@ pub fn media_playlist(playlist: &MediaPlaylist<'_>) -> PlaylistTemplate {
     text
 }
 
-/// How far each segment's end is from the end of the playlist, microseconds. In what the playlist lists, not in time: an absence of the
-/// publisher is in no segment, and what came before it is not old for players.
+/// Returns the distance from each segment's end to the end of the playlist, in microseconds. Counts listed media
+/// instead of elapsed time, so a publisher's absence does not age earlier segments.
 fn behind(listed: &[&Segment]) -> Vec<i64> {
     let mut after = 0;
     let mut behind = vec![0; listed.len()];
@@ -115,7 +116,7 @@ fn put_head(text: &mut PlaylistTemplate, playlist: &MediaPlaylist<'_>, first: Op
     }
     let Some(first) = first else { return };
     let start = text.plain().len();
-    // The first segment's own discontinuity is said by its tag.
+    // The first segment's own discontinuity has a tag, so it is not counted here.
     put_sequence(text, first.mark.number, first.place.discontinuities - first.place.breaks);
     text.outline.sequence = start..text.plain().len();
 }
@@ -131,7 +132,7 @@ pub(super) fn put_map(text: &mut PlaylistTemplate, file: &MediaFile) {
     text.tag(format_args!("#EXT-X-MAP:"), format_args!("{file}"), "");
 }
 
-/// The tags before a segment's parts, and its entry in the outline.
+/// Writes the tags that precede a segment's parts, and adds the segment to the outline.
 fn put_segment_head(
     text: &mut PlaylistTemplate,
     playlist: &MediaPlaylist<'_>,
@@ -140,7 +141,7 @@ fn put_segment_head(
 ) {
     let rendition = playlist.renditions[playlist.index];
     let start = text.plain().len();
-    // Each one counts (section 6.2.1), and of several between two segments here other nodes have listed what was there.
+    // One tag per discontinuity (section 6.2.1): other nodes may have listed segments between them.
     for _ in 0..segment.place.breaks {
         text.line(format_args!("#EXT-X-DISCONTINUITY"));
     }
@@ -208,13 +209,13 @@ fn put_segment(text: &mut PlaylistTemplate, playlist: &MediaPlaylist<'_>, segmen
     text.uri(format_args!("{}", MediaFile { id: segment.whole_id(), rendition, kind }));
 }
 
-/// What comes next, and how far the others are.
+/// Writes the preload hint and the rendition reports.
 fn put_tail(text: &mut PlaylistTemplate, playlist: &MediaPlaylist<'_>, last: Option<&Segment>) {
     let (Some(last), Some(next)) = (last, playlist.window.next_part()) else { return };
     let rendition = playlist.renditions[playlist.index];
     let file = MediaFile { id: last.id, rendition, kind: FileKind::Part(next) };
     text.tag(format_args!("#EXT-X-PRELOAD-HINT:TYPE=PART,"), format_args!("{file}"), "");
-    // A segment that has begun and has no part yet is not there for anybody.
+    // A segment without any complete part is not visible to players yet.
     let newest = playlist.window.listed().rev().find_map(|segment| Some((segment.mark.number, segment.parts.last()?)));
     let Some((number, part)) = newest else { return };
     for other in playlist.renditions.iter().filter(|other| **other != rendition) {
@@ -226,7 +227,7 @@ fn put_tail(text: &mut PlaylistTemplate, playlist: &MediaPlaylist<'_>, last: Opt
     }
 }
 
-/// Microseconds as seconds with six digits behind the point.
+/// Formats microseconds as seconds with six decimal places.
 struct Seconds(i64);
 
 impl fmt::Display for Seconds {
@@ -254,9 +255,9 @@ mod tests {
     use crate::time::ClockRate;
 
     #[test]
-    fn an_absence_of_the_publisher_makes_nothing_old() {
+    fn publisher_absence_does_not_age_segments() {
         let mut entries = log(9, 6, 1);
-        // The second publisher came after 20 s in which there was none.
+        // The second publisher connects after a 20 s gap.
         let absence = 20_000_000;
         for entry in entries.iter_mut().filter(|entry| entry.dts_micros >= 6_000_000) {
             let rate = if entry.unit.track.0 == 0 { ClockRate::VIDEO } else { ClockRate::new(48_000).unwrap() };

@@ -1,25 +1,26 @@
-//! HTTP live streaming (RFC 8216bis): units with marks in, parts, segments and playlists out.
+//! HTTP Live Streaming (RFC 8216bis): turns marked units into parts, segments and playlists.
 //!
-//! - [`Rendition`] says which tracks go together, [`Variant`] in which kind of segments.
-//! - [`Segmenter`] makes parts and segments; [`Window`] keeps a run of them and says what players may ask for.
-//! - [`media_playlist`] and [`multivariant_playlist`] write what players read; [`MediaFile`] and [`BlockingReload`]
-//!   read what they ask. [`browser_playlist`] adapts a media playlist to one viewer in a browser.
-//! - [`RemotePlaylist`] reads the playlists of other servers.
+//! - [`Rendition`] groups tracks into playlists, and [`Variant`] selects the segment format.
+//! - [`Segmenter`] builds parts and segments. [`Window`] stores the recent ones and resolves requests for them.
+//! - [`media_playlist`] and [`multivariant_playlist`] render playlists; [`MediaFile`] and [`BlockingReload`] parse
+//!   requests. [`browser_playlist`] adapts a media playlist to one viewer in a browser.
+//! - [`RemotePlaylist`] parses the playlists of other servers.
 //!
-//! # Where streams are cut
+//! # Segment boundaries
 //!
-//! Parts and segments begin where the leading track has a mark (`media::marks`). A unit of any track belongs to the part
-//! that was open in the log when it came. So what a part holds follows from positions and marks alone, and every node that
-//! has the log makes the same bytes. Each unit lasts up to the next one of its track in the same part; the last one of the
-//! leading track up to the mark that ends the part, unless a discontinuity does; any other last one as long as it says
-//! itself (`mp4::durations`).
+//! Parts and segments start at the marks on the leading track (`media::marks`). A unit of any track belongs to the part
+//! that was open when it entered the log. A part's content therefore depends only on positions and marks, and every
+//! node with the same log produces the same bytes.
 //!
-//! # Names
+//! Each unit lasts until the next one of its track in the same part. The leading track's last unit lasts until the mark
+//! that ends the part, unless that is a discontinuity. Any other last unit uses its own duration (`mp4::durations`).
 //!
-//! `<12 hex>_<stream>_seg7.mp4`: the digits are the epoch's, so that numbers that begin anew under another epoch do not
-//! name other bytes alike. Initialisation segments have digits of their own content instead: whatever tracks and
-//! parameters there are, one name is one content. So have a segment that another epoch cut short, and its last part: nodes may
-//! have heard different amounts of its end. A name never means two things, on no node and at no time.
+//! # File names
+//!
+//! In `<12 hex>_<stream>_seg7.mp4` the ID comes from the epoch, so numbers that restart in another epoch cannot
+//! collide. Initialisation segments use a hash of their content instead, which covers any change of tracks or
+//! parameters. So do a segment that another epoch cut short and its last part, because nodes may have received
+//! different amounts of it. A name always refers to the same bytes, on every node and at any time.
 
 mod browser;
 mod file;

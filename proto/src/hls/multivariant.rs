@@ -8,56 +8,56 @@ use crate::media::{Codec, Kind, Tracks};
 use crate::mp4::rfc6381;
 use crate::opaque;
 
-/// What the multivariant playlist says of a rendition.
+/// A rendition's attributes in the multivariant playlist.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RenditionInfo {
-    /// The most that a listed segment takes, bits a second.
+    /// Peak bit rate of the listed segments, in bits per second.
     pub bandwidth: u64,
-    /// What the listed segments take together, bits a second.
+    /// Average bit rate of the listed segments, in bits per second.
     pub average_bandwidth: u64,
-    /// Names of its codecs.
+    /// RFC 6381 codec strings.
     pub codecs: Vec<String>,
-    /// What is known of its picture.
-    pub picture: Option<VideoAttributes>,
-    /// Channels of the sound.
+    /// Attributes of the video track, if any.
+    pub video: Option<VideoAttributes>,
+    /// Number of audio channels.
     pub channels: Option<u8>,
 }
 
-/// What is known of a picture.
+/// The attributes of a video track.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct VideoAttributes {
     /// Width and height.
     pub resolution: Option<(u32, u32)>,
-    /// Frames a second, as its parameters say.
+    /// The frame rate that the parameter sets declare.
     pub frame_rate: Option<f64>,
-    /// Its dynamic range.
+    /// The dynamic range.
     pub range: DynamicRange,
 }
 
-/// One of several sounds.
+/// One of several audio renditions.
 struct AudioAlternative<'a> {
     rendition: Rendition,
     info: &'a RenditionInfo,
 }
 
-/// A way to play the stream.
+/// One `EXT-X-STREAM-INF` entry.
 struct VariantStream<'a> {
-    /// The media playlist that it begins with.
+    /// The rendition whose media playlist the entry points to.
     rendition: Rendition,
     info: &'a RenditionInfo,
-    /// The group of sounds beside it, and what they take at most.
-    sounds: Option<(&'a str, Vec<&'a RenditionInfo>)>,
+    /// The name and members of the associated audio group.
+    audio: Option<(&'a str, Vec<&'a RenditionInfo>)>,
 }
 
 impl RenditionInfo {
-    /// Looks at what is listed.
+    /// Derives the attributes from the listed segments.
     fn of(window: &Window, index: usize, rendition: Rendition, variant: Variant) -> Self {
         let known: Vec<(&Segment, i64)> = window
             .listed()
             .map(|segment| (segment, segment.length_micros()))
             .filter(|(segment, micros)| segment.duration_micros.is_some() || *micros > 0)
             .collect();
-        // The open segment counts where there is no other one.
+        // Fall back to the open segment if none is complete.
         let complete: Vec<_> = known.iter().filter(|(segment, _)| segment.duration_micros.is_some()).copied().collect();
         let listed = if complete.is_empty() { known } else { complete };
         let rate = |bytes: usize, micros: i64| (bytes as u64 * 8).saturating_mul(1_000_000) / micros.max(1) as u64;
@@ -69,7 +69,7 @@ impl RenditionInfo {
         for (_, track) in tracks.into_iter().flat_map(|tracks| rendition.tracks(variant, tracks)) {
             info.codecs.extend(rfc6381(&track.codec));
             match track.kind() {
-                Kind::Video => info.picture = Some(VideoAttributes::of(&track.codec)),
+                Kind::Video => info.video = Some(VideoAttributes::of(&track.codec)),
                 Kind::Audio => info.channels = channels(&track.codec),
                 Kind::Data => {}
             }
@@ -77,7 +77,7 @@ impl RenditionInfo {
         info
     }
 
-    /// What players know or do not know as one: `mp4a` for all of AAC, `ac-3`. Nothing while the codec is not known.
+    /// Returns the codec family that players support as a whole, such as `mp4a` or `ac-3`, once the codec is known.
     fn family(&self) -> Option<&str> {
         match self.codecs.first()?.as_str() {
             "mp4a.40.33" | "mp4a.40.34" => Some("mp3"),
@@ -86,16 +86,16 @@ impl RenditionInfo {
     }
 }
 
-/// The family that every player knows.
+/// The codec family that every player supports.
 const AAC: &str = "mp4a";
 
-/// The group of captions in the picture.
+/// The group ID of closed captions.
 const CAPTIONS: &str = "captions";
 
-/// Writes the playlist.
+/// Renders the multivariant playlist.
 ///
-/// A player takes the first variant of which it knows all codecs. So sounds stand in groups by their codec, each with a variant, and
-/// where none is one that every player knows there is a variant of the picture alone.
+/// A player picks the first variant whose codecs it supports. Audio renditions are therefore grouped by codec, with one
+/// variant per group. If none is AAC, a video-only variant is added.
 pub fn multivariant_playlist(window: &Window, renditions: &[Rendition], variant: Variant) -> PlaylistTemplate {
     let info: Vec<RenditionInfo> = renditions
         .iter()
@@ -107,15 +107,15 @@ pub fn multivariant_playlist(window: &Window, renditions: &[Rendition], variant:
     let version = if variant == Variant::Mpegts { 3 } else { 9 };
     text.line(format_args!("#EXT-X-VERSION:{version}"));
     let all = || renditions.iter().zip(&info).map(|(rendition, info)| AudioAlternative { rendition: *rendition, info });
-    let sounds: Vec<AudioAlternative<'_>> = all().filter(|one| matches!(one.rendition, Rendition::Audio(_))).collect();
+    let audio: Vec<AudioAlternative<'_>> = all().filter(|one| matches!(one.rendition, Rendition::Audio(_))).collect();
     let mut groups: Vec<&str> = Vec::new();
-    for family in sounds.iter().filter_map(|sound| sound.info.family()) {
+    for family in audio.iter().filter_map(|alternative| alternative.info.family()) {
         if !groups.contains(&family) {
             groups.push(family);
         }
     }
     for group in &groups {
-        put_sounds(&mut text, group, sounds.iter().filter(|sound| sound.info.family() == Some(group)));
+        put_audio_group(&mut text, group, audio.iter().filter(|alternative| alternative.info.family() == Some(group)));
     }
     let captions = CaptionChannel::all(window.captions());
     for CaptionChannel { id, name } in &captions {
@@ -123,38 +123,42 @@ pub fn multivariant_playlist(window: &Window, renditions: &[Rendition], variant:
             "#EXT-X-MEDIA:TYPE=CLOSED-CAPTIONS,GROUP-ID=\"{CAPTIONS}\",NAME=\"{name}\",INSTREAM-ID=\"{id}\""
         ));
     }
-    // The rendition that a player begins with: the picture, or else the first sound.
+    // Players start with the video rendition, or else the first audio rendition.
     let Some(first) = all().next() else { return text };
-    let has_picture = matches!(first.rendition, Rendition::Video);
+    let has_video = matches!(first.rendition, Rendition::Video);
     let mut choices: Vec<VariantStream<'_>> = Vec::new();
     for group in &groups {
-        let mut own = sounds.iter().filter(|sound| sound.info.family() == Some(group)).peekable();
-        let Some(begins) = (if has_picture { Some(&first) } else { own.peek().copied() }) else { continue };
+        let mut own = audio.iter().filter(|alternative| alternative.info.family() == Some(group)).peekable();
+        let Some(begins) = (if has_video { Some(&first) } else { own.peek().copied() }) else { continue };
         let (rendition, info) = (begins.rendition, begins.info);
-        choices.push(VariantStream { rendition, info, sounds: Some((group, own.map(|sound| sound.info).collect())) });
+        choices.push(VariantStream {
+            rendition,
+            info,
+            audio: Some((group, own.map(|alternative| alternative.info).collect())),
+        });
     }
-    if choices.is_empty() || has_picture && !groups.contains(&AAC) {
-        choices.push(VariantStream { rendition: first.rendition, info: first.info, sounds: None });
+    if choices.is_empty() || has_video && !groups.contains(&AAC) {
+        choices.push(VariantStream { rendition: first.rendition, info: first.info, audio: None });
     }
-    // No player shall leave the sound away because that takes less.
+    // Give the video-only variant the highest bandwidth, so that no player drops audio to save bandwidth.
     let most = |rate: fn(&RenditionInfo) -> u64| choices.iter().map(|choice| choice.rate(rate)).max().unwrap_or(0);
-    let silent = (most(|info| info.bandwidth), most(|info| info.average_bandwidth));
+    let video_only = (most(|info| info.bandwidth), most(|info| info.average_bandwidth));
     for choice in &choices {
-        let (bandwidth, average) = match choice.sounds {
+        let (bandwidth, average) = match choice.audio {
             Some(_) => (choice.rate(|info| info.bandwidth), choice.rate(|info| info.average_bandwidth)),
-            None => silent,
+            None => video_only,
         };
         let mut line = format!("#EXT-X-STREAM-INF:BANDWIDTH={bandwidth},AVERAGE-BANDWIDTH={average}");
         line += &format!(",CODECS=\"{}\"", choice.codecs().join(","));
-        if let Some(picture) = &choice.info.picture {
-            put_picture(&mut line, picture, measured_rate(window));
+        if let Some(video) = &choice.info.video {
+            put_video_attributes(&mut line, video, measured_rate(window));
             line += &if captions.is_empty() {
                 ",CLOSED-CAPTIONS=NONE".to_owned()
             } else {
                 format!(",CLOSED-CAPTIONS=\"{CAPTIONS}\"")
             };
         }
-        if let Some((group, _)) = choice.sounds {
+        if let Some((group, _)) = choice.audio {
             line += &format!(",AUDIO=\"{group}\"");
         }
         text.line(format_args!("{line}"));
@@ -163,8 +167,12 @@ pub fn multivariant_playlist(window: &Window, renditions: &[Rendition], variant:
     text
 }
 
-fn put_sounds<'a>(text: &mut PlaylistTemplate, group: &str, sounds: impl Iterator<Item = &'a AudioAlternative<'a>>) {
-    for (index, AudioAlternative { rendition, info }) in sounds.enumerate() {
+fn put_audio_group<'a>(
+    text: &mut PlaylistTemplate,
+    group: &str,
+    audio: impl Iterator<Item = &'a AudioAlternative<'a>>,
+) {
+    for (index, AudioAlternative { rendition, info }) in audio.enumerate() {
         let default = if index == 0 { "YES" } else { "NO" };
         let channels = info.channels.map_or_else(String::new, |channels| format!("CHANNELS=\"{channels}\","));
         text.tag(
@@ -177,14 +185,14 @@ fn put_sounds<'a>(text: &mut PlaylistTemplate, group: &str, sounds: impl Iterato
     }
 }
 
-fn put_picture(line: &mut String, picture: &VideoAttributes, measured: Option<f64>) {
-    if let Some((width, height)) = picture.resolution {
+fn put_video_attributes(line: &mut String, video: &VideoAttributes, measured: Option<f64>) {
+    if let Some((width, height)) = video.resolution {
         *line += &format!(",RESOLUTION={width}x{height}");
     }
-    if let Some(rate) = measured.or(picture.frame_rate) {
+    if let Some(rate) = measured.or(video.frame_rate) {
         *line += &format!(",FRAME-RATE={rate:.3}");
     }
-    match picture.range {
+    match video.range {
         DynamicRange::Standard => {}
         DynamicRange::Pq => *line += ",VIDEO-RANGE=PQ",
         DynamicRange::Hlg => *line += ",VIDEO-RANGE=HLG",
@@ -192,17 +200,17 @@ fn put_picture(line: &mut String, picture: &VideoAttributes, measured: Option<f6
 }
 
 impl VariantStream<'_> {
-    /// What the loudest sound takes beside the picture.
+    /// Returns the bit rate of the video plus the largest audio rendition.
     fn rate(&self, rate: fn(&RenditionInfo) -> u64) -> u64 {
-        let sounds = self.sounds.iter().flat_map(|(_, sounds)| sounds);
-        let loudest = sounds.map(|info| rate(info)).max().unwrap_or(0);
-        if self.info.picture.is_some() { rate(self.info) + loudest } else { rate(self.info).max(loudest) }
+        let audio = self.audio.iter().flat_map(|(_, audio)| audio);
+        let peak_audio = audio.map(|info| rate(info)).max().unwrap_or(0);
+        if self.info.video.is_some() { rate(self.info) + peak_audio } else { rate(self.info).max(peak_audio) }
     }
 
     fn codecs(&self) -> Vec<&str> {
         let mut names: Vec<&str> = Vec::new();
-        let sounds = self.sounds.iter().flat_map(|(_, sounds)| sounds).flat_map(|info| &info.codecs);
-        for name in self.info.codecs.iter().chain(sounds) {
+        let audio = self.audio.iter().flat_map(|(_, audio)| audio).flat_map(|info| &info.codecs);
+        for name in self.info.codecs.iter().chain(audio) {
             if !names.contains(&name.as_str()) {
                 names.push(name);
             }
@@ -211,14 +219,14 @@ impl VariantStream<'_> {
     }
 }
 
-/// Captions as players list them.
+/// A caption channel as listed in the playlist.
 struct CaptionChannel {
     id: &'static str,
     name: &'static str,
 }
 
 impl CaptionChannel {
-    /// Digital captions say the same as those of line 21, where there are both.
+    /// Lists digital captions only without line 21 captions, because they carry the same text.
     fn all(captions: Captions) -> Vec<Self> {
         let digital = captions.digital && !captions.first && !captions.second;
         let all = [
@@ -230,7 +238,7 @@ impl CaptionChannel {
     }
 }
 
-/// Leading units a second in the newest complete segment.
+/// Measures the frame rate of the leading track in the newest complete segment.
 fn measured_rate(window: &Window) -> Option<f64> {
     let segment = window.listed().rev().find(|segment| segment.units > 0 && segment.duration_micros > Some(0))?;
     Some(f64::from(segment.units) * 1e6 / segment.duration_micros? as f64)

@@ -1,4 +1,4 @@
-//! What hls.js, Shaka Player and video.js need of playlists and parts to play on.
+//! Tests the playlist and part properties that keep hls.js, Shaka Player and video.js from stalling.
 
 use super::tests::{TestEntry, log, run, write};
 use super::*;
@@ -44,14 +44,14 @@ fn for_browser(window: &Window, request: BrowserRequest) -> Option<String> {
 }
 
 #[test]
-fn a_pause_is_a_discontinuity_and_raises_no_target() {
+fn pause_is_discontinuity_and_keeps_targets() {
     let window = stamped(paused(|_| true));
     assert_eq!((window.target_seconds(), window.part_target_micros()), (1, 200_000));
     assert_eq!(window.segment(3).unwrap().duration_micros, Some(600_000));
     assert!(window.segment(4).unwrap().mark.discontinuity);
 }
 
-/// Fifteen seconds with a keyframe after so many; from 11.2 s to 12.2 s nothing comes.
+/// Fifteen seconds with a keyframe every `group_seconds`, and a pause from 11.2 s to 12.2 s.
 fn paused_within_a_group(group_seconds: i64) -> Window {
     let mut entries = log(15, 99, 1);
     entries.retain(|entry| !(11_200_000..12_200_000).contains(&entry.dts_micros));
@@ -62,7 +62,7 @@ fn paused_within_a_group(group_seconds: i64) -> Window {
 }
 
 #[test]
-fn a_pause_within_a_short_group_raises_no_target_either() {
+fn pause_in_short_group_keeps_targets() {
     for seconds in [1, 2] {
         let window = paused_within_a_group(seconds);
         assert_eq!((i64::from(window.target_seconds()), window.part_target_micros()), (seconds, 200_000));
@@ -72,30 +72,30 @@ fn a_pause_within_a_short_group_raises_no_target_either() {
 }
 
 #[test]
-fn a_pause_within_a_long_group_stays_in_its_segment() {
+fn pause_in_long_group_is_no_discontinuity() {
     let text = shared(&paused_within_a_group(5), false);
     assert!(!text.contains("DISCONTINUITY"), "a browser would wait long for the next keyframe: {text}");
 }
 
 #[test]
-fn a_picture_that_stands_while_the_sound_goes_on_is_no_pause() {
+fn video_stall_with_audio_is_no_discontinuity() {
     assert!(!shared(&stamped(paused(is_video)), false).contains("DISCONTINUITY"));
 }
 
 #[test]
-fn sound_on_the_wrong_side_of_a_pause_is_in_no_segment() {
+fn audio_misordered_around_pause_is_dropped() {
     let bytes = |entries| stamped(entries).listed().map(|segment| segment.bytes(0)).collect::<Vec<_>>();
     let keyframe = paused(|_| true).iter().position(|entry| entry.dts_micros == 5 * SECOND).unwrap();
-    for sound in [keyframe - 1, keyframe + 1] {
+    for audio in [keyframe - 1, keyframe + 1] {
         let (mut swapped, mut without) = (paused(|_| true), paused(|_| true));
-        swapped.swap(sound, keyframe);
-        assert!(!is_video(&without.remove(sound)));
+        swapped.swap(audio, keyframe);
+        assert!(!is_video(&without.remove(audio)));
         assert_eq!(bytes(swapped), bytes(without));
     }
 }
 
 #[test]
-fn parts_keep_their_length_when_an_encoder_restarts_early_in_a_segment() {
+fn encoder_restart_keeps_part_duration() {
     let mut stamper = Stamper::new(Cadence::default(), Numbers::default(), false);
     for frame in 0..27 {
         stamper.stamp(Lead { dts_micros: frame * 40_000, random_access: frame % 25 == 0 });
@@ -107,7 +107,7 @@ fn parts_keep_their_length_when_an_encoder_restarts_early_in_a_segment() {
 }
 
 #[test]
-fn a_delta_update_skips_no_discontinuity() {
+fn delta_update_keeps_discontinuities() {
     run(Variant::LowLatency, &log(20, 9, 1), |window, _| {
         let count = |skip| shared(window, skip).matches("#EXT-X-DISCONTINUITY\n").count();
         assert_eq!(count(true), count(false));
@@ -115,7 +115,7 @@ fn a_delta_update_skips_no_discontinuity() {
 }
 
 #[test]
-fn a_browsers_playlist_starts_one_segment_before_it_joined() {
+fn browser_playlist_starts_one_segment_back() {
     let window = stamped(paused(|_| true));
     let joined = |joined| for_browser(&window, BrowserRequest { joined, ..BrowserRequest::default() }).unwrap();
     let text = joined(5);
@@ -128,7 +128,7 @@ fn a_browsers_playlist_starts_one_segment_before_it_joined() {
 }
 
 #[test]
-fn a_browser_gets_the_date_after_a_pause_one_segment_later() {
+fn browser_playlist_omits_date_after_pause() {
     let text = for_browser(&stamped(paused(|_| true)), BrowserRequest::default()).unwrap();
     assert!(text.contains("#EXT-X-DISCONTINUITY\n#EXT-X-PART:"), "{text}");
     assert_eq!(text.matches("DATE-TIME").count(), 6, "{text}");
@@ -136,7 +136,7 @@ fn a_browser_gets_the_date_after_a_pause_one_segment_later() {
 }
 
 #[test]
-fn a_browser_learns_of_a_segments_end_after_its_last_part() {
+fn browser_playlist_delays_segment_end() {
     let window = stamped(log(4, 99, 1));
     let ask = |part, next_part| {
         let reload = BlockingReload { segment: Some(2), part: Some(part), skip: false };

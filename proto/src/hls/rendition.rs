@@ -1,4 +1,4 @@
-//! Which tracks of a stream go together, and which HLS has no place for.
+//! Groups a stream's tracks into renditions, and finds the tracks that HLS cannot carry.
 
 use core::fmt;
 use core::str::FromStr;
@@ -7,30 +7,30 @@ use crate::bitstream::latm;
 use crate::media::{Codec, Kind, OpaqueConfig, Track, TrackId, Tracks};
 use crate::{mp4, opaque, ts};
 
-/// The kind of segments, `hlsVariant`.
+/// The segment format, `hlsVariant`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Variant {
-    /// Transport streams.
+    /// MPEG-TS.
     Mpegts,
     /// Fragmented MP4.
     Fmp4,
-    /// Fragmented MP4 in parts.
+    /// Fragmented MP4 with partial segments.
     LowLatency,
 }
 
-/// One media playlist's share of a stream.
+/// The tracks that one media playlist carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Rendition {
-    /// Picture and first sound together, or what there is of them; in transport streams with metadata.
+    /// The video track and the first audio track, where present. In MPEG-TS, metadata tracks too.
     Main,
-    /// The picture alone.
+    /// Video only.
     Video,
-    /// One sound alone; counts from 0.
+    /// A single audio track, by zero-based index.
     Audio(u8),
 }
 
 impl fmt::Display for Rendition {
-    /// As it stands in file names: `main`, `video1`, `audio2`.
+    /// Formats the name used in file names: `main`, `video1`, `audio2`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Main => f.write_str("main"),
@@ -49,7 +49,7 @@ impl FromStr for Rendition {
             "video1" => Ok(Self::Video),
             other => {
                 let number: u8 = other.strip_prefix("audio").and_then(|number| number.parse().ok()).ok_or(())?;
-                // One name for one thing: no `audio01`.
+                // Accept only the canonical name, not `audio01`.
                 number.checked_sub(1).map(Self::Audio).filter(|this| this.to_string() == name).ok_or(())
             }
         }
@@ -57,7 +57,7 @@ impl FromStr for Rendition {
 }
 
 impl Variant {
-    /// Whether segments of this kind can carry the codec and players take it out of them.
+    /// Whether this segment format can carry the codec in a form that players support.
     pub(super) fn carries(self, codec: &Codec) -> bool {
         match self {
             Self::Mpegts => {
@@ -67,16 +67,16 @@ impl Variant {
             Self::Fmp4 | Self::LowLatency => match codec {
                 Codec::H264(_) | Codec::H265(_) | Codec::Av1(_) | Codec::Vp9(_) => true,
                 Codec::Aac(_) | Codec::Opus(_) | Codec::Ac3(_) | Codec::Flac(_) => true,
-                // Players know layer III only, and it is not known before the first frame.
+                // Players only support layer III. The layer is 0 until the first frame arrives.
                 Codec::MpegAudio(audio) => matches!(audio.layer, 0 | 3),
-                // No player knows the pictures that MP4 can hold besides.
-                Codec::Opaque(config) => is_sound(config),
+                // Players support none of the opaque video codecs that MP4 can hold.
+                Codec::Opaque(config) => is_latm(config),
                 _ => false,
             },
         }
     }
 
-    /// The ending of segments.
+    /// Returns the file extension of segments.
     pub const fn extension(self) -> &'static str {
         match self {
             Self::Mpegts => "ts",
@@ -89,38 +89,38 @@ impl Variant {
     }
 }
 
-/// Sound that every player with MSE or HLS knows beside a picture. Any other gets a playlist of its own, so that players
-/// that do not know it can still show the picture.
-fn joins_picture(codec: &Codec) -> bool {
+/// Whether every MSE or HLS player supports this audio codec muxed with video. Other codecs get their own playlist,
+/// so that players without them can still show the video.
+fn muxes_with_video(codec: &Codec) -> bool {
     match codec {
         Codec::Aac(_) | Codec::Opus(_) | Codec::Flac(_) | Codec::MpegAudio(_) => true,
-        Codec::Opaque(config) => is_sound(config),
+        Codec::Opaque(config) => is_latm(config),
         _ => false,
     }
 }
 
-/// LATM, whether or not its configuration has come yet.
-fn is_sound(config: &OpaqueConfig) -> bool {
+/// Whether the track is LATM, even if its configuration has not arrived yet.
+fn is_latm(config: &OpaqueConfig) -> bool {
     opaque::codec(config).is_some() || latm::is_configured_in_band(config)
 }
 
-/// The media playlists of a stream; none when HLS can carry nothing of it.
+/// Returns a stream's renditions; empty if HLS supports none of its tracks.
 pub fn renditions(variant: Variant, tracks: &Tracks) -> Vec<Rendition> {
-    let pictures = variant.of_kind(tracks, Kind::Video).count();
-    let sounds: Vec<&Track> = variant.of_kind(tracks, Kind::Audio).map(|(_, track)| track).collect();
-    match (variant, pictures, &sounds[..]) {
+    let video_count = variant.of_kind(tracks, Kind::Video).count();
+    let audio_tracks: Vec<&Track> = variant.of_kind(tracks, Kind::Audio).map(|(_, track)| track).collect();
+    match (variant, video_count, &audio_tracks[..]) {
         (_, 0, []) => Vec::new(),
         (Variant::Mpegts, ..) | (_, 0, [_]) | (_, _, []) => vec![Rendition::Main],
-        (_, 1.., [only]) if joins_picture(&only.codec) => vec![Rendition::Main],
-        (_, pictures, sounds) => {
-            let picture = (pictures > 0).then_some(Rendition::Video);
-            picture.into_iter().chain((0..sounds.len() as u8).map(Rendition::Audio)).collect()
+        (_, 1.., [only]) if muxes_with_video(&only.codec) => vec![Rendition::Main],
+        (_, video_count, audio_tracks) => {
+            let video = (video_count > 0).then_some(Rendition::Video);
+            video.into_iter().chain((0..audio_tracks.len() as u8).map(Rendition::Audio)).collect()
         }
     }
 }
 
-/// The tracks that no playlist carries: pictures but the first, sounds behind the first in transport streams, and what
-/// HLS does not know.
+/// Returns the tracks that no playlist carries: additional video tracks, additional audio tracks in MPEG-TS, and
+/// unsupported codecs.
 pub fn left_out(variant: Variant, tracks: &Tracks) -> Vec<(TrackId, &Track)> {
     let taken: Vec<TrackId> = renditions(variant, tracks)
         .into_iter()
@@ -130,29 +130,29 @@ pub fn left_out(variant: Variant, tracks: &Tracks) -> Vec<(TrackId, &Track)> {
 }
 
 impl Rendition {
-    /// The tracks that belong to it, whether or not their parameters are known. A pure function of the tracks: the same
-    /// name never means other tracks elsewhere.
+    /// Returns the rendition's tracks, including those with unknown parameters. Depends only on `tracks`, so a name
+    /// means the same tracks on every node.
     fn members(self, variant: Variant, tracks: &Tracks) -> impl Iterator<Item = (TrackId, &Track)> {
-        let picture = variant.of_kind(tracks, Kind::Video).next();
-        let sound = |index: usize| variant.of_kind(tracks, Kind::Audio).nth(index);
-        let (picture, sound, metadata) = match self {
-            Self::Video => (picture, None, false),
-            Self::Audio(index) => (None, sound(index.into()), false),
-            Self::Main if variant == Variant::Mpegts => (picture, sound(0), true),
+        let video = variant.of_kind(tracks, Kind::Video).next();
+        let audio = |index: usize| variant.of_kind(tracks, Kind::Audio).nth(index);
+        let (video, audio, metadata) = match self {
+            Self::Video => (video, None, false),
+            Self::Audio(index) => (None, audio(index.into()), false),
+            Self::Main if variant == Variant::Mpegts => (video, audio(0), true),
             Self::Main => {
-                (picture, sound(0).filter(|(_, track)| picture.is_none() || joins_picture(&track.codec)), false)
+                (video, audio(0).filter(|(_, track)| video.is_none() || muxes_with_video(&track.codec)), false)
             }
         };
         let metadata = variant.of_kind(tracks, Kind::Data).filter(move |_| metadata);
-        picture.into_iter().chain(sound).chain(metadata)
+        video.into_iter().chain(audio).chain(metadata)
     }
 
-    /// Whether parameters of one of its tracks are not known yet.
+    /// Whether any of the rendition's tracks still lacks its codec parameters.
     pub(super) fn is_incomplete(self, variant: Variant, tracks: &Tracks) -> bool {
         self.tracks(variant, tracks).len() < self.members(variant, tracks).count()
     }
 
-    /// The tracks that go into its segments now: those whose parameters are known.
+    /// Returns the tracks that currently go into segments: those with known parameters.
     pub fn tracks(self, variant: Variant, tracks: &Tracks) -> Vec<(TrackId, &Track)> {
         let known = |track: &Track| variant == Variant::Mpegts || mp4::init([track]).is_some();
         self.members(variant, tracks).filter(|(_, track)| known(track)).collect()

@@ -1,4 +1,4 @@
-//! Units into parts and segments, at the marks.
+//! Cuts units into parts and segments at their marks.
 
 use bytes::Bytes;
 
@@ -11,77 +11,77 @@ use crate::media::{Marks, PartMark, SegmentMark, Track, TrackId, Tracks, Unit};
 use crate::opaque::OpaqueAssembler;
 use crate::{mp4, ts};
 
-/// A unit in its place in the log.
+/// A unit with its metadata from the log.
 #[derive(Clone, Copy, Debug)]
 pub struct SegmenterInput<'a> {
-    /// The ownership it was published under.
+    /// The epoch in which the unit was published.
     pub epoch: Epoch,
-    /// The unit, its times in path time.
+    /// The unit, with timestamps in path time.
     pub unit: &'a Unit,
-    /// Decoding time in path time, microseconds.
+    /// The DTS in microseconds of path time.
     pub dts_micros: i64,
-    /// What is stamped before it.
+    /// The marks that precede the unit.
     pub marks: Option<Marks>,
-    /// The tracks in force from it on.
+    /// The tracks in effect from this unit on.
     pub tracks: &'a Tracks,
 }
 
-/// What the segmenter made. Bodies stand in the order of the renditions; one that has nothing to say has none.
+/// The segmenter's output. Bodies are in rendition order, with `None` for a rendition without data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SegmenterEvent {
     /// A segment begins.
     Begin {
-        /// The ownership it belongs to.
+        /// The segment's epoch.
         epoch: Epoch,
-        /// Its numbers.
+        /// The segment's mark.
         mark: SegmentMark,
-        /// When, in path time, microseconds.
+        /// The start in microseconds of path time.
         start_micros: i64,
-        /// The tracks in force.
+        /// The tracks in effect.
         tracks: Tracks,
-        /// Initialisation segments; none in transport streams.
+        /// Initialisation segments; `None` for MPEG-TS.
         inits: Vec<Option<Bytes>>,
     },
-    /// A part of it is complete.
+    /// A part of the open segment is complete.
     Part {
-        /// Its numbers.
+        /// The part's mark.
         mark: PartMark,
-        /// How long it lasts, microseconds.
+        /// The duration in microseconds.
         duration_micros: i64,
-        /// Its fragments.
+        /// One MP4 fragment per rendition.
         bodies: Vec<Option<Bytes>>,
-        /// Captions in its picture.
+        /// The captions found in the part's video.
         captions: Captions,
     },
     /// The segment is complete.
     End {
-        /// How long it lasts, microseconds.
+        /// The duration in microseconds.
         duration_micros: i64,
-        /// Leading units in it.
+        /// Number of units of the leading track.
         units: u32,
-        /// Of transport streams, the segment; else it is its parts one behind the other.
+        /// The MPEG-TS segments. Empty for MP4, where a segment is the concatenation of its parts.
         bodies: Vec<Option<Bytes>>,
-        /// Another epoch begins before it was at its end.
+        /// Whether a new epoch interrupted the segment.
         cut_short: bool,
     },
-    /// Some of the segment is missing here: nobody shall be given the rest.
+    /// This node missed part of the segment, so the rest must not be served.
     Broken,
-    /// The segment grew too large, as it does wherever it is cut: nobody shall be given it.
+    /// The segment exceeded the size limit, as it does on every node, and must not be served.
     TooLarge,
 }
 
-/// Cuts one stream for some renditions.
+/// Segments one stream for a set of renditions.
 #[derive(Debug)]
 pub struct Segmenter {
     variant: Variant,
     renditions: Vec<Rendition>,
     segment_bytes_max: usize,
     open: Option<OpenSegment>,
-    /// Segments passed over at the beginning.
-    passed: u32,
-    /// The publisher of the units that come now, as the owner counts them.
+    /// Number of segments skipped at startup.
+    startup_skips: u32,
+    /// The owner's sequence number for the current publisher.
     publication: u32,
-    /// The last initialisation segments and the tracks they were made of.
+    /// The latest initialisation segments and the tracks they were built from.
     inits: Option<(Tracks, Vec<Option<Bytes>>)>,
 }
 
@@ -92,7 +92,7 @@ struct OpenSegment {
     publication: u32,
     number: u64,
     discontinuities: u64,
-    /// It follows a discontinuity.
+    /// Whether the segment follows a discontinuity.
     discontinuity: bool,
     tracks: Tracks,
     start_micros: i64,
@@ -103,24 +103,24 @@ struct OpenSegment {
     leading_units: u32,
     /// Captions in the open part.
     captions: Captions,
-    /// Of tracks that fragments want put together, by their number. They begin anew with the segment, so that it is the
-    /// same whoever cuts it, and from wherever.
+    /// Assemblers for opaque tracks, by track index. They are reset with each segment, so that its content does not
+    /// depend on where a node started reading.
     assemblers: Vec<Option<OpaqueAssembler>>,
-    /// Units of the open part; of the whole segment in transport streams.
+    /// The units of the open part, or of the whole segment for MPEG-TS.
     units: Vec<Unit>,
     /// Where in `units` the open part begins.
     part_from: usize,
-    /// Of transport streams with more than one part nothing is published before the end.
+    /// Whether the segment was abandoned, because of missing units or its size.
     broken: bool,
 }
 
-/// Segments that are passed over at the beginning while the parameters of a track are not known.
-const PASSED_MAX: u32 = 2;
+/// How many segments may be skipped at startup while waiting for a track's codec parameters.
+const STARTUP_SKIPS_MAX: u32 = 2;
 
 impl Segmenter {
-    /// Cuts for these renditions. A segment larger than `segment_bytes_max` is given up.
+    /// Creates a segmenter that abandons segments larger than `segment_bytes_max`.
     pub const fn new(variant: Variant, renditions: Vec<Rendition>, segment_bytes_max: usize) -> Self {
-        Self { variant, renditions, segment_bytes_max, open: None, passed: 0, publication: 0, inits: None }
+        Self { variant, renditions, segment_bytes_max, open: None, startup_skips: 0, publication: 0, inits: None }
     }
 
     /// The renditions, in the order of the bodies.
@@ -128,53 +128,53 @@ impl Segmenter {
         &self.renditions
     }
 
-    /// Bytes of units that are held for the part, or the transport stream, under construction.
+    /// Returns the payload bytes buffered for the open part or MPEG-TS segment.
     pub fn held(&self) -> usize {
         self.open.as_ref().map_or(0, |open| open.units.iter().map(|unit| unit.payload.len()).sum())
     }
 
-    /// Says which publisher the next units are of, as the owner counts them.
+    /// Sets the owner's sequence number for the publisher of the following units.
     pub const fn set_publication(&mut self, publication: u32) {
         self.publication = publication;
     }
 
-    /// Takes the next unit of the log.
+    /// Processes the next unit of the log.
     pub fn push(&mut self, piece: &SegmenterInput<'_>, out: &mut Vec<SegmenterEvent>) {
         if let Some(marks) = piece.marks {
             match (marks.segment, marks.part) {
                 (Some(segment), Some(part)) => {
-                    let of_one_epoch = self.is_of_open(piece);
+                    let same_epoch = self.is_in_open_epoch(piece);
                     let follows = self.open.as_ref().is_some_and(|open| open.number + 1 == segment.number);
-                    let misses_end = match of_one_epoch {
+                    let misses_end = match same_epoch {
                         true => !follows,
                         false => self.open.as_ref().is_some_and(|open| open.misses_end_before(segment)),
                     };
                     if misses_end {
-                        // The segments between are missing here, and with them this one's end.
+                        // The segments in between were missed, and so was the end of this one.
                         self.lost(out);
                     }
-                    let continues = of_one_epoch && follows && !segment.discontinuity;
-                    if let Some(open) = self.open.as_mut().filter(|_| of_one_epoch && segment.discontinuity) {
+                    let continues = same_epoch && follows && !segment.discontinuity;
+                    if let Some(open) = self.open.as_mut().filter(|_| same_epoch && segment.discontinuity) {
                         open.end_at_pause(piece.dts_micros);
                     }
                     self.end(continues.then_some(piece), Some(piece.epoch), out);
                     self.begin(piece, segment, part, out);
                 }
-                (None, Some(part)) if self.is_of_open(piece) => self.next_part(piece, part, out),
+                (None, Some(part)) if self.is_in_open_epoch(piece) => self.next_part(piece, part, out),
                 _ => {}
             }
         }
-        // What comes under another epoch before its first mark belongs to no segment: nobody knows how much of it others hear.
-        if !self.is_of_open(piece) {
+        // Drop a new epoch's units until its first mark, because nodes may receive different amounts of them.
+        if !self.is_in_open_epoch(piece) {
             return;
         }
         let Some(open) = self.open.as_mut().filter(|open| !open.broken) else { return };
-        // Nor does a new publisher's sound before its first keyframe. In the last part of the one before, it would make a sample as
-        // long as the time between the two, and players would stall on it.
+        // Also drop a new publisher's audio until its first keyframe. In the previous publisher's last part, it would
+        // stretch a sample over the gap between the two, and players would stall.
         if open.publication != self.publication {
             return;
         }
-        // Nor does sound that an encoder kept over a pause. Players would place the segment by it, and stall in the hole after it.
+        // Also drop audio buffered during a pause. Players would position the segment by it and stall in the gap.
         if open.discontinuity && piece.dts_micros < open.start_micros - PAUSE_MICROS_MIN {
             return;
         }
@@ -196,19 +196,19 @@ impl Segmenter {
         }
     }
 
-    fn is_of_open(&self, piece: &SegmenterInput<'_>) -> bool {
+    fn is_in_open_epoch(&self, piece: &SegmenterInput<'_>) -> bool {
         self.open.as_ref().is_some_and(|open| open.epoch == piece.epoch)
     }
 
-    /// Units of this ownership are missing here that others have. How much was heard of the end of another one is told by what
-    /// follows it.
+    /// Reports that this node missed units of `epoch`. Ignored if the open segment belongs to another epoch: the next
+    /// mark shows whether its end is missing.
     pub fn missed(&mut self, epoch: Epoch, out: &mut Vec<SegmenterEvent>) {
         if self.open.as_ref().is_some_and(|open| open.epoch == epoch) {
             self.lost(out);
         }
     }
 
-    /// Units are missing that others have: the open segment cannot be made.
+    /// Abandons the open segment, because this node missed units that others received.
     pub fn lost(&mut self, out: &mut Vec<SegmenterEvent>) {
         if let Some(open) = self.open.as_mut().filter(|open| !open.broken) {
             open.broken = true;
@@ -218,20 +218,20 @@ impl Segmenter {
         }
     }
 
-    /// Nothing follows: ends what is open.
+    /// Ends the open segment at the end of the stream.
     pub fn finish(&mut self, out: &mut Vec<SegmenterEvent>) {
         self.end(None, None, out);
     }
 
     fn begin(&mut self, piece: &SegmenterInput<'_>, mark: SegmentMark, part: PartMark, out: &mut Vec<SegmenterEvent>) {
         if self.inits.is_none() && !mark.independent {
-            // Nobody could begin with it.
+            // Playback cannot start with a dependent segment.
             return;
         }
         let tracks = piece.tracks.clone();
-        if self.inits.is_none() && self.passed < PASSED_MAX {
-            // Players that begin without sound never look for it again: wait for its first frame, but not for ever.
-            self.passed += 1;
+        if self.inits.is_none() && self.startup_skips < STARTUP_SKIPS_MAX {
+            // Players that start without audio never pick it up later, so wait a bounded time for its first frame.
+            self.startup_skips += 1;
             if self.renditions.iter().any(|rendition| rendition.is_incomplete(self.variant, &tracks)) {
                 return;
             }
@@ -288,7 +288,7 @@ impl Segmenter {
         }
     }
 
-    /// Ends the open part before `next`, which continues it, if anything does.
+    /// Ends the open part. `next` is the following unit, if the stream continues without a break.
     fn end_part(&mut self, next: Option<&SegmenterInput<'_>>, out: &mut Vec<SegmenterEvent>) {
         let Some(open) = self.open.as_mut().filter(|open| !open.broken) else { return };
         let units = &open.units[open.part_from..];
@@ -313,7 +313,7 @@ impl Segmenter {
         out.push(SegmenterEvent::Part { mark: open.part, duration_micros, bodies, captions });
     }
 
-    /// Ends the open segment before `next`, which continues it, if anything does. `epoch`: of what comes next.
+    /// Ends the open segment. `next` is the following unit if there is no break, and `epoch` is that unit's epoch.
     fn end(&mut self, next: Option<&SegmenterInput<'_>>, epoch: Option<Epoch>, out: &mut Vec<SegmenterEvent>) {
         let end_micros = next.map(|next| next.dts_micros).or_else(|| {
             let open = self.open.as_ref()?;
@@ -338,7 +338,7 @@ impl Segmenter {
 }
 
 impl OpenSegment {
-    /// Drops the sound that resumed before the picture does at `resumes_micros`: it would stretch the last part over the pause.
+    /// Drops audio that resumed before the video at `resumes_micros`; it would stretch the last part over the pause.
     fn end_at_pause(&mut self, resumes_micros: i64) {
         let end_micros = end_of(&self.tracks, &self.units[self.part_from..], self.part_start_micros);
         if resumes_micros - end_micros < PAUSE_MICROS_MIN {
@@ -352,12 +352,13 @@ impl OpenSegment {
         self.units.append(&mut last);
     }
 
-    /// Whether its end is missing here when this comes next, of another epoch: then the segments between are of its own. They may
-    /// be of the other one instead, unless this is its first: behind a discontinuity, or in the middle of a group where an owner
-    /// has claimed its path again. Else nodes ask each other how much they have heard.
+    /// Whether this segment's end was missed, given that the next mark is `next`, from another epoch.
+    /// That is certain if numbers were skipped and `next` is its epoch's first segment: it follows a discontinuity, or
+    /// starts mid-group because the owner reclaimed its path. Otherwise the skipped segments may belong to the new
+    /// epoch, and the nodes compare what they received.
     const fn misses_end_before(&self, next: SegmentMark) -> bool {
-        let goes_on = next.discontinuities == self.discontinuities && !next.independent;
-        next.number > self.number + 1 && (next.discontinuity || goes_on)
+        let same_publisher = next.discontinuities == self.discontinuities && !next.independent;
+        next.number > self.number + 1 && (next.discontinuity || same_publisher)
     }
 }
 
@@ -366,7 +367,7 @@ fn leads(tracks: &Tracks, track: TrackId) -> bool {
     tracks.leading().is_none_or(|leading| leading == track)
 }
 
-/// When the last leading unit ends, microseconds of path time: what a part without a successor lasts to.
+/// Returns the end of the last leading unit in microseconds of path time. A part without a successor ends there.
 fn end_of(tracks: &Tracks, units: &[Unit], start_micros: i64) -> i64 {
     let Some(last) = units.iter().rfind(|unit| leads(tracks, unit.track)) else { return start_micros };
     let Some(track) = tracks.get(last.track) else { return start_micros };
@@ -375,7 +376,7 @@ fn end_of(tracks: &Tracks, units: &[Unit], start_micros: i64) -> i64 {
     track.clock_rate.to_micros(last.dts + i64::from(duration))
 }
 
-/// The fragment of one rendition: its tracks' units, each lasting up to the next. `next` is the unit that ends the part.
+/// Builds one rendition's fragment. Each unit lasts until the next; `next` is the unit that ends the part.
 fn fragment(number: u64, tracks: &[(TrackId, &Track)], units: &[Unit], next: Option<(TrackId, i64)>) -> Option<Bytes> {
     let own: Vec<Vec<&Unit>> =
         tracks.iter().map(|(id, _)| units.iter().filter(|unit| unit.track == *id).collect()).collect();
@@ -392,6 +393,6 @@ fn fragment(number: u64, tracks: &[(TrackId, &Track)], units: &[Unit], next: Opt
         .zip(own.iter().zip(&durations))
         .map(|((number, (_, track)), (units, durations))| mp4::TrackRun { number, track, units, durations })
         .collect();
-    // Numbers of fragments begin with 1 and have 32 bits.
+    // Fragment sequence numbers start at 1 and have 32 bits.
     mp4::fragment((number as u32).wrapping_add(1), &runs)
 }

@@ -1,11 +1,11 @@
-//! A playlist's text with places where each viewer's own words go.
+//! Playlist text with insertion points for each viewer's query string.
 
 use core::fmt::{self, Write};
 use core::ops::Range;
 
 use super::browser::Outline;
 
-/// A text, and where in it the session of a viewer is said.
+/// A rendered playlist and the offsets at which a viewer's query string is inserted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PlaylistTemplate {
     text: String,
@@ -15,12 +15,12 @@ pub struct PlaylistTemplate {
 }
 
 impl PlaylistTemplate {
-    /// The text when nothing is to be said.
+    /// Returns the text without any query string.
     pub fn plain(&self) -> &str {
         &self.text
     }
 
-    /// The text with `words` (`?session=…`) behind each URI.
+    /// Returns the text with `words` (`?session=…`) appended to each URI.
     pub fn fill(&self, words: &str) -> String {
         let mut filled = String::with_capacity(self.text.len() + words.len() * self.places.len());
         let mut done = 0;
@@ -41,14 +41,14 @@ impl PlaylistTemplate {
         self.text.push_str(other.text.get(lines).unwrap_or_default());
     }
 
-    /// Adds a line that is no URI.
+    /// Adds a line without a URI.
     pub(super) fn line(&mut self, line: fmt::Arguments<'_>) {
         // Writing to a string does not fail.
         let _ = self.text.write_fmt(line);
         self.text.push('\n');
     }
 
-    /// Adds a tag whose attribute `URI` is last but for `rest`.
+    /// Adds a tag with a `URI` attribute, followed by `rest`.
     pub(super) fn tag(&mut self, tag: fmt::Arguments<'_>, uri: fmt::Arguments<'_>, rest: &str) {
         let _ = self.text.write_fmt(tag);
         self.text.push_str("URI=\"");
@@ -59,7 +59,7 @@ impl PlaylistTemplate {
         self.text.push('\n');
     }
 
-    /// Adds a URI that is a line of its own.
+    /// Adds a URI on its own line.
     pub(super) fn uri(&mut self, uri: fmt::Arguments<'_>) {
         let _ = self.text.write_fmt(uri);
         self.places.push(self.text.len() as u32);

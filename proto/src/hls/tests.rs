@@ -43,7 +43,7 @@ pub(super) fn tracks(list: impl IntoIterator<Item = Track>) -> Tracks {
     Tracks::new(list.into_iter().collect()).unwrap()
 }
 
-/// An entry of a log, as the owner makes it.
+/// A log entry as the owner writes it.
 pub(super) struct TestEntry {
     pub(super) unit: Unit,
     pub(super) dts_micros: i64,
@@ -51,12 +51,12 @@ pub(super) struct TestEntry {
     pub(super) tracks: Tracks,
 }
 
-/// A log of `seconds`: 25 fps with a keyframe each second, AAC between, another publisher after each `change` seconds.
+/// Builds `seconds` of 25 fps video with 1 s groups and interleaved AAC. The publisher changes every `change` seconds.
 pub(super) fn log(seconds: i64, change: i64, seed: u8) -> Vec<TestEntry> {
     let own = tracks([h264(), aac()]);
     let mut entries = Vec::new();
     let mut stamper = Stamper::new(Cadence::default(), Numbers::default(), false);
-    let (mut sound, mut shift) = (0, 0);
+    let (mut audio_dts, mut shift) = (0, 0);
     for frame in 0..seconds * 25 {
         if frame > 0 && frame % (change * 25) == 0 {
             stamper = Stamper::new(Cadence::default(), stamper.numbers(), true);
@@ -67,19 +67,19 @@ pub(super) fn log(seconds: i64, change: i64, seed: u8) -> Vec<TestEntry> {
         let (dts_micros, lead) = (ClockRate::VIDEO.to_micros(dts), frame % 25);
         let marks = stamper.stamp(Lead { dts_micros, random_access: key });
         let mut unit = unit(0, dts, key, &[if key { 0x65 } else { 0x41 }, seed, frame as u8]);
-        // Two frames out of order between others.
+        // Every third frame is presented two frames late.
         unit.pts += if lead % 3 == 0 { 7_200 } else { 0 };
         entries.push(TestEntry { unit, dts_micros, marks, tracks: own.clone() });
-        while sound * 90_000 / 48_000 <= dts + 3_600 {
+        while audio_dts * 90_000 / 48_000 <= dts + 3_600 {
             let rate = ClockRate::new(48_000).unwrap();
             let entry = TestEntry {
-                unit: self::unit(1, sound, true, &[seed, sound as u8]),
-                dts_micros: rate.to_micros(sound),
+                unit: self::unit(1, audio_dts, true, &[seed, audio_dts as u8]),
+                dts_micros: rate.to_micros(audio_dts),
                 marks: None,
                 tracks: own.clone(),
             };
             entries.push(entry);
-            sound += 1_024;
+            audio_dts += 1_024;
         }
     }
     entries
@@ -98,7 +98,7 @@ pub(super) fn unit(track: u8, dts: i64, key: bool, bytes: &[u8]) -> Unit {
     }
 }
 
-/// Runs entries through a segmenter into a window; `each` looks after each one.
+/// Runs entries through a segmenter into a window, and calls `each` after every update.
 pub(super) fn run(variant: Variant, entries: &[TestEntry], mut each: impl FnMut(&Window, &[Rendition])) -> Window {
     let own = renditions(variant, &entries[0].tracks);
     let mut segmenter = Segmenter::new(variant, own.clone(), 1 << 20);
@@ -122,7 +122,7 @@ pub(super) fn write(window: &Window, own: &[Rendition], variant: Variant, skip: 
     media_playlist(&playlist).fill("?s")
 }
 
-/// All files that a playlist names, with their contents.
+/// Collects the files that a playlist refers to, and checks that no name changes its content.
 pub(super) fn files(window: &Window, text: &str, into: &mut BTreeMap<String, Vec<Bytes>>) {
     for name in text.lines().flat_map(|line| line.split(['"', ','])).filter_map(|word| word.strip_suffix("?s")) {
         let file = MediaFile::parse(name).unwrap();
@@ -138,7 +138,7 @@ pub(super) fn files(window: &Window, text: &str, into: &mut BTreeMap<String, Vec
 }
 
 #[test]
-fn low_latency_playlists_are_these() {
+fn low_latency_playlist_matches_golden() {
     let entries = log(8, 6, 1);
     let window = run(Variant::LowLatency, &entries, |_, _| {});
     let text = write(&window, &[Rendition::Main], Variant::LowLatency, false);
@@ -151,13 +151,13 @@ fn low_latency_playlists_are_these() {
 }
 
 #[test]
-fn transport_stream_playlists_are_these() {
+fn mpegts_playlist_matches_golden() {
     let window = run(Variant::Mpegts, &log(5, 3, 1), |_, _| {});
     assert_eq!(write(&window, &[Rendition::Main], Variant::Mpegts, false), include_str!("testdata/mpegts.m3u8"));
 }
 
 #[test]
-fn a_multivariant_playlist_names_codecs_and_sizes() {
+fn multivariant_lists_codecs_and_resolution() {
     let entries = log(3, 9, 1);
     let window = run(Variant::LowLatency, &entries, |_, _| {});
     let text = multivariant_playlist(&window, &[Rendition::Main], Variant::LowLatency).fill("?s");
@@ -166,7 +166,7 @@ fn a_multivariant_playlist_names_codecs_and_sizes() {
     assert!(text.ends_with("\nmain_stream.m3u8?s\n"));
 }
 
-/// The multivariant playlist of a stream with these tracks, and what each variant says: its codecs, its sounds, where it is.
+/// Returns the multivariant playlist for these tracks, and each variant's codecs, audio group and URI.
 fn variants(own: &Tracks) -> (String, Vec<[String; 3]>) {
     let entries: Vec<TestEntry> =
         log(3, 9, 1).into_iter().map(|entry| TestEntry { tracks: own.clone(), ..entry }).collect();
@@ -176,43 +176,44 @@ fn variants(own: &Tracks) -> (String, Vec<[String; 3]>) {
         line.split_once(key).map_or_else(String::new, |(_, rest)| rest.split('"').next().unwrap().to_owned())
     };
     let lines: Vec<&str> = text.lines().collect();
-    let ways = lines.windows(2).filter(|pair| pair[0].contains("STREAM-INF"));
-    let ways = ways.map(|pair| [after(pair[0], "CODECS=\""), after(pair[0], "AUDIO=\""), pair[1].to_owned()]).collect();
-    (text, ways)
+    let streams = lines.windows(2).filter(|pair| pair[0].contains("STREAM-INF"));
+    let streams =
+        streams.map(|pair| [after(pair[0], "CODECS=\""), after(pair[0], "AUDIO=\""), pair[1].to_owned()]).collect();
+    (text, streams)
 }
 
 #[test]
-fn several_sounds_get_playlists_of_their_own() {
+fn multiple_audio_tracks_get_separate_playlists() {
     let own = tracks([h264(), aac(), opus()]);
     let chosen = renditions(Variant::LowLatency, &own);
     assert_eq!(chosen, [Rendition::Video, Rendition::Audio(0), Rendition::Audio(1)]);
-    let (text, ways) = variants(&own);
+    let (text, streams) = variants(&own);
     assert!(text.contains("NAME=\"audio1\",DEFAULT=YES") && text.contains("URI=\"audio2_stream.m3u8\""), "{text}");
-    let picture = "video1_stream.m3u8";
-    assert_eq!(ways, [["avc1.64001e,mp4a.40.2", "mp4a", picture], ["avc1.64001e,opus", "opus", picture]]);
+    let video_uri = "video1_stream.m3u8";
+    assert_eq!(streams, [["avc1.64001e,mp4a.40.2", "mp4a", video_uri], ["avc1.64001e,opus", "opus", video_uri]]);
     assert_eq!(renditions(Variant::Mpegts, &own), [Rendition::Main]);
     assert_eq!(renditions(Variant::Fmp4, &tracks([aac(), opus()])).len(), 2);
 }
 
 #[test]
-fn a_player_that_lacks_a_codec_has_the_rest() {
+fn uncommon_audio_codec_gets_fallback_variant() {
     let ac3 = || track(Codec::Ac3(Ac3Config { sample_rate: 48_000, channels: 6 }), 48_000);
-    let picture = "video1_stream.m3u8";
-    let (text, ways) = variants(&tracks([h264(), ac3()]));
-    assert_eq!(ways, [["avc1.64001e,ac-3", "ac-3", picture], ["avc1.64001e", "", picture]]);
+    let video_uri = "video1_stream.m3u8";
+    let (text, streams) = variants(&tracks([h264(), ac3()]));
+    assert_eq!(streams, [["avc1.64001e,ac-3", "ac-3", video_uri], ["avc1.64001e", "", video_uri]]);
     let rates: Vec<&str> = text.lines().filter_map(|line| line.split_once("BANDWIDTH=")?.1.split(',').next()).collect();
-    assert_eq!(rates[0], rates[1], "nobody leaves the sound away because that takes less");
-    let (_, ways) = variants(&tracks([h264(), ac3(), aac(), aac()]));
-    assert_eq!(ways, [["avc1.64001e,ac-3", "ac-3", picture], ["avc1.64001e,mp4a.40.2", "mp4a", picture]]);
-    let (_, ways) = variants(&tracks([ac3(), aac()]));
-    assert_eq!(ways, [["ac-3", "ac-3", "audio1_stream.m3u8"], ["mp4a.40.2", "mp4a", "audio2_stream.m3u8"]]);
+    assert_eq!(rates[0], rates[1], "the video-only variant must not look cheaper");
+    let (_, streams) = variants(&tracks([h264(), ac3(), aac(), aac()]));
+    assert_eq!(streams, [["avc1.64001e,ac-3", "ac-3", video_uri], ["avc1.64001e,mp4a.40.2", "mp4a", video_uri]]);
+    let (_, streams) = variants(&tracks([ac3(), aac()]));
+    assert_eq!(streams, [["ac-3", "ac-3", "audio1_stream.m3u8"], ["mp4a.40.2", "mp4a", "audio2_stream.m3u8"]]);
 }
 
 #[test]
-fn a_multivariant_playlist_says_what_the_picture_has() {
+fn multivariant_lists_captions_and_video_range() {
     let (text, _) = variants(&tracks([h264(), aac()]));
     assert!(text.contains(",CLOSED-CAPTIONS=NONE\n") && !text.contains("VIDEO-RANGE"), "{text}");
-    // Line 21, as encoders write it: a message of captions before the picture.
+    // Line 21 captions in an SEI message, as encoders write them.
     let mut entries = log(3, 9, 1);
     let message = b"\x06\x04\x0d\xb5\x00\x31GA94\x03\x41\xff\xfc\x94\x20\x80";
     entries.iter_mut().filter(|entry| entry.unit.track == TrackId(0)).for_each(|entry| {
@@ -231,7 +232,7 @@ fn a_multivariant_playlist_says_what_the_picture_has() {
 }
 
 #[test]
-fn what_has_no_place_is_left_out_or_leaves_nothing() {
+fn unsupported_tracks_are_left_out() {
     let vp8 = || track(Codec::Vp8(Vp8Config::default()), 90_000);
     let klv =
         OpaqueConfig { kind: Kind::Data, label: "KLV", payload_type: 96, rtpmap: None, fmtp: None, in_band: None };
@@ -244,15 +245,11 @@ fn what_has_no_place_is_left_out_or_leaves_nothing() {
     let unknown = track(Codec::H264(H264Config::default()), 90_000);
     let own = tracks([unknown, aac()]);
     assert_eq!(renditions(Variant::Fmp4, &own), [Rendition::Main]);
-    assert_eq!(
-        Rendition::Main.tracks(Variant::Fmp4, &own).len(),
-        1,
-        "nothing is said of tracks that are not known yet"
-    );
+    assert_eq!(Rendition::Main.tracks(Variant::Fmp4, &own).len(), 1, "tracks with unknown parameters are omitted");
 }
 
 #[test]
-fn reloads_wait_for_what_comes_and_not_for_what_cannot() {
+fn blocking_reload_waits_within_advance_limit() {
     let window = run(Variant::LowLatency, &log(3, 9, 1), |_, _| {});
     // The last part of the third segment is not complete.
     assert_eq!(window.live_edge(), PlaylistEdge { segment: 2, parts: 4 });
@@ -269,10 +266,10 @@ fn reloads_wait_for_what_comes_and_not_for_what_cannot() {
 }
 
 #[test]
-fn a_pause_of_the_publisher_is_forgotten() {
+fn targets_recover_after_video_stall() {
     let mut stamper = Stamper::new(Cadence::default(), Numbers::default(), false);
     let mut entries = log(30, 99, 1);
-    // The sound goes on, so the pause stays in its segment.
+    // Audio continues, so the stall stays inside its segment.
     entries.retain(|entry| entry.unit.track != TrackId(0) || !(5_500_000..8_500_000).contains(&entry.dts_micros));
     for TestEntry { unit, dts_micros, marks, .. } in &mut entries {
         if unit.track == TrackId(0) {
@@ -285,7 +282,7 @@ fn a_pause_of_the_publisher_is_forgotten() {
     let window = run(Variant::LowLatency, &entries, |window, _| {
         most = most.max((window.part_target_micros(), window.target_seconds()));
         let listed = window.listed().next().unwrap().mark.number;
-        assert!(listed >= first, "what has left the list does not come back");
+        assert!(listed >= first, "a removed segment must not be listed again");
         first = listed;
         let longest = window.listed().flat_map(|segment| &segment.parts).map(|part| part.duration_micros).max();
         assert!(longest <= Some(window.part_target_micros()));
@@ -297,14 +294,14 @@ fn a_pause_of_the_publisher_is_forgotten() {
 }
 
 #[test]
-fn what_is_lost_here_is_a_gap_and_the_run_goes_on() {
+fn lost_segments_become_gaps() {
     let entries = log(6, 9, 1);
     let own = vec![Rendition::Main];
     let mut segmenter = Segmenter::new(Variant::LowLatency, own.clone(), 1 << 20);
     let mut window = Window::new(LIMITS, 1);
     for (index, entry) in entries.iter().enumerate() {
         let mut cuts = Vec::new();
-        // Of the third segment some is gone, the fourth is missing altogether.
+        // The third segment is partly lost, and the fourth entirely.
         let segment = entry.dts_micros / 1_000_000;
         if (segment == 2 && index % 5 == 0) || segment == 3 {
             segmenter.lost(&mut cuts);
@@ -322,11 +319,11 @@ fn what_is_lost_here_is_a_gap_and_the_run_goes_on() {
 }
 
 #[test]
-fn a_window_gives_up_its_oldest_and_says_so() {
+fn shedding_drops_oldest_segments_first() {
     let mut window = run(Variant::LowLatency, &log(12, 9, 1), |_, _| {});
     let (before, first) = (window.held(), window.listed().next().unwrap().mark.number);
     assert!(before > 0);
-    // What is not listed goes first, and nobody sees it.
+    // Unlisted segments go first, so the playlist is unchanged.
     window.shed(1);
     assert!(window.held() < before);
     assert_eq!(window.listed().next().unwrap().mark.number, first);
@@ -338,7 +335,7 @@ fn a_window_gives_up_its_oldest_and_says_so() {
 }
 
 #[test]
-fn a_segment_that_grows_too_large_is_given_up() {
+fn oversized_segment_is_abandoned() {
     let entries = log(3, 9, 1);
     let own = vec![Rendition::Main];
     let mut segmenter = Segmenter::new(Variant::LowLatency, own, 40);
@@ -355,9 +352,9 @@ fn a_segment_that_grows_too_large_is_given_up() {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
 
-    /// Whoever starts wherever in the log: one name has one content, and every playlist keeps the rules.
+    /// Wherever a muxer starts in the log, a name always has the same content and every playlist is valid.
     #[test]
-    fn a_name_has_one_content(starts in prop::collection::vec(0usize..600, 1..4), change in 2i64..7, seed: u8) {
+    fn output_is_deterministic(starts in prop::collection::vec(0usize..600, 1..4), change in 2i64..7, seed: u8) {
         let entries = log(12, change, seed);
         for variant in [Variant::LowLatency, Variant::Fmp4, Variant::Mpegts] {
             let mut contents = BTreeMap::new();
@@ -373,7 +370,7 @@ proptest! {
     }
 }
 
-/// The rules of RFC 8216bis that one playlist shows.
+/// Checks the rules of RFC 8216bis that apply to a single playlist.
 fn check_rules(text: &str, variant: Variant) {
     let seconds = |line: &str, after: &str| -> f64 {
         let rest = line.split_once(after).unwrap_or_else(|| panic!("{line}")).1;
@@ -408,8 +405,8 @@ fn latm(fmtp: &str) -> Track {
     track(Codec::Opaque(config), 44_100)
 }
 
-/// The initialisation segment of a track, and how many of 50 elements, each with the bytes 7, 8 and 9 in it, are samples.
-fn cut_sound(only: Track, element: &[u8]) -> (Option<Bytes>, usize) {
+/// Segments 50 copies of `element`. Returns the initialisation segment and how often the bytes 7, 8, 9 occur.
+fn segment_audio(only: Track, element: &[u8]) -> (Option<Bytes>, usize) {
     let only = tracks([only]);
     let mut segmenter = Segmenter::new(Variant::Fmp4, vec![Rendition::Main], 1 << 20);
     let mut stamper = Stamper::new(Cadence::default(), Numbers::default(), false);
@@ -437,34 +434,34 @@ fn cut_sound(only: Track, element: &[u8]) -> (Option<Bytes>, usize) {
 }
 
 #[test]
-fn latm_goes_as_the_aac_that_it_holds() {
-    let told = latm("cpresent=0;config=400024103fc0");
-    let both = tracks([h264(), told.clone()]);
+fn latm_is_muxed_as_aac() {
+    let signalled = latm("cpresent=0;config=400024103fc0");
+    let both = tracks([h264(), signalled.clone()]);
     assert_eq!(renditions(Variant::LowLatency, &both), [Rendition::Main]);
     assert_eq!(left_out(Variant::Fmp4, &both), []);
     assert_eq!(left_out(Variant::Mpegts, &both).len(), 1);
     assert_eq!(left_out(Variant::Fmp4, &tracks([h264(), latm("cpresent=0")])).len(), 1);
-    let (init, samples) = cut_sound(told, &[3, 7, 8, 9]);
+    let (init, samples) = segment_audio(signalled, &[3, 7, 8, 9]);
     assert!(init.unwrap().windows(4).any(|four| four == b"mp4a"));
     assert_eq!(samples, 50);
 }
 
 #[test]
-fn latm_that_brings_its_configuration_has_a_place_before_it_comes() {
-    let silent = latm("cpresent=1");
-    let both = tracks([h264(), silent.clone()]);
+fn in_band_latm_is_incomplete_until_configured() {
+    let unconfigured = latm("cpresent=1");
+    let both = tracks([h264(), unconfigured.clone()]);
     assert_eq!(renditions(Variant::LowLatency, &both), [Rendition::Main]);
     assert!(Rendition::Main.is_incomplete(Variant::LowLatency, &both), "players wait for it");
     // useSameStreamMux 0, the 44 bits of the configuration, one byte of length, three of payload.
     let bits = (0x4000_2410_3fc0u128 >> 4 << 32 | 0x0307_0809) << (128 - 1 - 44 - 32);
     let element = &bits.to_be_bytes()[..10];
-    let mut inspector = Inspector::new(silent.codec.clone());
+    let mut inspector = Inspector::new(unconfigured.codec.clone());
     let payload = || Payload::single(Bytes::copy_from_slice(element));
     assert!(inspector.inspect(payload()).unwrap().codec_changed);
-    assert!(!inspector.inspect(payload()).unwrap().codec_changed, "it is known now");
-    let known = Track { codec: inspector.codec().clone(), ..silent };
+    assert!(!inspector.inspect(payload()).unwrap().codec_changed, "the configuration is already known");
+    let known = Track { codec: inspector.codec().clone(), ..unconfigured };
     assert!(!Rendition::Main.is_incomplete(Variant::LowLatency, &tracks([h264(), known.clone()])));
-    let (init, samples) = cut_sound(known, element);
+    let (init, samples) = segment_audio(known, element);
     assert!(init.unwrap().windows(4).any(|four| four == b"mp4a"));
     assert_eq!(samples, 50);
 }

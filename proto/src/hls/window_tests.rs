@@ -1,4 +1,4 @@
-//! Runs of nodes that began later, lost something on the way, or were cut off, held against those of the others.
+//! Compares the windows of nodes that started late, lost data or were partitioned with those of their peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,8 +6,8 @@ use super::tests::{LIMITS, TestEntry, files, log, run, write};
 use super::*;
 use crate::id::Epoch;
 
-/// What a window has at another node, which fetches bodies when they are asked for.
-fn told(window: &Window) -> WindowSnapshot {
+/// Returns the snapshot as a peer receives it, without bodies.
+fn without_bodies(window: &Window) -> WindowSnapshot {
     let mut snapshot = window.snapshot();
     for segment in &mut snapshot.segments {
         let bodies = segment.parts.iter_mut().flat_map(|part| &mut part.bodies).chain(&mut segment.streams);
@@ -20,8 +20,8 @@ fn told(window: &Window) -> WindowSnapshot {
     snapshot
 }
 
-/// Cuts the rest of a log into a window.
-fn go_on(window: &mut Window, variant: Variant, entries: &[TestEntry]) {
+/// Segments the rest of a log into a window.
+fn feed(window: &mut Window, variant: Variant, entries: &[TestEntry]) {
     let mut segmenter = Segmenter::new(variant, renditions(variant, &entries[0].tracks), 1 << 20);
     let mut cuts = Vec::new();
     for TestEntry { unit, dts_micros, marks, tracks } in entries {
@@ -32,17 +32,17 @@ fn go_on(window: &mut Window, variant: Variant, entries: &[TestEntry]) {
 }
 
 #[test]
-fn a_node_that_begins_later_lists_what_the_others_list() {
+fn late_node_lists_same_segments() {
     for variant in [Variant::LowLatency, Variant::Fmp4, Variant::Mpegts] {
         let entries = log(20, 9, 1);
         let half = entries.iter().position(|entry| entry.dts_micros >= 12_500_000).unwrap();
         let earlier = run(variant, &entries[..half], |_, _| {});
         let whole = run(variant, &entries, |_, _| {});
-        // Its log begins in the segment that is open, or one or several before that.
+        // The local log starts in the open segment, or one or several segments earlier.
         for begin in [11_900_000, 11_100_000, 8_200_000] {
             let from = entries.iter().position(|entry| entry.dts_micros >= begin).unwrap();
-            let mut window = Window::after(LIMITS, 1, told(&earlier));
-            go_on(&mut window, variant, &entries[from..]);
+            let mut window = Window::after(LIMITS, 1, without_bodies(&earlier));
+            feed(&mut window, variant, &entries[from..]);
             let own = [Rendition::Main];
             assert_eq!(
                 write(&window, &own, variant, false),
@@ -60,20 +60,20 @@ fn a_node_that_begins_later_lists_what_the_others_list() {
     }
 }
 
-/// The node that told it has died before all of it was fetched.
+/// The node that sent the snapshot dies before all bodies are fetched.
 #[test]
-fn what_nobody_has_any_more_is_left_out_with_all_before_it() {
+fn unavailable_segment_drops_earlier_ones() {
     let variant = Variant::LowLatency;
     let entries = log(12, 99, 1);
     let half = entries.iter().position(|entry| entry.dts_micros >= 7_500_000).unwrap();
     let earlier = run(variant, &entries[..half], |_, _| {});
-    let mut window = Window::after(LIMITS, 1, told(&earlier));
+    let mut window = Window::after(LIMITS, 1, without_bodies(&earlier));
     let from = entries.iter().position(|entry| entry.dts_micros >= 7_000_000).unwrap();
-    go_on(&mut window, variant, &entries[from..half]);
+    feed(&mut window, variant, &entries[from..half]);
     for number in [6, 5, 3, 2, 1] {
         window.fill(earlier.segment(number).unwrap().clone());
     }
-    assert!(!window.is_whole() && window.wanted().eq([4, 0]), "what is listed, and what is listed no longer");
+    assert!(!window.is_whole() && window.wanted().eq([4, 0]), "segments 4 and 0 have not been fetched");
     window.begin_behind(4);
     assert!(window.is_whole() && window.is_ready());
     let own = [Rendition::Main];
@@ -83,15 +83,15 @@ fn what_nobody_has_any_more_is_left_out_with_all_before_it() {
 }
 
 #[test]
-fn a_leap_of_discontinuities_that_cannot_be_is_no_playlist_without_end() {
-    let mut leap = told(&run(Variant::LowLatency, &log(6, 99, 1), |_, _| {}));
+fn implausible_discontinuity_count_is_capped() {
+    let mut leap = without_bodies(&run(Variant::LowLatency, &log(6, 99, 1), |_, _| {}));
     leap.segments[3].mark.discontinuities = u64::MAX >> 2;
     let text = write(&Window::after(LIMITS, 1, leap), &[Rendition::Main], Variant::LowLatency, false);
     assert!(text.matches("#EXT-X-DISCONTINUITY\n").count() <= 64);
 }
 
 #[test]
-fn what_was_missed_is_put_in_when_another_node_has_it() {
+fn missed_segments_are_filled_from_peers() {
     let entries = log(8, 9, 1);
     let whole = run(Variant::LowLatency, &entries, |_, _| {});
     let own = vec![Rendition::Main];
@@ -99,7 +99,7 @@ fn what_was_missed_is_put_in_when_another_node_has_it() {
     let mut window = Window::new(LIMITS, 1);
     for TestEntry { unit, dts_micros, marks, tracks } in &entries {
         let mut cuts = Vec::new();
-        // Segments 3 and 4 were never here: the end of the one before them was not either.
+        // Segments 3 and 4 are lost, and so is the end of segment 2.
         if !(2_900_000..5_000_000).contains(dts_micros) {
             let piece = SegmenterInput { epoch: Epoch(0xabc), unit, dts_micros: *dts_micros, marks: *marks, tracks };
             segmenter.push(&piece, &mut cuts);
@@ -108,8 +108,8 @@ fn what_was_missed_is_put_in_when_another_node_has_it() {
     }
     assert_eq!(window.wanted().collect::<Vec<_>>(), [2, 3, 4]);
     let text = |window: &Window| write(window, &own, Variant::LowLatency, false);
-    assert_eq!((window.held_back(), window.hole()), (Some(2), Some(2)), "nothing is listed from there on meanwhile");
-    assert_eq!(window.snapshot().segments.len(), 2, "nor told");
+    assert_eq!((window.held_back(), window.hole()), (Some(2), Some(2)), "the playlist stops at the hole");
+    assert_eq!(window.snapshot().segments.len(), 2, "the snapshot stops at the hole");
     window.fill(whole.segment(4).unwrap().clone());
     window.fill(whole.segment(2).unwrap().clone());
     assert_eq!((window.held_back(), window.hole()), (Some(3), Some(3)));
@@ -117,10 +117,10 @@ fn what_was_missed_is_put_in_when_another_node_has_it() {
     assert_eq!((window.wanted().next(), window.held_back()), (None, None));
     assert_eq!(text(&window).matches("#EXT-X-GAP").count(), 1);
     window.fill(whole.segment(3).unwrap().clone());
-    assert_eq!(text(&window).matches("#EXT-X-GAP").count(), 1, "what was given up stays so");
+    assert_eq!(text(&window).matches("#EXT-X-GAP").count(), 1, "a gap is permanent");
 }
 
-/// A log of two epochs, of the first of which the last units did not come.
+/// Builds a window of two epochs, without the last `missing` units of the first.
 fn two_epochs(missing: usize) -> Window {
     let first = log(3, 9, 1);
     let second = log(6, 3, 1);
@@ -141,7 +141,7 @@ fn two_epochs(missing: usize) -> Window {
 }
 
 #[test]
-fn what_an_epoch_cut_short_is_named_by_its_content() {
+fn interrupted_segment_is_named_by_content() {
     let mut contents = BTreeMap::new();
     let mut last_names = BTreeSet::new();
     for missing in [0, 3, 7] {
@@ -159,7 +159,7 @@ fn what_an_epoch_cut_short_is_named_by_its_content() {
 }
 
 #[test]
-fn what_comes_under_another_epoch_before_its_first_mark_is_in_no_segment() {
+fn units_before_first_mark_are_dropped() {
     let (first, second) = (log(2, 9, 1), log(5, 3, 1));
     let begins = second.iter().position(|entry| entry.dts_micros >= 3_200_000).unwrap();
     let cut = |early: usize| {
@@ -167,19 +167,19 @@ fn what_comes_under_another_epoch_before_its_first_mark_is_in_no_segment() {
         let mut cuts = Vec::new();
         let next = second[begins - early..].iter().map(|entry| (entry, 2));
         for (TestEntry { unit, dts_micros, marks, tracks }, epoch) in first.iter().map(|entry| (entry, 1)).chain(next) {
-            // Only what is stamped there is left of the marks.
+            // Remove the marks before the new epoch's first segment.
             let marks = marks.filter(|_| epoch == 1 || *dts_micros >= 3_200_000);
             segmenter
                 .push(&SegmenterInput { epoch: Epoch(epoch), unit, dts_micros: *dts_micros, marks, tracks }, &mut cuts);
         }
         cuts
     };
-    assert_eq!(cut(0), cut(7), "sound that came first");
+    assert_eq!(cut(0), cut(7), "early audio is ignored");
 }
 
-/// A segment of an epoch that is over is broken here only when others have had more segments of it.
+/// An epoch's last local segment is broken only if other nodes received more segments of that epoch.
 #[test]
-fn what_is_missed_of_the_next_epoch_breaks_nothing_of_the_one_before() {
+fn loss_in_next_epoch_keeps_previous_segment() {
     let (first, second) = (log(3, 9, 1), log(8, 3, 1));
     let broken = |from_segment: u64, is_first: bool| {
         let is_it = |entry: &TestEntry| {
@@ -202,28 +202,28 @@ fn what_is_missed_of_the_next_epoch_breaks_nothing_of_the_one_before() {
         }
         cuts.contains(&SegmenterEvent::Broken)
     };
-    // The open one is number 2. What is between are more of the same, or the first ones of the next epoch.
+    // The open segment is number 2. Skipped numbers belong either to its epoch or to the start of the next.
     assert!(!broken(3, true) && broken(4, true) && broken(5, true));
     assert!(!broken(4, false) && !broken(5, false));
 }
 
-/// A node that has heard the next segment begin ends one that others cut short: all list it as that one does.
+/// If one node saw the next segment start, all nodes list its complete version of an interrupted segment.
 #[test]
-fn who_heard_all_of_a_segment_that_was_cut_short_elsewhere_names_it() {
+fn complete_version_replaces_interrupted_segment() {
     let mut window = two_epochs(0);
     let number = window.open_end().unwrap();
     let short = window.segment(number).unwrap().clone();
     let whole = Segment { tail: None, open_end: false, ..short.clone() };
     window.close_end(number, vec![whole]);
     assert_eq!(window.segment(number).unwrap().whole_id(), short.id);
-    // What another node has under this number of another epoch is something else.
+    // A segment with the same number from another epoch is a different segment.
     assert!(!window.takes(&Segment { id: 99, ..short }));
 }
 
-/// This node was alone with a publisher for a while, and the others had another one: what players were told stays.
+/// This node was partitioned with one publisher while the majority had another. Listed segments must not change.
 #[test]
-fn what_was_told_of_a_lost_epoch_stays_and_the_others_segments_follow() {
-    // Alone: segments of a second, up to number 6. The others: another epoch from number 3 on, with a discontinuity there.
+fn listed_segments_survive_a_lost_epoch() {
+    // Locally: 1 s segments up to number 6. The majority: a new epoch from number 3, after a discontinuity.
     let alone = log(7, 99, 1);
     let mut others = log(12, 99, 2);
     for entry in &mut others {
@@ -255,13 +255,13 @@ fn what_was_told_of_a_lost_epoch_stays_and_the_others_segments_follow() {
         window.listed().map(|segment| (segment.mark.number, segment.id, segment.place.breaks > 0)).collect();
     assert_eq!(listed.iter().map(|one| one.0).collect::<Vec<_>>(), (4..=11).collect::<Vec<_>>());
     assert!(listed.iter().all(|(number, id, _)| *id == if *number <= 6 { 1 } else { 2 }), "{listed:?}");
-    let told: Vec<u64> = listed.iter().filter(|one| one.2).map(|one| one.0).collect();
-    assert_eq!(told, [7], "where the other epoch begins here");
+    let breaks: Vec<u64> = listed.iter().filter(|one| one.2).map(|one| one.0).collect();
+    assert_eq!(breaks, [7], "where the other epoch begins here");
     assert!(window.listed().all(|segment| !segment.broken), "no gap");
 }
 
 #[test]
-fn where_each_segment_loses_something_only_the_first_one_is_waited_for() {
+fn repeated_loss_waits_only_once() {
     let own = vec![Rendition::Main];
     let mut segmenter = Segmenter::new(Variant::LowLatency, own, 1 << 20);
     let mut window = Window::new(LIMITS, 1);
@@ -291,7 +291,7 @@ fn where_each_segment_loses_something_only_the_first_one_is_waited_for() {
 }
 
 #[test]
-fn sound_of_a_new_publisher_is_not_put_into_the_last_segment_of_the_old_one() {
+fn new_publisher_audio_skips_old_segment() {
     let entries = log(1, 9, 1);
     let (epoch, tracks) = (Epoch(1), &entries[0].tracks);
     let cut = |variant, has_successor| {

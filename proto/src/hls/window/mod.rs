@@ -1,4 +1,4 @@
-//! A run of segments without holes: what is listed, what may still be asked for, and what must be waited for.
+//! A sliding window of consecutive segments. Decides what is listed, what can still be fetched and what must wait.
 
 mod holes;
 mod run;
@@ -18,53 +18,54 @@ use crate::media::SegmentMark;
 /// How much a window keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WindowLimits {
-    /// Complete segments in a playlist at least, `hlsSegmentCount`.
+    /// The minimum number of complete segments in a playlist, `hlsSegmentCount`.
     pub listed: usize,
 }
 
-/// How far a window is: what blocking reloads wait for.
+/// The live edge of a window, which blocking reloads wait on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PlaylistEdge {
     /// Number of the segment under construction.
     pub segment: u64,
-    /// Parts of it that are complete.
+    /// Number of complete parts in that segment.
     pub parts: u32,
 }
 
-/// What becomes of a blocking reload.
+/// How to handle a blocking reload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReloadDecision {
-    /// It can be answered.
+    /// Respond immediately.
     Now,
-    /// Not yet.
+    /// Wait for the requested segment or part.
     Wait,
-    /// It asks too far ahead (section 6.2.5.2).
+    /// The request is too far ahead of the live edge (section 6.2.5.2).
     TooFar,
 }
 
-/// What a file is to a window.
+/// The result of looking up a file in a window.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FileLookup {
-    /// Its bytes, in pieces.
+    /// The file's content, in chunks.
     Here(Vec<Bytes>),
-    /// It is listed, and being fetched from another node.
+    /// The file is listed, and is being fetched from another node.
     Away,
-    /// The part that comes next.
+    /// The file is the next part, which is not complete yet.
     Next,
-    /// It was never here, or is no longer.
+    /// The file has expired or never existed here.
     Gone,
-    /// Nothing is known of its epoch or its content.
+    /// The file's epoch or content hash is unknown.
     Unknown,
 }
 
-/// Segments that are no longer listed stay for as many more: players that have an old playlist still ask for them
-/// (section 6.2.2 wants a segment to outlive the longest playlist that lists it).
+/// The window keeps this many playlist lengths, because players with an old playlist still request its segments
+/// (section 6.2.2 requires a segment to outlive the longest playlist that lists it).
 const RETAINED: usize = 2;
 
-/// How far ahead a reload may ask for parts, microseconds: the advance part limit is three divided by the part target (section 6.2.5.2).
+/// How far ahead a reload may request parts, in microseconds. The advance part limit is three seconds divided by the
+/// part target (section 6.2.5.2).
 const ADVANCE_MICROS: i64 = 3_000_000;
 
-/// The run.
+/// The recent segments of one stream, in all renditions.
 #[derive(Clone, Debug)]
 pub struct Window {
     limits: WindowLimits,
@@ -73,24 +74,24 @@ pub struct Window {
     target_seconds: u32,
     settled: bool,
     part_target_micros: i64,
-    /// What is cut now is known already.
+    /// Whether the segment being cut is already in the window, so that its events are ignored.
     repeats: bool,
-    /// Discontinuities of a run that was forgotten, and which the next one does not follow.
+    /// The discontinuity count at the time the window was last reset.
     before: Option<u64>,
-    /// Captions that the picture has had.
+    /// The captions seen in the video so far.
     captions: Captions,
-    /// Number of the first segment that a playlist lists: what has left it does not come back.
+    /// Number of the first listed segment. Earlier segments are never listed again.
     first_listed: u64,
-    /// The number after the last complete one that it lists: the next playlist has it, however much was held back in between.
+    /// The number after the last listed complete segment. The next playlist includes it, however long it was held back.
     next_listed: u64,
-    /// Something is, or was a moment ago, held back.
+    /// Whether a segment was held back at the last trim.
     holds_back: bool,
 }
 
-/// What one node's window tells another's, whose own begins later.
+/// The state that a window passes to a node whose muxer starts later.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WindowSnapshot {
-    /// Complete segments without a hole, the oldest first.
+    /// Consecutive complete segments, oldest first.
     pub segments: Vec<Segment>,
     /// See [`Window::target_seconds`].
     pub target_seconds: u32,
@@ -99,7 +100,7 @@ pub struct WindowSnapshot {
 }
 
 impl Window {
-    /// An empty run of so many renditions.
+    /// Creates an empty window for the given number of renditions.
     pub fn new(limits: WindowLimits, renditions: usize) -> Self {
         Self {
             limits,
@@ -117,25 +118,25 @@ impl Window {
         }
     }
 
-    /// A run that goes on where another node's stands.
+    /// Creates a window that continues from another node's snapshot.
     pub fn after(limits: WindowLimits, renditions: usize, before: WindowSnapshot) -> Self {
         let WindowSnapshot { segments, target_seconds, part_target_micros } = before;
         let mut window = Self::new(limits, renditions);
         window.settled = target_seconds > 0 && !segments.is_empty();
         window.target_seconds = target_seconds.max(1);
         window.part_target_micros = part_target_micros;
-        // What is missing there is missing everywhere: else it was not told yet.
-        let told = segments.into_iter().map(|segment| Segment { given_up: segment.broken, ..segment });
-        window.segments = told.collect();
+        // A broken segment in a snapshot is missing everywhere; otherwise it would still be held back.
+        let inherited = segments.into_iter().map(|segment| Segment { given_up: segment.broken, ..segment });
+        window.segments = inherited.collect();
         window.count_discontinuities_from(0);
         window.trim();
         window
     }
 
-    /// What another node's window can go on with: what is listed here and by all.
+    /// Returns the listed segments that all nodes agree on, for another node to continue from.
     pub fn snapshot(&self) -> WindowSnapshot {
-        let is_told = |segment: &&Segment| segment.duration_micros.is_some() && !segment.is_held_back();
-        let segments = self.segments.range(self.common_from()..).take_while(is_told).map(|segment| {
+        let is_listed = |segment: &&Segment| segment.duration_micros.is_some() && !segment.is_held_back();
+        let segments = self.segments.range(self.common_from()..).take_while(is_listed).map(|segment| {
             let DiscontinuityCount { discontinuities, breaks } = segment.place;
             let mark = SegmentMark { discontinuities, discontinuity: breaks > 0, ..segment.mark };
             Segment { mark, place: DiscontinuityCount::default(), guessed: false, given_up: false, ..segment.clone() }
@@ -147,21 +148,21 @@ impl Window {
         }
     }
 
-    /// A complete segment.
+    /// Returns the complete segment with this number.
     pub fn segment(&self, number: u64) -> Option<&Segment> {
         self.segments.iter().find(|segment| segment.mark.number == number && segment.duration_micros.is_some())
     }
 
-    /// Takes what the segmenter made.
+    /// Applies an event from the segmenter.
     pub fn take(&mut self, cut: SegmenterEvent) {
         if let SegmenterEvent::Part { captions, .. } = &cut {
             self.captions = self.captions.and(*captions);
         }
         match cut {
             SegmenterEvent::Begin { epoch, mark, start_micros, tracks, inits } => {
-                // What was taken over from another node reaches further than where the log begins here.
+                // A snapshot from another node may extend past the start of the local log.
                 self.repeats = self.segments.iter().any(|known| known.is_same_or_later(epoch, mark))
-                    || self.is_told_otherwise(epoch, mark, start_micros);
+                    || self.conflicts_with_listed(epoch, mark, start_micros);
                 if self.repeats {
                     return;
                 }
@@ -188,17 +189,17 @@ impl Window {
                 open.duration_micros = Some(duration_micros);
                 open.units = units;
                 open.streams = bodies.into_iter().map(PartBody::from).collect();
-                // What is broken is named as those do who have it.
+                // A broken segment takes its name from the peers that have it.
                 open.tail = (cut_short && !open.broken).then(|| open.tail_id());
                 open.open_end = cut_short;
-                // Of what was lost it is not known how long it lasts.
+                // The duration of a broken segment is unknown.
                 open.guessed = open.broken && !open.given_up;
                 if !open.guessed {
                     self.raise_target(duration_micros);
                 }
                 self.trim();
             }
-            // Its parts that are complete are listed, and stay.
+            // Parts that are already listed must stay.
             SegmenterEvent::Broken => {
                 if let Some(open) = self.open_mut() {
                     open.broken = true;
@@ -212,8 +213,8 @@ impl Window {
         }
     }
 
-    /// Segments that a playlist lists, the open one last: as many as are wanted, and three target durations at least
-    /// (section 6.2.2).
+    /// Returns the segments to list, with the open one last: the configured count, and at least three target
+    /// durations (section 6.2.2).
     pub fn listed(&self) -> impl DoubleEndedIterator<Item = &Segment> + ExactSizeIterator {
         let short = i64::from(self.target_seconds) * 3_000_000;
         let (mut complete, mut micros) = (0, 0);
@@ -227,12 +228,12 @@ impl Window {
         self.segments.range(skip..)
     }
 
-    /// Whether there is a playlist yet: when it is settled how long segments are, and one is complete.
+    /// Whether a playlist can be served: the target duration is fixed and one segment is complete.
     pub fn is_ready(&self) -> bool {
         self.settled && self.segments.iter().any(|segment| segment.duration_micros.is_some())
     }
 
-    /// How far the run is.
+    /// Returns the position of the segment in progress.
     pub fn live_edge(&self) -> PlaylistEdge {
         let Some(last) = self.segments.back() else { return PlaylistEdge::default() };
         match last.duration_micros {
@@ -241,17 +242,17 @@ impl Window {
         }
     }
 
-    /// `EXT-X-TARGETDURATION`: as it was settled for the path. Longer only while a picture is listed that stands for longer.
+    /// Returns `EXT-X-TARGETDURATION`. It exceeds the path's fixed value only while an overlong frame is listed.
     pub const fn target_seconds(&self) -> u32 {
         self.target_seconds
     }
 
-    /// The longest part, microseconds.
+    /// Returns the duration of the longest part in microseconds.
     pub const fn part_target_micros(&self) -> i64 {
         self.part_target_micros
     }
 
-    /// How long parts are as a rule, rounded up to a millisecond: the longest but for those that a pause has made much longer.
+    /// Returns the typical part duration, rounded up to a millisecond: the longest, ignoring outliers caused by pauses.
     pub fn usual_part_micros(&self) -> i64 {
         let parts = || self.listed().flat_map(|segment| &segment.parts).map(|part| part.duration_micros);
         let mut sorted: Vec<i64> = parts().collect();
@@ -261,34 +262,34 @@ impl Window {
         (usual + 999) / 1_000 * 1_000
     }
 
-    /// Number that the next part will have.
+    /// Returns the number of the next part.
     pub fn next_part(&self) -> Option<u64> {
         let last = self.segments.iter().rev().find_map(|segment| segment.parts.last())?;
         Some(last.mark.number + 1)
     }
 
-    /// What becomes of a reload that waits.
+    /// Decides how to handle a blocking reload.
     pub fn verdict(&self, reload: BlockingReload) -> ReloadDecision {
         let Some(segment) = reload.segment else { return ReloadDecision::Now };
         let live_edge = self.live_edge();
         if segment < live_edge.segment {
             return ReloadDecision::Now;
         }
-        // No part of the open segment is refused, however long that is: hls.js asks for the one behind those that it knows.
+        // Allow any part of the open segment, however long it is: hls.js requests the part after the last it knows.
         let advance = ADVANCE_MICROS.max(i64::from(self.target_seconds) * 1_000_000);
         let parts = u32::try_from(advance / self.part_target_micros.max(1)).unwrap_or(u32::MAX).max(3);
         let far = segment > live_edge.segment.saturating_add(1)
             || segment == live_edge.segment
                 && reload.part.is_some_and(|part| part > live_edge.parts.saturating_add(parts));
         match reload.part {
-            // A part behind a segment's last means the next segment's first: not before that begins.
+            // A part past the end of a segment means the next segment's first part, so wait for that.
             Some(part) if segment == live_edge.segment && part < live_edge.parts => ReloadDecision::Now,
             _ if far && self.is_ready() => ReloadDecision::TooFar,
             _ => ReloadDecision::Wait,
         }
     }
 
-    /// Finds a file of the rendition that stands at `index` among the renditions.
+    /// Looks up a file of the rendition at `index`.
     pub fn find(&self, file: &MediaFile, index: usize) -> FileLookup {
         if file.kind == FileKind::Init {
             let inits = self.segments.iter().filter_map(|segment| segment.inits.get(index)?.as_ref());
@@ -328,16 +329,16 @@ impl Window {
         self.target_seconds = self.target_seconds.max(seconds);
     }
 
-    /// After a pause of the publisher a part, or a segment, may be much longer than others. Players stay behind by so much, until it
-    /// has left the list.
+    /// Lowers the targets again once an overlong part or segment, caused by a publisher's pause, is no longer listed.
+    /// Until then, players stay further behind.
     fn recover(&mut self) {
-        /// Parts differ a little from each other: the target does not follow that.
-        const RELUCTANCE: i64 = 2;
+        /// Hysteresis factor, so that the target ignores small variations in part duration.
+        const HYSTERESIS: i64 = 2;
         let part = self.listed().flat_map(|segment| &segment.parts).map(|part| part.duration_micros).max().unwrap_or(0);
-        if part > 0 && part * RELUCTANCE < self.part_target_micros {
+        if part > 0 && part * HYSTERESIS < self.part_target_micros {
             self.part_target_micros = part;
         }
-        // As long as the path's segments are by themselves.
+        // Return to the path's own target duration.
         let settled = self.listed().map(|segment| segment.mark.target_seconds).max().unwrap_or(0);
         if settled > 0 && settled < self.target_seconds {
             let longest = self.listed().map(Segment::length_micros).max().unwrap_or(0);
@@ -348,7 +349,7 @@ impl Window {
 
     fn trim(&mut self) {
         self.recover();
-        // While something is held back no playlist is written; the next one follows what was listed before.
+        // No playlist is written while a segment is held back, and the next one must continue the last.
         let holds_back = self.held_back().is_some();
         let held_back = core::mem::replace(&mut self.holds_back, holds_back);
         if !held_back && !self.holds_back {
@@ -361,19 +362,19 @@ impl Window {
         while self.segments.len() > kept {
             self.segments.pop_front();
         }
-        // Parts are listed near the end only, and a segment's body is made of them; transport streams need none.
+        // MP4 parts are kept because they make up the segment's body. MPEG-TS parts have no bodies.
         for segment in self.segments.iter_mut().filter(|segment| segment.duration_micros.is_some()) {
             segment.parts.retain(|part| !part.bodies.is_empty());
         }
     }
 
-    /// Bytes of all that it keeps.
+    /// Returns the total size of the stored segments in bytes.
     pub fn held(&self) -> usize {
         self.segments.iter().map(Segment::held).sum()
     }
 
-    /// Gives up so many bytes of the oldest: first what is no longer listed, then the run's beginning. The newest complete
-    /// segment stays.
+    /// Frees at least `bytes` by dropping the oldest segments, unlisted ones first. Always keeps the newest complete
+    /// segment.
     pub fn shed(&mut self, bytes: usize) {
         let mut left = bytes;
         while left > 0 && self.segments.iter().filter(|segment| segment.duration_micros.is_some()).count() > 1 {
@@ -381,7 +382,7 @@ impl Window {
         }
     }
 
-    /// Captions that the picture has had here.
+    /// Returns the captions seen in the video on this node.
     pub const fn captions(&self) -> Captions {
         self.captions
     }

@@ -1,4 +1,4 @@
-//! A segment of a run: what there is of it here, what it is named, and where it stands.
+//! A segment in a window: its local content, file names and position.
 
 use bytes::Bytes;
 
@@ -7,75 +7,75 @@ use super::FileLookup;
 use crate::id::Epoch;
 use crate::media::{PartMark, SegmentMark, Tracks};
 
-/// What there is of a part, or of a transport stream's segment, in one rendition.
+/// The content of a part or MPEG-TS segment in one rendition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PartBody {
-    /// Nothing, for anybody.
+    /// No node has any data.
     Nothing,
-    /// Its bytes.
+    /// The data is available locally.
     Here(Bytes),
-    /// So many bytes, which another node has and this one has not fetched yet.
+    /// Another node has this many bytes, which have not been fetched yet.
     Away(u32),
 }
 
-/// A part that is complete.
+/// A complete part.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Part {
-    /// Its numbers.
+    /// The part's mark.
     pub mark: PartMark,
-    /// How long it lasts, microseconds.
+    /// The duration in microseconds.
     pub duration_micros: i64,
-    /// What there is of it in each rendition.
+    /// The content in each rendition.
     pub bodies: Vec<PartBody>,
 }
 
 /// A segment, complete or not.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Segment {
-    /// The digits of its epoch.
+    /// The file ID derived from the segment's epoch.
     pub id: u64,
-    /// The digits that it and its last part are named by instead, when another epoch cut it short: nodes may have heard
-    /// different amounts of its end, so these are digits of its content.
+    /// A content hash that replaces `id` in the names of the segment and its last part if another epoch cut it short,
+    /// because nodes may have received different amounts of it.
     pub tail: Option<u64>,
-    /// Its numbers, as they were stamped.
+    /// The mark as the owner stamped it.
     pub mark: SegmentMark,
-    /// How it follows what stands before it in the run.
+    /// The discontinuities that precede the segment in this window.
     pub place: DiscontinuityCount,
-    /// When it begins, microseconds of path time.
+    /// The start in microseconds of path time.
     pub start_micros: i64,
-    /// How long it lasts, once it is complete.
+    /// The duration, once the segment is complete.
     pub duration_micros: Option<i64>,
-    /// The tracks in force; none where nothing is known of it but its number.
+    /// The tracks in effect; `None` for a placeholder, of which only the number is known.
     pub tracks: Option<Tracks>,
-    /// Initialisation segment of each rendition, with the digits of its name.
+    /// The file ID and content of each rendition's initialisation segment.
     pub inits: Vec<Option<(u64, Bytes)>>,
-    /// Its parts so far.
+    /// The parts completed so far.
     pub parts: Vec<Part>,
-    /// Transport stream of each rendition.
+    /// The MPEG-TS segment of each rendition.
     pub streams: Vec<PartBody>,
-    /// Leading units in it.
+    /// Number of units of the leading track.
     pub units: u32,
-    /// Some of it is missing here.
+    /// Whether this node missed some of the segment.
     pub broken: bool,
-    /// How long it lasts is not known: only what comes next.
+    /// Whether the duration is only estimated from the start of the next segment.
     pub guessed: bool,
-    /// No other node has it either.
+    /// Whether no other node has the segment either.
     pub given_up: bool,
-    /// It was cut short, and other nodes may have heard more of it: what is listed is what the one has that heard most.
+    /// Whether the segment was cut short and the nodes have yet to agree on the longest version.
     pub open_end: bool,
 }
 
-/// How a segment follows what stands before it in the run of this node. Where all nodes have had the same, it is as stamped.
+/// A segment's discontinuity counts on this node. They match its mark unless the nodes' histories diverged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiscontinuityCount {
-    /// Discontinuities of the run up to and including this segment.
+    /// The total up to and including this segment.
     pub discontinuities: u64,
-    /// So many of them stand right before it.
+    /// The number directly before this segment.
     pub breaks: u64,
 }
 
 impl Segment {
-    /// One of which nothing is here.
+    /// Creates a segment without content.
     pub(super) const fn empty(id: u64, mark: SegmentMark, start_micros: i64) -> Self {
         Self {
             id,
@@ -96,7 +96,7 @@ impl Segment {
         }
     }
 
-    /// Whether a rendition has nothing to give for this segment.
+    /// Whether the rendition at `index` has no data for this segment.
     pub fn is_gap(&self, index: usize) -> bool {
         self.broken
             || (self.duration_micros.is_some()
@@ -104,34 +104,34 @@ impl Segment {
                 && self.stream(index) == FileLookup::Gone)
     }
 
-    /// The digits that the whole of it is named by.
+    /// Returns the ID in the segment's file name.
     pub fn whole_id(&self) -> u64 {
         self.tail.unwrap_or(self.id)
     }
 
-    /// The digits that a part of it is named by.
+    /// Returns the ID in a part's file name.
     pub fn part_id(&self, part: &Part) -> u64 {
         let is_last = self.parts.last().is_some_and(|last| last.mark.number == part.mark.number);
         self.tail.filter(|_| is_last).unwrap_or(self.id)
     }
 
-    /// How long it is so far, microseconds.
+    /// Returns the duration so far, in microseconds.
     pub fn length_micros(&self) -> i64 {
         self.duration_micros.unwrap_or_else(|| self.parts.iter().map(|part| part.duration_micros).sum())
     }
 
-    /// Bytes of it in a rendition, so far.
+    /// Returns the size so far in the rendition at `index`, in bytes.
     pub fn bytes(&self, index: usize) -> usize {
         let parts = self.parts.iter().filter_map(|part| part.bodies.get(index));
         parts.chain(self.streams.get(index)).map(PartBody::len).sum()
     }
 
-    /// When it ends, so far as that is known, microseconds of path time.
+    /// Returns the end in microseconds of path time, or the start if the segment is still open.
     pub(super) fn end_micros(&self) -> i64 {
         self.start_micros + self.duration_micros.unwrap_or_default()
     }
 
-    /// The bytes of a complete segment of fragmented MP4: its parts.
+    /// Returns the content of a complete fMP4 segment, which is the sequence of its parts.
     pub(super) fn body(&self, index: usize) -> FileLookup {
         if self.broken || self.duration_micros.is_none() || self.inits.get(index).is_none_or(Option::is_none) {
             return FileLookup::Gone;
@@ -147,40 +147,40 @@ impl Segment {
         self.parts.iter().flat_map(|part| &part.bodies).chain(&self.streams)
     }
 
-    /// Bytes in all renditions that are here.
+    /// Returns the bytes stored locally across all renditions.
     pub(super) fn held(&self) -> usize {
         self.bodies().map(|body| if let PartBody::Here(bytes) = body { bytes.len() } else { 0 }).sum()
     }
 
-    /// How much of it was heard: of two ends the one with more is listed.
+    /// Returns a sort key for how much of the segment was received. The greatest version is listed.
     pub(super) fn extent(&self) -> (bool, bool, u32, usize, Option<u64>) {
         (!self.broken, self.tail.is_none(), self.units, self.bodies().map(PartBody::len).sum(), self.tail)
     }
 
-    /// Whether another node may have more of it.
+    /// Whether the segment should be fetched from another node.
     pub(super) fn is_wanted(&self) -> bool {
         let is_away = || self.bodies().any(|body| matches!(body, PartBody::Away(_)));
         self.duration_micros.is_some() && !self.given_up && !self.open_end && (self.broken || is_away())
     }
 
-    /// What is not here is a gap.
+    /// Turns the segment into a permanent gap.
     pub(super) fn give_up(&mut self) {
         self.broken = true;
         self.given_up = true;
         self.parts.clear();
     }
 
-    /// What was cut of this epoch before is not cut anew.
+    /// Whether this is a complete segment of `epoch` at or after `mark`, which therefore need not be cut again.
     pub(super) fn is_same_or_later(&self, epoch: Epoch, mark: SegmentMark) -> bool {
         self.duration_micros.is_some() && self.id == MediaFile::epoch_id(epoch) && self.mark.number >= mark.number
     }
 
-    /// Whether it is not listed yet, for another node may have more of it.
+    /// Whether the segment cannot be listed yet, because another node may have more of it.
     pub(super) const fn is_held_back(&self) -> bool {
         self.open_end || self.broken && !self.given_up
     }
 
-    /// The digits of its end's content.
+    /// Hashes the last part, or the MPEG-TS segment, into a file ID.
     pub(super) fn tail_id(&self) -> u64 {
         let last = self.parts.last().map(|part| &part.bodies).filter(|_| self.streams.is_empty());
         let mut content = Vec::new();
@@ -194,7 +194,7 @@ impl Segment {
 }
 
 impl PartBody {
-    /// Its length in bytes.
+    /// Returns the length in bytes.
     pub fn len(&self) -> usize {
         match self {
             Self::Nothing => 0,
@@ -203,7 +203,7 @@ impl PartBody {
         }
     }
 
-    /// Whether there is nothing.
+    /// Whether there is no data.
     pub const fn is_empty(&self) -> bool {
         matches!(self, Self::Nothing)
     }
@@ -215,7 +215,7 @@ impl From<Option<Bytes>> for PartBody {
     }
 }
 
-/// All of these together.
+/// Combines bodies into one lookup result.
 pub(super) fn collect<'a>(bodies: impl IntoIterator<Item = &'a PartBody>) -> FileLookup {
     let mut pieces = Vec::new();
     for body in bodies {
