@@ -2,45 +2,45 @@
 
 use bytes::Bytes;
 
-/// What a track is for.
+/// The media type of a track.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Kind {
-    /// Pictures.
+    /// Video.
     Video,
-    /// Sound.
+    /// Audio.
     Audio,
     /// Anything else: metadata, multiplexed transport streams.
     Data,
 }
 
-/// A codec with its parameters. Parameters may be empty until the stream itself brings them.
+/// A codec with its parameters, which may be empty until they arrive in band.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Codec {
     /// ITU-T H.264. Frames of a unit are NAL units without start codes.
     H264(H264Config),
     /// ITU-T H.265. Frames of a unit are NAL units without start codes.
     H265(H265Config),
-    /// AOMedia AV1. Frames of a unit are OBUs without size field.
+    /// AOMedia AV1. Frames of a unit are OBUs without size fields.
     Av1(Av1Config),
-    /// VP8 (RFC 6386). One frame a unit.
+    /// VP8 (RFC 6386). One frame per unit.
     Vp8(Vp8Config),
-    /// VP9. One frame (or superframe) a unit.
+    /// VP9. One frame or superframe per unit.
     Vp9(Vp9Config),
-    /// MPEG-4 AAC, raw access units without ADTS header.
+    /// MPEG-4 AAC, as raw access units without ADTS headers.
     Aac(AacConfig),
-    /// Opus (RFC 6716). One packet a unit; its clock is always 48 kHz.
+    /// Opus (RFC 6716). One packet per unit; the clock rate is always 48 kHz.
     Opus(OpusConfig),
-    /// MPEG-1/2 audio layers I to III. One frame with its header a unit.
+    /// MPEG-1/2 audio layers I to III. One frame per unit, including its header.
     MpegAudio(MpegAudioConfig),
-    /// AC-3 (ETSI TS 102 366). One syncframe a unit.
+    /// AC-3 (ETSI TS 102 366). One syncframe per unit.
     Ac3(Ac3Config),
-    /// FLAC (RFC 9639). One frame with its header a unit.
+    /// FLAC (RFC 9639). One frame per unit, including its header.
     Flac(FlacConfig),
-    /// ITU-T G.711, one byte a sample and channel, channels interleaved.
+    /// ITU-T G.711, one byte per sample, with interleaved channels.
     G711(G711Law, AudioLayout),
     /// Linear PCM, big-endian, channels interleaved.
     Lpcm(LpcmConfig),
-    /// Carried without looking inside. One RTP payload a unit.
+    /// Forwarded without parsing. One RTP payload per unit.
     Opaque(OpaqueConfig),
 }
 
@@ -64,14 +64,14 @@ pub struct H265Config {
     pub pps: Vec<Bytes>,
 }
 
-/// AV1 facts.
+/// AV1 parameters.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Av1Config {
-    /// The sequence header OBU without size field; empty until seen.
+    /// The sequence header OBU without its size field; empty until seen.
     pub sequence_header: Bytes,
 }
 
-/// VP8 facts, from the last keyframe; zero until seen.
+/// VP8 parameters from the last keyframe; zero until one arrives.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Vp8Config {
     /// Width in pixels.
@@ -80,7 +80,7 @@ pub struct Vp8Config {
     pub height: u16,
 }
 
-/// VP9 facts, from the last keyframe; zero until seen.
+/// VP9 parameters from the last keyframe; zero until one arrives.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Vp9Config {
     /// Width in pixels.
@@ -91,36 +91,36 @@ pub struct Vp9Config {
     pub profile: u8,
 }
 
-/// AAC facts.
+/// AAC parameters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AacConfig {
     /// The AudioSpecificConfig (ISO/IEC 14496-3 section 1.6.2.1) as it was signalled.
     pub asc: Bytes,
-    /// Samples per second of the core.
+    /// Sample rate of the core codec.
     pub sample_rate: u32,
-    /// Channels.
+    /// Number of channels.
     pub channels: u8,
 }
 
-/// Opus facts.
+/// Opus parameters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OpusConfig {
     /// Channels, 1 or 2 (more for multiopus).
     pub channels: u8,
 }
 
-/// MPEG audio facts, from the last frame header; zero until seen.
+/// MPEG audio parameters from the last frame header; zero until one arrives.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MpegAudioConfig {
     /// Samples per second.
     pub sample_rate: u32,
-    /// Channels.
+    /// Number of channels.
     pub channels: u8,
     /// Layer 1 to 3.
     pub layer: u8,
 }
 
-/// AC-3 facts.
+/// AC-3 parameters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ac3Config {
     /// Samples per second.
@@ -129,7 +129,7 @@ pub struct Ac3Config {
     pub channels: u8,
 }
 
-/// FLAC facts.
+/// FLAC parameters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FlacConfig {
     /// The body of the STREAMINFO metadata block, 34 bytes (RFC 9639 section 8.2).
@@ -138,7 +138,7 @@ pub struct FlacConfig {
     pub sample_rate: u32,
     /// Channels, 1 to 8.
     pub channels: u8,
-    /// Bits a sample, 4 to 32.
+    /// Bits per sample, 4 to 32.
     pub bit_depth: u8,
 }
 
@@ -151,32 +151,32 @@ pub enum G711Law {
     Mu,
 }
 
-/// Rate and channels of plain audio.
+/// The sample rate and channel count of PCM audio.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AudioLayout {
     /// Samples per second.
     pub sample_rate: u32,
-    /// Channels.
+    /// Number of channels.
     pub channels: u8,
 }
 
-/// Linear PCM facts.
+/// Linear PCM parameters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LpcmConfig {
-    /// Bits a sample: 8, 16 or 24.
+    /// Bits per sample: 8, 16 or 24.
     pub bit_depth: u8,
     /// Samples per second.
     pub sample_rate: u32,
-    /// Channels.
+    /// Number of channels.
     pub channels: u8,
 }
 
-/// A track we carry without parsing: what its SDP said, unaltered.
+/// The unmodified SDP attributes of a track that is forwarded without parsing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OpaqueConfig {
-    /// What the track is for.
+    /// The media type.
     pub kind: Kind,
-    /// The name people know, e.g. `M-JPEG`, `G722`, `KLV`, `Generic`.
+    /// The display name, e.g. `M-JPEG`, `G722`, `KLV`, `Generic`.
     pub label: &'static str,
     /// Static payload type (RFC 3551) if it has one, else the dynamic one that was signalled.
     pub payload_type: u8,
@@ -184,12 +184,12 @@ pub struct OpaqueConfig {
     pub rtpmap: Option<String>,
     /// The value of `a=fmtp` after the payload type, if any.
     pub fmtp: Option<String>,
-    /// What the stream itself said of its configuration, where that is looked for: a `StreamMuxConfig` of LATM.
+    /// A configuration found in the stream itself. Only used for LATM's `StreamMuxConfig`.
     pub in_band: Option<Bytes>,
 }
 
 impl OpaqueConfig {
-    /// The value of a parameter of the fmtp line; names are compared without case, as RFC 4855 wants it.
+    /// Returns the value of an fmtp parameter. Names are case-insensitive (RFC 4855).
     pub fn parameter(&self, name: &str) -> Option<&str> {
         self.fmtp.as_deref()?.split(';').find_map(|pair| {
             let (key, value) = pair.trim().split_once('=')?;
@@ -199,7 +199,7 @@ impl OpaqueConfig {
 }
 
 impl Codec {
-    /// What the track is for.
+    /// Returns the media type.
     pub const fn kind(&self) -> Kind {
         match self {
             Self::H264(_) | Self::H265(_) | Self::Av1(_) | Self::Vp8(_) | Self::Vp9(_) => Kind::Video,
@@ -233,7 +233,7 @@ impl Codec {
         }
     }
 
-    /// Whether all is known that a reader must know before the first unit.
+    /// Whether all parameters that a reader needs before the first unit are known.
     pub fn has_parameters(&self) -> bool {
         match self {
             Self::H264(config) => !config.sps.is_empty() && !config.pps.is_empty(),
@@ -245,7 +245,7 @@ impl Codec {
         }
     }
 
-    /// Whether units depend on earlier ones, so that a reader can start at random access points only.
+    /// Whether units depend on earlier ones, so that a reader can only start at a random access point.
     pub const fn has_dependent_units(&self) -> bool {
         matches!(self, Self::H264(_) | Self::H265(_) | Self::Av1(_) | Self::Vp8(_) | Self::Vp9(_))
     }

@@ -1,28 +1,28 @@
-//! Marks: what the owner stamps beside units, so that every node cuts a stream at the same places.
+//! Marks: segment and part boundaries that the owner stamps on units, so that every node cuts at the same places.
 //!
-//! A segment begins at a random access point of the leading track once the current one has its duration; a part begins
-//! at any leading unit once the current one has its duration, and with each segment. Stamping is a pure function of the
-//! units in their order: no clock, no history but [`Stamper`]'s own.
+//! A segment starts at the first random access point of the leading track after the current one has reached its
+//! duration. A part starts with each segment, and at any leading unit after the current one has reached its duration.
+//! Stamping depends only on the sequence of units: it uses no clock and no state outside [`Stamper`].
 //!
-//! # What players demand of segments
+//! # Segment requirements
 //!
-//! A playlist has a target duration, no segment may be longer (rounded to seconds), and it must not change (RFC 8216bis
-//! section 4.4.3.1). So it is settled by the first segment of the path: the wanted duration or that segment's, whichever is
-//! longer. Where a later group is longer than that, a segment begins in its middle, as late as the target allows; decoding
-//! cannot begin with such a one, and the next random access point begins another. Only a picture that stands for longer
-//! than the target by itself cannot be cut.
+//! A playlist's target duration must not change, and no segment may exceed it when rounded to seconds (RFC 8216bis
+//! section 4.4.3.1). The path's first segment therefore fixes it, at the configured duration or that segment's,
+//! whichever is longer. A later, longer group is split as late as the target allows. The resulting segment is not
+//! independently decodable, and ends at the next random access point. Only a single frame that lasts longer than the
+//! target cannot be split.
 //!
-//! What follows a pause of all tracks begins a segment after a discontinuity. The pause is then in no segment: it raises no
-//! target, and players do not play through it.
+//! After a pause of all tracks, a new segment starts with a discontinuity. The pause then belongs to no segment, so it
+//! does not raise the target and players skip it.
 //!
-//! # What players demand of parts
+//! # Part requirements
 //!
-//! HLS (RFC 8216bis section 4.4.3.7) wants no part longer than the part target, and none but a segment's last shorter than
-//! 85 % of it. So parts are counted, not timed: a part takes the number of leading units whose duration comes nearest to
-//! the wanted one, at least one. The number is found from the first units, and looked at again with each segment, with
-//! some reluctance, so that jitter does not make it swing. With a constant frame rate all parts but the last of a segment
-//! have the same duration then; where frames come irregularly only their number stays. A part is cut early where its
-//! frames came so much later than usual that it would last half as long again.
+//! No part may exceed the part target, and only a segment's last part may be shorter than 85 % of it (RFC 8216bis
+//! section 4.4.3.7). Parts are therefore measured in units instead of time: each holds the number of leading units,
+//! at least one, that comes closest to the configured duration. That number is estimated from the first units and
+//! revised with each segment, with hysteresis against jitter. At a constant frame rate, all parts but a segment's last
+//! then have the same duration; at a variable rate only their frame count is constant. A part is cut early if late
+//! frames would make it 50 % longer than usual.
 
 use core::time::Duration;
 
@@ -34,7 +34,7 @@ use bincode::{Decode, Encode};
 use super::pause::{PAUSE_UNITS, PauseDetector};
 use crate::time::WallClock;
 
-/// What is stamped before one unit.
+/// The boundaries that precede one unit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Marks {
     /// A segment begins with this unit.
@@ -46,38 +46,38 @@ pub struct Marks {
 /// The beginning of a segment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct SegmentMark {
-    /// Counts the segments of the path.
+    /// The segment's sequence number within the path.
     pub number: u64,
-    /// Counts the discontinuities of the path up to and including this segment.
+    /// The number of discontinuities in the path, up to and including this segment.
     pub discontinuities: u64,
-    /// This segment does not continue the one before.
+    /// Whether this segment follows a discontinuity.
     pub discontinuity: bool,
-    /// Decoding can begin with it.
+    /// Whether decoding can start with this segment.
     pub independent: bool,
-    /// The path's target duration, in seconds; 0 up to the segment that settles it.
+    /// The path's target duration in seconds; 0 until a complete segment has fixed it.
     pub target_seconds: u32,
-    /// What its date is made of.
+    /// The reference for the segment's date.
     pub zero: Zero,
 }
 
-/// The wall clock at zero of path time, as the owner measured it when a segment began. Nothing where an older node stamped it: then
-/// it is the path's birth.
+/// The wall clock at path time zero, as the owner measured it at the start of a segment. Empty if an older node
+/// stamped the mark; the path's creation time is used then.
 ///
-/// Marks had no room for it when their bytes were settled. So it has none among them; on the wire it stands behind what holds them,
-/// where nodes that do not know it pass over it.
+/// The wire format of marks predates this field, so it encodes to nothing. It is appended to the enclosing message
+/// instead, where older nodes ignore it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Zero(Option<WallClock>);
 
-/// Half of what an integer holds, and less: dates are sums of this and of path times.
+/// Well below `i64::MAX`, so that adding a path time cannot overflow.
 const ZERO_MICROS_MAX: u64 = 1 << 61;
 
 impl Zero {
-    /// As it was measured, or told; nothing where no clock can show it.
+    /// Wraps a measured or received time. The result is empty if the time is out of range.
     pub fn new(at: WallClock) -> Self {
         Self(Some(at).filter(|at| at.unix_micros().unsigned_abs() <= ZERO_MICROS_MAX))
     }
 
-    /// The wall clock at zero of path time.
+    /// Returns the wall clock at path time zero, if known.
     pub const fn wall(self) -> Option<WallClock> {
         self.0
     }
@@ -98,7 +98,7 @@ impl<Context> Decode<Context> for Zero {
 bincode::impl_borrow_decode!(Zero);
 
 impl SegmentMark {
-    /// Whether both are stamps of one segment: its date may not have come along with one of them.
+    /// Whether both marks describe the same segment. Ignores `zero`, which one of them may lack.
     pub fn is_same(&self, other: &Self) -> bool {
         *self == Self { zero: self.zero, ..*other }
     }
@@ -107,20 +107,20 @@ impl SegmentMark {
 /// The beginning of a part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PartMark {
-    /// Counts the parts of the path.
+    /// The part's sequence number within the path.
     pub number: u64,
-    /// Counts from 0 inside its segment.
+    /// The part's zero-based index within its segment.
     pub index: u32,
-    /// Decoding can begin with this part.
+    /// Whether decoding can start with this part.
     pub independent: bool,
 }
 
-/// How long segments and parts are to be.
+/// The configured segment and part durations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cadence {
     /// A segment ends at the first random access point after this.
     pub segment: Duration,
-    /// A part takes the number of leading units that comes nearest to this.
+    /// A part holds the number of leading units that comes closest to this.
     pub part: Duration,
 }
 
@@ -131,16 +131,16 @@ impl Default for Cadence {
     }
 }
 
-/// What the stamper needs to know of a unit of the leading track (of any track where none leads).
+/// The stamper's input for one unit of the leading track, or of any track if there is no leading one.
 #[derive(Clone, Copy, Debug)]
 pub struct Lead {
-    /// Decoding time in path time, microseconds.
+    /// The DTS in microseconds of path time.
     pub dts_micros: i64,
     /// Decoding may start here.
     pub random_access: bool,
 }
 
-/// Numbers from which a new owner goes on.
+/// The counters that a new owner continues from.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Numbers {
     /// The next segment's number.
@@ -149,9 +149,9 @@ pub struct Numbers {
     pub part: u64,
     /// Discontinuities so far.
     pub discontinuities: u64,
-    /// The longest segment so far, rounded to seconds; the path's target duration once that is settled.
+    /// The longest segment so far, rounded to seconds. Once `settled`, this is the path's target duration.
     pub target_seconds: u32,
-    /// A segment that ended by itself has settled the target duration.
+    /// Whether a segment that ended normally has fixed the target duration.
     pub settled: bool,
 }
 
@@ -162,11 +162,11 @@ pub struct Stamper {
     next: Numbers,
     /// The next segment begins with a discontinuity.
     broken: bool,
-    /// The next random access point begins a segment, however long the present one is.
+    /// The next random access point starts a segment, regardless of the current one's duration.
     due: bool,
     /// The next leading unit begins a segment.
     divided: bool,
-    /// Leading units of a part, once their duration is known.
+    /// Leading units per part, once their duration is known.
     count: Option<u32>,
     open: Option<SegmentProgress>,
     pauses: PauseDetector,
@@ -182,20 +182,20 @@ struct SegmentProgress {
     part_units: u32,
     part_index: u32,
     last: i64,
-    /// Time in which nothing came, microseconds: it says nothing of how long units are.
+    /// Microseconds of pauses, which are excluded from the average unit duration.
     paused: i64,
 }
 
-/// How far the ideal number of units of a part may be from the one in force before that changes: more than half, so that a
-/// ratio near a half does not make it swing.
-const RELUCTANCE: f64 = 0.75;
+/// How far the ideal unit count per part must deviate before the current count changes. Above 0.5, so that a ratio
+/// near a half does not make it oscillate.
+const HYSTERESIS: f64 = 0.75;
 
-/// The longest target duration that the first segment may settle, in seconds, unless longer segments are wanted: players
-/// stay three of them behind live. Keyframes further apart than 10 s are rare.
+/// The longest target duration in seconds that the first segment may fix, unless longer segments are configured.
+/// Players stay three target durations behind live, and keyframe intervals above 10 s are rare.
 const SETTLED_SECONDS_MAX: u32 = 10;
 
 impl Stamper {
-    /// Begins an epoch; `discontinuity` when it follows another one.
+    /// Creates a stamper for a new epoch. Set `discontinuity` if it follows another epoch.
     pub const fn new(cadence: Cadence, next: Numbers, discontinuity: bool) -> Self {
         Self {
             cadence,
@@ -209,12 +209,12 @@ impl Stamper {
         }
     }
 
-    /// Where a successor goes on.
+    /// Returns the counters for a successor to continue from.
     pub const fn numbers(&self) -> Numbers {
         self.next
     }
 
-    /// Goes on after what another stamper has stamped.
+    /// Advances the counters past marks from another stamper.
     pub fn follow(&mut self, marks: Marks) {
         if let Some(segment) = marks.segment {
             self.next.segment = segment.number + 1;
@@ -227,12 +227,12 @@ impl Stamper {
         if let Some(part) = marks.part {
             self.next.part = part.number + 1;
         }
-        // What comes next does not continue what was stamped elsewhere.
+        // Local units do not continue a stream that was stamped elsewhere.
         self.broken = true;
     }
 
-    /// Tracks or their parameters change with the next unit: the next random access point begins a segment of its own,
-    /// after a discontinuity. Before the first segment there is nothing to separate.
+    /// Signals that the tracks or their parameters change with the next unit. The next random access point then starts
+    /// a segment with a discontinuity. Has no effect before the first segment.
     pub const fn parameters_changed(&mut self) {
         if self.open.is_some() {
             self.broken = true;
@@ -240,17 +240,17 @@ impl Stamper {
         }
     }
 
-    /// The next leading unit begins a segment, whatever it is: it belongs to another ownership, and goes on with the same stream.
+    /// Starts a segment at the next leading unit, even mid-group. Used when the same stream continues in a new epoch.
     pub const fn divide(&mut self) {
         self.divided = self.open.is_some();
     }
 
-    /// Notes a unit of a track that does not lead: a picture that stands while the sound goes on is no pause.
+    /// Records a unit of a non-leading track, so that stalled video with continuing audio does not count as a pause.
     pub fn note_other(&mut self, dts_micros: i64) {
         self.pauses.note_other(dts_micros);
     }
 
-    /// Looks at the next leading unit and says what is stamped before it.
+    /// Processes the next leading unit and returns the marks that precede it.
     pub fn stamp(&mut self, lead: Lead) -> Option<Marks> {
         if lead.random_access {
             self.pauses.note_keyframe(lead.dts_micros);
@@ -269,7 +269,7 @@ impl Stamper {
             }
         }
         let open = *open;
-        // Not before the target is settled, which needs a whole segment.
+        // Pauses are only cut out once a whole segment has fixed the target.
         if self.pauses.resumes(lead.dts_micros, step, lead.random_access) && self.next.settled {
             return Some(self.begin_segment(lead, true));
         }
@@ -278,12 +278,12 @@ impl Stamper {
         if !self.next.settled {
             self.next.target_seconds = self.next.target_seconds.max(seconds(elapsed));
         }
-        // Half a unit's grace: jitter must not double the length of a segment.
+        // Allow half a unit of tolerance, so that jitter does not double a segment's duration.
         let long_enough = elapsed + step / 2 >= micros(self.cadence.segment);
         let part = lead.dts_micros - open.part_start;
         let long = micros(self.cadence.part).max(step).saturating_mul(3) / 2;
         let is_part = open.part_units >= count || part + step > long.saturating_add(step / 2);
-        // Where the next chance lies beyond the target.
+        // Cut now if the next opportunity would exceed the target.
         let last = elapsed + step / 2 + if is_part { part.max(step) } else { step } > self.longest();
         if lead.random_access && (self.due || long_enough) || last || self.divided {
             if long_enough && !self.next.settled {
@@ -291,7 +291,7 @@ impl Stamper {
                 self.next.target_seconds = self.next.target_seconds.max(wanted);
                 self.next.settled = true;
             }
-            // The time that an encoder takes to restart says nothing of how long units are.
+            // An encoder's restart time would distort the average unit duration.
             if !self.broken {
                 self.reconsider(elapsed);
             }
@@ -308,18 +308,18 @@ impl Stamper {
         Some(Marks { segment: None, part: Some(self.part(index, lead.random_access)) })
     }
 
-    /// How long a segment may be, microseconds: what is rounded to the target.
+    /// Returns the longest segment duration that still rounds to the target, in microseconds.
     fn longest(&self) -> i64 {
         let wanted = seconds(micros(self.cadence.segment) + 499_999);
         let target = if self.next.settled { self.next.target_seconds } else { wanted.max(SETTLED_SECONDS_MAX) };
         i64::from(target) * 1_000_000 + 499_999
     }
 
-    /// Looks at the number of units of a part again, now that a segment shows how long they are on average.
+    /// Revises the unit count per part from the average unit duration of the finished segment.
     fn reconsider(&mut self, elapsed: i64) {
         let Some((open, count)) = self.open.zip(self.count) else { return };
         let ideal = ideal(self.cadence.part, (elapsed - open.paused) / i64::from(open.segment_units.max(1)));
-        if (ideal - f64::from(count)).abs() > RELUCTANCE {
+        if (ideal - f64::from(count)).abs() > HYSTERESIS {
             self.count = Some(ideal.round().max(1.0) as u32);
         }
     }
@@ -332,9 +332,9 @@ impl Stamper {
 
     fn begin_segment(&mut self, lead: Lead, after_pause: bool) -> Marks {
         self.divided = false;
-        // One that decoding cannot begin with is to be short.
+        // Keep a dependent segment short.
         self.due = !lead.random_access;
-        // What was announced begins with a random access point, not with a cut in between.
+        // A pending discontinuity waits for a random access point; a mid-group cut does not consume it.
         let is_announced = lead.random_access && core::mem::take(&mut self.broken);
         let discontinuity = is_announced || after_pause;
         self.next.discontinuities += u64::from(discontinuity);
@@ -360,12 +360,12 @@ impl Stamper {
     }
 }
 
-/// How many units of this duration make a part; a unit without duration counts as a millisecond.
+/// Returns how many units of duration `step` fill a part. Units count as at least one millisecond.
 fn ideal(part: Duration, step: i64) -> f64 {
     micros(part) as f64 / step.max(1_000) as f64
 }
 
-/// A duration as a target duration counts it: rounded to the nearest second.
+/// Rounds a duration to the nearest second, as the target duration rule does.
 fn seconds(micros: i64) -> u32 {
     u32::try_from((micros + 500_000) / 1_000_000).unwrap_or(u32::MAX)
 }

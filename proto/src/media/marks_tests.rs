@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// A stream of so many frames, `step` ticks of 90 kHz apart, a keyframe every `gop` frames: `(frame, marks)`.
+/// Stamps frames that are `step` 90 kHz ticks apart, with a keyframe every `gop` frames. Returns `(frame, marks)`.
 fn stamp_ticks(frames: i64, gop: i64, step: i64) -> Vec<(i64, Marks)> {
     let mut stamper = Stamper::new(
         Cadence::default(),
@@ -26,18 +26,18 @@ fn segments(marks: &[(i64, Marks)]) -> Vec<(i64, u64)> {
     marks.iter().filter_map(|(n, m)| m.segment.map(|segment| (*n, segment.number))).collect()
 }
 
-/// Units of each part that is not a segment's last, but for the first two segments.
+/// Returns the unit count of each part that is not the last of its segment.
 fn part_units(marks: &[(i64, Marks)]) -> Vec<i64> {
     marks.windows(2).filter(|pair| pair[1].1.segment.is_none()).map(|pair| pair[1].0 - pair[0].0).collect()
 }
 
 #[test]
-fn segments_begin_at_random_access_points_after_their_duration() {
+fn segments_start_at_keyframes() {
     assert_eq!(segments(&stamp(100, 20)), [(0, 7), (40, 8), (80, 9)]);
 }
 
 #[test]
-fn only_the_first_segment_of_an_epoch_is_a_discontinuity() {
+fn only_first_segment_is_discontinuous() {
     let marks = stamp(60, 30);
     let segments: Vec<SegmentMark> = marks.iter().filter_map(|(_, m)| m.segment).collect();
     let first =
@@ -47,7 +47,7 @@ fn only_the_first_segment_of_an_epoch_is_a_discontinuity() {
 }
 
 #[test]
-fn parts_restart_with_each_segment_and_their_numbers_go_on() {
+fn part_index_resets_but_number_continues() {
     let marks = stamp(30, 25);
     let parts: Vec<_> =
         marks.iter().filter_map(|(n, m)| m.part.map(|p| (*n, p.number, p.index, p.independent))).collect();
@@ -65,15 +65,15 @@ fn parts_restart_with_each_segment_and_their_numbers_go_on() {
 }
 
 #[test]
-fn nothing_is_stamped_before_the_first_random_access_point() {
+fn no_marks_before_first_keyframe() {
     let mut stamper = Stamper::new(Cadence::default(), Numbers::default(), false);
     assert_eq!(stamper.stamp(Lead { dts_micros: 0, random_access: false }), None);
     assert!(stamper.stamp(Lead { dts_micros: 40_000, random_access: true }).is_some());
 }
 
 #[test]
-fn common_frame_rates_give_parts_of_one_size() {
-    // Ticks of 90 kHz between frames, and units of a part: 60, 50, 30, 29.97, 24, 15, 12, 8 and 2 fps; AAC and Opus.
+fn common_frame_rates_give_uniform_parts() {
+    // Frame duration in 90 kHz ticks and units per part, for 60, 50, 30, 29.97, 24, 15, 12, 8 and 2 fps, AAC and Opus.
     for (step, units) in [
         (1500, 12),
         (1800, 10),
@@ -93,7 +93,7 @@ fn common_frame_rates_give_parts_of_one_size() {
 }
 
 #[test]
-fn a_group_that_falls_short_by_jitter_is_still_one_segment() {
+fn keyframe_jitter_does_not_merge_segments() {
     let mut stamper = Stamper::new(Cadence::default(), Numbers::default(), false);
     let begun: Vec<i64> = (0..100)
         .filter(|n| {
@@ -107,11 +107,11 @@ fn a_group_that_falls_short_by_jitter_is_still_one_segment() {
 }
 
 #[test]
-fn parts_are_as_long_as_before_after_a_pause() {
+fn pause_does_not_change_part_size() {
     let mut stamper = Stamper::new(Cadence::default(), Numbers::default(), false);
     let marks: Vec<(i64, Marks)> = (0..200)
         .filter_map(|n| {
-            // Nothing comes for two seconds in the middle of a segment.
+            // A two-second pause in the middle of a segment.
             let dts_micros = n * 40_000 + if n >= 60 { 2_000_000 } else { 0 };
             stamper.stamp(Lead { dts_micros, random_access: n % 25 == 0 }).map(|marks| (n, marks))
         })
@@ -121,7 +121,7 @@ fn parts_are_as_long_as_before_after_a_pause() {
 }
 
 #[test]
-fn new_parameters_begin_a_segment_at_once_after_a_discontinuity() {
+fn parameter_change_starts_discontinuous_segment() {
     let mut stamper = Stamper::new(Cadence::default(), Numbers::default(), false);
     stamper.parameters_changed();
     let first = stamper.stamp(Lead { dts_micros: 0, random_access: true }).unwrap().segment.unwrap();
@@ -132,7 +132,7 @@ fn new_parameters_begin_a_segment_at_once_after_a_discontinuity() {
     assert_eq!(second, SegmentMark { number: 1, discontinuities: 1, discontinuity: true, ..first });
 }
 
-/// Keyframes at these frames of 25 fps: `(frame, independent, target)` of each segment.
+/// Stamps 25 fps video with these keyframes. Returns `(frame, independent, target)` for each segment.
 fn with_keyframes(frames: i64, keyframes: &[i64]) -> Vec<(i64, bool, u32)> {
     let mut stamper = Stamper::new(Cadence::default(), Numbers::default(), false);
     let stamped = (0..frames).filter_map(|n| {
@@ -144,28 +144,28 @@ fn with_keyframes(frames: i64, keyframes: &[i64]) -> Vec<(i64, bool, u32)> {
 }
 
 #[test]
-fn the_first_segment_settles_the_target_and_longer_groups_are_cut_at_it() {
-    // 2 s, 2 s, 7 s, 2 s: no segment of 2.5 s or more, and as few as possible.
+fn long_groups_are_split_at_target() {
+    // Groups of 2, 2, 7 and 2 s give as few segments as possible, all under 2.5 s.
     let segments = with_keyframes(325, &[0, 50, 100, 275]);
     let cuts = [(0, true, 0), (50, true, 2), (100, true, 2), (160, false, 2), (220, false, 2), (275, true, 2)];
     assert_eq!(segments[..6], cuts);
-    assert_eq!(segments.len(), 6, "the end is 50 frames");
+    assert_eq!(segments.len(), 6, "the last 50 frames are one segment");
 }
 
 #[test]
-fn a_segment_that_decoding_cannot_begin_with_ends_at_the_next_random_access_point() {
+fn dependent_segment_ends_at_next_keyframe() {
     let segments = with_keyframes(300, &[0, 25, 75, 80, 105]);
     assert_eq!(segments[..4], [(0, true, 0), (25, true, 1), (60, false, 1), (75, true, 1)]);
 }
 
 #[test]
-fn groups_without_end_settle_ten_seconds() {
+fn endless_group_gives_ten_second_target() {
     let segments = with_keyframes(600, &[0]);
     assert_eq!(segments[..2], [(0, true, 0), (260, false, 10)]);
 }
 
 #[test]
-fn a_publisher_that_leaves_early_settles_nothing() {
+fn brief_publisher_does_not_fix_target() {
     let mut stamper = Stamper::new(Cadence::default(), Numbers::default(), false);
     for n in 0..20 {
         stamper.stamp(Lead { dts_micros: n * 40_000, random_access: n == 0 });
@@ -178,9 +178,9 @@ fn a_publisher_that_leaves_early_settles_nothing() {
 }
 
 proptest! {
-    /// Whatever the groups: no segment behind the first is longer than the target, rounded.
+    /// For any group lengths, no segment's rounded duration exceeds the target.
     #[test]
-    fn no_segment_is_longer_than_the_target(step in 1_000i64..400_000, groups in prop::collection::vec(1i64..300, 1..20)) {
+    fn segments_never_exceed_target(step in 1_000i64..400_000, groups in prop::collection::vec(1i64..300, 1..20)) {
         let mut stamper = Stamper::new(Cadence::default(), Numbers::default(), false);
         let (mut next_key, mut groups) = (0, groups.into_iter().cycle());
         let mut segments = Vec::new();
@@ -201,9 +201,9 @@ proptest! {
         prop_assert!(targets.windows(2).all(|pair| pair[0] == pair[1]));
     }
 
-    /// Whatever the frame rate: no part but a segment's last is shorter than 85 % of the longest.
+    /// At any constant frame rate, only a segment's last part is shorter than 85 % of the longest.
     #[test]
-    fn constant_rates_keep_the_rule_of_85_percent(step in 1_000i64..2_000_000, gop in 1i64..400, part in 20u64..1000) {
+    fn parts_satisfy_85_percent_rule(step in 1_000i64..2_000_000, gop in 1i64..400, part in 20u64..1000) {
         let cadence = Cadence { segment: Duration::from_secs(1), part: Duration::from_millis(part) };
         let mut stamper = Stamper::new(cadence, Numbers::default(), false);
         let marks: Vec<_> = (0..1200)

@@ -1,4 +1,4 @@
-//! The only media types that the fabric knows: codecs, tracks, units, marks.
+//! The media model: codecs, tracks, units and marks. These are the only media types that the fabric uses.
 
 mod codec;
 pub mod marks;

@@ -1,15 +1,15 @@
-//! The bytes of a unit: frames (NAL units, OBUs) made of slices of what arrived, never copied.
+//! A unit's payload: frames (NAL units, OBUs) made of zero-copy slices of the receive buffers.
 
 use bytes::{Bytes, BytesMut};
 use smallvec::SmallVec;
 
 /// The immutable bytes of one unit: one or more frames, each one or more slices.
 ///
-/// A frame that arrived in fragments stays in fragments: its slices, joined, are the frame.
+/// A frame that arrived in fragments is not joined; it is stored as a sequence of slices.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Payload {
     slices: SmallVec<[Bytes; 2]>,
-    /// Index of the slice after each frame's last.
+    /// The exclusive end of each frame, as an index into `slices`.
     ends: SmallVec<[u32; 4]>,
     bytes: usize,
 }
@@ -49,12 +49,12 @@ impl Payload {
         })
     }
 
-    /// Bytes of all frames together.
+    /// Returns the total length of all frames in bytes.
     pub const fn len(&self) -> usize {
         self.bytes
     }
 
-    /// Whether there is no byte at all.
+    /// Whether the payload has no data.
     pub const fn is_empty(&self) -> bool {
         self.bytes == 0
     }
@@ -66,12 +66,12 @@ impl<'a> Frame<'a> {
         self.slices
     }
 
-    /// Bytes of the frame.
+    /// Returns the frame's length in bytes.
     pub fn len(&self) -> usize {
         self.slices.iter().map(Bytes::len).sum()
     }
 
-    /// Whether the frame has no byte; never so inside a payload.
+    /// Whether the frame has no data, which is never true inside a payload.
     pub fn is_empty(&self) -> bool {
         self.slices.is_empty()
     }
@@ -87,7 +87,7 @@ impl<'a> Frame<'a> {
         None
     }
 
-    /// Copies the first bytes into `out`; says how many there were.
+    /// Copies the frame's first bytes into `out` and returns how many were copied.
     pub fn copy_prefix(&self, out: &mut [u8]) -> usize {
         let mut done = 0;
         for slice in self.slices {
@@ -101,7 +101,7 @@ impl<'a> Frame<'a> {
         done
     }
 
-    /// The frame in one piece: shared when it is one slice, copied when it is several.
+    /// Returns the frame as one buffer. Copies only if it has several slices.
     pub fn to_bytes(&self) -> Bytes {
         match self.slices {
             [only] => only.clone(),
@@ -136,7 +136,7 @@ impl PayloadBuilder {
         }
     }
 
-    /// Throws away the frame being built.
+    /// Discards the frame being built.
     pub fn abandon_frame(&mut self) {
         let keep = self.payload.ends.last().map_or(0, |end| *end as usize);
         for slice in self.payload.slices.drain(keep..) {
@@ -144,22 +144,22 @@ impl PayloadBuilder {
         }
     }
 
-    /// Slices of the frame being built.
+    /// Returns the number of slices in the frame being built.
     pub fn open_slices(&self) -> usize {
         self.payload.slices.len() - self.payload.ends.last().map_or(0, |end| *end as usize)
     }
 
-    /// Frames ended so far.
+    /// Returns the number of finished frames.
     pub fn frames(&self) -> usize {
         self.payload.ends.len()
     }
 
-    /// Bytes so far, open frame included.
+    /// Returns the length so far in bytes, including the frame being built.
     pub const fn bytes(&self) -> usize {
         self.payload.bytes
     }
 
-    /// Ends an open frame and hands out the payload.
+    /// Ends any open frame and returns the payload.
     pub fn finish(mut self) -> Payload {
         self.end_frame();
         self.payload
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_keep_their_slices_and_join_on_demand() {
+    fn fragmented_frame_reads_across_slices() {
         let payload = fragments();
         let joined: Vec<Bytes> = payload.frames().map(|frame| frame.to_bytes()).collect();
         assert_eq!(joined, [&b"ab"[..], b"cde"]);
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn an_abandoned_frame_leaves_no_trace() {
+    fn abandoned_frame_is_discarded() {
         let mut builder = PayloadBuilder::default();
         builder.push_frame(Bytes::from_static(b"ab"));
         builder.push_slice(Bytes::from_static(b"cd"));

@@ -1,4 +1,4 @@
-//! Tracks and the list of them that a stream has.
+//! Tracks and track lists.
 
 use std::sync::Arc;
 
@@ -15,12 +15,12 @@ pub struct TrackId(pub u8);
 pub struct Track {
     /// Codec and parameters.
     pub codec: Codec,
-    /// The clock of `pts` and `dts` of the track's units.
+    /// The clock rate of the units' `pts` and `dts`.
     pub clock_rate: ClockRate,
 }
 
 impl Track {
-    /// What the track is for.
+    /// Returns the media type.
     pub const fn kind(&self) -> Kind {
         self.codec.kind()
     }
@@ -35,7 +35,7 @@ impl Track {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tracks(Arc<[Track]>);
 
-/// Why a list of tracks is refused.
+/// The reason a track list is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TracksError {
@@ -48,7 +48,7 @@ pub enum TracksError {
 }
 
 impl Tracks {
-    /// Takes one to [`TRACKS_MAX`] tracks.
+    /// Creates a list of one to [`TRACKS_MAX`] tracks.
     pub fn new(tracks: Vec<Track>) -> Result<Self, TracksError> {
         match tracks.len() {
             0 => Err(TracksError::Empty),
@@ -57,7 +57,7 @@ impl Tracks {
         }
     }
 
-    /// Whether this is the very same list: quick, and false for equal ones that were made apart.
+    /// Compares by pointer. Cheap, but false for equal lists that were created separately.
     pub fn is_same_list(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }
@@ -78,12 +78,12 @@ impl Tracks {
         self.0.len()
     }
 
-    /// The track whose random access points begin groups: the first whose units depend on each other, if any.
+    /// Returns the leading track, whose random access points start groups: the first with dependent units, if any.
     pub fn leading(&self) -> Option<TrackId> {
         self.iter().find(|(_, track)| track.codec.has_dependent_units()).map(|(id, _)| id)
     }
 
-    /// The same list with one track's codec replaced.
+    /// Returns a copy of the list with one track's codec replaced.
     #[must_use]
     pub fn with_codec(&self, id: TrackId, codec: Codec) -> Self {
         let mut tracks = self.0.to_vec();

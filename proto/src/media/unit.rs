@@ -1,27 +1,27 @@
-//! The unit: what a path carries.
+//! The unit of media that a path carries.
 
 use super::{Payload, TrackId};
 use crate::time::WallClock;
 
 /// One access unit: a whole video frame as NAL units or OBUs, or one audio frame; for opaque tracks one RTP payload.
 ///
-/// Times are ticks of the track's clock. A unit that is a random access point begins with the parameter sets in force.
+/// Timestamps are in ticks of the track's clock. A random access unit starts with the active parameter sets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unit {
-    /// Which track of the stream.
+    /// The track that the unit belongs to.
     pub track: TrackId,
-    /// When to present it.
+    /// The presentation timestamp.
     pub pts: i64,
-    /// When to decode it; never after `pts`, never before the track's previous unit's.
+    /// The decoding timestamp. Never greater than `pts`, and never less than the previous unit's in this track.
     pub dts: i64,
-    /// When it was captured, where the publisher said so.
+    /// The capture time, if the publisher provided it.
     pub captured: Option<WallClock>,
-    /// Decoding may start here (keyframe, GDR recovery point). Always set where units stand alone.
+    /// Decoding can start here (keyframe, GDR recovery point). Always set for codecs with independent units.
     pub random_access: bool,
-    /// No other unit refers to this one; the first to go when a reader is slow.
+    /// No other unit refers to this one, so it is dropped first when a reader is slow.
     pub discardable: bool,
     /// RTP marker bit, kept for opaque tracks only.
     pub marker: bool,
-    /// The bytes.
+    /// The encoded media.
     pub payload: Payload,
 }
