@@ -1,9 +1,9 @@
-//! Payloads up to the marker.
+//! Groups RTP payloads into access units by their marker bit.
 
 use crate::limits::OPAQUE_PENDING_BYTES_MAX;
 use crate::media::{Payload, Unit};
 
-/// Collects the payloads of an access unit: those of one time, up to the one with the marker.
+/// Collects the payloads of an access unit: all with the same timestamp, up to the one with the marker bit.
 #[derive(Clone, Debug, Default)]
 pub struct PayloadCollector {
     pending: Vec<Payload>,
@@ -12,8 +12,8 @@ pub struct PayloadCollector {
 }
 
 impl PayloadCollector {
-    /// Takes the next payload; hands out all of the access unit that ends with it. One whose end was lost, or that grows
-    /// beyond all measure, is thrown away.
+    /// Adds a payload. Returns the access unit's payloads if this one completes it. Discards an access unit that lost
+    /// its end or exceeds the size limit.
     pub fn push(&mut self, unit: &Unit) -> Option<Vec<Payload>> {
         self.bytes += unit.payload.len();
         if self.pts != unit.pts || self.bytes > OPAQUE_PENDING_BYTES_MAX {

@@ -1,4 +1,4 @@
-//! The Huffman tables that everybody uses and RFC 2435 takes for granted (ITU-T T.81 tables K.3 to K.6), as `DHT` segments.
+//! The standard Huffman tables that RFC 2435 assumes (ITU-T T.81 tables K.3 to K.6), as `DHT` segments.
 
 #[rustfmt::skip]
 pub(super) const TABLES: [u8; 420] = [

@@ -1,16 +1,16 @@
-//! `M-JPEG` (RFC 2435): images in packets, which bring neither their headers nor the tables that everybody has.
+//! `M-JPEG` (RFC 2435): rebuilds JPEG images from RTP payloads, which omit the headers and the standard tables.
 
 use super::huffman;
 use super::video::with_config;
 use crate::media::{Codec, OpaqueConfig, Payload, Track, Unit};
 
-/// The name of such tracks.
+/// The codec label of these tracks.
 const LABEL: &str = "M-JPEG";
 
-/// Bytes of a quantisation table.
+/// Size of a quantisation table in bytes.
 const TABLE: usize = 64;
 
-/// Quantisers of quality 50 in zigzag order (ITU-T T.81 tables K.1 and K.2, RFC 2435 Appendix A).
+/// The quantisation tables for quality 50, in zigzag order (ITU-T T.81 tables K.1 and K.2, RFC 2435 Appendix A).
 #[rustfmt::skip]
 const LUMA: [u8; TABLE] = [
     16, 11, 12, 14, 12, 10, 16, 14, 13, 14, 18, 17, 16, 19, 24, 40,
@@ -18,14 +18,14 @@ const LUMA: [u8; TABLE] = [
     56, 55, 64, 72, 92, 78, 64, 68, 87, 69, 55, 56, 80, 109, 81, 87,
     95, 98, 103, 104, 103, 62, 77, 113, 121, 112, 100, 120, 92, 101, 103, 99,
 ];
-/// All that follow are 99.
+/// The remaining entries are all 99.
 const CHROMA: [u8; 14] = [17, 18, 18, 24, 21, 24, 47, 26, 26, 47, 99, 66, 56, 66];
 
-/// The headers before a fragment (section 3.1).
+/// The headers that precede each fragment (section 3.1).
 #[derive(Clone, Copy, Debug)]
 struct JpegHeader {
     offset: usize,
-    /// Bit 6 stands for restart markers; the rest is the sampling: 0 is 4:2:2, 1 is 4:2:0.
+    /// Bit 6 indicates restart markers. The rest is the chroma subsampling: 0 is 4:2:2, 1 is 4:2:0.
     kind: u8,
     quality: u8,
     /// In blocks of 8 pixels.
@@ -34,12 +34,12 @@ struct JpegHeader {
     restart_interval: u16,
 }
 
-/// Makes images of payloads.
+/// Reassembles JPEG images from RTP payloads.
 #[derive(Clone, Debug, Default)]
 pub(super) struct JpegDepacketizer {
-    /// The last quantisation tables that packets brought, one or two, and the quality that they stand for.
+    /// The latest in-band quantisation tables (one or two) and their quality value.
     tables: Option<(u8, Vec<u8>)>,
-    /// The last frame header: the size stands in it.
+    /// The latest frame header, which holds the image size.
     frame_header: Vec<u8>,
 }
 
@@ -48,7 +48,7 @@ impl JpegDepacketizer {
         matches!(&track.codec, Codec::Opaque(opaque) if opaque.label == LABEL).then(Self::default)
     }
 
-    /// Gives out the image, where all of it is there.
+    /// Emits the image if it is complete.
     pub(super) fn depacketize(&mut self, unit: &Unit, payloads: &[Payload], mut out: impl FnMut(Unit)) {
         if let Some(image) = self.image(payloads) {
             out(Unit { random_access: true, marker: false, payload: Payload::single(image.into()), ..unit.clone() });
@@ -60,7 +60,7 @@ impl JpegDepacketizer {
         for frame in payloads.iter().flat_map(Payload::frames) {
             let bytes = frame.to_bytes();
             let (header, mut rest) = JpegHeader::parse(&bytes)?;
-            // A hole: nobody can paint the rest.
+            // A fragment is missing, so the rest cannot be decoded.
             if header.offset != scan.len() {
                 return None;
             }
@@ -81,32 +81,32 @@ impl JpegDepacketizer {
         Some(image)
     }
 
-    /// Reads the quantisation table header (section 3.1.8); gives what stands behind it. Without tables those that came
-    /// before hold.
+    /// Reads the quantisation table header (section 3.1.8) and returns the bytes after it. If it has no tables, the
+    /// previous ones stay in effect.
     fn take_tables<'a>(&mut self, quality: u8, bytes: &'a [u8]) -> Option<&'a [u8]> {
         let (&[_, precision, high, low], rest) = bytes.split_first_chunk()?;
         let (tables, rest) = rest.split_at_checked(u16::from_be_bytes([high, low]).into())?;
         match (precision, tables.len()) {
             (_, 0) => {}
-            // Tables of 16 bits are for images of 12 bits, which nobody sends.
+            // 16-bit tables are for 12-bit images, which are not used in practice.
             (0, TABLE) | (0, 128) => self.tables = Some((quality, tables.to_vec())),
             _ => return None,
         }
         Some(rest)
     }
 
-    /// The track with the last frame header as its `config`.
+    /// Returns the track's parameters with the latest frame header as their `config`.
     pub(super) fn known(&self, opaque: &OpaqueConfig) -> OpaqueConfig {
         with_config(opaque, &self.frame_header)
     }
 }
 
-/// Whether the track is of images.
+/// Whether the track is M-JPEG.
 pub(super) fn is_jpeg(opaque: &OpaqueConfig) -> bool {
     opaque.label == LABEL
 }
 
-/// Width and height that a frame header says.
+/// Reads the width and height from a frame header.
 pub(super) fn size(frame_header: &[u8]) -> Option<(u16, u16)> {
     match frame_header {
         [0xff, 0xc0, _, _, 8, a, b, c, d, ..] => Some((u16::from_be_bytes([*c, *d]), u16::from_be_bytes([*a, *b]))),
@@ -115,7 +115,7 @@ pub(super) fn size(frame_header: &[u8]) -> Option<(u16, u16)> {
     .filter(|(width, height)| *width > 0 && *height > 0)
 }
 
-/// Tables of a quality from 1 to 99 (Appendix A).
+/// Computes the quantisation tables for a quality from 1 to 99 (Appendix A).
 fn scaled(quality: u8) -> Vec<u8> {
     let quality = u32::from(quality.clamp(1, 99));
     let scale = if quality < 50 { 5_000 / quality } else { 200 - quality * 2 };
@@ -126,7 +126,7 @@ fn scaled(quality: u8) -> Vec<u8> {
 impl JpegHeader {
     fn parse(bytes: &[u8]) -> Option<(Self, &[u8])> {
         let (&[_, a, b, c, kind, quality, width, height], mut rest) = bytes.split_first_chunk()?;
-        // Samplings beyond two are nobody's; pictures beyond 2,040 pixels have no size here.
+        // Only types 0 and 1 are used in practice. A zero size means over 2,040 pixels, which the header cannot hold.
         if kind & !0x41 != 0 || width == 0 || height == 0 {
             return None;
         }
@@ -140,7 +140,7 @@ impl JpegHeader {
         Some((Self { offset, kind, quality, width, height, restart_interval }, rest))
     }
 
-    /// `SOF0` of three components.
+    /// Builds an `SOF0` segment with three components.
     fn frame_header(self, tables: usize) -> Vec<u8> {
         let ([a, b], [c, d]) = [self.height, self.width].map(|blocks| (u16::from(blocks) * 8).to_be_bytes()).into();
         let sampling = if self.kind & 1 == 0 { 0x21 } else { 0x22 };
@@ -148,7 +148,7 @@ impl JpegHeader {
         vec![0xff, 0xc0, 0, 17, 8, a, b, c, d, 3, 1, sampling, 0, 2, 0x11, chroma, 3, 0x11, chroma]
     }
 
-    /// Writes the image: headers as in Appendix B, the scan, and its end.
+    /// Builds the image: headers as in Appendix B, the scan, and the end marker.
     fn write(self, tables: &[u8], scan: &[u8]) -> Vec<u8> {
         let mut image = Vec::with_capacity(scan.len() + tables.len() + huffman::TABLES.len() + 64);
         image.extend_from_slice(&[0xff, 0xd8]);

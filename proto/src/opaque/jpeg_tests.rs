@@ -19,13 +19,13 @@ fn images(payloads: impl IntoIterator<Item = Unit>) -> (Vec<Vec<u8>>, Track) {
     (out, assembler.track(&track))
 }
 
-/// A fragment: offset, type, quality, then what follows.
+/// Builds a fragment: a header with this offset, type and quality, followed by `rest`.
 fn fragment(offset: u8, kind: u8, quality: u8, rest: &[u8]) -> Vec<u8> {
     [&[0, 0, 0, offset, kind, quality, 8, 6], rest].concat()
 }
 
 #[test]
-fn images_of_ffmpeg_have_their_tables_and_size() {
+fn rebuilds_ffmpeg_images() {
     let capture = Capture::parse(include_str!("testdata/jpeg_ffmpeg.hex"));
     let (found, known) = images(capture.payloads.clone());
     assert_eq!(found.len(), 3);
@@ -39,7 +39,7 @@ fn images_of_ffmpeg_have_their_tables_and_size() {
 }
 
 #[test]
-fn qualities_below_100_have_tables_of_their_own() {
+fn quality_below_100_derives_tables() {
     assert_eq!(scaled(50)[..TABLE], LUMA);
     assert_eq!((scaled(50)[TABLE], scaled(50)[127]), (17, 99));
     assert_eq!((scaled(1)[0], scaled(99)[0], scaled(25)[0], scaled(75)[0]), (255, 1, 32, 8));
@@ -49,14 +49,14 @@ fn qualities_below_100_have_tables_of_their_own() {
 }
 
 #[test]
-fn restart_markers_have_their_interval() {
+fn restart_interval_is_written() {
     let (found, _) = images([unit(0, true, &fragment(0, 0x41, 50, &[0, 9, 0xff, 0xff, 7, 7]))]);
     assert!(found[0].windows(6).any(|six| six == [0xff, 0xdd, 0, 4, 0, 9]));
     assert!(found[0].ends_with(&[63, 0, 7, 7, 0xff, 0xd9]));
 }
 
 #[test]
-fn a_hole_spoils_the_image_and_no_other() {
+fn lost_fragment_drops_only_its_image() {
     let (start, end) = (fragment(0, 0, 50, &[1, 2]), fragment(2, 0, 50, &[3]));
     let (found, _) = images([
         unit(0, false, &start),
@@ -70,7 +70,7 @@ fn a_hole_spoils_the_image_and_no_other() {
 }
 
 #[test]
-fn tables_hold_until_others_come() {
+fn in_band_tables_are_reused() {
     let with = [&[0, 0, 0, 64][..], &[5; 64], &[1]].concat();
     let without = [0, 0, 0, 0, 2];
     let (found, _) = images([

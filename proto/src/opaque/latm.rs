@@ -1,4 +1,4 @@
-//! `MPEG-4 Audio LATM` (RFC 6416): elements of LATM in packets, and what they are outside of them: AAC.
+//! `MPEG-4 Audio LATM` (RFC 6416): extracts plain AAC from the LATM elements in RTP payloads.
 
 use bytes::{Bytes, BytesMut};
 
@@ -7,8 +7,8 @@ use crate::bitstream::aac::AudioSpecificConfig;
 use crate::bitstream::latm::{LABEL, StreamMuxConfig, access_units, is_configured_in_band};
 use crate::media::{Codec, OpaqueConfig, Payload, Track, Unit};
 
-/// What the track is when it is put together; `None` when we cannot, or when neither the SDP (RFC 6416 section 7.3) nor the
-/// stream has said it yet.
+/// Returns the codec of the reassembled track. Returns `None` if it is unsupported, or if neither the SDP (RFC 6416
+/// section 7.3) nor the stream has provided a configuration yet.
 pub fn codec(opaque: &OpaqueConfig) -> Option<Codec> {
     signalled(opaque).map(|config| Codec::Aac(config.aac))
 }
@@ -17,19 +17,19 @@ fn signalled(opaque: &OpaqueConfig) -> Option<StreamMuxConfig> {
     if opaque.label != LABEL {
         return None;
     }
-    // What the stream says is newer.
-    let said = opaque.in_band.as_ref().and_then(|config| StreamMuxConfig::parse(config).ok());
-    said.or_else(|| StreamMuxConfig::parse(&config(opaque)?).ok())
+    // An in-band configuration is more recent than the SDP's.
+    let in_band = opaque.in_band.as_ref().and_then(|config| StreamMuxConfig::parse(config).ok());
+    in_band.or_else(|| StreamMuxConfig::parse(&config(opaque)?).ok())
 }
 
-/// Takes access units out of elements.
+/// Extracts access units from LATM elements.
 #[derive(Clone, Debug)]
 pub(super) struct LatmDepacketizer {
-    /// Configurations come in the elements, too (`cpresent`, which is on where nothing is said).
+    /// Whether elements may also carry a configuration (`cpresent`, on by default).
     in_band: bool,
     signalled: StreamMuxConfig,
     current: Option<StreamMuxConfig>,
-    /// Ticks of an access unit.
+    /// The duration of an access unit in ticks.
     ticks: i64,
 }
 
@@ -47,7 +47,7 @@ impl LatmDepacketizer {
         })
     }
 
-    /// Gives out the access units of an element; those of another configuration than the signalled one are left out.
+    /// Emits the access units of an element. Drops them if their configuration differs from the signalled one.
     pub(super) fn take(&mut self, unit: &Unit, payloads: &[Payload], mut out: impl FnMut(Unit)) {
         let Ok(found) = access_units(&mut self.current, self.in_band, &joined(payloads)) else { return };
         if self.current.as_ref().is_none_or(|current| current.aac != self.signalled.aac) {
@@ -66,7 +66,7 @@ impl LatmDepacketizer {
     }
 }
 
-/// Payloads in one piece: shared when it is one already.
+/// Concatenates the payloads, without copying if there is only one slice.
 fn joined(payloads: &[Payload]) -> Bytes {
     let mut slices = payloads.iter().flat_map(Payload::frames).flat_map(|frame| frame.slices());
     match (slices.next(), slices.next()) {

@@ -27,7 +27,7 @@ fn bytes(units: &[Unit]) -> Vec<Bytes> {
 }
 
 #[test]
-fn access_units_of_ffmpeg_come_out_as_they_went_in() {
+fn recovers_ffmpeg_access_units() {
     let capture = Capture::parse(include_str!("testdata/latm_ffmpeg.hex"));
     let track = track("profile-level-id=41;cpresent=0;config=400024103fc0");
     let found = push(&mut OpaqueAssembler::new(&track).unwrap(), capture.payloads);
@@ -38,7 +38,7 @@ fn access_units_of_ffmpeg_come_out_as_they_went_in() {
 }
 
 #[test]
-fn fragments_are_joined_and_what_lost_its_end_is_left_out() {
+fn joins_fragments_and_drops_incomplete_elements() {
     let mut assembler = OpaqueAssembler::new(&track("cpresent=0; config=400024103fc0")).unwrap();
     let found = push(
         &mut assembler,
@@ -49,7 +49,7 @@ fn fragments_are_joined_and_what_lost_its_end_is_left_out() {
 }
 
 #[test]
-fn several_access_units_of_an_element_follow_each_other_in_time() {
+fn access_units_get_consecutive_timestamps() {
     let mut assembler = OpaqueAssembler::new(&track("cpresent=0;config=410024103fc0")).unwrap();
     let found = push(&mut assembler, [unit(5_000, true, &[1, 7, 2, 8, 9])]);
     assert_eq!(bytes(&found), [&[7][..], &[8, 9]]);
@@ -57,9 +57,9 @@ fn several_access_units_of_an_element_follow_each_other_in_time() {
 }
 
 #[test]
-fn access_units_of_another_configuration_are_left_out() {
+fn units_with_changed_config_are_dropped() {
     let mut assembler = OpaqueAssembler::new(&track("config=400024103fc0")).unwrap();
-    // useSameStreamMux; then one of 48,000 Hz, of which the signalled configuration tells nothing.
+    // One element with useSameStreamMux, then one that switches to 48,000 Hz, unlike the signalled configuration.
     let same = unit(0, true, &[0x80, 0x83, 0x80]);
     let other = u128::from_str_radix("400023103fc0", 16).unwrap() >> 4;
     let other = ((other << 16 | 0x01_aa) << (128 - 1 - 44 - 16)).to_be_bytes();
@@ -68,7 +68,7 @@ fn access_units_of_another_configuration_are_left_out() {
 }
 
 #[test]
-fn without_a_signalled_configuration_there_is_nothing_to_put_together() {
+fn assembler_requires_valid_config() {
     assert!(OpaqueAssembler::new(&track("cpresent=1")).is_none());
     assert!(OpaqueAssembler::new(&track("config=40")).is_none());
     assert!(OpaqueAssembler::new(&track("config=xyz")).is_none());

@@ -1,7 +1,7 @@
-//! Opaque tracks put together: payloads of RTP into access units, for containers that want them whole.
+//! Reassembles the RTP payloads of opaque tracks into access units, for containers that need whole frames.
 //!
-//! Everything is bounded by [`OPAQUE_PENDING_BYTES_MAX`](crate::limits::OPAQUE_PENDING_BYTES_MAX), and nothing is
-//! remembered but the access unit under construction and the configuration.
+//! The only state is the configuration and the incomplete access unit, which is bounded by
+//! [`OPAQUE_PENDING_BYTES_MAX`](crate::limits::OPAQUE_PENDING_BYTES_MAX).
 
 mod collector;
 mod huffman;
@@ -16,7 +16,7 @@ pub(crate) use video::{begins_keyframe, with_config};
 
 use crate::media::{Codec, OpaqueConfig, Track, Unit};
 
-/// Puts the units of an opaque track together into those that MP4 has samples of.
+/// Reassembles the units of an opaque track into MP4 samples.
 #[derive(Clone, Debug)]
 pub struct OpaqueAssembler {
     format: OpaqueFormat,
@@ -31,8 +31,7 @@ enum OpaqueFormat {
 }
 
 impl OpaqueAssembler {
-    /// `None` for tracks that are not to be put together: all that are not opaque, LATM whose configuration is not
-    /// known yet, and those that MP4 does not know.
+    /// Returns `None` if the track is not opaque, is LATM without a known configuration, or is not supported in MP4.
     pub fn new(track: &Track) -> Option<Self> {
         let latm = || latm::LatmDepacketizer::new(track).map(|depacketizer| OpaqueFormat::Latm(depacketizer.into()));
         let video =
@@ -41,7 +40,7 @@ impl OpaqueAssembler {
         Some(Self { format: latm().or_else(video).or_else(jpeg)?, collector: PayloadCollector::default() })
     }
 
-    /// Takes the next unit and gives out the access units that are complete with it. Broken ones are left out.
+    /// Adds a unit and emits the access units that it completes. Drops malformed ones.
     pub fn push(&mut self, unit: &Unit, out: impl FnMut(Unit)) {
         let Some(payloads) = self.collector.push(unit) else { return };
         match &mut self.format {
@@ -51,8 +50,8 @@ impl OpaqueAssembler {
         }
     }
 
-    /// The track as it is known now. What a picture's headers say, who writes a file needs beforehand, and an SDP often
-    /// leaves out: it stands in the `config` of the format parameters then.
+    /// Returns the track with the latest video headers in the `config` format parameter. A muxer needs them up front,
+    /// and the SDP often omits them.
     pub fn track(&self, track: &Track) -> Track {
         let Codec::Opaque(opaque) = &track.codec else { return track.clone() };
         let known = match &self.format {
@@ -64,7 +63,7 @@ impl OpaqueAssembler {
     }
 }
 
-/// The `config` of an fmtp line, out of hexadecimal: what a decoder wants before the first access unit.
+/// Decodes the hexadecimal `config` of an fmtp line, which a decoder needs before the first access unit.
 pub fn config(opaque: &OpaqueConfig) -> Option<Vec<u8>> {
     let value = opaque.parameter("config")?;
     let digits: Vec<u8> = value.chars().map(|c| c.to_digit(16).map(|digit| digit as u8)).collect::<Option<_>>()?;

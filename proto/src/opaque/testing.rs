@@ -1,11 +1,11 @@
-//! Captures of real senders.
+//! Test helpers for packet captures from real senders.
 
 use bytes::Bytes;
 
 use crate::bitstream::testdata::hex;
 use crate::media::{Payload, TrackId, Unit};
 
-/// Packets as they arrived, and the access units of the sender's file.
+/// The received packets, and the access units in the sender's source file.
 pub(super) struct Capture {
     pub(super) payloads: Vec<Unit>,
     pub(super) units: Vec<Bytes>,
@@ -22,7 +22,7 @@ impl Capture {
     }
 }
 
-/// A payload of RTP, as the unpacker makes a unit of it.
+/// Wraps an RTP payload in a unit, as the unpacker does.
 pub(super) fn unit(time: i64, marker: bool, payload: &[u8]) -> Unit {
     Unit {
         track: TrackId(0),

@@ -1,4 +1,4 @@
-//! `MPEG-4 Video` (RFC 6416) and `MPEG-1/2 Video` (RFC 2250): frames in packets.
+//! `MPEG-4 Video` (RFC 6416) and `MPEG-1/2 Video` (RFC 2250): reassembles frames from RTP payloads.
 
 use core::fmt::Write as _;
 
@@ -24,7 +24,7 @@ impl MpegStandard {
     }
 }
 
-/// What a container says of such a track.
+/// The properties that a container needs for an opaque video track.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MpegVideoInfo {
     /// Width in pixels.
@@ -33,21 +33,21 @@ pub struct MpegVideoInfo {
     pub height: u16,
     /// `objectTypeIndication` (ISO/IEC 14496-1 table 5).
     pub object_type: u8,
-    /// The headers that a decoder begins with.
+    /// The headers that initialise a decoder.
     pub config: Vec<u8>,
 }
 
-/// Whether the track is one of these.
+/// Whether the track is MPEG-1/2 video, MPEG-4 video or M-JPEG.
 pub fn is_picture(opaque: &OpaqueConfig) -> bool {
     jpeg::is_jpeg(opaque) || MpegStandard::of(opaque).is_some()
 }
 
-/// What is known of the track; `None` where it is none of these, or its `config` is not known or makes no sense.
+/// Returns the track's video properties, or `None` if it has another codec or its `config` is missing or invalid.
 pub fn picture(opaque: &OpaqueConfig) -> Option<MpegVideoInfo> {
     let config = config(opaque)?;
     if jpeg::is_jpeg(opaque) {
         let (width, height) = jpeg::size(&config)?;
-        // Images bring all that a decoder wants.
+        // JPEG images are self-contained, so the decoder needs no configuration.
         return Some(MpegVideoInfo { width, height, object_type: 0x6c, config: Vec::new() });
     }
     let standard = MpegStandard::of(opaque)?;
@@ -55,7 +55,7 @@ pub fn picture(opaque: &OpaqueConfig) -> Option<MpegVideoInfo> {
         MpegStandard::Mpeg4 => (mpeg4_headers(&config).ok()?, 0x20),
         MpegStandard::Mpeg12 => {
             let headers = mpeg12_headers(&config).ok()?;
-            // MPEG-2 of the main profile, MPEG-1.
+            // MPEG-2 Main profile, or MPEG-1.
             (headers, if headers.is_mpeg2 { 0x61 } else { 0x6a })
         }
     };
@@ -63,7 +63,7 @@ pub fn picture(opaque: &OpaqueConfig) -> Option<MpegVideoInfo> {
     Some(MpegVideoInfo { width, height, object_type, config })
 }
 
-/// Writes payloads one behind the other, without what only packets want.
+/// Appends the payloads to `out`, without their RTP payload headers.
 pub fn put_frame(opaque: &OpaqueConfig, payloads: &[Payload], out: &mut Vec<u8>) {
     for payload in payloads {
         let at = out.len();
@@ -75,14 +75,14 @@ pub fn put_frame(opaque: &OpaqueConfig, payloads: &[Payload], out: &mut Vec<u8>)
     }
 }
 
-/// Whether a frame of MPEG video is a keyframe, by its first payload; `None` for other codecs.
+/// Whether this first payload of an MPEG video frame starts a keyframe; `None` for other codecs.
 pub(crate) fn begins_keyframe(opaque: &OpaqueConfig, first: &Payload) -> Option<bool> {
     let (standard, mut head) = (MpegStandard::of(opaque)?, Vec::new());
     put_frame(opaque, core::slice::from_ref(first), &mut head);
     Some(if standard == MpegStandard::Mpeg4 { is_mpeg4_key(&head) } else { is_mpeg12_key(&head) })
 }
 
-/// Takes off the header before each payload of MPEG video (RFC 2250 section 3.4): four bytes, eight with T set.
+/// Removes the MPEG video payload header (RFC 2250 section 3.4): four bytes, or eight if T is set.
 fn strip_rfc2250(out: &mut Vec<u8>, at: usize) {
     let header = match out.get(at) {
         Some(first) if first & 4 != 0 => 8,
@@ -92,7 +92,7 @@ fn strip_rfc2250(out: &mut Vec<u8>, at: usize) {
     out.drain(at..end);
 }
 
-/// Joins frames, and keeps the last headers seen.
+/// Reassembles frames and remembers the latest headers.
 #[derive(Clone, Debug)]
 pub(super) struct MpegVideoDepacketizer {
     standard: MpegStandard,
@@ -121,13 +121,13 @@ impl MpegVideoDepacketizer {
         }
     }
 
-    /// The track with the headers last seen as its `config`, where there were any.
+    /// Returns the track's parameters with the latest headers, if any, as their `config`.
     pub(super) fn known(&self, opaque: &OpaqueConfig) -> OpaqueConfig {
         with_config(opaque, &self.seen)
     }
 }
 
-/// The track with this `config` in place of its own, if there is one.
+/// Returns the parameters with their `config` replaced, or unchanged if `config` is empty.
 pub(crate) fn with_config(opaque: &OpaqueConfig, config: &[u8]) -> OpaqueConfig {
     if config.is_empty() {
         return opaque.clone();

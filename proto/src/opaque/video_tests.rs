@@ -37,7 +37,7 @@ fn keys(units: &[Unit]) -> Vec<usize> {
 }
 
 #[test]
-fn frames_of_mpeg4_of_ffmpeg_come_out_as_they_went_in() {
+fn recovers_ffmpeg_mpeg4_frames() {
     let capture = Capture::parse(include_str!("testdata/mpeg4_ffmpeg.hex"));
     let track = track("MPEG-4 Video", Some(FFMPEG_MPEG4));
     let mut assembler = OpaqueAssembler::new(&track).unwrap();
@@ -50,14 +50,14 @@ fn frames_of_mpeg4_of_ffmpeg_come_out_as_they_went_in() {
 }
 
 #[test]
-fn frames_of_mpeg2_of_ffmpeg_come_out_as_they_went_in_and_say_their_size() {
+fn recovers_ffmpeg_mpeg2_frames_and_size() {
     let capture = Capture::parse(include_str!("testdata/mpeg2_ffmpeg.hex"));
     let track = track("MPEG-1/2 Video", None);
     let mut assembler = OpaqueAssembler::new(&track).unwrap();
     let found = push(&mut assembler, capture.payloads);
     assert_eq!(bytes(&found), capture.units);
     assert_eq!(keys(&found), [0, 4]);
-    // An SDP never says it: it comes with the first frame.
+    // The size is never in the SDP; it arrives with the first frame.
     assert_eq!(picture(opaque(&track)), None);
     let known = assembler.track(&track);
     let picture = picture(opaque(&known)).unwrap();
@@ -65,7 +65,7 @@ fn frames_of_mpeg2_of_ffmpeg_come_out_as_they_went_in_and_say_their_size() {
 }
 
 #[test]
-fn headers_in_the_stream_replace_those_that_were_signalled() {
+fn in_band_headers_replace_signalled_ones() {
     let track = track("MPEG-4 Video", Some("profile-level-id=1;config=00;other=x"));
     let mut assembler = OpaqueAssembler::new(&track).unwrap();
     assert_eq!(assembler.track(&track), track);
@@ -80,10 +80,10 @@ fn headers_in_the_stream_replace_those_that_were_signalled() {
 }
 
 #[test]
-fn a_frame_that_lost_its_end_does_not_lead_the_next() {
+fn incomplete_frame_is_dropped() {
     let mut assembler = OpaqueAssembler::new(&track("MPEG-1/2 Video", None)).unwrap();
     let found = push(&mut assembler, [unit(0, false, &[0, 0, 0, 0, 1]), unit(3_600, true, &[0, 0, 0, 0, 2])]);
     assert_eq!(bytes(&found), [&[2][..]]);
-    // A header and nothing behind it is no frame, nor is half a header.
+    // A payload with only a header, or part of one, yields no frame.
     assert_eq!(push(&mut assembler, [unit(7_200, true, &[4, 0, 0, 0, 1]), unit(7_201, true, &[0])]), []);
 }

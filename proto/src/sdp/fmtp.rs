@@ -8,12 +8,12 @@ use bytes::{Buf, Bytes};
 use crate::bits::BitReader;
 use crate::limits::PARAMETER_SET_BYTES_MAX;
 
-/// `name=value` pairs between semicolons.
+/// Semicolon-separated `name=value` pairs.
 #[derive(Clone, Copy)]
 pub(super) struct Fmtp<'a>(pub(super) &'a str);
 
 impl<'a> Fmtp<'a> {
-    /// The value of a parameter; names compare without case.
+    /// Returns the value of a parameter. Names are case-insensitive.
     pub(super) fn get(&self, name: &str) -> Option<&'a str> {
         self.0.split(';').find_map(|part| {
             let (key, value) = part.split_once('=')?;
@@ -26,15 +26,15 @@ impl<'a> Fmtp<'a> {
         self.get(name)?.parse().ok()
     }
 
-    /// The NAL units of a parameter, base64 between commas (RFC 6184 section 8.1). What does not decode is left out.
+    /// Decodes a comma-separated list of base64 NAL units (RFC 6184 section 8.1). Skips invalid entries.
     pub(super) fn parameter_sets(&self, name: &str) -> Vec<Bytes> {
         let value = self.get(name).unwrap_or_default();
         value.split(',').flat_map(parameter_sets).take(PARAMETER_SETS_MAX).collect()
     }
 }
 
-/// The NAL units of one piece of base64. It should be one; some cameras put start codes before it or behind it (GW Security), or
-/// several between them.
+/// Decodes one base64 entry. It should hold a single NAL unit, but some cameras add leading or trailing start codes
+/// (GW Security), or join several NAL units with them.
 fn parameter_sets(base64: &str) -> Vec<Bytes> {
     let base64 = base64.trim();
     if base64.len() / 4 * 3 > PARAMETER_SET_BYTES_MAX {
@@ -46,7 +46,7 @@ fn parameter_sets(base64: &str) -> Vec<Bytes> {
         let end = rest.windows(START_CODE.len()).position(|code| code == START_CODE).unwrap_or(rest.len());
         let mut set = rest.split_to(end);
         if !rest.is_empty() {
-            // The last byte of a NAL unit is never zero (ITU-T H.264 section 7.4.1): these belong to the start code.
+            // A NAL unit never ends in zero (ITU-T H.264 section 7.4.1), so trailing zeros belong to the start code.
             set.truncate(set.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1));
             rest.advance(START_CODE.len());
         }
@@ -60,12 +60,12 @@ fn parameter_sets(base64: &str) -> Vec<Bytes> {
 /// ITU-T H.264 annex B.
 const START_CODE: [u8; 3] = [0, 0, 1];
 
-/// NAL units as a parameter's value.
+/// Encodes NAL units as a comma-separated base64 list.
 pub(super) fn join_parameter_sets<'a>(sets: impl IntoIterator<Item = &'a Bytes>) -> String {
     sets.into_iter().map(|set| BASE64.encode(set)).collect::<Vec<_>>().join(",")
 }
 
-/// Bytes from hexadecimal digits.
+/// Decodes a hexadecimal string.
 pub(super) fn from_hex(text: &str) -> Option<Bytes> {
     let digits: Vec<u8> = text.chars().map(|c| c.to_digit(16).map(|digit| digit as u8)).collect::<Option<_>>()?;
     let (pairs, rest) = digits.as_chunks::<2>();
@@ -73,7 +73,7 @@ pub(super) fn from_hex(text: &str) -> Option<Bytes> {
         .then(|| pairs.iter().map(|[high, low]| high << 4 | low).collect())
 }
 
-/// Bytes as hexadecimal digits.
+/// Encodes bytes as a hexadecimal string.
 pub(super) fn to_hex(bytes: &[u8]) -> String {
     use core::fmt::Write;
     bytes.iter().fold(String::new(), |mut out, byte| {
@@ -82,8 +82,8 @@ pub(super) fn to_hex(bytes: &[u8]) -> String {
     })
 }
 
-/// Sample rate and channels of an AudioSpecificConfig (ISO/IEC 14496-3 section 1.6.2.1), those of the core.
-/// Zero channels stand for a layout given further on.
+/// Reads the core sample rate and channel count from an AudioSpecificConfig (ISO/IEC 14496-3 section 1.6.2.1).
+/// Zero channels means that the layout is specified later.
 pub(super) fn audio_specific_config(asc: &[u8]) -> Option<(u32, u8)> {
     let mut bits = BitReader::new(asc);
     if bits.bits(5).ok()? == AOT_ESCAPE {
@@ -103,7 +103,7 @@ pub(super) fn audio_specific_config(asc: &[u8]) -> Option<(u32, u8)> {
     (rate > 0).then_some((rate, channels))
 }
 
-/// The AudioSpecificConfig of AAC-LC with this rate and so many channels, where it has a short one.
+/// Builds a two-byte AAC-LC AudioSpecificConfig, if the rate and channel count fit one.
 pub(super) fn low_complexity_config(rate: u32, channels: u8) -> Option<Bytes> {
     let index = FREQUENCIES.iter().position(|frequency| *frequency == rate)? as u8;
     let layout = match channels {
@@ -116,20 +116,20 @@ pub(super) fn low_complexity_config(rate: u32, channels: u8) -> Option<Bytes> {
 
 /// ISO/IEC 14496-3 table 1.17.
 const AOT_LOW_COMPLEXITY: u8 = 2;
-/// Audio object type 31 says that six more bits follow.
+/// Audio object type 31 means that six more bits follow.
 const AOT_ESCAPE: u32 = 31;
-/// Frequency index 15 says that 24 bits of frequency follow.
+/// Frequency index 15 means that a 24-bit frequency follows.
 const FREQUENCY_ESCAPE: u32 = 15;
 /// ISO/IEC 14496-3 table 1.18.
 const FREQUENCIES: [u32; 13] =
     [96_000, 88_200, 64_000, 48_000, 44_100, 32_000, 24_000, 22_050, 16_000, 12_000, 11_025, 8_000, 7_350];
 
-/// Sets of one kind. H.264 allows 32 SPS and 256 PPS; nobody signals more than a few.
+/// Maximum parameter sets of one kind. H.264 allows 32 SPS and 256 PPS, but real SDPs have only a few.
 const PARAMETER_SETS_MAX: usize = 32;
 /// The longest AudioSpecificConfig, with a program config element, is below 300 bytes.
 const CONFIG_BYTES_MAX: usize = 512;
 
-/// Cameras leave out the padding or the last bits' zeros.
+/// A lenient decoder, because cameras omit the padding or leave trailing bits set.
 const BASE64: GeneralPurpose = GeneralPurpose::new(
     &alphabet::STANDARD,
     GeneralPurposeConfig::new()
@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parameters_are_found_without_case_and_with_odd_spacing() {
+    fn lookup_ignores_case_and_whitespace() {
         let fmtp = Fmtp("Packetization-Mode=1;sprop-parameter-sets = Z0I=,aM4 ; config=\"1210\"; flag");
         assert_eq!(fmtp.number("packetization-mode"), Some(1));
         assert_eq!(fmtp.parameter_sets("sprop-parameter-sets"), [&[0x67, 0x42][..], &[0x68, 0xce]]);
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn broken_parameter_sets_are_left_out_and_start_codes_cut() {
+    fn skips_invalid_sets_and_start_codes() {
         let long = "A".repeat(PARAMETER_SET_BYTES_MAX * 2);
         let value = format!("x=!!!,,{long},AAAAAWdC");
         assert_eq!(Fmtp(&value).parameter_sets("x"), [&[0x67, 0x42][..]]);
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn audio_configs_tell_rate_and_channels_of_the_core() {
+    fn audio_config_gives_rate_and_channels() {
         let read = |hex: &str| audio_specific_config(&from_hex(hex).unwrap());
         assert_eq!(read("1210"), Some((44_100, 2)));
         assert_eq!(read("1190"), Some((48_000, 2)));

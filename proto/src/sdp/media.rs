@@ -1,4 +1,4 @@
-//! One format of a media section to a track.
+//! Converts one format of a media section into a track.
 
 use crate::media::{
     AacConfig, Ac3Config, AudioLayout, Av1Config, Codec, G711Law, H264Config, H265Config, LpcmConfig, MpegAudioConfig,
@@ -10,10 +10,10 @@ use super::AuHeaderLengths;
 use super::fmtp::{Fmtp, audio_specific_config, from_hex, low_complexity_config};
 use super::names;
 
-/// One format as the description has it.
+/// One payload format of a media section.
 #[derive(Clone, Copy)]
 pub(super) struct MediaFormat<'a> {
-    /// The word of `m=`: `video`, `audio`, `application`.
+    /// The media type in `m=`: `video`, `audio`, `application`.
     pub(super) media: &'a str,
     pub(super) payload_type: u8,
     pub(super) rtpmap: Option<&'a str>,
@@ -29,7 +29,7 @@ struct RtpMap<'a> {
 }
 
 impl<'a> MediaFormat<'a> {
-    /// The track it makes.
+    /// Builds the track for this format.
     pub(super) fn track(&self) -> (Track, AuHeaderLengths) {
         let map = self.map();
         let clock_rate = map.clock.unwrap_or(ClockRate::VIDEO);
@@ -37,7 +37,7 @@ impl<'a> MediaFormat<'a> {
         (Track { codec, clock_rate }, self.au_headers())
     }
 
-    /// The name of its encoding, empty when not known.
+    /// Returns the encoding name; empty if unknown.
     pub(super) fn encoding(&self) -> &'a str {
         self.map().encoding
     }
@@ -56,7 +56,7 @@ impl<'a> MediaFormat<'a> {
         Fmtp(self.fmtp.unwrap_or_default())
     }
 
-    /// `None` when it is none of the codecs we look into, or is badly described.
+    /// Returns `None` if the codec is not one that Weft parses, or if its description is invalid.
     fn codec(&self, map: RtpMap<'_>) -> Option<Codec> {
         let layout =
             AudioLayout { sample_rate: map.clock.unwrap_or(TELEPHONE).hertz(), channels: map.channels.unwrap_or(1) };
@@ -84,7 +84,7 @@ impl<'a> MediaFormat<'a> {
         }
     }
 
-    /// RFC 6184 section 8.1. SPS and PPS stand in one list, told apart by their NAL unit type.
+    /// RFC 6184 section 8.1. SPS and PPS share one list, and are distinguished by NAL unit type.
     fn h264(&self) -> Codec {
         let sets = self.fmtp().parameter_sets("sprop-parameter-sets");
         let of_type = |wanted| sets.iter().filter(|set| set[0] & 0x1f == wanted).cloned().collect();
@@ -111,7 +111,7 @@ impl<'a> MediaFormat<'a> {
         }
         let asc = match fmtp.get("config") {
             Some(config) => from_hex(config)?,
-            // AAC-LC is what cameras have; who says nothing means it.
+            // Without a config, assume AAC-LC, which is what cameras use.
             None => low_complexity_config(map.clock?.hertz(), map.channels.unwrap_or(1))?,
         };
         let (sample_rate, channels) = audio_specific_config(&asc)?;
@@ -119,7 +119,7 @@ impl<'a> MediaFormat<'a> {
         Some(Codec::Aac(AacConfig { asc, sample_rate, channels }))
     }
 
-    /// RFC 7587 section 7: the rtpmap says two channels always, the truth is in `sprop-stereo`.
+    /// RFC 7587 section 7: the rtpmap always declares two channels; `sprop-stereo` has the real count.
     fn opus(&self) -> Codec {
         let stereo = self.fmtp().get("sprop-stereo") == Some("1");
         Codec::Opus(OpusConfig { channels: if stereo { 2 } else { 1 } })
@@ -140,7 +140,7 @@ impl<'a> MediaFormat<'a> {
     fn au_headers(&self) -> AuHeaderLengths {
         let fmtp = self.fmtp();
         let bits = |name| fmtp.number(name).filter(|bits| *bits <= AU_FIELD_BITS_MAX);
-        // Who says none of them means the usual ones; who says some of them means zero by the others.
+        // Without `sizelength`, use the defaults. With it, omitted lengths are zero.
         match bits("sizelength") {
             None => AuHeaderLengths::default(),
             Some(size) => AuHeaderLengths {
@@ -154,8 +154,8 @@ impl<'a> MediaFormat<'a> {
 
 const TELEPHONE: ClockRate = ClockRate::new(8000).unwrap();
 
-/// RFC 4184 section 5.1: 5.1 sound when not said.
+/// The default is 5.1 audio (RFC 4184 section 5.1).
 const AC3_CHANNELS: u8 = 6;
 
-/// Fields before access units are read as 32-bit numbers at most.
+/// AU header fields are read as integers of at most 32 bits.
 const AU_FIELD_BITS_MAX: u8 = 32;

@@ -1,7 +1,7 @@
-//! Session descriptions (RFC 8866): tracks to SDP and back.
+//! Converts between tracks and session descriptions (RFC 8866).
 //!
-//! The syntax is `sdp-types`'; here are the repairs that real cameras need before it, and what each codec's `rtpmap` and
-//! `fmtp` mean. A media section that we cannot make sense of becomes an opaque track and is carried as it is.
+//! `sdp-types` handles the syntax. This module first repairs the malformed SDP of real cameras, then interprets each
+//! codec's `rtpmap` and `fmtp`. An unrecognised media section becomes an opaque track and is forwarded unchanged.
 
 mod fmtp;
 mod media;
@@ -16,7 +16,7 @@ pub use write::{WriteDelivery, WriteParams, is_described, payload_type, write};
 
 use crate::media::{Kind, Track};
 
-/// What an SDP says, as far as we use it.
+/// The parts of an SDP that Weft uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionDescription {
     /// The session's name (`s=`), may be empty.
@@ -28,20 +28,20 @@ pub struct SessionDescription {
 }
 
 impl SessionDescription {
-    /// The sections that the server sends: all but back channels, which ONVIF marks `sendonly`.
+    /// Returns the indices of the sections that the server sends: all but back channels, which ONVIF marks `sendonly`.
     ///
-    /// Some cameras (IDS uEye) say so of what they send themselves. A server that would take everything and send nothing is no
-    /// source, so then the word is theirs; and no camera wants to be shown pictures.
+    /// Some cameras (IDS uEye) mark their own output `sendonly`. A source must send something, so the attribute is
+    /// ignored if all audio and video sections have it. It is always ignored for video, which no camera receives.
     pub fn sent(&self) -> Vec<usize> {
         let is_media = |media: &&MediaDescription| media.track.kind() != Kind::Data;
-        let means_itself = self.media.iter().filter(is_media).all(MediaDescription::is_back_channel);
+        let all_send_only = self.media.iter().filter(is_media).all(MediaDescription::is_back_channel);
         let is_sent =
-            |media: &MediaDescription| means_itself || media.track.kind() == Kind::Video || !media.is_back_channel();
+            |media: &MediaDescription| all_send_only || media.track.kind() == Kind::Video || !media.is_back_channel();
         self.media.iter().enumerate().filter(|(_, media)| is_sent(media)).map(|(section, _)| section).collect()
     }
 }
 
-/// The track that one format makes under this payload type, with the values of its `rtpmap` and `fmtp`.
+/// Builds a track from a payload type and its `rtpmap` and `fmtp` values.
 pub(crate) fn track_of(kind: Kind, payload_type: u8, rtpmap: &str, fmtp: Option<&str>) -> Track {
     let media = match kind {
         Kind::Video => "video",
@@ -56,47 +56,47 @@ pub(crate) fn track_of(kind: Kind, payload_type: u8, rtpmap: &str, fmtp: Option<
 pub struct MediaDescription {
     /// Codec and clock.
     pub track: Track,
-    /// The payload type that packets bear.
+    /// The RTP payload type.
     pub payload_type: u8,
     /// How AAC access units are packed; meaningless for other codecs.
     pub au_headers: AuHeaderLengths,
     /// The control URI of the track (`a=control`), absolute or relative.
     pub control: Option<String>,
-    /// Who sends.
+    /// The direction attribute.
     pub direction: Direction,
-    /// The port of `m=`, 0 where RTSP is to negotiate it.
+    /// The port in `m=`; 0 if RTSP negotiates it.
     pub port: u16,
-    /// The address of `c=`, of the section or else of the session, without TTL.
+    /// The address in the section's `c=`, or else the session's, without TTL.
     pub address: Option<String>,
 }
 
-/// Who sends (RFC 8866 section 6.7), seen from who reads the description of a stream.
+/// The media direction (RFC 8866 section 6.7), from the viewpoint of the client that reads the description.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Direction {
-    /// Both ways, or not said.
+    /// Both directions, or unspecified.
     #[default]
     Both,
-    /// The reader of the description only receives: an ordinary track.
+    /// The client only receives: an ordinary track.
     RecvOnly,
-    /// The reader of the description only sends: an ONVIF back channel (ONVIF streaming specification section 5.3).
+    /// The client only sends: an ONVIF back channel (ONVIF streaming specification section 5.3).
     SendOnly,
-    /// Nobody sends.
+    /// No media flows.
     Inactive,
 }
 
-/// Bits of the fields before AAC access units (RFC 3640 section 4.1).
+/// Bit lengths of the AU header fields that precede AAC access units (RFC 3640 section 4.1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AuHeaderLengths {
-    /// Bits of the size of an access unit (`sizelength`).
+    /// Length of the access unit size field (`sizelength`).
     pub size: u8,
-    /// Bits of the index of the first access unit (`indexlength`).
+    /// Length of the first access unit's index field (`indexlength`).
     pub index: u8,
-    /// Bits of the index difference of those after it (`indexdeltalength`).
+    /// Length of the index delta field of later access units (`indexdeltalength`).
     pub index_delta: u8,
 }
 
 impl Default for AuHeaderLengths {
-    /// Those of AAC-hbr (RFC 3640 section 3.3.6).
+    /// The lengths of AAC-hbr mode (RFC 3640 section 3.3.6).
     fn default() -> Self {
         Self { size: 13, index: 3, index_delta: 3 }
     }

@@ -1,4 +1,4 @@
-//! Names of encodings: the static payload types, and what people call what we carry unopened.
+//! Encoding names: static payload types, and the labels of opaque codecs.
 
 use crate::media::Kind;
 
@@ -33,7 +33,7 @@ pub(super) const fn static_rtpmap(payload_type: u8) -> Option<&'static str> {
     })
 }
 
-/// What people call an encoding that we carry unopened; the names of MediaMTX's API.
+/// Returns the label of an opaque encoding, as used in MediaMTX's API.
 pub(super) fn label(encoding: &str) -> &'static str {
     let upper = encoding.to_ascii_uppercase();
     match upper.as_str() {
@@ -53,7 +53,7 @@ pub(super) fn label(encoding: &str) -> &'static str {
     }
 }
 
-/// The name with this text; what this release does not know is generic.
+/// Returns the static label equal to `text`, or `Generic` if this release does not know it.
 pub(crate) fn label_named(text: &str) -> &'static str {
     const LABELS: [&str; 11] = [
         "M-JPEG",
@@ -75,7 +75,7 @@ pub(crate) fn label_named(text: &str) -> &'static str {
     }
 }
 
-/// What a section carries: by its `m=` line, but for transport streams, which pose as video.
+/// Returns a section's media type from its `m=` line. MPEG-TS is declared as video, but counts as data.
 pub(super) fn kind(media: &str, label: &str) -> Kind {
     match media.to_ascii_lowercase().as_str() {
         "video" if label != MPEG_TS => Kind::Video,
@@ -84,7 +84,7 @@ pub(super) fn kind(media: &str, label: &str) -> Kind {
     }
 }
 
-/// The `m=` word of a track.
+/// Returns the media type for a track's `m=` line.
 pub(super) fn media_word(kind: Kind, label: &str) -> &'static str {
     match kind {
         Kind::Video => "video",
@@ -94,7 +94,7 @@ pub(super) fn media_word(kind: Kind, label: &str) -> &'static str {
     }
 }
 
-/// Whether a format only helps another one: retransmission, redundancy, tones, silence.
+/// Whether a format is auxiliary: retransmission, redundancy, DTMF or comfort noise.
 pub(super) fn is_helper(encoding: &str) -> bool {
     const HELPERS: [&str; 7] = ["rtx", "red", "ulpfec", "flexfec-03", "parityfec", "telephone-event", "CN"];
     HELPERS.iter().any(|helper| helper.eq_ignore_ascii_case(encoding))

@@ -1,4 +1,4 @@
-//! SDP to tracks.
+//! Parses SDP into tracks.
 
 use sdp_types::{Attribute, Media};
 
@@ -6,11 +6,11 @@ use super::media::MediaFormat;
 use super::repair::repair;
 use super::{Direction, MediaDescription, SessionDescription, names};
 
-/// Why a description is refused.
+/// The reason a description is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SdpError {
-    /// Larger than any RTSP body may be.
+    /// Larger than the maximum RTSP body.
     #[error("SDP is too large")]
     TooLarge,
     /// No `m=` line.
@@ -19,12 +19,12 @@ pub enum SdpError {
     /// More media sections than [`crate::limits::TRACKS_MAX`].
     #[error("SDP has too many media sections")]
     TooManyTracks,
-    /// What the repairs left is still no SDP.
+    /// The description is invalid even after repair.
     #[error("SDP is malformed: {0}")]
     Syntax(String),
 }
 
-/// Reads a description. Bad lines are passed over; a section whose codec we do not know becomes an opaque track.
+/// Parses a description. Skips malformed lines; a section with an unknown codec becomes an opaque track.
 pub fn parse(sdp: &[u8]) -> Result<SessionDescription, SdpError> {
     let repaired = repair(sdp)?;
     let parsed = sdp_types::Session::parse(repaired.as_bytes()).map_err(|error| SdpError::Syntax(error.to_string()))?;
@@ -50,7 +50,7 @@ fn section(media: &Media, session_address: Option<&str>, session_direction: Dire
     }
 }
 
-/// The format that a section's packets will have: the first that does not merely help another.
+/// Selects the section's primary format: the first that is not auxiliary.
 fn choose(media: &Media) -> MediaFormat<'_> {
     let mut formats =
         media.fmt.split_ascii_whitespace().filter_map(payload_type).map(|payload_type| format(media, payload_type));
@@ -59,7 +59,7 @@ fn choose(media: &Media) -> MediaFormat<'_> {
         .filter(|format| !names::is_helper(format.encoding()))
         .or_else(|| formats.find(|format| !names::is_helper(format.encoding())))
         .or(first)
-        // "m=application 0 RTP/AVP smpte336m" and the like: whoever describes a format by name means its rtpmap.
+        // For a named format, as in "m=application 0 RTP/AVP smpte336m", take the payload type from the rtpmap.
         .unwrap_or_else(|| format(media, described_payload_type(media)))
 }
 
@@ -81,7 +81,7 @@ fn payload_type(word: &str) -> Option<u8> {
     word.parse().ok().filter(|payload_type| *payload_type < 128)
 }
 
-/// The rest of the attribute `name` whose first word is the payload type.
+/// Returns the value of the attribute `name` for this payload type, without the payload type itself.
 fn of_payload_type<'a>(media: &'a Media, name: &str, payload_type: u8) -> Option<&'a str> {
     media.attributes.iter().filter(|attribute| attribute.attribute.trim().eq_ignore_ascii_case(name)).find_map(
         |attribute| {

@@ -1,7 +1,7 @@
-//! The pre-pass: what cameras send becomes lines that a strict parser takes.
+//! Normalises the SDP that cameras send, so that a strict parser accepts it.
 //!
-//! Only what we use is kept: `s=`, `c=`, `m=` and `a=`. Everything else is left out or put in anew, so that a bad origin,
-//! time or bandwidth line cannot spoil a good stream.
+//! Keeps only the lines that Weft uses: `s=`, `c=`, `m=` and `a=`. All others are dropped or regenerated, so that a bad
+//! origin, time or bandwidth line cannot break a working stream.
 
 use std::fmt::Write;
 use std::net::IpAddr;
@@ -10,7 +10,7 @@ use crate::limits::{RTSP_BODY_BYTES_MAX, TRACKS_MAX};
 
 use super::SdpError;
 
-/// The description in the order and form of RFC 8866 section 5.
+/// Rewrites a description in the order and form of RFC 8866 section 5.
 pub(super) fn repair(sdp: &[u8]) -> Result<String, SdpError> {
     if sdp.len() > RTSP_BODY_BYTES_MAX {
         return Err(SdpError::TooLarge);
@@ -18,7 +18,7 @@ pub(super) fn repair(sdp: &[u8]) -> Result<String, SdpError> {
     let text = String::from_utf8_lossy(sdp);
     let mut sections = RawSdp::default();
     for line in text.split(['\r', '\n']).map(str::trim).filter(|line| !line.contains('\0')) {
-        // "a = x" is seen, too; the key is one letter.
+        // Some devices write "a = x", with spaces around the one-letter key.
         let Some((key, value)) = line.split_once('=') else { continue };
         sections.line(key.trim(), value.trim());
     }
@@ -47,7 +47,7 @@ impl RawSdp {
     fn line(&mut self, key: &str, value: &str) {
         match key {
             "s" | "S" if self.media.is_empty() => value.clone_into(&mut self.title),
-            // One above the bound is kept to be noticed, no more.
+            // Keep one section over the limit, so that the excess is detected.
             "m" | "M" if self.media.len() <= TRACKS_MAX => {
                 self.media.push(RawMediaSection { head: media_line(value), ..RawMediaSection::default() });
             }
@@ -81,7 +81,7 @@ impl RawSdp {
     }
 }
 
-/// `<kind> <port>[/<count>] <proto> <formats>`; a port that is none becomes 0, missing parts are guessed.
+/// Normalises `<kind> <port>[/<count>] <proto> <formats>`. An invalid port becomes 0; missing fields get defaults.
 fn media_line(value: &str) -> String {
     let mut parts = value.split_ascii_whitespace();
     let kind = parts.next().unwrap_or("application");
@@ -93,7 +93,7 @@ fn media_line(value: &str) -> String {
     format!("m={kind} {port} {proto} {formats}\r\n")
 }
 
-/// `<net> <family> <address>[/<ttl>]`, if there is an address that parses.
+/// Normalises `<net> <family> <address>[/<ttl>]`, if it has a valid address.
 fn connection_line(value: &str) -> Option<String> {
     let address = value.split_ascii_whitespace().last()?;
     let ip: IpAddr = address.split('/').next()?.parse().ok()?;

@@ -1,6 +1,7 @@
-//! Descriptions of encoders and cameras, and tracks there and back.
+//! Tests parsing of SDP from encoders and cameras, and round trips of tracks.
 //!
-//! `ffmpeg-*.sdp` were written by FFmpeg 5.1, `gstreamer.sdp` by its rtspclientsink; those named after cameras and OBS are typed in their makers' known style.
+//! FFmpeg 5.1 wrote `ffmpeg-*.sdp`, and GStreamer's rtspclientsink wrote `gstreamer.sdp`. The files named after cameras
+//! and OBS are not captures; they imitate each vendor's known style.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -23,7 +24,7 @@ fn summary(session: &SessionDescription) -> Vec<(&'static str, u32, u8, Option<&
 }
 
 #[test]
-fn ffmpeg_is_understood() {
+fn parses_ffmpeg_descriptions() {
     let cases = [
         (golden!("ffmpeg-h264"), ("H264", 90_000, 96)),
         (golden!("ffmpeg-h265"), ("H265", 90_000, 96)),
@@ -49,7 +50,7 @@ fn ffmpeg_is_understood() {
 }
 
 #[test]
-fn parameter_sets_and_configs_are_taken() {
+fn extracts_parameter_sets_and_configs() {
     let session = golden!("obs");
     let [video, audio] = session.media.as_slice() else { panic!() };
     let Codec::H264(h264) = &video.track.codec else { panic!() };
@@ -64,7 +65,7 @@ fn parameter_sets_and_configs_are_taken() {
 }
 
 #[test]
-fn cameras_are_understood() {
+fn parses_camera_descriptions() {
     let hikvision = golden!("hikvision");
     assert_eq!(hikvision.title, "Media Presentation");
     let base = "rtsp://192.168.1.64/Streaming/Channels/101";
@@ -92,7 +93,7 @@ fn cameras_are_understood() {
 }
 
 #[test]
-fn multicast_addresses_come_from_section_or_session() {
+fn parses_multicast_address_and_port() {
     let session = golden!("live555-multicast");
     let media = &session.media[0];
     assert_eq!((media.track.codec.label(), media.track.kind(), media.port), ("MPEG-TS", Kind::Data, 1234));
@@ -100,7 +101,7 @@ fn multicast_addresses_come_from_section_or_session() {
 }
 
 #[test]
-fn broken_lines_do_not_spoil_good_ones() {
+fn malformed_lines_are_skipped() {
     let session = golden!("broken");
     assert_eq!(
         summary(&session),
@@ -111,13 +112,13 @@ fn broken_lines_do_not_spoil_good_ones() {
     assert_eq!(parse("m=video 0 RTP/AVP 96\n".repeat(TRACKS_MAX + 1).as_bytes()), Err(SdpError::TooManyTracks));
 }
 
-/// A description with a video section of these lines.
+/// Parses a description with a video section followed by these lines.
 fn video(lines: &str) -> SessionDescription {
     parse(format!("m=video 0 RTP/AVP 96\na=rtpmap:96 H264/90000\n{lines}").as_bytes()).unwrap()
 }
 
 #[test]
-fn lines_that_nobody_needs_may_be_odd_or_missing() {
+fn unused_lines_may_be_malformed() {
     for head in [
         "",
         "v=0\n",
@@ -137,18 +138,18 @@ fn lines_that_nobody_needs_may_be_odd_or_missing() {
 }
 
 #[test]
-fn an_rtpmap_counts_more_than_the_number_that_it_is_for() {
+fn rtpmap_overrides_static_payload_type() {
     let read = |lines: &str| {
         let (label, clock, payload_type, _) = summary(&parse(lines.as_bytes()).unwrap())[0];
         (label, clock, payload_type)
     };
     let aac = "m=audio 0 RTP/AVP 0\na=rtpmap:0 mpeg4-generic/16000/2\n";
     assert_eq!(read(&format!("{aac}a=fmtp:0 config=1410\n")), ("MPEG-4 Audio", 16_000, 0));
-    assert_eq!(read(aac), ("MPEG-4 Audio", 16_000, 0), "who says no configuration means the usual one");
+    assert_eq!(read(aac), ("MPEG-4 Audio", 16_000, 0), "a missing config defaults to AAC-LC");
 }
 
 #[test]
-fn only_a_way_back_is_left_out() {
+fn only_back_channels_are_excluded() {
     let with = |video_way: &str, audio: &[&str]| {
         let audio = audio.iter().map(|way| format!("m=audio 0 RTP/AVP 0\n{way}\n")).collect::<String>();
         video(&format!("{video_way}\n{audio}")).sent()
@@ -161,7 +162,7 @@ fn only_a_way_back_is_left_out() {
 }
 
 #[test]
-fn helpers_are_passed_over_and_names_may_replace_numbers() {
+fn handles_auxiliary_and_named_formats() {
     let read = |text: &str| {
         let session = parse(text.as_bytes()).unwrap();
         let (label, clock, payload_type, _) = summary(&session)[0];
@@ -173,7 +174,7 @@ fn helpers_are_passed_over_and_names_may_replace_numbers() {
 }
 
 #[test]
-fn what_is_written_for_players_is_stable() {
+fn written_sdp_matches_golden() {
     let tracks = golden!("obs").media.into_iter().map(|media| media.track).collect();
     let tracks = Tracks::new(tracks).unwrap();
     let unicast = WriteDelivery::Unicast("0.0.0.0".parse().unwrap());
@@ -196,7 +197,7 @@ fn what_is_written_for_players_is_stable() {
 
 fn any_track() -> impl Strategy<Value = Track> {
     let nal = |header: u8| {
-        // Without zeros there is no start code, which no NAL unit has inside.
+        // Avoid zeros, because a NAL unit never contains a start code.
         prop::collection::vec(1u8.., 4..40).prop_map(move |rest| Bytes::from([&[header], &rest[..]].concat()))
     };
     let nals = move |header| prop::collection::vec(nal(header), 0..3);
@@ -243,18 +244,18 @@ fn any_track() -> impl Strategy<Value = Track> {
 
 proptest! {
     #[test]
-    fn tracks_come_back_as_they_were_written(tracks in prop::collection::vec(any_track(), 1..5)) {
+    fn tracks_round_trip(tracks in prop::collection::vec(any_track(), 1..5)) {
         let tracks = Tracks::new(tracks).unwrap();
         let delivery = WriteDelivery::Unicast("::".parse().unwrap());
         let session = parse(write(&WriteParams { title: "", tracks: &tracks, delivery }).as_bytes()).unwrap();
         prop_assert_eq!(session.media.len(), tracks.len());
         for ((id, track), media) in tracks.iter().zip(session.media) {
             let mut wanted = track.clone();
-            // A dynamic payload type is of the description, not of the track.
+            // A dynamic payload type belongs to the description, not to the track.
             if let Codec::Opaque(opaque) = &mut wanted.codec {
                 opaque.payload_type = payload_type(id, track);
             }
-            // One parameter set of a kind is named.
+            // Only the first parameter set of each kind is written.
             match &mut wanted.codec {
                 Codec::H264(sets) => [&mut sets.sps, &mut sets.pps].into_iter().for_each(|sets| sets.truncate(1)),
                 Codec::H265(sets) => {

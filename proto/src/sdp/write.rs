@@ -1,4 +1,4 @@
-//! Tracks to SDP.
+//! Writes SDP for a list of tracks.
 
 use std::net::IpAddr;
 
@@ -9,41 +9,41 @@ use super::fmtp::{join_parameter_sets, to_hex};
 use super::names;
 use crate::media::{Codec, G711Law, H264Config, H265Config, OpaqueConfig, Track, TrackId, Tracks};
 
-/// What a description is made of.
+/// The inputs for writing a description.
 #[derive(Clone, Debug)]
 pub struct WriteParams<'a> {
     /// The session's name.
     pub title: &'a str,
-    /// The tracks.
+    /// The tracks to describe.
     pub tracks: &'a Tracks,
-    /// Where packets go.
+    /// How packets are delivered.
     pub delivery: WriteDelivery<'a>,
 }
 
-/// Where packets go.
+/// How packets are delivered.
 #[derive(Clone, Copy, Debug)]
 pub enum WriteDelivery<'a> {
-    /// To whoever sets up a transport. The address is the unspecified one of the family the client came by.
+    /// Unicast to each client that sets up a transport. Holds the unspecified address of the client's address family.
     Unicast(IpAddr),
-    /// To a group.
+    /// Multicast to a group.
     Multicast {
-        /// The group.
+        /// The group address.
         address: IpAddr,
-        /// Hops.
+        /// The time to live, in hops.
         ttl: u8,
         /// The RTP port of each track.
         ports: &'a [u16],
     },
 }
 
-/// The description of a stream, its tracks under the controls `trackID=0`, `trackID=1` and so on, AAC in
+/// Writes a stream's description. Tracks get the controls `trackID=0`, `trackID=1` and so on, and AAC uses
 /// [`AuHeaderLengths::default`] packing.
 pub fn write(params: &WriteParams<'_>) -> String {
     let (address, ttl, ports) = match params.delivery {
         WriteDelivery::Unicast(address) => (address, None, &[][..]),
         WriteDelivery::Multicast { address, ttl, ports } => (address, Some(ttl), ports),
     };
-    // An origin of zeros: the description says nothing about the machine, and the same tracks give the same text.
+    // An all-zero origin reveals nothing about the host, and makes the output deterministic.
     let unspecified = if address.is_ipv4() { "0.0.0.0" } else { "::" };
     let origin = Origin::new("0", 0, sdp_types::NetType::In, address.into(), unspecified);
     let title = if params.title.trim().is_empty() { "-" } else { params.title };
@@ -58,13 +58,13 @@ pub fn write(params: &WriteParams<'_>) -> String {
         .map(|(id, track)| media(id, track, ports.get(usize::from(id.0)).copied().unwrap_or(0)))
         .collect();
     let mut out = Vec::new();
-    // Writing into memory does not fail.
+    // Writing to a `Vec` cannot fail.
     let _ = session.write(&mut out);
     String::from_utf8_lossy(&out).into_owned()
 }
 
-/// Whether RTP has a format for the codec. A track of another one is left out of descriptions; the controls of the
-/// others keep their numbers.
+/// Whether the codec has an RTP payload format. Tracks without one are omitted from descriptions, which does not
+/// change the other tracks' control numbers.
 pub const fn is_described(codec: &Codec) -> bool {
     !matches!(codec, Codec::Flac(_))
 }
@@ -134,8 +134,8 @@ fn fmtp(track: &Track) -> Option<String> {
     }
 }
 
-/// RFC 6184 section 8.1. The profile is the three bytes after the SPS's header. One set of each kind: Android's Media3 takes exactly two,
-/// and all that there are stand before each random access point.
+/// RFC 6184 section 8.1. The profile is the three bytes after the SPS header. Writes only one set of each kind, because
+/// Android's Media3 requires exactly two; all sets are repeated before each random access point anyway.
 fn h264(config: &H264Config) -> String {
     let mut out = String::from("packetization-mode=1");
     if !config.sps.is_empty() || !config.pps.is_empty() {
