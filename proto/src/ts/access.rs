@@ -1,4 +1,4 @@
-//! Units as a transport stream wants their bytes, codec by codec.
+//! Converts units to each codec's elementary stream format for MPEG-TS.
 
 use bytes::Bytes;
 
@@ -9,7 +9,7 @@ use crate::bitstream::latm::LABEL;
 use crate::media::{Codec, OpaqueConfig, Payload, Track, Unit};
 use crate::opaque::{self, PayloadCollector, config, put_frame};
 
-/// How a track stands in the program map and in its PES packets.
+/// How a track is identified in the PMT and in its PES packets.
 #[derive(Clone, Debug)]
 pub(super) struct StreamMapping {
     pub(super) stream_type: u8,
@@ -21,7 +21,7 @@ const VIDEO: u8 = 0xe0;
 const AUDIO: u8 = 0xc0;
 const PRIVATE: u8 = 0xbd;
 
-/// What a codec is in a transport stream; `None` when it is nothing there.
+/// Returns a codec's MPEG-TS mapping, or `None` if it is unsupported.
 pub(super) fn kind(codec: &Codec) -> Option<StreamMapping> {
     let plain = |stream_type, stream_id| StreamMapping { stream_type, stream_id, descriptors: Vec::new() };
     Some(match codec {
@@ -31,9 +31,9 @@ pub(super) fn kind(codec: &Codec) -> Option<StreamMapping> {
         Codec::Aac(_) => plain(0x11, AUDIO),
         // MPEG-2 halves the rates of MPEG-1 (ISO/IEC 13818-3).
         Codec::MpegAudio(audio) => plain(if matches!(audio.sample_rate, 1..=31_999) { 0x04 } else { 0x03 }, AUDIO),
-        // ATSC A/52 Annex A; HLS wants it so, too.
+        // ATSC A/52 Annex A, which HLS also requires.
         Codec::Ac3(_) => StreamMapping { descriptors: registration(b"AC-3"), ..plain(0x81, PRIVATE) },
-        // Opus in transport streams (ETSI TS 103 591): the extension descriptor 0x80 says the channels.
+        // Opus in transport streams (ETSI TS 103 591): extension descriptor 0x80 holds the channel count.
         Codec::Opus(opus) => {
             let descriptors = [registration(b"Opus"), vec![0x7f, 2, 0x80, opus.channels]].concat();
             StreamMapping { descriptors, ..plain(0x06, PRIVATE) }
@@ -43,7 +43,7 @@ pub(super) fn kind(codec: &Codec) -> Option<StreamMapping> {
             "KLV" => StreamMapping { descriptors: registration(b"KLVA"), ..plain(0x06, PRIVATE) },
             "MPEG-4 Video" => plain(0x10, VIDEO),
             "MPEG-1/2 Video" => plain(0x02, VIDEO),
-            // Once its configuration is known: each element is to bring it.
+            // Supported only once the configuration is known, because each element must carry it.
             LABEL => opaque::codec(opaque).map(|_| plain(0x11, AUDIO))?,
             _ => return None,
         },
@@ -51,16 +51,16 @@ pub(super) fn kind(codec: &Codec) -> Option<StreamMapping> {
     })
 }
 
-/// Whether ADTS can describe the stream: it has two bits for the object type.
+/// Whether ADTS can describe the stream. It has only two bits for the object type.
 fn fits_adts(asc: &[u8]) -> bool {
     AudioSpecificConfig::parse(asc).is_ok_and(|parsed| (1..=4).contains(&parsed.object_type))
 }
 
-/// Puts together what comes in RTP payloads and writes access units into a buffer.
+/// Writes access units into a buffer, reassembling RTP payloads where necessary.
 #[derive(Clone, Debug)]
 pub(super) struct AccessUnitWriter {
     collector: PayloadCollector,
-    /// AAC inside LATM, and its configuration.
+    /// For LATM tracks, the assembler that extracts AAC, and its AudioSpecificConfig.
     latm: Option<(opaque::OpaqueAssembler, Bytes)>,
 }
 
@@ -74,7 +74,7 @@ impl AccessUnitWriter {
         Self { collector: PayloadCollector::default(), latm: latm() }
     }
 
-    /// Writes the access unit that ends with `unit` into `out`; says whether there is one.
+    /// Writes the access unit that ends with `unit` into `out`. Returns whether anything was written.
     pub(super) fn write(&mut self, codec: &Codec, unit: &Unit, out: &mut Vec<u8>) -> bool {
         match codec {
             Codec::H264(_) => annex_b(&[0, 0, 0, 1, 9, 0xf0], unit, out),
@@ -107,7 +107,7 @@ fn put_plain(payload: &Payload, out: &mut Vec<u8>) {
     payload.frames().flat_map(|frame| frame.slices()).for_each(|slice| out.extend_from_slice(slice));
 }
 
-/// NAL units behind start codes, a delimiter in front (H.222.0 section 2.14.1 wants one).
+/// Writes an access unit delimiter (required by H.222.0 section 2.14.1), then the NAL units with start codes.
 fn annex_b(delimiter: &[u8], unit: &Unit, out: &mut Vec<u8>) {
     out.extend_from_slice(delimiter);
     for frame in unit.payload.frames() {
@@ -137,7 +137,7 @@ fn put_latm(asc: &[u8], unit: &Unit) -> Option<Vec<u8>> {
     latm::element(asc, &raw)
 }
 
-/// The control header without trimming: prefix, flags, and the size in steps of 255.
+/// Writes an Opus packet after a control header without trimming: prefix, flags, and the size in steps of 255.
 fn put_opus(unit: &Unit, out: &mut Vec<u8>) {
     out.extend_from_slice(&[0x7f, 0xe0]);
     let mut left = unit.payload.len();
@@ -149,7 +149,8 @@ fn put_opus(unit: &Unit, out: &mut Vec<u8>) {
     put_plain(&unit.payload, out);
 }
 
-/// Whether an access unit begins with an intra VOP, or a group of VOPs, that has no visual object sequence before it (ISO/IEC 14496-2).
+/// Whether an access unit starts with an intra VOP or a group of VOPs, without a visual object sequence header
+/// (ISO/IEC 14496-2).
 fn is_intra_without_config(unit: &[u8]) -> bool {
     match unit {
         [0, 0, 1, 0xb3, ..] => true,

@@ -1,6 +1,6 @@
-//! AAC as LOAS/LATM (ISO/IEC 14496-3 sections 1.7.2 and 1.7.3), for what the ADTS header has no words for.
+//! Writes AAC as LOAS/LATM (ISO/IEC 14496-3 sections 1.7.2 and 1.7.3), for configurations that ADTS cannot express.
 
-/// Writes bits, highest first.
+/// Writes bits, most significant first.
 #[derive(Default)]
 struct BitWriter {
     bytes: Vec<u8>,
@@ -24,10 +24,10 @@ impl BitWriter {
 /// Largest `audioMuxLengthBytes`.
 const ELEMENT_BYTES_MAX: usize = (1 << 13) - 1;
 
-/// Writes an `AudioSyncStream` element with its configuration; `None` when the access unit is too long for one.
+/// Builds an `AudioSyncStream` element with its configuration. Returns `None` if the access unit does not fit.
 pub(super) fn element(asc: &[u8], unit: &[u8]) -> Option<Vec<u8>> {
     let mut bits = BitWriter::default();
-    // useSameStreamMux, then StreamMuxConfig of version 1: it says how long the configuration is.
+    // useSameStreamMux, then a version 1 StreamMuxConfig, which has an explicit configuration length.
     bits.put(0, 1);
     bits.put(1, 1);
     bits.put(0, 1);
@@ -58,7 +58,7 @@ pub(super) fn element(asc: &[u8], unit: &[u8]) -> Option<Vec<u8>> {
     Some(element)
 }
 
-/// `LatmGetValue`: how many bytes follow less one, then the bytes.
+/// Writes a `LatmGetValue`: the byte count minus one, then the bytes.
 fn latm_value(bits: &mut BitWriter, value: u32) {
     let bytes = (32 - value.leading_zeros()).div_ceil(8).max(1);
     bits.put(bytes - 1, 2);

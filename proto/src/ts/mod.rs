@@ -1,11 +1,10 @@
-//! MPEG transport streams (ITU-T H.222.0 | ISO/IEC 13818-1): units in, packets of 188 bytes out, and back.
+//! Muxes and demuxes MPEG transport streams (ITU-T H.222.0 | ISO/IEC 13818-1).
 //!
-//! [`TsMuxer`] writes one program with the tracks that a transport stream can carry ([`carries`]). It knows no segments
-//! and no clock: HLS, SRT, UDP and recordings put what it writes where they want. [`segment`] writes a piece that
-//! stands alone and still continues the one before: all its counters begin at 0 and end where the next 0 follows.
+//! [`TsMuxer`] writes one program with the supported tracks ([`carries`]). It has no notion of segments or clocks, so
+//! any transport or recorder can use its output. [`segment`] writes a self-contained segment that also continues the
+//! previous one: its continuity counters start at 0 and end at 15.
 //!
-//! [`TsDemuxer`] reads any program that anybody sends, [`PackedAudioDemuxer`] the bare sound that HLS has beside
-//! transport streams.
+//! [`TsDemuxer`] reads transport streams from any source, and [`PackedAudioDemuxer`] reads HLS packed audio.
 
 mod access;
 mod demux;

@@ -1,37 +1,37 @@
-//! Packets of 188 bytes (section 2.4.3): a PES packet or section cut into them, with adaptation fields and stuffing.
+//! Splits PES packets and sections into 188-byte packets (section 2.4.3), with adaptation fields and stuffing.
 
-/// Bytes of a transport packet.
+/// Size of a transport packet in bytes.
 pub const PACKET_BYTES: usize = 188;
 
-/// Bytes of a packet after its header.
+/// Size of a packet without its header.
 const BODY: usize = PACKET_BYTES - 4;
 
-/// What the first packet of a payload says beside it.
+/// The adaptation field of a payload's first packet.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct AdaptationField {
-    /// Program clock reference in ticks of 90 kHz, modulo 2^33.
+    /// Program clock reference in 90 kHz ticks, modulo 2^33.
     pub(super) pcr: Option<u64>,
     /// Decoding may start here.
     pub(super) random_access: bool,
-    /// The counter does not continue the one before (section 2.4.3.5).
+    /// The continuity counter may jump here (section 2.4.3.5).
     pub(super) discontinuity: bool,
 }
 
 impl AdaptationField {
-    /// The adaptation field without stuffing, its length not included; empty when there is nothing to say.
+    /// Encodes the field without its length byte or stuffing. It is empty if no flag is set.
     fn field(self) -> ([u8; 7], usize) {
         let mut field = [0; 7];
         field[0] = u8::from(self.discontinuity) << 7 | u8::from(self.random_access) << 6;
         let Some(pcr) = self.pcr else { return (field, usize::from(field[0] != 0)) };
         field[0] |= 0x10;
-        // 33 bits of base, six reserved, nine of extension, which is 0.
+        // A 33-bit base, 6 reserved bits, and a 9-bit extension of 0.
         let bits = (pcr & 0x1_ffff_ffff) << 15 | 0x3f << 9;
         field[1..7].copy_from_slice(&bits.to_be_bytes()[2..]);
         (field, 7)
     }
 }
 
-/// One packet identifier and its counter.
+/// Writes the packets of one PID and tracks its continuity counter.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PidWriter {
     pub(super) pid: u16,
@@ -44,13 +44,13 @@ impl PidWriter {
         Self { pid, counter: 0 }
     }
 
-    /// Cuts `payload` into packets. With `to_wrap` it takes as many as bring the counter back to 0.
+    /// Splits `payload` into packets. With `to_wrap`, it uses enough packets to bring the counter back to 0.
     pub(super) fn write(&mut self, payload: &[u8], adaptation: AdaptationField, to_wrap: bool, out: &mut Vec<u8>) {
         let (field, field_len) = adaptation.field();
         let first_room = BODY - if field_len == 0 { 0 } else { 1 + field_len };
         let least = 1 + payload.len().saturating_sub(first_room).div_ceil(BODY);
         let wanted = if to_wrap { least + (16 - (usize::from(self.counter) + least) % 16) % 16 } else { least };
-        // Each packet must carry a byte.
+        // Each packet must carry at least one byte.
         let mut packets = wanted.min(payload.len().max(1)).max(least);
         let mut rest = payload;
         let mut adaptation = Some((field, field_len));
@@ -80,7 +80,7 @@ impl PidWriter {
         self.counter = (self.counter + 1) & 0xf;
         if adapted {
             out.push(space as u8 - 1);
-            // A length of 0 is a field without flags; any longer one has them.
+            // An adaptation field has a flags byte unless its length is 0.
             if space > 1 {
                 out.push(field.first().copied().unwrap_or_default());
                 out.extend_from_slice(field.get(1..).unwrap_or_default());

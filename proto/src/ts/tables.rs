@@ -2,15 +2,15 @@
 
 use super::packet::{AdaptationField, PidWriter};
 
-/// Where the program map is.
+/// The PID of the program map table.
 pub(super) const PMT_PID: u16 = 0x1000;
 
-/// The first track's identifier; each next track has the next.
+/// The first track's PID. Further tracks use consecutive PIDs.
 pub(super) const FIRST_PID: u16 = 0x100;
 
 const PROGRAM: u16 = 1;
 
-/// What the program map says of a track.
+/// A track's entry in the PMT.
 #[derive(Clone, Debug)]
 pub(super) struct PmtStream {
     pub(super) pid: u16,
@@ -23,7 +23,7 @@ pub(super) fn registration(identifier: &[u8; 4]) -> Vec<u8> {
     [&[5, 4], &identifier[..]].concat()
 }
 
-/// The tables with their counters.
+/// The encoded tables and their continuity counters.
 #[derive(Clone, Debug)]
 pub(super) struct PsiTables {
     association: PidWriter,
@@ -39,7 +39,7 @@ impl PsiTables {
         body.extend_from_slice(&(0xe000 | PMT_PID).to_be_bytes());
         let pat = section(0, 1, &body);
         let mut body = (0xe000 | pcr_pid).to_be_bytes().to_vec();
-        // No descriptors of the program.
+        // No program-level descriptors.
         body.extend_from_slice(&[0xf0, 0]);
         for track in tracks {
             body.push(track.stream_type);
@@ -51,7 +51,7 @@ impl PsiTables {
         Self { association: PidWriter::new(0), map: PidWriter::new(PMT_PID), pat, pmt }
     }
 
-    /// Writes both. With `discontinuity` their counters need not continue those before.
+    /// Writes both tables. `discontinuity` signals that their continuity counters may jump.
     pub(super) fn write(&mut self, discontinuity: bool, out: &mut Vec<u8>) {
         let adaptation = AdaptationField { discontinuity, ..AdaptationField::default() };
         self.association.write(&self.pat, adaptation, false, out);
@@ -59,10 +59,10 @@ impl PsiTables {
     }
 }
 
-/// A section of one piece behind its pointer field, with its checksum.
+/// Builds a single section with its pointer field and CRC.
 fn section(table: u8, id: u16, body: &[u8]) -> Vec<u8> {
     let mut section = vec![0, table];
-    // Identifier, version and numbers before the body, checksum behind it.
+    // The length also covers the ID, version and section numbers before the body, and the CRC after it.
     section.extend_from_slice(&(0xb000 | (5 + body.len() + 4) as u16).to_be_bytes());
     section.extend_from_slice(&id.to_be_bytes());
     section.extend_from_slice(&[0xc1, 0, 0]);
@@ -72,7 +72,7 @@ fn section(table: u8, id: u16, body: &[u8]) -> Vec<u8> {
     section
 }
 
-/// The checksum of Annex A.
+/// Computes the CRC of Annex A.
 pub(super) fn crc32(bytes: &[u8]) -> u32 {
     bytes.iter().fold(u32::MAX, |crc, byte| {
         (0..8).fold(crc ^ u32::from(*byte) << 24, |crc, _| {

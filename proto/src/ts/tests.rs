@@ -33,7 +33,7 @@ fn unit(track: u8, time: i64, bytes: &[u8]) -> Unit {
     }
 }
 
-/// What a demultiplexer finds: PES packets by identifier, and errors of continuity.
+/// A minimal demuxer that collects PES packets by PID and checks continuity counters.
 #[derive(Default)]
 struct DemuxResult {
     pes: Vec<(u16, Vec<u8>)>,
@@ -73,7 +73,7 @@ impl DemuxResult {
 }
 
 #[test]
-fn a_program_names_its_tracks() {
+fn pmt_lists_tracks() {
     let mut out = Vec::new();
     TsMuxer::new(&tracks(aac(2))).unwrap().tables(&mut out);
     assert_eq!(out.len(), 2 * PACKET_BYTES);
@@ -81,7 +81,7 @@ fn a_program_names_its_tracks() {
     found.read(&out);
     let (pat, pmt) = (found.of(0)[0], found.of(0x1000)[0]);
     for section in [pat, pmt] {
-        assert_eq!(crc32(&section[1..]), 0, "a section with its checksum sums up to nothing");
+        assert_eq!(crc32(&section[1..]), 0, "the CRC of a valid section is zero");
     }
     // PCR on the video, then both streams.
     assert_eq!(pmt[9..13], [0xe1, 0x00, 0xf0, 0x00]);
@@ -89,7 +89,7 @@ fn a_program_names_its_tracks() {
 }
 
 #[test]
-fn units_come_back_with_their_times() {
+fn pes_packets_carry_units_and_timestamps() {
     let mut writer = TsMuxer::new(&tracks(aac(2))).unwrap();
     let mut out = Vec::new();
     let mut video = unit(0, 0, &[0x65; 500]);
@@ -104,17 +104,17 @@ fn units_come_back_with_their_times() {
     assert_eq!(pes[9..19], [0x31, 0x00, 0x37, 0xaf, 0x81, 0x11, 0x00, 0x37, 0x77, 0x41]);
     assert_eq!(pes[19..30], [0, 0, 0, 1, 9, 0xf0, 0, 0, 0, 1, 0x65]);
     assert_eq!(pes.len(), 19 + 6 + 4 + 500);
-    let sound = found.of(0x101)[0];
-    assert_eq!(sound[..9], [0, 0, 1, 0xc0, 0, 115, 0x84, 0x80, 5]);
-    assert_eq!(crate::bitstream::aac::Adts::parse(&sound[14..]).unwrap().frame_len, 107);
-    // The first packet has the clock, 100 ms before, and says that decoding may start.
+    let audio_pes = found.of(0x101)[0];
+    assert_eq!(audio_pes[..9], [0, 0, 1, 0xc0, 0, 115, 0x84, 0x80, 5]);
+    assert_eq!(crate::bitstream::aac::Adts::parse(&audio_pes[14..]).unwrap().frame_len, 107);
+    // The first packet has a PCR 100 ms before the DTS, and the random access indicator.
     assert_eq!(out[4..6], [7, 0x50]);
     let base = u64::from_be_bytes([0, 0, out[6], out[7], out[8], out[9], out[10], out[11]]) >> 15;
     assert_eq!(base, 900_000 - 9_000);
 }
 
 #[test]
-fn aac_that_adts_cannot_say_goes_as_latm() {
+fn aac_unsupported_by_adts_uses_latm() {
     let mut writer = TsMuxer::new(&tracks(aac(23))).unwrap();
     let mut out = Vec::new();
     writer.tables(&mut out);
@@ -122,13 +122,13 @@ fn aac_that_adts_cannot_say_goes_as_latm() {
     let mut found = DemuxResult::default();
     found.read(&out);
     assert_eq!(found.of(0x1000)[0][18], 0x11);
-    let sound = &found.of(0x101)[0][14..];
-    assert_eq!((sound[0], sound[1] & 0xe0), (0x56, 0xe0));
-    assert_eq!(usize::from(u16::from_be_bytes([sound[1] & 0x1f, sound[2]])), sound.len() - 3);
+    let audio_pes = &found.of(0x101)[0][14..];
+    assert_eq!((audio_pes[0], audio_pes[1] & 0xe0), (0x56, 0xe0));
+    assert_eq!(usize::from(u16::from_be_bytes([audio_pes[1] & 0x1f, audio_pes[2]])), audio_pes.len() - 3);
 }
 
 #[test]
-fn latm_of_rtp_has_its_configuration_in_each_element() {
+fn latm_element_includes_config() {
     let (label, fmtp) = ("MPEG-4 Audio LATM", Some("cpresent=0;config=400024103fc0".to_owned()));
     let latm = OpaqueConfig { kind: Kind::Audio, label, payload_type: 97, rtpmap: None, fmtp, in_band: None };
     let mut writer = TsMuxer::new(&tracks(Codec::Opaque(latm.clone()))).unwrap();
@@ -138,17 +138,17 @@ fn latm_of_rtp_has_its_configuration_in_each_element() {
     let mut found = DemuxResult::default();
     found.read(&out);
     assert_eq!(found.of(0x1000)[0][18], 0x11);
-    let sound = Bytes::copy_from_slice(&found.of(0x101)[0][14..]);
-    assert_eq!((sound[0], sound[1] & 0xe0), (0x56, 0xe0));
+    let audio_pes = Bytes::copy_from_slice(&found.of(0x101)[0][14..]);
+    assert_eq!((audio_pes[0], audio_pes[1] & 0xe0), (0x56, 0xe0));
     let mut config = None;
-    assert_eq!(access_units(&mut config, true, &sound.slice(3..)).unwrap(), [&[7, 8, 9][..]]);
+    assert_eq!(access_units(&mut config, true, &audio_pes.slice(3..)).unwrap(), [&[7, 8, 9][..]]);
     assert_eq!(config.unwrap().aac.sample_rate, 44_100);
-    // Where nothing is known of it there is nothing to write.
+    // Without a configuration, the track cannot be muxed.
     assert!(!carries(&Codec::Opaque(OpaqueConfig { fmtp: None, ..latm })));
 }
 
 #[test]
-fn opus_has_its_control_header_and_metadata_its_registration() {
+fn opus_and_klv_framing() {
     let mut writer = TsMuxer::new(&tracks(Codec::Opus(OpusConfig { channels: 2 }))).unwrap();
     let mut out = Vec::new();
     writer.unit(&unit(1, 0, &[9; 300]), &mut out);
@@ -170,7 +170,7 @@ fn opus_has_its_control_header_and_metadata_its_registration() {
 }
 
 #[test]
-fn codecs_without_a_place_are_left_out() {
+fn unsupported_codecs_are_left_out() {
     let vp9 = Codec::Vp9(Default::default());
     assert!(!carries(&vp9));
     let only = Tracks::new(vec![Track { codec: vp9, clock_rate: ClockRate::VIDEO }]).unwrap();

@@ -1,4 +1,4 @@
-//! One program: tables, tracks, times.
+//! Muxes tracks into a single-program transport stream.
 
 use super::access::{self, AccessUnitWriter};
 use super::packet::{AdaptationField, PACKET_BYTES, PidWriter};
@@ -6,13 +6,14 @@ use super::tables::{FIRST_PID, PmtStream, PsiTables};
 use crate::media::{Codec, Track, TrackId, Unit};
 use crate::time::ClockRate;
 
-/// Ticks of 90 kHz added to all times. A stream's first times may lie a little before zero, and the clock before them.
-const HEAD_START: i64 = 10 * 90_000;
+/// Offset added to all timestamps, in 90 kHz ticks. The first timestamps may be slightly negative, and the PCR is
+/// earlier still.
+const TIMESTAMP_OFFSET: i64 = 10 * 90_000;
 
-/// The program clock stands so far before a unit's decoding time: the time in which its packets may arrive.
+/// How far the PCR precedes a unit's DTS, which leaves time for its packets to arrive.
 const CLOCK_LEAD: i64 = 90_000 / 10;
 
-/// Times have 33 bits.
+/// Timestamps have 33 bits.
 const TIME_MASK: i64 = (1 << 33) - 1;
 
 /// Whether a transport stream can carry the codec.
@@ -20,12 +21,12 @@ pub fn carries(codec: &Codec) -> bool {
     access::kind(codec).is_some()
 }
 
-/// Writes a program of some tracks.
+/// Writes a transport stream with one program.
 #[derive(Clone, Debug)]
 pub struct TsMuxer {
     tables: PsiTables,
     streams: Vec<MuxerStream>,
-    /// Whose packets bear the clock.
+    /// The track whose packets carry the PCR.
     clock: TrackId,
     scratch: Vec<u8>,
 }
@@ -41,7 +42,7 @@ struct MuxerStream {
 }
 
 impl TsMuxer {
-    /// A program of those of `wanted` that can be carried; `None` when there is none.
+    /// Creates a program with the supported tracks of `wanted`. Returns `None` if there are none.
     pub fn new<'a>(wanted: impl IntoIterator<Item = (TrackId, &'a Track)>) -> Option<Self> {
         let (mut streams, mut map) = (Vec::new(), Vec::new());
         for (id, track) in wanted {
@@ -62,20 +63,20 @@ impl TsMuxer {
         Some(Self { tables: PsiTables::new(&map, pid), streams, clock, scratch: Vec::new() })
     }
 
-    /// Writes the tables: at the beginning, and about every 100 ms where readers may come in at any time.
+    /// Writes the PAT and PMT. Call at the start, and about every 100 ms if readers can join at any time.
     pub fn tables(&mut self, out: &mut Vec<u8>) {
         self.tables.write(false, out);
     }
 
-    /// Writes a unit. Those of tracks that are not in the program are left out.
+    /// Writes a unit, unless its track is not in the program.
     pub fn unit(&mut self, unit: &Unit, out: &mut Vec<u8>) {
         self.put(unit, false, out);
     }
 
-    /// The next unit of each track continues a counter of 0: with `to_wrap` the packets of this one are so many.
+    /// Writes a unit. With `to_wrap`, it uses enough packets for the track's next counter to be 0.
     fn put(&mut self, unit: &Unit, to_wrap: bool, out: &mut Vec<u8>) {
         let Some(stream) = self.streams.iter_mut().find(|stream| stream.id == unit.track) else { return };
-        let ticks = |time: i64| ninety(stream.rate, time) + HEAD_START;
+        let ticks = |time: i64| to_90khz(stream.rate, time) + TIMESTAMP_OFFSET;
         let (pts, dts) = (ticks(unit.pts), ticks(unit.dts));
         self.scratch.clear();
         pes_header(stream.stream_id, pts, dts, &mut self.scratch);
@@ -89,9 +90,10 @@ impl TsMuxer {
     }
 }
 
-/// A piece of a stream that stands alone: tables, then the units. A pure function of tracks and units: counters begin at 0,
-/// and each track's last unit is cut into as many packets as bring its counter back there, so that the next piece
-/// continues this one. Only the tables' counters do not, and say so.
+/// Writes a self-contained segment: the tables, then the units. The output depends only on the arguments.
+///
+/// Continuity counters start at 0, and each track's last unit is spread over enough packets to wrap its counter, so
+/// that the next segment continues this one. Only the tables' counters jump, and they signal a discontinuity.
 pub fn segment<'a>(tracks: impl IntoIterator<Item = (TrackId, &'a Track)>, units: &[Unit]) -> Option<Vec<u8>> {
     let mut writer = TsMuxer::new(tracks)?;
     let bytes: usize = units.iter().map(|unit| unit.payload.len()).sum();
@@ -105,12 +107,12 @@ pub fn segment<'a>(tracks: impl IntoIterator<Item = (TrackId, &'a Track)>, units
     Some(out)
 }
 
-fn ninety(rate: ClockRate, time: i64) -> i64 {
+fn to_90khz(rate: ClockRate, time: i64) -> i64 {
     let hertz = i128::from(rate.hertz());
     (i128::from(time) * 90_000 + hertz / 2).div_euclid(hertz) as i64
 }
 
-/// Start code, identifier, a length that is set later, alignment, times (section 2.4.3.6).
+/// Writes a PES header (section 2.4.3.6): start code, stream ID, length placeholder, alignment flag and timestamps.
 fn pes_header(stream_id: u8, pts: i64, dts: i64, out: &mut Vec<u8>) {
     out.extend_from_slice(&[0, 0, 1, stream_id, 0, 0, 0x84]);
     if pts == dts {
@@ -132,7 +134,7 @@ fn put_time(prefix: u8, time: i64, out: &mut Vec<u8>) {
     out.push((time << 1) as u8 | 1);
 }
 
-/// Video may leave its length unsaid, and everything else fits.
+/// Fills in the PES length. Video may leave it unspecified, and all other streams fit in 16 bits.
 fn set_length(stream_id: u8, pes: &mut [u8]) {
     let length = u16::try_from(pes.len() - 6).unwrap_or(0);
     if stream_id & 0xf0 != 0xe0 {

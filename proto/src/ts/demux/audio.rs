@@ -1,4 +1,4 @@
-//! Frames of sound out of PES packets, which may begin and end anywhere in them.
+//! Extracts audio frames from PES packets, whose boundaries need not align with frames.
 
 use bytes::Bytes;
 
@@ -10,12 +10,12 @@ use crate::bitstream::{ElementaryStream, ac3, mpeg_audio};
 use crate::media::{Ac3Config, Codec, MpegAudioConfig, Payload, Track, TrackId};
 use crate::time::ClockRate;
 
-/// How frames are told apart.
+/// How audio frames are delimited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum AudioFraming {
-    /// AAC behind ADTS headers.
+    /// AAC with ADTS headers.
     Adts,
-    /// AAC in LATM elements behind a length (ISO/IEC 14496-3 section 1.7.2).
+    /// AAC in length-prefixed LATM elements (ISO/IEC 14496-3 section 1.7.2).
     Loas,
     /// MPEG-1 and MPEG-2 audio.
     Mpeg,
@@ -23,33 +23,33 @@ pub(super) enum AudioFraming {
     Ac3,
 }
 
-/// Bytes of the longest frame: free formats of MPEG audio aside, 13 bits say the length of all of them.
+/// The maximum frame size in bytes. Except for free-format MPEG audio, every frame length fits in 13 bits.
 const FRAME_BYTES_MAX: usize = 1 << 13;
 
-/// A stream of sound.
+/// Parses one audio stream.
 #[derive(Debug)]
 pub(super) struct AudioParser {
     framing: AudioFraming,
-    /// Once a frame has said what it is.
+    /// Created once a frame has identified the codec.
     stream: Option<ElementaryStream>,
-    /// What the last frame said of itself.
+    /// The parameters in the last frame's header.
     params: Option<AudioParams>,
-    /// What is known of LATM.
+    /// The current LATM configuration.
     mux: Option<StreamMuxConfig>,
-    /// The beginning of a frame that goes on in the next packet.
+    /// The start of a frame that continues in the next packet.
     rest: Vec<u8>,
-    /// When the next frame begins, in ticks of 90 kHz.
+    /// The next frame's timestamp, in 90 kHz ticks.
     at: Option<i64>,
 }
 
-/// Codec, samples a second and channels.
+/// Codec variant, sample rate and channel count.
 type AudioParams = (u8, u32, u8);
 
-/// What stands at the beginning of some bytes.
+/// The result of looking for a frame at the start of a buffer.
 enum FrameSearch {
-    /// A frame of so many bytes.
+    /// A complete frame of this many bytes.
     Frame(usize),
-    /// The beginning of one.
+    /// An incomplete frame.
     Cut,
     /// No frame.
     Noise,
@@ -64,20 +64,20 @@ impl AudioParser {
         self.stream.as_ref()?.track()
     }
 
-    /// What has begun will not be whole.
+    /// Discards the partial frame and the timestamp after packet loss.
     pub(super) fn lose(&mut self) {
         self.rest.clear();
         self.at = None;
     }
 
-    /// Nothing follows what has begun, but the time goes on. Whether anything had begun.
+    /// Discards the partial frame but keeps the timestamp. Returns whether there was one.
     pub(super) fn end(&mut self) -> bool {
         let is_cut = !self.rest.is_empty();
         self.rest.clear();
         is_cut
     }
 
-    /// Takes a PES packet. Its time is that of the first frame that begins in it (section 2.4.3.7).
+    /// Processes a PES packet. Its PTS belongs to the first frame that starts in it (section 2.4.3.7).
     pub(super) fn take(
         &mut self,
         track: TrackId,
@@ -127,7 +127,7 @@ impl AudioParser {
             AudioFraming::Loas if bytes.len() < 3 => None,
             AudioFraming::Loas => loas_length(bytes),
             AudioFraming::Mpeg if bytes.len() < mpeg_audio::HEADER => None,
-            // Of the free format a packet is a frame.
+            // In the free format, each packet is one frame.
             AudioFraming::Mpeg => {
                 mpeg_audio::MpegAudioFrameHeader::parse(bytes).ok().map(|header| header.len.unwrap_or(bytes.len()))
             }
@@ -143,7 +143,7 @@ impl AudioParser {
         }
     }
 
-    /// Whether bytes that are too few for a header may become one.
+    /// Whether the bytes could be the start of a truncated header.
     fn may_begin(&self, bytes: &[u8]) -> bool {
         let (header, sync): (usize, u8) = match self.framing {
             AudioFraming::Adts => (7, 0xff),
@@ -154,7 +154,7 @@ impl AudioParser {
         bytes.len() < header && bytes.first() == Some(&sync)
     }
 
-    /// Whether something came of it.
+    /// Processes a complete frame. Returns whether it produced a unit.
     fn frame(&mut self, track: TrackId, frame: Bytes, out: &mut impl FnMut(ParserOutput)) -> bool {
         match self.framing {
             AudioFraming::Adts => {
@@ -170,7 +170,7 @@ impl AudioParser {
             AudioFraming::Loas => {
                 let Ok(units) = access_units(&mut self.mux, true, &frame.slice(3..)) else { return false };
                 let Some(aac) = self.mux.as_ref().map(|mux| mux.aac.clone()) else { return false };
-                // What the configuration says beside rate and channels is in its bytes.
+                // Hash the configuration to detect changes other than rate and channels.
                 let digest = aac.asc.iter().fold(0u8, |sum, byte| sum.rotate_left(1) ^ byte);
                 let params = (digest, aac.sample_rate, aac.channels);
                 self.follow(params, || Some(Codec::Aac(aac)), out)
@@ -191,7 +191,7 @@ impl AudioParser {
         }
     }
 
-    /// Takes up what a frame says of itself; whether there is a stream.
+    /// Restarts the stream if a frame's parameters changed. Returns whether they describe a valid codec.
     fn follow(
         &mut self,
         params: AudioParams,
@@ -222,7 +222,7 @@ impl AudioParser {
     }
 }
 
-/// Bytes of an `AudioSyncStream` element with its head: 11 bits of sync, 13 of length.
+/// Returns the size of an `AudioSyncStream` element, including its header of 11 sync bits and 13 length bits.
 fn loas_length(bytes: &[u8]) -> Option<usize> {
     let head: &[u8; 3] = bytes.first_chunk()?;
     let is_one = head[0] == 0x56 && head[1] & 0xe0 == 0xe0;

@@ -1,21 +1,21 @@
-//! The header of a packet (section 2.4.3.2) and its adaptation field, as much of it as matters.
+//! Parses the packet header (section 2.4.3.2) and the relevant part of the adaptation field.
 
 use crate::ts::PACKET_BYTES;
 
-/// What a packet says of itself.
+/// The header fields of a transport packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct TsHeader {
     pub(super) pid: u16,
-    /// A PES packet or section begins in it.
+    /// Whether a PES packet or section starts in this packet.
     pub(super) starts: bool,
     pub(super) counter: u8,
-    /// The counter need not continue the one before.
+    /// Whether the continuity counter may jump at this packet.
     pub(super) discontinuity: bool,
     pub(super) scrambled: bool,
 }
 
 impl TsHeader {
-    /// The header and what is carried; `None` for packets that are damaged, empty or stuffing.
+    /// Returns the header and payload, or `None` for damaged, empty and null packets.
     pub(super) fn parse(packet: &[u8; PACKET_BYTES]) -> Option<(Self, &[u8])> {
         const NULL_PID: u16 = 0x1fff;
         let is_damaged = packet[1] & 0x80 != 0;

@@ -1,11 +1,11 @@
-//! Transport streams on their way in: bytes of any cut in, units of one program's tracks out.
+//! Demuxes a transport stream, in arbitrary chunks, into the units of one program.
 //!
-//! [`TsDemuxer`] finds packets in whatever comes, follows the tables of the first program that is listed, puts PES
-//! packets together and makes units of them. What is damaged costs its unit, nothing else. It has no clock and knows no
-//! segments: HLS, and whatever else brings transport streams, drive it alike.
+//! [`TsDemuxer`] synchronises to packet boundaries, follows the tables of the first listed program, reassembles PES
+//! packets and converts them to units. Damage costs only the affected unit. The demuxer has no notion of clocks or
+//! segments, so HLS and any other transport drive it the same way.
 //!
-//! A PES packet of pictures is one access unit (section 2.14.1 wants that of H.264; everybody does it for all codecs); one
-//! without a time continues the one before. Sound is cut into its frames, wherever PES packets begin.
+//! A video PES packet is one access unit (section 2.14.1 requires that for H.264, and muxers do it for all codecs). One
+//! without a timestamp continues the previous packet. Audio is split into frames regardless of PES boundaries.
 
 mod audio;
 mod header;
@@ -32,12 +32,12 @@ use program::{DemuxerStream, Program};
 use section::{Pat, SectionAssembler};
 use sync::Synchronizer;
 
-/// A transport stream on its way in.
+/// A streaming MPEG-TS demuxer.
 #[derive(Debug, Default)]
 pub struct TsDemuxer {
     sync: Synchronizer,
     association: SectionAssembler,
-    /// Where the program map is.
+    /// The PID of the program map table.
     map_pid: Option<u16>,
     map: SectionAssembler,
     program: Program,
@@ -46,28 +46,28 @@ pub struct TsDemuxer {
     generation: u32,
     dropped: u32,
     foreign: Vec<String>,
-    told: usize,
+    foreign_reported: usize,
 }
 
-/// A unit out of a transport stream.
+/// A unit extracted from a transport stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DemuxedUnit {
-    /// [`TsDemuxer::generation`] as it was with this unit: the list of tracks that it belongs to.
+    /// The [`TsDemuxer::generation`] of the track list that the unit belongs to.
     pub generation: u32,
-    /// The unit and what changed with it. Its track is its place in [`TsDemuxer::tracks`].
+    /// The unit and any codec change. Its track ID is an index into [`TsDemuxer::tracks`].
     pub taken: ElementaryUnit,
 }
 
-/// Foreign streams that are named; more say nothing new.
+/// The maximum number of distinct unsupported streams to report.
 const FOREIGN_MAX: usize = 32;
 
 impl TsDemuxer {
-    /// Begins anywhere in a stream.
+    /// Creates a demuxer, which can start anywhere in a stream.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Takes the next bytes. Take what comes out of them before the next ones.
+    /// Feeds the next bytes. Drain the resulting units before pushing more.
     pub fn push(&mut self, bytes: &[u8]) {
         self.sync.push(bytes);
         while let Some(packet) = self.sync.next(false) {
@@ -75,7 +75,7 @@ impl TsDemuxer {
         }
     }
 
-    /// Nothing follows what came, or what follows counts anew: gives out what was held until its end is known.
+    /// Emits all buffered data and resets the continuity counters. Call at the end of input or at a discontinuity.
     pub fn flush(&mut self) {
         while let Some(packet) = self.sync.next(true) {
             self.packet(&packet);
@@ -90,13 +90,13 @@ impl TsDemuxer {
         self.map.forget_counter();
     }
 
-    /// The next unit.
+    /// Returns the next unit.
     pub fn take(&mut self) -> Option<DemuxedUnit> {
         self.units.pop_front()
     }
 
-    /// Times within half of their range of this one, in ticks of 90 kHz, are meant: for a stream whose times belong to
-    /// those of another one. Of effect before the first time only.
+    /// Unwraps timestamps relative to `ticks` (90 kHz), so that they share another stream's timeline. Only has an
+    /// effect before the first timestamp.
     pub const fn follow(&mut self, ticks: i64) {
         if self.clock.last.is_none() {
             self.clock.last = Some(ticks);
@@ -108,30 +108,30 @@ impl TsDemuxer {
         self.program.map.is_some()
     }
 
-    /// The tracks of the program in the order of its map; `None` for one whose parameters have not come yet.
+    /// Returns the program's tracks in PMT order, with `None` for those whose parameters have not arrived yet.
     pub fn tracks(&self) -> impl ExactSizeIterator<Item = Option<Track>> {
         self.program.slots.iter().map(DemuxerStream::track)
     }
 
-    /// Counts the lists of tracks: a unit of a higher one belongs to other tracks.
+    /// Returns a counter that increases whenever the track list changes.
     pub const fn generation(&self) -> u32 {
         self.generation
     }
 
-    /// Units lost since the last call.
+    /// Returns the number of units lost since the last call.
     pub const fn take_dropped(&mut self) -> u32 {
         core::mem::replace(&mut self.dropped, 0)
     }
 
-    /// Bytes in which there was no packet, since the last call.
+    /// Returns the number of bytes skipped between packets since the last call.
     pub const fn take_skipped(&mut self) -> u64 {
         self.sync.take_skipped()
     }
 
-    /// A stream of the program that is left out and has not been told yet.
+    /// Returns the name of the next unsupported stream that has not been reported yet.
     pub fn take_foreign(&mut self) -> Option<&str> {
-        let foreign = self.foreign.get(self.told)?;
-        self.told += 1;
+        let foreign = self.foreign.get(self.foreign_reported)?;
+        self.foreign_reported += 1;
         Some(foreign)
     }
 
@@ -162,7 +162,7 @@ impl TsDemuxer {
         }
     }
 
-    /// The program map was read: streams that are new, or others than before, begin.
+    /// Applies a program map, starting any streams that are new or changed.
     fn follow_map(&mut self, map: program::Pmt) {
         if self.program.map.as_ref() == Some(&map) {
             return;
@@ -204,9 +204,9 @@ impl TsDemuxer {
         }
     }
 
-    /// The next PES packet of a stream begins: the one before is over, but where this one continues it.
+    /// Finishes the buffered PES packet when the next one starts, unless that one continues it.
     fn end_of_pes(&mut self, slot: &mut DemuxerStream, payload: &[u8]) {
-        if slot.is_picture() && pes::continues(payload) {
+        if slot.is_video() && pes::continues(payload) {
             slot.joins = true;
             slot.pes.set_aside();
         } else {
@@ -214,7 +214,7 @@ impl TsDemuxer {
         }
     }
 
-    /// Makes units of the PES packet that has come.
+    /// Converts the buffered PES packet into units.
     fn finish(&mut self, slot: &mut DemuxerStream) {
         let Some(taken) = slot.pes.take() else { return };
         let taken = taken.map(|parts| (parts.times, Bytes::copy_from_slice(parts.body)));
@@ -232,18 +232,18 @@ impl TsDemuxer {
     }
 }
 
-/// Times without end out of those of 33 bits, of all streams of a program.
+/// Extends the 33-bit timestamps of a program's streams to 64 bits.
 #[derive(Clone, Copy, Debug, Default)]
 struct PtsUnwrapper {
     last: Option<i64>,
 }
 
 impl PtsUnwrapper {
-    /// Presentation and decoding time: those that are nearest to the last ones.
+    /// Returns the PTS and DTS, unwrapped to the values nearest the previous timestamp.
     fn unwrap(&mut self, pts: u64, dts: Option<u64>) -> (i64, Option<i64>) {
         let near = |ticks: u64, last: Option<i64>| match last {
             None => ticks as i64,
-            // 33 bits with their sign.
+            // Sign-extend the 33-bit difference.
             Some(last) => last + (((ticks as i64).wrapping_sub(last) << 31) >> 31),
         };
         let first = near(dts.unwrap_or(pts), self.last);
@@ -252,7 +252,7 @@ impl PtsUnwrapper {
     }
 }
 
-/// The place of a stream in its program, as units have it.
+/// Converts a stream's index in the program to its track ID.
 const fn place(index: usize) -> TrackId {
     TrackId(index as u8)
 }

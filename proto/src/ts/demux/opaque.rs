@@ -1,5 +1,5 @@
-//! What is carried unopened, in the pieces in which RTP carries it: MPEG-1/2 video (RFC 2250), MPEG-4 video (RFC 6416), KLV
-//! (RFC 6597). A unit is one payload, and the last one of an access unit bears the marker.
+//! Splits opaque codecs into RTP payloads: MPEG-1/2 video (RFC 2250), MPEG-4 video (RFC 6416) and KLV (RFC 6597). Each
+//! unit is one payload, and the last one of an access unit has the marker bit.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -11,18 +11,18 @@ use crate::media::{Codec, Kind, OpaqueConfig, Payload, Track, TrackId, Unit};
 use crate::opaque::with_config;
 use crate::time::ClockRate;
 
-/// Bytes of a payload: with all headers it fits a packet of Ethernet's size over IPv6, and MediaMTX's default.
+/// The maximum payload size. With all headers it fits the Ethernet MTU over IPv6, and MediaMTX's default packet size.
 const PIECE_BYTES: usize = 1_400;
 
-/// Bytes of the header of RFC 2250 section 3.4.
+/// Size of the payload header in RFC 2250 section 3.4.
 const MPEG12_HEAD: usize = 4;
 
-/// A stream that is not looked into.
+/// Packetizes a stream whose codec is not parsed.
 #[derive(Debug)]
 pub(super) struct OpaquePacketizer {
     format: OpaqueKind,
     config: OpaqueConfig,
-    /// The headers that a decoder begins with were seen, or there are none.
+    /// Whether the decoder's initial headers have been seen, or none are needed.
     known: bool,
 }
 
@@ -31,7 +31,7 @@ enum OpaqueKind {
     Mpeg12,
     Mpeg4,
     Klv {
-        /// Behind a header of the metadata stream (ISO/IEC 13818-1 section 2.12.4).
+        /// Whether the data has a metadata access unit header (ISO/IEC 13818-1 section 2.12.4).
         wrapped: bool,
     },
 }
@@ -55,7 +55,7 @@ impl OpaquePacketizer {
         Self { format, config, known: false }
     }
 
-    pub(super) const fn is_picture(&self) -> bool {
+    pub(super) const fn is_video(&self) -> bool {
         !matches!(self.format, OpaqueKind::Klv { .. })
     }
 
@@ -63,7 +63,7 @@ impl OpaquePacketizer {
         self.known.then(|| Track { codec: Codec::Opaque(self.config.clone()), clock_rate: ClockRate::VIDEO })
     }
 
-    /// Cuts an access unit into payloads; says how many were of no use.
+    /// Splits an access unit into payloads. Returns the number of units dropped.
     pub(super) fn take(
         &mut self,
         track: TrackId,
@@ -100,7 +100,7 @@ impl OpaquePacketizer {
         0
     }
 
-    /// Takes up the headers in front of a picture; whether they are others than before.
+    /// Records the headers that precede a frame. Returns whether they changed.
     fn learn(&mut self, body: &[u8]) -> bool {
         let head = match self.format {
             OpaqueKind::Mpeg12 => mpeg12_head(body),
@@ -111,7 +111,7 @@ impl OpaquePacketizer {
             return false;
         }
         let was_known = core::mem::replace(&mut self.known, true);
-        // Of MPEG-1/2 an SDP says nothing: each group brings its headers.
+        // MPEG-1/2 has no config in SDP, because each group repeats its headers.
         if self.format == OpaqueKind::Mpeg12 {
             return false;
         }
@@ -126,7 +126,7 @@ fn plain_pieces(body: &Bytes) -> Vec<Bytes> {
     (0..body.len()).step_by(PIECE_BYTES).map(|at| body.slice(at..body.len().min(at + PIECE_BYTES))).collect()
 }
 
-/// The content of a metadata access unit: service, sequence number, flags, length.
+/// Strips a metadata access unit's header: service, sequence number, flags and length.
 fn unwrapped(body: &Bytes) -> Option<Bytes> {
     const HEAD: usize = 5;
     let head: &[u8; HEAD] = body.first_chunk()?;
@@ -134,9 +134,9 @@ fn unwrapped(body: &Bytes) -> Option<Bytes> {
     (body.len() >= HEAD + length).then(|| body.slice(HEAD..HEAD + length))
 }
 
-/// Payloads of MPEG-1/2 video, cut between slices where these are short enough.
+/// Splits MPEG-1/2 video into payloads, at slice boundaries where the slices fit.
 fn mpeg12_pieces(body: &Bytes) -> Vec<Bytes> {
-    /// Of slices.
+    /// The start codes of slices.
     const SLICES: core::ops::RangeInclusive<u8> = 0x01..=0xaf;
     const PICTURE: u8 = 0;
     const SEQUENCE: u8 = 0xb3;
@@ -169,7 +169,7 @@ fn mpeg12_pieces(body: &Bytes) -> Vec<Bytes> {
     pieces
 }
 
-/// What the header of RFC 2250 repeats of a picture's: temporal reference, type, vectors.
+/// Extracts the picture header fields that RFC 2250 repeats: temporal reference, picture type and motion vector codes.
 fn mpeg12_head_bits(picture: &[u8]) -> u32 {
     const INTRA: u32 = 1;
     const BIDIRECTIONAL: u32 = 3;

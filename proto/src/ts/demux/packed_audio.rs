@@ -1,5 +1,5 @@
-//! Sound without a container, as HLS has it (RFC 8216 section 3.4): segments of bare frames behind an ID3 tag that says when the first
-//! one plays, in the time of the transport streams beside it.
+//! HLS packed audio (RFC 8216 section 3.4): segments of raw frames without a container. A leading ID3 tag gives the
+//! first frame's timestamp, on the timeline of the accompanying transport streams.
 
 use std::collections::VecDeque;
 
@@ -10,43 +10,43 @@ use super::parser::ParserOutput;
 use super::{DemuxedUnit, PtsUnwrapper};
 use crate::media::{Track, TrackId};
 
-/// Segments of bare sound on their way in.
+/// A streaming demuxer for packed audio segments.
 #[derive(Debug, Default)]
 pub struct PackedAudioDemuxer {
-    sound: Option<AudioParser>,
+    parser: Option<AudioParser>,
     clock: PtsUnwrapper,
-    /// The segment's beginning, until its tags have been read.
+    /// The start of the segment, buffered until its tags are complete.
     head: Vec<u8>,
-    /// Frames have begun.
+    /// Whether the segment's audio frames have started.
     is_open: bool,
-    /// What the tags say of the first frame.
+    /// The first frame's timestamp, from the tags.
     time: Option<i64>,
     units: VecDeque<DemuxedUnit>,
     generation: u32,
     dropped: u32,
 }
 
-/// Whose private frame says the time.
+/// The owner identifier of the `PRIV` frame that holds the timestamp.
 const OWNER: &[u8] = b"com.apple.streaming.transportStreamTimestamp\0";
 
-/// Bytes of a tag's head, and of a frame's head in it (ID3 version 2.4 sections 3.1 and 4).
+/// Size of a tag header, and of a frame header within a tag (ID3 version 2.4 sections 3.1 and 4).
 const HEAD_BYTES: usize = 10;
 
-/// A tag may hold a picture of the station; larger ones are not read.
+/// The maximum tag size, which leaves room for cover art. Larger tags are not parsed.
 const TAG_BYTES_MAX: usize = 1 << 20;
 
 impl PackedAudioDemuxer {
-    /// Begins with a segment.
+    /// Creates a demuxer that expects the start of a segment.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Whether a segment that begins so is one of bare sound.
+    /// Whether a segment that starts with these bytes is packed audio.
     pub fn begins(bytes: &[u8]) -> bool {
         bytes.starts_with(b"ID3") || framing(bytes).is_some()
     }
 
-    /// Takes the next bytes. Take what comes out of them before the next ones.
+    /// Feeds the next bytes. Drain the resulting units before pushing more.
     pub fn push(&mut self, bytes: &[u8]) {
         if self.is_open {
             self.frames(bytes, None);
@@ -65,66 +65,66 @@ impl PackedAudioDemuxer {
             self.time = ticks.map(|ticks| self.clock.unwrap(ticks, None).0).or(self.time);
             self.head.drain(..length);
         }
-        // A tag's name, or two bytes of a frame.
+        // Three bytes are needed to tell a tag from a frame.
         if self.head.len() < 3 {
             return;
         }
         let (body, time) = (core::mem::take(&mut self.head), self.time.take());
         self.is_open = true;
-        if self.sound.is_none() {
-            self.sound = framing(&body).map(AudioParser::new);
+        if self.parser.is_none() {
+            self.parser = framing(&body).map(AudioParser::new);
         }
-        // Who says no time goes on after the segment before, or begins with what is beside it.
+        // Without a timestamp, continue from the previous segment, or start at the accompanying stream's time.
         let is_first = self.generation == 0 && self.units.is_empty() && self.track().is_none();
         let time = time.or_else(|| is_first.then(|| self.clock.last.unwrap_or_default()));
         self.frames(&body, time);
     }
 
     fn frames(&mut self, bytes: &[u8], time: Option<i64>) {
-        let Some(sound) = &mut self.sound else { return };
+        let Some(parser) = &mut self.parser else { return };
         let (generation, units) = (&mut self.generation, &mut self.units);
-        self.dropped += sound.take(TrackId(0), &Bytes::copy_from_slice(bytes), time, &mut |output| match output {
+        self.dropped += parser.take(TrackId(0), &Bytes::copy_from_slice(bytes), time, &mut |output| match output {
             ParserOutput::Renewed => *generation += 1,
             ParserOutput::Unit(taken) => units.push_back(DemuxedUnit { generation: *generation, taken }),
         });
     }
 
-    /// A segment is over: the next one begins with a tag or a frame.
+    /// Ends the current segment. The next one starts with a tag or a frame.
     pub fn flush(&mut self) {
-        let is_cut = self.sound.as_mut().is_some_and(AudioParser::end);
+        let is_cut = self.parser.as_mut().is_some_and(AudioParser::end);
         self.dropped += u32::from(is_cut || !self.head.is_empty());
         (self.head, self.is_open) = (Vec::new(), false);
     }
 
-    /// The next unit.
+    /// Returns the next unit.
     pub fn take(&mut self) -> Option<DemuxedUnit> {
         self.units.pop_front()
     }
 
-    /// Times near this one are meant, see [`super::TsDemuxer::follow`].
+    /// Unwraps timestamps relative to `ticks`; see [`super::TsDemuxer::follow`].
     pub const fn follow(&mut self, ticks: i64) {
         if self.clock.last.is_none() {
             self.clock.last = Some(ticks);
         }
     }
 
-    /// The only track, once a frame has told what it is.
+    /// Returns the single track, once a frame has identified its codec.
     pub fn track(&self) -> Option<Track> {
-        self.sound.as_ref()?.track()
+        self.parser.as_ref()?.track()
     }
 
-    /// Counts the tracks: a unit of a higher one belongs to another.
+    /// Returns a counter that increases whenever the track changes.
     pub const fn generation(&self) -> u32 {
         self.generation
     }
 
-    /// Units lost since the last call.
+    /// Returns the number of units lost since the last call.
     pub const fn take_dropped(&mut self) -> u32 {
         core::mem::replace(&mut self.dropped, 0)
     }
 }
 
-/// The sound that begins with these bytes: ADTS has the layer that MPEG audio has not.
+/// Detects the framing from the sync word. ADTS uses the layer value that is reserved in MPEG audio.
 fn framing(bytes: &[u8]) -> Option<AudioFraming> {
     match bytes {
         [0xff, second, ..] if second & 0xf6 == 0xf0 => Some(AudioFraming::Adts),
@@ -134,7 +134,7 @@ fn framing(bytes: &[u8]) -> Option<AudioFraming> {
     }
 }
 
-/// Bytes of a tag with head and foot; `None` while they are not told.
+/// Returns a tag's size including header and footer, or `None` if the header is incomplete.
 fn tag_length(tag: &[u8]) -> Option<usize> {
     const HAS_FOOT: u8 = 0x10;
     let head: &[u8; HEAD_BYTES] = tag.first_chunk()?;
@@ -142,14 +142,14 @@ fn tag_length(tag: &[u8]) -> Option<usize> {
     Some(HEAD_BYTES + synchsafe(&head[6..]) + foot)
 }
 
-/// Seven bits of each byte.
+/// Decodes a synchsafe integer, which has seven bits per byte.
 fn synchsafe(bytes: &[u8]) -> usize {
     bytes.iter().fold(0, |sum, byte| sum << 7 | usize::from(byte & 0x7f))
 }
 
-/// The time that a tag's frames say, in ticks of 90 kHz.
+/// Finds the timestamp in a tag's frames, in 90 kHz ticks.
 fn time_of(mut frames: &[u8]) -> Option<u64> {
-    /// The time has 33 bits.
+    /// Timestamps have 33 bits.
     const TICKS: u64 = (1 << 33) - 1;
     while let Some((head, rest)) = frames.split_first_chunk::<HEAD_BYTES>() {
         let length = synchsafe(&head[4..8]);
@@ -159,7 +159,7 @@ fn time_of(mut frames: &[u8]) -> Option<u64> {
         {
             return Some(u64::from_be_bytes(*time.first_chunk()?) & TICKS);
         }
-        // Behind the last one there may be padding.
+        // Padding may follow the last frame.
         frames = if head[0] == 0 { &[] } else { &rest[length..] };
     }
     None
@@ -172,9 +172,9 @@ mod tests {
     use crate::media::Codec;
 
     fn tag(ticks: u64) -> Vec<u8> {
-        let said = [OWNER, &ticks.to_be_bytes()].concat();
+        let timestamp = [OWNER, &ticks.to_be_bytes()].concat();
         let frame = |name: &[u8], body: &[u8]| [name, &[0, 0, 0, body.len() as u8, 0, 0], body].concat();
-        let frames = [frame(b"TIT2", b"\x03name"), frame(b"PRIV", &said), vec![0; 12]].concat();
+        let frames = [frame(b"TIT2", b"\x03name"), frame(b"PRIV", &timestamp), vec![0; 12]].concat();
         [b"ID3\x04\0\0", &[0, 0, 0, frames.len() as u8][..], &frames].concat()
     }
 
@@ -188,11 +188,11 @@ mod tests {
     }
 
     #[test]
-    fn frames_have_the_time_that_the_tag_says() {
+    fn id3_tag_sets_frame_timestamps() {
         for portion in [1, 7, 10_000] {
             let mut packed = PackedAudioDemuxer::new();
             let mut times = Vec::new();
-            // The second segment says nothing, the third leaps.
+            // The second segment has no tag, and the third jumps ahead.
             for segment in [[tag(90_000), frames(2)].concat(), frames(2), [tag(270_000), frames(1)].concat()] {
                 assert!(PackedAudioDemuxer::begins(&segment));
                 for bytes in segment.chunks(portion) {
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn times_are_those_of_the_stream_beside_it() {
+    fn timestamps_follow_accompanying_stream() {
         let mut packed = PackedAudioDemuxer::new();
         packed.follow((1 << 33) + 1_000);
         packed.push(&[tag(2_880), frames(1)].concat());
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_is_lost_and_no_more() {
+    fn only_truncated_frame_is_dropped() {
         let mut packed = PackedAudioDemuxer::new();
         let whole = [tag(0), frames(2)].concat();
         packed.push(&whole[..whole.len() - 1]);

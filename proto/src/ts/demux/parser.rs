@@ -1,4 +1,4 @@
-//! What a stream of a program is, by its type and descriptors, and how units are made of it.
+//! Selects a parser for each stream from its type and descriptors, and converts PES payloads to units.
 
 use bytes::Bytes;
 
@@ -10,44 +10,44 @@ use crate::limits::UNIT_FRAMES_MAX;
 use crate::media::{Codec, H264Config, H265Config, OpusConfig, Payload, Track, TrackId};
 use crate::time::ClockRate;
 
-/// What comes out of a stream.
+/// An event from a stream parser.
 #[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "handed on at once, never kept")]
+#[expect(clippy::large_enum_variant, reason = "consumed immediately, never stored")]
 pub(super) enum ParserOutput {
-    /// The track is another one from here on.
+    /// The codec changed, so a new track starts here.
     Renewed,
     /// A unit.
     Unit(ElementaryUnit),
 }
 
-/// How units are made.
+/// The parser of one elementary stream.
 #[derive(Debug)]
 pub(super) enum StreamParser {
-    /// H.264 and H.265: NAL units behind start codes.
+    /// H.264 and H.265 in Annex B format.
     Video(ElementaryStream),
-    /// Opus behind control headers.
+    /// Opus with control headers.
     Opus(ElementaryStream),
-    /// Frames of sound.
+    /// Self-delimiting audio frames.
     Audio(AudioParser),
-    /// What is carried as RTP carries it.
+    /// Opaque codecs, split into RTP payloads.
     Pieces(OpaquePacketizer),
 }
 
 impl StreamParser {
-    /// By the program map; `Err` names what is not taken.
+    /// Selects the parser for a PMT entry. `Err` holds the name of an unsupported stream.
     pub(super) fn of(entry: &PmtEntry) -> Result<Self, String> {
-        let sound = |framing| Ok(Self::Audio(AudioParser::new(framing)));
+        let audio = |framing| Ok(Self::Audio(AudioParser::new(framing)));
         match entry.stream_type {
             0x01 | 0x02 => Ok(Self::Pieces(OpaquePacketizer::mpeg12_video())),
-            0x03 | 0x04 => sound(AudioFraming::Mpeg),
-            0x0f => sound(AudioFraming::Adts),
+            0x03 | 0x04 => audio(AudioFraming::Mpeg),
+            0x0f => audio(AudioFraming::Adts),
             0x10 => Ok(Self::Pieces(OpaquePacketizer::mpeg4_video())),
-            0x11 => sound(AudioFraming::Loas),
+            0x11 => audio(AudioFraming::Loas),
             0x1b => Ok(Self::Video(ElementaryStream::new(Codec::H264(H264Config::default())))),
             0x24 => Ok(Self::Video(ElementaryStream::new(Codec::H265(H265Config::default())))),
-            0x81 => sound(AudioFraming::Ac3),
+            0x81 => audio(AudioFraming::Ac3),
             0x06 => private(entry),
-            // MISB ST 1402: synchronous metadata, in access units of their own.
+            // MISB ST 1402: synchronous metadata, wrapped in metadata access units.
             0x15 if entry.registration() == Some(b"KLVA") => Ok(Self::Pieces(OpaquePacketizer::klv(true))),
             0x15 => Err("timed metadata".to_owned()),
             0x87 => Err("E-AC-3".to_owned()),
@@ -55,11 +55,11 @@ impl StreamParser {
         }
     }
 
-    /// Whether a PES packet is an access unit of pictures.
-    pub(super) const fn is_picture(&self) -> bool {
+    /// Whether the stream is video, so that each PES packet is one access unit.
+    pub(super) const fn is_video(&self) -> bool {
         match self {
             Self::Video(_) => true,
-            Self::Pieces(pieces) => pieces.is_picture(),
+            Self::Pieces(pieces) => pieces.is_video(),
             Self::Opus(_) | Self::Audio(_) => false,
         }
     }
@@ -68,12 +68,12 @@ impl StreamParser {
     pub(super) fn track(&self) -> Option<Track> {
         match self {
             Self::Video(stream) | Self::Opus(stream) => stream.track(),
-            Self::Audio(sound) => sound.track(),
+            Self::Audio(audio) => audio.track(),
             Self::Pieces(pieces) => pieces.track(),
         }
     }
 
-    /// Makes units; says how many were of no use.
+    /// Converts a PES payload to units. Returns the number of units dropped.
     pub(super) fn take(
         &mut self,
         track: TrackId,
@@ -82,7 +82,7 @@ impl StreamParser {
         out: &mut impl FnMut(ParserOutput),
     ) -> u32 {
         match (self, times) {
-            (Self::Audio(sound), times) => sound.take(track, body, times.map(|(pts, _)| pts), out),
+            (Self::Audio(audio), times) => audio.take(track, body, times.map(|(pts, _)| pts), out),
             (_, None) => 1,
             (Self::Video(stream), Some((pts, dts))) => {
                 let nals = nal::split_annex_b(body).take(UNIT_FRAMES_MAX);
@@ -90,7 +90,7 @@ impl StreamParser {
                 let times = (pts, Some(dts.unwrap_or(pts)));
                 match stream.take(track, Payload::from_frames(nals), times, ClockRate::VIDEO) {
                     Some(taken) => out(ParserOutput::Unit(taken)),
-                    // What comes before the first parameter sets is no damage.
+                    // Frames before the first parameter sets do not count as lost.
                     None => return u32::from(before),
                 }
                 0
@@ -100,15 +100,15 @@ impl StreamParser {
         }
     }
 
-    /// Something is missing.
+    /// Discards partial data after packet loss.
     pub(super) fn lose(&mut self) {
-        if let Self::Audio(sound) = self {
-            sound.lose();
+        if let Self::Audio(audio) = self {
+            audio.lose();
         }
     }
 }
 
-/// Private data (stream type 6): the descriptors say of what.
+/// Identifies a private data stream (type 6) by its descriptors.
 fn private(entry: &PmtEntry) -> Result<StreamParser, String> {
     /// ETSI EN 300 468 Annex D.
     const AC3: u8 = 0x6a;
@@ -125,7 +125,7 @@ fn private(entry: &PmtEntry) -> Result<StreamParser, String> {
     }
 }
 
-/// Opus in transport streams (ETSI TS 103 591): an extension descriptor says the channels.
+/// Opus in transport streams (ETSI TS 103 591): an extension descriptor holds the channel count.
 fn opus_of(entry: &PmtEntry) -> Result<StreamParser, String> {
     const EXTENSION: u8 = 0x7f;
     const OPUS: u8 = 0x80;
@@ -134,7 +134,7 @@ fn opus_of(entry: &PmtEntry) -> Result<StreamParser, String> {
         _ => 2,
     };
     match channels {
-        // Two voices that are not a pair of stereo.
+        // Dual mono.
         0 => Ok(2),
         1 | 2 => Ok(channels),
         more => Err(format!("Opus of {more} channels")),
@@ -142,7 +142,7 @@ fn opus_of(entry: &PmtEntry) -> Result<StreamParser, String> {
     .map(|channels| StreamParser::Opus(ElementaryStream::new(Codec::Opus(OpusConfig { channels }))))
 }
 
-/// Packets of Opus, each behind a control header.
+/// Extracts Opus packets, each of which follows a control header.
 fn take_opus(
     stream: &mut ElementaryStream,
     track: TrackId,
@@ -165,7 +165,7 @@ fn take_opus(
     0
 }
 
-/// Bytes of a control header and of the packet behind it; `None` when they are not all there.
+/// Returns the sizes of a control header and its packet, or `None` if either is incomplete.
 fn opus_control(bytes: &[u8]) -> Option<(usize, usize)> {
     let flags = bytes.get(1)?;
     if bytes[0] != 0x7f || flags & 0xe0 != 0xe0 {
@@ -180,7 +180,7 @@ fn opus_control(bytes: &[u8]) -> Option<(usize, usize)> {
             break;
         }
     }
-    // Samples to leave out at the beginning and at the end, and an extension.
+    // Skip the start trim, end trim and extension fields.
     at += 2 * usize::from(flags >> 4 & 1) + 2 * usize::from(flags >> 3 & 1);
     if flags & 4 != 0 {
         at += 1 + usize::from(*bytes.get(at)?);

@@ -1,42 +1,42 @@
-//! PES packets (section 2.4.3.6) out of transport packets.
+//! Reassembles PES packets (section 2.4.3.6) from transport packets.
 
 use super::header::TsHeader;
 
-/// Bytes before the optional header: start code, identifier, length.
+/// Size of the fixed header: start code, stream ID and length.
 const HEAD: usize = 6;
 
-/// Bytes of the flags and of the length of what they announce.
+/// Size of the optional header's flags and length field.
 const FLAGS: usize = 3;
 
-/// A PES packet on its way in.
+/// Buffers the PES packet being received.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PesAssembler {
     bytes: Vec<u8>,
-    /// Where the packet begins that continues those before it.
+    /// Offset of the latest PES packet, if it continues earlier ones.
     last_at: usize,
     open: bool,
     counter: Option<u8>,
 }
 
-/// How a packet follows the one before.
+/// The result of checking a packet's continuity counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Continuity {
     Next,
     /// Sent twice (section 2.4.3.3).
     Repeated,
-    /// Something is missing before it.
+    /// Packets were lost before this one.
     Lost,
 }
 
-/// A PES packet taken apart.
+/// A parsed PES packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct PesPacket<'a> {
-    /// Presentation and decoding time, 33 bits each.
+    /// The PTS and DTS, 33 bits each.
     pub(super) times: Option<(u64, Option<u64>)>,
     pub(super) body: &'a [u8],
 }
 
-/// It is no PES packet, or not all of it.
+/// The data is not a PES packet, or is truncated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct InvalidPes;
 
@@ -55,7 +55,7 @@ impl PesAssembler {
         }
     }
 
-    /// The next packet's counter need not follow.
+    /// Accepts any continuity counter on the next packet.
     pub(super) const fn forget_counter(&mut self) {
         self.counter = None;
     }
@@ -69,7 +69,7 @@ impl PesAssembler {
         self.open = true;
     }
 
-    /// What has come so far goes on in the next packet, whatever length it said.
+    /// Keeps the buffered data for the next PES packet to continue, ignoring its declared length.
     pub(super) fn set_aside(&mut self) {
         if self.last_at > 0 {
             self.unwrap_last();
@@ -84,7 +84,7 @@ impl PesAssembler {
         }
     }
 
-    /// Throws away what has come; whether there was something.
+    /// Discards the buffered data. Returns whether there was any.
     pub(super) fn abandon(&mut self) -> bool {
         let had = self.open && !self.bytes.is_empty();
         self.open = false;
@@ -92,13 +92,13 @@ impl PesAssembler {
         had
     }
 
-    /// Whether all has come that the packet says it has.
+    /// Whether the packet has reached its declared length.
     pub(super) fn is_complete(&self) -> bool {
         let last = &self.bytes[self.last_at..];
         length(last).is_some_and(|length| last.len() >= length)
     }
 
-    /// What has come, from the first header on; call [`Self::clear`] behind it.
+    /// Parses the buffered data from its first header. Call [`Self::clear`] afterwards.
     pub(super) fn take(&mut self) -> Option<Result<PesPacket<'_>, InvalidPes>> {
         if !self.open || self.bytes.is_empty() {
             return None;
@@ -115,7 +115,7 @@ impl PesAssembler {
         self.last_at = 0;
     }
 
-    /// Takes the header off a packet that continues the one before it.
+    /// Removes the header of a continuation packet.
     fn unwrap_last(&mut self) {
         let last = &self.bytes[self.last_at..];
         let head = match parse(last) {
@@ -126,20 +126,20 @@ impl PesAssembler {
     }
 }
 
-/// Bytes of a packet that says so: pictures may leave it open.
+/// Returns the packet's declared size. Video packets may leave it unspecified.
 fn length(packet: &[u8]) -> Option<usize> {
     let length = u16::from_be_bytes([*packet.get(4)?, *packet.get(5)?]);
     (length > 0).then_some(HEAD + usize::from(length))
 }
 
-/// Whether a PES packet that begins so has no time of its own.
+/// Whether the PES packet that starts with these bytes has no timestamp.
 pub(super) fn continues(start: &[u8]) -> bool {
     start.starts_with(&[0, 0, 1]) && start.get(HEAD + 1).is_some_and(|flags| flags & 0x80 == 0)
 }
 
 fn parse(packet: &[u8]) -> Result<PesPacket<'_>, InvalidPes> {
     let head: &[u8; HEAD + FLAGS] = packet.first_chunk().ok_or(InvalidPes)?;
-    // The optional header begins with two bits that say so; scrambled ones are of no use.
+    // The optional header starts with the marker bits `10`. Scrambled packets are unusable.
     if head[..3] != [0, 0, 1] || head[6] & 0xf0 != 0x80 {
         return Err(InvalidPes);
     }
@@ -161,7 +161,7 @@ fn parse(packet: &[u8]) -> Result<PesPacket<'_>, InvalidPes> {
 
 const TIME: usize = 5;
 
-/// A time: 3, 15 and 15 bits with markers between. These are not looked at: some muxers forget them.
+/// Reads a timestamp: 3, 15 and 15 bits separated by markers. The markers are not checked, as some muxers omit them.
 fn time(field: &[u8]) -> Result<u64, InvalidPes> {
     let field: &[u8; TIME] = field.first_chunk().ok_or(InvalidPes)?;
     let pair = |at: usize| u64::from(u16::from_be_bytes([field[at], field[at + 1]]) >> 1);

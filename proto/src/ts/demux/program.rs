@@ -1,4 +1,4 @@
-//! The program map (section 2.4.4.8), and the streams of the program as they come in.
+//! The program map table (section 2.4.4.8), and the demuxing state of the program's streams.
 
 use bytes::Bytes;
 
@@ -8,7 +8,7 @@ use super::{place, section};
 use crate::limits::TRACKS_MAX;
 use crate::media::Track;
 
-/// The program that is taken apart.
+/// The program being demuxed.
 #[derive(Debug, Default)]
 pub(super) struct Program {
     pub(super) map: Option<Pmt>,
@@ -21,7 +21,7 @@ pub(super) struct Pmt {
     entries: Vec<PmtEntry>,
 }
 
-/// What the map says of a stream.
+/// The PMT entry of one stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PmtEntry {
     pid: u16,
@@ -29,14 +29,14 @@ pub(super) struct PmtEntry {
     descriptors: Vec<u8>,
 }
 
-/// A stream that is taken.
+/// The state of a supported stream.
 #[derive(Debug)]
 pub(super) struct DemuxerStream {
     entry: PmtEntry,
     pub(super) pes: PesAssembler,
     parser: StreamParser,
     index: usize,
-    /// PES packets without a time have come: the end of one is known when the next one begins.
+    /// Whether this stream has sent continuation packets, so that a unit only ends when the next one starts.
     pub(super) joins: bool,
 }
 
@@ -56,12 +56,12 @@ impl Pmt {
         Some(Self { entries })
     }
 
-    /// Whether a stream is still what it was.
+    /// Whether this map still lists the stream unchanged.
     pub(super) fn has(&self, slot: &DemuxerStream) -> bool {
         self.entries.contains(&slot.entry)
     }
 
-    /// The streams that are taken: those of before where they are the same. And the names of those that are not.
+    /// Returns the supported streams, reusing unchanged ones from `before`, and the names of the unsupported ones.
     pub(super) fn slots(&self, mut before: Vec<DemuxerStream>) -> (Vec<DemuxerStream>, Vec<String>) {
         let (mut slots, mut foreign): (Vec<DemuxerStream>, Vec<String>) = (Vec::new(), Vec::new());
         for entry in &self.entries {
@@ -87,7 +87,7 @@ impl Pmt {
 }
 
 impl PmtEntry {
-    /// The descriptors: tag and content (section 2.6).
+    /// Yields the tag and content of each descriptor (section 2.6).
     fn descriptors(&self) -> impl Iterator<Item = (u8, &[u8])> {
         let mut rest = &self.descriptors[..];
         core::iter::from_fn(move || {
@@ -116,8 +116,8 @@ impl DemuxerStream {
         self.entry.pid
     }
 
-    pub(super) const fn is_picture(&self) -> bool {
-        self.parser.is_picture()
+    pub(super) const fn is_video(&self) -> bool {
+        self.parser.is_video()
     }
 
     /// The track, once it is known.
@@ -125,7 +125,7 @@ impl DemuxerStream {
         self.parser.track()
     }
 
-    /// Makes units of an access unit, or of frames; says how many were of no use.
+    /// Converts a PES payload to units. Returns the number of units dropped.
     pub(super) fn take(
         &mut self,
         body: &Bytes,
@@ -135,7 +135,7 @@ impl DemuxerStream {
         self.parser.take(place(self.index), body, times, out)
     }
 
-    /// Something of the stream is missing: throws away what it belonged to. Whether there was something.
+    /// Discards partial data after packet loss. Returns whether there was any.
     pub(super) fn lose(&mut self) -> bool {
         self.parser.lose();
         self.pes.abandon()

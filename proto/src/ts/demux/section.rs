@@ -1,22 +1,22 @@
-//! Sections: tables in one packet or several (section 2.4.4), checked.
+//! Reassembles and verifies table sections, which may span several packets (section 2.4.4).
 
 use super::header::TsHeader;
 use crate::ts::tables::crc32;
 
-/// Bytes of a section of the tables of a program, its head included (sections 2.4.4.4 and 2.4.4.9).
+/// The maximum size of a PAT or PMT section, including its header (sections 2.4.4.4 and 2.4.4.9).
 const SECTION_BYTES_MAX: usize = 3 + 1021;
 
-/// Puts the sections of one packet identifier together.
+/// Reassembles the sections of one PID.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SectionAssembler {
     pending: Vec<u8>,
-    /// A section has begun, so that bytes mean something.
+    /// Whether a section has started. Otherwise incoming bytes are ignored.
     open: bool,
     counter: Option<u8>,
 }
 
 impl SectionAssembler {
-    /// Takes a packet; whole sections whose checksum is right go to `found`.
+    /// Processes a packet, and passes each complete section with a valid CRC to `found`.
     pub(super) fn packet(&mut self, header: &TsHeader, payload: &[u8], mut found: impl FnMut(&[u8])) {
         let expected = self.counter.map(|counter| (counter + 1) & 0xf);
         if self.counter == Some(header.counter) && !header.starts && !header.discontinuity {
@@ -38,7 +38,7 @@ impl SectionAssembler {
         self.append(next, &mut found);
     }
 
-    /// The next packet's counter need not follow.
+    /// Accepts any continuity counter on the next packet.
     pub(super) const fn forget_counter(&mut self) {
         self.counter = None;
     }
@@ -69,8 +69,7 @@ impl SectionAssembler {
     }
 }
 
-/// What stands between the head of a section of this table and its checksum. Those that are not in force yet are passed
-/// over.
+/// Returns the bytes between a section's header and CRC, if it belongs to `table` and is currently applicable.
 pub(super) fn body(section: &[u8], table: u8) -> Option<&[u8]> {
     const HEAD: usize = 8;
     const CHECKSUM: usize = 4;
@@ -79,7 +78,7 @@ pub(super) fn body(section: &[u8], table: u8) -> Option<&[u8]> {
     (section[0] == table && section[1] & 0x80 != 0 && is_in_force).then_some(body)
 }
 
-/// The program association (section 2.4.4.3): where the map of the first program is.
+/// The program association table (section 2.4.4.3), reduced to the PMT PID of the first program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Pat {
     pub(super) map_pid: u16,
@@ -91,7 +90,7 @@ impl Pat {
     pub(super) fn parse(section: &[u8]) -> Option<Self> {
         let body = body(section, 0)?;
         let (programs, _) = body.as_chunks::<4>();
-        // Program 0 is the network's information.
+        // Program 0 refers to the network information table.
         let program = programs.iter().find(|program| program[..2] != [0, 0])?;
         Some(Self { map_pid: u16::from_be_bytes([program[2] & 0x1f, program[3]]) })
     }

@@ -1,10 +1,10 @@
-//! Bytes to packets: where they begin, and how they are found again.
+//! Finds packet boundaries in a byte stream, and resynchronises after errors.
 
 use crate::ts::PACKET_BYTES;
 
 const SYNC: u8 = 0x47;
 
-/// Finds packets of 188 bytes. Where none begins it looks for one that another one follows.
+/// Splits bytes into 188-byte packets. After losing sync, it looks for two sync bytes one packet apart.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Synchronizer {
     rest: Vec<u8>,
@@ -20,7 +20,7 @@ impl Synchronizer {
         self.rest.extend_from_slice(bytes);
     }
 
-    /// The next packet. `last`: nothing follows, so that one at the end needs no other one behind it.
+    /// Returns the next packet. `last` marks the end of input, so that the final packet needs no following sync byte.
     pub(super) fn next(&mut self, last: bool) -> Option<[u8; PACKET_BYTES]> {
         loop {
             let rest = &self.rest[self.at..];
@@ -44,7 +44,7 @@ impl Synchronizer {
                     self.skip(1);
                     continue;
                 }
-                // This one is whole, but who knows where the next one begins.
+                // This packet is complete, but the next boundary is unknown.
                 Some(_) => self.locked = false,
                 None if !self.locked && !last => return None,
                 _ => {}

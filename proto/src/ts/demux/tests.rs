@@ -7,8 +7,7 @@ use crate::media::{AacConfig, Codec, H264Config, Kind, OpusConfig, Payload, Trac
 use crate::time::ClockRate;
 use crate::ts::TsMuxer;
 
-/// A stream as an encoder wrote it, and its packets as ffprobe lists them: stream, presentation time, decoding time, bytes,
-/// flags.
+/// Loads an encoder's output and ffprobe's list of its packets: stream, PTS, DTS, size and flags.
 macro_rules! golden {
     ($name:literal) => {
         (
@@ -33,26 +32,26 @@ fn labels(demuxer: &TsDemuxer) -> Vec<&'static str> {
     demuxer.tracks().map(|track| track.map_or("?", |track| track.codec.label())).collect()
 }
 
-/// Times of access units of a track in ticks of 90 kHz, with whether decoding can start.
+/// Returns the PTS and DTS in 90 kHz ticks, and the random access flag, of each access unit in a track.
 fn times(demuxer: &TsDemuxer, found: &[DemuxedUnit], track: u8) -> Vec<(i64, i64, bool)> {
     let rate = demuxer.tracks().nth(track.into()).flatten().expect("a known track").clock_rate;
     let is_opaque = |codec: &Codec| matches!(codec, Codec::Opaque(_));
     let opaque = demuxer.tracks().nth(track.into()).flatten().is_some_and(|track| is_opaque(&track.codec));
     let units = found.iter().map(|found| &found.taken.unit).filter(|unit| unit.track == TrackId(track));
     let whole = units.filter(|unit| !opaque || unit.marker);
-    let ninety = |ticks| rate.convert(ticks, ClockRate::VIDEO);
-    whole.map(|unit| (ninety(unit.pts), ninety(unit.dts), unit.random_access)).collect()
+    let to_90khz = |ticks| rate.convert(ticks, ClockRate::VIDEO);
+    whole.map(|unit| (to_90khz(unit.pts), to_90khz(unit.dts), unit.random_access)).collect()
 }
 
-/// What ffprobe says of it.
+/// Returns the same values from ffprobe's list.
 fn expected(listed: &str, track: u8) -> Vec<(i64, i64, bool)> {
     let fields = listed.lines().map(|line| line.split(',').collect::<Vec<_>>());
     let own = fields.filter(|fields| fields[0] == track.to_string());
     own.map(|fields| (fields[1].parse().unwrap(), fields[2].parse().unwrap(), fields[4].starts_with('K'))).collect()
 }
 
-/// `within`: how many ticks sound may be moved to where its samples say.
-fn holds((bytes, listed): (&[u8], &str), names: &[&str], within: i64) {
+/// Compares the demuxer's output with ffprobe's. Sample-accurate audio timestamps may differ by `within` ticks.
+fn assert_matches_ffprobe((bytes, listed): (&[u8], &str), names: &[&str], within: i64) {
     for portion in [1, 100, 188, 1316, 65_536] {
         let (mut demuxer, found) = demux(bytes, portion);
         assert_eq!(labels(&demuxer), names);
@@ -71,21 +70,21 @@ fn holds((bytes, listed): (&[u8], &str), names: &[&str], within: i64) {
 }
 
 #[test]
-fn streams_of_encoders_are_taken_apart() {
-    holds(golden!("ffmpeg5_h264_aac"), &["H264", "MPEG-4 Audio"], 1);
-    holds(golden!("ffmpeg9_hevc_opus"), &["H265", "Opus"], 1);
-    holds(golden!("ffmpeg5_mpeg2_mp2"), &["MPEG-1/2 Video", "MPEG-1/2 Audio"], 1);
-    holds(golden!("ffmpeg5_mpeg4_ac3"), &["MPEG-4 Video", "AC3"], 1);
-    holds(golden!("ffmpeg5_latm"), &["MPEG-4 Audio"], 1);
-    holds(golden!("ffmpeg5_mp3"), &["MPEG-1/2 Audio"], 1);
-    // Its times come out of a file that rounds to milliseconds, and its first frame comes before the tables.
+fn demuxed_streams_match_ffprobe() {
+    assert_matches_ffprobe(golden!("ffmpeg5_h264_aac"), &["H264", "MPEG-4 Audio"], 1);
+    assert_matches_ffprobe(golden!("ffmpeg9_hevc_opus"), &["H265", "Opus"], 1);
+    assert_matches_ffprobe(golden!("ffmpeg5_mpeg2_mp2"), &["MPEG-1/2 Video", "MPEG-1/2 Audio"], 1);
+    assert_matches_ffprobe(golden!("ffmpeg5_mpeg4_ac3"), &["MPEG-4 Video", "AC3"], 1);
+    assert_matches_ffprobe(golden!("ffmpeg5_latm"), &["MPEG-4 Audio"], 1);
+    assert_matches_ffprobe(golden!("ffmpeg5_mp3"), &["MPEG-1/2 Audio"], 1);
+    // Its source file has millisecond timestamps, and its first frame precedes the tables.
     let (bytes, listed) = golden!("gstreamer_h264_aac");
     let (_, listed) = listed.split_once('\n').unwrap();
-    holds((bytes, listed), &["H264", "MPEG-4 Audio"], 100);
+    assert_matches_ffprobe((bytes, listed), &["H264", "MPEG-4 Audio"], 100);
 }
 
 #[test]
-fn opaque_pictures_are_put_together_again() {
+fn opaque_video_can_be_reassembled() {
     let (bytes, listed) = golden!("ffmpeg5_mpeg2_mp2");
     let (demuxer, found) = demux(bytes, 1000);
     let track = demuxer.tracks().next().flatten().unwrap();
@@ -104,16 +103,16 @@ fn video() -> Track {
     Track { codec: Codec::H264(config), clock_rate: ClockRate::VIDEO }
 }
 
-fn sound(codec: Codec) -> Track {
+fn audio_track(codec: Codec) -> Track {
     Track { codec, clock_rate: ClockRate::new(48_000).unwrap() }
 }
 
 fn aac() -> Track {
     let asc = aac::build_asc(2, 48_000, 2).unwrap();
-    sound(Codec::Aac(AacConfig { asc, sample_rate: 48_000, channels: 2 }))
+    audio_track(Codec::Aac(AacConfig { asc, sample_rate: 48_000, channels: 2 }))
 }
 
-/// A picture with its parameter sets, or a frame of sound.
+/// Builds a video frame with its parameter sets, or an audio frame.
 fn unit(track: u8, at: i64, bytes: Vec<u8>) -> Unit {
     let random_access = track == 1 || at == 0;
     let mut frames = Vec::new();
@@ -149,14 +148,14 @@ fn written(tracks: &Tracks, units: &[Unit]) -> Vec<u8> {
     out
 }
 
-fn pictures(count: i64) -> Vec<Unit> {
+fn video_frames(count: i64) -> Vec<Unit> {
     (0..count).map(|n| unit(0, n * 3_600, nal(n == 0, 700))).collect()
 }
 
 #[test]
-fn garbage_before_between_and_behind_packets_is_passed_over() {
+fn garbage_around_packets_is_skipped() {
     let tracks = Tracks::new(vec![video()]).unwrap();
-    let clean = written(&tracks, &pictures(6));
+    let clean = written(&tracks, &video_frames(6));
     let mut stream = vec![0x47; 100];
     stream.extend_from_slice(&clean[..188 * 7]);
     stream.extend_from_slice(&[8, 1, 0x47, 3, 0x47, 0, 0]);
@@ -169,28 +168,28 @@ fn garbage_before_between_and_behind_packets_is_passed_over() {
 }
 
 #[test]
-fn a_lost_packet_costs_its_unit() {
+fn lost_packet_drops_only_its_unit() {
     let tracks = Tracks::new(vec![video()]).unwrap();
-    let clean = written(&tracks, &pictures(6));
+    let clean = written(&tracks, &video_frames(6));
     let starts: Vec<usize> = (0..clean.len()).step_by(188).filter(|at| clean[at + 1] & 0x41 == 0x41).collect();
     let lost = starts[2] + 188;
     let stream = [&clean[..lost], &clean[lost + 188..]].concat();
     let (mut demuxer, found) = demux(&stream, 188);
     assert_eq!((found.len(), demuxer.take_dropped()), (5, 1));
-    assert!(found.iter().all(|found| found.taken.unit.payload.len() >= 702), "nothing is in pieces");
-    // A packet that came twice costs nothing.
+    assert!(found.iter().all(|found| found.taken.unit.payload.len() >= 702), "no unit is truncated");
+    // A duplicate packet causes no loss.
     let twice = [&clean[..lost + 188], &clean[lost..]].concat();
     let (mut demuxer, found) = demux(&twice, 188);
     assert_eq!((found.len(), demuxer.take_dropped()), (6, 0));
 }
 
 #[test]
-fn times_go_on_behind_their_end() {
+fn timestamps_unwrap_at_33_bits() {
     let mut clock = PtsUnwrapper::default();
     let end = 1i64 << 33;
     assert_eq!(clock.unwrap(end as u64 - 3_600, Some(end as u64 - 7_200)), (end - 3_600, Some(end - 7_200)));
     assert_eq!(clock.unwrap(3_600, Some(0)), (end + 3_600, Some(end)));
-    assert_eq!(clock.unwrap(end as u64 - 1, None), (end - 1, None), "sound a little before");
+    assert_eq!(clock.unwrap(end as u64 - 1, None), (end - 1, None), "audio from just before the wrap");
     assert_eq!(clock.unwrap(7_200, Some(3_600)), (end + 7_200, Some(end + 3_600)));
     let mut other = TsDemuxer::new();
     other.follow(end + 90);
@@ -198,8 +197,8 @@ fn times_go_on_behind_their_end() {
 }
 
 #[test]
-fn another_program_map_begins_other_tracks() {
-    let first = written(&Tracks::new(vec![video()]).unwrap(), &pictures(3));
+fn changed_pmt_starts_new_generation() {
+    let first = written(&Tracks::new(vec![video()]).unwrap(), &video_frames(3));
     let both = Tracks::new(vec![video(), aac()]).unwrap();
     let second = written(&both, &[unit(0, 0, nal(true, 9)), unit(1, 0, vec![7; 20])]);
     let (mut demuxer, mut found) = demux(&first, 188);
@@ -213,29 +212,29 @@ fn another_program_map_begins_other_tracks() {
 }
 
 #[test]
-fn sound_that_becomes_other_sound_is_another_track() {
+fn sample_rate_change_starts_new_track() {
     let frame = |rate: u32| {
         let header = aac::Adts::build(2, rate, 2, 5).unwrap();
         [&header[..], &[1, 2, 3, 4, 5]].concat()
     };
-    let mut sound = audio::AudioParser::new(audio::AudioFraming::Adts);
-    let mut heard = Vec::new();
+    let mut parser = audio::AudioParser::new(audio::AudioFraming::Adts);
+    let mut events = Vec::new();
     let mut take = |bytes: Vec<u8>, pts| {
-        sound.take(TrackId(0), &bytes.into(), Some(pts), &mut |output| {
-            heard.push(matches!(output, ParserOutput::Renewed));
+        parser.take(TrackId(0), &bytes.into(), Some(pts), &mut |output| {
+            events.push(matches!(output, ParserOutput::Renewed));
         })
     };
     assert_eq!(take(frame(48_000), 0), 0);
-    // Cut inside a header and inside a frame.
+    // Split inside a header and inside a frame.
     let two = [frame(48_000), frame(44_100)].concat();
     assert_eq!(take(two[..3].to_vec(), 1_920) + take(two[3..15].to_vec(), 3_840) + take(two[15..].to_vec(), 5_000), 0);
-    assert_eq!(heard, [false, false, true, false]);
+    assert_eq!(events, [false, false, true, false]);
 }
 
 #[test]
-fn pictures_in_several_pes_packets_are_one_unit() {
+fn continued_pes_packets_form_one_unit() {
     let tracks = Tracks::new(vec![video()]).unwrap();
-    let mut stream = written(&tracks, &pictures(1));
+    let mut stream = written(&tracks, &video_frames(1));
     let pid = 0x100;
     let mut counter = (stream.chunks(188).filter(|packet| packet[1] & 0x1f == 1 && packet[2] == 0).count() & 0xf) as u8;
     let mut more = |time: Option<u8>, byte: u8| {
@@ -261,10 +260,10 @@ fn pictures_in_several_pes_packets_are_one_unit() {
 }
 
 #[test]
-fn what_is_not_taken_is_named_once() {
+fn unsupported_stream_is_reported_once() {
     let tracks = Tracks::new(vec![video()]).unwrap();
     let mut stream = written(&tracks, &[]);
-    // The only stream of the map becomes E-AC-3.
+    // Change the type of the PMT's only stream to E-AC-3.
     let map = 188 + 4 + stream[188 + 4] as usize + 1;
     let at = (map..376).find(|at| stream[*at] == 0x1b).unwrap();
     stream[at] = 0x87;
@@ -279,20 +278,20 @@ fn what_is_not_taken_is_named_once() {
 }
 
 proptest! {
-    /// Whatever is written comes back, wherever it is cut.
+    /// Muxed units are demuxed unchanged, however the bytes are chunked.
     #[test]
-    fn what_is_written_is_read(
+    fn muxed_units_round_trip(
         sizes in prop::collection::vec((0usize..3_000, 1usize..900), 1..12),
         portions in prop::collection::vec(1usize..700, 1..20),
         opus: bool,
     ) {
-        let second = if opus { sound(Codec::Opus(OpusConfig { channels: 2 })) } else { aac() };
+        let second = if opus { audio_track(Codec::Opus(OpusConfig { channels: 2 })) } else { aac() };
         let tracks = Tracks::new(vec![video(), second]).unwrap();
         let mut units = Vec::new();
-        for (n, (picture, heard)) in (0..).zip(&sizes) {
-            units.push(unit(0, n * 3_600, nal(n == 0, *picture)));
-            // One frame of 20 ms in Opus.
-            units.push(unit(1, n * 1_920, [&[0x78][..], &vec![0x55; *heard]].concat()));
+        for (n, (video_size, audio_size)) in (0..).zip(&sizes) {
+            units.push(unit(0, n * 3_600, nal(n == 0, *video_size)));
+            // In Opus, this TOC byte means one 20 ms frame.
+            units.push(unit(1, n * 1_920, [&[0x78][..], &vec![0x55; *audio_size]].concat()));
         }
         let stream = written(&tracks, &units);
         let (mut demuxer, mut found) = (TsDemuxer::new(), Vec::new());
@@ -314,7 +313,7 @@ proptest! {
         for track in 0..2 {
             let read = found.iter().map(|found| found.taken.unit.clone()).filter(|unit| unit.track == TrackId(track));
             let rate = if track == 0 { 90_000 } else { 48_000 };
-            // The writer begins ten seconds in.
+            // The muxer offsets timestamps by ten seconds.
             let read: Vec<Unit> =
                 read.map(|unit| Unit { pts: unit.pts - 10 * rate, dts: unit.dts - 10 * rate, ..unit }).collect();
             let sent: Vec<Unit> = units.iter().filter(|unit| unit.track == TrackId(track)).cloned().collect();
@@ -334,15 +333,15 @@ proptest! {
 }
 
 #[test]
-fn metadata_comes_in_pieces() {
+fn klv_is_split_into_payloads() {
     let klv = Bytes::from(vec![9; 3_000]);
     let mut pieces = opaque::OpaquePacketizer::klv(false);
-    let mut heard = Vec::new();
+    let mut events = Vec::new();
     pieces.take(TrackId(2), &klv, (5, 5), &mut |output| {
         if let ParserOutput::Unit(taken) = output {
-            heard.push((taken.unit.payload.len(), taken.unit.marker));
+            events.push((taken.unit.payload.len(), taken.unit.marker));
         }
     });
-    assert_eq!(heard, [(1_400, false), (1_400, false), (200, true)]);
+    assert_eq!(events, [(1_400, false), (1_400, false), (200, true)]);
     assert_eq!(pieces.track().unwrap().kind(), Kind::Data);
 }
