@@ -1,4 +1,4 @@
-//! What goes over the control connection of two nodes: requests with their answers, and signals, which may be lost.
+//! Messages on the control connection between two nodes: requests, responses and unreliable signals.
 
 use bincode::{Decode, Encode};
 
@@ -10,65 +10,65 @@ use super::relay::PathProgress;
 use crate::id::PathName;
 
 messages! {
-    /// Something that one node asks of another.
+    /// A request from one node to another.
     ControlRequest {
         /// Raft's AppendEntries.
         1 => Append(AppendRequest),
         /// Raft's RequestVote.
         2 => Vote(VoteRequest),
-        /// Would you vote so?
+        /// Raft's pre-vote: asks whether the receiver would grant this vote.
         3 => PreVote(VoteRequest),
-        /// A part of a snapshot; the next one is sent when this one is answered.
+        /// One chunk of a snapshot. The next is sent after this one is acknowledged.
         4 => Snapshot(SnapshotPart),
-        /// Take over as leader.
+        /// Asks the receiver to take over as leader.
         5 => Transfer(TransferRequest),
-        /// Put this into the log.
+        /// Asks the leader to append an entry to the log.
         16 => Propose(Entry),
-        /// Up to which entry must I have read to know all that is agreed now?
+        /// Asks the leader for the index that must be applied before a linearizable read.
         17 => ReadIndex(()),
-        /// I vote: give me the authority's key, so that I can let others in.
+        /// A voter's request for the authority's private key, which it needs to admit new nodes.
         18 => AuthorityKey(()),
-        /// My certificate runs out: sign this request for another one (PKCS #10, DER).
+        /// Renews the sender's expiring certificate with this signing request (PKCS #10, DER).
         19 => Certificate(Vec<u8>),
-        /// The cluster gets other keys.
+        /// One step of a key rotation.
         20 => Rekey(Rekey),
-        /// This node sends me Raft requests and is not in my log: is it a member in yours? Older releases say `Unsupported`.
+        /// Asks whether an unknown Raft peer is a member in the receiver's log. Older releases reply `Unsupported`.
         21 => IsMember(NodeId),
-        /// I have become the owner of this path: how far has it come where you are?
+        /// A new owner's request for the receiver's progress on this path.
         24 => Reached(PathName),
-        /// What do you have? Asked by those above, in words that only they know.
+        /// A query from a higher layer, which the cluster does not interpret.
         25 => Query(Vec<u8>),
     }
 }
 
 messages! {
-    /// The answer to a [`ControlRequest`].
+    /// The response to a [`ControlRequest`].
     ControlResponse {
-        /// To `Append`.
+        /// Response to `Append`.
         1 => Appended(AppendResponse),
-        /// To `Vote` and `PreVote`.
+        /// Response to `Vote` and `PreVote`.
         2 => Voted(VoteResponse),
-        /// To `Snapshot`: the follower's vote, when the part was taken.
+        /// Response to `Snapshot`: the follower's vote when it accepted the chunk.
         4 => SnapshotTaken(Vote),
-        /// To `Transfer`.
+        /// Response to `Transfer`.
         5 => Transferred(bool),
-        /// To `Propose`.
+        /// Response to `Propose`.
         16 => Proposed(ProposeResponse),
-        /// To `ReadIndex`.
+        /// Response to `ReadIndex`.
         17 => ReadIndex(ReadIndex),
-        /// To `AuthorityKey`, as PEM.
+        /// Response to `AuthorityKey`: the key as PEM.
         18 => AuthorityKey(String),
-        /// To `Certificate`, as DER.
+        /// Response to `Certificate`: the new certificate as DER.
         19 => Certificate(Vec<u8>),
-        /// To `Rekey`: for the first step a request for a certificate (PKCS #10, DER), else nothing.
+        /// Response to `Rekey`: a certificate signing request (PKCS #10, DER) for the first step, otherwise empty.
         20 => Rekeyed(Vec<u8>),
-        /// To `IsMember`.
+        /// Response to `IsMember`.
         21 => IsMember(bool),
-        /// To `Reached`; nothing where the path is not known.
+        /// Response to `Reached`; `None` if the path is unknown.
         24 => Reached(Option<PathProgress>),
-        /// To `Query`, in words of those above.
+        /// Response to `Query`, which the cluster does not interpret.
         25 => QueryResult(Vec<u8>),
-        /// The node cannot answer: it is shutting down, or has lost its disk.
+        /// The node cannot respond, because it is shutting down or its disk has failed.
         32 => Unable(()),
         /// The node does not know this kind of request.
         33 => Unsupported(()),
@@ -78,81 +78,81 @@ messages! {
 }
 
 messages! {
-    /// Something that one node tells another, in a datagram.
+    /// A one-way message, sent as a datagram.
     Signal {
-        /// I live.
+        /// The sender is alive.
         1 => Heartbeat(Heartbeat),
-        /// I leave in an orderly way.
+        /// The sender is shutting down gracefully.
         2 => Goodbye(Goodbye),
     }
 }
 
-/// What came of a proposal.
+/// The outcome of a proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ProposeResponse {
-    /// It is in the log at this index, and this came of it.
+    /// The entry was committed and applied.
     Done {
-        /// Its place.
+        /// The entry's log index.
         index: u64,
-        /// What came of it.
+        /// The result of applying the entry.
         answer: EntryResponse,
     },
-    /// Another node leads, or nobody.
+    /// The receiver is not the leader. Holds the current leader, if known.
     NotLeader(Option<NodeId>),
 }
 
-/// The answer to a question for the read index.
+/// The response to a read index request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ReadIndex {
-    /// All that was agreed before the question is at or below this.
+    /// Every entry committed before the request is at or below this index.
     At(Option<u64>),
-    /// Another node leads, or nobody.
+    /// The receiver is not the leader. Holds the current leader, if known.
     NotLeader(Option<NodeId>),
-    /// The leader could not make sure that it still leads.
+    /// The leader could not confirm its leadership.
     Unsure,
 }
 
-/// A sign of life.
+/// A periodic liveness signal.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Heartbeat {
-    /// Of which process of the sender.
+    /// The sender's incarnation.
     pub incarnation: u64,
-    /// Counts the sender's heartbeats.
+    /// The heartbeat's sequence number.
     pub number: u64,
-    /// When it was sent, by the sender's wall clock, microseconds since 1970.
+    /// The send time on the sender's wall clock, in microseconds since 1970.
     pub wall_micros: i64,
-    /// The number of the receiver's last heartbeat that the sender has seen, when that was sent by the receiver's clock, and
-    /// how long ago it came, in microseconds: so the receiver learns round trip and clock offset.
+    /// The last heartbeat that the sender got from the receiver, from which the receiver derives round-trip time and
+    /// clock offset.
     pub echo: Option<Echo>,
-    /// What the sender thinks of others that are not well. Whom it does not name it sees alive.
+    /// The nodes that the sender considers suspect or down. It considers all others alive.
     pub reports: Vec<HealthReport>,
 }
 
-/// A heartbeat of the receiver that the sender has seen.
+/// A heartbeat echoed back to the node that sent it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Echo {
-    /// Its number.
+    /// The original sequence number.
     pub number: u64,
-    /// When it was sent, by the receiver's wall clock.
+    /// The original send time, on that node's wall clock.
     pub wall_micros: i64,
-    /// How long the sender has had it.
+    /// The time between receiving the heartbeat and echoing it.
     pub held_micros: u64,
 }
 
-/// What an observer thinks of a node.
+/// One observer's assessment of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct HealthReport {
-    /// About whom.
+    /// The node being reported.
     pub node: NodeId,
-    /// About which of its processes.
+    /// The incarnation being reported.
     pub incarnation: u64,
-    /// It is down, not only suspect.
+    /// Whether the node is down, as opposed to suspect.
     pub down: bool,
 }
 
-/// An orderly end.
+/// Announces a graceful shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Goodbye {
-    /// Of which process.
+    /// The incarnation that is shutting down.
     pub incarnation: u64,
 }

@@ -1,7 +1,7 @@
-//! The entries of the log, and what comes of them.
+//! Raft log entries and their results.
 //!
-//! A variant that has been released is never edited: what must change is a new variant at the end, proposed only when
-//! every member knows it ([`Entry::RaiseLevel`]). What an entry does is decided where the state is kept.
+//! A released variant is never changed. Changes need a new variant at the end, which is only proposed once every member
+//! supports it ([`Entry::RaiseLevel`]). The cluster's state machine defines what each entry does.
 
 use core::fmt;
 
@@ -9,7 +9,7 @@ use bincode::{Decode, Encode};
 
 use crate::id::{Epoch, PathName};
 
-/// Names a node for ever: drawn when it joins, never used again.
+/// A node's permanent ID, chosen at random when it joins and never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct NodeId(pub u64);
 
@@ -25,45 +25,45 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// Names one request of one process to own a path.
+/// Identifies one incarnation's request to own a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct ClaimId {
-    /// Whose.
+    /// The claiming node.
     pub node: NodeId,
-    /// Of which of its processes.
+    /// The claiming node's incarnation.
     pub incarnation: u64,
-    /// Counts the claims of the process. Claims made for it by a planner count from [`ClaimId::PLANNED`].
+    /// The claim's sequence number. Claims that a planner makes for the node start at [`ClaimId::PLANNED`].
     pub number: u64,
 }
 
 impl ClaimId {
-    /// The first number of claims that somebody else makes for a node: they never meet the node's own.
+    /// The first number for claims made on a node's behalf, so that they never collide with its own.
     pub const PLANNED: u64 = 1 << 63;
 }
 
-/// What a node says of itself.
+/// The information that a node advertises about itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct MemberInfo {
-    /// A label for people; need not be unique.
+    /// A human-readable name, which need not be unique.
     pub name: String,
-    /// What other nodes dial.
+    /// The address that other nodes connect to.
     pub address: String,
-    /// What clients are told.
+    /// The host name advertised to clients.
     pub public_host: String,
     /// Rack, site or region.
     pub zone: String,
-    /// Of its program, for people.
+    /// The software version, for display.
     pub version: String,
-    /// The highest level that it knows.
+    /// The highest protocol level that the node supports.
     pub level: u32,
-    /// Votes and carries no media.
+    /// Whether the node only votes and carries no media.
     pub witness: bool,
 }
 
-/// What feeds a path.
+/// The kind of publisher that feeds a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum PublisherKind {
-    /// A client that publishes: only it can come back.
+    /// A client that pushes media. Only the client can restore the stream, by reconnecting.
     Pushed,
     /// A source that any node can pull.
     Pulled,
@@ -73,150 +73,150 @@ pub enum PublisherKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct TokenHash(pub [u8; 32]);
 
-/// A token that is shown, by whom and when.
+/// A join token as presented in one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PresentedToken {
-    /// Of the token.
+    /// The token's hash.
     pub hash: TokenHash,
-    /// The SHA-256 of the request for a certificate that came with it: whoever has lost the answer asks again with the same,
-    /// and is not taken for somebody else with the same token.
+    /// The SHA-256 of the accompanying certificate request. It distinguishes a retry after a lost response from another
+    /// node that reuses the token.
     pub request: [u8; 32],
-    /// By the proposer's clock, microseconds since 1970.
+    /// The proposer's wall clock, in microseconds since 1970.
     pub now_micros: i64,
 }
 
-/// Something that is agreed on.
+/// A command in the Raft log.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Entry {
-    /// Epochs are above this from now on. Proposed at formation, restore and forced recovery with at least the present in
-    /// microseconds since 1970, so that no epoch is ever given twice although the log begins anew.
+    /// Raises the lower bound for epochs. Proposed at formation, restore and forced recovery with at least the current
+    /// time in microseconds since 1970, so that no epoch is reused even though the log restarts.
     RaiseBase {
-        /// The least that an epoch may be.
+        /// The new lower bound.
         base: u64,
     },
-    /// The cluster speaks this level from now on.
+    /// Activates a protocol level.
     RaiseLevel {
-        /// One that every member knows.
+        /// The new level, which every member must support.
         level: u32,
     },
-    /// A node belongs to the cluster.
+    /// Adds a node to the cluster.
     Join {
-        /// Drawn by the node, never used before.
+        /// The node's self-chosen ID, which must be unused.
         node: NodeId,
-        /// What it says of itself.
+        /// The information that the node advertises.
         facts: MemberInfo,
-        /// What lets it in; none for the nodes of a formation.
+        /// The join token; `None` for founding members.
         token: Option<PresentedToken>,
     },
-    /// A node does not belong to the cluster any more.
+    /// Removes a node from the cluster.
     Remove {
-        /// Which.
+        /// The node to remove.
         node: NodeId,
     },
-    /// A process of a member has started: all that its earlier ones owned is released.
+    /// Records that a member has started, and releases the paths of its earlier incarnations.
     NodeUp {
-        /// Which.
+        /// The member that started.
         node: NodeId,
-        /// Counts its starts.
+        /// Its new incarnation.
         incarnation: u64,
-        /// What it says of itself now.
+        /// The information that it now advertises.
         facts: MemberInfo,
     },
-    /// A majority has seen nothing of a member for too long. Void if it has started again meanwhile.
+    /// Declares a member down after a majority has lost contact with it. Has no effect if it has since restarted.
     NodeDown {
-        /// Which.
+        /// The unreachable member.
         node: NodeId,
-        /// The process that was not seen.
+        /// The unreachable incarnation.
         incarnation: u64,
-        /// Where its paths go. Part of the entry, so that it holds even when the proposer dies with it.
+        /// The new owners of its paths. Part of the entry, so that the plan survives if the proposer also fails.
         plan: Vec<PathMove>,
     },
-    /// A member takes no new publishers, or does again.
+    /// Stops or resumes accepting new publishers on a member.
     Drain {
-        /// Which.
+        /// The member to drain or resume.
         node: NodeId,
-        /// In which incarnation.
+        /// Its current incarnation.
         incarnation: u64,
         /// Whether it is drained from now on.
         drained: bool,
     },
-    /// A node wants to own a path, for a publisher that it has.
+    /// Requests ownership of a path for a local publisher.
     Claim {
-        /// The same however often it is proposed.
+        /// Stays the same across retries.
         id: ClaimId,
-        /// Which path.
+        /// The path to claim.
         path: PathName,
-        /// What feeds it.
+        /// The kind of publisher.
         kind: PublisherKind,
-        /// By the claimant's clock, microseconds since 1970: the path's birth, if it is new.
+        /// The claimant's wall clock in microseconds since 1970. Becomes the creation time of a new path.
         now_micros: i64,
-        /// Take it from another owner, if it has one.
+        /// Whether to take the path from its current owner, if any.
         take_over: bool,
     },
-    /// An owner lets a path go.
+    /// Gives up ownership of a path.
     Release {
-        /// Which path.
+        /// The path to release.
         path: PathName,
-        /// Under which epoch it was owned.
+        /// The epoch being released.
         epoch: Epoch,
     },
-    /// Nobody publishes or reads the path any more: its birth may be forgotten.
+    /// Removes a path without publishers or readers, including its creation time.
     Forget {
-        /// Which path.
+        /// The path to remove.
         path: PathName,
-        /// The last epoch under which it was owned.
+        /// The path's last epoch.
         epoch: Epoch,
     },
-    /// A node has a publisher that waits for its turn.
+    /// Registers a standby publisher.
     AddStandby {
-        /// The standby's own claim: it is this one that is granted when its turn comes.
+        /// The claim that is granted when the standby takes over.
         id: ClaimId,
-        /// For which path.
+        /// The standby's path.
         path: PathName,
-        /// The lower the sooner.
+        /// The takeover order; lower ranks go first.
         rank: u8,
     },
-    /// A standby has left.
+    /// Unregisters a standby that has disconnected.
     RemoveStandby {
-        /// Its claim.
+        /// The standby's claim.
         id: ClaimId,
-        /// Of which path.
+        /// The standby's path.
         path: PathName,
     },
-    /// A standby takes over from an owner that is suspected to be gone. Changes nothing when the owner has changed.
+    /// Hands a path from a suspect owner to a standby. Has no effect if the owner has changed.
     Promote {
-        /// Which path.
+        /// The path to hand over.
         path: PathName,
-        /// The epoch that is taken over.
+        /// The epoch being replaced.
         epoch: Epoch,
         /// The standby's claim.
         id: ClaimId,
     },
-    /// A token lets one node in.
+    /// Adds a single-use join token.
     AddToken {
-        /// Of the token, which nobody keeps.
+        /// The token's hash. The token itself is not stored.
         hash: TokenHash,
-        /// Until when, microseconds since 1970.
+        /// The expiry time in microseconds since 1970.
         expires_micros: i64,
     },
-    /// The configuration that all share.
+    /// Replaces the shared configuration.
     Configure {
         /// The revision that the author saw; 0 for the first.
         expected: u64,
-        /// The whole of it. What it says is nothing to the cluster.
+        /// The complete configuration, which the cluster does not interpret.
         document: String,
     },
-    /// A key for what any node signs for clients and any other has to check. The first one stays.
+    /// Sets the key with which all nodes sign and verify client tokens. Only the first such entry takes effect.
     Seal {
-        /// Random.
+        /// A random key.
         key: TokenSigningKey,
     },
-    /// Changes nothing. Stands for what the next release will bring, in tests of rolling upgrades.
+    /// A no-op that stands in for a future release's entry in rolling upgrade tests.
     #[cfg(debug_assertions)]
     NextLevel(super::next_level::NextLevelEntry),
 }
 
-/// A secret that all nodes share. It signs; it does not let anybody into the cluster.
+/// A shared secret for signing client tokens. It does not grant access to the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct TokenSigningKey(pub [u8; 32]);
 
@@ -226,33 +226,33 @@ impl fmt::Debug for TokenSigningKey {
     }
 }
 
-/// A path of a dead node and the node that goes on with it.
+/// The reassignment of a failed node's path to a new owner.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PathMove {
-    /// Which path.
+    /// The path to move.
     pub path: PathName,
-    /// The epoch that the planner saw. Another one: the path stays without owner.
+    /// The epoch that the planner saw. If it has changed, the path is left without an owner.
     pub epoch: Epoch,
-    /// Who takes it.
+    /// The new owner.
     pub to: NodeId,
-    /// The claim under which it does: a standby's, or one that the planner made for a source that is to be pulled.
+    /// The new owner's claim: a standby's, or one that the planner created for a pulled source.
     pub claim: ClaimId,
 }
 
-/// What came of an entry.
+/// The result of applying an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum EntryResponse {
-    /// It was done.
+    /// The entry was applied.
     Done,
-    /// The path is owned under this epoch.
+    /// The claim was granted with this epoch.
     Owned(Epoch),
     /// The configuration has this revision.
     Revision(u64),
-    /// It changed nothing.
+    /// The entry was rejected and changed nothing.
     Refused(EntryRefusal),
 }
 
-/// Why an entry changed nothing.
+/// The reason an entry was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error, Encode, Decode)]
 #[non_exhaustive]
 pub enum EntryRefusal {
@@ -262,42 +262,42 @@ pub enum EntryRefusal {
     /// The id has been used.
     #[error("the node's id has been used before")]
     IdUsed,
-    /// The member has started again since, or its process is not the one that is meant.
+    /// The member has restarted, or the entry refers to another incarnation.
     #[error("the node's incarnation has changed")]
     OtherIncarnation,
     /// The member is down or drained.
     #[error("the node does not accept publishers")]
     NotServing,
-    /// Somebody else owns the path.
+    /// Another node owns the path.
     #[error("another node owns the path")]
     Owned(NodeId),
-    /// The path's ownership has moved on, or there is none.
+    /// The path has a different epoch, or no owner.
     #[error("the path's epoch has changed")]
     OtherEpoch,
-    /// The claim is so old that nobody knows what became of it.
+    /// The claim is too old for its outcome to be remembered.
     #[error("the claim has expired")]
     Expired,
-    /// As many as there may be are there.
+    /// A cluster-wide limit has been reached.
     #[error("a limit of the cluster has been reached")]
     TooMany,
-    /// No such token, or it has been used, or its time is over.
+    /// The token is unknown, already used or expired.
     #[error("the token is not valid")]
     BadToken,
-    /// A member does not know that level, or it is not above the present one.
+    /// A member does not support the level, or it is not higher than the current one.
     #[error("the cluster cannot be raised to that protocol level")]
     BadLevel,
-    /// Somebody has changed the configuration meanwhile: it has this revision.
+    /// The configuration was changed concurrently, and is now at this revision.
     #[error("the configuration has changed: it is now at revision {0}")]
     OtherRevision(u64),
-    /// An older process of the node is still heard: the newer one is a second one, or has started just now.
+    /// An older incarnation is still alive: the newer process is a duplicate, or has only just started.
     #[error("an older process of the node is still running")]
     OlderLives,
-    /// The node's program does not know the level that the cluster speaks.
+    /// The node's version does not support the cluster's protocol level.
     #[error("the node does not support the cluster's protocol level: upgrade it to a newer version of Weft")]
     TooOld,
 }
 
-/// For log lines: what it is and what it is about.
+/// Formats a short description for logs.
 impl fmt::Display for Entry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -308,16 +308,16 @@ impl fmt::Display for Entry {
             Self::NodeUp { node, incarnation, .. } => write!(f, "{node}.{incarnation} is up"),
             Self::NodeDown { node, incarnation, .. } => write!(f, "{node}.{incarnation} is down"),
             Self::Drain { node, drained: true, .. } => write!(f, "{node} is drained"),
-            Self::Drain { node, drained: false, .. } => write!(f, "{node} serves again"),
+            Self::Drain { node, drained: false, .. } => write!(f, "{node} is no longer drained"),
             Self::Claim { id, path, .. } => write!(f, "{id} claims {path}"),
             Self::Release { path, epoch: Epoch(epoch) } => write!(f, "{path} is released under {epoch}"),
             Self::Forget { path, .. } => write!(f, "{path} is forgotten"),
-            Self::AddStandby { id, path, .. } => write!(f, "{id} waits for {path}"),
-            Self::RemoveStandby { id, path } => write!(f, "{id} does not wait for {path}"),
-            Self::Promote { path, id, .. } => write!(f, "{id} takes {path} over"),
-            Self::AddToken { .. } => f.write_str("a token"),
-            Self::Configure { expected, .. } => write!(f, "a configuration after {expected}"),
-            Self::Seal { .. } => f.write_str("a key for what clients show"),
+            Self::AddStandby { id, path, .. } => write!(f, "{id} is a standby for {path}"),
+            Self::RemoveStandby { id, path } => write!(f, "{id} is no longer a standby for {path}"),
+            Self::Promote { path, id, .. } => write!(f, "{id} takes over {path}"),
+            Self::AddToken { .. } => f.write_str("join token"),
+            Self::Configure { expected, .. } => write!(f, "configuration based on revision {expected}"),
+            Self::Seal { .. } => f.write_str("token signing key"),
             #[cfg(debug_assertions)]
             Self::NextLevel(entry) => write!(f, "an entry of the next level in term {}", entry.term),
         }
@@ -330,7 +330,7 @@ impl fmt::Display for ClaimId {
     }
 }
 
-/// For log lines.
+/// Formats a short description for logs.
 impl fmt::Display for EntryResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -1,50 +1,50 @@
-//! Frames: how a message is told from the next one, and a known one from an unknown.
+//! Framing, which delimits messages and identifies their kind.
 
 use bytes::Bytes;
 
 use super::to_bytes;
 
-/// The version of the framing itself. Another one is another language: the connection is closed.
+/// The version of the frame format. Any other version closes the connection.
 pub const VERSION: u8 = 1;
 
-/// Bytes before the body: version, kind, length, in network order.
+/// Size of the frame header: version, kind and length, in network byte order.
 pub const FRAME_HEAD_BYTES: usize = 7;
 
-/// What stands before a body.
+/// A frame header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WireFrameHead {
     /// The kind of message.
     pub kind: u16,
-    /// Bytes of the body.
+    /// The body length in bytes.
     pub length: usize,
 }
 
-/// A message that has arrived, not yet looked into.
+/// A received message whose body has not been decoded yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WireFrame {
     /// The kind of message.
     pub kind: u16,
-    /// The body.
+    /// The encoded body.
     pub body: Bytes,
 }
 
-/// Why bytes are no frame.
+/// An error while parsing a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum WireFrameError {
-    /// Another framing.
+    /// The frame version is unsupported.
     #[error("unsupported frame version {0}")]
     Version(u8),
     /// Longer than the reader allows.
     #[error("a frame of {0} bytes exceeds the size limit")]
     TooLong(usize),
-    /// Shorter than it says, or with something behind it.
+    /// The frame is shorter or longer than its declared length.
     #[error("the frame is truncated or has trailing bytes")]
     Length,
 }
 
 impl WireFrameHead {
-    /// Reads a head, and refuses bodies longer than `longest`.
+    /// Parses a header, and rejects bodies longer than `longest`.
     pub fn read(bytes: [u8; FRAME_HEAD_BYTES], longest: usize) -> Result<Self, WireFrameError> {
         let [version, kind_high, kind_low, length @ ..] = bytes;
         if version != VERSION {
@@ -59,7 +59,7 @@ impl WireFrameHead {
 }
 
 impl WireFrame {
-    /// A whole frame with this body.
+    /// Encodes a complete frame with this body.
     pub fn write(kind: u16, body: &impl bincode::Encode) -> Vec<u8> {
         let body = to_bytes(body);
         let length = u32::try_from(body.len()).unwrap_or(u32::MAX);
@@ -71,7 +71,7 @@ impl WireFrame {
         frame
     }
 
-    /// Reads exactly one frame, as a datagram or a whole stream holds it.
+    /// Parses a datagram or a complete stream that holds exactly one frame.
     pub fn read(mut bytes: Bytes, longest: usize) -> Result<Self, WireFrameError> {
         let head = bytes.first_chunk::<FRAME_HEAD_BYTES>().ok_or(WireFrameError::Length)?;
         let WireFrameHead { kind, length } = WireFrameHead::read(*head, longest)?;

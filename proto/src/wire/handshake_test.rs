@@ -1,12 +1,12 @@
-//! Hellos and join requests, as this release writes them: what a node says before the other's level is known.
+//! Golden tests for hellos and join requests, which are sent before the peer's protocol level is known.
 
 use super::entry::{MemberInfo, NodeId};
 use super::hello::{ClusterId, ConnectionPurpose, Hello, HelloMessage};
 use super::join::{JoinAccepted, JoinMessage, JoinRefusal, JoinRequest, JoinResponse, RenewalRequest};
-use super::tests::{frame, is_as_kept};
+use super::tests::{assert_golden, frame};
 
 #[test]
-fn handshakes_are_written_as_they_were_released_and_read_again() {
+fn handshakes_match_golden_bytes() {
     let hello = |purpose| Hello {
         purpose,
         cluster: ClusterId([3; 16]),
@@ -23,17 +23,17 @@ fn handshakes_are_written_as_they_were_released_and_read_again() {
     {
         let greeting = HelloMessage::Hello(hello(purpose));
         let bytes = greeting.encode();
-        is_as_kept(&format!("greeting-1-{n}.bin"), &bytes);
+        assert_golden(&format!("greeting-1-{n}.bin"), &bytes);
         assert_eq!(HelloMessage::decode(&frame(&bytes)), Ok(Some(greeting)));
     }
     let facts = MemberInfo { name: "c".into(), address: "c.example:8700".into(), level: 1, ..MemberInfo::default() };
     let ask = JoinMessage::Join(JoinRequest { secret: [5; 32], node: NodeId(9), csr: vec![0x30, 0x82], facts });
     let bytes = ask.encode();
-    is_as_kept("join-ask-1.bin", &bytes);
+    assert_golden("join-ask-1.bin", &bytes);
     assert_eq!(JoinMessage::decode(&frame(&bytes)), Ok(Some(ask)));
     let ask = JoinMessage::Renew(RenewalRequest { certificate: vec![1, 2], csr: vec![0x30, 0x82] });
     let bytes = ask.encode();
-    is_as_kept("join-ask-2.bin", &bytes);
+    assert_golden("join-ask-2.bin", &bytes);
     assert_eq!(JoinMessage::decode(&frame(&bytes)), Ok(Some(ask)));
     let joined = JoinAccepted {
         cluster: ClusterId([3; 16]),
@@ -52,17 +52,17 @@ fn handshakes_are_written_as_they_were_released_and_read_again() {
     let answers = refusals.map(JoinResponse::Refused).into_iter().chain([JoinResponse::Joined(joined)]);
     for (n, answer) in answers.enumerate() {
         let bytes = answer.encode();
-        is_as_kept(&format!("join-answer-{}-{n}.bin", answer.kind()), &bytes);
+        assert_golden(&format!("join-answer-{}-{n}.bin", answer.kind()), &bytes);
         assert_eq!(JoinResponse::decode(&frame(&bytes)), Ok(Some(answer)));
     }
     let answer = JoinResponse::Refused(JoinRefusal::NoMember);
     let bytes = answer.encode();
-    is_as_kept("join-answer-2-7.bin", &bytes);
+    assert_golden("join-answer-2-7.bin", &bytes);
     assert_eq!(JoinResponse::decode(&frame(&bytes)), Ok(Some(answer)));
 }
 
 #[test]
-fn the_secret_of_a_join_request_is_not_shown() {
+fn join_request_debug_hides_secret() {
     let ask = JoinRequest { secret: [77; 32], node: NodeId(9), csr: vec![], facts: MemberInfo::default() };
     assert!(!format!("{ask:?}").contains("77"));
 }

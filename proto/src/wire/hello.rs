@@ -1,4 +1,4 @@
-//! The first messages on a connection of two nodes, after TLS has told each who the other is.
+//! The first messages on a connection between nodes, sent after mutual TLS authentication.
 
 use bincode::{Decode, Encode};
 
@@ -6,56 +6,56 @@ use super::entry::NodeId;
 use super::messages;
 
 messages! {
-    /// What is said before anything else, both ways.
+    /// The first message in each direction.
     HelloMessage {
-        /// Who I am, and what I want of you.
+        /// Identifies the sender and the connection's purpose.
         1 => Hello(Hello),
     }
 }
 
-/// Names a cluster for ever: drawn at its formation.
+/// A cluster's permanent ID, chosen at random when it is formed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct ClusterId(pub [u8; 16]);
 
 impl ClusterId {
-    /// Of a node that is in no cluster yet.
+    /// The ID used by a node that has not joined a cluster yet.
     pub const NONE: Self = Self([0; 16]);
 }
 
-/// Who somebody is.
+/// A node's identity and supported protocol levels.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Hello {
-    /// What the connection is for.
+    /// The connection's purpose.
     pub purpose: ConnectionPurpose,
-    /// Of which cluster the sender is.
+    /// The sender's cluster.
     pub cluster: ClusterId,
-    /// Who sends it. Must be what its certificate says.
+    /// The sender's ID, which must match its certificate.
     pub node: NodeId,
-    /// Counts the sender's starts.
+    /// The sender's incarnation.
     pub incarnation: u64,
-    /// Drawn at each start: tells two processes apart that count alike, as copies of a machine do.
+    /// A random value per start. Distinguishes processes with the same incarnation, such as on cloned machines.
     pub process: u64,
-    /// The lowest level that the sender still speaks.
+    /// The lowest protocol level that the sender supports.
     pub level_min: u32,
-    /// The highest level that the sender knows.
+    /// The highest protocol level that the sender supports.
     pub level_max: u32,
-    /// Of its program, for people.
+    /// The sender's software version, for display.
     pub version: String,
 }
 
-/// What a connection is for.
+/// The purpose of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ConnectionPurpose {
-    /// Requests and signals: the one connection of the pair.
+    /// Carries requests and signals. Each pair of nodes has one.
     Control,
-    /// Nothing is ever sent: its end is the message.
+    /// Carries no data. It exists so that the peer notices when it closes.
     Lifeline,
-    /// To learn who is there; closed after the answer.
+    /// Only identifies the peer, and is closed after its reply.
     Acquaintance,
 }
 
 impl Hello {
-    /// The level that two nodes speak with each other, if there is one.
+    /// Returns the highest protocol level that both nodes support, if any.
     pub fn common_level(&self, other: &Self) -> Option<u32> {
         let level = self.level_max.min(other.level_max);
         (level >= self.level_min.max(other.level_min)).then_some(level)
@@ -80,14 +80,14 @@ mod tests {
     }
 
     #[test]
-    fn two_nodes_speak_the_highest_level_that_both_know() {
+    fn negotiates_highest_common_level() {
         assert_eq!(hello(1, 3).common_level(&hello(2, 5)), Some(3));
         assert_eq!(hello(2, 5).common_level(&hello(1, 3)), Some(3));
         assert_eq!(hello(1, 1).common_level(&hello(2, 3)), None);
     }
 
     #[test]
-    fn a_hello_is_short() {
+    fn hello_is_under_100_bytes() {
         let hello = HelloMessage::Hello(Hello { incarnation: u64::MAX, process: u64::MAX, ..hello(1, u32::MAX) });
         assert!(hello.encode().len() < 100);
     }

@@ -1,4 +1,4 @@
-//! What a node says that wants to join, before it has a certificate, and what it is told.
+//! The join protocol, used by a node that has no valid certificate.
 
 use bincode::{Decode, Encode};
 
@@ -7,21 +7,21 @@ use super::hello::ClusterId;
 use super::messages;
 
 messages! {
-    /// From the node that wants to join, or to come back: one message, and no other.
+    /// The only message that a joining or returning node sends.
     JoinMessage {
-        /// Let me in.
+        /// Requests membership with a join token.
         1 => Join(JoinRequest),
-        /// I am a member whose certificate has run out.
+        /// Requests a new certificate for a member whose certificate has expired.
         2 => Renew(RenewalRequest),
     }
 }
 
 messages! {
-    /// To it.
+    /// The response to a [`JoinMessage`].
     JoinResponse {
-        /// You are in.
+        /// The request was accepted.
         1 => Joined(JoinAccepted),
-        /// You are not.
+        /// The request was rejected.
         2 => Refused(JoinRefusal),
     }
 }
@@ -29,13 +29,13 @@ messages! {
 /// A join request.
 #[derive(Clone, PartialEq, Eq, Encode, Decode)]
 pub struct JoinRequest {
-    /// The secret of its token.
+    /// The join token's secret.
     pub secret: [u8; 32],
-    /// The id that it has drawn for itself.
+    /// The ID that the node chose for itself.
     pub node: NodeId,
-    /// A request for a certificate (PKCS #10, DER).
+    /// A certificate signing request (PKCS #10, DER).
     pub csr: Vec<u8>,
-    /// What it says of itself.
+    /// The information that the node advertises.
     pub facts: MemberInfo,
 }
 
@@ -45,51 +45,51 @@ impl core::fmt::Debug for JoinRequest {
     }
 }
 
-/// A request for another certificate.
+/// A request to renew an expired certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RenewalRequest {
-    /// The one that has run out, DER.
+    /// The expired certificate, DER.
     pub certificate: Vec<u8>,
-    /// A request for the next one (PKCS #10, DER), signed with the key of the old one.
+    /// A certificate signing request (PKCS #10, DER), signed with the expired certificate's key.
     pub csr: Vec<u8>,
 }
 
-/// All that a new member needs.
+/// The credentials and member list for a new member.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct JoinAccepted {
-    /// Which cluster it is in.
+    /// The cluster's ID.
     pub cluster: ClusterId,
-    /// Its certificate, DER.
+    /// The new member's certificate, DER.
     pub certificate: Vec<u8>,
-    /// The authority's certificate, DER: the one that its token pins.
+    /// The authority's certificate, DER, which the join token pins.
     pub authority: Vec<u8>,
-    /// The members and where they are.
+    /// The members and their addresses.
     pub members: Vec<(NodeId, String)>,
 }
 
-/// Why a node is not let in.
+/// The reason a join request was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error, Encode, Decode)]
 #[non_exhaustive]
 pub enum JoinRefusal {
-    /// No such token, or it has been used, or its time is over.
+    /// The token is unknown, already used or expired.
     #[error("the token is not valid: it was already used, has expired or belongs to another cluster")]
     BadToken,
-    /// The request for a certificate is none.
+    /// The certificate signing request is invalid.
     #[error("invalid certificate request")]
     BadRequest,
     /// The id has been used.
     #[error("the node's id has been used before")]
     IdUsed,
-    /// As many members as there may be are there.
+    /// The cluster has reached its member limit.
     #[error("the cluster has reached its maximum number of members")]
     TooMany,
-    /// The cluster speaks a level that the node does not know.
+    /// The node does not support the cluster's protocol level.
     #[error("this node does not support the cluster's protocol level: upgrade it to a newer version of Weft")]
     Level,
-    /// The cluster cannot decide now: it has no leader, or too much to do. Worth another try.
+    /// The cluster has no leader or is overloaded. The node should retry.
     #[error("the cluster cannot process join requests right now")]
     NotNow,
-    /// What was shown is no certificate of a member. Said only to those who show one.
+    /// The presented certificate does not belong to a member. Only sent in response to a renewal.
     #[error("the cluster does not know this node: it was removed, or belongs to another cluster")]
     NoMember,
 }

@@ -1,16 +1,16 @@
-//! What nodes say to each other, and what they agree on: the messages, their frames, their versions.
+//! The wire format between nodes: messages, Raft log entries, framing and versioning.
 //!
-//! A frame is a version byte, a kind, a length and a body in bincode's standard encoding (`bincode` 2, whose format is
-//! written down: integers of variable length, little endian; an enum's variant as an integer). Whoever reads skips kinds
-//! that it does not know, so that a newer node may say more. What must hold for that:
+//! A frame is a version byte, a kind, a length and a body in bincode's standard encoding. `bincode` 2 specifies that
+//! format: variable-length little-endian integers, and an enum's variant as an integer. Receivers skip unknown kinds,
+//! so newer nodes can add messages. Compatibility depends on these rules:
 //!
-//! - A kind's number is never used again for anything else, and a body that has been released is never edited: what must
-//!   change is a new kind with a new number, said only to nodes whose hello allows it.
-//! - Entries of the log ([`entry::Entry`]) cannot be skipped, for all nodes must make the same of them. A new variant goes
-//!   to the end, and is proposed only when every member knows it.
-//! - Bytes of each release are kept in `golden/` and must be read by the next one, and be written the same.
+//! - A kind's number is never reused, and a released body is never changed. A change needs a new kind with a new
+//!   number, sent only to nodes whose hello shows that they support it.
+//! - Log entries ([`entry::Entry`]) cannot be skipped, because all nodes must apply them identically. A new variant
+//!   goes at the end, and is only proposed once every member supports it.
+//! - `golden/` holds each release's encodings. The next release must decode them and encode the same bytes.
 //!
-//! Nothing here trusts a length: a body is bounded by its frame, and what is in it by the body.
+//! Declared lengths are never trusted: a body is bounded by its frame, and its fields by the body.
 
 pub mod control;
 pub mod entry;
@@ -34,39 +34,39 @@ pub use frame::{FRAME_HEAD_BYTES, VERSION, WireFrame, WireFrameError, WireFrameH
 
 use bincode::config::{Configuration, Limit, LittleEndian, Varint};
 
-/// Bytes that a decoder may ask for in all, whatever lengths the input claims.
+/// The maximum total allocation per decode in bytes, regardless of the lengths that the input declares.
 const BODY_MEMORY_MAX: usize = 64 << 20;
 
 const ENCODING: Configuration<LittleEndian, Varint, Limit<BODY_MEMORY_MAX>> =
     bincode::config::standard().with_limit::<BODY_MEMORY_MAX>();
 
-/// Bytes that are not what they should be.
+/// A message body that cannot be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("malformed message of kind {kind}")]
 pub struct BadBody {
-    /// Which kind.
+    /// The kind of the malformed message.
     pub kind: u16,
 }
 
-/// Writes a value as it stands in bodies and in the log.
+/// Encodes a value for a message body or the log.
 pub fn to_bytes(value: &impl bincode::Encode) -> Vec<u8> {
-    // Encoding into memory fails only for types that refuse it (a poisoned lock, a time before 1970): there are none here.
+    // Encoding to memory only fails for values such as a poisoned lock or a time before 1970, and none are used here.
     bincode::encode_to_vec(value, ENCODING).unwrap_or_default()
 }
 
-/// Reads a value as it stands in bodies and in the log. What follows it is a newer program's and is left alone.
+/// Decodes a value from a message body or the log. Ignores trailing bytes, which newer releases may add.
 pub fn from_bytes<T: bincode::Decode<()>>(bytes: &[u8]) -> Option<T> {
     from_bytes_with_rest(bytes).map(|(value, _)| value)
 }
 
-/// The same, with what follows it: what this release says there, nodes of the first one pass over.
+/// Like [`from_bytes`], but also returns the trailing bytes. They hold extensions that the first release ignores.
 fn from_bytes_with_rest<T: bincode::Decode<()>>(bytes: &[u8]) -> Option<(T, &[u8])> {
     bincode::decode_from_slice(bytes, ENCODING).ok().map(|(value, read)| (value, &bytes[read..]))
 }
 
-/// The lowest and the highest level that this program speaks.
+/// Returns the lowest and highest protocol levels that this build supports.
 ///
-/// Level 2: tokens of HLS viewers are good for every address.
+/// Level 2: HLS viewer tokens are valid from any address.
 pub fn levels() -> (u32, u32) {
     let (lowest, highest) = (1, 2);
     #[cfg(debug_assertions)]
@@ -74,10 +74,10 @@ pub fn levels() -> (u32, u32) {
     (lowest, highest)
 }
 
-/// From this level on, all nodes know HLS tokens that are good for every address.
+/// The first level at which all nodes accept HLS tokens that are not bound to an address.
 pub const ROAMING_LEVEL: u32 = 2;
 
-/// Makes an enum whose variants are messages with numbers that stay.
+/// Defines an enum of messages with stable kind numbers.
 macro_rules! messages {
     ($(#[$doc:meta])* $name:ident { $($(#[$variant_doc:meta])* $number:literal => $variant:ident($body:ty),)* }) => {
         $(#[$doc])*
@@ -85,17 +85,17 @@ macro_rules! messages {
         pub enum $name { $($(#[$variant_doc])* $variant($body),)* }
 
         impl $name {
-            /// Its number on the wire.
+            /// Returns the message's kind number on the wire.
             pub const fn kind(&self) -> u16 {
                 match self { $(Self::$variant(_) => $number,)* }
             }
 
-            /// As a whole frame.
+            /// Encodes the message as a complete frame.
             pub fn encode(&self) -> Vec<u8> {
                 match self { $(Self::$variant(body) => $crate::wire::WireFrame::write($number, body),)* }
             }
 
-            /// From a frame; `None` when the kind is not known.
+            /// Decodes a frame. Returns `None` if its kind is unknown.
             pub fn decode(frame: &$crate::wire::WireFrame) -> Result<Option<Self>, $crate::wire::BadBody> {
                 match frame.kind {
                     $($number => {

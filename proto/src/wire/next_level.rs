@@ -1,7 +1,7 @@
 //! Lets a debug build act as the next release, for tests of rolling upgrades. Release builds do not have this module.
 //!
-//! Once enabled, the process knows one level more, reads a log entry that this release cannot read, and sends messages that this
-//! release must skip. The program's `main` enables it; the cluster asks.
+//! Once enabled, the process supports one more protocol level, decodes a log entry that this release cannot, and sends
+//! messages that this release must skip. The program's `main` enables it, and the cluster checks the flag.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -23,7 +23,7 @@ pub fn is_enabled() -> bool {
     ENABLED.load(Ordering::Relaxed)
 }
 
-/// If enabled, a frame of a kind that no release knows. It is sent wherever a newer node may say more.
+/// If enabled, returns a frame of a kind that no release knows. It is sent wherever newer nodes may add messages.
 pub fn unknown_message() -> Option<Vec<u8>> {
     is_enabled().then(|| WireFrame::write(0x7fff, &"said by the next release".to_owned()))
 }
@@ -31,7 +31,7 @@ pub fn unknown_message() -> Option<Vec<u8>> {
 /// The body of a log entry that only the next release can decode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode)]
 pub struct NextLevelEntry {
-    /// Of the leader that proposed it.
+    /// The term of the leader that proposed the entry.
     pub term: u64,
 }
 
@@ -53,7 +53,7 @@ mod tests {
     use crate::wire::{from_bytes, to_bytes};
 
     #[test]
-    fn this_release_neither_reads_nor_sends_anything_of_the_next() {
+    fn next_level_is_disabled_by_default() {
         assert_eq!(from_bytes::<Entry>(&to_bytes(&Entry::NextLevel(NextLevelEntry { term: 1 }))), None);
         assert_eq!(unknown_message(), None);
     }

@@ -1,133 +1,133 @@
-//! The messages of Raft, in terms of its paper (Ongaro, "Consensus: Bridging Theory and Practice", 2014). The library that
-//! runs it has types of its own, which may change with its version; these do not.
+//! Raft messages, in the terms of Ongaro's "Consensus: Bridging Theory and Practice" (2014). The Raft library's own
+//! types may change between versions; these stay stable.
 
 use bincode::{Decode, Encode};
 
 use super::entry::{Entry, NodeId};
 
-/// The name of an entry in the log.
+/// Identifies a log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct LogId {
     /// The term of the leader that wrote it.
     pub term: u64,
-    /// That leader.
+    /// The leader that wrote the entry.
     pub leader: NodeId,
-    /// Its place.
+    /// The entry's index in the log.
     pub index: u64,
 }
 
-/// Whom a node follows.
+/// A node's vote for a leader or candidate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Vote {
-    /// Of which term.
+    /// The term of the vote.
     pub term: u64,
-    /// For whom.
+    /// The node voted for.
     pub node: NodeId,
-    /// It has been elected.
+    /// Whether that node has been elected.
     pub committed: bool,
 }
 
-/// Who votes, and who only listens.
+/// The cluster's voters and learners.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Membership {
-    /// The sets of voters: one, or two while it changes from the first to the second.
+    /// The voter sets: one, or the old and the new one during joint consensus.
     pub voters: Vec<Vec<NodeId>>,
     /// All members, voters included.
     pub members: Vec<NodeId>,
 }
 
-/// What stands at a place of the log.
+/// The content of a log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum LogPayload {
     /// A new leader's first entry.
     Blank,
-    /// Something that is agreed on.
+    /// A command for the state machine.
     Entry(Entry),
-    /// Who votes from here on.
+    /// A membership change.
     Membership(Membership),
 }
 
-/// A place of the log.
+/// An entry in the Raft log.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct LogEntry {
-    /// Its name.
+    /// The entry's ID.
     pub id: LogId,
-    /// What stands there.
+    /// The entry's content.
     pub payload: LogPayload,
 }
 
-/// AppendEntries: the leader's log goes on so. Without entries it is a heartbeat.
+/// Raft's AppendEntries request. Without entries it is a heartbeat.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct AppendRequest {
-    /// The leader's.
+    /// The leader's vote.
     pub vote: Vote,
-    /// The entry before the first of these.
+    /// The entry that precedes `entries`.
     pub previous: Option<LogId>,
-    /// The entries.
+    /// The entries to append.
     pub entries: Vec<LogEntry>,
-    /// What is committed, so far as the leader knows.
+    /// The last entry that the leader knows to be committed.
     pub committed: Option<LogId>,
 }
 
-/// The follower's answer to [`AppendRequest`].
+/// The follower's response to an [`AppendRequest`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum AppendResponse {
-    /// All of it is durable.
+    /// All entries are durable.
     All,
-    /// It is durable up to here.
+    /// The entries up to this one are durable.
     Upto(Option<LogId>),
-    /// The entry before the first is not in the follower's log.
+    /// The follower's log does not contain the previous entry.
     Conflict,
-    /// The follower follows somebody else.
+    /// The follower has seen a higher vote.
     HigherVote(Vote),
 }
 
-/// RequestVote, and the question before it whether one would be granted.
+/// Raft's RequestVote request, also used for pre-votes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct VoteRequest {
-    /// The vote that is asked for.
+    /// The requested vote.
     pub vote: Vote,
-    /// The end of the candidate's log.
+    /// The candidate's last log entry.
     pub last: Option<LogId>,
-    /// The present leader asked the candidate to take over: its lease does not stand against this vote.
+    /// Whether the current leader asked the candidate to take over, so that its lease does not block this vote.
     pub leadership_transfer: bool,
 }
 
-/// The voter's answer.
+/// The response to a [`VoteRequest`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct VoteResponse {
     /// The voter's own vote.
     pub vote: Vote,
-    /// Whether it was given.
+    /// Whether the vote was granted.
     pub granted: bool,
-    /// The end of the voter's log.
+    /// The voter's last log entry.
     pub last: Option<LogId>,
 }
 
-/// A part of a snapshot.
+/// One chunk of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SnapshotPart {
-    /// The leader's.
+    /// The leader's vote.
     pub vote: Vote,
-    /// The last entry that is in it.
+    /// The last entry that the snapshot includes.
     pub last: Option<LogId>,
-    /// Who votes at that entry, and which entry said so.
+    /// The entry that set the snapshot's membership, and that membership.
     pub membership: (Option<LogId>, Membership),
-    /// Where the part belongs.
+    /// The chunk's byte offset in the snapshot.
     pub offset: u64,
     /// The snapshot's length.
     pub total: u64,
-    /// The part's bytes.
+    /// The chunk's data.
     pub bytes: Vec<u8>,
 }
 
-/// The leader asks a follower to take over.
+/// The leader's request that a follower take over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct TransferRequest {
     /// The leader's vote.
     pub from: Vote,
-    /// Who is to lead.
+    /// The intended new leader.
     pub to: NodeId,
-    /// What its log must hold.
+    /// The entry that the new leader's log must contain.
     pub last: Option<LogId>,
 }

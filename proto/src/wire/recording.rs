@@ -1,7 +1,7 @@
-//! What nodes ask each other about the recordings on their disks.
+//! Requests between nodes about the recordings on their disks.
 //!
-//! It goes over relay connections, as the questions of [`super::window`] do, so the kinds of the two must differ. Times are
-//! microseconds since 1970.
+//! They share relay connections with the requests of [`super::window`], so the two must use different kind numbers.
+//! Times are in microseconds since 1970.
 
 use std::ops::Range;
 
@@ -12,46 +12,46 @@ use crate::id::PathName;
 use crate::recording::SegmentSummary;
 
 messages! {
-    /// What one node asks another.
+    /// A request about the receiver's recordings.
     RecordingRequest {
-        /// Which paths have segments.
+        /// Lists the paths that have segments.
         32 => Paths(()),
-        /// When the segments begin, of the paths from one name up to and including another.
+        /// Lists the segment start times of all paths in an inclusive range of names.
         33 => Starts((PathName, PathName)),
-        /// Delete the segment of a path that begins at this time.
+        /// Deletes the segment of a path that starts at this time.
         34 => Delete((PathName, i64)),
-        /// The segments of a path that may have something of an interval.
+        /// Lists the segments of a path that may overlap an interval.
         35 => Summaries((PathName, Range<i64>)),
-        /// The content of a segment's `moov`.
+        /// Reads the content of a segment's `moov` box.
         36 => Header(SegmentFile),
-        /// Some of its whole fragments, from an offset on; none at its end.
+        /// Lists some complete fragments from this offset on; empty at the end of the file.
         37 => Fragments((SegmentFile, u64)),
-        /// Exactly these bytes of it.
+        /// Reads exactly this byte range of a segment.
         38 => Bytes((SegmentFile, Range<u64>)),
     }
 }
 
 messages! {
-    /// The answer.
+    /// The response to a [`RecordingRequest`].
     RecordingResponse {
-        /// Why there is none.
+        /// The request failed for this reason.
         48 => Failed(String),
-        /// To `Paths`.
+        /// Response to `Paths`.
         49 => Paths(Vec<PathName>),
-        /// To `Starts`.
+        /// Response to `Starts`.
         50 => Starts(Vec<(PathName, Vec<i64>)>),
-        /// To `Delete`: whether there was one.
+        /// Response to `Delete`: whether the segment existed.
         51 => Deleted(bool),
-        /// To `Summaries`.
+        /// Response to `Summaries`.
         52 => Summaries(Vec<SegmentSummary>),
-        /// To `Fragments`.
+        /// Response to `Fragments`.
         53 => Fragments(Vec<StoredFragment>),
-        /// To `Header` and `Bytes`.
+        /// Response to `Header` and `Bytes`.
         54 => Bytes(Vec<u8>),
     }
 }
 
-/// A segment on the node that is asked. That node opens the file only if the path's `recordPath` can have made its name.
+/// A segment file on the receiving node, which only opens it if the name matches the path's `recordPath`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SegmentFile {
     /// The path that was recorded.
@@ -63,23 +63,23 @@ pub struct SegmentFile {
 /// A fragment without its media.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct StoredFragment {
-    /// Where its `moof` begins in the file.
+    /// The file offset of the `moof` box.
     pub offset: u64,
-    /// The content of that box.
+    /// The content of the `moof` box.
     pub moof: Vec<u8>,
-    /// Where the content of its `mdat` is.
+    /// The byte range of the `mdat` box's content.
     pub data: Range<u64>,
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{frame, is_as_kept};
+    use super::super::tests::{assert_golden, frame};
     use super::super::window::HlsRequest;
     use super::*;
     use crate::mp4::SegmentLink;
 
     #[test]
-    fn messages_about_recordings_are_written_as_they_were_released_and_read_again() {
+    fn recording_messages_match_golden_bytes() {
         let path = PathName::new("cam").unwrap();
         let file = SegmentFile { path: path.clone(), name: "r/cam/1.mp4".into() };
         let requests = [
@@ -114,6 +114,6 @@ mod tests {
             assert_eq!(RecordingResponse::decode(&frame(&bytes)), Ok(Some(response)));
             written.extend(bytes);
         }
-        is_as_kept("recordings.bin", &written);
+        assert_golden("recordings.bin", &written);
     }
 }

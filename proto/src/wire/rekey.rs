@@ -1,20 +1,20 @@
-//! How a cluster comes to other keys while it runs: three steps, each of which all members have made before the next begins.
+//! Rotates a running cluster's keys in three steps. All members complete each step before the next one starts.
 
 use bincode::{Decode, Encode};
 
-/// What a member is to do.
+/// One step of a key rotation.
 #[derive(Clone, PartialEq, Eq, Encode, Decode)]
 pub enum Rekey {
-    /// Trust this authority (its certificate, DER) beside your own, and ask it for a certificate.
+    /// Trust this new authority (its certificate, DER) alongside the current one, and request a certificate from it.
     Trust(Vec<u8>),
-    /// It is yours now.
+    /// Switch to the new authority.
     Adopt {
-        /// What it has signed for you, DER.
+        /// The receiver's new certificate, DER.
         certificate: Vec<u8>,
-        /// Its key, as PEM, for who votes.
+        /// The new authority's private key as PEM; only sent to voters.
         key: Option<String>,
     },
-    /// Trust nobody but your own authority.
+    /// Stop trusting the old authority.
     Finish,
 }
 

@@ -1,4 +1,4 @@
-//! What this release writes is kept in `golden/`: the next one must read it, and write it the same.
+//! Golden tests: `golden/` holds this release's encodings, which the next release must decode and reproduce.
 
 use std::path::PathBuf;
 
@@ -184,26 +184,26 @@ fn relay_messages() -> (Vec<ToParent>, Vec<ToChild>) {
 }
 
 #[test]
-fn relay_messages_are_written_as_they_were_released_and_read_again() {
+fn relay_messages_match_golden_bytes() {
     let (to_parent, to_child) = relay_messages();
     for (n, message) in to_parent.into_iter().enumerate() {
         let bytes = message.encode();
-        is_as_kept(&format!("to-parent-{}-{n}.bin", message.kind()), &bytes);
+        assert_golden(&format!("to-parent-{}-{n}.bin", message.kind()), &bytes);
         assert_eq!(ToParent::decode(&frame(&bytes)), Ok(Some(message)));
     }
     for (n, message) in to_child.into_iter().enumerate() {
         let bytes = message.encode();
-        is_as_kept(&format!("to-child-{}-{n}.bin", message.kind()), &bytes);
+        assert_golden(&format!("to-child-{}-{n}.bin", message.kind()), &bytes);
         assert_eq!(ToChild::decode(&frame(&bytes)), Ok(Some(message)));
     }
 }
 
-/// Entries that were added later than those above stand by themselves.
+/// Entries added after the original set have their own golden files.
 #[test]
-fn the_entry_of_a_seal_is_written_as_it_was_released_and_read_again() {
+fn seal_entry_matches_golden_bytes() {
     let entry = Entry::Seal { key: TokenSigningKey([5; 32]) };
     let bytes = to_bytes(&entry);
-    is_as_kept("entry-seal.bin", &bytes);
+    assert_golden("entry-seal.bin", &bytes);
     assert_eq!(from_bytes(&bytes), Some(entry));
 }
 
@@ -222,14 +222,14 @@ fn golden(name: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("src/wire/golden").join(name)
 }
 
-/// Compares with the kept bytes of level 1. `WEFT_WRITE_GOLDEN=1` keeps them, which is right only for what is new.
-pub(super) fn is_as_kept(name: &str, written: &[u8]) {
+/// Compares bytes with a golden file. `WEFT_WRITE_GOLDEN=1` rewrites it, which is only correct for new messages.
+pub(super) fn assert_golden(name: &str, written: &[u8]) {
     let file = golden(name);
     if std::env::var_os("WEFT_WRITE_GOLDEN").is_some() {
         std::fs::write(&file, written).unwrap();
     }
     let kept = std::fs::read(&file).unwrap_or_else(|error| panic!("{}: {error}", file.display()));
-    assert_eq!(kept, written, "{name} is written otherwise than it was released");
+    assert_eq!(kept, written, "{name} differs from the released encoding");
 }
 
 pub(super) fn frame(bytes: &[u8]) -> WireFrame {
@@ -237,26 +237,26 @@ pub(super) fn frame(bytes: &[u8]) -> WireFrame {
 }
 
 #[test]
-fn messages_are_written_as_they_were_released_and_read_again() {
+fn control_messages_match_golden_bytes() {
     for (n, request) in requests().into_iter().enumerate() {
         let bytes = request.encode();
-        is_as_kept(&format!("request-{}-{n}.bin", request.kind()), &bytes);
+        assert_golden(&format!("request-{}-{n}.bin", request.kind()), &bytes);
         assert_eq!(ControlRequest::decode(&frame(&bytes)), Ok(Some(request)));
     }
     for (n, response) in responses().into_iter().enumerate() {
         let bytes = response.encode();
-        is_as_kept(&format!("response-{}-{n}.bin", response.kind()), &bytes);
+        assert_golden(&format!("response-{}-{n}.bin", response.kind()), &bytes);
         assert_eq!(ControlResponse::decode(&frame(&bytes)), Ok(Some(response)));
     }
     for (n, signal) in signals().into_iter().enumerate() {
         let bytes = signal.encode();
-        is_as_kept(&format!("signal-{}-{n}.bin", signal.kind()), &bytes);
+        assert_golden(&format!("signal-{}-{n}.bin", signal.kind()), &bytes);
         assert_eq!(Signal::decode(&frame(&bytes)), Ok(Some(signal)));
     }
 }
 
 #[test]
-fn what_a_newer_node_says_is_skipped() {
+fn unknown_kinds_and_fields_are_skipped() {
     let unknown = WireFrame::write(999, &(1u8, "new".to_owned()));
     assert_eq!(ControlRequest::decode(&frame(&unknown)), Ok(None));
     let mut longer = to_bytes(&Goodbye { incarnation: 4 });
@@ -278,16 +278,16 @@ fn bytes_that_lie_are_refused_and_cost_nothing() {
     more.push(0);
     assert_eq!(WireFrame::read(more.into(), LONGEST), Err(WireFrameError::Length));
     // A vector that claims four billion entries.
-    let lie = WireFrame { kind: 16, body: Bytes::from_static(&[14, 0, 0xfc, 0xff, 0xff, 0xff, 0xff]) };
-    assert!(ControlRequest::decode(&lie).is_err());
+    let oversized = WireFrame { kind: 16, body: Bytes::from_static(&[14, 0, 0xfc, 0xff, 0xff, 0xff, 0xff]) };
+    assert!(ControlRequest::decode(&oversized).is_err());
     let bad_path = Entry::Release { path: PathName::new("a").unwrap(), epoch: Epoch(1) };
     let mut bytes = to_bytes(&bad_path);
     *bytes.iter_mut().find(|byte| **byte == b'a').unwrap() = b'/';
-    assert_eq!(from_bytes::<Entry>(&bytes), None, "a name is checked when it is read");
+    assert_eq!(from_bytes::<Entry>(&bytes), None, "path names are validated when decoded");
 }
 
 #[test]
-fn every_cut_of_a_message_is_refused_or_read_and_never_panics() {
+fn truncated_requests_do_not_panic() {
     for request in requests() {
         let bytes = request.encode();
         let body = &bytes[super::FRAME_HEAD_BYTES..];
@@ -299,14 +299,14 @@ fn every_cut_of_a_message_is_refused_or_read_and_never_panics() {
 }
 
 #[test]
-fn a_traced_subscription_is_an_ordinary_one_to_older_nodes() {
+fn traced_subscribe_is_backward_compatible() {
     let request = Subscribe {
         path: PathName::new("cam").unwrap(),
         from: SubscribeFrom::NewestGroup,
         epoch: Epoch(7),
         hops: vec![NodeId(2)],
     };
-    is_as_kept("subscribe-traced.bin", &request.clone().encode_traced(Some(u64::MAX)));
+    assert_golden("subscribe-traced.bin", &request.clone().encode_traced(Some(u64::MAX)));
     for key in [None, Some(u64::MAX)] {
         let frame = frame(&request.clone().encode_traced(key));
         assert_eq!(ToParent::decode(&frame), Ok(Some(ToParent::Subscribe(request.clone()))));

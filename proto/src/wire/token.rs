@@ -1,5 +1,5 @@
-//! What a join token says: `weft1.` and base64url (RFC 4648 section 5, no padding) of a secret, the SHA-256 of the authority's
-//! certificate, and the addresses of nodes to ask, one a line.
+//! Join tokens: `weft1.` followed by unpadded base64url (RFC 4648 section 5). The encoded data is a secret, the SHA-256
+//! of the authority's certificate, and newline-separated addresses of nodes to contact.
 
 use core::fmt;
 use core::str::FromStr;
@@ -11,12 +11,12 @@ use sha2::{Digest as _, Sha256};
 use super::entry::TokenHash;
 use crate::limits::{TOKEN_ADDRESS_BYTES_MAX, TOKEN_ADDRESSES_MAX};
 
-/// The part of a token that nobody else knows.
+/// The secret part of a join token.
 #[derive(Clone)]
 pub struct TokenSecret(pub [u8; 32]);
 
 impl TokenSecret {
-    /// What the cluster keeps of it.
+    /// Returns the hash that the cluster stores instead of the secret.
     pub fn hash(&self) -> TokenHash {
         TokenHash(Sha256::digest(self.0).into())
     }
@@ -28,18 +28,18 @@ impl fmt::Debug for TokenSecret {
     }
 }
 
-/// Lets one node in.
+/// A join token, which admits one node.
 #[derive(Clone, Debug)]
 pub struct Token {
-    /// Proves that somebody who may has invited the node.
+    /// Proves that an authorised user invited the node.
     pub secret: TokenSecret,
-    /// The SHA-256 of the certificate of the cluster's authority: by this the node knows the cluster.
+    /// The SHA-256 of the authority's certificate, with which the node authenticates the cluster.
     pub authority: [u8; 32],
-    /// `host:port` of nodes that can let it in.
+    /// `host:port` of the nodes that can admit it.
     pub addresses: Vec<String>,
 }
 
-/// Text that is no token.
+/// The text is not a valid join token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("this is not a join token: it must be copied as a whole, from `weft1.` to its end")]
 pub struct BadToken;
@@ -65,7 +65,7 @@ impl FromStr for Token {
     }
 }
 
-/// The text: a secret.
+/// Formats the token, including its secret.
 impl fmt::Display for Token {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let addresses = self.addresses.iter().filter(|address| is_address(address)).take(TOKEN_ADDRESSES_MAX);
@@ -75,7 +75,7 @@ impl fmt::Display for Token {
     }
 }
 
-/// Something that could be `host:port`; whether it is, the resolver finds.
+/// Whether the text looks like `host:port`. Full validation is left to the resolver.
 fn is_address(text: &str) -> bool {
     let is_short = (1..=TOKEN_ADDRESS_BYTES_MAX).contains(&text.len());
     is_short && text.contains(':') && text.bytes().all(|byte| byte.is_ascii_graphic())
@@ -83,7 +83,7 @@ fn is_address(text: &str) -> bool {
 
 const PREFIX: &str = "weft1.";
 
-/// Of the longest token: four characters for three bytes.
+/// The maximum token length. Base64 uses four characters for every three bytes.
 const TEXT_BYTES_MAX: usize = (64 + TOKEN_ADDRESSES_MAX * (TOKEN_ADDRESS_BYTES_MAX + 1)) * 4 / 3 + 4;
 
 #[cfg(test)]
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn text_gives_back_what_was_written() {
+    fn token_round_trips() {
         let text = token().to_string();
         assert!(text.starts_with("weft1.BwcH"), "{text}");
         let read: Token = format!(" {text}\n").parse().unwrap();
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_token_is_refused() {
+    fn malformed_tokens_are_rejected() {
         let text = token().to_string();
         let no_address = Token { addresses: vec![], ..token() }.to_string();
         let many = URL_SAFE_NO_PAD.encode([&[0; 64][..], "a:1\n".repeat(1000).as_bytes()].concat());
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn the_secret_is_not_shown() {
+    fn debug_hides_secret() {
         assert!(!format!("{:?}", token()).contains("7, 7"));
     }
 }

@@ -1,7 +1,7 @@
-//! What nodes ask each other about HLS: the window that another one has of a path, a segment of it, a file.
+//! HLS requests between nodes: for a path's window, one segment or one file.
 //!
-//! It goes as question and answer over relay connections, which know neither. An answer that carries media is a length, a
-//! head of that length, and the bytes that the head names, one behind the other.
+//! Requests and responses travel over relay connections, which do not interpret them. A response with media consists of
+//! a length, a header of that length, and the bodies that the header lists, in order.
 
 use bincode::{Decode, Encode};
 use bytes::{BufMut as _, Bytes, BytesMut};
@@ -16,13 +16,13 @@ use crate::media::{PartMark, SegmentMark, Tracks};
 use crate::time::WallClock;
 
 messages! {
-    /// What one node asks another.
+    /// An HLS request to another node.
     HlsRequest {
-        /// Which complete segments there are, without their bodies.
+        /// Lists the complete segments, without their bodies.
         1 => Window(WindowRequest),
-        /// One segment, whole.
+        /// Fetches one segment with its bodies.
         2 => Segment(SegmentRequest),
-        /// One file's bytes.
+        /// Fetches one file.
         3 => File(FileRequest),
     }
 }
@@ -30,35 +30,35 @@ messages! {
 /// A request for a window.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct WindowRequest {
-    /// Of which path.
+    /// The stream's path.
     pub path: PathName,
-    /// Of which kind of segments: [`variant_number`].
+    /// The segment format; see [`variant_number`].
     pub variant: u8,
-    /// Where nobody has asked for it yet, it shall be begun.
+    /// Whether the receiver should start a muxer if it has none.
     pub begin: bool,
 }
 
 /// A request for a segment.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SegmentRequest {
-    /// Of which path.
+    /// The stream's path.
     pub path: PathName,
-    /// Of which kind.
+    /// The segment format; see [`variant_number`].
     pub variant: u8,
-    /// Its number.
+    /// The segment's number.
     pub number: u64,
 }
 
 /// A request for a file.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct FileRequest {
-    /// Of which path.
+    /// The stream's path.
     pub path: PathName,
-    /// Its name, as playlists write it.
+    /// The file name as it appears in playlists.
     pub name: String,
 }
 
-/// Nodes with other kinds of segments have nothing for each other.
+/// Returns a variant's number on the wire. Nodes with different variants cannot share segments.
 pub const fn variant_number(variant: Variant) -> u8 {
     match variant {
         Variant::Mpegts => 1,
@@ -67,7 +67,7 @@ pub const fn variant_number(variant: Variant) -> u8 {
     }
 }
 
-/// A window, as it is told.
+/// The wire form of a window.
 #[derive(Encode, Decode)]
 struct WireWindow {
     renditions: Vec<String>,
@@ -76,12 +76,12 @@ struct WireWindow {
     heads: WireSegments,
 }
 
-/// Segments, and what several of them share.
+/// Segments, with the data that they share stored once.
 #[derive(Default, Encode, Decode)]
 struct WireSegments {
-    /// Initialisation segments, by their digits.
+    /// Initialisation segments by file ID.
     inits: Vec<(u64, Vec<u8>)>,
-    /// As [`encode_tracks`] writes them.
+    /// Track lists, encoded with [`encode_tracks`].
     tracks: Vec<Vec<u8>>,
     segments: Vec<WireSegment>,
 }
@@ -93,9 +93,9 @@ struct WireSegment {
     mark: SegmentMark,
     start_micros: i64,
     duration_micros: i64,
-    /// Which of the lists of tracks.
+    /// Index into [`WireSegments::tracks`].
     tracks: Option<u16>,
-    /// Digits of the initialisation segment in each rendition.
+    /// The file ID of each rendition's initialisation segment.
     inits: Vec<Option<u64>>,
     parts: Vec<WirePart>,
     streams: Vec<Option<u32>>,
@@ -111,19 +111,19 @@ struct WirePart {
     bodies: Vec<Option<u32>>,
 }
 
-/// Renditions that a path may have.
+/// Maximum renditions per path.
 const RENDITIONS_MAX: usize = 64;
 
-/// Segments in an answer at most.
+/// Maximum segments per response.
 const SEGMENTS_MAX: usize = 4096;
 
 /// Ten years.
 const TIME_MICROS_MAX: i64 = 10 * 366 * 86_400 * 1_000_000;
 
-/// Bytes of the length before a head.
+/// Size of the length prefix before a header.
 const LENGTH_BYTES: usize = 4;
 
-/// Tells a window, without bodies.
+/// Encodes a window without its bodies.
 pub fn encode_window(renditions: &[Rendition], snapshot: &WindowSnapshot) -> Vec<u8> {
     let mut heads = WireSegments::default();
     snapshot.segments.iter().for_each(|segment| heads.put(segment));
@@ -137,8 +137,8 @@ pub fn encode_window(renditions: &[Rendition], snapshot: &WindowSnapshot) -> Vec
     bytes
 }
 
-/// What the dates of segments are made of, in their order; nothing where none is known. It stands behind what all nodes know, and
-/// those that do not know it pass over it.
+/// Encodes each segment's date reference; empty if none is known. This is appended as an extension, which older nodes
+/// ignore.
 fn encode_dates(segments: &[Segment]) -> Vec<u8> {
     let zeros: Vec<Option<i64>> =
         segments.iter().map(|segment| segment.mark.zero.wall().map(WallClock::unix_micros)).collect();
@@ -152,8 +152,8 @@ fn decode_dates(bytes: &[u8], segments: &mut [Segment]) {
     }
 }
 
-/// The renditions and the window that were told: bodies are away, and segments follow each other without a hole. `None` for
-/// anything else.
+/// Decodes the renditions and a window whose bodies have yet to be fetched. Returns `None` if it is malformed or its
+/// segments are not consecutive.
 pub fn decode_window(bytes: &[u8]) -> Option<(Vec<Rendition>, WindowSnapshot)> {
     let (wire, rest): (WireWindow, _) = from_bytes_with_rest(bytes)?;
     let renditions: Option<Vec<Rendition>> = wire.renditions.iter().map(|name| name.parse().ok()).collect();
@@ -168,7 +168,7 @@ pub fn decode_window(bytes: &[u8]) -> Option<(Vec<Rendition>, WindowSnapshot)> {
     Some((renditions, WindowSnapshot { segments, target_seconds, part_target_micros: part_target_micros.max(0) }))
 }
 
-/// Tells a segment with its bodies; `None` when some of it is not here.
+/// Encodes a segment with its bodies. Returns `None` if a body is not available locally.
 pub fn encode_segment(segment: &Segment) -> Option<Vec<Bytes>> {
     let mut heads = WireSegments::default();
     heads.put(segment);
@@ -188,7 +188,7 @@ pub fn encode_segment(segment: &Segment) -> Option<Vec<Bytes>> {
     Some(pieces)
 }
 
-/// The segment that was told, for so many renditions.
+/// Decodes a segment that has the given number of renditions.
 pub fn decode_segment(mut bytes: Bytes, renditions: usize) -> Option<Segment> {
     let length = bytes.split_to_checked(LENGTH_BYTES)?;
     let length = u32::from_be_bytes(length.as_ref().try_into().ok()?) as usize;
@@ -216,7 +216,7 @@ impl SplitChecked for Bytes {
     }
 }
 
-/// In the order in which they are told.
+/// Yields a segment's bodies in wire order.
 fn bodies(segment: &Segment) -> impl Iterator<Item = &PartBody> {
     segment.parts.iter().flat_map(|part| &part.bodies).chain(&segment.streams)
 }
@@ -266,7 +266,7 @@ impl WireSegments {
         u16::try_from(known).unwrap_or(u16::MAX)
     }
 
-    /// The segments, if each of them can be one with so many renditions.
+    /// Converts the segments, if all are valid for the given number of renditions.
     fn take(&self, renditions: usize) -> Option<Vec<Segment>> {
         if self.segments.len() > SEGMENTS_MAX {
             return None;
@@ -280,7 +280,7 @@ impl WireSegments {
 }
 
 impl WireSegment {
-    /// Whether its numbers are so small that nothing made of them overflows.
+    /// Whether all values are small enough that arithmetic on them cannot overflow.
     fn is_credible(&self) -> bool {
         let is_time = |micros: i64| (0..TIME_MICROS_MAX).contains(&micros);
         let is_count = |number: u64| number < u64::MAX >> 1;
@@ -331,7 +331,7 @@ impl WireSegment {
     }
 }
 
-/// A file's name, as it is asked for.
+/// Builds the request for a file.
 pub fn file_request(path: PathName, file: &MediaFile) -> HlsRequest {
     HlsRequest::File(FileRequest { path, name: file.to_string() })
 }

@@ -3,7 +3,7 @@ use crate::hls::{FileKind, FileLookup, Window, WindowLimits};
 use crate::media::{Codec, OpusConfig, Track};
 use crate::time::ClockRate;
 use crate::wire::WireFrame;
-use crate::wire::tests::is_as_kept;
+use crate::wire::tests::assert_golden;
 
 fn tracks() -> Tracks {
     let opus = Track { codec: Codec::Opus(OpusConfig { channels: 2 }), clock_rate: ClockRate::new(48_000).unwrap() };
@@ -44,20 +44,20 @@ fn snapshot() -> WindowSnapshot {
 const RENDITIONS: [Rendition; 2] = [Rendition::Main, Rendition::Audio(1)];
 
 #[test]
-fn a_window_and_its_segments_come_as_they_were_told() {
-    let told = encode_window(&RENDITIONS, &snapshot());
-    let (renditions, heads) = decode_window(&told).unwrap();
+fn window_and_segments_round_trip() {
+    let encoded = encode_window(&RENDITIONS, &snapshot());
+    let (renditions, heads) = decode_window(&encoded).unwrap();
     assert_eq!(renditions, RENDITIONS);
-    is_as_kept("window.bin", &told);
-    is_as_kept("window-segment.bin", &encode_segment(&segment(7)).unwrap().concat());
-    assert!(told.len() < 1000, "{} bytes: bodies are not in it", told.len());
+    assert_golden("window.bin", &encoded);
+    assert_golden("window-segment.bin", &encode_segment(&segment(7)).unwrap().concat());
+    assert!(encoded.len() < 1000, "{} bytes: bodies are not in it", encoded.len());
     let mut window = Window::after(WindowLimits { listed: 7 }, renditions.len(), heads);
     assert_eq!(window.wanted().collect::<Vec<_>>(), [8, 7, 6, 5, 4, 3]);
     let file = |id| MediaFile { id, rendition: Rendition::Main, kind: FileKind::Segment(7) };
     assert_eq!(window.find(&file(0xdef), 0), FileLookup::Away);
     for wanted in snapshot().segments {
-        let answer = encode_segment(&wanted).unwrap().concat();
-        let fetched = decode_segment(answer.into(), renditions.len()).unwrap();
+        let response = encode_segment(&wanted).unwrap().concat();
+        let fetched = decode_segment(response.into(), renditions.len()).unwrap();
         assert_eq!(fetched, wanted);
         window.fill(fetched);
     }
@@ -67,63 +67,63 @@ fn a_window_and_its_segments_come_as_they_were_told() {
 }
 
 #[test]
-fn segments_keep_their_dates_and_are_read_without_them() {
+fn segment_dates_are_backward_compatible() {
     let mut dated = snapshot();
     for (n, segment) in (0..).zip(&mut dated.segments) {
         segment.mark.zero = Zero::new(WallClock::from_unix_micros(1_764_000_000_000_000 + n));
     }
-    let told = encode_window(&RENDITIONS, &dated);
-    is_as_kept("window-dated.bin", &told);
-    assert_eq!(decode_window(&told).unwrap().1.segments[5].mark, dated.segments[5].mark);
+    let encoded = encode_window(&RENDITIONS, &dated);
+    assert_golden("window-dated.bin", &encoded);
+    assert_eq!(decode_window(&encoded).unwrap().1.segments[5].mark, dated.segments[5].mark);
     let bare = encode_window(&RENDITIONS, &snapshot());
-    assert_eq!(told[..bare.len()], bare, "who does not know dates reads what it always read");
-    let answer = encode_segment(&dated.segments[2]).unwrap().concat();
-    assert_eq!(decode_segment(answer.into(), RENDITIONS.len()).unwrap(), dated.segments[2]);
+    assert_eq!(encoded[..bare.len()], bare, "older nodes read the same prefix as before");
+    let response = encode_segment(&dated.segments[2]).unwrap().concat();
+    assert_eq!(decode_segment(response.into(), RENDITIONS.len()).unwrap(), dated.segments[2]);
 }
 
 #[test]
-fn what_is_not_here_is_not_told() {
+fn unfetched_segment_is_not_encoded() {
     let mut segment = segment(3);
     segment.parts[1].bodies[0] = PartBody::Away(100);
     assert_eq!(encode_segment(&segment), None);
 }
 
 #[test]
-fn questions_are_read_as_they_were_asked() {
+fn hls_requests_match_golden_bytes() {
     let path = PathName::new("cam/front").unwrap();
     let file = MediaFile { id: 5, rendition: Rendition::Audio(0), kind: FileKind::Part(9) };
     let variant = variant_number(Variant::Mpegts);
-    let asks = [
+    let requests = [
         HlsRequest::Window(WindowRequest { path: path.clone(), variant, begin: true }),
         HlsRequest::Segment(SegmentRequest { path: path.clone(), variant, number: 9 }),
         file_request(path, &file),
     ];
-    for (n, ask) in asks.into_iter().enumerate() {
-        is_as_kept(&format!("window-ask-{}-{n}.bin", ask.kind()), &ask.encode());
-        let frame = WireFrame::read(ask.encode().into(), 1 << 20).unwrap();
-        assert_eq!(HlsRequest::decode(&frame), Ok(Some(ask)));
+    for (n, request) in requests.into_iter().enumerate() {
+        assert_golden(&format!("window-ask-{}-{n}.bin", request.kind()), &request.encode());
+        let frame = WireFrame::read(request.encode().into(), 1 << 20).unwrap();
+        assert_eq!(HlsRequest::decode(&frame), Ok(Some(request)));
     }
 }
 
 #[test]
-fn lies_are_no_window_and_no_segment() {
+fn invalid_windows_and_segments_are_rejected() {
     let refused = |change: fn(&mut WindowSnapshot)| {
-        let mut lie = snapshot();
-        change(&mut lie);
-        assert_eq!(decode_window(&encode_window(&RENDITIONS, &lie)), None);
+        let mut window = snapshot();
+        change(&mut window);
+        assert_eq!(decode_window(&encode_window(&RENDITIONS, &window)), None);
     };
-    refused(|lie| drop(lie.segments.remove(2)));
-    refused(|lie| lie.segments[0].start_micros = i64::MAX);
-    refused(|lie| lie.segments[0].duration_micros = Some(-1));
-    refused(|lie| lie.segments[0].mark.number = u64::MAX);
-    refused(|lie| (lie.segments[0].mark.discontinuities, lie.segments[0].mark.discontinuity) = (0, true));
-    refused(|lie| lie.segments[1].parts[0].bodies.push(PartBody::Nothing));
-    refused(|lie| lie.segments[1].inits.truncate(1));
+    refused(|window| drop(window.segments.remove(2)));
+    refused(|window| window.segments[0].start_micros = i64::MAX);
+    refused(|window| window.segments[0].duration_micros = Some(-1));
+    refused(|window| window.segments[0].mark.number = u64::MAX);
+    refused(|window| (window.segments[0].mark.discontinuities, window.segments[0].mark.discontinuity) = (0, true));
+    refused(|window| window.segments[1].parts[0].bodies.push(PartBody::Nothing));
+    refused(|window| window.segments[1].inits.truncate(1));
     assert_eq!(decode_window(&encode_window(&[], &snapshot())), None);
-    let answer = Bytes::from(encode_segment(&segment(3)).unwrap().concat());
-    assert_eq!(decode_segment(answer.clone(), 3), None, "for other renditions");
-    for end in 0..answer.len() {
-        assert_eq!(decode_segment(answer.slice(..end), 2), None);
+    let response = Bytes::from(encode_segment(&segment(3)).unwrap().concat());
+    assert_eq!(decode_segment(response.clone(), 3), None, "wrong number of renditions");
+    for end in 0..response.len() {
+        assert_eq!(decode_segment(response.slice(..end), 2), None);
     }
-    assert_eq!(decode_segment([&answer[..], b"x"].concat().into(), 2), None);
+    assert_eq!(decode_segment([&response[..], b"x"].concat().into(), 2), None);
 }

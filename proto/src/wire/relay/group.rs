@@ -1,4 +1,4 @@
-//! One track of one group, as it goes from node to node.
+//! The encoding of one track of one group on a relay stream.
 
 use std::collections::VecDeque;
 
@@ -13,46 +13,46 @@ use crate::media::{Marks, PayloadBuilder, TrackId, Tracks, Unit};
 use crate::time::WallClock;
 use crate::wire::{from_bytes, from_bytes_with_rest, to_bytes};
 
-/// What stands at the beginning of a stream of media.
+/// The header at the start of a media stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct GroupHead {
     /// The stream on which the child subscribed.
     pub subscription: u64,
-    /// The ownership under which it was published.
+    /// The group's epoch.
     pub epoch: Epoch,
-    /// Counts the publishers of the epoch.
+    /// The publisher's sequence number within the epoch.
     pub publication: u32,
-    /// The number of the group's first unit.
+    /// The sequence number of the group's first unit.
     pub group: u64,
-    /// Whose units follow.
+    /// The track whose units follow.
     pub track: u8,
 }
 
-/// What stands before a unit's bytes.
+/// The header that precedes a unit's payload.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct UnitHead {
-    /// How far its number is from that of the unit before in this stream; from the group's for the first.
+    /// The sequence number minus the previous unit's in this stream, or minus the group's for the first unit.
     seq_step: u64,
-    /// Decoding time in ticks of the track's clock, less that of the unit before in this stream.
+    /// The DTS minus the previous unit's in this stream, in ticks of the track's clock.
     dts_step: i64,
-    /// Presentation time less decoding time.
+    /// PTS minus DTS.
     shift: i64,
     flags: u8,
     captured_micros: Option<i64>,
-    /// The last unit of another track that comes before this one, where that is news in this stream: the track, and how much
-    /// lower its number is.
+    /// The last preceding unit of each other track, unless this stream has already named it: the track ID and the
+    /// distance in sequence numbers.
     after: Vec<(u8, u64)>,
     marks: Option<Marks>,
-    /// The tracks, where they are not those of the unit before.
+    /// The tracks, if they differ from the previous unit's.
     tracks: Option<Vec<u8>>,
-    /// Bytes of each frame.
+    /// The length of each frame in bytes.
     frames: Vec<u32>,
 }
 
-/// What stands behind a head with which a segment begins, where its date is known.
+/// An extension after the header of a segment's first unit, present if the segment's date is known.
 #[derive(Encode, Decode)]
 struct DateExtension {
-    /// The wall clock at zero of path time.
+    /// The wall clock at path time zero.
     zero_micros: i64,
 }
 
@@ -62,61 +62,61 @@ const MARKER: u8 = 4;
 const GROUP_START: u8 = 8;
 const MISSED: u8 = 16;
 
-/// A unit that has come from another node.
+/// A unit received from another node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReceivedUnit {
-    /// Its number in its epoch.
+    /// The sequence number within the epoch.
     pub seq: u64,
-    /// The unit, its times in path time.
+    /// The unit, with timestamps in path time.
     pub unit: Unit,
-    /// What is stamped before it.
+    /// The marks that precede the unit.
     pub marks: Option<Marks>,
-    /// A group begins with it.
+    /// Whether the unit starts a group.
     pub group_start: bool,
-    /// The sender has not got all that comes before it.
+    /// Whether the sender missed units before this one.
     pub missed: bool,
-    /// The tracks in force.
+    /// The tracks in effect.
     pub tracks: Tracks,
-    /// The last units of other tracks that come before it, as far as this stream had not said so before.
+    /// The last preceding unit of each other track, unless this stream has already named it.
     pub after: Vec<(TrackId, u64)>,
 }
 
-/// What a log says of a unit.
+/// A unit's metadata from the stream log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct UnitMeta {
-    /// Its number in its epoch.
+    /// The sequence number within the epoch.
     pub seq: u64,
-    /// What is stamped before it.
+    /// The marks that precede the unit.
     pub marks: Option<Marks>,
-    /// A group begins with it.
+    /// Whether the unit starts a group.
     pub group_start: bool,
-    /// This node has not got all that comes before it.
+    /// Whether this node missed units before this one.
     pub missed: bool,
 }
 
-/// Why bytes are no group.
+/// An error while decoding a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum GroupError {
-    /// A head that cannot be read.
+    /// A header is malformed.
     #[error("malformed relay header")]
     Head,
-    /// More than a unit, or a group's track, may have.
+    /// A unit or header exceeds a size limit.
     #[error("relayed data exceeds a size limit")]
     TooLarge,
-    /// Numbers or times that cannot be, or tracks that do not have the track.
+    /// A sequence number or timestamp is out of range, or the track does not exist.
     #[error("a number is out of range")]
     Range,
 }
 
 impl GroupHead {
-    /// As it stands in the stream.
+    /// Encodes the header with its length prefix.
     pub fn encode(&self) -> Bytes {
         with_length(&to_bytes(self))
     }
 }
 
-/// A length and what has it: one byte for less than 255, else 255 and four bytes.
+/// Prepends a length: one byte if below 255, otherwise 255 followed by four bytes.
 fn with_length(body: &[u8]) -> Bytes {
     let mut bytes = Vec::with_capacity(body.len() + 5);
     match u8::try_from(body.len()) {
@@ -141,13 +141,13 @@ pub struct UnitWriter {
 }
 
 impl UnitWriter {
-    /// For the group with this number.
+    /// Creates a writer for the group with this number.
     pub const fn new(group: u64) -> Self {
         Self { seq: group, dts: 0, tracks: None }
     }
 
-    /// The head of the next unit; its payload's slices follow as they are. `after`: the last units of other tracks before it
-    /// that have not been named in this stream.
+    /// Encodes the next unit's header; the caller sends the payload's slices after it. `after` lists the last preceding
+    /// units of other tracks that this stream has not named yet.
     pub fn write(
         &mut self,
         placed: UnitMeta,
@@ -157,7 +157,7 @@ impl UnitWriter {
     ) -> Bytes {
         let UnitMeta { seq, marks, group_start, missed } = placed;
         let flag = |is: bool, flag: u8| if is { flag } else { 0 };
-        let is_news = self.tracks.as_ref().is_none_or(|known| !known.is_same_list(tracks) && known != tracks);
+        let tracks_changed = self.tracks.as_ref().is_none_or(|known| !known.is_same_list(tracks) && known != tracks);
         let head = UnitHead {
             seq_step: seq.saturating_sub(self.seq),
             dts_step: unit.dts.wrapping_sub(self.dts),
@@ -170,10 +170,10 @@ impl UnitWriter {
             captured_micros: unit.captured.map(WallClock::unix_micros),
             after: after.into_iter().map(|(track, other)| (track.0, seq.saturating_sub(other))).collect(),
             marks,
-            tracks: is_news.then(|| encode_tracks(tracks)),
+            tracks: tracks_changed.then(|| encode_tracks(tracks)),
             frames: unit.payload.frames().map(|frame| u32::try_from(frame.len()).unwrap_or(u32::MAX)).collect(),
         };
-        if is_news {
+        if tracks_changed {
             self.tracks = Some(tracks.clone());
         }
         (self.seq, self.dts) = (seq, unit.dts);
@@ -185,7 +185,7 @@ impl UnitWriter {
     }
 }
 
-/// Reads one track of one group. Bytes come as they arrive; payloads are slices of them.
+/// Incrementally decodes one track of one group. Payloads are zero-copy slices of the received chunks.
 #[derive(Debug, Default)]
 pub struct GroupReader {
     chunks: VecDeque<Bytes>,
@@ -194,29 +194,29 @@ pub struct GroupReader {
     seq: u64,
     dts: i64,
     tracks: Option<Tracks>,
-    /// What was last read as tracks, so that equal ones stay one list.
+    /// The encoding of `tracks`, used to reuse the same list when an equal one arrives.
     tracks_bytes: Vec<u8>,
     open: Option<PartialRelayUnit>,
 }
 
-/// A unit of which the head was read.
+/// A unit whose header has been read.
 #[derive(Debug)]
 struct PartialRelayUnit {
     head: UnitHead,
     payload: PayloadBuilder,
     slices: usize,
     frame: usize,
-    /// Bytes of the frame that are still to come.
+    /// Bytes of the current frame that have not arrived yet.
     missing: usize,
 }
 
 impl GroupReader {
-    /// A reader at the beginning of a stream.
+    /// Creates a reader for a new stream.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Takes what has arrived.
+    /// Buffers a received chunk.
     pub fn push(&mut self, chunk: Bytes) {
         if !chunk.is_empty() {
             self.buffered += chunk.len();
@@ -224,7 +224,7 @@ impl GroupReader {
         }
     }
 
-    /// The stream's head, once it is there.
+    /// Returns the stream's header once it has arrived.
     pub fn head(&mut self) -> Result<Option<GroupHead>, GroupError> {
         if self.head.is_none()
             && let Some(bytes) = self.take_with_length(HEAD_BYTES_MAX)?
@@ -236,15 +236,14 @@ impl GroupReader {
         Ok(self.head)
     }
 
-    /// The tracks that were in force when the last stream of the path was read: while this one's are written the same they
-    /// are the same list.
+    /// Sets the tracks from the path's previous stream. If this stream carries equal tracks, that list is reused.
     pub fn expect(&mut self, tracks: &Tracks) {
         self.tracks_bytes = encode_tracks(tracks);
         self.tracks = Some(tracks.clone());
     }
 
-    /// The next unit, once it is whole.
-    #[expect(clippy::should_implement_trait, reason = "no iterator: more may come after `None`")]
+    /// Returns the next unit once it is complete.
+    #[expect(clippy::should_implement_trait, reason = "not an iterator: more units may follow `None`")]
     pub fn next(&mut self) -> Result<Option<ReceivedUnit>, GroupError> {
         if self.head()?.is_none() {
             return Ok(None);
@@ -266,7 +265,7 @@ impl GroupReader {
         self.finish(open).map(Some)
     }
 
-    /// Whether nothing is half read: the stream may end here.
+    /// Whether no partial unit is buffered, so that the stream may end here.
     pub fn is_between_units(&self) -> bool {
         self.open.is_none() && self.buffered == 0
     }
@@ -289,7 +288,7 @@ impl GroupReader {
         Ok(PartialRelayUnit { head, payload: PayloadBuilder::default(), slices: 0, frame: 0, missing })
     }
 
-    /// Moves what has come into the open unit; whether it is whole.
+    /// Moves buffered bytes into the open unit. Returns whether it is complete.
     fn fill(&mut self) -> Result<bool, GroupError> {
         let Some(open) = &mut self.open else { return Ok(false) };
         while open.frame < open.head.frames.len() {
@@ -321,7 +320,7 @@ impl GroupReader {
         let seq = self.seq.checked_add(head.seq_step).ok_or(GroupError::Range)?;
         let dts = self.dts.checked_add(head.dts_step).ok_or(GroupError::Range)?;
         let pts = dts.checked_add(head.shift).ok_or(GroupError::Range)?;
-        // Half of what an integer holds: sums of two times must not overflow anywhere.
+        // The limits stay well below `i64::MAX`, so that adding two timestamps cannot overflow.
         if dts.unsigned_abs() > TIME_MAX || pts.unsigned_abs() > TIME_MAX || pts < dts || seq > SEQ_MAX {
             return Err(GroupError::Range);
         }
@@ -347,7 +346,7 @@ impl GroupReader {
         Ok(ReceivedUnit { seq, unit, marks: head.marks, group_start, missed, tracks, after })
     }
 
-    /// A length and what has it, once that is there.
+    /// Takes a length-prefixed field once it has fully arrived.
     fn take_with_length(&mut self, longest: usize) -> Result<Option<Bytes>, GroupError> {
         let Some(first) = self.peek(0) else { return Ok(None) };
         let (width, length) = if first < LONG {
@@ -380,7 +379,7 @@ impl GroupReader {
         None
     }
 
-    /// The next so many bytes, which must be there: shared where they lie in one chunk.
+    /// Takes `length` bytes, which must be buffered. Avoids copying if they lie inside one chunk.
     fn take(&mut self, length: usize) -> Bytes {
         self.buffered -= length;
         let mut taken = Vec::new();
@@ -403,7 +402,7 @@ impl GroupReader {
     }
 }
 
-/// Bytes of a group's head: five integers.
+/// The maximum size of a group header, which is five integers.
 const HEAD_BYTES_MAX: usize = 64;
 const TIME_MAX: u64 = 1 << 61;
 const SEQ_MAX: u64 = 1 << 62;

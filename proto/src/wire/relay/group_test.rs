@@ -2,7 +2,7 @@ use super::*;
 use crate::media::marks::{PartMark, SegmentMark};
 use crate::media::{Codec, H264Config, OpusConfig, Payload, Track};
 use crate::time::ClockRate;
-use crate::wire::tests::is_as_kept;
+use crate::wire::tests::assert_golden;
 
 fn tracks() -> Tracks {
     let video = Track { codec: Codec::H264(H264Config::default()), clock_rate: ClockRate::VIDEO };
@@ -91,7 +91,7 @@ fn joined(units: Vec<ReceivedUnit>) -> Vec<(ReceivedUnit, Vec<Bytes>)> {
 }
 
 #[test]
-fn units_are_read_as_they_were_written_however_they_are_cut() {
+fn units_round_trip_in_any_chunking() {
     let (bytes, units) = written();
     for step in [1, 2, 7, 100, bytes.len()] {
         assert_eq!(joined(read(&bytes, step).unwrap()), joined(units.clone()), "in pieces of {step}");
@@ -99,20 +99,20 @@ fn units_are_read_as_they_were_written_however_they_are_cut() {
 }
 
 #[test]
-fn the_date_of_a_segment_stands_where_nodes_that_do_not_know_it_pass_over_it() {
+fn segment_date_is_backward_compatible() {
     let write = |marks| {
         let placed = UnitMeta { seq: 300, marks: Some(marks), group_start: true, missed: false };
         UnitWriter::new(HEAD.group).write(placed, &unit(0, &[b"x"]), &tracks(), [])
     };
     let (bare, with_date) = (write(marks()), write(dated()));
-    assert_eq!(bare[1..], with_date[1..bare.len()], "the head is as it was");
-    is_as_kept("unit-dated.bin", &with_date);
+    assert_eq!(bare[1..], with_date[1..bare.len()], "the header itself is unchanged");
+    assert_golden("unit-dated.bin", &with_date);
     let bytes = [&HEAD.encode()[..], &with_date, b"x"].concat();
     assert_eq!(read(&bytes, 7).unwrap()[0].marks, Some(dated()));
 }
 
 #[test]
-fn equal_tracks_stay_one_list() {
+fn equal_tracks_reuse_the_list() {
     let (bytes, _) = written();
     let known = tracks();
     let mut reader = GroupReader::new();
@@ -126,7 +126,7 @@ fn equal_tracks_stay_one_list() {
 }
 
 #[test]
-fn a_head_stays_small() {
+fn unit_header_stays_small() {
     let (list, mut writer) = (tracks(), UnitWriter::new(HEAD.group));
     writer.write(UnitMeta { seq: 300, group_start: true, ..UnitMeta::default() }, &unit(0, &[b"x"]), &list, []);
     let head =
@@ -136,24 +136,24 @@ fn a_head_stays_small() {
 
 #[test]
 fn lies_are_found_before_memory_is_asked_for() {
-    let lie = |head: UnitHead| {
+    let decode = |head: UnitHead| {
         let mut bytes = HEAD.encode().to_vec();
         bytes.extend_from_slice(&with_length(&to_bytes(&head)));
         read(&bytes, bytes.len())
     };
     let tracks = Some(encode_tracks(&tracks()));
-    let sound = UnitHead { tracks, ..UnitHead::default() };
-    assert_eq!(lie(sound.clone()).map(|units| units.len()), Ok(1));
-    let frames = |frames| UnitHead { frames, ..sound.clone() };
-    assert_eq!(lie(frames(vec![UNIT_BYTES_MAX as u32 + 1])), Err(GroupError::TooLarge));
-    assert_eq!(lie(frames(vec![1; UNIT_FRAMES_MAX + 1])), Err(GroupError::TooLarge));
-    assert_eq!(lie(frames(vec![0])), Err(GroupError::Range));
-    assert_eq!(lie(UnitHead { seq_step: u64::MAX, ..sound.clone() }), Err(GroupError::Range));
-    assert_eq!(lie(UnitHead { dts_step: i64::MIN, ..sound.clone() }), Err(GroupError::Range));
-    assert_eq!(lie(UnitHead { shift: -1, ..sound.clone() }), Err(GroupError::Range));
-    assert_eq!(lie(UnitHead { after: vec![(9, 1)], ..sound.clone() }), Err(GroupError::Range));
-    assert_eq!(lie(UnitHead { after: vec![(1, 301)], ..sound.clone() }), Err(GroupError::Range));
-    assert_eq!(lie(UnitHead { tracks: None, ..sound }), Err(GroupError::Range));
+    let valid = UnitHead { tracks, ..UnitHead::default() };
+    assert_eq!(decode(valid.clone()).map(|units| units.len()), Ok(1));
+    let frames = |frames| UnitHead { frames, ..valid.clone() };
+    assert_eq!(decode(frames(vec![UNIT_BYTES_MAX as u32 + 1])), Err(GroupError::TooLarge));
+    assert_eq!(decode(frames(vec![1; UNIT_FRAMES_MAX + 1])), Err(GroupError::TooLarge));
+    assert_eq!(decode(frames(vec![0])), Err(GroupError::Range));
+    assert_eq!(decode(UnitHead { seq_step: u64::MAX, ..valid.clone() }), Err(GroupError::Range));
+    assert_eq!(decode(UnitHead { dts_step: i64::MIN, ..valid.clone() }), Err(GroupError::Range));
+    assert_eq!(decode(UnitHead { shift: -1, ..valid.clone() }), Err(GroupError::Range));
+    assert_eq!(decode(UnitHead { after: vec![(9, 1)], ..valid.clone() }), Err(GroupError::Range));
+    assert_eq!(decode(UnitHead { after: vec![(1, 301)], ..valid.clone() }), Err(GroupError::Range));
+    assert_eq!(decode(UnitHead { tracks: None, ..valid }), Err(GroupError::Range));
     assert_eq!(read(&[255, 255, 255, 255, 255], 5), Err(GroupError::TooLarge));
     assert_eq!(read(&[3, 251, 1, 1, 1], 5), Err(GroupError::Head));
 }

@@ -1,14 +1,14 @@
-//! What nodes say to each other about media: a child subscribes to a path at its parent, and the parent sends it.
+//! The relay protocol: a child node subscribes to a path on its parent, which then sends the media.
 //!
-//! A subscription is a bidirectional stream of a relay connection, opened by the child: frames go both ways on it for as long
-//! as it lasts. Media comes on unidirectional streams of the parent, one for each track of each group: a [`GroupHead`], then
-//! units, each a head and its bytes ([`UnitWriter`], [`GroupReader`]). So a lost packet holds up one track of one group, and
-//! a group that has become too old is given up by resetting its streams.
+//! A subscription is a bidirectional stream that the child opens on a relay connection. It carries control frames both
+//! ways for as long as it lasts. The parent sends media on unidirectional streams, one per track and group: a
+//! [`GroupHead`], then a header and payload for each unit ([`UnitWriter`], [`GroupReader`]). A lost packet therefore
+//! only blocks one track of one group, and a stale group is dropped by resetting its streams.
 //!
-//! A child may also ask for what is not units ([`ToParent::Ask`]), each time on a stream of its own.
+//! A child may also send other requests ([`ToParent::Ask`]), each on its own stream.
 //!
-//! Units are put back into the order of their positions at the other end. Each says which units of other tracks come before
-//! it ([`UnitHead::after`]).
+//! The child sorts units back into position order. For that, each unit names the units of other tracks that precede it
+//! ([`UnitHead::after`]).
 
 mod group;
 mod tracks;
@@ -24,127 +24,126 @@ use crate::id::{Epoch, PathName, Position};
 use crate::media::marks::Numbers;
 
 messages! {
-    /// What a child says on its subscription's stream.
+    /// A message from the child to its parent.
     ToParent {
-        /// The first message.
+        /// Starts a subscription. Always its first message.
         1 => Subscribe(Subscribe),
-        /// A reader waits for a random access point.
+        /// A reader is waiting for a random access point.
         2 => KeyframeWanted(()),
-        /// The first and last message of a stream that is no subscription: a question that those above the fabric
-        /// understand.
+        /// A request from a higher layer, which the fabric does not interpret. It is the only message on its stream.
         3 => Ask(Vec<u8>),
     }
 }
 
 messages! {
-    /// What a parent says on a subscription's stream.
+    /// A message from the parent to its child.
     ToChild {
-        /// Media follows.
+        /// The subscription was accepted, and media follows.
         1 => Accepted(SubscribeOk),
-        /// None does. The last message.
+        /// The subscription was refused. This is the last message.
         2 => Refused(RelayRefusal),
-        /// The rest of a track's group is not sent any more.
+        /// The rest of a track's group will not be sent.
         3 => Dropped(DroppedGroup),
-        /// Nobody publishes at the parent any more. The last message.
+        /// The path no longer has a publisher at the parent. This is the last message.
         4 => Ended(()),
-        /// What was asked is known: the answer's bytes follow, up to the end of the stream. Otherwise the stream ends without.
+        /// The response to `Ask` follows, up to the end of the stream. If there is none, the stream ends without this.
         5 => Answered(()),
-        /// How far the path has come at the parent. Follows [`Self::Accepted`], where there is media at all.
+        /// The parent's live edge. Follows [`Self::Accepted`] if the parent has any media.
         6 => Live(LiveEdge),
     }
 }
 
-/// A request for a path.
+/// A request to subscribe to a path.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Subscribe {
-    /// Which path.
+    /// The path to subscribe to.
     pub path: PathName,
-    /// Where to begin.
+    /// The starting point.
     pub from: SubscribeFrom,
-    /// The ownership that the child knows: a parent that carries an older one has nothing for it.
+    /// The latest epoch that the child knows. A parent with an older one cannot serve it.
     pub epoch: Epoch,
-    /// The child, and those that get the path through it: none of them may be above it.
+    /// The child and its descendants for this path. To prevent loops, none of them may be upstream of it.
     pub hops: Vec<NodeId>,
 }
 
 impl Subscribe {
-    /// The frame of [`ToParent::Subscribe`], with the key of the child's span behind the request. Older nodes ignore that.
+    /// Encodes [`ToParent::Subscribe`] and appends the key of the child's span, which older nodes ignore.
     pub fn encode_traced(self, span_key: Option<u64>) -> Vec<u8> {
         let message = ToParent::Subscribe(self.clone());
         span_key.map_or_else(|| message.encode(), |key| WireFrame::write(message.kind(), &(self, key)))
     }
 
-    /// The key in such a frame, if it has one.
+    /// Extracts the span key from a subscribe frame, if present.
     pub fn span_key(frame: &WireFrame) -> Option<u64> {
         from_bytes::<(Self, u64)>(&frame.body).map(|(_, key)| key)
     }
 }
 
-/// Where a subscription begins.
+/// The starting point of a subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum SubscribeFrom {
-    /// With the newest group.
+    /// Start with the newest group.
     NewestGroup,
-    /// After a unit that the child has, or with the newest group where the parent does not have it any more.
+    /// Resume after a unit that the child has. Falls back to the newest group if the parent no longer has it.
     After(Position),
-    /// With all that the parent keeps.
+    /// Start with the oldest unit that the parent has.
     Everything,
 }
 
-/// Media follows.
+/// The details of an accepted subscription.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SubscribeOk {
-    /// The ownership whose media it is.
+    /// The epoch of the media that follows.
     pub epoch: Epoch,
-    /// The tracks in force, as [`encode_tracks`] writes them.
+    /// The tracks in effect, encoded with [`encode_tracks`].
     pub tracks: Vec<u8>,
-    /// The nodes between the owner and the parent, the owner first, the parent last.
+    /// The chain of nodes from the owner to the parent, inclusive.
     pub above: Vec<NodeId>,
-    /// The last unit that the parent has: when the child has that one it has caught up.
+    /// The parent's newest unit. The child has caught up once it receives it.
     pub newest: Option<Position>,
 }
 
-/// The live edge of a path at a parent: to there a child brings its readers, although what lies before it is still on its way.
+/// A path's live edge at a parent. The child moves its readers there, even while earlier units are still in transit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct LiveEdge {
-    /// Decoding time, microseconds of path time.
+    /// The DTS in microseconds of path time.
     pub micros: i64,
-    /// The last unit before it.
+    /// The last unit before the edge.
     pub newest: Position,
 }
 
-/// Why no media follows.
+/// The reason a subscription was refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Encode, Decode)]
 #[non_exhaustive]
 pub enum RelayRefusal {
-    /// Nobody publishes there, or not under the epoch that the child knows.
+    /// The parent does not have the path, or not in the epoch that the child knows.
     #[error("the node does not have the path")]
     NoStream,
-    /// The parent gets the path through the child, or would.
+    /// The parent receives the path through the child, or would do so.
     #[error("the relay would form a loop or have too many hops")]
     Loop,
-    /// The parent serves as many as it wants to; these have the path as well.
+    /// The parent has reached its subscriber limit. These nodes also have the path.
     #[error("the node has reached its maximum number of relay subscribers")]
     Busy(Vec<NodeId>),
 }
 
-/// Units that do not come any more.
+/// Identifies a track's group whose remaining units will not arrive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DroppedGroup {
-    /// Of which ownership.
+    /// The group's epoch.
     pub epoch: Epoch,
-    /// Of which group, named by its first unit's number.
+    /// The sequence number of the group's first unit.
     pub group: u64,
-    /// Of which track.
+    /// The affected track.
     pub track: u8,
 }
 
-/// How far a node has come with a path: from there another one goes on with it.
+/// A node's progress on a path, from which a new owner continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PathProgress {
-    /// The ownership of the last unit that it has.
+    /// The epoch of the node's latest unit.
     pub epoch: Epoch,
-    /// The latest path time, microseconds.
+    /// The latest path time, in microseconds.
     pub path_micros: i64,
     /// Segments, parts and discontinuities so far.
     pub numbers: Numbers,

@@ -1,4 +1,4 @@
-//! Tracks as nodes tell each other about them.
+//! The wire encoding of track lists.
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
@@ -20,7 +20,7 @@ struct WireTrack {
 
 type WireParameterSets = Vec<Vec<u8>>;
 
-/// New codecs go to the end: a variant's place is its number.
+/// New codecs must be added at the end, because a variant's position is its number on the wire.
 #[derive(Encode, Decode)]
 enum WireCodec {
     H264 {
@@ -87,13 +87,13 @@ enum WireCodec {
     },
 }
 
-/// Writes a stream's tracks.
+/// Encodes a stream's tracks.
 pub fn encode_tracks(tracks: &Tracks) -> Vec<u8> {
     let wire: Vec<WireTrack> = tracks.iter().map(|(_, track)| to_wire(track)).collect();
     to_bytes(&wire)
 }
 
-/// Reads a stream's tracks; `None` for what are none, or are more or larger than a publisher's may be.
+/// Decodes a stream's tracks. Returns `None` if they are malformed or exceed the limits for publishers.
 pub fn decode_tracks(bytes: &[u8]) -> Option<Tracks> {
     let wire: Vec<WireTrack> = from_bytes(bytes)?;
     if wire.len() > TRACKS_MAX {
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn every_codec_is_read_as_it_was_written() {
+    fn every_codec_round_trips() {
         let clock_rate = ClockRate::VIDEO;
         let tracks = every_codec().into_iter().map(|codec| Track { codec, clock_rate }).collect();
         let tracks = Tracks::new(tracks).unwrap();
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_publisher_may_have_no_node_may_send() {
+    fn invalid_track_lists_are_rejected() {
         assert_eq!(decode_tracks(&to_bytes(&Vec::<WireTrack>::new())), None);
         let large = Codec::Av1(Av1Config { sequence_header: vec![0; PARAMETER_SET_BYTES_MAX + 1].into() });
         let track = Track { codec: large, clock_rate: ClockRate::VIDEO };
