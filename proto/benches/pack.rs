@@ -1,4 +1,4 @@
-//! RTP packing and unpacking of one 8 KB frame: what a publisher and the first reader of a stream cost.
+//! Benchmarks RTP packing and unpacking of one 8 KB frame: the cost of a stream's publisher and its first reader.
 #![allow(missing_docs, reason = "criterion's macros make undocumented functions")]
 
 use std::hint::black_box;
@@ -35,7 +35,7 @@ impl PacketSink for Packets {
 
 fn frame() -> Unit {
     let mut nal = vec![0x5a; FRAME_BYTES];
-    // A slice of a picture that others refer to, beginning at macroblock 0.
+    // A reference slice that starts at macroblock 0.
     nal[..2].copy_from_slice(&[0x41, 0x9a]);
     Unit {
         track: TrackId(0),

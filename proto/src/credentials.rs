@@ -1,4 +1,4 @@
-//! Credentials as clients send them in an `Authorization` header of HTTP, or in the query of any URL.
+//! Parses client credentials from an HTTP `Authorization` header or a URL query.
 
 use core::fmt;
 
@@ -7,14 +7,14 @@ use base64::engine::general_purpose::STANDARD;
 
 use crate::query::query_value;
 
-/// A password or a token, in clear.
+/// A plaintext password or token.
 #[derive(Clone, PartialEq, Eq)]
 pub enum ClientCredentials {
-    /// A name and a password. One of them may be empty.
+    /// A user name and a password. One of them may be empty.
     Password {
-        /// Name.
+        /// The user name.
         user: String,
-        /// Password.
+        /// The password.
         password: String,
     },
     /// A token; never empty.
@@ -22,8 +22,8 @@ pub enum ClientCredentials {
 }
 
 impl ClientCredentials {
-    /// Reads `Basic` (RFC 7617), `Bearer TOKEN` (RFC 6750), and MediaMTX's `Bearer USER:PASSWORD` for clients that have only a field for
-    /// a token, such as OBS.
+    /// Parses `Basic` (RFC 7617), `Bearer TOKEN` (RFC 6750), and MediaMTX's `Bearer USER:PASSWORD`. The last is for
+    /// clients such as OBS that only have a token field.
     pub fn from_header(header: &str) -> Option<Self> {
         let (scheme, rest) = header.trim().split_once(' ')?;
         let rest = rest.trim_start();
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn credentials_come_out_of_headers() {
+    fn parses_authorization_headers() {
         for (header, expected) in [
             ("Basic am9lOnBhOnNz", password("joe", "pa:ss")),
             ("Basic asO2OsOk", password("jö", "ä")),
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn credentials_come_out_of_queries() {
+    fn parses_query_credentials() {
         for (query, expected) in [
             ("a=b&user=joe&pass=p%26ss+w", password("joe", "p&ss w")),
             ("pass=abc", password("", "abc")),

@@ -1,4 +1,4 @@
-//! Names and numbers that identify things: paths, epochs, positions.
+//! Identifiers: path names, epochs and positions.
 
 use core::fmt;
 use std::sync::Arc;
@@ -14,11 +14,11 @@ use crate::limits::PATH_NAME_BYTES_MAX;
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PathName(Arc<str>);
 
-/// Why a text is not a path name.
+/// The reason a path name is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PathNameError {
-    /// There is no name at all.
+    /// The name is empty.
     #[error("path name is empty")]
     Empty,
     /// Longer than [`PATH_NAME_BYTES_MAX`].
@@ -36,7 +36,7 @@ pub enum PathNameError {
 }
 
 impl PathName {
-    /// Checks and takes a name.
+    /// Validates a name.
     pub fn new(name: &str) -> Result<Self, PathNameError> {
         if name.is_empty() {
             return Err(PathNameError::Empty);
@@ -57,7 +57,7 @@ impl PathName {
         Ok(Self(name.into()))
     }
 
-    /// The name as text.
+    /// Returns the name as a string slice.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -69,7 +69,7 @@ impl Encode for PathName {
     }
 }
 
-/// A name from the wire is checked like any other.
+/// Validates the name, like [`PathName::new`].
 impl<Context> Decode<Context> for PathName {
     fn decode<D: Decoder<Context = Context>>(decoder: &mut D) -> Result<Self, DecodeError> {
         let name = String::decode(decoder)?;
@@ -91,16 +91,16 @@ impl fmt::Display for PathName {
     }
 }
 
-/// The fencing number of an ownership. For one path it only grows, for ever.
+/// The fencing number of an ownership. It never decreases for a given path.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct Epoch(pub u64);
 
-/// The place of a unit in its stream: given once, by the owner; the same on every node.
+/// A unit's position in its stream. The owner assigns it once, and it is the same on every node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct Position {
     /// The ownership under which the unit was published.
     pub epoch: Epoch,
-    /// Counts the units of that epoch. A gap is a unit that was lost.
+    /// The unit's sequence number within the epoch. A gap indicates lost units.
     pub seq: u64,
 }
 
@@ -109,14 +109,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_of_the_contract_are_accepted() {
+    fn valid_names_are_accepted() {
         for name in ["cam", "cam/front", "a.b/c_d-9", ".hidden/x"] {
             assert_eq!(PathName::new(name).unwrap().as_str(), name);
         }
     }
 
     #[test]
-    fn names_that_could_escape_or_confuse_are_refused() {
+    fn invalid_names_are_rejected() {
         use PathNameError::*;
         for (name, error) in [
             ("", Empty),

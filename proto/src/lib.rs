@@ -1,12 +1,13 @@
-//! Formats and protocols of Weft: the media model, bitstreams, RTP, RTSP, RTMP, SDP, MPEG-TS, fragmented MP4, HLS and recordings.
+//! Weft's formats and protocols: the media model, bitstreams, RTP, RTSP, RTMP, SDP, MPEG-TS, fragmented MP4, HLS and
+//! recordings.
 //!
-//! Sans-IO: bytes in, values out, and back. Nothing here opens a socket, reads a file, asks a clock or draws a random
-//! number; whoever drives these types passes [`time::Now`] and the bytes that arrived. Nothing that the network sends
-//! makes this crate panic, loop or grow beyond [`limits`].
+//! The crate is sans-IO: it opens no sockets, reads no files or clocks, and generates no random numbers. The caller
+//! passes in [`time::Now`] and the received bytes. No network input can make it panic, loop forever or exceed
+//! [`limits`].
 //!
 //! Modules, lowest layer first: [`time`], [`id`], [`limits`], [`bits`]; [`media`]; [`bitstream`]; [`opaque`]; [`rtp`];
-//! [`sdp`]; [`rtsp`], [`rtmp`], [`ts`], [`mp4`], [`webrtc`]; [`hls`], [`recording`]; [`wire`], [`query`] and [`credentials`], which
-//! need only the lowest.
+//! [`sdp`]; [`rtsp`], [`rtmp`], [`ts`], [`mp4`], [`webrtc`]; [`hls`], [`recording`]; [`wire`], [`query`] and
+//! [`credentials`], which depend only on the lowest layers.
 #![forbid(unsafe_code)]
 
 pub mod bits;

@@ -1,108 +1,107 @@
-//! Bounds of what the wire may ask of us, in one place.
+//! Limits on network input.
 
 /// Longest path name in bytes; fits a file name on every file system.
 pub const PATH_NAME_BYTES_MAX: usize = 255;
 
-/// Tracks in one stream. MediaMTX's largest known use is below 20; 32 leaves room.
+/// Maximum tracks per stream. The largest known MediaMTX use has fewer than 20.
 pub const TRACKS_MAX: usize = 32;
 
-/// Bytes of one unit. A 4K intra frame at 100 Mbit/s and 1 fps is 12.5 MB; beyond 16 MB it is an attack.
+/// Maximum size of a unit in bytes. A 4K intra frame at 100 Mbit/s and 1 fps is 12.5 MB; more than 16 MB is abuse.
 pub const UNIT_BYTES_MAX: usize = 16 << 20;
 
-/// NAL units or OBUs in one unit. H.264 allows a slice per macroblock row: 8K video has 270.
+/// Maximum NAL units or OBUs per unit. With one H.264 slice per macroblock row, 8K video has 270.
 pub const UNIT_FRAMES_MAX: usize = 1024;
 
-/// Slices of one unit: what arrived in packets stays in them. 16 MB in packets of 1,200 bytes are 14,000; each slice costs
-/// 32 bytes, so that a unit of tiny fragments takes 512 KB at most beside its media.
+/// Maximum buffer slices per unit; each received packet is one slice. 16 MB in 1,200-byte packets makes 14,000. A slice
+/// costs 32 bytes, so a unit of tiny fragments has at most 512 KB of overhead.
 pub const UNIT_SLICES_MAX: usize = 16 << 10;
 
-/// Bytes of one parameter set. The largest seen (H.265 with VUI and extensions) is below 500.
+/// Maximum size of a parameter set in bytes. The largest seen (H.265 with VUI and extensions) is under 500.
 pub const PARAMETER_SET_BYTES_MAX: usize = 4096;
 
-/// Parameter sets of one kind that a track keeps. H.265 allows 64 PPS; H.264 allows 256, and nobody uses ten.
+/// Maximum parameter sets of one kind per track. H.265 allows 64 PPS and H.264 256, but real streams use under ten.
 pub const PARAMETER_SETS_MAX: usize = 64;
 
-/// RTP packets held back to put them in order: 64 packets of 1,400 bytes are 90 KB a track.
+/// Maximum RTP packets buffered for reordering. 64 packets of 1,400 bytes are 90 KB per track.
 pub const REORDER_PACKETS_MAX: usize = 64;
 
-/// The same where lost packets are asked for again and waited for: 300 ms of 50 Mbit/s. Room for them is taken when one is lost.
+/// Maximum RTP packets buffered while waiting for a retransmission: 300 ms at 50 Mbit/s. Allocated only on loss.
 pub const REPAIR_PACKETS_MAX: usize = 2048;
 
-/// Bytes of an RTSP message head (request line and headers).
+/// Maximum size of an RTSP request line and headers in bytes.
 pub const RTSP_HEAD_BYTES_MAX: usize = 16 << 10;
 
-/// Headers of one RTSP message.
+/// Maximum headers per RTSP message.
 pub const RTSP_HEADERS_MAX: usize = 64;
 
-/// Bytes of an RTSP body. An SDP of 32 tracks with parameter sets stays below 32 KB.
+/// Maximum size of an RTSP body in bytes. An SDP with 32 tracks and their parameter sets is under 32 KB.
 pub const RTSP_BODY_BYTES_MAX: usize = 64 << 10;
 
-/// Bytes of an access unit that is put together from the payloads of an opaque track; more is no frame of the codecs that
-/// we carry so.
+/// Maximum size in bytes of an access unit reassembled from an opaque track. Frames of those codecs are smaller.
 pub const OPAQUE_PENDING_BYTES_MAX: usize = 4 << 20;
 
-/// Parts of one HLS segment. A part is 200 ms by default: a segment of 3.4 minutes without a random access point is no
-/// segment that a player could start with.
+/// Maximum parts per HLS segment. At the default of 200 ms that is 3.4 minutes without a random access point, which no
+/// player could start on.
 pub const HLS_PARTS_MAX: u32 = 1024;
 
-/// Lines of another server's playlist: a day of segments of 2 s, with two tags each, has 130,000.
+/// Maximum lines in a remote playlist. A day of 2 s segments with two tags each has 130,000.
 pub const HLS_PLAYLIST_LINES_MAX: usize = 200_000;
 
-/// Bytes of a URI in there; signed ones have below 2 KB.
+/// Maximum length of a URI in a remote playlist, in bytes. Signed URIs are under 2 KB.
 pub const HLS_PLAYLIST_URI_BYTES_MAX: usize = 8 << 10;
 
-/// Bytes of PES packets of a transport stream that are not complete, all tracks together: two of the largest units.
+/// Maximum bytes of incomplete PES packets across all tracks of a transport stream: two maximum-size units.
 pub const TS_PENDING_BYTES_MAX: usize = 2 * UNIT_BYTES_MAX;
 
-/// Bytes of the headers of fragmented MP4, of an initialisation segment or of a fragment: 100,000 samples have 1.6 MB.
+/// Maximum size in bytes of an fMP4 initialisation segment or fragment header. 100,000 samples take 1.6 MB.
 pub const MP4_HEADERS_BYTES_MAX: usize = 4 << 20;
 
-/// Samples of a fragment.
+/// Maximum samples per fragment.
 pub const MP4_SAMPLES_MAX: usize = 100_000;
 
-/// Bytes of the media of a fragment. Many servers make one of each segment: 10 s of 25 Mbit/s.
+/// Maximum media bytes per fragment. Many servers use one fragment per segment; this allows 10 s at 25 Mbit/s.
 pub const MP4_FRAGMENT_BYTES_MAX: usize = 32 << 20;
 
-/// Chunk streams of one RTMP connection. Encoders use below ten; each costs 200 bytes.
+/// Maximum chunk streams per RTMP connection. Encoders use fewer than ten, and each costs 200 bytes.
 pub const RTMP_CHUNK_STREAMS_MAX: usize = 64;
 
-/// RTMP messages that may be unfinished at once: sound, pictures and a command are three. What lies here is 2 × 16 MB
-/// together at most (2 × 64 KB before the peer may send media), and each message keeps 128 receive buffers of 64 KB.
+/// Maximum incomplete RTMP messages; audio, video and a command make three. Together they hold at most 2 × 16 MB
+/// (2 × 64 KB before the peer may send media), and each pins up to 128 receive buffers of 64 KB.
 pub const RTMP_UNFINISHED_MAX: usize = 8;
 
-/// Bytes of an RTMP command, and of any message before the peer may send media. A `connect` has below 2 KB.
+/// Maximum size in bytes of an RTMP command, or of any message before the peer may send media. `connect` is under 2 KB.
 pub const RTMP_COMMAND_BYTES_MAX: usize = 64 << 10;
 
-/// How deep values of AMF0 may lie in each other; real ones do four levels.
+/// Maximum nesting depth of AMF0 values. Real messages have up to four levels.
 pub const AMF_DEPTH_MAX: usize = 16;
 
-/// Values in one AMF0 message, keys included. Each takes 64 bytes of memory: 256 KB.
+/// Maximum values per AMF0 message, including keys. At 64 bytes each, they take 256 KB of memory.
 pub const AMF_VALUES_MAX: usize = 4096;
 
-/// Bytes of the metadata of an RTMP stream: `onMetaData` has below 4 KB.
+/// Maximum size of RTMP stream metadata in bytes. `onMetaData` is under 4 KB.
 pub const RTMP_METADATA_BYTES_MAX: usize = 64 << 10;
 
-/// Units of an RTMP publisher held while its tracks are gathered: 1 s of 60 fps video and of four sound tracks is 260.
+/// Maximum units buffered while detecting an RTMP publisher's tracks. 1 s of 60 fps video and four audio tracks is 260.
 pub const RTMP_HELD_UNITS_MAX: usize = 1024;
 
-/// Bytes of the first message on a connection between nodes, either way: it has below 100.
+/// Maximum size in bytes of the first message in either direction between nodes. It is normally under 100.
 pub const HELLO_BYTES_MAX: usize = 1024;
 
-/// Bytes of what a node without certificate may say. A request for a certificate has 200, facts some names.
+/// Maximum size in bytes of a join request, sent without a certificate. It holds a 200-byte CSR and a few names.
 pub const JOIN_REQUEST_BYTES_MAX: usize = 4096;
 
-/// Bytes of the answer to that: two certificates of 500 bytes, and an address for each of 64 members.
+/// Maximum size of a join response in bytes: two 500-byte certificates and the addresses of 64 members.
 pub const JOIN_ANSWER_BYTES_MAX: usize = 64 << 10;
 
-/// Addresses in a join token: more help nobody, and it is copied by hand.
+/// Maximum addresses in a join token. More would not help, and tokens are copied by hand.
 pub const TOKEN_ADDRESSES_MAX: usize = 8;
 
-/// Bytes of an address in a join token: the longest host name has 253.
+/// Maximum length of an address in a join token, in bytes. A host name has at most 253.
 pub const TOKEN_ADDRESS_BYTES_MAX: usize = 260;
 
-/// Bytes of a unit's head on a relay: it may carry the tracks with all their parameter sets, and a length for each frame.
+/// Maximum size of a relayed unit's header in bytes. It may hold all tracks' parameter sets and each frame's length.
 pub const RELAY_HEAD_BYTES_MAX: usize = 640 << 10;
 
-/// Bytes of a recording's part, whatever `recordMaxPartSize` says, and of the pictures that a clip needs before its start. Both become
-/// one fragment, whose offsets have 31 bits.
+/// Maximum size in bytes of a recording part, regardless of `recordMaxPartSize`, and of the frames that a clip needs
+/// before its start. Each becomes one fragment, whose offsets have 31 bits.
 pub const RECORDING_PART_BYTES_MAX: usize = 256 << 20;

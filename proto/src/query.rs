@@ -1,27 +1,27 @@
-//! What clients say of themselves behind the `?` of their URL, over whatever protocol.
+//! Parses the query parameters of client URLs, for all protocols.
 
 use core::num::NonZeroU8;
 
-/// A publisher that waits for its turn: `standby=1`, or with a rank `standby=1&rank=2`.
+/// A publisher's request to be a standby: `standby=1`, or with a rank `standby=1&rank=2`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StandbyRequest {
-    /// The lower the sooner its turn comes, from 1 on.
+    /// The takeover order, starting at 1. Lower ranks go first.
     pub rank: Option<NonZeroU8>,
 }
 
-/// A value that makes no sense.
+/// An invalid standby parameter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StandbyQueryError {
-    /// Of `standby`.
+    /// `standby` is not a boolean.
     #[error("`standby` must be 1 or 0")]
     Standby,
-    /// Of `rank`.
+    /// `rank` is not a number from 1 to 255.
     #[error("`rank` must be a number from 1 to 255")]
     Rank,
 }
 
 impl StandbyRequest {
-    /// What a query says; `None` where it says nothing of standing by.
+    /// Parses a query. Returns `None` if it does not request standby.
     pub fn of(query: &str) -> Result<Option<Self>, StandbyQueryError> {
         let bare = query.split('&').any(|pair| pair == "standby").then_some("1");
         match parameter(query, "standby").or(bare) {
@@ -37,12 +37,12 @@ impl StandbyRequest {
     }
 }
 
-/// The first value of a name, as it stands there.
+/// Returns the first value of a parameter, without decoding it.
 pub fn parameter<'a>(query: &'a str, name: &str) -> Option<&'a str> {
     query.split('&').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
 }
 
-/// The value of a name in a query, decoded.
+/// Returns the first value of a parameter, percent-decoded.
 pub fn query_value(query: &str, name: &str) -> Option<String> {
     query.split('&').find_map(|pair| {
         let (key, value) = pair.split_once('=')?;
@@ -50,7 +50,7 @@ pub fn query_value(query: &str, name: &str) -> Option<String> {
     })
 }
 
-/// Percent signs with two digits, and plus signs (application/x-www-form-urlencoded).
+/// Decodes percent escapes and plus signs (application/x-www-form-urlencoded).
 fn decode(text: &str) -> String {
     let mut bytes = text.as_bytes().iter();
     let mut decoded = Vec::with_capacity(text.len());
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn publishers_say_that_they_stand_by() {
+    fn parses_standby_and_rank() {
         let of = StandbyRequest::of;
         assert_eq!(of(""), Ok(None));
         assert_eq!(of("user=a&pass=b"), Ok(None));

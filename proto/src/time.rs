@@ -1,4 +1,4 @@
-//! Integer time. Pure code never asks a clock: whoever drives it passes [`Now`].
+//! Integer time types. Pure code never reads a clock; the caller passes in [`Now`].
 
 mod calendar;
 
@@ -60,7 +60,7 @@ const NTP_UNIX_SECONDS: i64 = 2_208_988_800;
 pub struct NtpTime(pub u64);
 
 impl NtpTime {
-    /// The NTP form of a wall-clock instant. Its seconds begin anew in 2036, with era 1 (RFC 5905 section 6).
+    /// Converts a wall-clock instant. The seconds wrap in 2036, when era 1 starts (RFC 5905 section 6).
     pub const fn from_wall(at: WallClock) -> Self {
         let micros = at.0 + NTP_UNIX_SECONDS * 1_000_000;
         let seconds = micros.div_euclid(1_000_000) as u64;
@@ -68,8 +68,8 @@ impl NtpTime {
         Self((seconds << 32) | fraction)
     }
 
-    /// The wall-clock instant, rounded to the nearest microsecond. Seconds whose highest bit is not set are of era 1: so it is one
-    /// between 1968 and 2104 (RFC 4330 section 3).
+    /// Converts to a wall-clock instant, rounded to the nearest microsecond. A clear high bit means era 1, so the
+    /// result lies between 1968 and 2104 (RFC 4330 section 3).
     pub const fn to_wall(self) -> WallClock {
         let era = if self.0 >> 63 == 0 { 1 << 32 } else { 0 };
         let seconds = (self.0 >> 32) as i64 + era - NTP_UNIX_SECONDS;
@@ -77,7 +77,7 @@ impl NtpTime {
         WallClock(seconds * 1_000_000 + micros)
     }
 
-    /// The middle 32 bits, as reports carry them (RFC 3550 section 6.4.1, LSR).
+    /// Returns the middle 32 bits, as used in RTCP reports (RFC 3550 section 6.4.1, LSR).
     pub const fn middle(self) -> u32 {
         (self.0 >> 16) as u32
     }
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn ntp_goes_on_in_2036() {
+    fn ntp_survives_2036_rollover() {
         for seconds in [2_085_978_495, 2_085_978_496, 2_208_988_800, 4_000_000_000] {
             let wall = WallClock::from_unix_micros(seconds * 1_000_000 + 7);
             assert_eq!(NtpTime::from_wall(wall).to_wall(), wall);
@@ -145,12 +145,12 @@ mod tests {
     }
 
     #[test]
-    fn unix_epoch_is_the_known_ntp_second() {
+    fn unix_epoch_has_known_ntp_offset() {
         assert_eq!(NtpTime::from_wall(WallClock::from_unix_micros(0)).0 >> 32, 2_208_988_800);
     }
 
     #[test]
-    fn ticks_convert_both_ways_below_zero_too() {
+    fn tick_conversion_handles_negative_values() {
         let rate = ClockRate::VIDEO;
         assert_eq!(rate.to_micros(-90), -1000);
         assert_eq!(rate.from_micros(-1000), -90);

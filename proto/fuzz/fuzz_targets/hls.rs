@@ -1,4 +1,4 @@
-//! Whatever a viewer asks for: names of files and the words of a reload, against a window with something in it.
+//! Parses arbitrary file names and blocking reload queries, and looks them up in a window.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

@@ -1,4 +1,4 @@
-//! Any frames of any codec through the inspector, the estimator, the props, the search for captions and the packer.
+//! Feeds arbitrary frames to the inspector, DTS estimator, caption detection, packetizer and `codec_props`.
 #![no_main]
 
 use arbitrary::Arbitrary;
@@ -13,7 +13,7 @@ struct Input {
     codec: u8,
     /// Parameter sets, or an AudioSpecificConfig, from signalling.
     signalled: Vec<Vec<u8>>,
-    /// Units of frames of slices.
+    /// Each unit is a timestamp and a list of frames; each frame is a list of slices.
     units: Vec<(i64, Vec<Vec<Vec<u8>>>)>,
     payload_bytes_max: u16,
 }
@@ -29,7 +29,7 @@ fn run(input: Input) {
         assert!(!inspected.payload.is_empty());
         let dts = estimator.dts(pts, inspected.random_access, inspector.codec());
         assert!(dts <= pts);
-        // What is clean stays as it is.
+        // A cleaned unit must pass a second inspection.
         let again = inspector.clone().inspect(inspected.payload.clone()).expect("a clean unit is kept");
         assert!(!inspected.random_access || !again.codec_changed);
         let unit = Unit {
@@ -43,7 +43,7 @@ fn run(input: Input) {
             payload: inspected.payload,
         };
         Captions::of(inspector.codec(), &unit);
-        // What its codec does not allow to be split goes as it came.
+        // These codecs cannot be fragmented, so their packets may exceed the limit.
         let whole = matches!(inspector.codec(), Codec::Opus(_) | Codec::Opaque(_));
         let most = if whole { usize::from(u16::MAX) } else { max.max(PAYLOAD_BYTES_MIN) };
         pack(inspector.codec(), &unit, max, &mut Checked { max: most, open: None });
@@ -89,7 +89,7 @@ fn codec(index: u8, signalled: Vec<Vec<u8>>) -> Codec {
     }
 }
 
-/// Holds the packer to its promises.
+/// Checks the packetizer's call order and packet sizes.
 struct Checked {
     max: usize,
     open: Option<usize>,

@@ -1,4 +1,4 @@
-//! Any bytes as an MP4 file, and as fragmented MP4 behind an initialisation segment of ours, in any portions.
+//! Parses arbitrary bytes as an MP4 file, and in chunks as fragmented MP4 after a valid initialisation segment.
 #![no_main]
 
 use arbitrary::Arbitrary;
@@ -39,7 +39,7 @@ fuzz_target!(|input: Input<'_>| {
     drain(&mut reader);
 });
 
-/// The bytes as a recording: the content of `moov`, then that of a `moof`.
+/// Treats the bytes as a recording: the body of a `moov` box followed by that of a `moof` box.
 fn play(bytes: &[u8], moov_bytes: usize) {
     let Some((moov, moof)) = bytes.split_at_checked(moov_bytes) else { return };
     let Ok(mut movie) = Movie::parse(moov) else { return };

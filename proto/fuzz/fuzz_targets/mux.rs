@@ -1,4 +1,4 @@
-//! Any units of any codec into transport streams and fragments, cut at any marks: bodies are whole, names have one content.
+//! Muxes arbitrary units into MPEG-TS and fMP4 segments, and checks that the output holds whole packets or boxes.
 #![no_main]
 
 use arbitrary::Arbitrary;
@@ -25,7 +25,7 @@ struct InputUnit {
     index: u8,
     /// Milliseconds after the last unit.
     step: u16,
-    /// Presentation after decoding.
+    /// PTS minus DTS.
     offset: u16,
     random_access: bool,
     marker: bool,
@@ -117,7 +117,7 @@ fn kind_of(label: &str) -> Kind {
     }
 }
 
-/// The first byte chooses whether configurations come in band.
+/// The first byte selects whether the configuration is sent in band.
 fn fmtp(bytes: &[u8]) -> String {
     let (present, config) = bytes.split_first().unwrap_or((&0, &[]));
     let digits: String = config.iter().map(|byte| format!("{byte:02x}")).collect();

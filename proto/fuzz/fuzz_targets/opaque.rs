@@ -1,4 +1,4 @@
-//! Any payloads of any opaque track put together and into MP4: nothing panics, and what comes out is no more than came in.
+//! Reassembles arbitrary payloads of an opaque track and muxes them into MP4: no panic, and no empty unit.
 #![no_main]
 
 use arbitrary::Arbitrary;
@@ -14,7 +14,7 @@ struct Input {
     label: u8,
     in_band: bool,
     config: Vec<u8>,
-    /// Steps of time, marker, payload.
+    /// Timestamp increment, marker bit and payload.
     units: Vec<(u8, bool, Vec<u8>)>,
 }
 

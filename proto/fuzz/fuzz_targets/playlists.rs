@@ -1,4 +1,4 @@
-//! Any bytes as a playlist of another server, and what follows from it.
+//! Parses arbitrary bytes as a remote playlist, then runs the playlist tracker or variant selection on it.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

@@ -1,4 +1,4 @@
-//! Any bytes as parameter set, frame header or config record; what a record says survives being written.
+//! Parses arbitrary bytes as parameter sets, frame headers and configuration records. Records must round-trip.
 #![no_main]
 
 use bytes::Bytes;

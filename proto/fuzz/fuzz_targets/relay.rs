@@ -1,4 +1,4 @@
-//! Whatever another node sends as media: however it is cut, the same units come of it, and what is read can be written.
+//! Parses arbitrary relayed media. The result must not depend on chunking, and parsed units must be encodable.
 #![no_main]
 
 use bytes::Bytes;
@@ -36,7 +36,7 @@ fn read(bytes: &[u8], step: usize) -> Result<Vec<ReceivedUnit>, GroupError> {
     Ok(units)
 }
 
-/// Units with their frames in one piece: slices differ with how the bytes came.
+/// Flattens each frame, because slice boundaries depend on how the input was chunked.
 fn joined(units: &[ReceivedUnit]) -> Vec<(u64, i64, i64, Vec<Bytes>)> {
     let frames = |unit: &ReceivedUnit| unit.unit.payload.frames().map(|frame| frame.to_bytes()).collect();
     units.iter().map(|unit| (unit.seq, unit.unit.pts, unit.unit.dts, frames(unit))).collect()

@@ -1,4 +1,4 @@
-//! Any datagram as an RTCP compound: no panic, and no more items than its bytes can hold.
+//! Parses arbitrary compound RTCP packets: no panic, and the item count is bounded by the input size.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -17,7 +17,7 @@ fuzz_target!(|datagram: &[u8]| {
         RtcpItem::ReceiverEstimate { media, .. } => assert!(media.iter().len() <= datagram.len() / 4),
         RtcpItem::TransportFeedback(feedback) => {
             assert!(feedback.arrivals().count() <= usize::from(feedback.count));
-            // A status takes a bit at least, a run of what has no time none.
+            // An arrival with a timestamp takes at least one byte; run-length coding only compresses the others.
             assert!(feedback.arrivals().filter(|arrival| arrival.at.is_some()).count() <= datagram.len());
             estimator.feedback(feedback, Now::from_micros(1_000_000));
             assert!((estimate::LEAST..=estimate::START).contains(&estimator.estimate()));

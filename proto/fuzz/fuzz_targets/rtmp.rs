@@ -1,4 +1,4 @@
-//! Whatever a client sends: chunks, commands, media; agreed to, published, taken out again.
+//! Feeds arbitrary RTMP client input to the server, accepts every request and drains the published media.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -7,7 +7,7 @@ use weft_proto::time::Now;
 
 fuzz_target!(|bytes: &[u8]| {
     let (mut reader, mut machine, mut receiver) = (ChunkReader::new(), ServerMachine::new(), Receiver::new());
-    // The first byte says in what portions the rest arrives.
+    // The first byte sets the chunk size for the rest of the input.
     let portion = usize::from(bytes.first().copied().unwrap_or(1)).max(1);
     let mut now = Now::from_micros(0);
     let mut total = 0;
@@ -33,7 +33,7 @@ fuzz_target!(|bytes: &[u8]| {
                         reader.allow_media();
                         machine.answer(&pending, Outcome::Accepted, &mut actions);
                     }
-                    // A message that cannot be read is left out, and the rest goes on.
+                    // A malformed message is skipped and the session continues.
                     Action::Media(media) => drop(receiver.media(media, now)),
                     _ => {}
                 }

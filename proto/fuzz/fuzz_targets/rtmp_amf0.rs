@@ -1,4 +1,4 @@
-//! AMF0: what can be read can be written, and reads as the same.
+//! Checks that any parsed AMF0 value round-trips.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

@@ -1,4 +1,4 @@
-//! Chunks in any portions: whatever comes out, it does not depend on how it arrived.
+//! Checks that RTMP chunk parsing does not depend on how the input is split.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -13,7 +13,7 @@ fuzz_target!(|bytes: &[u8]| {
 /// Kind, stream, timestamp and body.
 type Message = (u8, u32, u32, Vec<u8>);
 
-/// The messages, and how it ended.
+/// Returns the parsed messages and the error that stopped parsing, if any.
 fn read(bytes: &[u8], portion: usize) -> (Vec<Message>, Option<ChunkError>) {
     let mut reader = ChunkReader::new();
     reader.allow_media();

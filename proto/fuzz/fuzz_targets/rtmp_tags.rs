@@ -1,4 +1,4 @@
-//! The bodies of audio and video messages, one behind the other, as a publisher sends them.
+//! Feeds a sequence of arbitrary audio, video and data messages to the RTMP receiver.
 #![no_main]
 
 use arbitrary::Arbitrary;

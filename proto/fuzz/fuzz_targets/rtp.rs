@@ -1,4 +1,4 @@
-//! Any datagram as an RTP packet: no panic; its extensions are within it, and a repair of it is restored to it.
+//! Parses arbitrary RTP packets: no panic, extensions stay in bounds, and RTX wrapping round-trips.
 #![no_main]
 
 use bytes::Bytes;

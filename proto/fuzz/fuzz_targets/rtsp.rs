@@ -1,4 +1,4 @@
-//! Whatever a client sends: cut, understood, agreed to, and the response read again. And the same from a server.
+//! Feeds arbitrary input to the RTSP server and client. The server accepts every request; its responses are reparsed.
 #![no_main]
 
 use core::time::Duration;
@@ -11,7 +11,7 @@ fuzz_target!(|bytes: &[u8]| {
     handle_input(bytes);
     let mut machine = ServerMachine::new("session".into(), capabilities());
     let mut reader = MessageReader::new();
-    // The first byte says in what portions the rest arrives.
+    // The first byte sets the chunk size for the rest of the input.
     let portion = usize::from(bytes.first().copied().unwrap_or(1)).max(1);
     for chunk in bytes.get(1..).unwrap_or_default().chunks(portion) {
         reader.buffer().extend_from_slice(chunk);
@@ -27,7 +27,7 @@ fuzz_target!(|bytes: &[u8]| {
     }
 });
 
-/// What a client makes of it.
+/// Feeds the input to a client.
 fn handle_input(bytes: &[u8]) {
     const URL: &str = "rtsp://me:pw@host/cam";
     let (mut client, mut reader) = (ClientMachine::new(URL, "nonce"), MessageReader::new().skipping_junk());
@@ -68,7 +68,7 @@ fn read_back(response: &Response) {
     reader.buffer().extend_from_slice(&bytes);
     match reader.next() {
         Ok(Some(RtspMessage::Response(read))) => assert_eq!(read.status, response.status),
-        // A header field of the request may come back a little longer than it was.
+        // An echoed header can grow slightly and exceed the size limit.
         Err(_) => {}
         other => panic!("{other:?}"),
     }

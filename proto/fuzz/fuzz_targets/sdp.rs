@@ -1,4 +1,4 @@
-//! Whatever a publisher or camera describes; what is understood must survive being written and read again.
+//! Parses arbitrary SDP. Parsed tracks must survive being written and parsed again.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -11,7 +11,7 @@ fuzz_target!(|bytes: &[u8]| {
     let tracks = Tracks::new(tracks).expect("within bounds");
     let delivery = WriteDelivery::Unicast("0.0.0.0".parse().expect("an address"));
     let text = write(&WriteParams { title: &session.title, tracks: &tracks, delivery });
-    // Base64 and hexadecimal may come out longer than they went in, up to the bound of a body.
+    // Re-encoded base64 and hex values can grow and exceed the body size limit.
     if let Ok(again) = parse(text.as_bytes()) {
         assert_eq!(again.media.len(), tracks.len());
     }

@@ -1,4 +1,4 @@
-//! Any datagram as a STUN message: no panic, and nobody is believed who does not know the password.
+//! Parses arbitrary STUN messages: no panic, and none authenticates without the password.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

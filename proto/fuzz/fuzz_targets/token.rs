@@ -1,4 +1,4 @@
-//! Whatever somebody pastes as a join token: read, written and read again.
+//! Parses arbitrary text as a join token. Valid tokens must round-trip.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

@@ -1,4 +1,4 @@
-//! Any bytes as a transport stream, or as bare sound, in any portions: no unit is larger than the bytes that came.
+//! Demuxes arbitrary bytes as MPEG-TS and as packed audio. The output size is bounded by the input size.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -7,7 +7,7 @@ use weft_proto::ts::{PACKET_BYTES, PackedAudioDemuxer, TsDemuxer};
 fuzz_target!(|input: (u16, bool, &[u8])| {
     let (portion, tables, bytes) = input;
     let mut demuxer = TsDemuxer::new();
-    // With tables that name all kinds of streams the fuzzer need not find checksums.
+    // Valid tables that list every stream type save the fuzzer from having to guess CRCs.
     if tables {
         demuxer.push(include_bytes!("../seeds/ts_tables.ts"));
     }
@@ -18,7 +18,7 @@ fuzz_target!(|input: (u16, bool, &[u8])| {
     }
     demuxer.flush();
     took += drain(&mut demuxer);
-    // Parameter sets are repeated in front of each picture.
+    // Parameter sets may be repeated before each frame.
     assert!(took <= bytes.len() + 64 * 4096 * bytes.len().div_ceil(PACKET_BYTES));
     let mut packed = PackedAudioDemuxer::new();
     for portion in bytes.chunks(usize::from(portion).max(1)) {

@@ -1,4 +1,4 @@
-//! Whatever a TURN server says: no panic, and an end to what its client asks.
+//! Feeds arbitrary server messages to the TURN client: no panic, and a bounded number of requests.
 #![no_main]
 
 use core::time::Duration;
@@ -7,12 +7,12 @@ use libfuzzer_sys::fuzz_target;
 use weft_proto::time::Now;
 use weft_proto::webrtc::turn::{TurnClient, TurnMessage, read, stream_length};
 
-fuzz_target!(|said: (Vec<(Vec<u8>, u16)>, bool)| {
-    let (said, is_reliable) = said;
+fuzz_target!(|input: (Vec<(Vec<u8>, u16)>, bool)| {
+    let (input, is_reliable) = input;
     let mut client = TurnClient::new("user".into(), "password".into(), is_reliable);
     let (mut now, mut number, mut out) = (Now::default(), 0_u64, Vec::new());
     client.permit([[192, 0, 2, 1].into()], now);
-    for (mut bytes, step) in said {
+    for (mut bytes, step) in input {
         let mut names = || {
             number += 1;
             let mut name = [0; 12];
@@ -22,7 +22,7 @@ fuzz_target!(|said: (Vec<(Vec<u8>, u16)>, bool)| {
         now = now.after(Duration::from_millis(step.into()));
         client.handle_timeout(now, &mut names, &mut out);
         client.bind(([192, 0, 2, 1], 5000).into(), now);
-        // Its answers name what was asked.
+        // Give the response the transaction ID of the request.
         if let (Some(asked), Some(name)) = (out.first(), bytes.get_mut(4..20)) {
             name.copy_from_slice(&asked[4..20]);
         }

@@ -1,6 +1,6 @@
-//! Any datagrams through a track's whole way in: header, order, time, units. No panic, and no empty unit or frame.
+//! Parses, reorders and depacketizes arbitrary RTP datagrams: no panic, and no empty unit or frame.
 //!
-//! The first byte picks the codec, then each datagram stands behind its length in one byte.
+//! The first byte selects the codec. Each datagram after it has a one-byte length prefix.
 #![no_main]
 
 use std::time::Duration;

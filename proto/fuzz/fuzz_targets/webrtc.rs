@@ -1,4 +1,4 @@
-//! Anything as a description, a fragment or a link of WebRTC: no panic, and no more than its bytes can say.
+//! Parses arbitrary WebRTC SDP, SDP fragments and `Link` headers: no panic, and output bounded by the input size.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

@@ -1,4 +1,4 @@
-//! Whatever another node says of its HLS window: what is read can be listed, gone on with, and told again.
+//! Decodes an arbitrary HLS window or segment from a peer. It must round-trip, and a window must render playlists.
 #![no_main]
 
 use bytes::Bytes;
@@ -12,8 +12,8 @@ fuzz_target!(|input: (bool, u8, Vec<u8>)| {
     if is_window {
         window(&bytes);
     } else if let Some(segment) = decode_segment(Bytes::from(bytes), usize::from(count)) {
-        let told = encode_segment(&segment).expect("all of it is here").concat();
-        assert_eq!(decode_segment(told.into(), usize::from(count)), Some(segment));
+        let encoded = encode_segment(&segment).expect("all of it is here").concat();
+        assert_eq!(decode_segment(encoded.into(), usize::from(count)), Some(segment));
     }
 });
 

@@ -1,5 +1,5 @@
-//! Whatever a node says to another, before and after they know each other: every kind of message. What can be read can be
-//! written, and is read the same again.
+//! Decodes arbitrary bytes as each kind of message between nodes, including those sent before authentication.
+//! Decoded messages must round-trip.
 #![no_main]
 
 use bytes::Bytes;
@@ -14,7 +14,7 @@ use weft_proto::wire::{BadBody, WireFrame};
 fuzz_target!(|input: (u8, u16, Vec<u8>)| {
     let (family, kind, bytes) = input;
     let bytes = Bytes::from(bytes);
-    // A frame with its head, as it comes, and a body whose head says what it should.
+    // Try the bytes both as a complete frame and as the body of a frame with a valid header.
     let frames = [WireFrame::read(bytes.clone(), 1 << 20).ok(), Some(WireFrame { kind: kind % 40, body: bytes })];
     for frame in frames.into_iter().flatten() {
         match family % 9 {

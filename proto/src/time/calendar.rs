@@ -1,4 +1,4 @@
-//! Instants as dates and times of day in the Gregorian calendar, and out of ISO 8601.
+//! Converts between instants and Gregorian calendar dates, and parses ISO 8601.
 
 use super::WallClock;
 
@@ -15,14 +15,14 @@ pub(crate) struct CivilTime {
 }
 
 impl CivilTime {
-    /// What a clock in UTC shows at this instant.
+    /// Returns the UTC date and time of an instant.
     pub(crate) const fn in_utc(at: WallClock) -> Self {
         let (seconds, micros) = (at.unix_micros().div_euclid(1_000_000), at.unix_micros().rem_euclid(1_000_000));
         let ((year, month, day), second) = (date(seconds.div_euclid(86_400)), seconds.rem_euclid(86_400));
         Self { year, month, day, hour: second / 3_600, minute: second / 60 % 60, second: second % 60, micros }
     }
 
-    /// The instant at which a clock in UTC shows this; `None` if a field is out of its range.
+    /// Interprets the date and time as UTC. Returns `None` if a field is out of range.
     pub(crate) fn as_utc(self) -> Option<WallClock> {
         let Self { year, month, day, hour, minute, second, micros } = self;
         let ranges =
@@ -34,7 +34,7 @@ impl CivilTime {
     }
 }
 
-/// Reads `2026-11-27T07:40:36.123+01:00`. Without a zone it is UTC.
+/// Parses a timestamp such as `2026-11-27T07:40:36.123+01:00`. The zone defaults to UTC.
 pub fn parse_iso8601(text: &str) -> Option<WallClock> {
     let (day, time) = text.split_once(['T', 't', ' '])?;
     let mut parts = day.splitn(3, '-').map(|part| part.parse::<i64>().ok());
@@ -52,7 +52,7 @@ fn number(text: &str, most: i64) -> Option<i64> {
     text.parse().ok().filter(|number| (0..=most).contains(number))
 }
 
-/// Millionths of a second out of the digits behind the point.
+/// Parses the digits after the decimal point as microseconds.
 fn micros(digits: &str) -> Option<i64> {
     if !digits.bytes().all(|digit| digit.is_ascii_digit()) {
         return None;
@@ -61,7 +61,7 @@ fn micros(digits: &str) -> Option<i64> {
     Some(six.fold(0, |micros, digit| micros * 10 + i64::from(digit - b'0')))
 }
 
-/// Minutes east of Greenwich, out of `Z`, `+01:00` or `-0530`.
+/// Parses `Z`, `+01:00` or `-0530` as minutes east of UTC.
 pub(crate) fn zone_minutes(zone: &str) -> Option<i64> {
     let (sign, digits) = match zone.split_at_checked(1) {
         None | Some(("Z" | "z", "")) => return Some(0),
@@ -77,7 +77,7 @@ pub(crate) fn zone_minutes(zone: &str) -> Option<i64> {
     Some(sign * (number(hours, 23)? * 60 + minutes))
 }
 
-/// Days since 1970-01-01 of the Gregorian calendar, years beginning in March.
+/// Converts a Gregorian date to days since 1970-01-01. Internally, years start in March.
 const fn days(year: i64, month: i64, day: i64) -> i64 {
     let year = if month <= 2 { year - 1 } else { year };
     let (era, month) = (year / 400, (month + 9) % 12);
@@ -86,8 +86,8 @@ const fn days(year: i64, month: i64, day: i64) -> i64 {
     era * 146_097 + of_era * 365 + of_era / 4 - of_era / 100 + of_year - 719_468
 }
 
-/// The date so many days after 1970-01-01 in the Gregorian calendar. Years begin in March here, so that the leap day is
-/// their last; 400 of them have 146,097 days.
+/// Converts days since 1970-01-01 to a Gregorian date. Internally, years start in March, so that the leap day comes
+/// last. 400 years have 146,097 days.
 const fn date(days: i64) -> (i64, i64, i64) {
     let days = days + 719_468;
     let (era, of_era) = (days.div_euclid(146_097), days.rem_euclid(146_097));
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dates_of_servers_are_understood() {
+    fn parses_iso8601_variants() {
         let micros = |text| parse_iso8601(text).map(WallClock::unix_micros);
         assert_eq!(micros("1970-01-01T00:00:00Z"), Some(0));
         assert_eq!(micros("2026-11-27T07:40:36.123Z"), Some(1_795_765_236_123_000));
