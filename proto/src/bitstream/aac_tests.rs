@@ -45,10 +45,10 @@ fn ffmpeg_extension_without_sbr() {
 }
 
 #[test]
-fn channels_listed_in_the_config() {
-    // 5.1 as a program config element: two front, one back and one LFE element.
-    let config = asc("1180 04 c8 44 00 20 00 c4 0c 00".replace(' ', "").as_str());
-    assert_eq!((config.sample_rate, config.object_type), (48_000, 2));
+fn channels_from_program_config_element() {
+    // Six channels in four elements: a front pair, a front centre, a single side channel and a back pair.
+    let config = asc("1180 04 c8 44 00 20 00 c4 00".replace(' ', "").as_str());
+    assert_eq!((config.sample_rate, config.object_type, config.channels), (48_000, 2, 6));
 }
 
 #[test]
@@ -74,7 +74,7 @@ proptest! {
     }
 
     #[test]
-    fn broken_configs_are_errors(bytes in prop::collection::vec(any::<u8>(), 0..40)) {
+    fn arbitrary_configs_do_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..40)) {
         let _ = AudioSpecificConfig::parse(&bytes);
         let _ = Adts::parse(&bytes);
     }

@@ -100,7 +100,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_head_is_read_or_refused(tail: [u8; 6]) {
+        fn arbitrary_headers_do_not_panic(tail: [u8; 6]) {
             let _ = Ac3FrameHeader::parse(&[&[0x0b, 0x77], &tail[..]].concat());
         }
     }

@@ -128,7 +128,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_head_is_read_or_refused(head in prop::collection::vec(any::<u8>(), 0..60)) {
+        fn arbitrary_headers_do_not_panic(head in prop::collection::vec(any::<u8>(), 0..60)) {
             let _ = frame_samples(&head);
             let _ = parse_header(&head.into());
         }

@@ -114,7 +114,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_header_is_read_or_refused(head: [u8; 4]) {
+        fn arbitrary_headers_do_not_panic(head: [u8; 4]) {
             let _ = MpegAudioFrameHeader::parse(&head);
         }
     }

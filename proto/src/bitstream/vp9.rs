@@ -101,7 +101,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn broken_headers_are_errors(bytes in prop::collection::vec(any::<u8>(), 0..30)) {
+        fn arbitrary_headers_do_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..30)) {
             let _ = Vp9FrameHeader::parse(&bytes);
         }
     }

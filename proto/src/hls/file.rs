@@ -192,7 +192,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_is_read_or_refused(text in ".{0,60}") {
+        fn arbitrary_text_does_not_panic(text in ".{0,60}") {
             if let Some(file) = MediaFile::parse(&text) {
                 prop_assert_eq!(MediaFile::parse(&file.to_string()), Some(file));
             }

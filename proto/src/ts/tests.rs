@@ -178,7 +178,7 @@ fn unsupported_codecs_are_left_out() {
 }
 
 proptest! {
-    /// Whatever the units, segments that stand alone continue each other, and no byte is lost.
+    /// Segments are deterministic, keep their continuity counters in sequence, and have one PES packet per unit.
     #[test]
     fn segments_continue_each_other(
         sizes in prop::collection::vec(prop::collection::vec((0u8..2, 1usize..3000), 1..12), 1..5)

@@ -265,7 +265,7 @@ fn unknown_kinds_and_fields_are_skipped() {
 }
 
 #[test]
-fn bytes_that_lie_are_refused_and_cost_nothing() {
+fn malformed_frames_are_rejected() {
     let bytes = ControlRequest::ReadIndex(()).encode();
     assert_eq!(WireFrame::read(Bytes::from_static(&[1, 0]), LONGEST), Err(WireFrameError::Length));
     let mut other = bytes.clone();

@@ -56,7 +56,7 @@ proptest! {
     }
 
     #[test]
-    fn broken_headers_are_errors(bytes in prop::collection::vec(any::<u8>(), 0..30)) {
+    fn arbitrary_headers_do_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..30)) {
         let _ = SequenceHeader::parse(&bytes);
         let _ = parse_av1c(&bytes.into());
     }

@@ -56,7 +56,7 @@ fn trailing_zeros_are_ignored() {
 
 proptest! {
     #[test]
-    fn broken_sets_are_errors(flips in prop::collection::vec((0usize..26, any::<u8>()), 1..6)) {
+    fn corrupted_sps_does_not_panic(flips in prop::collection::vec((0usize..26, any::<u8>()), 1..6)) {
         let mut bytes = hex(H264_SPS_HIGH).to_vec();
         flips.iter().for_each(|(at, value)| bytes[*at] = *value);
         let _ = Sps::parse(&bytes);

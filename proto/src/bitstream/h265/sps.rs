@@ -300,7 +300,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn broken_sets_are_errors(flips in prop::collection::vec((0usize..42, any::<u8>()), 1..6)) {
+        fn corrupted_sps_does_not_panic(flips in prop::collection::vec((0usize..42, any::<u8>()), 1..6)) {
             let mut bytes = hex(H265_SPS_MAIN).to_vec();
             flips.iter().for_each(|(at, value)| bytes[*at] = *value);
             let _ = Sps::parse(&bytes);

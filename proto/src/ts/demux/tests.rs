@@ -321,9 +321,11 @@ proptest! {
         }
     }
 
-    /// Damaged streams make no panic, and no unit is made of pieces that do not belong together by more than a bit.
     #[test]
-    fn damage_is_survived(flips in prop::collection::vec((0usize..16_000, 0u8..8), 1..40), cut in 0usize..16_000) {
+    fn damaged_stream_does_not_panic(
+        flips in prop::collection::vec((0usize..16_000, 0u8..8), 1..40),
+        cut in 0usize..16_000,
+    ) {
         let (bytes, _) = golden!("ffmpeg5_h264_aac");
         let mut damaged = bytes.to_vec();
         flips.iter().for_each(|(at, bit)| damaged[*at] ^= 1 << bit);

@@ -135,7 +135,7 @@ fn unit_header_stays_small() {
 }
 
 #[test]
-fn lies_are_found_before_memory_is_asked_for() {
+fn invalid_headers_are_rejected() {
     let decode = |head: UnitHead| {
         let mut bytes = HEAD.encode().to_vec();
         bytes.extend_from_slice(&with_length(&to_bytes(&head)));
