@@ -1,60 +1,61 @@
-//! AMF0 (Adobe's Action Message Format 0): values and back.
+//! Encodes and decodes AMF0 (Adobe's Action Message Format 0).
 //!
-//! Commands and metadata of RTMP are rows of such values. Order of properties is kept. Depth and number are bounded.
+//! RTMP commands and metadata are sequences of AMF0 values. Property order is preserved. The decoder limits the nesting
+//! depth and the number of values.
 
 use bytes::{BufMut, BytesMut};
 
 use crate::limits::{AMF_DEPTH_MAX, AMF_VALUES_MAX};
 
-/// A value.
+/// An AMF0 value.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
     /// A number (section 2.2).
     Number(f64),
-    /// A truth value (section 2.3).
+    /// A boolean (section 2.3).
     Boolean(bool),
-    /// A text (sections 2.4 and 2.14).
+    /// A string or long string (sections 2.4 and 2.14).
     String(String),
-    /// Named properties (section 2.5).
+    /// An anonymous object (section 2.5).
     Object(Object),
-    /// Nothing (section 2.7).
+    /// The null value (section 2.7).
     Null,
-    /// Not there (section 2.8).
+    /// The undefined value (section 2.8).
     Undefined,
-    /// An earlier complex value (section 2.9); not resolved, for no client uses it.
+    /// A reference to an earlier complex value (section 2.9). It is not resolved because no client uses references.
     Reference(u16),
-    /// Named properties with a count in front (section 2.10).
+    /// An associative array: properties preceded by a count (section 2.10).
     EcmaArray(Object),
-    /// Values without names (section 2.12).
+    /// An array with ordinal indices (section 2.12).
     StrictArray(Vec<Value>),
-    /// Milliseconds since 1970, and a time zone that is always 0 (section 2.13).
+    /// Milliseconds since the Unix epoch (section 2.13). The time zone field is always 0.
     Date(f64),
-    /// A type that AMF0 names but does not carry (section 2.15).
+    /// A placeholder for a value that cannot be serialized (section 2.15).
     Unsupported,
-    /// XML as text (section 2.17).
+    /// An XML document (section 2.17).
     Xml(String),
-    /// Named properties of a class (section 2.18).
+    /// An object with a class name (section 2.18).
     TypedObject(String, Object),
 }
 
-/// Named properties in their order.
+/// The properties of an object, in wire order.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Object(pub Vec<(String, Value)>);
 
-/// Why bytes are no AMF0.
+/// An error from decoding AMF0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum AmfError {
-    /// The bytes ended before the value did.
+    /// The input ended in the middle of a value.
     #[error("AMF0 ended early")]
     Ended,
-    /// A type that is not part of AMF0.
+    /// The type marker is not supported.
     #[error("unsupported AMF0 type {0:#04x}")]
     Type(u8),
-    /// Deeper than [`AMF_DEPTH_MAX`].
+    /// The nesting depth exceeds [`AMF_DEPTH_MAX`].
     #[error("AMF0 deeper than {AMF_DEPTH_MAX} levels")]
     TooDeep,
-    /// More than [`AMF_VALUES_MAX`].
+    /// The number of values exceeds [`AMF_VALUES_MAX`].
     #[error("more than {AMF_VALUES_MAX} AMF0 values")]
     TooMany,
 }
@@ -78,12 +79,12 @@ mod marker {
 }
 
 impl Value {
-    /// An object of these properties.
+    /// Creates an object with the given properties.
     pub fn object<'a>(properties: impl IntoIterator<Item = (&'a str, Value)>) -> Self {
         Self::Object(Object(properties.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()))
     }
 
-    /// The text of a string.
+    /// Returns the contents if this is a string.
     pub fn as_str(&self) -> Option<&str> {
         match self {
             Self::String(text) => Some(text),
@@ -91,16 +92,16 @@ impl Value {
         }
     }
 
-    /// A number, or a boolean as one.
+    /// Returns the value of a number, or 0 or 1 for a boolean.
     pub fn as_number(&self) -> Option<f64> {
         match self {
             Self::Number(number) => Some(*number),
-            Self::Boolean(is) => Some(f64::from(u8::from(*is))),
+            Self::Boolean(flag) => Some(f64::from(u8::from(*flag))),
             _ => None,
         }
     }
 
-    /// The properties of any kind of object.
+    /// Returns the properties of an object, ECMA array or typed object.
     pub const fn as_object(&self) -> Option<&Object> {
         match self {
             Self::Object(object) | Self::EcmaArray(object) | Self::TypedObject(_, object) => Some(object),
@@ -108,14 +109,14 @@ impl Value {
         }
     }
 
-    /// Writes it. Names and class names above 65,535 bytes are cut.
+    /// Encodes the value. Property and class names are truncated to 65,535 bytes.
     pub fn write(&self, out: &mut BytesMut) {
         match self {
             Self::Number(number) => {
                 out.put_u8(marker::NUMBER);
                 out.put_f64(*number);
             }
-            Self::Boolean(is) => out.put_slice(&[marker::BOOLEAN, u8::from(*is)]),
+            Self::Boolean(flag) => out.put_slice(&[marker::BOOLEAN, u8::from(*flag)]),
             Self::String(text) => write_string(text, out),
             Self::Object(object) => {
                 out.put_u8(marker::OBJECT);
@@ -157,9 +158,9 @@ impl Value {
 }
 
 impl Object {
-    /// The value of a property, the first of that name.
+    /// Returns the value of the first property with this name.
     pub fn get(&self, name: &str) -> Option<&Value> {
-        self.0.iter().find(|(own, _)| own == name).map(|(_, value)| value)
+        self.0.iter().find(|(key, _)| key == name).map(|(_, value)| value)
     }
 
     fn write(&self, out: &mut BytesMut) {
@@ -171,14 +172,14 @@ impl Object {
     }
 }
 
-/// Writes values one behind the other.
+/// Encodes a sequence of values.
 pub fn write_all(values: &[Value]) -> bytes::Bytes {
     let mut out = BytesMut::with_capacity(256);
     values.iter().for_each(|value| value.write(&mut out));
     out.freeze()
 }
 
-/// Reads values up to the end of `bytes`.
+/// Decodes all values in `bytes`.
 pub fn read_all(bytes: &[u8]) -> Result<Vec<Value>, AmfError> {
     let mut reader = AmfReader::new(bytes);
     let mut values = Vec::new();
@@ -188,7 +189,7 @@ pub fn read_all(bytes: &[u8]) -> Result<Vec<Value>, AmfError> {
     Ok(values)
 }
 
-/// Reads values one after the other.
+/// Decodes values one at a time.
 #[derive(Clone, Debug)]
 pub struct AmfReader<'a> {
     rest: &'a [u8],
@@ -196,22 +197,22 @@ pub struct AmfReader<'a> {
 }
 
 impl<'a> AmfReader<'a> {
-    /// Starts at the first byte.
+    /// Creates a reader at the start of `bytes`.
     pub const fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes, values: 0 }
     }
 
-    /// Whether all is read.
+    /// Whether all input has been consumed.
     pub const fn is_empty(&self) -> bool {
         self.rest.is_empty()
     }
 
-    /// The next value.
+    /// Decodes the next value.
     pub fn value(&mut self) -> Result<Value, AmfError> {
         self.nested(0)
     }
 
-    /// Recursion ends at [`AMF_DEPTH_MAX`].
+    /// Decodes a value recursively, up to a depth of [`AMF_DEPTH_MAX`].
     fn nested(&mut self, depth: usize) -> Result<Value, AmfError> {
         if depth == AMF_DEPTH_MAX {
             return Err(AmfError::TooDeep);
@@ -261,7 +262,7 @@ impl<'a> AmfReader<'a> {
     fn properties(&mut self, depth: usize) -> Result<Object, AmfError> {
         let mut properties = Vec::new();
         loop {
-            // Some encoders leave out the end mark of their metadata.
+            // Some encoders omit the end marker of their metadata object.
             if depth == 0 && self.rest.is_empty() {
                 return Ok(Object(properties));
             }
@@ -351,31 +352,31 @@ mod tests {
 
     proptest! {
         #[test]
-        fn values_round_trip_in_their_order(values in prop::collection::vec(any_value(), 0..4)) {
+        fn values_round_trip_in_order(values in prop::collection::vec(any_value(), 0..4)) {
             prop_assert_eq!(read_all(&write_all(&values)).unwrap(), values);
         }
 
         #[test]
-        fn any_bytes_are_read_or_refused(bytes in prop::collection::vec(prop_oneof![0u8..17, any::<u8>()], 0..200)) {
+        fn arbitrary_input_does_not_panic(bytes in prop::collection::vec(prop_oneof![0u8..17, any::<u8>()], 0..200)) {
             let _ = read_all(&bytes);
         }
     }
 
     #[test]
-    fn depth_and_number_are_bounded() {
+    fn depth_and_count_are_limited() {
         let bomb: Vec<u8> = [marker::STRICT_ARRAY, 0, 0, 0, 1].repeat(200_000);
         assert_eq!(read_all(&bomb), Err(AmfError::TooDeep));
         let objects: Vec<u8> = [marker::OBJECT, 0, 1, b'a'].repeat(200_000);
         assert_eq!(read_all(&objects), Err(AmfError::TooDeep));
         assert_eq!(read_all(&[marker::NULL; 60_000]), Err(AmfError::TooMany));
-        let lying = [marker::STRICT_ARRAY, 0xff, 0xff, 0xff, 0xff, marker::NULL];
-        assert_eq!(read_all(&lying), Err(AmfError::Ended));
+        let wrong_count = [marker::STRICT_ARRAY, 0xff, 0xff, 0xff, 0xff, marker::NULL];
+        assert_eq!(read_all(&wrong_count), Err(AmfError::Ended));
         assert_eq!(read_all(&[marker::LONG_STRING, 0xff, 0xff, 0xff, 0xff]), Err(AmfError::Ended));
     }
 
     #[test]
-    fn an_array_of_ffmpeg_with_a_wrong_count_is_read() {
-        // onMetaData, an ECMA array that announces 12 properties and has two.
+    fn wrong_ecma_array_count_is_ignored() {
+        // ffmpeg's onMetaData: an ECMA array that declares 12 properties but has two.
         let bytes = hex("02000a6f6e4d65746144617461080000000c00086475726174696f6e000000000000000000000577696474680040840000000000000000 09".replace(' ', "").as_str());
         let values = read_all(&bytes).unwrap();
         assert_eq!(values[1].as_object().unwrap().get("width"), Some(&Value::Number(640.0)));

@@ -1,19 +1,19 @@
-//! The bytes of a message: slices of what arrived, in order, read from the front.
+//! A message payload, stored as slices of the receive buffer.
 
 use bytes::{Bytes, BytesMut};
 use smallvec::SmallVec;
 
-/// A message's bytes, one slice for each piece that they came in. Reading takes from the front and copies nothing.
+/// A message payload, with one slice per received piece. Reads consume bytes from the front without copying.
 #[derive(Clone, Debug, Default)]
 pub struct MessageBody {
     slices: SmallVec<[Bytes; 2]>,
-    /// Slices before this one are read.
+    /// Index of the first unread slice.
     first: usize,
     bytes: usize,
 }
 
 impl MessageBody {
-    /// Adds bytes at the end.
+    /// Appends a slice.
     pub fn push(&mut self, slice: Bytes) {
         if !slice.is_empty() {
             self.bytes += slice.len();
@@ -21,29 +21,29 @@ impl MessageBody {
         }
     }
 
-    /// Bytes that are left.
+    /// Returns the number of unread bytes.
     pub const fn len(&self) -> usize {
         self.bytes
     }
 
-    /// Whether nothing is left.
+    /// Whether all bytes have been read.
     pub const fn is_empty(&self) -> bool {
         self.bytes == 0
     }
 
-    /// What is left, in order. No slice is empty.
+    /// Returns the unread slices in order. None of them is empty.
     pub fn slices(&self) -> &[Bytes] {
         &self.slices[self.first..]
     }
 
-    /// Takes the next `N` bytes; nothing is taken when there are fewer.
+    /// Reads the next `N` bytes. Consumes nothing if fewer remain.
     pub fn array<const N: usize>(&mut self) -> Option<[u8; N]> {
         let array = self.peek()?;
         self.advance(N);
         Some(array)
     }
 
-    /// The next `N` bytes, without taking them.
+    /// Returns the next `N` bytes without consuming them.
     pub fn peek<const N: usize>(&self) -> Option<[u8; N]> {
         if self.bytes < N {
             return None;
@@ -54,22 +54,22 @@ impl MessageBody {
         Some(array)
     }
 
-    /// Takes one byte.
+    /// Reads one byte.
     pub fn byte(&mut self) -> Option<u8> {
         self.array::<1>().map(|[byte]| byte)
     }
 
-    /// Takes a number of three bytes.
+    /// Reads a big-endian unsigned 24-bit integer.
     pub fn u24(&mut self) -> Option<u32> {
         self.array::<3>().map(|[a, b, c]| u32::from_be_bytes([0, a, b, c]))
     }
 
-    /// Takes a signed number of three bytes.
+    /// Reads a big-endian signed 24-bit integer.
     pub fn i24(&mut self) -> Option<i32> {
         self.u24().map(|value| ((value << 8) as i32) >> 8)
     }
 
-    /// Takes the next `count` bytes as a body of their own; nothing is taken when there are fewer.
+    /// Splits off the next `count` bytes as a separate body. Consumes nothing if fewer remain.
     pub fn split_to(&mut self, count: usize) -> Option<MessageBody> {
         if self.bytes < count {
             return None;
@@ -91,7 +91,7 @@ impl MessageBody {
         Some(front)
     }
 
-    /// What is left in one piece: shared when it is one slice, copied when it is several.
+    /// Returns the unread bytes as one buffer. Copies only if they span several slices.
     pub fn to_bytes(&self) -> Bytes {
         match self.slices() {
             [] => Bytes::new(),
@@ -104,19 +104,19 @@ impl MessageBody {
         }
     }
 
-    /// What is left, copied: for what is kept for long and must not keep the receive buffer.
+    /// Copies the unread bytes, for long-lived data that must not keep the receive buffer alive.
     pub fn copied(&self) -> Bytes {
         let mut copy = BytesMut::with_capacity(self.bytes);
         self.slices().iter().for_each(|slice| copy.extend_from_slice(slice));
         copy.freeze()
     }
 
-    /// Slices that are left.
+    /// Returns the number of unread slices.
     pub fn count(&self) -> usize {
         self.slices.len() - self.first
     }
 
-    /// Joins the last slices, from number `from` on, into one.
+    /// Merges the slices from index `from` onwards into one.
     pub(super) fn join_from(&mut self, from: usize) {
         let tail: SmallVec<[Bytes; 2]> = self.slices.drain(self.first + from..).collect();
         let bytes: usize = tail.iter().map(Bytes::len).sum();
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_split_shares_memory() {
+    fn split_shares_memory() {
         let whole = Bytes::from_static(b"0123456789");
         let mut body = MessageBody::from(whole.clone());
         let front = body.split_to(4).unwrap();
@@ -176,13 +176,13 @@ mod tests {
     }
 
     #[test]
-    fn numbers_of_three_bytes_have_a_sign() {
+    fn reads_signed_and_unsigned_24_bit() {
         let mut body = MessageBody::from(Bytes::from_static(&[0xff, 0xff, 0xfe, 0, 1, 0]));
         assert_eq!((body.i24(), body.u24()), (Some(-2), Some(256)));
     }
 
     #[test]
-    fn joined_slices_hold_the_same_bytes() {
+    fn joining_slices_preserves_bytes() {
         let mut body = body();
         body.array::<1>();
         body.join_from(1);

@@ -1,7 +1,7 @@
-//! Takes messages out of a stream of chunks (Adobe's RTMP 1.0, section 5.3).
+//! Reassembles messages from chunks (Adobe's RTMP 1.0, section 5.3).
 //!
-//! Messages of different chunk streams interleave; each chunk stream has its own state. A message's body is slices of the
-//! receive buffer. Chunk size and abort are the reader's own affair and are not handed out.
+//! Chunk streams may interleave, so each has its own state. Message bodies are slices of the receive buffer. The reader
+//! handles Set Chunk Size and Abort messages itself and does not return them.
 
 use bytes::{Buf, Bytes, BytesMut};
 
@@ -9,86 +9,86 @@ use super::MessageBody;
 use super::message::{Message, kind};
 use crate::limits::{RTMP_CHUNK_STREAMS_MAX, RTMP_COMMAND_BYTES_MAX, RTMP_UNFINISHED_MAX, UNIT_BYTES_MAX};
 
-/// Cuts a byte stream into [`Message`]s.
+/// Splits a byte stream into [`Message`]s.
 #[derive(Debug)]
 pub struct ChunkReader {
     buffer: BytesMut,
     /// The peer's chunk size (section 5.4.1).
     chunk_bytes: usize,
     streams: Vec<ChunkStream>,
-    /// The chunk that is being read: index of its stream, and bytes of it that are not here yet.
+    /// The chunk being read: the index of its chunk stream and the number of bytes still missing.
     open: Option<(usize, usize)>,
-    /// Bytes of all messages that are not complete.
+    /// Total size of all incomplete messages.
     unfinished_bytes: usize,
     message_bytes_max: usize,
 }
 
-/// Why a connection cannot be read further. It is to be closed.
+/// A fatal framing error. The caller must close the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ChunkError {
     /// A chunk refers to a header that was never sent.
     #[error("chunk stream {0} begins without a full header")]
     NoHeader(u32),
-    /// Zero, or with the highest bit set (section 5.4.1).
+    /// The chunk size is zero or has its highest bit set (section 5.4.1).
     #[error("invalid chunk size {0:#x}")]
     ChunkSize(u32),
-    /// A control message of the chunk layer has another length than it must.
+    /// A protocol control message has the wrong length.
     #[error("control message of the wrong length")]
     Control,
-    /// A message is announced that is longer than may be.
+    /// A header declares a message above the size limit.
     #[error("message of {bytes} bytes, {max} are allowed")]
     MessageTooLarge {
-        /// Its announced length.
+        /// The declared length.
         bytes: usize,
-        /// The bound.
+        /// The size limit.
         max: usize,
     },
-    /// More is begun than may be at once.
+    /// Incomplete messages exceed the limit on their number or total size.
     #[error("too much data in incomplete messages")]
     TooMuchUnfinished,
-    /// More than [`RTMP_CHUNK_STREAMS_MAX`].
+    /// The peer uses more than [`RTMP_CHUNK_STREAMS_MAX`] chunk streams.
     #[error("more than {RTMP_CHUNK_STREAMS_MAX} chunk streams")]
     TooManyStreams,
 }
 
-/// The message header of a chunk stream (section 5.3.1.2), and what has come of its message.
+/// The last message header of a chunk stream (section 5.3.1.2) and its partially received message.
 #[derive(Debug, Default)]
 struct ChunkStream {
     id: u32,
     timestamp: u32,
-    /// What a header without time adds (section 5.3.1.2.4).
+    /// The timestamp delta implied by a type 3 header (section 5.3.1.2.4).
     delta: u32,
-    /// The timestamp or delta, where it did not fit into three bytes.
+    /// The extended timestamp or delta, if it did not fit in 24 bits.
     extended: Option<u32>,
     length: usize,
     kind: u8,
     stream_id: u32,
     body: MessageBody,
-    /// Small pieces, joined.
+    /// Accumulates small pieces until they are appended to `body`.
     tail: BytesMut,
-    /// Pieces of the body since the last ones were joined.
+    /// Number of slices appended to `body` since the last merge.
     pieces: usize,
 }
 
-/// The size of chunks before the peer sets another (section 5.4.1).
+/// The default chunk size (section 5.4.1).
 const CHUNK_BYTES: usize = 128;
 
-/// Pieces smaller than this are copied together: a slice costs 32 bytes, and time at every step after this one. Encoders
-/// that care send chunks of 4,096 bytes and more.
+/// Smaller pieces are coalesced by copying, because each slice costs 32 bytes and slows down every later stage.
+/// Well-tuned encoders send chunks of at least 4,096 bytes.
 const PIECE_BYTES_MIN: usize = 1024;
 
-/// Bytes of a chunk that are waited for, so that they are one slice; of a larger chunk, pieces of this size are taken.
+/// A chunk up to this size is buffered until complete, so it becomes one slice. Larger chunks are split at this size.
 const PIECE_BYTES_MAX: usize = 32 << 10;
 
-/// Slices after which they are joined: each may keep a receive buffer of 64 KB, of which the peer may have used the rest
-/// for something else. At 4,096 bytes a chunk, only what is above 512 KB is copied.
+/// Number of slices that triggers a merge. Each slice can pin a 64 KB receive buffer that the peer has otherwise filled
+/// with unrelated data. With 4,096-byte chunks, only messages above 512 KB are copied.
 const PIECES_MAX: usize = 128;
 
-/// Longest chunk header: basic header of 3, message header of 11, extended timestamp of 4 bytes.
+/// Maximum chunk header size: basic header (3 bytes), message header (11) and extended timestamp (4).
 const HEADER_BYTES_MAX: usize = 18;
 
-/// What stands in the three bytes when a timestamp does not fit.
+/// The value of the 24-bit timestamp field that signals an extended timestamp.
 const EXTENDED: u32 = 0xff_ffff;
 
 impl Default for ChunkReader {
@@ -98,7 +98,8 @@ impl Default for ChunkReader {
 }
 
 impl ChunkReader {
-    /// A reader behind the handshake, for messages as small as commands; see [`Self::allow_media`].
+    /// Creates a reader for use after the handshake. It accepts only command-sized messages until
+    /// [`Self::allow_media`] is called.
     pub fn new() -> Self {
         Self {
             buffer: BytesMut::new(),
@@ -110,23 +111,23 @@ impl ChunkReader {
         }
     }
 
-    /// The peer may send media: messages may be as long as units.
+    /// Raises the message size limit to the maximum unit size, so that the peer can send media.
     pub const fn allow_media(&mut self) {
         self.message_bytes_max = UNIT_BYTES_MAX;
     }
 
-    /// Where arriving bytes are appended. The caller reserves room and reads the socket into it, nothing else; it holds
-    /// 32 KB of one chunk and a header at most once [`ChunkReader::next`] has said `None`.
+    /// Returns the receive buffer. The caller may only reserve space in it and append data from the socket. After
+    /// [`ChunkReader::next`] returns `None`, it holds at most a header and 32 KB of one chunk.
     pub const fn buffer(&mut self) -> &mut BytesMut {
         &mut self.buffer
     }
 
-    /// Bytes that are held of messages that are not complete.
+    /// Returns the number of bytes buffered for incomplete messages.
     pub const fn unfinished_bytes(&self) -> usize {
         self.unfinished_bytes
     }
 
-    /// The next complete message; `None` when more bytes are needed. After an error the connection is of no more use.
+    /// Returns the next complete message, or `None` if more bytes are needed. Errors are fatal to the connection.
     #[expect(clippy::should_implement_trait, reason = "fallible and not final: None means not yet")]
     pub fn next(&mut self) -> Result<Option<Message>, ChunkError> {
         loop {
@@ -152,13 +153,13 @@ impl ChunkReader {
         }
     }
 
-    /// Reads a chunk's header. Whether it was there.
+    /// Reads a chunk header. Returns `false` if it is incomplete.
     fn header(&mut self) -> Result<bool, ChunkError> {
         let Some(basic) = BasicHeader::read(&self.buffer) else { return Ok(false) };
         let message_header = [11, 7, 3, 0][usize::from(basic.format)];
         let Some(fields) = self.buffer.get(basic.len..basic.len + message_header) else { return Ok(false) };
         let known = self.streams.iter().position(|stream| stream.id == basic.id);
-        // librtmp begins with a header without stream id; the other two have nothing to begin with.
+        // librtmp opens a chunk stream with a type 1 header (no stream id). Types 2 and 3 need an earlier header.
         if known.is_none() && basic.format > 1 {
             return Err(ChunkError::NoHeader(basic.id));
         }
@@ -211,15 +212,15 @@ impl ChunkReader {
         self.unfinished_bytes += piece.len();
         let stream = &mut self.streams[index];
         stream.add(piece);
-        let begun = self.streams.iter().filter(|stream| stream.filled() > 0).count();
-        // What is complete is taken out at once; the bound is for what lies here until more comes.
-        if self.unfinished_bytes > 2 * self.message_bytes_max || begun > RTMP_UNFINISHED_MAX {
+        let incomplete = self.streams.iter().filter(|stream| stream.filled() > 0).count();
+        // Complete messages are removed immediately, so the limit applies to data that is waiting for more chunks.
+        if self.unfinished_bytes > 2 * self.message_bytes_max || incomplete > RTMP_UNFINISHED_MAX {
             return Err(ChunkError::TooMuchUnfinished);
         }
         Ok(())
     }
 
-    /// Takes the complete message out. What concerns chunks is done here.
+    /// Removes the completed message from its chunk stream. Handles Set Chunk Size and Abort instead of returning them.
     fn finish(&mut self, index: usize) -> Result<Option<Message>, ChunkError> {
         let stream = &mut self.streams[index];
         self.unfinished_bytes -= stream.filled();
@@ -245,8 +246,8 @@ impl ChunkReader {
     }
 }
 
-/// Whether a header without time is followed by the extended timestamp of the one before, as it must be; `None` when
-/// that cannot be seen yet. Old encoders (and Flash Media Live Encoder) leave it out.
+/// Whether a type 3 header repeats the previous extended timestamp, as the specification requires. Old encoders and
+/// Flash Media Live Encoder omit it. Returns `None` if more bytes are needed to decide.
 fn repeats(after: &[u8], value: u32) -> Option<bool> {
     let expected = value.to_be_bytes();
     let seen = after.len().min(expected.len());
@@ -256,7 +257,7 @@ fn repeats(after: &[u8], value: u32) -> Option<bool> {
     (seen == expected.len()).then_some(true)
 }
 
-/// The first bytes of a chunk (section 5.3.1.1).
+/// The chunk basic header (section 5.3.1.1).
 #[derive(Clone, Copy, Debug)]
 struct BasicHeader {
     format: u8,
@@ -279,10 +280,10 @@ impl BasicHeader {
     }
 }
 
-/// A message header as it stands in a chunk; what it leaves out is `None`.
+/// A chunk message header. Omitted fields are `None`.
 struct ChunkMessageHeader {
     format: u8,
-    /// Timestamp in format 0, else a delta.
+    /// An absolute timestamp in format 0, otherwise a delta.
     time: Option<u32>,
     length_kind: Option<(usize, u8)>,
     stream_id: Option<u32>,
@@ -298,12 +299,12 @@ fn stream_id(fields: &[u8]) -> Option<u32> {
 }
 
 impl ChunkStream {
-    /// Takes up a header. Says how many bytes of an unfinished message it made worthless.
+    /// Applies a header. Returns the number of bytes discarded if it interrupts an incomplete message.
     fn begin(&mut self, header: &ChunkMessageHeader, is_extended: bool) -> usize {
-        let abandoned = if self.filled() == 0 || self.goes_on(header) {
+        let abandoned = if self.filled() == 0 || self.is_continuation(header) {
             0
         } else {
-            // A new header inside a message: the sender has given it up.
+            // A new header in the middle of a message means that the sender has abandoned it.
             self.abandon()
         };
         if self.filled() > 0 {
@@ -321,8 +322,8 @@ impl ChunkStream {
         abandoned
     }
 
-    /// Whether a header inside a message continues it: one without fields, or (as some serialisers repeat it) the same.
-    fn goes_on(&self, header: &ChunkMessageHeader) -> bool {
+    /// Whether `header` continues the current message: it is type 3, or repeats the full header as some encoders do.
+    fn is_continuation(&self, header: &ChunkMessageHeader) -> bool {
         header.format == 3
             || header.format == 0
                 && header.time == Some(self.timestamp)
@@ -354,7 +355,7 @@ impl ChunkStream {
     fn flush_tail(&mut self) {
         if !self.tail.is_empty() {
             self.body.push(core::mem::take(&mut self.tail).freeze());
-            // Not a piece of the receive buffer, but it counts, so that the pieces are always the last slices.
+            // The tail pins no receive buffer, but counting it keeps `pieces` aligned with the last slices of the body.
             self.pieces += 1;
             if self.pieces == PIECES_MAX {
                 self.body.join_from(self.body.count() - PIECES_MAX);
@@ -370,7 +371,7 @@ impl ChunkStream {
         Message { kind: self.kind, stream_id: self.stream_id, timestamp: self.timestamp, body }
     }
 
-    /// Forgets an unfinished message; says how many bytes it had.
+    /// Discards the incomplete message and returns the number of bytes dropped.
     fn abandon(&mut self) -> usize {
         let filled = self.filled();
         self.body = MessageBody::default();

@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// A message on a chunk stream, as a careful sender writes it.
+/// A message and the chunk stream to send it on.
 #[derive(Clone, Debug)]
 struct TestMessage {
     id: u32,
@@ -24,7 +24,7 @@ fn basic(format: u8, id: u32) -> Vec<u8> {
     }
 }
 
-/// Its chunks, the first with a full header; `repeat`: the extended timestamp in the others, too.
+/// Splits a message into chunks, the first with a full header. With `repeat`, all carry the extended timestamp.
 fn chunks(sent: &TestMessage, chunk_bytes: usize, repeat: bool) -> Vec<Vec<u8>> {
     let extended = (sent.timestamp >= EXTENDED).then(|| sent.timestamp.to_be_bytes());
     let mut head = basic(0, sent.id);
@@ -45,7 +45,7 @@ fn control(kind: u8, value: u32) -> Vec<u8> {
         .concat()
 }
 
-/// All messages of a reader that may read media.
+/// Feeds `bytes` to a reader with media allowed, `portion` bytes at a time, and returns all messages.
 fn read(bytes: &[u8], portion: usize) -> Result<Vec<Message>, ChunkError> {
     let mut reader = ChunkReader::new();
     reader.allow_media();
@@ -66,7 +66,7 @@ fn same(message: &Message, sent: &TestMessage) -> bool {
 }
 
 #[test]
-fn a_message_in_one_chunk_is_a_slice_of_the_buffer() {
+fn single_chunk_message_is_zero_copy() {
     let mut reader = ChunkReader::new();
     reader.buffer().extend_from_slice(&chunks(&sent(4, 7, b"hello"), 128, true).concat());
     let at = reader.buffer()[12..].as_ptr();
@@ -84,9 +84,9 @@ fn messages_interleave_across_chunk_streams() {
 }
 
 #[test]
-fn times_add_up_as_headers_leave_more_and_more_out() {
+fn compressed_headers_accumulate_timestamps() {
     let full = chunks(&sent(4, 1000, b"a"), 128, true).concat();
-    // Delta 40 with length and kind, delta 20 alone, nothing.
+    // Type 1 with a delta of 40, type 2 with a delta of 20, then type 3.
     let bytes = [&full[..], &[0x44, 0, 0, 40, 0, 0, 2, 8], b"bb", &[0x84, 0, 0, 20], b"cc", &[0xc4], b"dd"].concat();
     let messages = read(&bytes, 1).unwrap();
     let seen: Vec<_> = messages.iter().map(|message| (message.timestamp, message.kind, message.body.len())).collect();
@@ -94,7 +94,7 @@ fn times_add_up_as_headers_leave_more_and_more_out() {
 }
 
 #[test]
-fn extended_timestamps_may_be_left_out_where_they_repeat() {
+fn repeated_extended_timestamp_is_optional() {
     let long = sent(4, 0x0123_4567, &[9; 300]);
     for repeat in [true, false] {
         let messages = read(&chunks(&long, 128, repeat).concat(), 5).unwrap();
@@ -103,7 +103,7 @@ fn extended_timestamps_may_be_left_out_where_they_repeat() {
 }
 
 #[test]
-fn an_aborted_message_is_forgotten() {
+fn aborted_message_is_discarded() {
     let first = &chunks(&sent(5, 0, &[1; 200]), 128, true)[0];
     let whole = sent(5, 9, b"whole");
     let bytes = [&first[..], &control(kind::ABORT, 5), &chunks(&whole, 128, true).concat()].concat();
@@ -112,7 +112,7 @@ fn an_aborted_message_is_forgotten() {
 }
 
 #[test]
-fn a_new_header_inside_a_message_gives_it_up_and_the_same_one_goes_on() {
+fn new_header_restarts_message_unless_identical() {
     let long = sent(5, 3, &[1; 200]);
     let first = &chunks(&long, 128, true)[0];
     let other = sent(5, 9, b"whole");
@@ -123,7 +123,7 @@ fn a_new_header_inside_a_message_gives_it_up_and_the_same_one_goes_on() {
 }
 
 #[test]
-fn chunk_sizes_are_followed_and_checked() {
+fn chunk_size_is_applied_and_validated() {
     let long = sent(4, 0, &[7; 5000]);
     let bytes = [control(kind::SET_CHUNK_SIZE, 4096), chunks(&long, 4096, true).concat()].concat();
     assert!(same(&read(&bytes, 1000).unwrap()[0], &long));
@@ -135,11 +135,11 @@ fn chunk_sizes_are_followed_and_checked() {
 }
 
 #[test]
-fn what_is_begun_is_bounded() {
+fn size_and_stream_limits_are_enforced() {
     let mut reader = ChunkReader::new();
     let large = &chunks(&sent(4, 0, &vec![0; RTMP_COMMAND_BYTES_MAX + 1]), 128, true)[0];
     reader.buffer().extend_from_slice(large);
-    assert!(matches!(reader.next(), Err(ChunkError::MessageTooLarge { .. })), "media before it is allowed");
+    assert!(matches!(reader.next(), Err(ChunkError::MessageTooLarge { .. })), "media is not allowed yet");
     let begun = |ids: core::ops::Range<u32>| -> Vec<u8> {
         ids.flat_map(|id| chunks(&sent(id, 0, &[0; 200]), 128, true)[0].clone()).collect()
     };
@@ -162,7 +162,7 @@ fn many_small_pieces_are_joined() {
 
 proptest! {
     #[test]
-    fn whatever_is_chunked_comes_out_whole(
+    fn interleaved_chunks_round_trip(
         all in prop::collection::vec(
             (2u32..70_000, prop_oneof![0u32..1000, any::<u32>()], prop::collection::vec(any::<u8>(), 0..3000)), 1..6,
         ),
@@ -192,7 +192,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_read_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..600), portion in 1usize..50) {
+    fn arbitrary_input_does_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..600), portion in 1usize..50) {
         let _ = read(&bytes, portion);
     }
 }

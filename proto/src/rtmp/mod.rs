@@ -1,8 +1,8 @@
-//! RTMP (Adobe's RTMP 1.0) with Enhanced RTMP v2 (veovera.org): chunks, AMF0, tags, the machines of both ends.
+//! RTMP (Adobe's RTMP 1.0) and Enhanced RTMP v2 (veovera.org): chunks, AMF0, tags and the state machines.
 //!
-//! The way in: [`ChunkReader`] cuts bytes into [`Message`]s; a machine ([`ServerMachine`], [`ClientMachine`]) understands
-//! commands and passes media on; [`Receiver`] makes tracks and units of it. The way out: [`tag`] writes units as the
-//! bodies of messages. The handshake and the writing of chunks are the node's, for they want chance and speed.
+//! On input, [`ChunkReader`] splits bytes into [`Message`]s, [`ServerMachine`] or [`ClientMachine`] handles commands
+//! and forwards media, and [`Receiver`] turns the media into tracks and units. On output, [`tag`] writes units as
+//! message bodies. The node implements the handshake, which needs randomness, and chunk writing, which must be fast.
 
 pub mod amf0;
 mod body;

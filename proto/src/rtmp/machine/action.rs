@@ -1,54 +1,54 @@
-//! What a server's machine says to the application, and what it is told.
+//! The actions that the server state machine emits and the decisions that the application returns.
 
 use super::super::{MessageBody, OutboundMessage};
 
-/// What to do about a message.
+/// An action for the application to perform.
 #[derive(Debug)]
 pub enum Action {
-    /// Send this.
+    /// Send a message to the client.
     Send(OutboundMessage),
-    /// Tell the client the size of our chunks, and use it from then on.
+    /// Announce our chunk size to the client and use it from then on.
     SetChunkSize,
-    /// A publisher begins. Answer [`Outcome::Accepted`] or [`Outcome::Refused`].
+    /// The client wants to publish. Respond with [`Outcome::Accepted`] or [`Outcome::Refused`].
     Publish {
-        /// To be answered.
+        /// The request to respond to.
         pending: PendingRequest,
-        /// The path as it was asked for, app and key joined; not yet proven to be a legal name.
+        /// The requested path: the app joined with the stream key. It has not been validated.
         path: String,
-        /// All that stood behind question marks.
+        /// The combined query strings of the app, the URL and the stream key.
         query: String,
     },
-    /// A reader begins. Answer [`Outcome::Accepted`] or [`Outcome::Refused`].
+    /// The client wants to play. Respond with [`Outcome::Accepted`] or [`Outcome::Refused`].
     Play {
-        /// To be answered.
+        /// The request to respond to.
         pending: PendingRequest,
-        /// The path.
+        /// The requested path.
         path: String,
-        /// The query.
+        /// The combined query strings.
         query: String,
     },
-    /// The publisher's media.
+    /// Media from the publisher.
     Media(MediaMessage),
-    /// The reader wants a pause, or to go on.
+    /// The reader pauses (`true`) or resumes (`false`).
     Pause(bool),
-    /// The client publishes or reads no more, and may begin anew.
+    /// The client has stopped publishing or playing. It may start again on the same connection.
     Stop,
 }
 
-/// Media that arrived.
+/// A received media message and its timestamp.
 #[derive(Debug)]
 pub enum MediaMessage {
     /// The body of an audio message.
     Audio(u32, MessageBody),
     /// The body of a video message.
     Video(u32, MessageBody),
-    /// The body of a data message, AMF0.
+    /// The body of a data message, in AMF0.
     Data(u32, MessageBody),
-    /// Audio and video messages in one, behind each other.
+    /// The body of an aggregate message: a sequence of audio and video messages.
     Aggregate(u32, MessageBody),
 }
 
-/// A request that waits for the application's decision.
+/// A request that is waiting for the application's decision.
 #[derive(Debug)]
 pub struct PendingRequest {
     pub(super) publish: bool,
@@ -57,42 +57,42 @@ pub struct PendingRequest {
 }
 
 impl PendingRequest {
-    /// The message stream on which it goes on.
+    /// Returns the id of the request's message stream.
     pub const fn stream_id(&self) -> u32 {
         self.stream_id
     }
 }
 
-/// What the application decided.
+/// The application's decision on a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Yes.
+    /// The request is accepted.
     Accepted,
-    /// No. The connection is to be closed once the answer is sent.
+    /// The request is refused. The caller must close the connection after sending the response.
     Refused(RejectReason),
 }
 
-/// Why a request is refused.
+/// The reason for refusing a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RejectReason {
-    /// Credentials are missing or wrong, or not good enough; with a sentence for the user.
+    /// The credentials are missing, wrong or insufficient. Contains a description for the user.
     Denied(&'static str),
-    /// Nobody publishes the path.
+    /// The path has no publisher or is not configured.
     NotFound,
-    /// Somebody else publishes the path.
+    /// The path already has a publisher.
     Taken,
-    /// The name cannot be a path.
+    /// The name is not a valid path.
     BadName,
-    /// Too many readers.
+    /// The path has reached its reader limit.
     Full,
-    /// None of the tracks can be carried to this client.
+    /// None of the tracks is supported on this connection.
     NoTracks,
-    /// The server cannot, for now.
+    /// The server is temporarily unavailable.
     Unavailable,
 }
 
 impl RejectReason {
-    /// The code of the status message, as clients know them, and a sentence.
+    /// Returns the standard status code and a description.
     pub(super) const fn status(self, publish: bool) -> (&'static str, &'static str) {
         match (self, publish) {
             (Self::Denied(why), true) => ("NetStream.Publish.Denied", why),
@@ -105,7 +105,7 @@ impl RejectReason {
             (Self::Full, _) => ("NetStream.Play.InsufficientBW", "the path has reached its maximum number of readers"),
             (Self::NoTracks, true) => ("NetStream.Publish.Failed", "none of the tracks can be carried"),
             (Self::NoTracks, false) => {
-                ("NetStream.Play.NoSupportedTrackFound", "the client understands none of the stream's codecs")
+                ("NetStream.Play.NoSupportedTrackFound", "the client supports none of the stream's codecs")
             }
             (Self::Unavailable, true) => ("NetStream.Publish.Failed", "the server cannot take publishers right now"),
             (Self::Unavailable, false) => ("NetStream.Play.Failed", "the server cannot take readers right now"),

@@ -1,4 +1,4 @@
-//! What a client says that it understands, in its `connect` (Enhanced RTMP v2, section "Enhancing NetConnection connect
+//! The capabilities that a client declares in `connect` (Enhanced RTMP v2, section "Enhancing NetConnection connect
 //! Command").
 
 use smallvec::SmallVec;
@@ -15,27 +15,27 @@ mod caps {
     pub(super) const NANO_OFFSET: u32 = 8;
 }
 
-/// `FourCcInfoMask`: a client that decodes or passes on can take a codec.
+/// `FourCcInfoMask`. A client accepts a codec if it can decode or forward it.
 const CAN_DECODE: u32 = 1;
 const CAN_FORWARD: u32 = 4;
 
-/// Codecs that a client names; there are eleven in the standard.
+/// Maximum number of codecs stored per client. The specification defines eleven.
 const CODECS_MAX: usize = TRACKS_MAX;
 
-/// What a client understands beyond FLV.
+/// The Enhanced RTMP features that a client supports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClientCapabilities {
     codecs: SmallVec<[FourCc; 4]>,
-    /// Every codec, of video and of audio.
+    /// The client accepts all video and audio codecs.
     all: bool,
-    /// It can be asked to connect elsewhere.
+    /// The client supports reconnect requests.
     pub reconnect: bool,
-    /// It understands several tracks of a kind.
+    /// The client supports multiple video or audio tracks.
     pub multitrack: bool,
 }
 
 impl ClientCapabilities {
-    /// Out of the command object of a `connect`.
+    /// Reads the capabilities from the command object of `connect`.
     pub(super) fn of(object: &Object) -> Self {
         let mut own = Self::default();
         if let Some(Value::StrictArray(list)) = object.get("fourCcList") {
@@ -65,17 +65,18 @@ impl ClientCapabilities {
         }
     }
 
-    /// Whether the client says anything of Enhanced RTMP.
+    /// Whether the client declared any Enhanced RTMP capability.
     pub fn is_enhanced(&self) -> bool {
         self.all || !self.codecs.is_empty() || self.reconnect || self.multitrack
     }
 
-    /// Whether the client can take a codec that is carried like this, as the first track of its kind.
+    /// Whether the client accepts this codec on the first video or audio track.
     pub fn takes(&self, codec_support: CodecSupport) -> bool {
         codec_support.plain || self.takes_enhanced(codec_support)
     }
 
-    /// The same for further tracks, which are always in the form of Enhanced RTMP. Codecs as old as FLV need not be named.
+    /// Whether the client accepts this codec on an additional track. Such tracks always use Enhanced RTMP tags, but the
+    /// client does not have to list legacy FLV codecs.
     pub fn takes_numbered(&self, codec_support: CodecSupport) -> bool {
         self.multitrack && codec_support.four_cc.is_some() && self.takes(codec_support)
     }
@@ -85,7 +86,7 @@ impl ClientCapabilities {
     }
 }
 
-/// What this server understands, as it goes into the answer to `connect`.
+/// Returns the server's capabilities as properties for the `connect` response.
 pub(super) fn own() -> Vec<(&'static str, Value)> {
     let all = CAN_FORWARD.into();
     let map = |codecs: &[FourCc]| {

@@ -1,4 +1,4 @@
-//! The client's side: for load generators and tests today, for pulling and forwarding later.
+//! The client state machine.
 
 use super::super::amf0::{Object, Value};
 use super::super::message::{Message, OutboundMessage, event, kind};
@@ -6,7 +6,7 @@ use super::action::MediaMessage;
 use super::command::{Command, command, data};
 use super::{MachineError, WINDOW_BYTES};
 
-/// The client's side of one connection, which publishes or plays one stream.
+/// The client side of a connection that publishes or plays one stream.
 #[derive(Debug)]
 pub struct ClientMachine {
     app: String,
@@ -23,48 +23,49 @@ pub struct ClientMachine {
 enum State {
     Connecting,
     Creating,
-    Beginning(u32),
+    Starting(u32),
     Running(u32),
 }
 
-/// What a client is to do, or has learned.
+/// An action or notification from the client state machine.
 #[derive(Debug)]
 pub enum ClientEvent {
-    /// Send this.
+    /// Send a message to the server.
     Send(OutboundMessage),
-    /// The server agreed: media may be sent, or comes, on this message stream.
+    /// The server accepted the request, and media can now flow.
     Begun {
-        /// The message stream.
+        /// The message stream that carries the media.
         stream_id: u32,
     },
-    /// The stream's media.
+    /// Media from the server.
     Media(MediaMessage),
-    /// The server refuses, or ends the stream.
+    /// The server refused the request or ended the stream.
     Ended {
-        /// The code of its status.
+        /// The status code.
         code: String,
-        /// Its sentence.
+        /// The status description.
         description: String,
     },
-    /// The server wants the client to connect again, there if it says where.
+    /// The server asks the client to reconnect.
     Reconnect {
-        /// The URL.
+        /// The URL to reconnect to, if the server gave one.
         tc_url: Option<String>,
     },
 }
 
-/// Numbers by which answers are known.
+/// Transaction ids, which match responses to commands.
 mod transaction {
     pub(super) const CONNECT: f64 = 1.0;
     pub(super) const CREATE: f64 = 2.0;
     pub(super) const BEGIN: f64 = 3.0;
 }
 
-/// What is told to servers that want to know how much is buffered, milliseconds.
+/// The buffer length reported to the server, in milliseconds.
 const BUFFER_MILLIS: u32 = 3_000;
 
 impl ClientMachine {
-    /// For `rtmp://host/app/key`: `tc_url` is all but the key. `enhanced`: says that every codec is understood.
+    /// Creates a client for `rtmp://host/app/key`. `tc_url` is that URL without the key. If `enhanced` is set, the
+    /// client declares support for all codecs.
     pub fn new(app: &str, tc_url: &str, key: &str, publish: bool, enhanced: bool) -> Self {
         Self {
             app: app.to_owned(),
@@ -78,7 +79,7 @@ impl ClientMachine {
         }
     }
 
-    /// What to send behind the handshake.
+    /// Returns the `connect` command, which is sent after the handshake.
     pub fn connect(&self) -> OutboundMessage {
         let text = |text: &str| Value::String(text.to_owned());
         let mut properties =
@@ -95,7 +96,7 @@ impl ClientMachine {
         command(0, "connect", transaction::CONNECT, &[Value::object(properties)])
     }
 
-    /// The server has sent `total` bytes so far; acknowledges them when it wants that.
+    /// Records that `total` bytes have been received so far, and emits an acknowledgement if one is due.
     pub fn received(&mut self, total: u64, out: &mut Vec<ClientEvent>) {
         if self.window > 0 && total - self.acknowledged >= u64::from(self.window / 2) {
             self.acknowledged = total;
@@ -103,7 +104,7 @@ impl ClientMachine {
         }
     }
 
-    /// Takes the next message.
+    /// Handles a message from the server.
     pub fn message(&mut self, mut message: Message, out: &mut Vec<ClientEvent>) -> Result<(), MachineError> {
         match message.kind {
             kind::COMMAND | kind::COMMAND_AMF3 => self.command(&Command::read(&message)?, out)?,
@@ -129,9 +130,9 @@ impl ClientMachine {
         Ok(())
     }
 
-    fn command(&mut self, answer: &Command, out: &mut Vec<ClientEvent>) -> Result<(), MachineError> {
-        match (answer.name.as_str(), self.state) {
-            ("_result", State::Connecting) if answer.transaction == transaction::CONNECT => {
+    fn command(&mut self, response: &Command, out: &mut Vec<ClientEvent>) -> Result<(), MachineError> {
+        match (response.name.as_str(), self.state) {
+            ("_result", State::Connecting) if response.transaction == transaction::CONNECT => {
                 self.state = State::Creating;
                 out.push(ClientEvent::Send(OutboundMessage::number(kind::WINDOW_ACKNOWLEDGEMENT_SIZE, WINDOW_BYTES)));
                 if self.publish {
@@ -141,13 +142,13 @@ impl ClientMachine {
                 }
                 out.push(ClientEvent::Send(command(0, "createStream", transaction::CREATE, &[Value::Null])));
             }
-            ("_result", State::Creating) if answer.transaction == transaction::CREATE => {
-                let id = answer.number(1).ok_or(MachineError::Sequence("createStream without an answer"))? as u32;
-                self.state = State::Beginning(id);
+            ("_result", State::Creating) if response.transaction == transaction::CREATE => {
+                let id = response.number(1).ok_or(MachineError::Sequence("createStream returned no stream id"))? as u32;
+                self.state = State::Starting(id);
                 self.begin(id, out);
             }
-            ("_error", State::Connecting | State::Creating | State::Beginning(_)) => out.push(ended(answer)),
-            ("onStatus", _) => self.status(answer, out),
+            ("_error", State::Connecting | State::Creating | State::Starting(_)) => out.push(ended(response)),
+            ("onStatus", _) => self.status(response, out),
             _ => {}
         }
         Ok(())
@@ -159,15 +160,15 @@ impl ClientMachine {
             let values = [Value::Null, key, Value::String("live".to_owned())];
             out.push(ClientEvent::Send(command(id, "publish", transaction::BEGIN, &values)));
         } else {
-            // -2: live, else recorded (RTMP 1.0 section 7.2.2.1).
+            // -2 requests the live stream and falls back to a recording (RTMP 1.0 section 7.2.2.1).
             let values = [Value::Null, key, Value::Number(-2_000.0)];
             out.push(ClientEvent::Send(command(id, "play", transaction::BEGIN, &values)));
             out.push(ClientEvent::Send(OutboundMessage::buffer_length(id, BUFFER_MILLIS)));
         }
     }
 
-    fn status(&mut self, answer: &Command, out: &mut Vec<ClientEvent>) {
-        let Some(info) = answer.values.iter().rev().find_map(Value::as_object) else { return };
+    fn status(&mut self, response: &Command, out: &mut Vec<ClientEvent>) {
+        let Some(info) = response.values.iter().rev().find_map(Value::as_object) else { return };
         let text = |name: &str| info.get(name).and_then(Value::as_str).unwrap_or_default().to_owned();
         let code = text("code");
         match (code.as_str(), self.state) {
@@ -175,21 +176,21 @@ impl ClientMachine {
                 let tc_url = Some(text("tcUrl")).filter(|url| !url.is_empty());
                 out.push(ClientEvent::Reconnect { tc_url });
             }
-            ("NetStream.Publish.Start" | "NetStream.Play.Start", State::Beginning(stream_id)) => {
+            ("NetStream.Publish.Start" | "NetStream.Play.Start", State::Starting(stream_id)) => {
                 self.state = State::Running(stream_id);
                 out.push(ClientEvent::Begun { stream_id });
             }
             ("NetStream.Play.UnpublishNotify" | "NetStream.Unpublish.Success" | "NetStream.Play.Stop", _) => {
-                out.push(ended(answer));
+                out.push(ended(response));
             }
-            _ if text("level") == "error" => out.push(ended(answer)),
+            _ if text("level") == "error" => out.push(ended(response)),
             _ => {}
         }
     }
 }
 
-fn ended(answer: &Command) -> ClientEvent {
-    let info = answer.values.iter().rev().find_map(Value::as_object);
+fn ended(response: &Command) -> ClientEvent {
+    let info = response.values.iter().rev().find_map(Value::as_object);
     let text = |name: &str| info.and_then(|info| info.get(name)).and_then(Value::as_str).unwrap_or_default().to_owned();
     ClientEvent::Ended { code: text("code"), description: text("description") }
 }

@@ -1,5 +1,5 @@
-//! Adobe's way to ask a client who it is: a connection is refused with a question, and the next one has the answer behind
-//! its `app`. Adobe never described it; this is what Wowza, Adobe's server and their clients say to each other.
+//! Adobe challenge-response authentication. The server rejects a connection with a challenge, and the client reconnects
+//! with the response appended to `app`. The scheme is undocumented; this matches Wowza and Adobe's server and clients.
 
 use core::fmt;
 
@@ -10,18 +10,20 @@ use subtle::ConstantTimeEq as _;
 
 use crate::query::parameter;
 
-/// How it calls itself.
+/// The parameter that identifies the scheme.
 const NAME: &str = "authmod=adobe";
 
-/// Refusals that may come before a client is let in: it is to say who it is, then to prove it.
+/// Maximum number of rejections during a login: one asks for the user name, the next for proof of the password.
 pub const LOGIN_QUESTIONS: usize = 2;
 
-/// What to add to the query of `app` and `tcUrl` when connecting again. `refusal` is the server's sentence, `nonce` a
-/// word that nobody could guess. `None`: it asks nothing, or has had its answer and did not like it.
+/// Returns the parameters to append to the query of `app` and `tcUrl` when reconnecting.
+///
+/// `refusal` is the description in the server's rejection, and `nonce` must be unpredictable. Returns `None` if the
+/// rejection has no challenge or the server has refused the previous response.
 pub fn log_in(refusal: &str, user: &str, password: &str, nonce: &str) -> Option<String> {
-    let (_, question) = refusal.split_once(NAME)?;
-    let Some((_, question)) = question.split_once('?') else { return Some(format!("{NAME}&user={user}")) };
-    let value = |name: &str| parameter(question.trim_end(), name);
+    let (_, challenge) = refusal.split_once(NAME)?;
+    let Some((_, challenge)) = challenge.split_once('?') else { return Some(format!("{NAME}&user={user}")) };
+    let value = |name: &str| parameter(challenge.trim_end(), name);
     if value("reason") != Some("needauth") {
         return None;
     }
@@ -32,36 +34,36 @@ pub fn log_in(refusal: &str, user: &str, password: &str, nonce: &str) -> Option<
     Some(format!("{NAME}&user={user}&challenge={nonce}&response={response}{opaque}"))
 }
 
-/// How far a client has come.
+/// The login stage that a client has reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AdobeLogin {
-    /// Its URL asks for a challenge.
+    /// The client's URL requests a challenge.
     Offer,
-    /// It says who it is.
+    /// The client sent its user name.
     Name(String),
-    /// It proves that.
+    /// The client responded to the challenge.
     Response(AdobeResponse),
 }
 
-/// A client's proof of its password.
+/// A client's proof that it knows the password.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AdobeResponse {
-    /// Its name.
+    /// The user name.
     pub user: String,
-    /// The server's nonce that it answers.
+    /// The server nonce that the client is responding to.
     pub nonce: String,
     client_nonce: String,
     response: String,
 }
 
-/// A server's question. It displays as the description of the refusal.
+/// A server challenge. Its `Display` output is the description of the rejection.
 #[derive(Clone, Copy, Debug)]
 pub enum AdobeChallenge<'a> {
-    /// Say who you are.
+    /// Asks for the user name.
     Name,
-    /// Prove it.
+    /// Asks for proof of the password.
     Proof {
-        /// As the client wrote it.
+        /// The user name as the client sent it.
         user: &'a str,
         /// Serves as salt, challenge and opaque value.
         nonce: &'a str,
@@ -69,10 +71,10 @@ pub enum AdobeChallenge<'a> {
 }
 
 impl AdobeLogin {
-    /// Takes the login off the end of `app` or `tcUrl`. Clients append it with `?` even where there is a query already.
+    /// Splits the login parameters off `app` or `tcUrl`. Clients append them with `?` even after an existing query.
     pub fn split(text: &str) -> (&str, Option<Self>) {
         let Some((before, after)) = text.split_once(NAME) else { return (text, None) };
-        // Base64 stands here unescaped.
+        // The Base64 values are not percent-encoded.
         let value = |name| parameter(after, name).map(str::to_owned);
         let login = match (value("user"), value("response")) {
             (None, _) => Self::Offer,
@@ -85,7 +87,7 @@ impl AdobeLogin {
         (before.trim_end_matches(['?', '&']), Some(login))
     }
 
-    /// The name; empty before the client has said it.
+    /// Returns the user name, or an empty string if the client has not sent it yet.
     pub fn user(&self) -> &str {
         match self {
             Self::Offer => "",
@@ -95,7 +97,7 @@ impl AdobeLogin {
 }
 
 impl AdobeResponse {
-    /// Whether it was made with this password. Whether the nonce is fresh is the caller's to check.
+    /// Whether the response was computed from `password`. The caller must check that the nonce is fresh.
     pub fn verify(&self, password: &str) -> bool {
         let expected = digest([&digest([&self.user, &self.nonce, password]), &self.nonce, &self.client_nonce]);
         expected.as_bytes().ct_eq(self.response.as_bytes()).into()
@@ -127,9 +129,9 @@ mod tests {
     }
 
     #[test]
-    fn a_client_says_who_it_is_and_then_proves_it() {
-        let who = "[ AccessManager.Reject ] : [ code=403 need auth; authmod=adobe ] : ";
-        assert_eq!(answer(who).as_deref(), Some("authmod=adobe&user=me"));
+    fn client_sends_user_then_response() {
+        let needs_user = "[ AccessManager.Reject ] : [ code=403 need auth; authmod=adobe ] : ";
+        assert_eq!(answer(needs_user).as_deref(), Some("authmod=adobe&user=me"));
         let proof =
             "[ AccessManager.Reject ] : [ authmod=adobe ] : ?reason=needauth&user=me&salt=c2FsdA==&challenge=Y2hhbA==";
         assert_eq!(
@@ -143,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_verifies_what_a_client_answers() {
+    fn server_verifies_client_response() {
         let app = |challenge: AdobeChallenge<'_>| format!("live?a=b?{}", answer(&challenge.to_string()).unwrap());
         assert_eq!(AdobeLogin::split(&app(AdobeChallenge::Name)), ("live?a=b", Some(AdobeLogin::Name("me".into()))));
         let (_, login) = AdobeLogin::split(&app(AdobeChallenge::Proof { user: "me", nonce: "abc" }));
@@ -152,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_not_asked_says_nothing() {
+    fn no_response_without_challenge() {
         assert_eq!(answer("authmod=adobe ?reason=authfailed"), None);
         assert_eq!(answer("no such application"), None);
     }

@@ -1,6 +1,7 @@
-//! The state machines of both ends of an RTMP connection (Adobe's RTMP 1.0, section 7.2).
+//! The client and server state machines of an RTMP connection (Adobe's RTMP 1.0, section 7.2).
 //!
-//! Pure: messages and decisions in, actions and messages out. Media, timers and sockets stay with the session.
+//! Both are sans-IO: they take messages and decisions and return actions and messages. The session handles media,
+//! timers and sockets.
 
 mod action;
 mod capabilities;
@@ -18,22 +19,22 @@ pub use server::{ConnectInfo, ServerMachine};
 
 use super::amf0::AmfError;
 
-/// Why a connection cannot go on.
+/// A protocol error that ends the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum MachineError {
-    /// A command that cannot be read.
+    /// A command contains invalid AMF0.
     #[error("command: {0}")]
     Amf(#[from] AmfError),
-    /// A command without a name, or one that needs another one first.
+    /// A command is malformed or out of sequence.
     #[error("{0}")]
     Sequence(&'static str),
-    /// A control message of the wrong length.
+    /// A control message has the wrong length.
     #[error("control message of the wrong length")]
     Control,
 }
 
-/// Bytes after which a peer is to acknowledge, and that it may have under way. What ffmpeg and FMS use.
+/// The acknowledgement window and peer bandwidth, in bytes. ffmpeg and FMS use the same value.
 const WINDOW_BYTES: u32 = 2_500_000;
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The server's side.
+//! The server state machine.
 
 use super::super::amf0::Value;
 use super::super::message::{Message, OutboundMessage, event, kind};
@@ -7,16 +7,16 @@ use super::command::{Command, command, data, info, status};
 use super::{AdobeChallenge, AdobeLogin, ClientCapabilities, MachineError, WINDOW_BYTES, capabilities, url};
 use crate::credentials::ClientCredentials;
 
-/// The server's side of one connection.
+/// The server side of a connection.
 #[derive(Debug, Default)]
 pub struct ServerMachine {
     client: Option<ConnectInfo>,
     /// The message stream of the publisher or reader.
     active: Option<ActiveStream>,
-    /// A `connect` has come that the caller has not looked at.
+    /// Set by `connect` and cleared by `take_connect`.
     has_new_client: bool,
     created: u32,
-    /// After so many bytes the client wants to be told.
+    /// The client's acknowledgement window, in bytes.
     window: u32,
     acknowledged: u64,
 }
@@ -25,20 +25,20 @@ pub struct ServerMachine {
 struct ActiveStream {
     stream_id: u32,
     publish: bool,
-    /// Was agreed to; before that it waits for an answer.
+    /// False until the application accepts the request.
     accepted: bool,
 }
 
-/// What a client said of itself.
+/// The information from a client's `connect` command.
 #[derive(Clone, Debug, Default)]
 pub struct ConnectInfo {
     app: String,
     tc_url: String,
-    /// Its name and version, as it writes it.
+    /// The client's name and version (`flashVer`).
     pub version: String,
-    /// What it understands.
+    /// The client's Enhanced RTMP capabilities.
     pub capabilities: ClientCapabilities,
-    /// What it has said to Adobe's challenge.
+    /// The client's Adobe login parameters, if any.
     pub login: Option<AdobeLogin>,
     transaction: f64,
     /// Encoders send `type: "nonprivate"`.
@@ -46,55 +46,55 @@ pub struct ConnectInfo {
 }
 
 impl ConnectInfo {
-    /// Whether it looks as if it will publish.
+    /// Whether the client looks like an encoder and is therefore likely to publish.
     pub fn is_encoder(&self) -> bool {
         self.has_type || self.version.starts_with("FME") || self.version.starts_with("FMLE")
     }
 
-    /// Whether the server's URL has credentials in its query.
+    /// Whether the query of `app` or `tcUrl` contains credentials.
     pub fn has_credentials(&self) -> bool {
         ClientCredentials::from_query(&url::join(&self.app, &self.tc_url, "").1).is_some()
     }
 
-    /// To be sent instead of the machine's answer to `connect`. The connection is then to be closed.
+    /// Builds a rejection to send in place of the normal `connect` response. The caller must then close the connection.
     pub fn reject(&self, challenge: &AdobeChallenge<'_>) -> OutboundMessage {
         let info = info("error", "NetConnection.Connect.Rejected", &challenge.to_string());
         command(0, "_error", self.transaction, &[Value::Null, info])
     }
 }
 
-/// Message streams of one connection; clients use one or two.
+/// Maximum number of message streams per connection. Clients use one or two.
 const STREAMS_MAX: u32 = 64;
 
-/// Characters of texts that are kept. Keycloak's JWTs have about 1,500.
+/// Longer strings from the client are truncated. Keycloak's JWTs have about 1,500 characters.
 const TEXT_CHARS_MAX: usize = 4096;
 
 impl ServerMachine {
-    /// A connection behind its handshake.
+    /// Creates the state machine for a connection that has completed the handshake.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// What the client said of itself, once it has.
+    /// Returns the client's information once it has sent `connect`.
     pub const fn client(&self) -> Option<&ConnectInfo> {
         self.client.as_ref()
     }
 
-    /// True once after each `connect`: the moment to [reject](ConnectInfo::reject) it.
+    /// Returns `true` once after each `connect`, so that the caller can [reject](ConnectInfo::reject) it.
     pub fn take_connect(&mut self) -> bool {
         core::mem::take(&mut self.has_new_client)
     }
 
-    /// The client has sent `total` bytes so far; acknowledges them when it wants that.
+    /// Records that `total` bytes have been received so far, and emits an acknowledgement if one is due.
     pub fn received(&mut self, total: u64, out: &mut Vec<Action>) {
-        // RTMP 1.0 section 5.4.3. Twice a window is early enough for those who count differently.
+        // RTMP 1.0 section 5.4.3. Acknowledging twice per window allows for peers that count bytes differently.
         if self.window > 0 && total - self.acknowledged >= u64::from(self.window / 2) {
             self.acknowledged = total;
             out.push(Action::Send(OutboundMessage::number(kind::ACKNOWLEDGEMENT, total as u32)));
         }
     }
 
-    /// Takes the next message.
+    /// Handles a message from the client.
     pub fn message(&mut self, message: Message, out: &mut Vec<Action>) -> Result<(), MachineError> {
         match message.kind {
             kind::COMMAND | kind::COMMAND_AMF3 => {
@@ -111,19 +111,19 @@ impl ServerMachine {
             kind::WINDOW_ACKNOWLEDGEMENT_SIZE => {
                 self.window = u32::from_be_bytes(message.body.peek().ok_or(MachineError::Control)?);
             }
-            // Acknowledgements, bandwidth, shared objects, and what is not known.
+            // Ignore acknowledgements, peer bandwidth, shared objects and unknown types.
             _ => {}
         }
         Ok(())
     }
 
-    /// Answers a request.
+    /// Responds to a publish or play request.
     pub fn answer(&mut self, pending: &PendingRequest, outcome: Outcome, out: &mut Vec<Action>) {
         let id = pending.stream_id;
         if let Outcome::Refused(refusal) = outcome {
             self.active = None;
-            let (code, sentence) = refusal.status(pending.publish);
-            out.push(Action::Send(status(id, "error", code, sentence)));
+            let (code, description) = refusal.status(pending.publish);
+            out.push(Action::Send(status(id, "error", code, description)));
             return;
         }
         if let Some(active) = &mut self.active {
@@ -131,26 +131,26 @@ impl ServerMachine {
         }
         out.push(Action::Send(OutboundMessage::event(event::STREAM_BEGIN, id)));
         if pending.publish {
-            let sentence = format!("{} is now published", pending.key);
-            out.push(Action::Send(status(id, "status", "NetStream.Publish.Start", &sentence)));
+            let description = format!("{} is now published", pending.key);
+            out.push(Action::Send(status(id, "status", "NetStream.Publish.Start", &description)));
         } else {
-            let sentence = format!("playing {}", pending.key);
-            out.push(Action::Send(status(id, "status", "NetStream.Play.Reset", &sentence)));
-            out.push(Action::Send(status(id, "status", "NetStream.Play.Start", &sentence)));
-            // Lets Flash look at samples; others pass over it.
+            let description = format!("playing {}", pending.key);
+            out.push(Action::Send(status(id, "status", "NetStream.Play.Reset", &description)));
+            out.push(Action::Send(status(id, "status", "NetStream.Play.Start", &description)));
+            // Allows Flash to access the samples. Other clients ignore it.
             let values = [Value::String("|RtmpSampleAccess".to_owned()), Value::Boolean(true), Value::Boolean(true)];
             let payload = super::super::amf0::write_all(&values);
             out.push(Action::Send(OutboundMessage { kind: kind::DATA, stream_id: id, payload }));
         }
     }
 
-    /// Says goodbye to a publisher or reader whose stream the server ends.
+    /// Notifies the publisher or reader that the server is ending its stream.
     pub fn end(&mut self, refusal: Option<RejectReason>, out: &mut Vec<Action>) {
         let Some(ActiveStream { stream_id, publish, .. }) = self.active.take() else { return };
         match (refusal, publish) {
             (Some(refusal), _) => {
-                let (code, sentence) = refusal.status(publish);
-                out.push(Action::Send(status(stream_id, "error", code, sentence)));
+                let (code, description) = refusal.status(publish);
+                out.push(Action::Send(status(stream_id, "error", code, description)));
             }
             (None, true) => {
                 out.push(Action::Send(status(stream_id, "status", "NetStream.Unpublish.Success", "unpublished")));
@@ -163,11 +163,11 @@ impl ServerMachine {
         }
     }
 
-    /// Asks the client to connect anew, if it can be asked (Enhanced RTMP v2, section "Reconnect Request"): at
-    /// `host`, if one is given, else wherever it likes. Whether it was.
+    /// Asks the client to reconnect, to `host` if given (Enhanced RTMP v2, section "Reconnect Request"). Returns
+    /// `false` if the client does not support reconnect requests.
     pub fn ask_to_reconnect(&self, host: Option<&str>, out: &mut Vec<Action>) -> bool {
-        let can = self.client.as_ref().is_some_and(|client| client.capabilities.reconnect);
-        if can {
+        let supported = self.client.as_ref().is_some_and(|client| client.capabilities.reconnect);
+        if supported {
             let text = |text: &str| Value::String(text.to_owned());
             let mut properties = vec![
                 ("level", text("status")),
@@ -179,40 +179,40 @@ impl ServerMachine {
             let values = [Value::Null, Value::object(properties)];
             out.push(Action::Send(command(0, "onStatus", 0.0, &values)));
         }
-        can
+        supported
     }
 
     fn media(&self, media: MediaMessage, out: &mut Vec<Action>) {
-        // Media of a client that does not publish is nobody's; encoders send a little before they are answered.
+        // Drop media until publishing is accepted. Encoders send some before they receive the response.
         if self.active.is_some_and(|active| active.publish && active.accepted) {
             out.push(Action::Media(media));
         }
     }
 
-    fn command(&mut self, stream_id: u32, asked: &Command, out: &mut Vec<Action>) -> Result<(), MachineError> {
-        if asked.name == "connect" {
-            self.connect(asked, out);
+    fn command(&mut self, stream_id: u32, request: &Command, out: &mut Vec<Action>) -> Result<(), MachineError> {
+        if request.name == "connect" {
+            self.connect(request, out);
             return Ok(());
         }
         if self.client.is_none() {
             return Err(MachineError::Sequence("a command before connect"));
         }
-        let result = |values: &[Value]| Action::Send(command(0, "_result", asked.transaction, values));
-        match asked.name.as_str() {
+        let result = |values: &[Value]| Action::Send(command(0, "_result", request.transaction, values));
+        match request.name.as_str() {
             "createStream" => {
                 if self.created == STREAMS_MAX {
-                    return Err(MachineError::Sequence("too many streams are created"));
+                    return Err(MachineError::Sequence("too many streams created"));
                 }
                 self.created += 1;
                 out.push(result(&[Value::Null, Value::Number(self.created.into())]));
             }
-            "publish" => return self.begin(stream_id, asked, true, out),
-            "play" => return self.begin(stream_id, asked, false, out),
+            "publish" => return self.begin(stream_id, request, true, out),
+            "play" => return self.begin(stream_id, request, false, out),
             "play2" => {
-                // The name stands in an object.
-                let options = asked.values.iter().find_map(Value::as_object);
+                // `play2` passes the stream name inside an object.
+                let options = request.values.iter().find_map(Value::as_object);
                 let name = options.and_then(|options| options.get("streamName")).cloned();
-                let play = Command { values: vec![Value::Null, name.unwrap_or(Value::Null)], ..asked.clone() };
+                let play = Command { values: vec![Value::Null, name.unwrap_or(Value::Null)], ..request.clone() };
                 return self.begin(stream_id, &play, false, out);
             }
             "FCPublish" => {
@@ -232,31 +232,36 @@ impl ServerMachine {
             }
             "closeStream" => self.stop(Some(stream_id), out),
             "deleteStream" => {
-                let id = asked.number(1).unwrap_or(f64::from(stream_id)) as u32;
+                let id = request.number(1).unwrap_or(f64::from(stream_id)) as u32;
                 self.stop(Some(id), out);
             }
-            "pause" => self.pause(stream_id, asked, out),
-            // A live stream has one place to be at.
+            "pause" => self.pause(stream_id, request, out),
+            // Live streams are not seekable.
             "seek" => {
-                out.push(Action::Send(status(stream_id, "status", "NetStream.Seek.Notify", "live streams go on")));
+                out.push(Action::Send(status(
+                    stream_id,
+                    "status",
+                    "NetStream.Seek.Notify",
+                    "live streams are not seekable",
+                )));
             }
-            // How long a live stream is, nobody knows.
+            // A live stream has no known length.
             "getStreamLength" | "_checkbw" => out.push(result(&[Value::Null, Value::Number(0.0)])),
             "releaseStream" => out.push(result(&[Value::Null, Value::Undefined])),
-            // What the client answers, and what it tells us to hear or see.
+            // Ignore responses from the client and requests to turn audio or video on or off.
             "_result" | "_error" | "onStatus" | "receiveAudio" | "receiveVideo" | "FCUnsubscribe" => {}
-            _ if asked.transaction > 0.0 => {
+            _ if request.transaction > 0.0 => {
                 let info = info("error", "NetConnection.Call.Failed", "no such method");
-                out.push(Action::Send(command(0, "_error", asked.transaction, &[Value::Null, info])));
+                out.push(Action::Send(command(0, "_error", request.transaction, &[Value::Null, info])));
             }
             _ => {}
         }
         Ok(())
     }
 
-    fn connect(&mut self, asked: &Command, out: &mut Vec<Action>) {
+    fn connect(&mut self, request: &Command, out: &mut Vec<Action>) {
         let empty = Default::default();
-        let object = asked.values.first().and_then(Value::as_object).unwrap_or(&empty);
+        let object = request.values.first().and_then(Value::as_object).unwrap_or(&empty);
         let text = |name: &str| {
             let text = object.get(name).and_then(Value::as_str).unwrap_or_default();
             text.chars().take(TEXT_CHARS_MAX).collect::<String>()
@@ -267,7 +272,7 @@ impl ServerMachine {
             app: app.to_owned(),
             tc_url: tc_url.to_owned(),
             login: in_app.or(in_url),
-            transaction: asked.transaction,
+            transaction: request.transaction,
             has_type: object.get("type").is_some(),
             version: text("flashVer"),
             capabilities: ClientCapabilities::of(object),
@@ -286,12 +291,12 @@ impl ServerMachine {
             ("description", Value::String("connected".to_owned())),
             ("objectEncoding", object.get("objectEncoding").cloned().unwrap_or(Value::Number(0.0))),
         ];
-        // Clients that know nothing of it are shown nothing of it.
+        // Advertise Enhanced RTMP only to clients that support it.
         if client.capabilities.is_enhanced() {
             info.extend(capabilities::own());
         }
         let values = [Value::object(about), Value::object(info)];
-        out.push(Action::Send(command(0, "_result", asked.transaction, &values)));
+        out.push(Action::Send(command(0, "_result", request.transaction, &values)));
         self.client = Some(client);
         self.has_new_client = true;
     }
@@ -299,15 +304,15 @@ impl ServerMachine {
     fn begin(
         &mut self,
         stream_id: u32,
-        asked: &Command,
+        request: &Command,
         publish: bool,
         out: &mut Vec<Action>,
     ) -> Result<(), MachineError> {
         let client = self.client.as_ref().ok_or(MachineError::Sequence("a command before connect"))?;
         if self.active.is_some() {
-            return Err(MachineError::Sequence("the connection publishes or plays already"));
+            return Err(MachineError::Sequence("the connection is already publishing or playing"));
         }
-        let key: String = asked.text(1).chars().take(TEXT_CHARS_MAX).collect();
+        let key: String = request.text(1).chars().take(TEXT_CHARS_MAX).collect();
         let (path, query) = url::join(&client.app, &client.tc_url, &key);
         self.active = Some(ActiveStream { stream_id, publish, accepted: false });
         let pending = PendingRequest { publish, stream_id, key: path.clone() };
@@ -318,7 +323,7 @@ impl ServerMachine {
         Ok(())
     }
 
-    /// Ends what happens on the stream, or on any.
+    /// Stops publishing or playing on `stream_id`, or on any stream if it is `None`.
     fn stop(&mut self, stream_id: Option<u32>, out: &mut Vec<Action>) {
         if self.active.is_some_and(|active| stream_id.is_none_or(|id| id == active.stream_id)) {
             self.end(None, out);
@@ -326,9 +331,9 @@ impl ServerMachine {
         }
     }
 
-    fn pause(&self, stream_id: u32, asked: &Command, out: &mut Vec<Action>) {
+    fn pause(&self, stream_id: u32, request: &Command, out: &mut Vec<Action>) {
         if self.active.is_some_and(|active| !active.publish && active.stream_id == stream_id) {
-            let on = matches!(asked.values.get(1), Some(Value::Boolean(true)));
+            let on = matches!(request.values.get(1), Some(Value::Boolean(true)));
             let code = if on { "NetStream.Pause.Notify" } else { "NetStream.Unpause.Notify" };
             out.push(Action::Send(status(stream_id, "status", code, "")));
             out.push(Action::Pause(on));
@@ -336,7 +341,7 @@ impl ServerMachine {
     }
 }
 
-/// Answers pings; buffer lengths are the client's own affair.
+/// Responds to pings and ignores other events, such as the client's buffer length.
 fn user_control(mut message: Message, out: &mut Vec<Action>) -> Result<(), MachineError> {
     let number = u16::from_be_bytes(message.body.array().ok_or(MachineError::Control)?);
     if number == event::PING_REQUEST {

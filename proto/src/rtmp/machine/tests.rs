@@ -10,7 +10,13 @@ fn message(sent: OutboundMessage) -> Message {
     Message { kind: sent.kind, stream_id: sent.stream_id, timestamp: 0, body: sent.payload.into() }
 }
 
-fn ask(machine: &mut ServerMachine, stream_id: u32, name: &str, transaction: f64, values: &[Value]) -> Vec<Action> {
+fn send_command(
+    machine: &mut ServerMachine,
+    stream_id: u32,
+    name: &str,
+    transaction: f64,
+    values: &[Value],
+) -> Vec<Action> {
     let mut out = Vec::new();
     machine.message(message(command(stream_id, name, transaction, values)), &mut out).unwrap();
     out
@@ -24,12 +30,12 @@ fn connected(properties: &[(&str, Value)]) -> (ServerMachine, Vec<Action>) {
     let mut machine = ServerMachine::new();
     let mut all = vec![("app", text("live")), ("tcUrl", text("rtmp://h/live")), ("flashVer", text("OBS"))];
     all.extend_from_slice(properties);
-    let out = ask(&mut machine, 0, "connect", 1.0, &[Value::object(all)]);
+    let out = send_command(&mut machine, 0, "connect", 1.0, &[Value::object(all)]);
     (machine, out)
 }
 
-/// Name and status code of each command that is sent.
-fn answers(actions: &[Action]) -> Vec<(String, String)> {
+/// Returns the name and status code of each command sent.
+fn responses(actions: &[Action]) -> Vec<(String, String)> {
     let commands = actions.iter().filter_map(|action| match action {
         Action::Send(sent) if sent.kind == kind::COMMAND => Some(amf0::read_all(&sent.payload).unwrap()),
         _ => None,
@@ -54,56 +60,56 @@ fn pending(actions: Vec<Action>) -> (PendingRequest, String, String) {
 }
 
 #[test]
-fn connect_is_answered_and_the_client_remembered() {
+fn connect_succeeds_and_stores_client() {
     let (machine, out) = connected(&[]);
-    assert_eq!(answers(&out), [("_result".into(), "NetConnection.Connect.Success".into())]);
+    assert_eq!(responses(&out), [("_result".into(), "NetConnection.Connect.Success".into())]);
     assert!(matches!(out[2], Action::SetChunkSize));
     let client = machine.client().unwrap();
     assert_eq!((client.version.as_str(), client.capabilities.is_enhanced()), ("OBS", false));
 }
 
 #[test]
-fn a_publisher_publishes_and_goes() {
+fn publisher_starts_and_stops() {
     let (mut machine, _) = connected(&[]);
     let (other, key) = ([Value::Null, text("cam")], [Value::Null, text("cam?user=a"), text("live")]);
-    assert_eq!(answers(&ask(&mut machine, 0, "releaseStream", 2.0, &other))[0].0, "_result");
-    assert_eq!(answers(&ask(&mut machine, 0, "FCPublish", 3.0, &other))[1].0, "onFCPublish");
-    assert_eq!(answers(&ask(&mut machine, 0, "createStream", 4.0, &[Value::Null]))[0].0, "_result");
-    let (pending, path, query) = pending(ask(&mut machine, 1, "publish", 5.0, &key));
+    assert_eq!(responses(&send_command(&mut machine, 0, "releaseStream", 2.0, &other))[0].0, "_result");
+    assert_eq!(responses(&send_command(&mut machine, 0, "FCPublish", 3.0, &other))[1].0, "onFCPublish");
+    assert_eq!(responses(&send_command(&mut machine, 0, "createStream", 4.0, &[Value::Null]))[0].0, "_result");
+    let (pending, path, query) = pending(send_command(&mut machine, 1, "publish", 5.0, &key));
     assert_eq!((path.as_str(), query.as_str()), ("live/cam", "user=a"));
     let media = || Message { kind: kind::VIDEO, stream_id: 1, timestamp: 5, body: Bytes::from_static(b"x").into() };
     let mut out = Vec::new();
     machine.message(media(), &mut out).unwrap();
-    assert!(out.is_empty(), "nothing is taken before the answer");
+    assert!(out.is_empty(), "media is dropped until publishing is accepted");
     machine.answer(&pending, Outcome::Accepted, &mut out);
-    assert_eq!(answers(&out), [("onStatus".into(), "NetStream.Publish.Start".into())]);
+    assert_eq!(responses(&out), [("onStatus".into(), "NetStream.Publish.Start".into())]);
     out.clear();
     machine.message(media(), &mut out).unwrap();
     assert!(matches!(out[0], Action::Media(MediaMessage::Video(5, _))));
-    let out = ask(&mut machine, 0, "deleteStream", 6.0, &[Value::Null, Value::Number(1.0)]);
+    let out = send_command(&mut machine, 0, "deleteStream", 6.0, &[Value::Null, Value::Number(1.0)]);
     assert!(matches!(out.last(), Some(Action::Stop)));
 }
 
 #[test]
-fn a_reader_reads_pauses_and_stops() {
+fn reader_plays_pauses_and_stops() {
     let (mut machine, _) = connected(&[]);
-    ask(&mut machine, 0, "createStream", 2.0, &[Value::Null]);
+    send_command(&mut machine, 0, "createStream", 2.0, &[Value::Null]);
     let values = [Value::Null, text("cam"), Value::Number(-2000.0)];
-    let (pending, path, _) = pending(ask(&mut machine, 1, "play", 0.0, &values));
+    let (pending, path, _) = pending(send_command(&mut machine, 1, "play", 0.0, &values));
     assert_eq!(path, "live/cam");
     let mut out = Vec::new();
     machine.answer(&pending, Outcome::Accepted, &mut out);
-    let codes: Vec<String> = answers(&out).into_iter().map(|(_, code)| code).collect();
+    let codes: Vec<String> = responses(&out).into_iter().map(|(_, code)| code).collect();
     assert_eq!(codes, ["NetStream.Play.Reset", "NetStream.Play.Start"]);
     let pause = |on| [Value::Null, Value::Boolean(on), Value::Number(0.0)];
-    assert!(matches!(ask(&mut machine, 1, "pause", 0.0, &pause(true)).last(), Some(Action::Pause(true))));
-    assert!(matches!(ask(&mut machine, 1, "pause", 0.0, &pause(false)).last(), Some(Action::Pause(false))));
-    assert!(matches!(ask(&mut machine, 1, "closeStream", 0.0, &[Value::Null]).last(), Some(Action::Stop)));
-    ask(&mut machine, 1, "play2", 0.0, &[Value::Null, Value::object([("streamName", text("other"))])]);
+    assert!(matches!(send_command(&mut machine, 1, "pause", 0.0, &pause(true)).last(), Some(Action::Pause(true))));
+    assert!(matches!(send_command(&mut machine, 1, "pause", 0.0, &pause(false)).last(), Some(Action::Pause(false))));
+    assert!(matches!(send_command(&mut machine, 1, "closeStream", 0.0, &[Value::Null]).last(), Some(Action::Stop)));
+    send_command(&mut machine, 1, "play2", 0.0, &[Value::Null, Value::object([("streamName", text("other"))])]);
 }
 
 #[test]
-fn refusals_have_the_codes_that_clients_know() {
+fn refusals_use_standard_status_codes() {
     for (name, refusal, code) in [
         ("publish", RejectReason::Taken, "NetStream.Publish.BadName"),
         ("publish", RejectReason::Denied("no"), "NetStream.Publish.Denied"),
@@ -111,15 +117,15 @@ fn refusals_have_the_codes_that_clients_know() {
         ("play", RejectReason::NoTracks, "NetStream.Play.NoSupportedTrackFound"),
     ] {
         let (mut machine, _) = connected(&[]);
-        let (pending, ..) = pending(ask(&mut machine, 1, name, 5.0, &[Value::Null, text("cam")]));
+        let (pending, ..) = pending(send_command(&mut machine, 1, name, 5.0, &[Value::Null, text("cam")]));
         let mut out = Vec::new();
         machine.answer(&pending, Outcome::Refused(refusal), &mut out);
-        assert_eq!(answers(&out), [("onStatus".into(), code.into())]);
+        assert_eq!(responses(&out), [("onStatus".into(), code.into())]);
     }
 }
 
 #[test]
-fn capabilities_are_understood_and_shown_to_who_has_some() {
+fn enhanced_clients_exchange_capabilities() {
     let list = Value::StrictArray(vec![text("hvc1"), text("Opus")]);
     let map = Value::object([("av01", Value::Number(1.0)), ("vp09", Value::Number(2.0))]);
     let (machine, out) =
@@ -131,27 +137,27 @@ fn capabilities_are_understood_and_shown_to_who_has_some() {
     };
     assert_eq!([*b"hvc1", *b"Opus", *b"av01", *b"vp09", *b"fLaC"].map(takes), [true, true, true, false, false]);
     assert!(capabilities.reconnect && capabilities.multitrack);
-    let mut asked = Vec::new();
-    assert!(machine.ask_to_reconnect(Some("other"), &mut asked));
-    assert_eq!(answers(&asked)[0].1, "NetConnection.Connect.ReconnectRequest");
+    let mut requested = Vec::new();
+    assert!(machine.ask_to_reconnect(Some("other"), &mut requested));
+    assert_eq!(responses(&requested)[0].1, "NetConnection.Connect.ReconnectRequest");
     let Action::Send(result) = &out[3] else { panic!("{out:?}") };
     let values = amf0::read_all(&result.payload).unwrap();
     assert!(values[3].as_object().unwrap().get("videoFourCcInfoMap").is_some());
-    assert!(!connected(&[]).0.ask_to_reconnect(None, &mut asked));
+    assert!(!connected(&[]).0.ask_to_reconnect(None, &mut requested));
 }
 
 #[test]
-fn a_reader_that_is_asked_to_reconnect_reads_on() {
+fn reconnect_request_keeps_reader_playing() {
     let (mut machine, _) = connected(&[("capsEx", Value::Number(1.0))]);
-    let (pending, ..) = pending(ask(&mut machine, 1, "play", 0.0, &[Value::Null, text("cam")]));
+    let (pending, ..) = pending(send_command(&mut machine, 1, "play", 0.0, &[Value::Null, text("cam")]));
     machine.answer(&pending, Outcome::Accepted, &mut Vec::new());
-    let mut asked = Vec::new();
-    assert!(machine.ask_to_reconnect(None, &mut asked));
-    let [Action::Send(sent)] = &asked[..] else { panic!("{asked:?}") };
-    assert_eq!(sent.stream_id, 0, "it is the connection's affair, not the stream's");
-    assert_eq!(answers(&asked), [("onStatus".into(), "NetConnection.Connect.ReconnectRequest".into())]);
+    let mut requested = Vec::new();
+    assert!(machine.ask_to_reconnect(None, &mut requested));
+    let [Action::Send(sent)] = &requested[..] else { panic!("{requested:?}") };
+    assert_eq!(sent.stream_id, 0, "the request applies to the connection, not to a stream");
+    assert_eq!(responses(&requested), [("onStatus".into(), "NetConnection.Connect.ReconnectRequest".into())]);
     let pause = [Value::Null, Value::Boolean(true), Value::Number(0.0)];
-    assert!(matches!(ask(&mut machine, 1, "pause", 0.0, &pause).last(), Some(Action::Pause(true))));
+    assert!(matches!(send_command(&mut machine, 1, "pause", 0.0, &pause).last(), Some(Action::Pause(true))));
 }
 
 #[test]
@@ -169,21 +175,21 @@ fn pings_are_answered_and_windows_acknowledged() {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused() {
+fn invalid_commands_are_rejected() {
     let mut machine = ServerMachine::new();
     let play = message(command(1, "play", 0.0, &[Value::Null, text("cam")]));
     assert!(machine.message(play, &mut Vec::new()).is_err(), "before connect");
     let (mut machine, _) = connected(&[]);
-    assert_eq!(answers(&ask(&mut machine, 0, "frobnicate", 9.0, &[Value::Null]))[0].0, "_error");
-    assert!(ask(&mut machine, 0, "frobnicate", 0.0, &[]).is_empty());
-    ask(&mut machine, 1, "publish", 5.0, &[Value::Null, text("a")]);
+    assert_eq!(responses(&send_command(&mut machine, 0, "frobnicate", 9.0, &[Value::Null]))[0].0, "_error");
+    assert!(send_command(&mut machine, 0, "frobnicate", 0.0, &[]).is_empty());
+    send_command(&mut machine, 1, "publish", 5.0, &[Value::Null, text("a")]);
     let second = message(command(1, "publish", 5.0, &[Value::Null, text("b")]));
     assert!(machine.message(second, &mut Vec::new()).is_err());
 }
 
-/// Carries messages between a client and a server until nothing is left.
+/// Passes messages between a client and a server until both are idle.
 #[test]
-fn client_and_server_understand_each_other() {
+fn client_and_server_interoperate() {
     for publish in [true, false] {
         let mut server = ServerMachine::new();
         let mut client = ClientMachine::new("live", "rtmp://h/live", "cam", publish, true);

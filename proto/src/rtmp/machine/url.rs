@@ -1,6 +1,6 @@
-//! The pieces of an RTMP URL: clients spread path and query over `app`, `tcUrl` and the stream's key.
+//! RTMP URL handling. Clients spread the path and query across `app`, `tcUrl` and the stream key.
 
-/// The same URL at another host; the port stays. `None` where it is no URL.
+/// Replaces the host of `tc_url` and keeps the port. Returns `None` if `tc_url` is not a URL.
 pub(super) fn at_host(tc_url: &str, host: &str) -> Option<String> {
     let (scheme, rest) = tc_url.split_once("://")?;
     let end = rest.find(['/', '?']).unwrap_or(rest.len());
@@ -8,13 +8,14 @@ pub(super) fn at_host(tc_url: &str, host: &str) -> Option<String> {
     let is_port = |port: &str| !port.is_empty() && port.bytes().all(|digit| digit.is_ascii_digit());
     let port = authority.rsplit_once(':').map(|(_, port)| port).filter(|port| is_port(port));
     let port = port.map(|port| format!(":{port}")).unwrap_or_default();
-    // An IPv6 address stands in brackets (RFC 3986 section 3.2.2).
+    // IPv6 addresses need brackets (RFC 3986 section 3.2.2).
     let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
     Some(format!("{scheme}://{host}{port}{path}"))
 }
 
-/// Path and query out of what a client sent: `app` and key joined, queries joined, each once. A key that is a whole URL,
-/// as people type it into the second field of a camera's page, is the path by itself.
+/// Returns the path (`app` joined with the key) and the combined, deduplicated queries.
+///
+/// If the key is a full URL, its path is used alone. Users often paste the URL into a camera's stream key field.
 pub(super) fn join(app: &str, tc_url: &str, key: &str) -> (String, String) {
     let (app, app_query) = split(app);
     let (_, url_query) = split(tc_url);
@@ -28,7 +29,7 @@ pub(super) fn join(app: &str, tc_url: &str, key: &str) -> (String, String) {
     let path: Vec<&str> = parts.into_iter().filter(|part| !part.is_empty()).collect();
     let mut queries: Vec<&str> = Vec::new();
     for query in [app_query, url_query, key_query] {
-        // The query of `app` is part of `tcUrl`, too, which may have the key behind it.
+        // `tcUrl` repeats the query of `app`, possibly followed by the key.
         let known = queries.iter().any(|known| query.trim_end_matches('/') == *known);
         if !query.is_empty() && !known {
             queries.push(query);
@@ -37,7 +38,7 @@ pub(super) fn join(app: &str, tc_url: &str, key: &str) -> (String, String) {
     (path.join("/"), queries.join("&"))
 }
 
-/// What stands behind the host of an RTMP URL; `None` where the text is none.
+/// Returns the path of an RTMP URL, or `None` if `text` is not one.
 fn path_of_url(text: &str) -> Option<&str> {
     let (scheme, rest) = text.split_once("://")?;
     let is_rtmp = ["rtmp", "rtmps"].iter().any(|known| scheme.eq_ignore_ascii_case(known));
@@ -58,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_are_joined_wherever_the_client_cut_them() {
+    fn app_and_key_are_joined() {
         let path = |app, key| joined(app, "rtmp://h/x", key).0;
         assert_eq!(path("live", "cam"), "live/cam");
         assert_eq!(path("", "cam"), "cam");
@@ -68,18 +69,18 @@ mod tests {
     }
 
     #[test]
-    fn a_whole_url_as_key_is_the_path() {
+    fn full_url_key_replaces_path() {
         let url = "rtmp://h:1935/live/cam";
         for app in ["live/cam", "live", ""] {
             assert_eq!(joined(app, "rtmp://h/live", url).0, "live/cam");
         }
         assert_eq!(joined("live", "rtmp://h/live", "RTMPS://h/live/cam/?user=a"), ("live/cam".into(), "user=a".into()));
         assert_eq!(joined("live/cam", "rtmp://h/live/cam", "rtmp://h").0, "live/cam");
-        assert_eq!(joined("live", "rtmp://h/live", "http://h/cam").0, "live/http://h/cam", "that is another mistake");
+        assert_eq!(joined("live", "rtmp://h/live", "http://h/cam").0, "live/http://h/cam", "not an RTMP URL");
     }
 
     #[test]
-    fn queries_are_kept_wherever_they_stand() {
+    fn queries_from_all_parts_are_merged() {
         assert_eq!(joined("live", "rtmp://h/live", "cam?user=a&pass=b").1, "user=a&pass=b");
         assert_eq!(joined("cam?token=x", "rtmp://h/cam?token=x", "").1, "token=x");
         assert_eq!(joined("live", "rtmp://h/live?token=x", "cam").1, "token=x");
@@ -87,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn another_host_has_the_same_port_and_path() {
+    fn changing_host_keeps_port_and_path() {
         let moved = |url| at_host(url, "b.example");
         assert_eq!(moved("rtmp://a/live").as_deref(), Some("rtmp://b.example/live"));
         assert_eq!(moved("rtmps://u@a:1936/live?x=1").as_deref(), Some("rtmps://b.example:1936/live?x=1"));

@@ -1,13 +1,13 @@
-//! Times of RTMP: milliseconds in 32 bits.
+//! RTMP timestamps, which are 32-bit millisecond counts.
 
-/// Timestamps without end out of those that wrap at 2^32 (49.7 days).
+/// Extends timestamps that wrap at 2^32 ms (49.7 days) to 64 bits.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct TimestampUnwrapper {
     last: Option<(u32, i64)>,
 }
 
 impl TimestampUnwrapper {
-    /// The next timestamp, which lies less than 2^31 ms before or after the one before.
+    /// Unwraps a timestamp, assuming that it is within 2^31 ms of the previous one.
     pub(super) fn millis(&mut self, timestamp: u32) -> i64 {
         let millis = match self.last {
             None => timestamp.into(),
@@ -23,10 +23,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn timestamps_go_on_behind_their_end() {
+    fn timestamps_continue_across_wraparound() {
         let mut unwrapper = TimestampUnwrapper::default();
         assert_eq!(unwrapper.millis(u32::MAX - 10), 4_294_967_285);
         assert_eq!(unwrapper.millis(5), 4_294_967_301);
-        assert_eq!(unwrapper.millis(u32::MAX), 4_294_967_295, "audio a little before video");
+        assert_eq!(unwrapper.millis(u32::MAX), 4_294_967_295, "audio may lag slightly behind video");
     }
 }

@@ -1,8 +1,8 @@
-//! A publisher's messages as tracks and units.
+//! Converts a publisher's messages into tracks and units.
 //!
-//! First the tracks are gathered: from metadata, configuration records, first frames, within [`GATHER`]. Then
-//! [`Receiver::begin`] fixes them, and units come out. A track that shows up later, or becomes another one, makes the
-//! receiver ask for a new beginning.
+//! The receiver first discovers the tracks from metadata, configuration records and initial frames, for at most
+//! [`GATHER`]. [`Receiver::begin`] then finalizes the track list, and units become available. If a track appears later
+//! or changes its codec, the receiver requests a restart.
 
 mod clock;
 mod nals;
@@ -26,14 +26,14 @@ use crate::time::Now;
 use clock::TimestampUnwrapper;
 use track::InboundTrack;
 
-/// How long tracks are waited for that metadata announces, or that may come without it, after the first frame.
+/// How long to wait after the first frame for the remaining tracks, whether or not the metadata announced them.
 pub const GATHER: Duration = Duration::from_secs(1);
 
-/// A publisher on its way in.
+/// The receive state of one publisher.
 #[derive(Debug, Default)]
 pub struct Receiver {
     inputs: Vec<InboundTrack>,
-    /// What metadata announces.
+    /// The tracks announced in the metadata.
     announced: SmallVec<[(Kind, u8); 2]>,
     unwrapper: TimestampUnwrapper,
     held: VecDeque<BufferedUnit>,
@@ -42,18 +42,18 @@ pub struct Receiver {
     running: bool,
     stale: bool,
     dropped: u32,
-    /// Codecs that are left out, as they are named; each once.
+    /// The unsupported codecs seen so far, without duplicates.
     foreign: SmallVec<[(Kind, TagCodec); 2]>,
-    told: usize,
+    reported: usize,
     metadata_changed: bool,
 }
 
-/// A unit, and the codec where it changes with it.
+/// A unit and any codec change that takes effect with it.
 #[derive(Debug)]
 pub struct ReceivedUnit {
-    /// The unit, its times in the publisher's own time.
+    /// The unit, with timestamps on the publisher's timeline.
     pub unit: Unit,
-    /// The track's codec, where it is not what it was.
+    /// The track's new codec, if it changed.
     pub codec: Option<Codec>,
 }
 
@@ -64,31 +64,31 @@ struct BufferedUnit {
     codec: Option<Codec>,
 }
 
-/// Why a message is left out.
+/// The reason a message was dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReceiverError {
-    /// A message that is no tag.
+    /// The message is not a valid tag.
     #[error("media: {0}")]
     Tag(#[from] TagError),
-    /// Metadata that cannot be read.
+    /// The metadata cannot be decoded.
     #[error("metadata: {0}")]
     Metadata(#[from] AmfError),
 }
 
 impl Receiver {
-    /// A publisher that has sent nothing.
+    /// Creates a receiver with no tracks.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Takes media. A message that cannot be read is left out and counted in [`Self::take_dropped`]. The error says why; the
-    /// publisher goes on, for its chunks are whole, and the next message begins where it should.
+    /// Handles a media message. A malformed message is dropped and counted in [`Self::take_dropped`]. The error is not
+    /// fatal: the chunk framing is intact, so the next message can still be read.
     pub fn media(&mut self, media: MediaMessage, now: Now) -> Result<(), ReceiverError> {
-        // Those in an aggregate are counted one by one.
-        let is_one = !matches!(media, MediaMessage::Aggregate(..));
+        // The messages inside an aggregate are counted individually.
+        let is_single = !matches!(media, MediaMessage::Aggregate(..));
         let parsed = self.message(media, now);
-        self.dropped += u32::from(is_one && parsed.is_err());
+        self.dropped += u32::from(is_single && parsed.is_err());
         parsed
     }
 
@@ -102,7 +102,7 @@ impl Receiver {
         Ok(())
     }
 
-    /// Whether the tracks are known, as far as they will be.
+    /// Whether track discovery has finished or timed out.
     pub fn is_ready(&self, now: Now) -> bool {
         let Some(first_at) = self.first_frame_at.filter(|_| !self.running) else { return false };
         if !self.inputs.iter().any(|input| input.track().is_some()) {
@@ -113,17 +113,17 @@ impl Receiver {
         let expected = if self.announced.is_empty() {
             seen(Kind::Video, 0) && seen(Kind::Audio, 0)
         } else {
-            self.announced.iter().all(|(kind, number)| seen(*kind, *number) || self.leaves_out(*kind))
+            self.announced.iter().all(|(kind, number)| seen(*kind, *number) || self.has_unsupported(*kind))
         };
         complete && expected || now.since(first_at) >= GATHER || self.is_full()
     }
 
-    /// When [`Self::is_ready`] turns true by itself.
+    /// Returns the time at which track discovery times out; see [`Self::is_ready`].
     pub fn deadline(&self) -> Option<Now> {
         self.first_frame_at.filter(|_| !self.running).map(|at| at.after(GATHER))
     }
 
-    /// Fixes the tracks, video first; `None` when there is none.
+    /// Finalizes the track list, with video first. Returns `None` if there are no tracks.
     pub fn begin(&mut self) -> Option<Tracks> {
         let mut order: Vec<usize> = (0..self.inputs.len()).filter(|at| self.inputs[*at].track().is_some()).collect();
         order.sort_by_key(|at| (self.inputs[*at].kind != Kind::Video, self.inputs[*at].number));
@@ -138,12 +138,12 @@ impl Receiver {
         Some(tracks)
     }
 
-    /// The next unit; none before [`Self::begin`], nor while a new beginning is wanted.
+    /// Returns the next unit. Returns `None` before [`Self::begin`] and while a restart is pending.
     pub fn take(&mut self) -> Option<ReceivedUnit> {
         while self.running {
             let BufferedUnit { input, mut unit, codec } = self.held.pop_front()?;
             self.held_bytes -= unit.payload.len();
-            // A unit of a track that was not known in time.
+            // Skip units of tracks that were discovered too late.
             let Some(id) = self.inputs[input].id else { continue };
             unit.track = id;
             return Some(ReceivedUnit { unit, codec });
@@ -151,7 +151,8 @@ impl Receiver {
         None
     }
 
-    /// Whether tracks are not what [`Self::begin`] said: end that publication, and gather again. Units wait until then.
+    /// Whether the tracks have changed since [`Self::begin`]. If so, the caller must end the publication and begin
+    /// again. Units are buffered in the meantime.
     pub fn take_stale(&mut self) -> bool {
         if self.running && self.stale {
             self.running = false;
@@ -160,19 +161,19 @@ impl Receiver {
         false
     }
 
-    /// Messages and frames since the last call of which nothing could be made.
+    /// Returns the number of messages and frames dropped since the last call.
     pub const fn take_dropped(&mut self) -> u32 {
         core::mem::replace(&mut self.dropped, 0)
     }
 
-    /// A codec that is left out and has not been told yet.
+    /// Returns the next unsupported codec that has not been reported yet.
     pub fn take_foreign(&mut self) -> Option<TagCodec> {
-        let (_, codec) = *self.foreign.get(self.told)?;
-        self.told += 1;
+        let (_, codec) = *self.foreign.get(self.reported)?;
+        self.reported += 1;
         Some(codec)
     }
 
-    /// What the publisher says of its pictures (HDR), by track, where it changed since the last call.
+    /// Returns the video metadata (HDR) of each track, if any of it changed since the last call.
     pub fn take_metadata(&mut self) -> Option<Vec<(TrackId, Bytes)>> {
         if !self.running || !core::mem::take(&mut self.metadata_changed) {
             return None;
@@ -180,7 +181,7 @@ impl Receiver {
         Some(self.inputs.iter().filter_map(|input| Some((input.id?, input.metadata.clone()?))).collect())
     }
 
-    fn leaves_out(&self, kind: Kind) -> bool {
+    fn has_unsupported(&self, kind: Kind) -> bool {
         self.foreign.iter().any(|(foreign, _)| *foreign == kind)
     }
 
@@ -217,7 +218,7 @@ impl Receiver {
                 TagPacket::Nothing => {}
             }
             let input = &self.inputs[at];
-            // Known too late, or no more what it was.
+            // Restart if the track was replaced or discovered late.
             self.stale |= self.running && (input.replaced || input.id.is_none() && input.track().is_some());
         }
     }
@@ -229,7 +230,7 @@ impl Receiver {
         let input = &mut self.inputs[at];
         let before = input.track().is_some();
         let Some(parsed) = input.frame(data) else {
-            // Frames before the first keyframe of an unknown codec are no damage.
+            // Frames that arrive before the codec parameters are known do not count as dropped.
             self.dropped += u32::from(before);
             return;
         };
@@ -258,7 +259,7 @@ impl Receiver {
         match known {
             Some(at) => {
                 if self.inputs[at].tag_codec != codec {
-                    // Another codec from here on: what is held of the old one goes with it.
+                    // The codec changed, so discard the units buffered for the old one.
                     let id = self.inputs[at].id;
                     self.held.retain(|held| held.input != at);
                     self.held_bytes = self.held.iter().map(|held| held.unit.payload.len()).sum();
@@ -282,7 +283,7 @@ impl Receiver {
         }
         let bytes = body.to_bytes();
         let mut reader = amf0::AmfReader::new(&bytes);
-        // Other data (captions, cue points, a player's own) is nobody's but the sender's.
+        // Ignore other data messages, such as captions, cue points and player-specific data.
         if bytes.is_empty() || reader.value()?.as_str() != Some("onMetaData") {
             return Ok(());
         }
@@ -294,10 +295,10 @@ impl Receiver {
         Ok(())
     }
 
-    /// FLV tags with their headers (RTMP 1.0 section 7.1.6); their times move so that the first has the message's. One
-    /// that cannot be read leaves the others alone; the first error is told.
+    /// Splits an aggregate into FLV tags (RTMP 1.0 section 7.1.6). Timestamps are shifted so that the first tag has the
+    /// timestamp of the message. A malformed tag does not affect the others; the first error is returned.
     fn aggregate(&mut self, timestamp: u32, mut body: MessageBody, now: Now) -> Result<(), ReceiverError> {
-        /// Kind, length, timestamp with its high byte behind, stream id.
+        /// Type, length, timestamp (high byte last) and stream id.
         const HEADER_BYTES: usize = 11;
         const BACK_POINTER_BYTES: usize = 4;
         let (mut shift, mut parsed) = (None, Ok(()));

@@ -1,5 +1,5 @@
-//! The NAL units of a frame: each behind its length, as FLV has them (ISO/IEC 14496-15 section 5.3.3), or between start
-//! codes (ITU-T H.264 Annex B), as V380 and other cheap cameras send them, which no player could show otherwise.
+//! Splits a frame into NAL units. FLV prefixes each with its length (ISO/IEC 14496-15 section 5.3.3). V380 and other
+//! cheap cameras send start codes instead (ITU-T H.264 Annex B), which players cannot decode without conversion.
 
 use super::MessageBody;
 use crate::bitstream::nal;
@@ -9,19 +9,19 @@ use crate::media::PayloadBuilder;
 /// How a publisher separates its NAL units.
 #[derive(Debug)]
 pub(super) struct NalFraming {
-    /// Bytes of the length before each.
+    /// Size of the length prefix in bytes.
     pub(super) length_size: u8,
-    /// Its frames have had lengths: one that lies is a broken frame, whatever it begins with.
+    /// Set after a length-prefixed frame. From then on a bad length means a corrupt frame, never a start code.
     has_lengths: bool,
 }
 
 impl NalFraming {
-    /// That of who has not said anything else.
+    /// Creates the default framing, with 4-byte length prefixes.
     pub(super) const fn new() -> Self {
         Self { length_size: 4, has_lengths: false }
     }
 
-    /// Adds the NAL units of a frame. `None` when a length lies, or there are too many.
+    /// Appends a frame's NAL units to `builder`. Returns `None` if a length is invalid or there are too many units.
     pub(super) fn split(&mut self, data: MessageBody, builder: &mut PayloadBuilder) -> Option<()> {
         let may_be_start_code = begins_with_start_code(&data);
         if may_be_start_code && !self.has_lengths && !self.fits(data.clone()) {
@@ -47,7 +47,7 @@ impl NalFraming {
         Some(())
     }
 
-    /// Whether what looks like a start code is a length: 00 00 01 xx is also that of a NAL unit of 256 to 511 bytes.
+    /// Whether the frame parses as length-prefixed. `00 00 01 xx` is both a start code and a length of 256 to 511.
     fn fits(&self, mut data: MessageBody) -> bool {
         while !data.is_empty() {
             if self.next(&mut data).is_none() {
@@ -67,7 +67,7 @@ impl NalFraming {
     }
 }
 
-/// Whether the bytes begin as a byte stream does.
+/// Whether the data begins with an Annex B start code.
 pub(super) fn begins_with_start_code(data: &MessageBody) -> bool {
     data.peek::<4>().is_some_and(|head| nal::begins_with_start_code(&head))
 }

@@ -6,11 +6,11 @@ use crate::time::ClockRate;
 
 const NOW: Now = Now::from_micros(1_000_000);
 
-/// What an encoder sent behind its handshake, through reader and machine.
+/// Replays the bytes that an encoder sent after the handshake. Returns the receiver, the path and the query.
 fn replay(bytes: &[u8], portion: usize) -> (Receiver, String, String) {
     let (mut reader, mut machine, mut receiver) = (ChunkReader::new(), ServerMachine::new(), Receiver::new());
     reader.allow_media();
-    let mut asked = (String::new(), String::new());
+    let mut requested = (String::new(), String::new());
     for portion in bytes.chunks(portion) {
         reader.buffer().extend_from_slice(portion);
         while let Some(message) = reader.next().unwrap() {
@@ -19,7 +19,7 @@ fn replay(bytes: &[u8], portion: usize) -> (Receiver, String, String) {
             for action in actions {
                 match action {
                     Action::Publish { pending, path, query } => {
-                        asked = (path, query);
+                        requested = (path, query);
                         machine.answer(&pending, Outcome::Accepted, &mut Vec::new());
                     }
                     Action::Media(media) => receiver.media(media, NOW).unwrap(),
@@ -28,14 +28,14 @@ fn replay(bytes: &[u8], portion: usize) -> (Receiver, String, String) {
             }
         }
     }
-    (receiver, asked.0, asked.1)
+    (receiver, requested.0, requested.1)
 }
 
 fn labels(tracks: &Tracks) -> Vec<&'static str> {
     tracks.iter().map(|(_, track)| track.codec.label()).collect()
 }
 
-/// Units of a track: `(pts, dts, random access)`.
+/// Returns `(pts, dts, random access)` for each unit of a track.
 fn units(receiver: &mut Receiver, track: u8) -> Vec<(i64, i64, bool)> {
     let mut all = Vec::new();
     while let Some(ReceivedUnit { unit, .. }) = receiver.take() {
@@ -53,7 +53,7 @@ macro_rules! golden {
 }
 
 #[test]
-fn ffmpeg_with_frames_out_of_order() {
+fn ffmpeg_capture_with_b_frames() {
     for portion in [1, 700, 100_000] {
         let (mut receiver, path, query) = replay(golden!("ffmpeg5_h264_aac"), portion);
         assert_eq!((path.as_str(), query.as_str()), ("live/cam", "user=me&pass=p%40ss"));
@@ -72,7 +72,7 @@ fn ffmpeg_with_frames_out_of_order() {
 }
 
 #[test]
-fn sound_has_exact_times() {
+fn audio_timestamps_are_sample_accurate() {
     let (mut receiver, ..) = replay(golden!("ffmpeg5_h264_aac"), 1000);
     let tracks = receiver.begin().unwrap();
     assert_eq!(tracks.get(TrackId(1)).unwrap().clock_rate, ClockRate::new(48_000).unwrap());
@@ -86,7 +86,7 @@ fn sound_has_exact_times() {
 }
 
 #[test]
-fn enhanced_codecs_of_ffmpeg_9() {
+fn ffmpeg_9_enhanced_codecs() {
     let (mut receiver, ..) = replay(golden!("ffmpeg9_hevc_opus"), 1000);
     assert!(receiver.is_ready(NOW));
     assert_eq!(labels(&receiver.begin().unwrap()), ["H265", "Opus"]);
@@ -105,7 +105,7 @@ fn enhanced_codecs_of_ffmpeg_9() {
 }
 
 #[test]
-fn several_tracks_of_a_kind() {
+fn multiple_video_and_audio_tracks() {
     let (mut receiver, ..) = replay(golden!("ffmpeg9_multitrack"), 1000);
     let tracks = receiver.begin().unwrap();
     assert_eq!(labels(&tracks), ["H264", "H264", "MPEG-4 Audio", "MPEG-4 Audio"]);
@@ -120,7 +120,7 @@ fn several_tracks_of_a_kind() {
 }
 
 #[test]
-fn gstreamer_is_understood() {
+fn gstreamer_capture_is_parsed() {
     let (mut receiver, path, _) = replay(golden!("gstreamer_h264_aac"), 1000);
     assert_eq!(path, "live/cam");
     assert!(receiver.is_ready(NOW));
@@ -129,7 +129,7 @@ fn gstreamer_is_understood() {
 }
 
 #[test]
-fn cut_and_flipped_captures_make_no_panic() {
+fn corrupted_captures_do_not_panic() {
     let bytes = golden!("ffmpeg9_multitrack");
     for at in (0..bytes.len()).step_by(37) {
         let mut damaged = bytes.to_vec();
@@ -158,23 +158,23 @@ fn g711(byte: u8) -> MessageBody {
 }
 
 #[test]
-fn without_metadata_tracks_are_waited_for() {
+fn waits_for_tracks_without_metadata() {
     let mut receiver = Receiver::new();
     receiver.media(MediaMessage::Audio(0, g711(1)), NOW).unwrap();
-    assert!(!receiver.is_ready(NOW), "a video may come");
+    assert!(!receiver.is_ready(NOW), "a video track may still arrive");
     assert_eq!(receiver.deadline(), Some(NOW.after(GATHER)));
     assert!(receiver.is_ready(NOW.after(GATHER)));
     assert_eq!(labels(&receiver.begin().unwrap()), ["G711"]);
 }
 
 #[test]
-fn a_track_that_shows_up_late_asks_for_a_new_beginning() {
+fn late_track_triggers_restart() {
     let (mut receiver, ..) = replay(golden!("ffmpeg5_mp3"), 1000);
     receiver.begin().unwrap();
     while receiver.take().is_some() {}
     let config: MessageBody = Bytes::from_static(&[0x17, 0, 0, 0, 0]).into();
     receiver.media(MediaMessage::Video(700, config), NOW).unwrap();
-    assert!(!receiver.take_stale(), "nothing is known of it yet");
+    assert!(!receiver.take_stale(), "the video parameters are still unknown");
     let (other, ..) = replay(golden!("ffmpeg5_h264_aac"), 1000);
     let Some(Track { codec: Codec::H264(H264Config { sps, pps }), .. }) =
         other.inputs.iter().find_map(|input| input.track())
@@ -188,24 +188,24 @@ fn a_track_that_shows_up_late_asks_for_a_new_beginning() {
     }
     receiver.media(MediaMessage::Video(700, Bytes::from(nals).into()), NOW).unwrap();
     assert!(receiver.take_stale());
-    assert!(receiver.take().is_none(), "units wait for the new beginning");
+    assert!(receiver.take().is_none(), "units are buffered until the restart");
     assert!(receiver.is_ready(NOW));
     assert_eq!(labels(&receiver.begin().unwrap()), ["H264", "MPEG-1/2 Audio"]);
     assert_eq!(units(&mut receiver, 0).len(), 1);
 }
 
 #[test]
-fn lying_lengths_cost_their_frame_only() {
+fn invalid_nal_length_drops_one_frame() {
     let (mut receiver, ..) = replay(golden!("ffmpeg5_h264_aac"), 1000);
     receiver.begin().unwrap();
     while receiver.take().is_some() {}
-    let lying: MessageBody = Bytes::from_static(&[0x27, 1, 0, 0, 0, 0, 0, 0x40, 0, 0x41, 1, 2]).into();
-    receiver.media(MediaMessage::Video(700, lying), NOW).unwrap();
+    let bad_length: MessageBody = Bytes::from_static(&[0x27, 1, 0, 0, 0, 0, 0, 0x40, 0, 0x41, 1, 2]).into();
+    receiver.media(MediaMessage::Video(700, bad_length), NOW).unwrap();
     assert_eq!((receiver.take_dropped(), receiver.take().is_none()), (1, true));
 }
 
 #[test]
-fn foreign_codecs_are_named_once() {
+fn unsupported_codec_is_reported_once() {
     let mut receiver = Receiver::new();
     for _ in 0..3 {
         receiver.media(MediaMessage::Audio(0, Bytes::from_static(&[0xb2, 1, 2]).into()), NOW).unwrap();
@@ -214,7 +214,7 @@ fn foreign_codecs_are_named_once() {
 }
 
 #[test]
-fn aggregates_are_taken_apart() {
+fn aggregate_is_split_into_tags() {
     let mut receiver = Receiver::new();
     let part = |timestamp: u8, byte: u8| {
         [&[8, 0, 0, 4, 0, 0, timestamp, 0, 0, 0, 0][..], &[0x72, byte, byte, byte], &[0, 0, 0, 15]].concat()
@@ -227,7 +227,7 @@ fn aggregates_are_taken_apart() {
 }
 
 #[test]
-fn messages_that_cannot_be_read_are_left_out_and_counted() {
+fn malformed_messages_are_dropped_and_counted() {
     let (mut receiver, ..) = replay(golden!("ffmpeg5_h264_aac"), 1000);
     receiver.begin().unwrap();
     while receiver.take().is_some() {}
@@ -238,26 +238,26 @@ fn messages_that_cannot_be_read_are_left_out_and_counted() {
     for short in [audio(&[0xaf]), video(&[0x17]), video(&[0x17, 1]), video(&[0x27, 1, 0, 0]), audio(&[0x95, 0x11])] {
         assert_eq!((receiver.media(short, NOW), receiver.take_dropped()), (ended, 1));
     }
-    // What ffmpeg makes of a timecode track, and metadata that ends in the middle of a value.
+    // ffmpeg's output for a timecode track, and metadata that is truncated in the middle of a value.
     for odd in [data(&[0, 1, 0xe2, 0x40]), data(b"\x02\0\x0aonMetaData\x03\0\x05width\0\x40")] {
         let parsed = receiver.media(odd, NOW);
         assert!(matches!(parsed, Err(ReceiverError::Metadata(_))), "{parsed:?}");
         assert_eq!(receiver.take_dropped(), 1);
     }
     receiver.media(audio(&[0xaf, 1, 0x21, 0x10]), NOW).unwrap();
-    assert_eq!((receiver.take_stale(), units(&mut receiver, 1).len()), (false, 1), "the rest goes on");
+    assert_eq!((receiver.take_stale(), units(&mut receiver, 1).len()), (false, 1), "later messages are accepted");
 }
 
 #[test]
-fn an_aggregate_keeps_what_stands_around_a_short_tag() {
+fn aggregate_survives_truncated_tag() {
     let mut receiver = Receiver::new();
     let part = |body: &[u8]| {
         [&[8, 0, 0, body.len() as u8, 0, 0, 0, 0, 0, 0, 0][..], body, &[0, 0, 0, 11 + body.len() as u8]].concat()
     };
     let whole = [part(&[0x72, 1, 1, 1]), part(&[0xaf]), part(&[0x72, 2, 2, 2])].concat();
-    let lying = [&whole[..], &[8, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 1]].concat();
+    let bad_length = [&whole[..], &[8, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 1]].concat();
     let ended = Err(ReceiverError::Tag(TagError::Ended));
-    for (body, dropped) in [(whole, 1), (lying, 2)] {
+    for (body, dropped) in [(whole, 1), (bad_length, 2)] {
         assert_eq!(receiver.media(MediaMessage::Aggregate(0, Bytes::from(body).into()), NOW), ended);
         assert_eq!(receiver.take_dropped(), dropped);
     }
@@ -265,14 +265,14 @@ fn an_aggregate_keeps_what_stands_around_a_short_tag() {
     assert_eq!(units(&mut receiver, 0).len(), 4);
 }
 
-/// A video message of H.264: NAL units, each behind a start code.
+/// Builds an H.264 video message with a start code before each NAL unit.
 fn byte_stream(head: &[u8], nals: &[&[u8]], start_code: &[u8]) -> MediaMessage {
     let body = nals.iter().fold(head.to_vec(), |body, nal| [&body[..], start_code, nal].concat());
     MediaMessage::Video(0, Bytes::from(body).into())
 }
 
 #[test]
-fn start_codes_in_place_of_lengths_are_understood() {
+fn annex_b_frames_are_accepted() {
     let (sps, pps) = (hex(H264_SPS_HIGH), hex(H264_PPS_HIGH));
     let (key, other) = ([0x65, 0x88, 0x84, 0x11], [0x41, 0x9a, 0x22, 0x33]);
     let (config, first, next) = ([0x17, 0, 0, 0, 0], [0x17, 1, 0, 0, 0], [0x27, 1, 0, 0, 0]);
@@ -302,7 +302,7 @@ fn start_codes_in_place_of_lengths_are_understood() {
 }
 
 #[test]
-fn a_length_that_looks_like_a_start_code_is_a_length() {
+fn length_is_not_mistaken_for_start_code() {
     let (mut receiver, ..) = replay(golden!("ffmpeg5_h264_aac"), 1000);
     receiver.begin().unwrap();
     while receiver.take().is_some() {}
@@ -311,5 +311,5 @@ fn a_length_that_looks_like_a_start_code_is_a_length() {
     receiver.media(MediaMessage::Video(700, Bytes::from(whole.clone()).into()), NOW).unwrap();
     assert_eq!(receiver.take().unwrap().unit.payload.len(), 0x140);
     receiver.media(MediaMessage::Video(740, Bytes::from(whole).slice(..100).into()), NOW).unwrap();
-    assert_eq!((receiver.take_dropped(), receiver.take().is_none()), (1, true), "a broken frame is no byte stream");
+    assert_eq!((receiver.take_dropped(), receiver.take().is_none()), (1, true), "a truncated frame is not Annex B");
 }

@@ -1,4 +1,4 @@
-//! One track on its way in: packets to units.
+//! Converts the packets of one inbound track into units.
 
 use bytes::{Bytes, BytesMut};
 
@@ -21,25 +21,25 @@ use crate::time::ClockRate;
 #[derive(Debug)]
 pub(super) struct InboundTrack {
     pub(super) kind: Kind,
-    /// Its number in Enhanced RTMP; 0 is the first.
+    /// The Enhanced RTMP track id, starting at 0.
     pub(super) number: u8,
     pub(super) tag_codec: TagCodec,
-    /// What it is published as.
+    /// The id under which the track is published.
     pub(super) id: Option<TrackId>,
     inspector: Option<Inspector>,
     clock_rate: ClockRate,
     samples: Option<SampleClock>,
     framing: NalFraming,
-    /// Parameter sets that go before the next frame: the configuration changed.
-    fresh: Vec<Bytes>,
+    /// Parameter sets to prepend to the next frame after a configuration change.
+    pending_sets: Vec<Bytes>,
     channels: Option<u8>,
-    /// HDR and what else the publisher says of the pictures, AMF0.
+    /// Video metadata such as HDR information, in AMF0.
     pub(super) metadata: Option<Bytes>,
-    /// What changed makes it another track.
+    /// The codec changed in a way that requires a new track.
     pub(super) replaced: bool,
 }
 
-/// A frame as a unit without its place in time.
+/// A parsed frame that has no timestamps yet.
 #[derive(Debug)]
 pub(super) struct ParsedFrame {
     pub(super) payload: Payload,
@@ -59,20 +59,20 @@ impl InboundTrack {
             clock_rate: ClockRate::VIDEO,
             samples: None,
             framing: NalFraming::new(),
-            fresh: Vec::new(),
+            pending_sets: Vec::new(),
             channels: None,
             metadata: None,
             replaced: false,
         }
     }
 
-    /// The track, once all is known that a reader must know.
+    /// Returns the track once its codec parameters are known.
     pub(super) fn track(&self) -> Option<Track> {
         let codec = self.inspector.as_ref()?.codec();
         codec.has_parameters().then(|| Track { codec: codec.clone(), clock_rate: self.clock_rate })
     }
 
-    /// Takes a configuration record. What cannot be read changes nothing; whether it could.
+    /// Applies a configuration record. Returns `false` and changes nothing if the record is invalid.
     pub(super) fn configure(&mut self, record: &MessageBody) -> bool {
         if record.len() > CONFIG_BYTES_MAX {
             return false;
@@ -80,8 +80,8 @@ impl InboundTrack {
         let has_start_codes = begins_with_start_code(record);
         let record = record.copied();
         if has_start_codes && matches!(self.tag_codec, TagCodec::Avc | TagCodec::Hevc) {
-            // No record but the parameter sets themselves, from cameras that send byte streams.
-            self.fresh = nal::split_annex_b(&record).take(PARAMETER_SETS_MAX).collect();
+            // Cameras that use Annex B send raw parameter sets instead of a record.
+            self.pending_sets = nal::split_annex_b(&record).take(PARAMETER_SETS_MAX).collect();
             return true;
         }
         let configured = match self.tag_codec {
@@ -97,37 +97,37 @@ impl InboundTrack {
             TagCodec::Aac => aac::config_from_asc(record).ok().map(Codec::Aac),
             TagCodec::Flac => flac::parse_header(&record).ok().map(Codec::Flac),
             TagCodec::Opus => {
-                // An empty one: mono or stereo, as the packets say.
+                // If the header is empty, the packets indicate mono or stereo.
                 let channels = OpusHead::parse_ogg(&record).ok().map(|head| head.channels).or(self.channels);
                 channels.map(|channels| Codec::Opus(OpusConfig { channels }))
             }
-            // Nothing in there that the frames do not say.
+            // For other codecs, the frames carry all the information in the record.
             _ => return true,
         };
-        // Only Opus may leave its head empty.
+        // Only Opus may have an empty header.
         let Some(codec) = configured else { return self.tag_codec == TagCodec::Opus };
-        self.follow(codec);
+        self.apply_codec(codec);
         true
     }
 
-    /// The number of channels, from a message of its own.
+    /// Sets the channel count from a multichannel configuration packet.
     pub(super) const fn set_channels(&mut self, channels: u8) {
         self.channels = Some(channels);
     }
 
-    /// Takes up a codec that was signalled.
-    fn follow(&mut self, codec: Codec) {
+    /// Applies the codec from a configuration record.
+    fn apply_codec(&mut self, codec: Codec) {
         let Some(inspector) = &self.inspector else { return self.begin(codec) };
         match (&codec, inspector.codec()) {
-            // In-band, the inspector finds what changed.
+            // Pass new parameter sets in-band, so that the inspector detects the change.
             (Codec::H264(new), Codec::H264(old)) if new != old => {
-                self.fresh = new.sps.iter().chain(&new.pps).cloned().collect();
+                self.pending_sets = new.sps.iter().chain(&new.pps).cloned().collect();
             }
             (Codec::H265(new), Codec::H265(old)) if new != old => {
-                self.fresh = new.vps.iter().chain(&new.sps).chain(&new.pps).cloned().collect();
+                self.pending_sets = new.vps.iter().chain(&new.sps).chain(&new.pps).cloned().collect();
             }
             (Codec::Av1(new), Codec::Av1(old)) if new != old && !new.sequence_header.is_empty() => {
-                self.fresh = vec![new.sequence_header.clone()];
+                self.pending_sets = vec![new.sequence_header.clone()];
             }
             (new, old) if new == old => {}
             (Codec::H264(_) | Codec::H265(_) | Codec::Av1(_), _) => {}
@@ -145,7 +145,7 @@ impl InboundTrack {
         self.inspector = Some(Inspector::new(codec));
     }
 
-    /// Takes a frame. `None`: it is unusable, or nothing is left of it.
+    /// Parses a frame. Returns `None` if it is unusable or empty after inspection.
     pub(super) fn frame(&mut self, data: MessageBody) -> Option<ParsedFrame> {
         if data.is_empty() {
             return None;
@@ -166,7 +166,7 @@ impl InboundTrack {
         })
     }
 
-    /// What the codec is, from its first frame, where no configuration came before.
+    /// Infers the codec from the first frame if no configuration record preceded it.
     fn guess(&self, data: &MessageBody) -> Option<Codec> {
         let head = data.peek::<1>()?;
         Some(match self.tag_codec {
@@ -180,7 +180,7 @@ impl InboundTrack {
                 Codec::MpegAudio(mpeg_audio::MpegAudioFrameHeader::parse(&head).ok()?.config)
             }
             TagCodec::Ac3 => Codec::Ac3(ac3::Ac3FrameHeader::parse(&data.peek::<{ ac3::HEAD }>()?).ok()?.config),
-            // RFC 6716 section 3.1: the bit that says stereo.
+            // The stereo bit of the TOC byte (RFC 6716 section 3.1).
             TagCodec::Opus => {
                 let channels = self.channels.unwrap_or(1 + (head[0] >> 2 & 1));
                 Codec::Opus(OpusConfig { channels })
@@ -199,7 +199,7 @@ impl InboundTrack {
 
     fn payload(&mut self, data: MessageBody) -> Option<Payload> {
         let mut builder = PayloadBuilder::default();
-        core::mem::take(&mut self.fresh).into_iter().for_each(|set| builder.push_frame(set));
+        core::mem::take(&mut self.pending_sets).into_iter().for_each(|set| builder.push_frame(set));
         match self.tag_codec {
             TagCodec::Avc | TagCodec::Hevc => self.framing.split(data, &mut builder)?,
             TagCodec::Lpcm(plain) if plain.bit_depth == 16 => {
@@ -207,7 +207,7 @@ impl InboundTrack {
                 samples.chunks_exact_mut(2).for_each(|sample| sample.swap(0, 1));
                 builder.push_frame(samples.freeze());
             }
-            // Their inspectors want whole OBUs: in one piece is what they nearly always are.
+            // The AV1 inspector needs contiguous OBUs. The data is almost always a single slice already.
             TagCodec::Av1 => builder.push_frame(data.to_bytes()),
             _ => {
                 data.slices().iter().for_each(|slice| builder.push_slice(slice.clone()));
@@ -217,7 +217,7 @@ impl InboundTrack {
         Some(builder.finish())
     }
 
-    /// Presentation and decoding time in ticks.
+    /// Returns the presentation and decoding timestamps in ticks.
     pub(super) fn times(&mut self, micros: i64, composition_micros: i64, payload: &Payload) -> (i64, i64) {
         let samples = self.inspector.as_ref().and_then(|inspector| samples_of(inspector.codec(), payload));
         if let Some(clock) = &mut self.samples {
@@ -229,5 +229,5 @@ impl InboundTrack {
     }
 }
 
-/// Bytes of a configuration record: a few parameter sets.
+/// Maximum size of a configuration record, enough for a few parameter sets.
 const CONFIG_BYTES_MAX: usize = 8 * PARAMETER_SET_BYTES_MAX;

@@ -3,7 +3,7 @@
 use super::{FourCc, MessageBody, PlainAudio, Tag, TagCodec, TagError, TagPacket, Tags, ex};
 use crate::media::G711Law;
 
-/// Sound formats.
+/// `SoundFormat` values.
 pub(super) mod format {
     pub(in super::super) const LPCM: u8 = 0;
     pub(in super::super) const MP3: u8 = 2;
@@ -15,7 +15,7 @@ pub(super) mod format {
     pub(in super::super) const MP3_8K: u8 = 14;
 }
 
-/// Types of packets.
+/// `AudioPacketType` values.
 pub(super) mod packet {
     pub(in super::super) const SEQUENCE_START: u8 = 0;
     pub(in super::super) const CODED_FRAMES: u8 = 1;
@@ -23,10 +23,10 @@ pub(super) mod packet {
     pub(in super::super) const MULTITRACK: u8 = 5;
 }
 
-/// Samples per second by the two bits of the first byte.
+/// Sample rates, indexed by the 2-bit `SoundRate` field.
 pub(super) const RATES: [u32; 4] = [5_512, 11_025, 22_050, 44_100];
 
-/// What G.711 has in FLV, whatever the bits say.
+/// G.711 in FLV is always 8 kHz, regardless of `SoundRate`.
 const G711_RATE: u32 = 8_000;
 
 /// Reads an audio message.
@@ -77,7 +77,7 @@ fn read_packet(mut body: MessageBody, _: TagCodec, packet_type: u8) -> Result<Ta
         packet::SEQUENCE_START => TagPacket::Config(body),
         packet::CODED_FRAMES => TagPacket::Frame { composition_millis: 0, data: body },
         packet::CHANNELS => {
-            // Order, then count.
+            // The channel order precedes the channel count.
             let [_, channels] = body.array().ok_or(TagError::Ended)?;
             TagPacket::Channels(channels)
         }

@@ -1,19 +1,19 @@
-//! What the extended headers of audio and video have in common (Enhanced RTMP v2, sections "Enhanced Audio" and
-//! "Enhanced Video"): modifiers in front, then one track or several.
+//! The parts that extended audio and video headers share: modifiers, followed by one or more tracks (Enhanced RTMP v2,
+//! sections "Enhanced Audio" and "Enhanced Video").
 
 use super::{FourCc, MessageBody, Tag, TagCodec, TagError, Tags};
 use crate::limits::TRACKS_MAX;
 
-/// Packet type of a modifier, in both.
+/// The `ModEx` packet type, which is the same for audio and video.
 const MOD_EX: u8 = 7;
 
 /// Modifier type `TimestampOffsetNano`.
 const MOD_NANO: u8 = 0;
 
-/// Modifiers in front of one packet; there is one type of them.
+/// Maximum number of modifiers per packet. Only one modifier type is defined.
 const MODIFIERS_MAX: usize = 8;
 
-/// How the tracks of a message stand behind each other (`AvMultitrackType`).
+/// Track layouts of a multitrack message (`AvMultitrackType`).
 mod multitrack {
     pub(super) const ONE: u8 = 0;
     pub(super) const MANY: u8 = 1;
@@ -26,7 +26,7 @@ pub(super) struct ExHeader {
     pub(super) nanos: u32,
 }
 
-/// Takes the modifiers in front of a packet, of which the first type is known.
+/// Reads the modifiers that precede a packet. `first` is the packet type from the first byte of the tag.
 pub(super) fn modifiers(body: &mut MessageBody, first: u8) -> Result<ExHeader, TagError> {
     let mut head = ExHeader { packet_type: first, nanos: 0 };
     for _ in 0..MODIFIERS_MAX {
@@ -43,15 +43,15 @@ pub(super) fn modifiers(body: &mut MessageBody, first: u8) -> Result<ExHeader, T
         if types >> 4 == MOD_NANO
             && let Some(nanos) = data.u24()
         {
-            // More than a millisecond is nonsense: the timestamp itself has those.
+            // The offset must be below a millisecond, because the message timestamp carries the milliseconds.
             head.nanos = nanos.min(999_999);
         }
     }
     Err(TagError::Bad("number of modifiers"))
 }
 
-/// Reads the tracks of a message whose packet type is `multitrack`, or its only track. `read` makes a track's packet out
-/// of its bytes, the codec and the packet type.
+/// Reads all tracks if the packet type is `multitrack`, otherwise the only track. `read` parses one track's packet from
+/// its bytes, codec and packet type.
 pub(super) fn tracks(
     mut body: MessageBody,
     head: &ExHeader,

@@ -1,5 +1,5 @@
-//! `onMetaData`: what a stream says of itself before it begins (FLV 10.1, annex E.5; Enhanced RTMP v2, section
-//! "Enhancing onMetaData").
+//! The `onMetaData` message, which describes a stream before its media starts (FLV 10.1, annex E.5; Enhanced RTMP v2,
+//! section "Enhancing onMetaData").
 
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -10,7 +10,7 @@ use crate::limits::TRACKS_MAX;
 use crate::media::{Codec, G711Law, Kind, Track};
 use crate::rtmp::amf0::{self, Object, Value};
 
-/// The tracks that a publisher's metadata announces, each with its number; none when it does not say.
+/// Returns the kind and number of each track that the metadata announces. The list is empty if it announces none.
 pub fn announced(values: &[Value]) -> SmallVec<[(Kind, u8); 2]> {
     let Some(object) = values.iter().rev().find_map(Value::as_object) else { return SmallVec::new() };
     let mut tracks = SmallVec::new();
@@ -28,15 +28,16 @@ pub fn announced(values: &[Value]) -> SmallVec<[(Kind, u8); 2]> {
     tracks
 }
 
-/// Dahua's cameras name the codec of the sound, but of the picture only its size, and send it later: readers of the first
-/// second would have sound alone. Where the sound is not named either, nothing is said, and both are waited for.
+/// Dahua cameras announce an audio codec but only a size for video, and start the video later. Without this check,
+/// readers in the first second would get audio only. If there is no audio codec either, the metadata announces nothing
+/// and the receiver waits for both tracks.
 fn has_size_alone(object: &Object) -> bool {
     let has_size = matches!(object.get("width"), Some(Value::Number(width)) if *width > 0.0);
     has_size && object.get("audiocodecid").is_some()
 }
 
-/// A number of FLV or of Enhanced RTMP, or a name as some encoders write it. 0 means none, but for sound, where it would
-/// be samples as they lie in the encoder's memory, which nobody sends.
+/// Whether the value identifies a codec: an FLV id, a FourCC or, from some encoders, a name. 0 means no codec. For
+/// audio, 0 is formally native-endian PCM, but no encoder sends that.
 fn names_codec(value: &Value) -> bool {
     match value {
         Value::Number(number) => *number > 0.0,
@@ -45,7 +46,7 @@ fn names_codec(value: &Value) -> bool {
     }
 }
 
-/// The values of a data message that describes these tracks to a player.
+/// Encodes the `onMetaData` payload that describes these tracks to a player.
 pub fn on_metadata<'a>(tracks: impl IntoIterator<Item = (TagFormat, &'a Track)>) -> Bytes {
     let mut all = Vec::new();
     let mut numbered = [(Kind::Video, Vec::new()), (Kind::Audio, Vec::new())];
@@ -129,7 +130,7 @@ fn size(codec: &Codec) -> (u32, u32) {
     }
 }
 
-/// Samples per second and channels.
+/// Returns the sample rate and channel count.
 fn layout(codec: &Codec) -> (u32, u8) {
     match codec {
         Codec::Aac(config) => (config.sample_rate, config.channels),

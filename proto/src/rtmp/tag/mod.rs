@@ -1,4 +1,4 @@
-//! The bodies of audio and video messages: FLV tags (Adobe's FLV 10.1, annex E.4) and those of Enhanced RTMP v2.
+//! Audio and video message bodies: FLV tags (Adobe's FLV 10.1, annex E.4) and their Enhanced RTMP v2 extensions.
 
 mod audio;
 mod ex;
@@ -17,7 +17,7 @@ pub use metadata::{announced, on_metadata};
 pub use video::read_video;
 pub use write::{CodecSupport, TagFormat, TagLayout, codec_support, write_config, write_metadata, write_unit};
 
-/// A four-character name of a codec.
+/// A four-character codec identifier.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct FourCc(pub [u8; 4]);
 
@@ -48,7 +48,7 @@ impl core::fmt::Display for FourCc {
     }
 }
 
-/// A codec as a tag names it.
+/// The codec that a tag declares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names are those of the codecs")]
 pub enum TagCodec {
@@ -64,73 +64,73 @@ pub enum TagCodec {
     Ac3,
     G711(G711Law, PlainAudio),
     Lpcm(PlainAudio),
-    /// A codec of Enhanced RTMP that we don't carry.
+    /// An unsupported Enhanced RTMP codec.
     Foreign(FourCc),
-    /// A codec number of FLV that we don't carry: Sorenson, Nellymoser, Speex and their like.
+    /// An unsupported FLV codec id, such as Sorenson, Nellymoser or Speex.
     Old(u8),
 }
 
-/// What an FLV audio tag says of plain samples.
+/// The PCM sample format from an FLV audio tag header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PlainAudio {
     /// Samples per second.
     pub sample_rate: u32,
-    /// Bits a sample, 8 or 16.
+    /// Bits per sample: 8 or 16.
     pub bit_depth: u8,
-    /// 1 or 2.
+    /// Number of channels: 1 or 2.
     pub channels: u8,
 }
 
 /// One packet of one track.
 #[derive(Clone, Debug)]
 pub struct Tag {
-    /// The track's number; 0 is the first, and the only one without multitrack.
+    /// The track number, starting at 0. Always 0 without multitrack.
     pub track: u8,
-    /// The codec.
+    /// The track's codec.
     pub codec: TagCodec,
-    /// Added to the message's timestamp (`TimestampOffsetNano`).
+    /// Nanoseconds to add to the message timestamp (`TimestampOffsetNano`).
     pub nanos: u32,
-    /// What it is.
+    /// The packet contents.
     pub packet: TagPacket,
 }
 
-/// What a packet is.
+/// The contents of a tag.
 #[derive(Clone, Debug)]
 pub enum TagPacket {
     /// The codec's configuration record.
     Config(MessageBody),
-    /// A frame.
+    /// A coded frame.
     Frame {
-        /// Presentation minus decoding time, milliseconds.
+        /// Presentation time minus decoding time, in milliseconds.
         composition_millis: i32,
-        /// The bytes.
+        /// The frame data.
         data: MessageBody,
     },
-    /// Where each channel of a codec that does not say belongs: how many there are.
+    /// The channel count, for codecs that do not signal it themselves.
     Channels(u8),
-    /// HDR and what else describes the pictures, as named values.
+    /// Video metadata such as HDR information, as name-value pairs.
     Metadata(Vec<Value>),
-    /// The track ends, or nothing that concerns us.
+    /// An end of sequence, or another packet that is ignored.
     Nothing,
 }
 
-/// Tags of one message: one, or one for each track.
+/// The tags of one message, one per track.
 pub type Tags = SmallVec<[Tag; 1]>;
 
-/// Why a message is no tag.
+/// An error from parsing a tag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TagError {
-    /// The message ended before the tag did, or a track is longer than its message.
+    /// The tag is truncated, or a track is longer than its message.
     #[error("tag ended early")]
     Ended,
-    /// A value that Enhanced RTMP forbids.
+    /// A field has a value that Enhanced RTMP forbids.
     #[error("bad value of {0}")]
     Bad(&'static str),
-    /// More tracks than a stream may have.
+    /// The tag has more tracks than a stream may have.
     #[error("too many tracks in a tag")]
     TooMany,
-    /// Metadata that cannot be read.
+    /// The metadata cannot be decoded.
     #[error(transparent)]
     Amf(#[from] AmfError),
 }

@@ -15,7 +15,7 @@ fn aac() -> AacConfig {
     aac::config_from_asc(aac::build_asc(2, 48_000, 2).unwrap()).unwrap()
 }
 
-/// Every codec with a unit of it, as it comes out of the inspector.
+/// Returns each codec with a sample unit, in the form that the inspector produces.
 fn codecs() -> Vec<(Codec, Vec<Bytes>)> {
     let plain = |codec| (codec, vec![Bytes::from_static(&[1, 2, 3, 4])]);
     let h264 = H264Config { sps: vec![hex(H264_SPS_HIGH)], pps: vec![hex(H264_PPS_HIGH)] };
@@ -74,7 +74,7 @@ fn media(codec: &Codec, timestamp: u32, body: BytesMut) -> MediaMessage {
 }
 
 #[test]
-fn every_codec_comes_back_as_it_was_written_in_every_form() {
+fn all_codecs_round_trip_in_both_formats() {
     for (codec, frames) in codecs() {
         let codec_support = codec_support(&codec).unwrap();
         for form in [TagFormat::First, TagFormat::Numbered(3)] {
@@ -107,7 +107,7 @@ fn every_codec_comes_back_as_it_was_written_in_every_form() {
 }
 
 #[test]
-fn old_tags_read_as_ffmpeg_writes_them() {
+fn parses_legacy_ffmpeg_tags() {
     let avcc = hex(AVCC);
     let tag = [&[0x17, 0, 0, 0, 0][..], &avcc].concat();
     let tags = read_video(Bytes::from(tag).into()).unwrap();
@@ -127,7 +127,7 @@ fn modifiers_add_nanoseconds() {
     let tags = read_video(Bytes::from(tag).into()).unwrap();
     assert_eq!((tags[0].nanos, tags[0].codec), (1000, TagCodec::Av1));
     assert!(matches!(&tags[0].packet, TagPacket::Frame { data, .. } if data.len() == 1));
-    // One of 300 bytes, whose type we don't know, then one without end.
+    // A 300-byte modifier of unknown type, then a chain of modifiers that never ends.
     let long = [&[0x97, 0xff, 0x01, 0x2b][..], &[0; 300], &[0x51], b"av01", &[7]].concat();
     assert_eq!(read_video(Bytes::from(long).into()).unwrap()[0].nanos, 0);
     let endless = [&[0x97][..], &[0, 0, 7].repeat(100)].concat();
@@ -135,20 +135,20 @@ fn modifiers_add_nanoseconds() {
 }
 
 #[test]
-fn tracks_of_one_message_are_told_apart() {
-    // Many tracks of one codec, then of several.
+fn parses_multitrack_tags() {
+    // Multiple tracks with one codec, then with different codecs.
     let many = [&[0x95, 0x11][..], b"Opus", &[0, 0, 0, 2, 1, 2, 5, 0, 0, 1, 9]].concat();
     let tags = read_audio(Bytes::from(many).into()).unwrap();
     assert_eq!(tags.iter().map(|tag| tag.track).collect::<Vec<_>>(), [0, 5]);
     let mixed = [&[0x95, 0x21][..], b"Opus", &[0, 0, 0, 1, 7], b"mp4a", &[1, 0, 0, 2, 8, 9]].concat();
     let tags = read_audio(Bytes::from(mixed).into()).unwrap();
     assert_eq!(tags.iter().map(|tag| tag.codec).collect::<Vec<_>>(), [TagCodec::Opus, TagCodec::Aac]);
-    let lying = [&[0x95, 0x11][..], b"Opus", &[0, 0, 1, 0, 1, 2]].concat();
-    assert_eq!(read_audio(Bytes::from(lying).into()).unwrap_err(), TagError::Ended);
+    let bad_length = [&[0x95, 0x11][..], b"Opus", &[0, 0, 1, 0, 1, 2]].concat();
+    assert_eq!(read_audio(Bytes::from(bad_length).into()).unwrap_err(), TagError::Ended);
     let nested = [&[0x95, 0x15][..], b"Opus", &[0]].concat();
     assert!(read_audio(Bytes::from(nested).into()).is_err());
-    let crowd = [&[0x95, 0x11][..], b"Opus", &[0, 0, 0, 0].repeat(40)].concat();
-    assert_eq!(read_audio(Bytes::from(crowd).into()).unwrap_err(), TagError::TooMany);
+    let too_many = [&[0x95, 0x11][..], b"Opus", &[0, 0, 0, 0].repeat(40)].concat();
+    assert_eq!(read_audio(Bytes::from(too_many).into()).unwrap_err(), TagError::TooMany);
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn hdr_metadata_is_read() {
 }
 
 #[test]
-fn hdr_metadata_comes_back_as_it_was_written() {
+fn hdr_metadata_round_trips() {
     let (codec, frames) = codecs().swap_remove(1);
     let values = crate::rtmp::amf0::write_all(&[Value::String("colorInfo".into()), Value::object([])]);
     for form in [TagFormat::First, TagFormat::Numbered(2)] {
@@ -180,7 +180,7 @@ fn hdr_metadata_comes_back_as_it_was_written() {
 }
 
 #[test]
-fn metadata_announces_what_it_describes() {
+fn metadata_round_trips_track_list() {
     let video = Track { codec: codecs()[0].0.clone(), clock_rate: ClockRate::VIDEO };
     let audio = Track { codec: Codec::Aac(aac()), clock_rate: ClockRate::new(48_000).unwrap() };
     let bytes = on_metadata([(TagFormat::First, &video), (TagFormat::First, &audio), (TagFormat::Numbered(1), &audio)]);
@@ -191,19 +191,19 @@ fn metadata_announces_what_it_describes() {
 }
 
 #[test]
-fn a_picture_is_announced_by_its_size_too() {
-    let (width, sound) = (("width", Value::Number(1920.0)), ("audiocodecid", Value::Number(10.0)));
+fn width_alone_announces_video() {
+    let (width, audio_codec) = (("width", Value::Number(1920.0)), ("audiocodecid", Value::Number(10.0)));
     let both = [(Kind::Video, 0), (Kind::Audio, 0)];
-    assert_eq!(announced(&[Value::object([width.clone(), sound.clone()])])[..], both);
-    assert!(announced(&[Value::object([width.clone()])]).is_empty(), "nothing is known of the sound");
+    assert_eq!(announced(&[Value::object([width.clone(), audio_codec.clone()])])[..], both);
+    assert!(announced(&[Value::object([width.clone()])]).is_empty(), "the audio track is unknown");
     let none = ("videocodecid", Value::Number(0.0));
-    assert_eq!(announced(&[Value::object([width, none, sound.clone()])])[..], both[1..]);
-    assert_eq!(announced(&[Value::object([("width", Value::Number(0.0)), sound])])[..], both[1..]);
+    assert_eq!(announced(&[Value::object([width, none, audio_codec.clone()])])[..], both[1..]);
+    assert_eq!(announced(&[Value::object([("width", Value::Number(0.0)), audio_codec])])[..], both[1..]);
 }
 
 proptest! {
     #[test]
-    fn any_bytes_are_read_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn arbitrary_input_does_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         let bytes = Bytes::from(bytes);
         let _ = read_video(bytes.clone().into());
         let _ = read_audio(bytes.into());

@@ -4,37 +4,37 @@ use super::{FourCc, MessageBody, Tag, TagCodec, TagError, TagPacket, Tags, ex};
 use crate::limits::RTMP_METADATA_BYTES_MAX;
 use crate::rtmp::amf0;
 
-/// Codec numbers.
+/// FLV codec ids.
 pub(super) mod codec {
     pub(in super::super) const AVC: u8 = 7;
-    /// Not Adobe's: what encoders in China used before Enhanced RTMP.
+    /// Non-standard: encoders in China used this id before Enhanced RTMP.
     pub(in super::super) const HEVC: u8 = 12;
 }
 
-/// Types of frames.
+/// Frame types.
 pub(super) mod frame {
     pub(in super::super) const KEY: u8 = 1;
     pub(in super::super) const INTER: u8 = 2;
-    /// Not a frame but a command to the player.
+    /// A command for the player instead of a frame.
     pub(in super::super) const COMMAND: u8 = 5;
 }
 
-/// Types of packets with an AVC configuration (FLV) and of Enhanced RTMP.
+/// Packet types, shared by FLV's `AVCPacketType` and Enhanced RTMP.
 pub(super) mod packet {
     pub(in super::super) const SEQUENCE_START: u8 = 0;
     pub(in super::super) const CODED_FRAMES: u8 = 1;
-    /// Composition time is 0 and left out.
+    /// Coded frames without a composition time, which is implicitly 0.
     pub(in super::super) const CODED_FRAMES_X: u8 = 3;
     pub(in super::super) const METADATA: u8 = 4;
     pub(in super::super) const MULTITRACK: u8 = 6;
 }
 
-/// The bit of the first byte that says that Enhanced RTMP follows.
+/// The bit in the first byte that marks an Enhanced RTMP header.
 pub(super) const EX_HEADER: u8 = 0x80;
 
 /// Reads a video message.
 pub fn read_video(mut body: MessageBody) -> Result<Tags, TagError> {
-    // An empty message is a sign of life of some encoders.
+    // Some encoders send empty messages as keepalives.
     let Some(first) = body.byte() else { return Ok(Tags::new()) };
     let frame_type = first >> 4 & 7;
     if first & EX_HEADER == 0 {

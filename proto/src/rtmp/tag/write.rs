@@ -1,4 +1,4 @@
-//! Units as the bodies of messages.
+//! Writes units as RTMP message bodies.
 
 use bytes::{BufMut, BytesMut};
 
@@ -6,34 +6,34 @@ use super::{FourCc, audio, video};
 use crate::bitstream::{av1, flac, h264, h265, opus::OpusHead};
 use crate::media::{Codec, G711Law, Kind, Unit};
 
-/// How a codec can be carried.
+/// The tag formats that can carry a codec.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CodecSupport {
-    /// As every client since Flash understands it.
+    /// Whether legacy FLV tags, which all clients support, can carry the codec.
     pub plain: bool,
-    /// Its name in Enhanced RTMP, if it has one.
+    /// The codec's Enhanced RTMP FourCC, if it has one.
     pub four_cc: Option<FourCc>,
 }
 
-/// Which form a track's tags have.
+/// The tag format of a track.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum TagFormat {
-    /// The only track of its kind, or the first: in FLV's form where the codec has one, else in that of Enhanced RTMP.
+    /// The first video or audio track. It uses legacy FLV tags if the codec allows, otherwise Enhanced RTMP.
     First,
-    /// One of several tracks of its kind, by its number: in a multitrack packet of its own.
+    /// An additional track with this number. It is sent in separate multitrack packets.
     Numbered(u8),
 }
 
-/// What was written.
+/// The layout of a written tag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TagLayout {
-    /// Bytes before the media itself.
+    /// Size of the header that precedes the media.
     pub head_bytes: usize,
-    /// Where in the head the composition time stands, three bytes, if there is one.
+    /// Offset of the 24-bit composition time in the header, if present.
     pub composition_at: Option<usize>,
 }
 
-/// How a codec can be carried; `None` when RTMP has no place for it.
+/// Returns the tag formats that can carry `codec`, or `None` if RTMP does not support it.
 pub fn codec_support(codec: &Codec) -> Option<CodecSupport> {
     let (plain, four_cc) = match codec {
         Codec::H264(_) => (true, Some(FourCc::AVC)),
@@ -45,7 +45,7 @@ pub fn codec_support(codec: &Codec) -> Option<CodecSupport> {
         Codec::Opus(_) => (false, Some(FourCc::OPUS)),
         Codec::Flac(_) => (false, Some(FourCc::FLAC)),
         Codec::Ac3(_) => (false, Some(FourCc::AC3)),
-        // The layer is 0 until the first frame is seen; what comes as layer III by name is nearly always that.
+        // The layer is 0 until the first frame arrives. Assume layer III, which is almost always right.
         Codec::MpegAudio(config) if matches!(config.layer, 0 | 3) => (true, Some(FourCc::MP3)),
         Codec::G711(_, layout) if layout.sample_rate == 8_000 && layout.channels <= 2 => (true, None),
         Codec::Lpcm(config) if config.bit_depth == 16 && config.channels <= 2 => {
@@ -56,7 +56,8 @@ pub fn codec_support(codec: &Codec) -> Option<CodecSupport> {
     (plain || four_cc.is_some()).then_some(CodecSupport { plain, four_cc })
 }
 
-/// Writes the message that must precede a track's frames. `false` when the codec needs none, or it is not known yet.
+/// Writes the sequence header that must precede a track's frames. Returns `false` if the codec needs none or its
+/// parameters are not known yet.
 pub fn write_config(codec: &Codec, form: TagFormat, out: &mut BytesMut) -> bool {
     let record = match codec {
         Codec::H264(config) => h264::build_avcc(config),
@@ -82,7 +83,8 @@ pub fn write_config(codec: &Codec, form: TagFormat, out: &mut BytesMut) -> bool 
     true
 }
 
-/// Writes a unit's message. `composition_millis`: presentation minus decoding time. `None` when RTMP has no place for it.
+/// Writes the message body for a unit. `composition_millis` is the presentation time minus the decoding time. Returns
+/// `None` if the tag format cannot carry the codec.
 pub fn write_unit(
     codec: &Codec,
     form: TagFormat,
@@ -111,7 +113,7 @@ pub fn write_unit(
     Some(TagLayout { head_bytes, composition_at })
 }
 
-/// Writes what describes the pictures (HDR), AMF0. `false` where Enhanced RTMP has no name for the codec.
+/// Writes AMF0-encoded video metadata (HDR). Returns `false` if the codec has no Enhanced RTMP FourCC.
 pub fn write_metadata(codec: &Codec, form: TagFormat, values: &[u8], out: &mut BytesMut) -> bool {
     let Some(four_cc) = codec_support(codec).and_then(|codec_support| codec_support.four_cc) else { return false };
     let first = video::EX_HEADER | video::frame::COMMAND << 4;
@@ -130,7 +132,7 @@ pub fn write_metadata(codec: &Codec, form: TagFormat, values: &[u8], out: &mut B
     true
 }
 
-/// Lengths of four bytes. Parameter sets are left out: they stand in the configuration, which goes before.
+/// Writes NAL units with 4-byte length prefixes. Omits parameter sets, which the sequence header already carries.
 fn write_nals(codec: &Codec, unit: &Unit, out: &mut BytesMut) {
     for frame in unit.payload.frames() {
         let header = frame.get(0).unwrap_or(0);
@@ -145,7 +147,7 @@ fn write_nals(codec: &Codec, unit: &Unit, out: &mut BytesMut) {
     }
 }
 
-/// OBUs with their sizes ("low-overhead format", AV1 section 5.2).
+/// Writes OBUs with size fields ("low-overhead format", AV1 section 5.2).
 fn write_obus(unit: &Unit, out: &mut BytesMut) {
     for frame in unit.payload.frames() {
         let header = frame.get(0).unwrap_or(0);
@@ -167,8 +169,8 @@ fn write_obus(unit: &Unit, out: &mut BytesMut) {
 /// `obu_has_size_field` (AV1 section 5.3.2).
 const OBU_HAS_SIZE: u8 = 2;
 
-/// Writes what stands before the media; gives where the composition time is. `packet_type` is one that audio and video
-/// share.
+/// Writes the tag header and returns the offset of the composition time, if any. `packet_type` must have the same value
+/// for audio and video.
 fn write_head(
     codec: &Codec,
     form: TagFormat,
@@ -184,7 +186,7 @@ fn write_head(
     let timed = match (form, codec_support.plain) {
         (TagFormat::First, true) => {
             write_plain_head(codec, frame_type, packet_type, out);
-            // In FLV's form a configuration has a composition time, too.
+            // In legacy FLV tags, the sequence header also has a composition time.
             has_composition
         }
         (TagFormat::First, false) => {
@@ -204,7 +206,7 @@ fn write_head(
             } else {
                 audio::format::EX_HEADER << 4 | audio::packet::MULTITRACK
             });
-            // One track; its packet type.
+            // The multitrack type (0, one track) and the packet type share this byte.
             out.put_u8(packet_type);
             out.put_slice(&four_cc.0);
             out.put_u8(track);
@@ -219,7 +221,7 @@ fn write_head(
 }
 
 fn write_plain_head(codec: &Codec, frame_type: u8, packet_type: u8, out: &mut BytesMut) {
-    // Rate, size and channels; players of AAC look into its configuration instead.
+    // Encodes the sample rate, sample size and channels. For AAC, players read them from the configuration instead.
     let sound = |format: u8, rate: u32, channels: u8| {
         let rate = audio::RATES.iter().position(|known| *known == rate).unwrap_or(3) as u8;
         format << 4 | rate << 2 | 2 | u8::from(channels > 1)
