@@ -1,13 +1,13 @@
-//! Brings the tracks of one publisher onto one time axis.
+//! Aligns a publisher's tracks on a common timeline.
 //!
-//! RTP timestamps of different tracks begin anywhere (RFC 3550 section 5.1). Sender reports tie them to one wall clock;
-//! until they come, arrival does. So the first units are held to let the reports come: for a moment while somebody waits
-//! for them, longer while nobody does, so that all that is kept for later readers stands right. If reports come later
-//! than that and disagree, the track that is early moves forward: no track ever goes back.
+//! Each track starts at a random RTP timestamp (RFC 3550 section 5.1). Sender reports map the tracks to one wall clock;
+//! until they arrive, arrival times are used instead. The first units are therefore held back to wait for reports:
+//! briefly if a reader is waiting, and longer otherwise, so that the media cached for later readers is in sync. If
+//! reports arrive later and disagree, the early track moves forward. No track ever moves backward.
 //!
-//! The crystals of one device differ: sound that runs 100 ppm fast is a third of a second ahead after an hour. So the reports
-//! are followed for as long as they come, slowly, for each is off by some milliseconds. Pictures keep their times, and the
-//! other tracks stay beside them.
+//! The clocks within a device also drift: audio that runs 100 ppm fast is a third of a second ahead after an hour. The
+//! aligner therefore keeps following the reports, but slowly, because each is off by a few milliseconds. Video keeps
+//! its timestamps, and the other tracks are slewed to match it.
 
 use core::time::Duration;
 use smallvec::SmallVec;
@@ -15,27 +15,27 @@ use smallvec::SmallVec;
 use crate::media::TrackId;
 use crate::time::{ClockRate, Now, WallClock};
 
-/// How long first units are held for sender reports while somebody reads. ffmpeg sends them with the first packet.
+/// How long the first units wait for sender reports if there is a reader. ffmpeg sends a report with its first packet.
 pub const HOLD: Duration = Duration::from_millis(100);
 
-/// The same while nobody reads. GStreamer's first reports come when RFC 3550 section 6.3.1 has them come at first: 1 to 3 s
-/// after the first packets.
+/// How long the first units wait if there is no reader. GStreamer sends its first reports 1 to 3 s after the first
+/// packets, as RFC 3550 section 6.3.1 prescribes.
 pub const HOLD_UNREAD: Duration = Duration::from_millis(3_500);
 
-/// Offsets that differ less than this are left alone.
+/// Smaller offset errors are not corrected.
 const TOLERANCE_MICROS: i64 = 1_000;
 
-/// Offsets that differ more than this come from a clock that nobody set.
-const NONSENSE_MICROS: i64 = 10_000_000;
+/// Larger offsets indicate an unset clock and are ignored.
+const OFFSET_MICROS_MAX: i64 = 10_000_000;
 
-/// In this time most of a difference is made up for. Reports come every few seconds and jitter by some milliseconds, of which one
-/// is left so; and a clock that is off by 100 ppm is behind by 6 ms for ever.
-const FOLLOW_MICROS: i64 = 60_000_000;
+/// Time constant of drift correction. Reports arrive every few seconds with a few milliseconds of jitter, which this
+/// reduces to about one. A clock that is off by 100 ppm keeps a steady-state error of 6 ms.
+const TIME_CONSTANT_MICROS: i64 = 60_000_000;
 
-/// Followed tracks go faster or slower by one part in so many at most: 0.1 ms in a frame of sound.
-const HURRY: i64 = 200;
+/// Limits the slew rate to one part in this many, which is 0.1 ms per audio frame.
+const MAX_SLEW_DIVISOR: i64 = 200;
 
-/// Offsets of all tracks of a publisher.
+/// Maintains the timestamp offsets of a publisher's tracks.
 #[derive(Clone, Debug)]
 pub struct TrackAligner {
     timings: SmallVec<[TrackTiming; 2]>,
@@ -46,38 +46,38 @@ pub struct TrackAligner {
 #[derive(Clone, Copy, Debug)]
 struct TrackTiming {
     rate: ClockRate,
-    /// First ticks and when they arrived.
+    /// The first timestamp and its arrival time.
     first: Option<(i64, Now)>,
-    /// Wall clock of the first ticks, once a sender report tells; as the last one does.
+    /// The wall-clock time of the first timestamp, according to the latest sender report.
     wall_micros: Option<i64>,
-    /// Where the first ticks stand on the common axis, microseconds.
+    /// Position of the first timestamp on the common timeline, in microseconds.
     at_micros: Option<i64>,
-    /// What following has added to that, in nanoseconds: a frame's part of it is less than a microsecond.
-    followed_nanos: i64,
-    /// Ticks up to which the reports were followed.
-    followed: i64,
+    /// Accumulated drift correction. It is in nanoseconds because one frame can contribute less than a microsecond.
+    slew_nanos: i64,
+    /// The timestamp up to which drift has been corrected.
+    slewed_until: i64,
 }
 
 impl TrackAligner {
-    /// For tracks with these clocks.
+    /// Creates an aligner for tracks with these clock rates.
     pub fn new(rates: impl IntoIterator<Item = ClockRate>) -> Self {
         let timing = |rate| TrackTiming {
             rate,
             first: None,
             wall_micros: None,
             at_micros: None,
-            followed_nanos: 0,
-            followed: 0,
+            slew_nanos: 0,
+            slewed_until: 0,
         };
         Self { timings: rates.into_iter().map(timing).collect(), first_at: None, settled: false }
     }
 
-    /// Takes note of a unit and of what sender reports say of its time.
+    /// Records a unit's timestamp and, if sender reports provide it, its wall-clock time.
     pub fn saw(&mut self, track: TrackId, ticks: i64, now: Now, wall: Option<WallClock>) {
         let Some(timing) = self.timings.get_mut(usize::from(track.0)) else { return };
         self.first_at.get_or_insert(now);
         let (first, _) = *timing.first.get_or_insert_with(|| {
-            timing.followed = ticks;
+            timing.slewed_until = ticks;
             (ticks, now)
         });
         let Some(wall) = wall else { return };
@@ -87,7 +87,8 @@ impl TrackAligner {
         }
     }
 
-    /// Whether units can go: all tracks have reports, or the wait is over. `read`: somebody waits for them.
+    /// Whether units can be released: all tracks have reports, or the hold has expired. `read` means that a reader is
+    /// waiting.
     pub fn is_ready(&mut self, now: Now, read: bool) -> bool {
         if self.settled {
             return true;
@@ -98,64 +99,68 @@ impl TrackAligner {
         self.settled
     }
 
-    /// Whether sender reports of all tracks tie them together: no time will be corrected any more.
+    /// Whether all tracks have sender reports, so that no further step correction will occur.
     pub fn is_tied(&self) -> bool {
         self.timings.iter().all(|timing| timing.wall_micros.is_some())
     }
 
-    /// When [`Self::is_ready`] turns true by itself.
+    /// Returns the time at which the hold expires; see [`Self::is_ready`].
     pub fn deadline(&self, read: bool) -> Option<Now> {
         let hold = if read { HOLD } else { HOLD_UNREAD };
         self.first_at.filter(|_| !self.settled).map(|at| at.after(hold))
     }
 
-    /// Whether units go as they come.
+    /// Whether the hold is over and units pass through immediately.
     pub const fn is_settled(&self) -> bool {
         self.settled
     }
 
-    /// The unit's time on the common axis, in ticks of its track's clock. Call when ready.
+    /// Maps a timestamp to the common timeline, in ticks of the track's clock. Call only once the aligner is ready.
     pub fn align(&mut self, track: TrackId, ticks: i64) -> i64 {
         let index = usize::from(track.0);
         if self.timings.get(index).is_some_and(|timing| timing.at_micros.is_none()) {
             self.place(index);
         }
-        self.follow(index, ticks);
+        self.slew(index, ticks);
         self.timings.get(index).map_or(ticks, |timing| {
             let (first, _) = timing.first.unwrap_or_default();
             ticks - first + timing.rate.from_micros(timing.at().unwrap_or(0))
         })
     }
 
-    /// The track that keeps its times: the first with the clock of pictures, or else the first.
-    fn guide(&self) -> usize {
+    /// Returns the reference track, which is never slewed: the first with the video clock rate, or else the first.
+    fn reference_track(&self) -> usize {
         self.timings.iter().position(|timing| timing.rate == ClockRate::VIDEO).unwrap_or(0)
     }
 
-    /// Moves a track a little towards where the reports have it beside the guide.
-    fn follow(&mut self, index: usize, ticks: i64) {
-        let guide = self.guide();
-        let Some(lead) = self.timings.get(guide).filter(|_| guide != index).and_then(TrackTiming::lead) else { return };
+    /// Slews a track towards the offset from the reference track that the sender reports indicate.
+    fn slew(&mut self, index: usize, ticks: i64) {
+        let reference_track = self.reference_track();
+        let Some(lead) =
+            self.timings.get(reference_track).filter(|_| reference_track != index).and_then(TrackTiming::lead)
+        else {
+            return;
+        };
         let Some(timing) = self.timings.get_mut(index) else { return };
-        let passed = timing.rate.to_micros(ticks.saturating_sub(timing.followed));
+        let passed = timing.rate.to_micros(ticks.saturating_sub(timing.slewed_until));
         let Some(own) = timing.lead().filter(|_| passed > 0) else { return };
-        timing.followed = ticks;
+        timing.slewed_until = ticks;
         let off = lead.saturating_sub(own);
-        // The first of all ticks has nothing before it, and after a pause nothing is made up for at once.
-        if off.abs() < NONSENSE_MICROS && passed < FOLLOW_MICROS {
-            let slowly = i128::from(off) * i128::from(passed) * 1_000 / i128::from(FOLLOW_MICROS);
-            let most = i128::from(passed * 1_000 / HURRY);
-            timing.followed_nanos += slowly.clamp(-most, most) as i64;
+        // Skip implausible offsets, and do not catch up in one step after a long pause.
+        if off.abs() < OFFSET_MICROS_MAX && passed < TIME_CONSTANT_MICROS {
+            let step = i128::from(off) * i128::from(passed) * 1_000 / i128::from(TIME_CONSTANT_MICROS);
+            let step_max = i128::from(passed * 1_000 / MAX_SLEW_DIVISOR);
+            timing.slew_nanos += step.clamp(-step_max, step_max) as i64;
         }
     }
 
-    /// Gives a track its place beside those that have one.
+    /// Sets a track's initial offset relative to a track that already has one.
     fn place(&mut self, index: usize) {
         let timing = self.timings[index];
         let Some((_, arrived)) = timing.first else { return };
         let reference = self.timings.iter().find_map(|other| Some((other, other.at()?)));
         let at = reference.map_or(0, |(other, at)| match (timing.wall_micros, other.wall_micros) {
-            (Some(wall), Some(other_wall)) if (wall - other_wall).abs() < NONSENSE_MICROS => at + wall - other_wall,
+            (Some(wall), Some(other_wall)) if (wall - other_wall).abs() < OFFSET_MICROS_MAX => at + wall - other_wall,
             _ => {
                 let (_, other_arrived) = other.first.unwrap_or_default();
                 at + arrived.micros() as i64 - other_arrived.micros() as i64
@@ -164,11 +169,11 @@ impl TrackAligner {
         self.timings[index].at_micros = Some(at);
     }
 
-    /// All reports are known now: the track that is earliest in comparison to its wall clock moves forward.
+    /// Applies a late first report by moving the tracks that are early relative to their wall clock forward.
     fn correct(&mut self) {
         let leads = self.timings.iter().filter_map(TrackTiming::lead);
         let (Some(latest), Some(earliest)) = (leads.clone().max(), leads.min()) else { return };
-        if latest - earliest > NONSENSE_MICROS {
+        if latest - earliest > OFFSET_MICROS_MAX {
             return;
         }
         for timing in &mut self.timings {
@@ -180,12 +185,12 @@ impl TrackAligner {
 }
 
 impl TrackTiming {
-    /// Where the first ticks stand on the common axis now.
+    /// Returns the position of the first timestamp on the common timeline, including drift correction.
     fn at(&self) -> Option<i64> {
-        Some(self.at_micros? + self.followed_nanos / 1_000)
+        Some(self.at_micros? + self.slew_nanos / 1_000)
     }
 
-    /// Path time minus wall time: equal for all tracks that are aligned.
+    /// Returns path time minus wall-clock time, which is the same for all aligned tracks.
     fn lead(&self) -> Option<i64> {
         Some(self.at()?.saturating_sub(self.wall_micros?))
     }
@@ -211,18 +216,18 @@ mod tests {
     }
 
     #[test]
-    fn reports_of_all_tracks_settle_it_at_once() {
+    fn ready_once_all_tracks_have_reports() {
         let mut aligner = aligner();
         aligner.saw(VIDEO, 5_000_000, at(0), wall(100));
         assert!(!aligner.is_ready(at(0), true));
         aligner.saw(AUDIO, 77, at(30), wall(80));
         assert!(aligner.is_ready(at(30), true));
         assert_eq!(aligner.align(VIDEO, 5_000_000), 0);
-        assert_eq!(aligner.align(AUDIO, 77), -960, "20 ms before the video, whenever it arrived");
+        assert_eq!(aligner.align(AUDIO, 77), -960, "20 ms before the video, regardless of arrival time");
     }
 
     #[test]
-    fn without_reports_arrival_decides_after_the_hold() {
+    fn falls_back_to_arrival_times() {
         let mut aligner = aligner();
         aligner.saw(VIDEO, 0, at(0), None);
         aligner.saw(AUDIO, 0, at(10), None);
@@ -233,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn while_nobody_reads_reports_are_waited_for_longer() {
+    fn hold_is_longer_without_readers() {
         let mut aligner = aligner();
         aligner.saw(VIDEO, 0, at(0), None);
         aligner.saw(AUDIO, 0, at(0), None);
@@ -242,24 +247,24 @@ mod tests {
         aligner.saw(VIDEO, 180_000, at(2_000), wall(2_000));
         aligner.saw(AUDIO, 96_000, at(2_000), wall(2_040));
         assert!(aligner.is_ready(at(2_000), false));
-        assert_eq!((aligner.align(VIDEO, 0), aligner.align(AUDIO, 0)), (0, 1_920), "from the first unit on");
+        assert_eq!((aligner.align(VIDEO, 0), aligner.align(AUDIO, 0)), (0, 1_920), "aligned from the first unit");
         assert!(aligner.is_settled());
     }
 
     #[test]
-    fn late_reports_move_the_early_track_forward_never_one_back() {
+    fn late_reports_only_shift_forward() {
         let mut aligner = aligner();
         aligner.saw(VIDEO, 0, at(0), None);
         aligner.saw(AUDIO, 0, at(0), None);
         assert!(aligner.is_ready(at(100), true));
         assert_eq!((aligner.align(VIDEO, 0), aligner.align(AUDIO, 0)), (0, 0));
-        // The reports say that the audio belongs 50 ms after the video.
+        // According to the reports, the audio is 50 ms later than the video.
         aligner.saw(VIDEO, 9000, at(100), wall(100));
         aligner.saw(AUDIO, 4800, at(100), wall(150));
         assert_eq!((aligner.align(VIDEO, 0), aligner.align(AUDIO, 0)), (0, 2400));
     }
 
-    /// Reports of a track every five seconds, each off by some milliseconds: what the last one says of these ticks.
+    /// Returns the wall-clock time of `ticks`, given a report every five seconds with a few milliseconds of jitter.
     fn reported(seconds: f64, ticks: i64, hertz: f64) -> Option<WallClock> {
         let n = (seconds / 5.0).floor();
         let jitter = (n * 7.0 + hertz).rem_euclid(17.0) - 8.0;
@@ -270,29 +275,29 @@ mod tests {
     }
 
     #[test]
-    fn sound_that_runs_fast_stays_beside_the_picture_for_an_hour() {
-        // The sound's crystal is 100 ppm fast: so many ticks are a true second.
+    fn drifting_audio_stays_in_sync() {
+        // The audio clock runs 100 ppm fast, so `hertz` ticks make one real second.
         let (mut aligner, hertz) = (aligner(), 48_000.0 * 1.0001);
         let mut last = None;
         for n in 0..3_600 * 50_i64 {
             let seconds = n as f64 / 50.0;
             let now = at(n as u64 * 20);
-            let (picture, sound) = (n * 1_800, (seconds * hertz) as i64);
-            aligner.saw(VIDEO, picture, now, reported(seconds, picture, 90_000.0));
-            aligner.saw(AUDIO, sound, now, reported(seconds, sound, hertz));
+            let (video, audio) = (n * 1_800, (seconds * hertz) as i64);
+            aligner.saw(VIDEO, video, now, reported(seconds, video, 90_000.0));
+            aligner.saw(AUDIO, audio, now, reported(seconds, audio, hertz));
             assert!(aligner.is_ready(now, true));
-            let shown = aligner.align(VIDEO, picture);
-            let heard = aligner.align(AUDIO, sound);
-            assert_eq!(shown, picture, "pictures keep their times");
-            let apart = (ClockRate::VIDEO.to_micros(shown) - heard * 1_000_000 / 48_000).abs();
+            let video_out = aligner.align(VIDEO, video);
+            let audio_out = aligner.align(AUDIO, audio);
+            assert_eq!(video_out, video, "video timestamps are unchanged");
+            let apart = (ClockRate::VIDEO.to_micros(video_out) - audio_out * 1_000_000 / 48_000).abs();
             assert!(apart < 40_000, "{apart} µs apart after {seconds} s");
-            let step = heard - last.replace(heard).unwrap_or(heard - 960);
+            let step = audio_out - last.replace(audio_out).unwrap_or(audio_out - 960);
             assert!((954..=966).contains(&step), "a frame of {step} ticks");
         }
     }
 
     #[test]
-    fn a_clock_that_nobody_set_is_not_believed() {
+    fn unset_sender_clock_is_ignored() {
         let mut aligner = aligner();
         aligner.saw(VIDEO, 0, at(0), wall(0));
         aligner.saw(AUDIO, 0, at(20), wall(3_600_000));

@@ -1,33 +1,34 @@
-//! RTP time: 32-bit timestamps unwrapped into 64-bit ticks, and ticks mapped to the sender's wall clock.
+//! Unwraps 32-bit RTP timestamps into 64-bit ticks and maps ticks to the sender's wall clock.
 
 use crate::time::{ClockRate, NtpTime, WallClock};
 
 /// Unwraps the 32-bit timestamps of one source into ticks that do not wrap.
 ///
-/// Each timestamp is taken for the nearest to the one before, so it may step back (B-frames) as well as forward, by less
-/// than 2^31 ticks: 6.6 hours at 90 kHz. The first one keeps its value.
+/// Each timestamp resolves to the value nearest to the previous one, so it can step forward or backward (B-frames) by
+/// less than 2^31 ticks, which is 6.6 hours at 90 kHz. The first timestamp keeps its value.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Timeline {
     last: Option<i64>,
-    /// Between a source's own ticks and those of the sources before it.
+    /// Added to the current source's ticks so that they continue those of earlier sources.
     offset: i64,
 }
 
 impl Timeline {
-    /// A timeline that has seen nothing yet.
+    /// Creates an empty timeline.
     pub const fn new() -> Self {
         Self { last: None, offset: 0 }
     }
 
-    /// The ticks of the next packet's timestamp.
+    /// Unwraps the timestamp of the next packet.
     pub fn extend(&mut self, timestamp: u32) -> i64 {
         let ticks = self.nearest(timestamp);
         self.last = Some(ticks);
         ticks.wrapping_add(self.offset)
     }
 
-    /// Another source goes on with this timestamp, `elapsed` ticks after the last one. Where its timestamps begin elsewhere
-    /// (RFC 3550 section 5.1 lets them), it is taken to follow at once; says whether that was so.
+    /// Switches to a new source whose first timestamp arrives `elapsed` ticks after the previous packet. If the source
+    /// uses a different timestamp base (RFC 3550 section 5.1), rebases it to keep the timeline continuous and returns
+    /// `true`.
     pub fn follow(&mut self, timestamp: u32, elapsed: i64, tolerance: i64) -> bool {
         let Some(last) = self.last else { return false };
         let expected = last.wrapping_add(elapsed);
@@ -39,8 +40,8 @@ impl Timeline {
         true
     }
 
-    /// The ticks of a timestamp that is not a packet's, such as a sender report's. Later packets are not measured against
-    /// it, unless none came yet.
+    /// Unwraps a timestamp that does not belong to a packet, such as a sender report's. It becomes the reference for
+    /// later packets only if none has arrived yet.
     pub fn peek(&mut self, timestamp: u32) -> i64 {
         let ticks = self.nearest(timestamp);
         self.last.get_or_insert(ticks);
@@ -55,10 +56,11 @@ impl Timeline {
     }
 }
 
-/// Maps a track's ticks to the sender's wall clock by its sender reports (RFC 3550 section 6.4.1).
+/// Maps a track's ticks to the sender's wall clock using sender reports (RFC 3550 section 6.4.1).
 ///
-/// Cameras send nonsense: NTP time 0, the time since power-on, or a report made before their clock was set. A report from
-/// before 2001 is ignored, and one that can be the time since power-on, and one that disagrees with the one before by more than a second waits until the next agrees.
+/// Cameras often report invalid times: NTP time 0, their uptime, or a time from before their clock was set. Reports
+/// that predate 2001 or look like an uptime are ignored. A report that disagrees with the previous one by more than a
+/// second is used only once the next report confirms it.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SenderClock {
     /// Newest first.
@@ -72,27 +74,28 @@ struct ClockSample {
 }
 
 impl SenderClock {
-    /// A clock that knows nothing yet.
+    /// Creates a clock with no reports.
     pub const fn new() -> Self {
         Self { reports: [None; 3] }
     }
 
-    /// Takes a sender report: wall clock and the same instant in ticks of the track (see [`Timeline::peek`]).
+    /// Records a sender report: an NTP time and the same instant in the track's ticks (see [`Timeline::peek`]).
     pub fn report(&mut self, ntp: NtpTime, ticks: i64) {
         let wall_micros = ntp.to_wall().unix_micros();
-        if wall_micros >= PLAUSIBLE_WALL_MICROS_MIN && ntp.0 >> 32 >= POWERED_SECONDS_MAX {
+        if wall_micros >= PLAUSIBLE_WALL_MICROS_MIN && ntp.0 >> 32 >= UPTIME_SECONDS_MAX {
             let [newest, second, _] = self.reports;
             self.reports = [Some(ClockSample { wall_micros, ticks }), newest, second];
         }
     }
 
-    /// The wall clock at `ticks`, once a credible report is there.
+    /// Returns the wall-clock time at `ticks`, or `None` if there is no trusted report.
     pub fn wall(&self, ticks: i64, rate: ClockRate) -> Option<WallClock> {
         let report = self.trusted(rate)?;
         Some(WallClock::from_unix_micros(report.wall_at(ticks, rate)))
     }
 
-    /// The newest report that the one before it confirms; the older one while only two contradict each other.
+    /// Returns the newest report that agrees with its predecessor. If there are only two and they disagree, returns the
+    /// older one.
     fn trusted(&self, rate: ClockRate) -> Option<&ClockSample> {
         match &self.reports {
             [None, ..] => None,
@@ -114,14 +117,14 @@ impl ClockSample {
     }
 }
 
-/// 2001-01-01 in unix microseconds. Devices without a set clock start in 1900, 1970 or 2000.
+/// 2001-01-01 in Unix microseconds. Devices with an unset clock start in 1900, 1970 or 2000.
 const PLAUSIBLE_WALL_MICROS_MIN: i64 = 978_307_200_000_000;
 
-/// A device that counts from its start has been on for less than a year. NTP's own seconds are as few in the first year of its second
-/// era, from February 2036 on: then such reports are missed for that long.
-const POWERED_SECONDS_MAX: u64 = 366 * 86_400;
+/// NTP times below one year are assumed to be an uptime. Real times are also this small during the first year of NTP
+/// era 1, which starts in February 2036, so reports are ignored for that year.
+const UPTIME_SECONDS_MAX: u64 = 366 * 86_400;
 
-/// Reports are seconds apart and a camera's crystal drifts by microseconds in that time; a second is a set clock.
+/// Camera clocks drift by microseconds between reports, so a difference of a second means that the clock was stepped.
 const DISAGREEMENT_MICROS_MAX: u64 = 1_000_000;
 
 #[cfg(test)]
@@ -148,14 +151,14 @@ mod tests {
     }
 
     #[test]
-    fn a_source_may_step_below_its_first_timestamp() {
+    fn ticks_can_precede_first_timestamp() {
         let mut timeline = Timeline::new();
         assert_eq!(timeline.extend(10), 10);
         assert_eq!(timeline.extend(0xffff_fff0), -16);
     }
 
     #[test]
-    fn peeking_moves_nothing_once_packets_came() {
+    fn peek_does_not_advance_timeline() {
         let mut timeline = Timeline::new();
         assert_eq!(timeline.peek(0xffff_fff0), 0xffff_fff0);
         assert_eq!(timeline.extend(0x10), 0x1_0000_0010);
@@ -164,11 +167,11 @@ mod tests {
     }
 
     #[test]
-    fn another_source_goes_on_where_the_last_one_ended() {
+    fn new_source_continues_timeline() {
         let mut timeline = Timeline::new();
-        assert!(!timeline.follow(77, 0, 0), "nothing to go on from");
+        assert!(!timeline.follow(77, 0, 0), "there is no previous source");
         assert_eq!(timeline.extend(900_000), 900_000);
-        assert!(!timeline.follow(903_700, 3600, 90_000), "it has the same clock");
+        assert!(!timeline.follow(903_700, 3600, 90_000), "the timestamp base is unchanged");
         assert_eq!(timeline.extend(903_600), 903_600);
         assert!(timeline.follow(0xffff_ff00, 3600, 90_000));
         assert_eq!([timeline.extend(0xffff_ff00), timeline.extend(0xd10)], [907_200, 910_800]);
@@ -176,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_report_maps_ticks_to_wall_clock_both_ways() {
+    fn report_maps_earlier_and_later_ticks() {
         let mut clock = SenderClock::new();
         assert_eq!(wall(&clock, 0), None);
         clock.report(ntp(WALL), 90_000);
@@ -185,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn ntp_zero_and_time_since_power_on_are_no_time() {
+    fn ntp_zero_and_uptime_are_ignored() {
         let mut clock = SenderClock::new();
         clock.report(NtpTime(0), 0);
         clock.report(NtpTime(4000 << 32), 90_000);
@@ -194,14 +197,14 @@ mod tests {
     }
 
     #[test]
-    fn reports_are_believed_in_the_second_era_of_ntp() {
+    fn second_ntp_era_is_accepted() {
         let (mut clock, in_2040) = (SenderClock::new(), 2_210_000_000_000_000);
         clock.report(ntp(in_2040), 0);
         assert_eq!(wall(&clock, 90_000), Some(in_2040 + 1_000_000));
     }
 
     #[test]
-    fn a_jump_counts_once_the_next_report_confirms_it() {
+    fn clock_jump_needs_confirmation() {
         let mut clock = SenderClock::new();
         clock.report(ntp(WALL), 0);
         clock.report(ntp(WALL + 5_000_100), 450_000);
@@ -212,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_only_jumps_is_not_believed() {
+    fn erratic_clock_is_not_trusted() {
         let mut clock = SenderClock::new();
         for n in 0..3 {
             clock.report(ntp(WALL + n * 1_000_000_000), 0);

@@ -1,45 +1,45 @@
-//! Header extensions of RTP packets (RFC 8285), and those of WebRTC that Weft reads or writes.
+//! RTP header extensions (RFC 8285), including the WebRTC extensions that Weft reads or writes.
 //!
-//! Reading borrows from the datagram, allocates nothing and takes both forms; what is malformed ends the walk. Writing makes a
-//! block of the one-byte form, which is the one that every receiver reads.
+//! The reader accepts both forms, borrows from the datagram without allocating, and stops at malformed data. The writer
+//! uses the one-byte form, which all receivers support.
 
 use core::time::Duration;
 
 use super::header;
 
-/// The section of the description that a packet is of (RFC 8843 section 15).
+/// Identifies the SDP media section that a packet belongs to (RFC 8843 section 15).
 pub const MID: &str = "urn:ietf:params:rtp-hdrext:sdes:mid";
 
-/// The layer of simulcast that a packet is of (RFC 8852 section 4.1).
+/// Identifies the simulcast layer that a packet belongs to (RFC 8852 section 4.1).
 pub const RID: &str = "urn:ietf:params:rtp-hdrext:sdes:rtp-stream-id";
 
-/// The layer that a repair is of (RFC 8852 section 4.2).
+/// Identifies the simulcast layer that a retransmission belongs to (RFC 8852 section 4.2).
 pub const REPAIRED_RID: &str = "urn:ietf:params:rtp-hdrext:sdes:repaired-rtp-stream-id";
 
-/// The packet's number among all of the transport (draft-holmer-rmcat-transport-wide-cc-extensions-01 section 2).
+/// The transport-wide sequence number (draft-holmer-rmcat-transport-wide-cc-extensions-01 section 2).
 pub const TRANSPORT_SEQUENCE: &str = "http://www.ietf.org/id/draft-holmer-rmcat-transport-wide-cc-extensions-01";
 
-/// When the packet was sent, for receivers that estimate the bandwidth (REMB).
+/// The packet's send time, for receiver-side bandwidth estimation (REMB).
 pub const ABS_SEND_TIME: &str = "http://www.webrtc.org/experiments/rtp-hdrext/abs-send-time";
 
-/// How long a receiver is to hold pictures at least and at most.
+/// The minimum and maximum time that the receiver should buffer video.
 pub const PLAYOUT_DELAY: &str = "http://www.webrtc.org/experiments/rtp-hdrext/playout-delay";
 
-/// How loud the packet's sound is (RFC 6464 section 4).
+/// The audio level of the packet (RFC 6464 section 4).
 pub const AUDIO_LEVEL: &str = "urn:ietf:params:rtp-hdrext:ssrc-audio-level";
 
-/// The extensions of a packet with their ids, in order. None where the packet has none, or is no packet.
+/// Iterates over a packet's extensions as `(id, value)` pairs. Yields nothing if the datagram is not valid RTP.
 pub fn extensions(datagram: &[u8]) -> ExtensionIter<'_> {
     let (form, rest) = match header::extension(datagram) {
         Some((ONE_BYTE, rest)) => (ExtensionForm::OneByte, rest),
-        // The last four bits are the application's (section 4.3).
+        // The low four bits are application-defined (section 4.3).
         Some((profile, rest)) if profile & 0xfff0 == TWO_BYTES => (ExtensionForm::TwoBytes, rest),
         _ => (ExtensionForm::OneByte, &[][..]),
     };
     ExtensionIter { form, rest }
 }
 
-/// See [`extensions`].
+/// The iterator returned by [`extensions`].
 #[derive(Clone, Debug)]
 pub struct ExtensionIter<'a> {
     form: ExtensionForm,
@@ -48,9 +48,9 @@ pub struct ExtensionIter<'a> {
 
 #[derive(Clone, Copy, Debug)]
 enum ExtensionForm {
-    /// Four bits of id, four of length less one (RFC 8285 section 4.2).
+    /// A 4-bit id and a 4-bit length minus one (RFC 8285 section 4.2).
     OneByte,
-    /// A byte of id, a byte of length (RFC 8285 section 4.3).
+    /// An 8-bit id and an 8-bit length (RFC 8285 section 4.3).
     TwoBytes,
 }
 
@@ -61,7 +61,7 @@ impl<'a> Iterator for ExtensionIter<'a> {
         loop {
             let (first, rest) = self.rest.split_first()?;
             let (id, length, rest) = match self.form {
-                // A byte of zeros is padding, whatever the form.
+                // A zero byte is padding in both forms.
                 _ if *first == 0 => {
                     self.rest = rest;
                     continue;
@@ -72,7 +72,7 @@ impl<'a> Iterator for ExtensionIter<'a> {
                     (*first, usize::from(*length), rest)
                 }
             };
-            // Number 15 ends a block of the one-byte form, 0 with a length is nobody's (section 4.2).
+            // In the one-byte form, id 15 ends the block and id 0 with a length is invalid (section 4.2).
             let ends = matches!(self.form, ExtensionForm::OneByte) && id == 15;
             let Some((value, rest)) = rest.split_at_checked(length).filter(|_| !ends) else {
                 self.rest = &[];
@@ -86,13 +86,13 @@ impl<'a> Iterator for ExtensionIter<'a> {
     }
 }
 
-/// The number of a packet among all of its transport.
+/// Parses a transport-wide sequence number.
 pub fn transport_sequence(value: &[u8]) -> Option<u16> {
-    // The second version of the extension has two bytes behind it.
+    // Version 2 of the extension appends two more bytes.
     value.first_chunk().map(|bytes| u16::from_be_bytes(*bytes))
 }
 
-/// How long pictures are to be held, at least and at most.
+/// Parses the minimum and maximum playout delay.
 pub fn playout_delay(value: &[u8]) -> Option<(Duration, Duration)> {
     let [high, middle, low] = *value.first_chunk()?;
     let tens = |count: u16| Duration::from_millis(u64::from(count) * 10);
@@ -100,31 +100,31 @@ pub fn playout_delay(value: &[u8]) -> Option<(Duration, Duration)> {
     Some((tens(least), tens(u16::from(middle & 0x0f) << 8 | u16::from(low))))
 }
 
-/// Whether there is speech, as the sender believes, and how loud it is, in -dBov: 0 is the loudest, 127 silence.
+/// Parses the voice activity flag and the audio level in -dBov: 0 is the loudest and 127 is silence.
 pub fn audio_level(value: &[u8]) -> Option<(bool, u8)> {
     value.first().map(|byte| (byte & 0x80 != 0, byte & 0x7f))
 }
 
-/// Bytes of the longest block that we write.
+/// Maximum size of an extension block that we write.
 pub const BLOCK_BYTES_MAX: usize = 64;
 
-/// A block of extensions of the one-byte form under construction. It goes behind the fixed header, whose extension bit is to be
-/// set ([`Header::set_extension`](super::Header::set_extension)).
+/// Builds an extension block in the one-byte form. The block follows the fixed header, in which the caller must set the
+/// extension bit ([`Header::set_extension`](super::Header::set_extension)).
 #[derive(Clone, Copy, Debug)]
 pub struct ExtensionBlock {
     bytes: [u8; BLOCK_BYTES_MAX],
-    /// Bytes in use, the four of the block's head included.
+    /// Bytes in use, including the 4-byte block header.
     length: usize,
 }
 
 impl ExtensionBlock {
-    /// A block without extensions.
+    /// Creates an empty block.
     pub const fn new() -> Self {
         Self { bytes: [0; BLOCK_BYTES_MAX], length: BLOCK_HEAD_BYTES }
     }
 
-    /// Adds an extension of 1 to 16 bytes; `id` is 1 to 14. False where that does not hold, or the block is full: then nothing is
-    /// added.
+    /// Adds an extension. Returns `false` and adds nothing if `id` is not 1 to 14, the value is not 1 to 16 bytes long,
+    /// or the block is full.
     pub fn push(&mut self, id: u8, value: &[u8]) -> bool {
         let end = self.length + 1 + value.len();
         let fits = matches!(id, 1..=14) && matches!(value.len(), 1..=16) && end <= BLOCK_BYTES_MAX;
@@ -136,24 +136,24 @@ impl ExtensionBlock {
         fits
     }
 
-    /// Adds the packet's number among all of the transport.
+    /// Adds the transport-wide sequence number.
     pub fn transport_sequence(&mut self, id: u8, sequence: u16) -> bool {
         self.push(id, &sequence.to_be_bytes())
     }
 
-    /// Adds how long pictures are to be held, at least and at most: in steps of 10 ms, up to 40.95 s.
+    /// Adds the minimum and maximum playout delay, in steps of 10 ms up to 40.95 s.
     pub fn playout_delay(&mut self, id: u8, least: Duration, most: Duration) -> bool {
         let tens = |time: Duration| (time.as_millis() / 10).min(0xfff) as u32;
         let [_, bytes @ ..] = (tens(least) << 12 | tens(most)).to_be_bytes();
         self.push(id, &bytes)
     }
 
-    /// Adds the section of the description.
+    /// Adds the id of the SDP media section.
     pub fn mid(&mut self, id: u8, mid: &str) -> bool {
         self.push(id, mid.as_bytes())
     }
 
-    /// The whole block with its head, in whole words; empty where nothing was added.
+    /// Returns the block with its header, padded to 32-bit words, or an empty slice if nothing was added.
     pub fn finish(&mut self) -> &[u8] {
         let words = (self.length - BLOCK_HEAD_BYTES).div_ceil(4);
         if words == 0 {
@@ -171,11 +171,11 @@ impl Default for ExtensionBlock {
     }
 }
 
-/// What the extension of RFC 3550 begins with, by its form.
+/// The RFC 3550 profile values that identify the two forms.
 const ONE_BYTE: u16 = 0xbede;
 const TWO_BYTES: u16 = 0x1000;
 
-/// The form and the length in words.
+/// Size of the block header: the profile value and the length in words.
 const BLOCK_HEAD_BYTES: usize = 4;
 
 #[cfg(test)]
@@ -185,7 +185,7 @@ mod tests {
     use super::*;
     use crate::rtp::{HEADER_BYTES, Header, Packet};
 
-    /// A packet with a CSRC, this extension and a payload.
+    /// Builds a packet with a CSRC, the given extension and a payload.
     fn packet(profile: u16, extension: &[u8]) -> Vec<u8> {
         let mut head = [0; HEADER_BYTES];
         Header::default().write(&mut head);
@@ -200,15 +200,15 @@ mod tests {
     }
 
     #[test]
-    fn the_example_of_the_standard_is_read() {
-        // RFC 8285 section 4.2: three extensions with padding between and behind.
+    fn parses_one_byte_form() {
+        // RFC 8285 section 4.2: three extensions with padding.
         let bytes = packet(0xbede, &[0x10, 1, 0x21, 2, 3, 0, 0, 0x33, 4, 5, 6, 7]);
         assert_eq!(read(&bytes), [(1, &[1][..]), (2, &[2, 3]), (3, &[4, 5, 6, 7])]);
     }
 
     #[test]
-    fn the_form_with_two_bytes_is_read() {
-        // RFC 8285 section 4.3: an extension without bytes, one with one, one with four.
+    fn parses_two_byte_form() {
+        // RFC 8285 section 4.3: extensions of zero, one and four bytes.
         let bytes = packet(0x1000, &[1, 0, 2, 1, 9, 0, 3, 4, 5, 6, 7, 8]);
         assert_eq!(read(&bytes), [(1, &[][..]), (2, &[9]), (3, &[5, 6, 7, 8])]);
         let with_bits = packet(0x100f, &[15, 1, 9, 0]);
@@ -216,28 +216,28 @@ mod tests {
     }
 
     #[test]
-    fn number_fifteen_ends_the_block() {
+    fn id_15_ends_the_block() {
         assert_eq!(read(&packet(0xbede, &[0x10, 1, 0xf0, 1, 0x20, 2, 0, 0])), [(1, &[1][..])]);
     }
 
     #[test]
-    fn what_is_no_extension_of_that_kind_has_none() {
+    fn malformed_block_yields_nothing() {
         assert_eq!(read(&packet(0x1234, &[0x10, 1, 0, 0])), []);
-        assert_eq!(read(&packet(0xbede, &[0x1f, 1, 2, 3])), [], "it ends early");
+        assert_eq!(read(&packet(0xbede, &[0x1f, 1, 2, 3])), [], "truncated extension");
         assert_eq!(read(&packet(0xbede, &[])), []);
         assert_eq!(read(&[0x80; 20]), [], "no extension bit");
-        assert_eq!(read(&packet(0xbede, &[0x10, 1, 0, 0])[..20]), [], "the packet ends early");
+        assert_eq!(read(&packet(0xbede, &[0x10, 1, 0, 0])[..20]), [], "truncated packet");
         assert_eq!(read(&[]), []);
     }
 
     #[test]
-    fn a_written_block_is_read_again() {
+    fn known_extensions_round_trip() {
         let mut block = ExtensionBlock::new();
         assert!(block.transport_sequence(3, 0xfffe));
         assert!(block.playout_delay(12, Duration::from_millis(200), Duration::from_secs(3600)));
         assert!(block.mid(4, "video0"));
         let written = block.finish();
-        // 3 + 4 + 7 bytes are four words.
+        // 3 + 4 + 7 bytes round up to four words.
         assert_eq!(written[..4], [0xbe, 0xde, 0, 4]);
         let bytes = packet(0xbede, &written[4..]);
         let read = read(&bytes);
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_place_in_a_block_is_not_added() {
+    fn invalid_or_excess_extensions_are_rejected() {
         let mut block = ExtensionBlock::new();
         assert!(!block.push(0, b"a") && !block.push(15, b"a") && !block.push(1, b"") && !block.push(1, &[0; 17]));
         assert_eq!(block.finish(), b"");
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn loudness_is_told_from_speech() {
+    fn parses_audio_level_and_voice_flag() {
         assert_eq!(
             (audio_level(&[0x80 | 30]), audio_level(&[127]), audio_level(&[])),
             (Some((true, 30)), Some((false, 127)), None)
@@ -267,14 +267,16 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_make_it_panic(bytes: Vec<u8>, profile in prop_oneof![Just(0xbedeu16), 0x1000u16..0x1010]) {
+        fn arbitrary_input_does_not_panic(bytes: Vec<u8>, profile in prop_oneof![Just(0xbedeu16), 0x1000u16..0x1010]) {
             let datagram = packet(profile, &bytes);
             prop_assert!(extensions(&datagram).count() <= bytes.len() + 5);
             let _ = extensions(&bytes).count();
         }
 
         #[test]
-        fn any_block_is_read_as_written(values in prop::collection::vec((1u8..15, prop::collection::vec(any::<u8>(), 1..17)), 0..8)) {
+        fn any_block_round_trips(
+            values in prop::collection::vec((1u8..15, prop::collection::vec(any::<u8>(), 1..17)), 0..8),
+        ) {
             let mut block = ExtensionBlock::new();
             let added: Vec<_> = values.iter().filter(|(id, value)| block.push(*id, value)).collect();
             let written = block.finish();

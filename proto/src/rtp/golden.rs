@@ -1,11 +1,11 @@
-//! Packets captured from real senders, with the units of the file that they sent.
+//! Packets captured from real senders, with the expected units from the source file.
 
 use bytes::Bytes;
 
 use super::{OrderedPacket, Packet, ReorderBuffer, Timeline, UnpackedUnit, Unpacker};
 use crate::time::Now;
 
-/// A capture of `testdata`.
+/// A capture file from `testdata`.
 pub(super) struct GoldenCapture {
     pub(super) packets: Vec<Packet>,
     units: Vec<String>,
@@ -20,7 +20,7 @@ impl GoldenCapture {
         }
     }
 
-    /// Unpacks all and compares with the units of the sender's file.
+    /// Unpacks all packets and compares the result with the units of the source file.
     pub(super) fn check(&self, unpacker: &mut Unpacker) -> Vec<UnpackedUnit> {
         let units = unpack(unpacker, &self.packets);
         let described: Vec<String> = units.iter().map(describe).collect();
@@ -29,8 +29,8 @@ impl GoldenCapture {
         units
     }
 
-    /// Unpacks all but one packet, for each packet: what comes out is whole units. At their head, frames that `may_lack`
-    /// allows may be missing, for nobody can tell that they were there.
+    /// Drops each packet in turn and checks that only complete units are emitted. Leading frames accepted by `may_lack`
+    /// may be missing, because their loss cannot be detected.
     pub(super) fn check_each_loss(&self, new: impl Fn() -> Unpacker, may_lack: impl Fn(&[u8]) -> bool) {
         let whole = unpack(&mut new(), &self.packets);
         for lost in 1..self.packets.len() {
@@ -42,7 +42,7 @@ impl GoldenCapture {
                 let whole = whole.iter().find(|whole| (whole.ticks - unit.ticks).abs() <= 1).unwrap();
                 let (whole, frames) = (frames(whole), frames(&unit));
                 let (head, tail) = whole.split_at(whole.len() - frames.len());
-                assert!(tail == frames && head.iter().all(|frame| may_lack(frame)), "packet {lost} lost: not whole");
+                assert!(tail == frames && head.iter().all(|frame| may_lack(frame)), "packet {lost} lost: partial unit");
             }
         }
     }
@@ -52,7 +52,7 @@ fn frames(unit: &UnpackedUnit) -> Vec<Bytes> {
     unit.payload.frames().map(|frame| frame.to_bytes()).collect()
 }
 
-/// Puts packets in order and unpacks them, as a session does.
+/// Reorders and unpacks packets as a session does.
 pub(super) fn unpack(unpacker: &mut Unpacker, packets: &[Packet]) -> Vec<UnpackedUnit> {
     let mut reorder = ReorderBuffer::new(core::time::Duration::ZERO);
     let mut timeline = Timeline::new();
@@ -66,13 +66,13 @@ pub(super) fn unpack(unpacker: &mut Unpacker, packets: &[Packet]) -> Vec<Unpacke
     units
 }
 
-/// Bytes written as hexadecimal digits; blanks are passed over.
+/// Decodes hexadecimal digits, ignoring whitespace.
 pub(super) fn hex(text: &str) -> Bytes {
     let digits: Vec<u8> = text.chars().filter_map(|c| c.to_digit(16)).map(|digit| digit as u8).collect();
     digits.as_chunks::<2>().0.iter().map(|[high, low]| high << 4 | low).collect()
 }
 
-/// Bytes of each frame and the CRC-32 of all, as the captures have it.
+/// Formats a unit as in the capture files: the length of each frame and a CRC-32 of all frames.
 fn describe(unit: &UnpackedUnit) -> String {
     let lengths: Vec<String> = unit.payload.frames().map(|frame| frame.len().to_string()).collect();
     let bytes: Vec<u8> = unit.payload.frames().flat_map(|frame| frame.to_bytes().to_vec()).collect();
@@ -85,5 +85,5 @@ fn crc32(bytes: &[u8]) -> u32 {
     })
 }
 
-/// Audio units that ffmpeg puts into one packet.
+/// Maximum number of audio units that ffmpeg puts into one packet.
 const LOST_UNITS_MAX: usize = 9;

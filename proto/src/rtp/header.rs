@@ -10,15 +10,15 @@
 
 use bytes::{Buf, Bytes};
 
-/// Bytes of the header without CSRC list and extension.
+/// Size of the fixed header, excluding the CSRC list and extension.
 pub const HEADER_BYTES: usize = 12;
 
-/// A packet as received: the fields that matter and the payload, shared with the datagram.
+/// A received RTP packet. The payload shares memory with the datagram.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Packet {
-    /// The marker bit; its meaning is the payload format's.
+    /// The marker bit. Its meaning depends on the payload format.
     pub marker: bool,
-    /// Payload type, 0 to 127. Not checked here: over TCP some cameras send another one than their SDP says.
+    /// Payload type, 0 to 127. It is not validated here: over TCP, some cameras send a type that is not in their SDP.
     pub payload_type: u8,
     /// Sequence number.
     pub sequence: u16,
@@ -26,18 +26,18 @@ pub struct Packet {
     pub timestamp: u32,
     /// Synchronization source.
     pub ssrc: u32,
-    /// What follows CSRC list and header extension, without padding. May be empty (probes, keep-alives).
+    /// The payload, without padding. It may be empty, as in probes and keepalives.
     pub payload: Bytes,
 }
 
-/// Why a datagram is not an RTP packet.
+/// An error from parsing an RTP packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PacketError {
     /// The datagram ends inside the header, the CSRC list or the extension.
     #[error("RTP packet of {bytes} bytes ends inside its header")]
     Truncated {
-        /// Bytes of the datagram.
+        /// Length of the datagram.
         bytes: usize,
     },
     /// The version field is not 2.
@@ -46,10 +46,10 @@ pub enum PacketError {
 }
 
 impl Packet {
-    /// Reads a datagram (RFC 3550 section 5.1).
+    /// Parses a datagram (RFC 3550 section 5.1).
     ///
-    /// A padding count of zero or beyond the payload cannot be meant: the bit is then taken for a mistake of the sender
-    /// and the payload is kept whole.
+    /// If the padding count is zero or exceeds the payload, the padding bit is treated as a sender bug and the entire
+    /// payload is kept.
     pub fn parse(datagram: Bytes) -> Result<Packet, PacketError> {
         let truncated = PacketError::Truncated { bytes: datagram.len() };
         let fixed: &[u8; HEADER_BYTES] = datagram.first_chunk().ok_or(truncated)?;
@@ -72,7 +72,7 @@ pub fn is_rtcp(datagram: &[u8]) -> bool {
     matches!(datagram, [first, 192..=223, ..] if first >> 6 == 2)
 }
 
-/// The fields of a header without CSRC list and extension, for packets that we send.
+/// The fixed header of an outgoing packet, without a CSRC list or extension.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Header {
     /// The marker bit.
@@ -97,7 +97,7 @@ impl Header {
         Self::set_ssrc(out, self.ssrc);
     }
 
-    /// Changes the payload type of a written header; the marker stays.
+    /// Changes the payload type of a written header and preserves the marker bit.
     pub fn set_payload_type(header: &mut [u8; HEADER_BYTES], payload_type: u8) {
         header[1] = header[1] & 0x80 | payload_type & 0x7f;
     }
@@ -117,17 +117,17 @@ impl Header {
         header[8..12].copy_from_slice(&ssrc.to_be_bytes());
     }
 
-    /// Says of a written header that an extension follows it.
+    /// Sets the extension bit of a written header.
     pub const fn set_extension(header: &mut [u8; HEADER_BYTES]) {
         header[0] |= EXTENSION;
     }
 
-    /// Says of a written header that no padding follows its payload.
+    /// Clears the padding bit of a written header.
     pub(super) const fn clear_padding(header: &mut [u8; HEADER_BYTES]) {
         header[0] &= !PADDING;
     }
 
-    /// The fields of a header's fixed part, whatever its version.
+    /// Reads the fixed header without checking the version.
     pub fn read(fixed: &[u8; HEADER_BYTES]) -> Self {
         let [_, second, s0, s1, t0, t1, t2, t3, i0, i1, i2, i3] = *fixed;
         Self {
@@ -140,15 +140,15 @@ impl Header {
     }
 }
 
-/// A packet taken apart.
+/// A packet split into header and payload.
 pub(super) struct PacketParts<'a> {
-    /// Fixed header, CSRC list and extension: [`HEADER_BYTES`] at least.
+    /// The fixed header, CSRC list and extension; at least [`HEADER_BYTES`] long.
     pub(super) head: &'a [u8],
     /// The payload without padding.
     pub(super) payload: &'a [u8],
 }
 
-/// Takes a packet apart as [`Packet::parse`] does.
+/// Splits a packet using the same rules as [`Packet::parse`].
 pub(super) fn parts(datagram: &[u8]) -> Option<PacketParts<'_>> {
     let first = *datagram.first().filter(|first| **first >> 6 == 2)?;
     let (head, payload) = datagram.split_at(payload_start(datagram)?);
@@ -156,7 +156,7 @@ pub(super) fn parts(datagram: &[u8]) -> Option<PacketParts<'_>> {
     Some(PacketParts { head, payload: &payload[..payload.len() - padding] })
 }
 
-/// The extension of a packet that has one (RFC 3550 section 5.3.1): what its profile says, and its bytes.
+/// Returns the profile value and data of the header extension, if present (RFC 3550 section 5.3.1).
 pub(super) fn extension(datagram: &[u8]) -> Option<(u16, &[u8])> {
     let first = *datagram.first().filter(|first| **first & EXTENSION != 0)?;
     let head = parts(datagram)?.head.get(HEADER_BYTES + 4 * usize::from(first & 0x0f)..)?;
@@ -164,7 +164,8 @@ pub(super) fn extension(datagram: &[u8]) -> Option<(u16, &[u8])> {
     Some((u16::from_be_bytes([fixed[0], fixed[1]]), rest))
 }
 
-/// Where the payload begins: after the CSRC list and the extension (RFC 3550 section 5.3.1), if all of it is there.
+/// Returns the payload offset, after the CSRC list and extension (RFC 3550 section 5.3.1), or `None` if the header is
+/// truncated.
 pub fn payload_start(datagram: &[u8]) -> Option<usize> {
     let first = *datagram.first()?;
     let mut start = HEADER_BYTES + 4 * usize::from(first & 0x0f);
@@ -203,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_again() {
+    fn header_round_trips() {
         let packet = Packet::parse(datagram(0x80, b"media")).unwrap();
         assert!(packet.marker);
         assert_eq!((packet.payload_type, packet.sequence, packet.timestamp, packet.ssrc), (96, 0xfffe, 0x01020304, 7));
@@ -211,28 +212,28 @@ mod tests {
     }
 
     #[test]
-    fn the_payload_is_shared_with_the_datagram() {
+    fn payload_shares_datagram_memory() {
         let datagram = datagram(0x80, b"media");
         let start = datagram[HEADER_BYTES..].as_ptr();
         assert_eq!(Packet::parse(datagram).unwrap().payload.as_ptr(), start);
     }
 
     #[test]
-    fn csrc_list_extension_and_padding_are_passed_over() {
+    fn skips_csrcs_extension_and_padding() {
         let rest = [&[9; 8][..], &[0xbe, 0xde, 0, 1, 1, 2, 3, 4], b"media", &[0, 0, 3]].concat();
         assert_eq!(payload(0x80 | 0x20 | 0x10 | 2, &rest).unwrap(), "media");
         assert_eq!(payload(0xa0, &[0, 0, 0, 4]).unwrap(), "", "a packet may be padding only");
     }
 
     #[test]
-    fn a_padding_bit_without_padding_leaves_the_payload_whole() {
-        assert_eq!(payload(0xa0, b"media").unwrap(), "media", "last byte says more than there is");
+    fn invalid_padding_count_is_ignored() {
+        assert_eq!(payload(0xa0, b"media").unwrap(), "media", "the count exceeds the payload");
         assert_eq!(payload(0xa0, b"medi\0").unwrap(), "medi\0", "a count of zero");
         assert_eq!(payload(0xa0, b"").unwrap(), "");
     }
 
     #[test]
-    fn truncated_packets_and_other_versions_are_refused() {
+    fn rejects_truncation_and_wrong_version() {
         assert_eq!(payload(0x40, b"x"), Err(PacketError::Version(1)));
         assert_eq!(payload(0x8f, &[0; 59]), Err(PacketError::Truncated { bytes: 71 }));
         assert_eq!(payload(0x90, &[0, 0, 0]), Err(PacketError::Truncated { bytes: 15 }));
@@ -241,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_written_header_is_patched_in_place() {
+    fn header_is_patched_in_place() {
         let mut bytes = [0; HEADER_BYTES];
         HEADER.write(&mut bytes);
         Header::set_sequence(&mut bytes, 1);
@@ -253,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn rtcp_is_told_from_rtp_by_its_second_byte() {
+    fn second_byte_identifies_rtcp() {
         assert!(is_rtcp(&[0x80, 200, 0, 1]));
         assert!(!is_rtcp(&[0x80, 0xe0, 0, 1]));
         assert!(!is_rtcp(&[0x80]));
@@ -261,7 +262,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_make_it_panic(bytes: Vec<u8>, first in 0x80u8..0xc0) {
+        fn arbitrary_input_does_not_panic(bytes: Vec<u8>, first in 0x80u8..0xc0) {
             let _ = Packet::parse(bytes.clone().into());
             let _ = Packet::parse(datagram(first, &bytes));
         }

@@ -1,9 +1,9 @@
-//! RTP and RTCP (RFC 3550): packets to units and back, and the reports that go with them.
+//! RTP and RTCP (RFC 3550): packetization, depacketization and reports.
 //!
-//! The way of a packet in: [`header`] parses it, [`stats`] counts it, [`reorder`] puts it in its place, [`clock`] unwraps
-//! its timestamp and [`unpack`] makes units of it; [`receiver`] is all of these in one. [`align`] brings the tracks of one
-//! publisher onto one time axis. The way out: [`pack`]. [`rtcp`] reads and writes reports and feedback.
-//! [`extension`] reads and writes header extensions, [`rtx`] makes packets of repairs and back.
+//! For an incoming packet, [`header`] parses it, [`stats`] counts it, [`reorder`] sorts it, [`clock`] unwraps its
+//! timestamp and [`unpack`] assembles units. [`receiver`] combines these stages, and [`align`] puts a publisher's
+//! tracks on a common timeline. [`pack`] produces outgoing payloads. [`rtcp`] reads and writes reports and feedback,
+//! [`extension`] handles header extensions, and [`rtx`] wraps and unwraps retransmissions.
 
 pub mod align;
 pub mod clock;

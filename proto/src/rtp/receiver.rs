@@ -1,4 +1,4 @@
-//! One track on its way in: packets to units. Pure composition of reorder, unpack, inspect and clocks.
+//! Converts the packets of one inbound track into units by combining reordering, unpacking, inspection and clocks.
 
 use bytes::Bytes;
 use core::time::Duration;
@@ -10,84 +10,84 @@ use crate::bitstream::Inspector;
 use crate::media::{Codec, Payload, Track};
 use crate::time::{ClockRate, Now, WallClock};
 
-/// A unit with the publisher's own time.
+/// A unit with a timestamp on the publisher's timeline.
 #[derive(Clone, Debug)]
 pub struct ReceivedUnit {
-    /// Extended RTP timestamp, ticks of the track's clock.
+    /// The extended RTP timestamp, in ticks of the track's clock.
     pub ticks: i64,
-    /// The bytes.
+    /// The media data.
     pub payload: Payload,
     /// Decoding may start here.
     pub random_access: bool,
-    /// Nobody refers to it.
+    /// No other unit references this one.
     pub discardable: bool,
-    /// RTP marker of its last packet.
+    /// The RTP marker bit of the unit's last packet.
     pub marker: bool,
-    /// The track's parameters changed with it.
+    /// The track's codec parameters changed with this unit.
     pub codec_changed: bool,
 }
 
-/// What came of a packet.
+/// The result of handling a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PacketOutcome {
-    /// Taken.
+    /// The packet was accepted.
     Taken,
-    /// Not RTP at all.
+    /// The datagram is not valid RTP.
     Malformed,
-    /// Another payload type, or a source that another one has followed.
+    /// The packet has a different payload type or comes from a superseded SSRC.
     Foreign,
 }
 
-/// A source that sends nothing for so long may be followed by one that was there before it.
+/// A superseded SSRC may take over again once the current one has been silent for this long.
 const SOURCE_SILENCE: Duration = Duration::from_secs(2);
 
-/// Timestamps of a new source that are so near to those before it are of the same clock.
+/// A new source is assumed to share the old timestamp base if its timestamps are this close to the expected value.
 const SAME_CLOCK: Duration = Duration::from_secs(1);
 
-/// Sources that are remembered when others have followed them: packets of theirs that come late are not to end the new one.
-const SOURCES_LEFT_MAX: usize = 4;
+/// Number of superseded SSRCs to remember, so that their late packets do not displace the current one.
+const SUPERSEDED_MAX: usize = 4;
 
-/// Whom a track's packets are of.
+/// Tracks the active SSRC of a track.
 ///
-/// Another SSRC is followed at once: Uniview cameras take a new one with each group of pictures, encoders when they restart
-/// their sender. But never back: of two that send at the same time one is received.
+/// A new SSRC takes over immediately: Uniview cameras change it with every GOP, and encoders change it on restart. A
+/// superseded SSRC cannot take over from an active one, so only one of two concurrent senders is received.
 #[derive(Debug, Default)]
 struct SsrcTracker {
     current: Option<(u32, Now)>,
-    left: [Option<u32>; SOURCES_LEFT_MAX],
+    left: [Option<u32>; SUPERSEDED_MAX],
 }
 
-/// What a packet's source is to those before it.
+/// How a packet's SSRC relates to those seen earlier.
 enum SsrcStatus {
     Known,
-    /// It follows another one, whose last packet came so long ago.
-    Follows(Duration),
-    Left,
+    /// It replaces the previous SSRC, which had been silent for this long.
+    Replaces(Duration),
+    Superseded,
 }
 
 impl SsrcTracker {
-    fn saw(&mut self, ssrc: u32, now: Now) -> SsrcStatus {
+    fn observe(&mut self, ssrc: u32, now: Now) -> SsrcStatus {
         let Some((known, seen)) = self.current else {
             self.current = Some((ssrc, now));
             return SsrcStatus::Known;
         };
         let silence = now.since(seen);
         if known != ssrc {
-            if silence < SOURCE_SILENCE && self.has_left(ssrc) {
-                return SsrcStatus::Left;
+            if silence < SOURCE_SILENCE && self.is_superseded(ssrc) {
+                return SsrcStatus::Superseded;
             }
             self.left.rotate_right(1);
             self.left[0] = Some(known);
         }
         self.current = Some((ssrc, now));
-        if known == ssrc { SsrcStatus::Known } else { SsrcStatus::Follows(silence) }
+        if known == ssrc { SsrcStatus::Known } else { SsrcStatus::Replaces(silence) }
     }
 
     fn ssrc(&self) -> Option<u32> {
         self.current.map(|(ssrc, _)| ssrc)
     }
 
-    fn has_left(&self, ssrc: u32) -> bool {
+    fn is_superseded(&self, ssrc: u32) -> bool {
         self.left.contains(&Some(ssrc))
     }
 }
@@ -104,15 +104,15 @@ pub struct TrackReceiver {
     clock: SenderClock,
     unpacker: Unpacker,
     inspector: Inspector,
-    /// No other track's reports come with this one's.
-    is_alone: bool,
+    /// The track has its own RTCP channel.
+    has_own_channel: bool,
     dropped: u32,
     lost: u32,
     in_error: u64,
 }
 
 impl TrackReceiver {
-    /// Receives `track`, whose packets bear `payload_type`. `wait`: how long to wait for packets out of order.
+    /// Creates a receiver for `track` with the given payload type. `wait` is how long to wait for reordered packets.
     pub fn new(track: &Track, payload_type: u8, format: &PayloadFormat, wait: Duration) -> Self {
         Self {
             payload_type,
@@ -124,42 +124,42 @@ impl TrackReceiver {
             clock: SenderClock::new(),
             unpacker: Unpacker::new(&track.codec, track.clock_rate, format),
             inspector: Inspector::new(track.codec.clone()),
-            is_alone: false,
+            has_own_channel: false,
             dropped: 0,
             lost: 0,
             in_error: 0,
         }
     }
 
-    /// The same for a track with a way of its own: each sender report that comes is about it. Some cameras sign theirs as
-    /// another source than their packets, and sound and picture would never be tied together.
+    /// Marks the track as having its own RTCP channel, so that sender reports with a different SSRC apply to it too.
+    /// Some cameras use different SSRCs for RTP and RTCP, and their audio and video would otherwise never synchronize.
     #[must_use]
     pub const fn alone(mut self) -> Self {
-        self.is_alone = true;
+        self.has_own_channel = true;
         self
     }
 
-    /// The same, holding so many packets behind one that is missing; see [`ReorderBuffer::holding`].
+    /// Sets how many packets are buffered while one is missing; see [`ReorderBuffer::holding`].
     #[must_use]
     pub fn holding(mut self, packets: usize) -> Self {
         self.reorder = self.reorder.holding(packets);
         self
     }
 
-    /// Takes an RTP packet; complete units go to `out`.
+    /// Handles an RTP packet and passes completed units to `out`.
     pub fn rtp(&mut self, datagram: Bytes, now: Now, out: &mut impl FnMut(ReceivedUnit)) -> PacketOutcome {
         let Ok(packet) = Packet::parse(datagram) else {
             self.in_error += 1;
             return PacketOutcome::Malformed;
         };
-        // Retransmissions and redundancy come under payload types of their own.
+        // Retransmissions and redundancy use separate payload types.
         if packet.payload_type != self.payload_type {
             return PacketOutcome::Foreign;
         }
-        let follows = match self.sources.saw(packet.ssrc, now) {
-            SsrcStatus::Left => return PacketOutcome::Foreign,
+        let follows = match self.sources.observe(packet.ssrc, now) {
+            SsrcStatus::Superseded => return PacketOutcome::Foreign,
             SsrcStatus::Known => None,
-            SsrcStatus::Follows(silence) => Some(silence),
+            SsrcStatus::Replaces(silence) => Some(silence),
         };
         self.stats.on_packet(&packet, now);
         let mut pipeline = UnpackPipeline {
@@ -170,7 +170,7 @@ impl TrackReceiver {
             lost: &mut self.lost,
         };
         if let Some(silence) = follows {
-            // Who only changes its name has lost nothing.
+            // If the sequence numbers continue, only the SSRC changed and nothing was lost.
             if !self.reorder.awaits(packet.sequence) {
                 self.reorder.restart(&mut |ordered| pipeline.push(&ordered, out));
             }
@@ -184,12 +184,12 @@ impl TrackReceiver {
         PacketOutcome::Taken
     }
 
-    /// When [`Self::handle_timeout`] is due.
+    /// Returns the time at which to call [`Self::handle_timeout`].
     pub const fn next_timeout(&self) -> Option<Now> {
         self.reorder.next_timeout()
     }
 
-    /// Gives up waiting for packets that did not come in time.
+    /// Stops waiting for overdue packets.
     pub fn handle_timeout(&mut self, now: Now, out: &mut impl FnMut(ReceivedUnit)) {
         let mut pipeline = UnpackPipeline {
             timeline: &mut self.timeline,
@@ -202,7 +202,7 @@ impl TrackReceiver {
         self.dropped += self.unpacker.take_dropped();
     }
 
-    /// Takes an RTCP datagram; says whether the source left.
+    /// Handles an RTCP datagram. Returns `true` if the source sent a BYE.
     pub fn rtcp(&mut self, datagram: &[u8], now: Now) -> bool {
         let mut left = false;
         for item in rtcp::parse(datagram) {
@@ -219,57 +219,58 @@ impl TrackReceiver {
         left
     }
 
-    /// The report about the source for the next receiver report.
+    /// Returns the report block for the next receiver report.
     pub fn report(&mut self, now: Now) -> Option<ReportBlock> {
         self.stats.report(now)
     }
 
-    /// The synchronisation source that is received.
+    /// Returns the active SSRC.
     pub fn ssrc(&self) -> Option<u32> {
         self.sources.ssrc()
     }
 
-    /// When a unit was captured, where sender reports tell.
+    /// Returns the capture time of a timestamp, if sender reports provide it.
     pub fn captured(&self, ticks: i64) -> Option<WallClock> {
         self.clock.wall(ticks, self.rate)
     }
 
-    /// Codec with the parameters last seen.
+    /// Returns the codec with its latest parameters.
     pub const fn codec(&self) -> &Codec {
         self.inspector.codec()
     }
 
-    /// The track's clock.
+    /// Returns the track's clock rate.
     pub const fn rate(&self) -> ClockRate {
         self.rate
     }
 
-    /// Statistics.
+    /// Returns the reception statistics.
     pub const fn stats(&self) -> &ReceiverStats {
         &self.stats
     }
 
-    /// Packets that were no RTP or did not follow their payload format.
+    /// Returns the number of packets that were not valid RTP or violated their payload format.
     pub const fn in_error(&self) -> u64 {
         self.in_error
     }
 
-    /// Units lost since the last call.
+    /// Returns the number of units dropped since the last call.
     pub const fn take_dropped(&mut self) -> u32 {
         core::mem::replace(&mut self.dropped, 0)
     }
 
-    /// Packets that were passed over since the last call: nobody knows what was in them.
+    /// Returns the number of packets lost since the last call. How many units they carried is unknown.
     pub const fn take_lost(&mut self) -> u32 {
         core::mem::replace(&mut self.lost, 0)
     }
 
     fn is_source(&self, ssrc: u32) -> bool {
-        self.sources.ssrc().is_none_or(|known| known == ssrc) || self.is_alone && !self.sources.has_left(ssrc)
+        self.sources.ssrc().is_none_or(|known| known == ssrc)
+            || self.has_own_channel && !self.sources.is_superseded(ssrc)
     }
 }
 
-/// The stages after reordering, borrowed apart from it.
+/// The stages after reordering, borrowed separately from the reorder buffer.
 struct UnpackPipeline<'a> {
     timeline: &'a mut Timeline,
     unpacker: &'a mut Unpacker,
@@ -325,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn another_source_is_followed_at_once_and_loses_nothing_that_it_does_not_lack() {
+    fn new_ssrc_takes_over_without_loss() {
         let mut feed = ReceiverFixture::new();
         for n in 0..5 {
             assert_eq!(feed.push(7 + n, n as u16, 3600 * n, 40 * u64::from(n)), PacketOutcome::Taken);
@@ -333,32 +334,32 @@ mod tests {
         assert_eq!((feed.1.len(), feed.0.take_lost(), feed.0.ssrc()), (5, 0, Some(11)));
         assert_eq!(feed.push(99, 40_000, 1_234_567_890, 200), PacketOutcome::Taken);
         assert_eq!(feed.push(99, 40_001, 1_234_571_490, 240), PacketOutcome::Taken);
-        assert_eq!(feed.1, [0, 3600, 7200, 10_800, 14_400, 18_000, 21_600], "times go on");
+        assert_eq!(feed.1, [0, 3600, 7200, 10_800, 14_400, 18_000, 21_600], "timestamps are continuous");
     }
 
     #[test]
-    fn reports_that_are_signed_otherwise_count_where_no_other_track_is() {
+    fn mismatched_report_ssrc_needs_dedicated_channel() {
         let mut report = Vec::new();
         let ntp = crate::time::NtpTime::from_wall(WallClock::from_unix_micros(1_764_000_000_000_000));
         let info = rtcp::SenderInfo { ssrc: 8, ntp, rtp_timestamp: 0, packets: 1, octets: 1 };
         rtcp::write_sender_report(&mut report, &info, &[], "camera");
-        for is_alone in [false, true] {
+        for has_own_channel in [false, true] {
             let mut feed = ReceiverFixture::new();
-            feed.0.is_alone = is_alone;
+            feed.0.has_own_channel = has_own_channel;
             feed.push(7, 1, 0, 0);
             feed.0.rtcp(&report, Now::from_micros(0));
-            assert_eq!(feed.0.captured(0).is_some(), is_alone);
+            assert_eq!(feed.0.captured(0).is_some(), has_own_channel);
         }
     }
 
     #[test]
-    fn of_two_sources_at_a_time_one_is_received() {
+    fn only_one_concurrent_source_is_received() {
         let mut feed = ReceiverFixture::new();
         feed.push(1, 10, 0, 0);
         for n in 0..10 {
             assert_eq!(feed.push(2, 500 + n, 3600 * u32::from(n), 40 * u64::from(n)), PacketOutcome::Taken);
             assert_eq!(feed.push(1, 11 + n, 3600 * u32::from(n), 40 * u64::from(n)), PacketOutcome::Foreign);
         }
-        assert_eq!(feed.push(1, 21, 900_000, 5_000), PacketOutcome::Taken, "the other one has ended");
+        assert_eq!(feed.push(1, 21, 900_000, 5_000), PacketOutcome::Taken, "the other source has gone silent");
     }
 }

@@ -1,8 +1,7 @@
-//! Puts the packets of one source in order, drops duplicates and says where packets are missing.
+//! Reorders the packets of one source, drops duplicates and reports gaps.
 //!
-//! Driving: push each packet as it comes; whenever [`ReorderBuffer::next_timeout`] is due, call
-//! [`ReorderBuffer::handle_timeout`]. Call [`ReorderBuffer::restart`] when the SSRC changes. Packets in order pass
-//! straight through.
+//! Push each packet as it arrives, and call [`ReorderBuffer::handle_timeout`] when [`ReorderBuffer::next_timeout`] is
+//! due. Call [`ReorderBuffer::restart`] when the SSRC changes. In-order packets pass straight through.
 
 use core::time::Duration;
 
@@ -10,34 +9,34 @@ use super::Packet;
 use crate::limits::{REORDER_PACKETS_MAX, REPAIR_PACKETS_MAX};
 use crate::time::Now;
 
-/// A packet in its place.
+/// A packet delivered in sequence order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OrderedPacket {
-    /// The packet.
+    /// The received packet.
     pub packet: Packet,
-    /// Packets missing just before it. After a restart of the source, where nobody can tell how many, it is 1.
+    /// Number of packets missing immediately before this one. It is 1 after a restart, when the real number is unknown.
     pub lost_before: u32,
 }
 
 /// Orders packets by sequence number (RFC 3550 section 5.1; restarts as in appendix A.1).
 ///
-/// A packet that comes early is held until those before it came, but never longer than the wait and never more than
-/// [`REORDER_PACKETS_MAX`] numbers ahead, unless [`Self::holding`] says otherwise. What comes after its turn is dropped.
+/// An early packet is held until the gap before it is filled or the wait expires. The window is [`REORDER_PACKETS_MAX`]
+/// sequence numbers unless changed with [`Self::holding`]. Late packets are dropped.
 #[derive(Clone, Debug)]
 pub struct ReorderBuffer {
     wait: Duration,
-    /// Numbers ahead that are held. They wrap at 2^16, so it divides that.
+    /// Window size in sequence numbers. It must divide 2^16 so that slots stay consistent across wraparound.
     window: u16,
-    /// The next sequence number to deliver; none before the first packet.
+    /// The next sequence number to deliver, or `None` before the first packet.
     next: Option<u16>,
-    /// Numbers passed over since the last delivery.
+    /// Sequence numbers skipped since the last delivery.
     lost: u32,
-    /// Early packets, each at its sequence number modulo the length. Empty until the first one comes early.
+    /// Early packets, indexed by sequence number modulo the window. Allocated on first use.
     held: Vec<Option<BufferedPacket>>,
     held_count: usize,
-    /// When the packet held longest must go.
+    /// The time at which the oldest held packet must be delivered.
     deadline: Option<Now>,
-    /// The first packet after a jump: believed once its successor comes.
+    /// The first packet after a sequence jump. It is accepted once its successor arrives.
     suspect: Option<Packet>,
 }
 
@@ -48,8 +47,8 @@ struct BufferedPacket {
 }
 
 impl ReorderBuffer {
-    /// Holds early packets for `wait` at most. With [`Duration::ZERO`], for transports that keep order themselves, all is
-    /// delivered at once and only gaps and duplicates are found.
+    /// Creates a buffer that holds early packets for at most `wait`. Use [`Duration::ZERO`] for ordered transports:
+    /// packets are then delivered immediately, and the buffer only detects gaps and duplicates.
     pub const fn new(wait: Duration) -> Self {
         let held = Vec::new();
         Self {
@@ -64,7 +63,7 @@ impl ReorderBuffer {
         }
     }
 
-    /// The same, holding so many packets. `packets`: a power of two below 2,049.
+    /// Sets the window size. `packets` must be a power of two, at most 2,048.
     #[must_use]
     pub const fn holding(mut self, packets: usize) -> Self {
         debug_assert!(packets.is_power_of_two() && packets <= REPAIR_PACKETS_MAX);
@@ -72,7 +71,7 @@ impl ReorderBuffer {
         self
     }
 
-    /// Takes a packet and delivers what is in order now.
+    /// Adds a packet and delivers all packets that are now in order.
     pub fn push(&mut self, packet: Packet, now: Now, out: &mut impl FnMut(OrderedPacket)) {
         let next = *self.next.get_or_insert(packet.sequence);
         let ahead = packet.sequence.wrapping_sub(next);
@@ -85,41 +84,41 @@ impl ReorderBuffer {
         } else if ahead.wrapping_neg() > MISORDER_MAX.max(self.window) {
             self.push_jump(packet, out);
         }
-        // Else it is a duplicate, or later than we waited.
+        // Otherwise the packet is a duplicate or too late.
     }
 
-    /// Whether this is the number that comes next.
+    /// Whether `sequence` is the next expected sequence number.
     pub fn awaits(&self, sequence: u16) -> bool {
         self.next == Some(sequence)
     }
 
-    /// When [`Self::handle_timeout`] is to be called.
+    /// Returns the time at which to call [`Self::handle_timeout`].
     pub const fn next_timeout(&self) -> Option<Now> {
         self.deadline
     }
 
-    /// Delivers the packets whose wait is over, and those that follow them.
+    /// Delivers the packets whose wait has expired, and any that directly follow them.
     pub fn handle_timeout(&mut self, now: Now, out: &mut impl FnMut(OrderedPacket)) {
-        while self.deadline.is_some_and(|deadline| deadline <= now) && self.pass_over_gap() {
+        while self.deadline.is_some_and(|deadline| deadline <= now) && self.skip_gap() {
             self.deliver_run(out);
         }
     }
 
-    /// Delivers what is held and takes the next packet for the first of a new source.
+    /// Flushes the held packets and treats the next packet as the first of a new source.
     pub fn restart(&mut self, out: &mut impl FnMut(OrderedPacket)) {
         self.flush(out);
         self.suspect = None;
         self.lost = u32::from(self.next.take().is_some());
     }
 
-    /// In front of its turn by `ahead` packets.
+    /// Handles a packet that is `ahead` sequence numbers early.
     fn push_early(&mut self, packet: Packet, ahead: u16, now: Now, out: &mut impl FnMut(OrderedPacket)) {
         self.suspect = None;
         if self.wait.is_zero() {
-            self.pass_over(ahead);
+            self.skip(ahead);
             return self.deliver(packet, out);
         }
-        self.make_room(packet.sequence, out);
+        self.advance_window(packet.sequence, out);
         if Some(packet.sequence) == self.next {
             self.deliver(packet, out);
             return self.deliver_run(out);
@@ -137,9 +136,9 @@ impl ReorderBuffer {
         }
     }
 
-    /// Too far from the last packet to belong to it: a restarted source, or a stray (RFC 3550 appendix A.1).
+    /// Handles a large sequence jump, which is either a restart or a stray packet (RFC 3550 appendix A.1).
     fn push_jump(&mut self, packet: Packet, out: &mut impl FnMut(OrderedPacket)) {
-        // A transport that keeps order has no strays.
+        // Ordered transports have no stray packets.
         if self.wait.is_zero() {
             self.resync(packet.sequence, out);
             return self.deliver(packet, out);
@@ -160,13 +159,13 @@ impl ReorderBuffer {
     }
 
     fn flush(&mut self, out: &mut impl FnMut(OrderedPacket)) {
-        while self.held_count > 0 && self.pass_over_gap() {
+        while self.held_count > 0 && self.skip_gap() {
             self.deliver_run(out);
         }
     }
 
-    /// Moves on until `sequence` is inside the window.
-    fn make_room(&mut self, sequence: u16, out: &mut impl FnMut(OrderedPacket)) {
+    /// Advances the window until it contains `sequence`.
+    fn advance_window(&mut self, sequence: u16, out: &mut impl FnMut(OrderedPacket)) {
         loop {
             let ahead = sequence.wrapping_sub(self.next.unwrap_or(sequence));
             let excess = ahead.saturating_sub(self.window - 1);
@@ -174,26 +173,26 @@ impl ReorderBuffer {
                 return;
             }
             match self.gap() {
-                Some(gap) if gap <= excess => self.pass_over(gap),
-                _ => return self.pass_over(excess),
+                Some(gap) if gap <= excess => self.skip(gap),
+                _ => return self.skip(excess),
             }
             self.deliver_run(out);
         }
     }
 
-    fn pass_over(&mut self, count: u16) {
+    fn skip(&mut self, count: u16) {
         self.next = self.next.map(|next| next.wrapping_add(count));
         self.lost = self.lost.saturating_add(u32::from(count));
     }
 
-    /// Moves on to the first packet held; false if there is none.
-    fn pass_over_gap(&mut self) -> bool {
+    /// Skips to the first held packet. Returns `false` if there is none.
+    fn skip_gap(&mut self) -> bool {
         let gap = self.gap();
-        self.pass_over(gap.unwrap_or(0));
+        self.skip(gap.unwrap_or(0));
         gap.is_some()
     }
 
-    /// Packets missing before the first one held.
+    /// Returns the number of packets missing before the first held one.
     fn gap(&self) -> Option<u16> {
         let next = self.next?;
         (0..self.window).find(|ahead| matches!(self.held.get(self.slot_of(next.wrapping_add(*ahead))), Some(Some(_))))
@@ -204,7 +203,7 @@ impl ReorderBuffer {
         out(OrderedPacket { packet, lost_before: core::mem::take(&mut self.lost) });
     }
 
-    /// Delivers the held packets whose turn it is.
+    /// Delivers held packets up to the next gap.
     fn deliver_run(&mut self, out: &mut impl FnMut(OrderedPacket)) {
         if self.held_count == 0 {
             return;
@@ -232,8 +231,8 @@ const _: () = assert!(REPAIR_PACKETS_MAX < DROPOUT_MAX as usize);
 /// A jump ahead of this many packets or more is a restart (RFC 3550 appendix A.1, MAX_DROPOUT).
 const DROPOUT_MAX: u16 = 3000;
 
-/// A packet this far behind, or as far as packets are held, is late or a duplicate, one farther behind a restart (RFC 3550 appendix
-/// A.1, MAX_MISORDER).
+/// Packets up to this far behind (or a full window, if larger) are late or duplicates. Anything further behind
+/// indicates a restart (RFC 3550 appendix A.1, MAX_MISORDER).
 const MISORDER_MAX: u16 = 100;
 
 #[cfg(test)]
@@ -280,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn packets_in_order_pass_at_once_and_across_the_wrap() {
+    fn in_order_packets_pass_across_wraparound() {
         for wait in [Duration::ZERO, WAIT] {
             assert_eq!(delivered(wait, &[65534, 65535, 0, 1]), [(65534, 0), (65535, 0), (0, 0), (1, 0)]);
         }
@@ -293,15 +292,15 @@ mod tests {
     }
 
     #[test]
-    fn a_repair_is_waited_for_however_many_packets_come_meanwhile() {
+    fn large_window_waits_for_retransmission() {
         let mut feed = ReorderFixture(ReorderBuffer::new(WAIT).holding(1024), Vec::new());
         feed.push(65_000, 0);
         (65_002..66_000u32).for_each(|sequence| feed.push(sequence as u16, 10));
         assert_eq!(feed.take(), [(65_000, 0)]);
         feed.push(65_001, 20);
-        let came = feed.take();
-        assert_eq!((came.len(), came[0], came[998]), (999, (65_001, 0), (463, 0)));
-        // Repairs of what was given up long ago are no other source.
+        let received = feed.take();
+        assert_eq!((received.len(), received[0], received[998]), (999, (65_001, 0), (463, 0)));
+        // Very late retransmissions must not look like a restart.
         feed.push(65_001, 300);
         feed.push(65_002, 301);
         feed.push(464, 302);
@@ -309,12 +308,12 @@ mod tests {
     }
 
     #[test]
-    fn without_wait_a_gap_is_told_at_once() {
+    fn zero_wait_reports_gap_immediately() {
         assert_eq!(delivered(Duration::ZERO, &[65535, 2, 3]), [(65535, 0), (2, 2), (3, 0)]);
     }
 
     #[test]
-    fn early_packets_go_when_their_wait_is_over() {
+    fn timeout_releases_early_packets() {
         let mut feed = ReorderFixture::new(WAIT);
         feed.push(1, 0);
         feed.push(3, 10);
@@ -330,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_window_moves_on_without_waiting() {
+    fn full_window_advances_without_waiting() {
         let mut feed = ReorderFixture::new(WAIT);
         feed.push(0, 0);
         (2..=64).for_each(|sequence| feed.push(sequence, 0));
@@ -344,14 +343,14 @@ mod tests {
     }
 
     #[test]
-    fn a_restarted_source_is_followed_after_two_packets_and_a_stray_is_not() {
+    fn sequence_jump_needs_two_packets() {
         assert_eq!(delivered(WAIT, &[10, 40_000, 11, 12]), [(10, 0), (11, 0), (12, 0)]);
         assert_eq!(delivered(WAIT, &[10, 40_000, 40_001, 40_002]), [(10, 0), (40_000, 1), (40_001, 0), (40_002, 0)]);
         assert_eq!(delivered(Duration::ZERO, &[10, 40_000, 40_001]), [(10, 0), (40_000, 1), (40_001, 0)]);
     }
 
     #[test]
-    fn a_restart_gives_out_what_is_held() {
+    fn restart_flushes_held_packets() {
         let mut feed = ReorderFixture::new(WAIT);
         [1, 3, 5].into_iter().for_each(|sequence| feed.push(sequence, 0));
         let ReorderFixture(reorder, out) = &mut feed;
@@ -362,7 +361,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_permutation_within_the_window_is_put_in_order(
+        fn any_permutation_within_window_is_sorted(
             first: u16,
             order in Just((1..64u16).collect::<Vec<_>>()).prop_shuffle(),
         ) {
@@ -373,7 +372,7 @@ mod tests {
         }
 
         #[test]
-        fn whatever_comes_each_number_is_accounted_for(sequences in prop::collection::vec(0u16..400, 1..200)) {
+        fn every_sequence_number_is_accounted_for(sequences in prop::collection::vec(0u16..400, 1..200)) {
             let mut feed = ReorderFixture::new(WAIT);
             sequences.iter().enumerate().for_each(|(n, sequence)| {
                 feed.push(*sequence, n as u64 * 7);
@@ -383,7 +382,7 @@ mod tests {
             prop_assert_eq!(feed.0.next_timeout(), None);
             prop_assert_eq!(feed.0.held_count, 0);
             for pair in feed.take().windows(2) {
-                // A jump back that two successors confirm is a restart; all else goes up by what is missing.
+                // A confirmed backward jump is a restart. Otherwise each step equals the reported loss plus one.
                 let restart = pair[1].0 < pair[0].0 && pair[1].1 == 1;
                 prop_assert!(restart || u32::from(pair[1].0 - pair[0].0) == pair[1].1 + 1);
             }

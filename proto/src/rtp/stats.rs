@@ -1,42 +1,42 @@
-//! What a receiver counts and reports about one source (RFC 3550 sections 6.4.1, A.3 and A.8).
+//! Reception statistics for one source (RFC 3550 sections 6.4.1, A.3 and A.8).
 
 use super::{Packet, ReportBlock};
 use crate::time::{ClockRate, Now, NtpTime};
 
-/// Statistics of one source, fed with every packet as it arrives, before it is put in order.
+/// Statistics for one source. Feed it every packet in arrival order, before reordering.
 #[derive(Clone, Debug)]
 pub struct ReceiverStats {
     rate: ClockRate,
     source: Option<SourceStats>,
-    /// The middle of the last sender report's NTP time, and when it came.
+    /// The middle 32 bits of the last sender report's NTP time, and its arrival time.
     sender_report: Option<(u32, Now)>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct SourceStats {
     ssrc: u32,
-    /// First sequence number, as an extended one.
+    /// The first extended sequence number.
     first: u64,
-    /// Highest sequence number, extended by the wraps counted in the upper bits.
+    /// The highest extended sequence number, with the wrap count in the upper bits.
     highest: u64,
     received: u64,
-    /// Expected and received at the last report.
+    /// The expected and received counts at the last report.
     reported: (u64, u64),
-    /// Arrival minus timestamp of the last packet, in ticks modulo 2^32.
+    /// Arrival time minus timestamp of the last packet, in ticks modulo 2^32.
     transit: u32,
     /// Jitter in 1/16 ticks.
     jitter: u32,
-    /// What a second jump in a row must continue.
+    /// The sequence number that would confirm the last jump as a restart.
     jumped_to: Option<u16>,
 }
 
 impl ReceiverStats {
-    /// Nothing received yet. `rate` is the track's clock, the unit of the jitter.
+    /// Creates empty statistics. `rate` is the track's clock rate, in which jitter is measured.
     pub const fn new(rate: ClockRate) -> Self {
         Self { rate, source: None, sender_report: None }
     }
 
-    /// Counts a packet. Another SSRC starts over.
+    /// Counts a packet. A new SSRC resets the statistics.
     pub fn on_packet(&mut self, packet: &Packet, now: Now) {
         let transit = arrival_ticks(now, self.rate).wrapping_sub(packet.timestamp);
         match &mut self.source {
@@ -48,12 +48,12 @@ impl ReceiverStats {
         }
     }
 
-    /// Takes the NTP time of a sender report of the same source; the next reports refer to it (LSR, DLSR).
+    /// Records the NTP time of the source's sender report, for the LSR and DLSR fields of later reports.
     pub const fn on_sender_report(&mut self, ntp: NtpTime, now: Now) {
         self.sender_report = Some((ntp.middle(), now));
     }
 
-    /// The report about the source, if a packet came; begins a new interval for the fraction lost.
+    /// Returns a report block, or `None` if no packet has arrived. Starts a new interval for the fraction lost.
     pub fn report(&mut self, now: Now) -> Option<ReportBlock> {
         let source = self.source.as_mut()?;
         let (last_report, delay) = match self.sender_report {
@@ -76,12 +76,12 @@ impl ReceiverStats {
         self.source.map_or(0, |source| source.received)
     }
 
-    /// Packets expected by the sequence numbers seen.
+    /// Packets expected, based on the sequence numbers seen.
     pub fn expected(&self) -> u64 {
         self.source.map_or(0, |source| source.expected())
     }
 
-    /// Packets lost so far; below zero when there are duplicates.
+    /// Packets lost so far. Duplicates can make this negative.
     pub fn lost(&self) -> i64 {
         self.source.map_or(0, |source| source.lost())
     }
@@ -115,7 +115,7 @@ impl SourceStats {
         self.measure(transit);
     }
 
-    /// The source began again at another number (RFC 3550 appendix A.1): go on counting from there.
+    /// Continues counting after the source restarts at a different sequence number (RFC 3550 appendix A.1).
     fn restart(&mut self, sequence: u16) {
         let expected = self.expected();
         self.highest = (self.highest & !0xffff) + 0x1_0000 + u64::from(sequence);
@@ -123,11 +123,11 @@ impl SourceStats {
         self.jumped_to = None;
     }
 
-    /// RFC 3550 appendix A.8, with the estimate kept in sixteenths.
+    /// Updates the jitter estimate, which is kept in 1/16 ticks (RFC 3550 appendix A.8).
     fn measure(&mut self, transit: u32) {
         let difference = (transit.wrapping_sub(self.transit) as i32).unsigned_abs();
         self.transit = transit;
-        // More than a minute at any rate is a step of the sender's clock, not jitter.
+        // This is over a minute at any clock rate, so a larger difference is a clock step rather than jitter.
         if difference < JITTER_TICKS_MAX {
             self.jitter = self.jitter + difference - ((self.jitter + 8) >> 4);
         }
@@ -141,7 +141,8 @@ impl SourceStats {
         self.expected() as i64 - self.received as i64
     }
 
-    /// Lost since the last report in 1/256 of expected, zero when duplicates outweigh (RFC 3550 appendix A.3).
+    /// Returns the fraction lost since the last report in units of 1/256, or zero if duplicates outnumber losses
+    /// (RFC 3550 appendix A.3).
     fn take_fraction_lost(&mut self) -> u8 {
         let now = (self.expected(), self.received);
         let expected = now.0.saturating_sub(self.reported.0);
@@ -151,14 +152,14 @@ impl SourceStats {
     }
 }
 
-/// The arrival instant in ticks, modulo 2^32; only differences matter.
+/// Converts an arrival time to ticks modulo 2^32. Only differences are meaningful.
 const fn arrival_ticks(now: Now, rate: ClockRate) -> u32 {
     let (seconds, micros) = (now.micros() / 1_000_000, now.micros() % 1_000_000);
     let hertz = rate.hertz() as u64;
     seconds.wrapping_mul(hertz).wrapping_add(micros * hertz / 1_000_000) as u32
 }
 
-/// Time since a sender report in 1/65536 seconds (RFC 3550 section 6.4.1, DLSR).
+/// Returns the time since a sender report in units of 1/65536 s (RFC 3550 section 6.4.1, DLSR).
 fn delay_units(at: Now, now: Now) -> u32 {
     let units = (now.since(at).as_micros() << 16) / 1_000_000;
     u32::try_from(units).unwrap_or(u32::MAX)
@@ -168,7 +169,7 @@ fn delay_units(at: Now, now: Now) -> u32 {
 const DROPOUT_MAX: u16 = 3000;
 const MISORDER_MAX: u16 = 100;
 
-/// Keeps sixteenths of the jitter inside 32 bits; 2^27 ticks are 24 minutes at 90 kHz.
+/// Keeps the jitter, scaled by 16, within 32 bits. 2^27 ticks is 24 minutes at 90 kHz.
 const JITTER_TICKS_MAX: u32 = 1 << 27;
 
 #[cfg(test)]
@@ -199,12 +200,12 @@ mod tests {
     }
 
     #[test]
-    fn nothing_received_nothing_reported() {
+    fn no_report_before_first_packet() {
         assert_eq!(stats(&[]).report(Now::from_micros(0)), None);
     }
 
     #[test]
-    fn loss_is_counted_across_the_wrap_and_by_interval() {
+    fn counts_loss_across_wraps_and_intervals() {
         let mut stats = stats(&[(65534, 0, 0), (65535, 0, 0), (2, 0, 0), (3, 0, 0)]);
         let first = stats.report(Now::from_micros(0)).unwrap();
         assert_eq!((first.lost, first.fraction_lost, first.highest_sequence), (2, 85, 0x1_0003));
@@ -214,21 +215,21 @@ mod tests {
     }
 
     #[test]
-    fn duplicates_make_loss_negative_and_late_packets_heal_it() {
+    fn duplicates_and_late_packets_reduce_loss() {
         assert_eq!(stats(&[(1, 0, 0), (1, 0, 0), (1, 0, 0)]).lost(), -2);
         assert_eq!(stats(&[(1, 0, 0), (3, 0, 0), (2, 0, 0)]).lost(), 0);
     }
 
     #[test]
-    fn a_steady_source_has_no_jitter_and_a_late_packet_makes_some() {
+    fn delayed_packet_adds_jitter() {
         let mut stats = stats(&[(1, 0, 0), (2, 160, 20), (3, 320, 40)]);
         assert_eq!(stats.jitter(), 0);
         feed(&mut stats, &[(4, 480, 80)]);
-        assert_eq!(stats.jitter(), 10, "20 ms are 160 ticks, a sixteenth of it is 10");
+        assert_eq!(stats.jitter(), 10, "20 ms is 160 ticks, and 160 / 16 = 10");
     }
 
     #[test]
-    fn a_report_refers_to_the_last_sender_report() {
+    fn report_echoes_last_sender_report() {
         let mut stats = stats(&[(1, 0, 0)]);
         stats.on_sender_report(NtpTime(0x1122_3344_5566_7788), Now::from_micros(1_000_000));
         let report = stats.report(Now::from_micros(2_500_000)).unwrap();
@@ -236,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restarted_source_does_not_count_as_loss() {
+    fn restart_is_not_counted_as_loss() {
         let stats = stats(&[(1, 0, 0), (2, 0, 0), (40_000, 0, 0), (40_001, 0, 0), (40_002, 0, 0)]);
         assert_eq!((stats.received(), stats.lost()), (4, 0));
     }

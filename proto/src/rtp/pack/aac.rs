@@ -1,16 +1,16 @@
-//! AAC (RFC 3640 section 3.3.6, mode AAC-hbr): one access unit a packet, sizes of 13 bits and indexes of 3.
+//! AAC (RFC 3640 section 3.3.6, mode AAC-hbr): one access unit per packet, with 13-bit sizes and 3-bit indexes.
 
 use super::{PacketSink, SliceCursor};
 use crate::media::Unit;
 
-/// Length of the headers in bits, and the one header.
+/// Size of the AU header section: the AU-headers-length field and a single header.
 const HEAD: usize = 4;
 const HEADER_BITS: u16 = 16;
 
-/// The largest access unit that 13 bits can say. AAC itself ends at 768 bytes a channel.
+/// The largest size that fits in 13 bits. AAC itself allows at most 768 bytes per channel.
 const UNIT_BYTES_MAX: usize = (1 << 13) - 1;
 
-/// Samples of an access unit, should a unit hold several.
+/// Samples per access unit, used to advance the timestamp if a unit contains several.
 const SAMPLES: u32 = 1024;
 
 pub(super) fn pack(unit: &Unit, max: usize, sink: &mut impl PacketSink) {
@@ -23,7 +23,7 @@ pub(super) fn pack(unit: &Unit, max: usize, sink: &mut impl PacketSink) {
         while cursor.left() > 0 {
             sink.begin(SAMPLES.wrapping_mul(index as u32));
             sink.put(&HEADER_BITS.to_be_bytes());
-            // Each fragment says the size of the whole (section 3.2.3.1).
+            // Each fragment carries the size of the entire access unit (section 3.2.3.1).
             sink.put(&((len as u16) << 3).to_be_bytes());
             cursor.put(max - HEAD, sink);
             sink.end(cursor.left() == 0);

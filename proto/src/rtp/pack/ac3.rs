@@ -1,18 +1,18 @@
-//! AC-3 (RFC 4184 section 4): a frame a packet, or fragments.
+//! AC-3 (RFC 4184 section 4): one frame per packet, fragmented if necessary.
 
 use super::{PacketSink, SliceCursor};
 use crate::media::Unit;
 
-/// Frame type, and the number of frames or of fragments.
+/// Size of the payload header: the frame type and the number of frames or fragments.
 const HEAD: usize = 2;
 
-/// Whole frames.
+/// One or more complete frames.
 const WHOLE: u8 = 0;
-/// The first fragment, with at least five eighths of the frame: enough to decode half of its samples.
+/// An initial fragment with at least 5/8 of the frame, which is enough to decode part of it.
 const FIRST_LARGE: u8 = 1;
-/// The first fragment, with less.
+/// An initial fragment with less than 5/8 of the frame.
 const FIRST_SMALL: u8 = 2;
-/// A later fragment.
+/// Any fragment after the first.
 const LATER: u8 = 3;
 
 pub(super) fn pack(unit: &Unit, max: usize, sink: &mut impl PacketSink) {
@@ -20,7 +20,7 @@ pub(super) fn pack(unit: &Unit, max: usize, sink: &mut impl PacketSink) {
     for frame in unit.payload.frames() {
         let mut cursor = SliceCursor::new(frame);
         let len = cursor.left();
-        // The count has 8 bits; the largest frame is of 3,840 bytes.
+        // The count has 8 bits, and frames are at most 3,840 bytes.
         let Ok(count) = u8::try_from(len.div_ceil(piece)) else { continue };
         let mut kind = match count {
             ..=1 => WHOLE,
@@ -43,7 +43,7 @@ mod tests {
     use crate::media::{Ac3Config, Codec};
 
     #[test]
-    fn fragments_are_typed_and_counted() {
+    fn fragments_carry_type_and_count() {
         let codec = Codec::Ac3(Ac3Config { sample_rate: 48_000, channels: 2 });
         let heads = |len: usize| -> Vec<(u8, u8, bool)> {
             let packets = packets(&codec, &unit(&[&[&vec![7; len]]]), 64);

@@ -1,19 +1,19 @@
-//! AV1 (RTP Payload Format For AV1, AOMedia, section 4): up to three OBU elements a packet.
+//! AV1 (RTP Payload Format For AV1, AOMedia, section 4): up to three OBU elements per packet.
 
 use super::{PacketSink, SliceCursor};
 use crate::bitstream::av1::write_leb128;
 use crate::media::Unit;
 
-/// The first OBU element of the packet continues the last one of the packet before.
+/// The first OBU element is continued from the previous packet.
 const Z: u8 = 0x80;
-/// The last OBU element goes on in the next packet.
+/// The last OBU element continues in the next packet.
 const Y: u8 = 0x40;
-/// Where the number of OBU elements stands.
+/// Bit position of the W field, the number of OBU elements.
 const W_SHIFT: u8 = 4;
 /// The first packet of a coded video sequence.
 const N: u8 = 0x08;
 
-/// As many as W can count; the last of them then needs no length.
+/// The largest count that fits in W. With a count, the last element needs no length field.
 const ELEMENTS_MAX: u8 = 3;
 
 pub(super) fn pack(unit: &Unit, max: usize, sink: &mut impl PacketSink) {
@@ -41,12 +41,12 @@ pub(super) fn pack(unit: &Unit, max: usize, sink: &mut impl PacketSink) {
     }
 }
 
-/// How many OBU elements go into the next packet, and whether the last of them is cut.
+/// Returns how many OBU elements go into the next packet, and whether the last one is fragmented.
 fn plan<'a>(first: SliceCursor<'a>, mut rest: impl Iterator<Item = SliceCursor<'a>>, max: usize) -> (u8, bool) {
     let mut room = max - 1;
     let mut len = first.left();
     let mut count = 1;
-    // An element that is not the last has its length before it; the next one must get at least a byte.
+    // All elements but the last have a length prefix, and the next element needs at least one byte.
     while count < ELEMENTS_MAX && len + length_bytes(len) < room {
         let Some(next) = rest.next() else { break };
         room -= len + length_bytes(len);
@@ -56,7 +56,7 @@ fn plan<'a>(first: SliceCursor<'a>, mut rest: impl Iterator<Item = SliceCursor<'
     (count, len > room)
 }
 
-/// Puts a whole element with its length; gives the bytes used.
+/// Writes a complete element with its length prefix and returns the number of bytes written.
 fn put_element(element: &mut SliceCursor<'_>, sink: &mut impl PacketSink) -> usize {
     let len = element.left();
     sink.put(write_leb128(len as u32, &mut [0; 5]));
@@ -64,7 +64,7 @@ fn put_element(element: &mut SliceCursor<'_>, sink: &mut impl PacketSink) -> usi
     len + length_bytes(len)
 }
 
-/// Bytes of a length as `leb128`.
+/// Returns the size of `len` encoded as `leb128`.
 fn length_bytes(len: usize) -> usize {
     write_leb128(len as u32, &mut [0; 5]).len()
 }
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn a_keyframe_shares_its_first_packet_with_the_sequence_header() {
+    fn sequence_header_shares_first_packet() {
         let packets = pack(&[&[&[0x08, 1]], &[&[0x30; 3], &[9; 100]]]);
         assert_eq!(packets.iter().map(Vec::len).collect::<Vec<_>>(), [64, 44]);
         assert_eq!(packets[0][..6], [0x40 | 0x20 | 0x08, 2, 0x08, 1, 0x30, 0x30]);
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fourth_element_begins_a_packet() {
+    fn fourth_element_starts_new_packet() {
         let packets = pack(&[&[&[0x08]], &[&[0x18]], &[&[0x20]], &[&[0x20, 5]]]);
         assert_eq!(packets[0], [0x30 | 0x08, 1, 0x08, 1, 0x18, 0x20]);
         assert_eq!(packets[1], [0x10, 0x20, 5]);

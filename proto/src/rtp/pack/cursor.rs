@@ -1,36 +1,36 @@
-//! A place in the slices of one or several frames.
+//! A read cursor over the slices of a frame.
 
 use bytes::Bytes;
 
 use super::PacketSink;
 use crate::media::Frame;
 
-/// Gives out the bytes of a frame piece by piece, without joining its slices.
+/// Reads a frame incrementally without joining its slices.
 #[derive(Clone, Copy)]
 pub(super) struct SliceCursor<'a> {
     slices: &'a [Bytes],
-    /// Bytes of the first slice that are gone.
+    /// Number of bytes already consumed from the first slice.
     offset: usize,
     left: usize,
 }
 
 impl<'a> SliceCursor<'a> {
-    /// Starts at the first byte.
+    /// Creates a cursor at the start of `frame`.
     pub(super) fn new(frame: Frame<'a>) -> Self {
         Self { slices: frame.slices(), offset: 0, left: frame.len() }
     }
 
-    /// Bytes not yet given out.
+    /// Returns the number of bytes remaining.
     pub(super) const fn left(&self) -> usize {
         self.left
     }
 
-    /// Passes over `count` bytes.
+    /// Skips `count` bytes.
     pub(super) fn skip(&mut self, count: usize) {
         self.advance(count, |_| {});
     }
 
-    /// Puts the next `count` bytes, or as many as there are.
+    /// Writes up to `count` bytes to `sink`.
     pub(super) fn put(&mut self, count: usize, sink: &mut impl PacketSink) {
         self.advance(count, |piece| sink.put(piece));
     }

@@ -1,13 +1,13 @@
-//! H.264 (RFC 6184): single NAL units, STAP-A for small neighbours, FU-A for large ones.
+//! H.264 (RFC 6184): single NAL unit packets, STAP-A for consecutive small NAL units, and FU-A for large ones.
 
 use super::{PacketSink, SliceCursor, fitting, put_frame};
 use crate::media::{Frame, Unit};
 
-/// Packet type STAP-A (section 5.7.1) and the bytes before each of its NAL units.
+/// The STAP-A packet type (section 5.7.1) and the size of the length field before each NAL unit.
 const STAP_A: u8 = 24;
 const STAP_SIZE: usize = 2;
 
-/// Packet type FU-A (section 5.8) and the bytes before its fragment: FU indicator, FU header.
+/// The FU-A packet type (section 5.8) and the combined size of the FU indicator and FU header.
 const FU_A: u8 = 28;
 const FU_HEAD: usize = 2;
 
@@ -36,7 +36,7 @@ fn put_one(frame: Frame<'_>, last: bool, max: usize, sink: &mut impl PacketSink)
 
 fn put_stap<'a>(frames: impl Iterator<Item = Frame<'a>> + Clone, last: bool, sink: &mut impl PacketSink) {
     let headers = frames.clone().map(|frame| frame.get(0).unwrap_or_default());
-    // The forbidden bit of any, the importance of the most important (section 5.7.1).
+    // F is set if any NAL unit sets it, and NRI is the maximum of all (section 5.7.1).
     let forbidden = headers.clone().fold(0, |all, header| all | header & 0x80);
     let importance = headers.map(|header| header & 0x60).max().unwrap_or_default();
     sink.begin(0);
@@ -78,14 +78,14 @@ mod tests {
     }
 
     #[test]
-    fn parameter_sets_travel_together() {
+    fn parameter_sets_are_aggregated() {
         let packets = pack(&[&[&[0x67, 1]], &[&[0x28], &[2]], &[&[0x65; 60]]]);
         assert_eq!(packets[0], [0x78, 0, 2, 0x67, 1, 0, 2, 0x28, 2]);
         assert_eq!(packets[1], [0x65; 60]);
     }
 
     #[test]
-    fn large_units_are_fragmented_at_the_maximum() {
+    fn large_nal_unit_is_fragmented() {
         let packets = pack(&[&[&[0x65; 3], &[7; 128]]]);
         assert_eq!(packets.iter().map(Vec::len).collect::<Vec<_>>(), [64, 64, 8]);
         assert_eq!(packets[0][..5], [0x7c, 0x85, 0x65, 0x65, 7]);
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_unit_of_exactly_the_maximum_is_one_packet() {
+    fn exact_fit_is_not_fragmented() {
         assert_eq!(pack(&[&[&[0x41; 64]]]).len(), 1);
         assert_eq!(pack(&[&[&[0x41; 65]]]).len(), 2);
     }

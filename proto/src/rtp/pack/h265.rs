@@ -1,18 +1,18 @@
-//! H.265 (RFC 7798): single NAL units, aggregation packets for small neighbours, fragmentation units for large ones.
+//! H.265 (RFC 7798): single NAL unit packets, aggregation of small NAL units, and fragmentation of large ones.
 
 use super::{PacketSink, SliceCursor, fitting, put_frame};
 use crate::bitstream::h265::nal_type;
 use crate::media::{Frame, Unit};
 
-/// Packet type of aggregation packets (section 4.4.2) and the bytes before each of their NAL units.
+/// The aggregation packet type (section 4.4.2) and the size of the length field before each NAL unit.
 const AP: u8 = 48;
 const AP_SIZE: usize = 2;
 
-/// Packet type of fragmentation units (section 4.4.3) and the bytes before the fragment: payload header, FU header.
+/// The fragmentation unit type (section 4.4.3) and the combined size of the payload header and FU header.
 const FU: u8 = 49;
 const FU_HEAD: usize = 3;
 
-/// Bytes of a NAL header.
+/// Size of a NAL unit header.
 const HEADER: usize = 2;
 
 pub(super) fn pack(unit: &Unit, max: usize, sink: &mut impl PacketSink) {
@@ -21,7 +21,7 @@ pub(super) fn pack(unit: &Unit, max: usize, sink: &mut impl PacketSink) {
         let together = fitting(rest.clone().map(|frame| frame.len()), AP_SIZE, max - HEADER);
         let last = together.max(1) == rest.len();
         if together > 1 {
-            put_together(rest.clone().take(together), last, sink);
+            put_aggregate(rest.clone().take(together), last, sink);
             rest.nth(together - 1);
         } else if let Some(frame) = rest.next() {
             put_one(frame, last, max, sink);
@@ -48,8 +48,8 @@ fn with_type(header: [u8; HEADER], kind: u8) -> [u8; HEADER] {
     [header[0] & 0x81 | kind << 1, header[1]]
 }
 
-fn put_together<'a>(frames: impl Iterator<Item = Frame<'a>> + Clone, last: bool, sink: &mut impl PacketSink) {
-    // The forbidden bit of any, the lowest layer and the lowest temporal id (section 4.4.2).
+fn put_aggregate<'a>(frames: impl Iterator<Item = Frame<'a>> + Clone, last: bool, sink: &mut impl PacketSink) {
+    // F is set if any NAL unit sets it. The layer id and temporal id are the lowest of all (section 4.4.2).
     let headers = frames.clone().map(|frame| u16::from_be_bytes(header(frame)));
     let forbidden = headers.clone().fold(0, |all, header| all | header & 0x8000);
     let layer = headers.clone().map(|header| header & 0x01f8).min().unwrap_or_default();
@@ -93,14 +93,14 @@ mod tests {
     }
 
     #[test]
-    fn parameter_sets_travel_together() {
+    fn parameter_sets_are_aggregated() {
         let packets = pack(&[&[&[0x40, 1, 9]], &[&[0x42, 1]], &[&[0x26; 61]]]);
         assert_eq!(packets[0], [0x60, 1, 0, 3, 0x40, 1, 9, 0, 2, 0x42, 1]);
         assert_eq!(packets[1].len(), 61);
     }
 
     #[test]
-    fn large_units_are_fragmented_at_the_maximum() {
+    fn large_nal_unit_is_fragmented() {
         let packets = pack(&[&[&[0x26, 1], &[7; 123]]]);
         assert_eq!(packets.iter().map(Vec::len).collect::<Vec<_>>(), [64, 64, 4]);
         assert_eq!(packets[0][..4], [0x62, 1, 0x80 | 19, 7]);

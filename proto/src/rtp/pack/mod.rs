@@ -1,8 +1,8 @@
-//! Units into RTP payloads, one codec a file.
+//! Packetizes units into RTP payloads, with one file per codec.
 //!
-//! Packing is a pure function: the same unit always gives the same packets, so that they can be made once for all
-//! readers. Nothing is joined: a packet is put together from pieces of what arrived. Fragments of a unit have the
-//! maximum size, all but the last, so that a batch of them can leave in one send (UDP GSO).
+//! Packing is deterministic, so a unit can be packed once for all readers. Packets are written straight from the
+//! received slices without joining them first. All fragments of a unit except the last have the maximum size, so that a
+//! batch can be sent in one system call (UDP GSO).
 
 mod aac;
 mod ac3;
@@ -23,23 +23,24 @@ use crate::media::{Codec, Frame, Unit};
 
 /// Receives the packets of a unit. `put` is called any number of times between `begin` and `end`.
 pub trait PacketSink {
-    /// A packet begins. `ticks_after`: RTP timestamp of this packet minus the unit's own; 0 but where sound is split.
+    /// Starts a packet. `ticks_after` is its RTP timestamp relative to the unit's, which is 0 unless audio is split.
     fn begin(&mut self, ticks_after: u32);
-    /// The next bytes of the packet's payload.
+    /// Appends bytes to the packet's payload.
     fn put(&mut self, bytes: &[u8]);
-    /// The packet is complete; `marker` is the marker bit of its header (RFC 3550 section 5.1).
+    /// Finishes the packet. `marker` is the marker bit of its header (RFC 3550 section 5.1).
     fn end(&mut self, marker: bool);
 }
 
-/// The least that a packet must be able to carry: a smaller limit counts as this.
+/// The smallest supported payload size limit. Lower limits are raised to this value.
 pub const PAYLOAD_BYTES_MIN: usize = 64;
 
-/// The most that a packet can carry where a frame must not be split: a datagram or interleaved frame of 64 KB.
+/// Maximum payload size for frames that cannot be fragmented. It fits in a 64 KB datagram or interleaved frame.
 const WHOLE_BYTES_MAX: usize = 65_000;
 
-/// Packs a unit. `payload_bytes_max` counts the bytes after the RTP header, which is of 12 bytes.
+/// Packetizes a unit. `payload_bytes_max` excludes the 12-byte RTP header.
 ///
-/// A frame that its codec does not allow to be split (Opus, opaque tracks) is one packet, whatever its size up to 65,000.
+/// Frames that cannot be fragmented (Opus and opaque tracks) ignore the limit: each is sent as one packet of up to
+/// 65,000 bytes.
 pub fn pack(codec: &Codec, unit: &Unit, payload_bytes_max: usize, sink: &mut impl PacketSink) {
     let max = payload_bytes_max.max(PAYLOAD_BYTES_MIN);
     match codec {
@@ -54,18 +55,18 @@ pub fn pack(codec: &Codec, unit: &Unit, payload_bytes_max: usize, sink: &mut imp
         Codec::Ac3(_) => ac3::pack(unit, max, sink),
         Codec::G711(_, layout) => plain::pack_samples(unit, g711::sample_bytes(*layout), max, sink),
         Codec::Lpcm(config) => plain::pack_samples(unit, lpcm::sample_bytes(config), max, sink),
-        // RTP has no format for FLAC: such a track is in no description, and nobody asks for it.
+        // RTP has no payload format for FLAC, so these tracks never appear in an SDP and are never requested.
         Codec::Flac(_) => {}
         Codec::Opaque(_) => plain::pack_opaque(unit, sink),
     }
 }
 
-/// Puts a whole frame.
+/// Writes an entire frame to `sink`.
 fn put_frame(frame: Frame<'_>, sink: &mut impl PacketSink) {
     frame.slices().iter().for_each(|slice| sink.put(slice));
 }
 
-/// How many frames from the first of `lens` fit into one packet of `room` bytes, with `overhead` bytes before each.
+/// Returns how many of the leading frames fit into `room` bytes, with `overhead` bytes before each.
 fn fitting(lens: impl Iterator<Item = usize>, overhead: usize, mut room: usize) -> usize {
     lens.take_while(|len| {
         let fits = *len <= usize::from(u16::MAX) && len + overhead <= room;

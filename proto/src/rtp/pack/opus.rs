@@ -1,4 +1,4 @@
-//! Opus (RFC 7587 section 4.2): a packet a packet.
+//! Opus (RFC 7587 section 4.2): one Opus packet per RTP packet.
 
 use super::{PacketSink, WHOLE_BYTES_MAX, put_frame};
 use crate::bitstream::opus::packet_samples;
@@ -7,7 +7,7 @@ use crate::media::Unit;
 pub(super) fn pack(unit: &Unit, sink: &mut impl PacketSink) {
     let mut ticks = 0u32;
     for frame in unit.payload.frames() {
-        // Opus cannot be fragmented; 1,275 bytes is the most that a frame of 20 ms has.
+        // Opus cannot be fragmented. A 20 ms frame is at most 1,275 bytes.
         if frame.len() <= WHOLE_BYTES_MAX {
             sink.begin(ticks);
             put_frame(frame, sink);
@@ -25,7 +25,7 @@ mod tests {
     use crate::media::{Codec, OpusConfig};
 
     #[test]
-    fn packets_go_as_they_are() {
+    fn packets_are_never_fragmented() {
         let packets =
             packets(&Codec::Opus(OpusConfig { channels: 2 }), &unit(&[&[&[0xfc, 1]], &[&[0xfc; 65]], &[&[0xfc]]]), 64);
         assert_eq!(

@@ -1,11 +1,11 @@
-//! Plain sound (RFC 3551 sections 4.5.11 and 4.5.14), and tracks that are carried without looking inside.
+//! PCM audio (RFC 3551 sections 4.5.11 and 4.5.14) and opaque tracks, whose payloads are not parsed.
 
 use super::{PacketSink, SliceCursor, WHOLE_BYTES_MAX, put_frame};
 use crate::media::Unit;
 
-/// Packs sound of `sample_bytes` a sample of all channels, split between samples.
+/// Packetizes PCM audio, splitting at sample boundaries. `sample_bytes` is the size of one sample across all channels.
 pub(super) fn pack_samples(unit: &Unit, sample_bytes: usize, max: usize, sink: &mut impl PacketSink) {
-    // A sample of more channels than a packet holds is split all the same; nobody has it.
+    // A sample that is larger than a packet is split anyway. This does not occur in practice.
     let piece = (max / sample_bytes * sample_bytes).max(sample_bytes.min(max));
     let mut bytes = 0;
     for frame in unit.payload.frames() {
@@ -20,7 +20,7 @@ pub(super) fn pack_samples(unit: &Unit, sample_bytes: usize, max: usize, sink: &
     }
 }
 
-/// Packs payloads as they came: what one sender could send as a packet, others can be sent as a packet.
+/// Forwards each payload unchanged. It arrived in one packet, so it can be sent in one.
 pub(super) fn pack_opaque(unit: &Unit, sink: &mut impl PacketSink) {
     for frame in unit.payload.frames().filter(|frame| frame.len() <= WHOLE_BYTES_MAX) {
         sink.begin(0);
@@ -35,7 +35,7 @@ mod tests {
     use crate::media::{Codec, Kind, LpcmConfig, OpaqueConfig, Unit};
 
     #[test]
-    fn sound_is_split_between_samples() {
+    fn audio_splits_at_sample_boundaries() {
         let codec = Codec::Lpcm(LpcmConfig { bit_depth: 24, sample_rate: 48_000, channels: 2 });
         let packets = packets(&codec, &unit(&[&[&[7; 90], &[8; 30]]]), 64);
         let heads: Vec<(u32, usize)> = packets.iter().map(|packet| (packet.ticks, packet.bytes.len())).collect();
@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn opaque_packets_above_the_limit_go_as_they_came() {
+    fn oversized_opaque_packets_pass_through() {
         // ffmpeg's packets are 20 bytes larger than our own default.
         let opaque = OpaqueConfig {
             kind: Kind::Video,

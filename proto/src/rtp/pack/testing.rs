@@ -1,4 +1,4 @@
-//! A sink that keeps packets, and units made of slices.
+//! Test helpers: a sink that collects packets, and a builder for multi-slice units.
 
 use bytes::Bytes;
 
@@ -21,7 +21,7 @@ struct TestSink {
 impl PacketSink for TestSink {
     fn begin(&mut self, ticks_after: u32) {
         let open = self.open.replace(TestPacket { ticks: ticks_after, ..TestPacket::default() });
-        assert_eq!(open, None, "the packet before was not ended");
+        assert_eq!(open, None, "the previous packet was not ended");
     }
 
     fn put(&mut self, bytes: &[u8]) {
@@ -41,7 +41,7 @@ pub(super) fn packets(codec: &Codec, unit: &Unit, max: usize) -> Vec<TestPacket>
     packets.done
 }
 
-/// A random access unit of frames of slices.
+/// Builds a random access unit from frames, each given as a list of slices.
 pub(super) fn unit(frames: &[&[&[u8]]]) -> Unit {
     let mut payload = PayloadBuilder::default();
     for frame in frames {

@@ -1,4 +1,4 @@
-//! What holds for every codec.
+//! Properties that hold for all codecs.
 
 use proptest::prelude::*;
 
@@ -35,7 +35,7 @@ proptest! {
         let slices: Vec<Vec<&[u8]>> = frames.iter().map(|frame| frame.iter().map(Vec::as_slice).collect()).collect();
         let frames: Vec<&[&[u8]]> = slices.iter().map(Vec::as_slice).collect();
         for codec in codecs() {
-            // What must not be split goes whole; three slices of 299 bytes are the largest frame here.
+            // Opus and opaque frames are never split. The largest frame here has three slices of 299 bytes.
             let whole = matches!(codec, Codec::Opus(_) | Codec::Opaque(_));
             let most = if whole { 3 * 299 } else { max.max(super::PAYLOAD_BYTES_MIN) };
             for packet in packets(&codec, &unit(&frames), max) {
@@ -45,7 +45,7 @@ proptest! {
     }
 
     #[test]
-    fn fragments_of_a_large_frame_have_the_maximum_size(len in 1usize..5000, max in 64usize..1500) {
+    fn non_final_fragments_are_full_size(len in 1usize..5000, max in 64usize..1500) {
         let frame = vec![0x41; len];
         for codec in codecs().iter().filter(|codec| codec.has_dependent_units()) {
             let packets = packets(codec, &unit(&[&[&frame]]), max);

@@ -1,9 +1,9 @@
-//! VP8 (RFC 7741 section 4.2), without the extensions of its payload descriptor.
+//! VP8 (RFC 7741 section 4.2), using the payload descriptor without extensions.
 
 use super::{PacketSink, SliceCursor};
 use crate::media::Unit;
 
-/// The frame is no reference.
+/// Non-reference frame.
 const N: u8 = 0x20;
 /// Start of the first partition.
 const S: u8 = 0x10;
@@ -30,7 +30,7 @@ mod tests {
     use crate::media::{Codec, Vp8Config};
 
     #[test]
-    fn only_the_first_packet_starts_the_partition() {
+    fn only_first_packet_sets_start_bit() {
         let packets = packets(&Codec::Vp8(Vp8Config::default()), &unit(&[&[&[7; 50], &[8; 20]]]), 64);
         assert_eq!(packets.iter().map(|packet| packet.bytes.len()).collect::<Vec<_>>(), [64, 8]);
         assert_eq!((packets[0].bytes[0], packets[1].bytes[0]), (0x10, 0));

@@ -1,7 +1,7 @@
-//! VP9 (RFC 9628 section 4.2): descriptor of one byte, without picture id and layers.
+//! VP9 (RFC 9628 section 4.2), using a one-byte descriptor without a picture id or layer indices.
 //!
-//! A picture id would have to count from packet to packet, and the flexible mode demands one; so the mode is the other
-//! one, in which a frame without layers needs neither.
+//! Flexible mode requires a picture id, which would need state across units. This module uses non-flexible mode, in
+//! which a frame without layers needs neither field.
 
 use super::{PacketSink, SliceCursor};
 use crate::media::Unit;
@@ -36,7 +36,7 @@ mod tests {
     use crate::media::{Codec, Unit, Vp9Config};
 
     #[test]
-    fn frames_have_a_beginning_and_an_end() {
+    fn sets_start_and_end_bits() {
         let codec = Codec::Vp9(Vp9Config::default());
         let key = unit(&[&[&[7; 50], &[8; 80]]]);
         let heads: Vec<u8> = packets(&codec, &key, 64).iter().map(|packet| packet.bytes[0]).collect();

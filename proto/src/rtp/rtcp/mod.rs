@@ -1,8 +1,8 @@
-//! RTCP: compound packets read leniently and written strictly (RFC 3550 section 6, RFC 4585 section 6, RFC 5104).
+//! A lenient parser and strict writer for RTCP compound packets (RFC 3550 section 6, RFC 4585 section 6, RFC 5104).
 //!
-//! Reading borrows from the datagram and allocates nothing; what is malformed ends the walk, it is never an error, for
-//! media must not stop over a camera's bad report. `write` appends; [`transport`] is the feedback about all packets of a
-//! transport, both ways.
+//! The parser borrows from the datagram and does not allocate. Malformed data ends the iteration without an error,
+//! because a camera's bad report must not stop the media. The `write` functions append to a buffer. [`transport`] reads
+//! and writes transport-wide congestion control feedback.
 
 pub mod transport;
 mod write;
@@ -15,76 +15,76 @@ pub use write::{
     write_receiver_report, write_sender_report,
 };
 
-/// One RTCP packet of a compound.
+/// One packet of an RTCP compound packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RtcpItem<'a> {
-    /// What a sender says about its clocks and counts (RFC 3550 section 6.4.1).
+    /// A sender report (RFC 3550 section 6.4.1).
     SenderReport {
-        /// The facts.
+        /// The sender's timestamps and counters.
         info: SenderInfo,
-        /// What it received from others.
+        /// Reception reports about other sources.
         reports: ReportBlocks<'a>,
     },
-    /// What a receiver got (RFC 3550 section 6.4.2).
+    /// A receiver report (RFC 3550 section 6.4.2).
     ReceiverReport {
-        /// Who reports.
+        /// SSRC of the reporter.
         ssrc: u32,
-        /// One block a source.
+        /// One reception report per source.
         reports: ReportBlocks<'a>,
     },
-    /// The first chunk that has a canonical name (RFC 3550 section 6.5.1).
+    /// The first SDES chunk that has a canonical name (RFC 3550 section 6.5.1).
     Sdes {
-        /// Whose name.
+        /// SSRC of the described source.
         ssrc: u32,
-        /// The canonical name, most often but not surely UTF-8.
+        /// The canonical name. It is usually, but not always, valid UTF-8.
         cname: &'a [u8],
     },
-    /// The first source that leaves (RFC 3550 section 6.6).
+    /// A BYE packet (RFC 3550 section 6.6).
     Bye {
-        /// Who leaves.
+        /// SSRC of the first source that is leaving.
         ssrc: u32,
-        /// Why, often empty.
+        /// The reason for leaving, often empty.
         reason: &'a [u8],
     },
-    /// Application-defined (RFC 3550 section 6.7).
+    /// An application-defined packet (RFC 3550 section 6.7).
     App {
-        /// Who sends.
+        /// SSRC of the sender.
         ssrc: u32,
         /// Four ASCII characters.
         name: [u8; 4],
-        /// The rest.
+        /// Application-dependent data.
         data: &'a [u8],
     },
-    /// A receiver asks for a random access point (RFC 4585 section 6.3.1).
+    /// A picture loss indication (PLI), which requests a keyframe (RFC 4585 section 6.3.1).
     PictureLoss {
-        /// Whose media.
+        /// SSRC of the media source.
         media: u32,
     },
-    /// The same with retransmission numbers (RFC 5104 section 4.3.1): the first entry.
+    /// The first entry of a full intra request (FIR), a numbered keyframe request (RFC 5104 section 4.3.1).
     FullIntraRequest {
-        /// Whose media.
+        /// SSRC of the media source.
         media: u32,
-        /// Grows with each new request.
+        /// The command sequence number, which increases with each new request.
         sequence: u8,
     },
-    /// Packets asked for again (RFC 4585 section 6.2.1).
+    /// A generic NACK, which requests retransmission (RFC 4585 section 6.2.1).
     Nack {
-        /// Whose media.
+        /// SSRC of the media source.
         media: u32,
-        /// Which packets.
+        /// Sequence numbers of the lost packets.
         lost: Nacks<'a>,
     },
-    /// When each packet of a transport came (draft-holmer-rmcat-transport-wide-cc-extensions-01 section 3.1).
+    /// Transport-wide packet arrival times (draft-holmer-rmcat-transport-wide-cc-extensions-01 section 3.1).
     TransportFeedback(TransportFeedback<'a>),
-    /// What a receiver believes that the way carries (REMB, draft-alvestrand-rmcat-remb-03 section 2.2).
+    /// A receiver's bandwidth estimate (REMB, draft-alvestrand-rmcat-remb-03 section 2.2).
     ReceiverEstimate {
-        /// Bits per second, everything above IP counted, of all the sources together.
+        /// Total bits per second for all sources, counting everything above the IP layer.
         bits: u64,
-        /// Whose media.
+        /// The SSRCs that the estimate applies to.
         media: SsrcList<'a>,
     },
-    /// Something else.
+    /// An unsupported or malformed packet.
     Unknown {
         /// The packet type.
         packet_type: u8,
@@ -93,12 +93,12 @@ pub enum RtcpItem<'a> {
     },
 }
 
-/// The facts of a sender report (RFC 3550 section 6.4.1).
+/// The sender information of a sender report (RFC 3550 section 6.4.1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SenderInfo {
-    /// Who sends.
+    /// SSRC of the sender.
     pub ssrc: u32,
-    /// The wall clock; zero where the sender has none.
+    /// The wall-clock time, or zero if the sender has no clock.
     pub ntp: NtpTime,
     /// The same instant in the track's clock.
     pub rtp_timestamp: u32,
@@ -108,22 +108,22 @@ pub struct SenderInfo {
     pub octets: u32,
 }
 
-/// What was received from one source (RFC 3550 section 6.4.1).
+/// Reception statistics for one source (RFC 3550 section 6.4.1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReportBlock {
-    /// The source.
+    /// SSRC of the source.
     pub ssrc: u32,
-    /// Lost since the last report, in 1/256.
+    /// Fraction of packets lost since the last report, in units of 1/256.
     pub fraction_lost: u8,
-    /// Lost since the beginning, a signed number of 24 bits.
+    /// Cumulative number of packets lost, as a signed 24-bit value.
     pub lost: i32,
-    /// Highest sequence number with the count of wraps above it.
+    /// Highest sequence number received, with the wrap count in the upper 16 bits.
     pub highest_sequence: u32,
     /// Interarrival jitter in ticks of the track's clock.
     pub jitter: u32,
-    /// Middle 32 bits of the last sender report's NTP time; zero if none came.
+    /// Middle 32 bits of the last sender report's NTP time, or zero if none was received.
     pub last_report: u32,
-    /// Time since that report came, in 1/65536 seconds.
+    /// Time since that report was received, in units of 1/65536 s.
     pub delay: u32,
 }
 
@@ -132,7 +132,7 @@ pub struct ReportBlock {
 pub struct ReportBlocks<'a>(&'a [u8]);
 
 impl ReportBlocks<'_> {
-    /// The blocks in order.
+    /// Iterates over the blocks.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = ReportBlock> {
         self.0.as_chunks::<REPORT_BYTES>().0.iter().map(ReportBlock::read)
     }
@@ -143,7 +143,7 @@ impl ReportBlocks<'_> {
 pub struct Nacks<'a>(&'a [u8]);
 
 impl Nacks<'_> {
-    /// The sequence numbers asked for: 17 at most for each 4 bytes.
+    /// Iterates over the requested sequence numbers. Each 4-byte entry yields at most 17.
     pub fn iter(&self) -> impl Iterator<Item = u16> {
         self.0.as_chunks::<4>().0.iter().flat_map(|entry| {
             let first = u16::from_be_bytes([entry[0], entry[1]]);
@@ -153,23 +153,23 @@ impl Nacks<'_> {
     }
 }
 
-/// Synchronisation sources, at most 255.
+/// A list of at most 255 SSRCs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SsrcList<'a>(&'a [u8]);
 
 impl SsrcList<'_> {
-    /// The sources in order.
+    /// Iterates over the SSRCs.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = u32> {
         self.0.as_chunks().0.iter().map(|ssrc| u32::from_be_bytes(*ssrc))
     }
 }
 
-/// Walks the packets of a compound. A length beyond the datagram is cut to it; the walk ends at what is not RTCP.
+/// Iterates over a compound packet. Lengths are clamped to the datagram, and iteration stops at non-RTCP data.
 pub const fn parse(datagram: &[u8]) -> RtcpItems<'_> {
     RtcpItems { rest: datagram }
 }
 
-/// See [`parse`].
+/// The iterator returned by [`parse`].
 #[derive(Clone, Debug)]
 pub struct RtcpItems<'a> {
     rest: &'a [u8],
@@ -224,10 +224,10 @@ fn read_item(packet_type: u8, count: u8, body: &[u8]) -> Option<RtcpItem<'_>> {
         (TRANSPORT_FEEDBACK, NACK) => Some(RtcpItem::Nack { media: word(rest, 0)?, lost: Nacks(&rest[4..]) }),
         (PAYLOAD_FEEDBACK, PLI) => Some(RtcpItem::PictureLoss { media: word(rest, 0)? }),
         (PAYLOAD_FEEDBACK, FIR) => {
-            // The media source stands in the entry, not in the head (RFC 5104 section 4.3.1.2).
+            // The media SSRC is in the FCI entry, not in the header (RFC 5104 section 4.3.1.2).
             Some(RtcpItem::FullIntraRequest { media: word(rest, 4)?, sequence: *rest.get(8)? })
         }
-        (TRANSPORT_FEEDBACK, ARRIVALS) => {
+        (TRANSPORT_FEEDBACK, TWCC) => {
             let media = word(rest, 0)?;
             Some(RtcpItem::TransportFeedback(TransportFeedback::read(ssrc, media, &rest[4..])?))
         }
@@ -273,13 +273,13 @@ fn read_receiver_estimate(rest: &[u8]) -> Option<RtcpItem<'_>> {
     }
     let rate = word(rest, 8)?;
     let (exponent, mantissa) = (rate >> 18 & 0x3f, u64::from(rate & 0x3_ffff));
-    // What does not fit is more than any way carries.
+    // Saturate on overflow; no real link is that fast.
     let bits = if exponent > mantissa.leading_zeros() { u64::MAX } else { mantissa << exponent };
     let whole = usize::from(rest[8]).min(rest.len() / 4 - 3);
     Some(RtcpItem::ReceiverEstimate { bits, media: SsrcList(&rest[12..12 + 4 * whole]) })
 }
 
-/// A string behind a byte with its length.
+/// Reads a string with a one-byte length prefix.
 fn text(bytes: &[u8]) -> Option<&[u8]> {
     let (length, rest) = bytes.split_first()?;
     rest.get(..usize::from(*length))
@@ -295,7 +295,7 @@ impl ReportBlock {
         Self {
             ssrc: word(0),
             fraction_lost: bytes[4],
-            // Shifting up and down again extends the sign of the 24 bits.
+            // The shift pair sign-extends the 24-bit value.
             lost: (word(4) << 8) as i32 >> 8,
             highest_sequence: word(8),
             jitter: word(12),
@@ -313,19 +313,19 @@ const APP: u8 = 204;
 const TRANSPORT_FEEDBACK: u8 = 205;
 const PAYLOAD_FEEDBACK: u8 = 206;
 
-/// Formats of feedback about the transport: lost packets, arrivals.
+/// Transport layer feedback formats: generic NACK and transport-wide congestion control.
 const NACK: u8 = 1;
-const ARRIVALS: u8 = 15;
+const TWCC: u8 = 15;
 
-/// Formats of feedback about payloads: lost pictures, requests for one, the application's own.
+/// Payload-specific feedback formats: picture loss indication, full intra request and application layer feedback.
 const PLI: u8 = 1;
 const FIR: u8 = 4;
 const AFB: u8 = 15;
 
-/// The unique identifier of an estimate among the application's own feedback.
+/// The identifier that marks application layer feedback as REMB.
 const REMB: u32 = u32::from_be_bytes(*b"REMB");
 
-/// The SDES item of the canonical name (RFC 3550 section 6.5.1).
+/// The SDES item type of the canonical name (RFC 3550 section 6.5.1).
 const CNAME: u8 = 1;
 
 const REPORT_BYTES: usize = 24;

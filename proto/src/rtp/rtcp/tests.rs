@@ -20,7 +20,7 @@ fn items(bytes: &[u8]) -> Vec<RtcpItem<'_>> {
 }
 
 #[test]
-fn a_sender_report_with_name_is_read_as_written() {
+fn sender_report_and_cname_round_trip() {
     for cname in ["", "a", "ab", "abc", "weft@node"] {
         let mut bytes = Vec::new();
         write_sender_report(&mut bytes, &INFO, &[BLOCK, BLOCK], cname);
@@ -35,7 +35,7 @@ fn a_sender_report_with_name_is_read_as_written() {
 }
 
 #[test]
-fn receiver_report_and_goodbye_are_read_as_written() {
+fn receiver_report_and_bye_round_trip() {
     let mut bytes = Vec::new();
     write_receiver_report(&mut bytes, 5, &[BLOCK; 40], "weft");
     write_bye(&mut bytes, 5);
@@ -50,7 +50,7 @@ fn receiver_report_and_goodbye_are_read_as_written() {
 }
 
 #[test]
-fn ffmpegs_first_sender_report_is_read() {
+fn parses_ffmpeg_sender_report() {
     let bytes = crate::rtp::golden::hex("80c800060ff12a0deeaf4c887fbe76c82e9709f90000000000000000");
     let [RtcpItem::SenderReport { info, reports }] = items(&bytes)[..] else { panic!() };
     assert_eq!((info.ssrc, info.rtp_timestamp, info.packets), (0x0ff1_2a0d, 0x2e97_09f9, 0));
@@ -59,14 +59,14 @@ fn ffmpegs_first_sender_report_is_read() {
 }
 
 #[test]
-fn a_camera_without_a_clock_sends_ntp_zero() {
+fn parses_report_with_zero_ntp_time() {
     let mut bytes = Vec::new();
     write_sender_report(&mut bytes, &SenderInfo { ntp: NtpTime(0), ..INFO }, &[], "cam");
     assert!(matches!(parse(&bytes).next(), Some(RtcpItem::SenderReport { info, .. }) if info.ntp == NtpTime(0)));
 }
 
 #[test]
-fn a_length_beyond_the_datagram_is_cut_to_it() {
+fn length_is_clamped_to_datagram() {
     let mut bytes = Vec::new();
     write_sender_report(&mut bytes, &INFO, &[], "");
     bytes[2] = 0xff;
@@ -74,7 +74,7 @@ fn a_length_beyond_the_datagram_is_cut_to_it() {
 }
 
 #[test]
-fn feedback_of_webrtc_readers_is_read() {
+fn parses_pli_fir_and_nack() {
     let pli = [0x81, 206, 0, 2, 0, 0, 0, 1, 0, 0, 0, 2];
     let fir = [0x84, 206, 0, 4, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 2, 9, 0, 0, 0];
     let nack = [0x81, 205, 0, 3, 0, 0, 0, 1, 0, 0, 0, 2, 0xff, 0xff, 0x80, 0x01];
@@ -87,7 +87,7 @@ fn feedback_of_webrtc_readers_is_read() {
 }
 
 #[test]
-fn other_packets_are_named_or_passed_over() {
+fn parses_app_bye_and_unknown_packets() {
     let app = [0x80, 204, 0, 3, 0, 0, 0, 1, b'w', b'e', b'f', b't', 1, 2, 3, 4];
     let xr = [0x80, 207, 0, 1, 0, 0, 0, 1];
     let bye = [0x82, 203, 0, 4, 0, 0, 0, 1, 0, 0, 0, 2, 4, b'd', b'o', b'n', b'e', 0, 0, 0];
@@ -101,7 +101,7 @@ fn other_packets_are_named_or_passed_over() {
 }
 
 #[test]
-fn the_name_is_found_behind_other_items_and_chunks() {
+fn finds_cname_after_other_items() {
     let bytes = [
         0x82, 202, 0, 6, 0, 0, 0, 1, 2, 1, b'x', 0, // NAME of source 1, no CNAME
         0, 0, 0, 2, 3, 1, b'e', 1, 2, b'm', b'e', 0, // EMAIL, then CNAME of source 2
@@ -110,18 +110,18 @@ fn the_name_is_found_behind_other_items_and_chunks() {
 }
 
 #[test]
-fn lost_packets_are_asked_for_in_as_few_entries_as_possible() {
+fn nack_uses_fewest_entries() {
     let mut bytes = Vec::new();
     write_nack(&mut bytes, 1, 2, &[65_534, 65_535, 65_535, 0, 14, 15, 32]);
-    // 65534 and the 16 after it reach 14; 15 has an entry of its own, 32 is 17 behind it.
+    // The first entry covers 65534 to 14. 15 starts a new entry, and so does 32, which is 17 later.
     let expected = [0x81, 205, 0, 5, 0, 0, 0, 1, 0, 0, 0, 2, 0xff, 0xfe, 0x80, 0x03, 0, 15, 0, 0, 0, 32, 0, 0];
     assert_eq!(bytes, expected);
     write_nack(&mut bytes, 1, 2, &[]);
-    assert_eq!(bytes, expected, "nothing to ask for");
+    assert_eq!(bytes, expected, "an empty list writes nothing");
 }
 
 #[test]
-fn pictures_are_asked_for_as_the_standards_draw_it() {
+fn pli_and_fir_match_rfc_layout() {
     let mut bytes = Vec::new();
     write_picture_loss(&mut bytes, 1, 2);
     write_full_intra_request(&mut bytes, 1, 2, 9);
@@ -131,8 +131,8 @@ fn pictures_are_asked_for_as_the_standards_draw_it() {
 }
 
 #[test]
-fn the_estimate_of_a_receiver_is_read() {
-    // As Chrome says it: 8,927,168 bits per second of one source.
+fn chrome_remb_round_trips() {
+    // A REMB from Chrome: 8,927,168 bits per second for one source.
     let bytes = [0x8f, 206, 0, 5, 0, 0, 0, 1, 0, 0, 0, 0, b'R', b'E', b'M', b'B', 1, 26, 32, 223, 72, 116, 237, 22];
     let [RtcpItem::ReceiverEstimate { bits: 8_927_168, media }] = items(&bytes)[..] else {
         panic!("{:?}", items(&bytes))
@@ -144,24 +144,24 @@ fn the_estimate_of_a_receiver_is_read() {
 }
 
 #[test]
-fn hostile_estimates_are_read_for_what_they_are() {
+fn malformed_remb_is_handled_safely() {
     let estimate = |count: u8, rate: [u8; 3], rest: &[u8]| {
         let head = [0x8f, 206, 0, 255, 0, 0, 0, 1, 0, 0, 0, 0, b'R', b'E', b'M', b'B', count];
         [&head[..], &rate, rest].concat()
     };
     let bytes = estimate(255, [0xff; 3], &[0, 0, 0, 7, 1]);
     let [RtcpItem::ReceiverEstimate { bits: u64::MAX, media }] = items(&bytes)[..] else { panic!() };
-    assert_eq!(media.iter().collect::<Vec<_>>(), [7], "no more than there is");
+    assert_eq!(media.iter().collect::<Vec<_>>(), [7], "the count is clamped to the data");
     let none = estimate(0, [0xfc, 0, 0], &[]);
     assert!(matches!(items(&none)[..], [RtcpItem::ReceiverEstimate { bits: 0, .. }]));
     let unknown = RtcpItem::Unknown { packet_type: 206, count: 15 };
     assert_eq!(items(&none[..16]), [unknown]);
-    assert_eq!(items(&[&none[..12], b"APPL", &[0; 4]].concat()), [unknown], "of another application");
+    assert_eq!(items(&[&none[..12], b"APPL", &[0; 4]].concat()), [unknown], "the identifier is not REMB");
 }
 
 proptest! {
     #[test]
-    fn no_bytes_make_it_panic(mut bytes: Vec<u8>, packet_type in 199u8..208, count in 0u8..32, padding: bool) {
+    fn arbitrary_input_does_not_panic(mut bytes: Vec<u8>, packet_type in 199u8..208, count in 0u8..32, padding: bool) {
         let head = [0x80 | u8::from(padding) << 5 | count, packet_type, 0, (bytes.len() / 4) as u8];
         bytes.splice(0..0, head);
         for item in parse(&bytes) {
@@ -180,7 +180,7 @@ proptest! {
     }
 
     #[test]
-    fn what_is_asked_for_is_read_again(first: u16, steps in prop::collection::vec(1u16..40, 0..200)) {
+    fn nack_round_trips(first: u16, steps in prop::collection::vec(1u16..40, 0..200)) {
         let mut lost = vec![first];
         steps.iter().for_each(|step| lost.push(lost[lost.len() - 1].wrapping_add(*step)));
         let mut bytes = Vec::new();
@@ -191,7 +191,7 @@ proptest! {
     }
 
     #[test]
-    fn an_estimate_is_said_to_18_bits(bits in 0u64..1 << 60) {
+    fn remb_has_18_bit_precision(bits in 0u64..1 << 60) {
         let mut bytes = Vec::new();
         write_receiver_estimate(&mut bytes, 1, bits, &[2, 3]);
         let items = items(&bytes);

@@ -1,66 +1,66 @@
-//! Feedback about all packets of a transport (draft-holmer-rmcat-transport-wide-cc-extensions-01 section 3.1): for each number
-//! of the extension whether it came, and when.
+//! Transport-wide congestion control feedback (draft-holmer-rmcat-transport-wide-cc-extensions-01 section 3.1). For
+//! each transport-wide sequence number, it reports whether and when the packet arrived.
 //!
 //! ```text
-//! |            base number            |        numbers told of            |
-//! |           reference time (24 bits of 64 ms, signed)  | feedback number |
-//! |  chunks of 16 bits: what came ...                                     |
-//! |  differences of 250 us: when it came, 8 or 16 bits each ...           |
+//! |        base sequence number        |       packet status count        |
+//! |   reference time (24 bits, signed, units of 64 ms)   | feedback count |
+//! |  packet status chunks, 16 bits each ...                               |
+//! |  receive deltas in units of 250 us, 8 or 16 bits each ...             |
 //! ```
 //!
-//! A reader's work is bounded by the bytes of the packet, not by the number of packets it claims to tell of: runs of what did
-//! not come are passed over in one step, and what came takes a difference each, or two bits where it is not said when.
+//! Parsing time is bounded by the packet's size, not by its status count. A run of lost packets is skipped in one step,
+//! and each received packet consumes a delta, or two status bits if it has no arrival time.
 
 use super::write::{put, put_head, set_length};
-use super::{ARRIVALS, TRANSPORT_FEEDBACK};
+use super::{TRANSPORT_FEEDBACK, TWCC};
 
-/// Microseconds of a step of the reference time, and of a step of a difference.
+/// The units of the reference time and of receive deltas, in microseconds.
 const REFERENCE_MICROS: i64 = 64_000;
 const STEP_MICROS: i64 = 250;
 
-/// Steps of 250 us in one of the reference time.
+/// Number of 250 us delta units per reference time unit.
 const STEPS_PER_REFERENCE: i64 = REFERENCE_MICROS / STEP_MICROS;
 
-/// What the sender of a feedback's clock counts up to before it begins anew, in microseconds: twelve days.
+/// The period after which the feedback clock wraps, in microseconds (about twelve days).
 pub const CLOCK_MICROS: i64 = REFERENCE_MICROS << 24;
 
-/// Bytes of one feedback that we write: it fits every way that RTP takes, with what SRTP adds.
+/// Maximum size of a feedback packet that we write. With SRTP overhead, it fits any path that can carry RTP.
 const FEEDBACK_BYTES_MAX: usize = 1100;
 
-/// The longest run of one chunk (13 bits).
+/// Maximum length of a run-length chunk (13 bits).
 const RUN_MAX: usize = 0x1fff;
 
-/// Statuses of a chunk that is a vector of single bits, and of one of two bits each.
+/// Number of statuses in a status vector chunk with 1-bit and with 2-bit symbols.
 const BITS_ONE: usize = 14;
 const BITS_TWO: usize = 7;
 
-/// A packet that came.
+/// The arrival of one packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PacketArrival {
-    /// Its number, of the whole transport.
+    /// The transport-wide sequence number.
     pub sequence: u16,
-    /// When, in microseconds of the receiver's clock, in steps of 250. Readers get it modulo [`CLOCK_MICROS`]; nothing where it is
-    /// only said that the packet came.
+    /// The arrival time in microseconds on the receiver's clock, with a resolution of 250 us. Parsed values are modulo
+    /// [`CLOCK_MICROS`]. `None` if the packet was reported as received without a time.
     pub at: Option<i64>,
 }
 
-/// A feedback as read. That it tells when each packet came which it says has come was looked at.
+/// A parsed feedback packet. Parsing has verified that all receive deltas are present.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransportFeedback<'a> {
-    /// Who reports.
+    /// SSRC of the reporter.
     pub sender: u32,
-    /// Whose media; any of those of the transport.
+    /// SSRC of any media source on the transport.
     pub media: u32,
-    /// The first number that it tells of.
+    /// The first sequence number covered.
     pub base: u16,
-    /// How many it tells of, from there on.
+    /// Number of packets covered, starting at `base`.
     pub count: u16,
-    /// The number of this feedback: one that is missing was lost.
+    /// The feedback packet count. A gap means that a feedback packet was lost.
     pub number: u8,
-    /// Steps of 64 ms, signed.
+    /// The reference time, in units of 64 ms.
     reference: i32,
     chunks: &'a [u8],
-    differences: &'a [u8],
+    deltas: &'a [u8],
 }
 
 impl<'a> TransportFeedback<'a> {
@@ -68,34 +68,25 @@ impl<'a> TransportFeedback<'a> {
         let (head, rest) = body.split_first_chunk::<8>()?;
         let [b0, b1, c0, c1, r0, r1, r2, number] = *head;
         let (base, count) = (u16::from_be_bytes([b0, b1]), u16::from_be_bytes([c0, c1]));
-        // Shifting up and down again extends the sign of the 24 bits.
+        // The right shift sign-extends the 24-bit value.
         let reference = i32::from_be_bytes([r0, r1, r2, 0]) >> 8;
         let (mut left, mut bytes, mut end) = (usize::from(count), 0, 0);
         while left > 0 {
             let chunk = StatusChunk::read(rest.get(end..)?)?;
-            // Of the reserved status there are single ones; a run would be work without end for two bytes.
+            // The reserved status occurs only singly. A run would cause thousands of iterations for two bytes of input.
             if matches!(chunk, StatusChunk::Run(PacketStatus::Untimed, _)) {
                 return None;
             }
             let contents = chunk.len().min(left);
-            bytes += chunk.difference_bytes(contents);
+            bytes += chunk.delta_bytes(contents);
             left -= contents;
             end += 2;
         }
-        let (chunks, differences) = rest.split_at(end);
-        (bytes <= differences.len()).then_some(Self {
-            sender,
-            media,
-            base,
-            count,
-            number,
-            reference,
-            chunks,
-            differences,
-        })
+        let (chunks, deltas) = rest.split_at(end);
+        (bytes <= deltas.len()).then_some(Self { sender, media, base, count, number, reference, chunks, deltas })
     }
 
-    /// The packets that came, by their numbers. All others of those that the feedback tells of did not, so far.
+    /// Iterates over the received packets in sequence order. Other packets in the covered range have not arrived yet.
     pub const fn arrivals(&self) -> PacketArrivals<'a> {
         PacketArrivals {
             sequence: self.base,
@@ -103,25 +94,25 @@ impl<'a> TransportFeedback<'a> {
             chunk: StatusChunk::NOTHING,
             at: 0,
             chunks: self.chunks,
-            differences: self.differences,
+            deltas: self.deltas,
             micros: self.reference as i64 * REFERENCE_MICROS,
         }
     }
 }
 
-/// See [`TransportFeedback::arrivals`].
+/// The iterator returned by [`TransportFeedback::arrivals`].
 #[derive(Clone, Debug)]
 pub struct PacketArrivals<'a> {
-    /// The number of the next status.
+    /// Sequence number of the next status.
     sequence: u16,
-    /// Statuses that are left, those of `chunk` included.
+    /// Number of statuses remaining, including those in `chunk`.
     left: usize,
     chunk: StatusChunk,
-    /// Which of the chunk's is next.
+    /// Index of the next status in `chunk`.
     at: usize,
     chunks: &'a [u8],
-    differences: &'a [u8],
-    /// When the last packet came.
+    deltas: &'a [u8],
+    /// Arrival time of the previous packet.
     micros: i64,
 }
 
@@ -146,7 +137,7 @@ impl Iterator for PacketArrivals<'_> {
                 PacketStatus::Missing => {}
                 PacketStatus::Untimed => return Some(PacketArrival { sequence, at: None }),
                 PacketStatus::Small | PacketStatus::Large => {
-                    self.micros += STEP_MICROS * self.difference(status)?;
+                    self.micros += STEP_MICROS * self.delta(status)?;
                     return Some(PacketArrival { sequence, at: Some(self.micros.rem_euclid(CLOCK_MICROS)) });
                 }
             }
@@ -162,27 +153,27 @@ impl PacketArrivals<'_> {
         self.sequence = self.sequence.wrapping_add(count as u16);
     }
 
-    /// The next difference, in steps.
-    fn difference(&mut self, status: PacketStatus) -> Option<i64> {
-        let (steps, bytes) = match *self.differences {
+    /// Reads the next receive delta, in units of 250 us.
+    fn delta(&mut self, status: PacketStatus) -> Option<i64> {
+        let (steps, bytes) = match *self.deltas {
             [low, ..] if status == PacketStatus::Small => (i64::from(low), 1),
             [high, low, ..] => (i64::from(i16::from_be_bytes([high, low])), 2),
             _ => return None,
         };
-        self.differences = &self.differences[bytes..];
+        self.deltas = &self.deltas[bytes..];
         Some(steps)
     }
 }
 
-/// What is said of a packet (section 3.1.1).
+/// A packet status symbol (section 3.1.1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PacketStatus {
     Missing = 0,
-    /// It came, less than 64 ms after the one before.
+    /// Received less than 64 ms after the previous packet.
     Small = 1,
-    /// It came, later or earlier than that.
+    /// Received with a larger or negative delta.
     Large = 2,
-    /// Reserved; some say by it that the packet came, but not when.
+    /// Reserved. Some implementations use it for a packet that was received but has no arrival time.
     Untimed = 3,
 }
 
@@ -196,8 +187,8 @@ impl PacketStatus {
         }
     }
 
-    /// Bytes of the difference that goes with it.
-    const fn difference_bytes(self) -> usize {
+    /// Returns the size of the receive delta for this status.
+    const fn delta_bytes(self) -> usize {
         match self {
             Self::Missing | Self::Untimed => 0,
             Self::Small => 1,
@@ -206,13 +197,13 @@ impl PacketStatus {
     }
 }
 
-/// Statuses of some packets (sections 3.1.3 and 3.1.4).
+/// A run-length or status vector chunk (sections 3.1.3 and 3.1.4).
 #[derive(Clone, Copy, Debug)]
 enum StatusChunk {
     Run(PacketStatus, usize),
-    /// The first status is the highest bit of 14.
+    /// Fourteen 1-bit symbols, most significant first.
     One(u16),
-    /// The first status is the highest two bits of 14.
+    /// Seven 2-bit symbols, most significant first.
     Two(u16),
 }
 
@@ -252,15 +243,15 @@ impl StatusChunk {
         }
     }
 
-    /// Bytes of the differences of the first `count` statuses.
-    fn difference_bytes(self, count: usize) -> usize {
+    /// Returns the total size of the receive deltas for the first `count` statuses.
+    fn delta_bytes(self, count: usize) -> usize {
         match self {
-            Self::Run(status, _) => count * status.difference_bytes(),
-            _ => (0..count).map(|at| self.status(at).difference_bytes()).sum(),
+            Self::Run(status, _) => count * status.delta_bytes(),
+            _ => (0..count).map(|at| self.status(at).delta_bytes()).sum(),
         }
     }
 
-    /// The chunk that tells of most of the first of `statuses`; a run where two do.
+    /// Returns the chunk that covers the longest prefix of `statuses`, preferring a run on a tie.
     fn of(statuses: &[PacketStatus]) -> Self {
         let first = statuses[0];
         let run = statuses.iter().take(RUN_MAX).take_while(|status| **status == first).count();
@@ -281,34 +272,36 @@ impl StatusChunk {
     }
 }
 
-/// What a feedback says beside its arrivals.
+/// The header fields of a feedback packet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FeedbackHeader {
-    /// Who reports.
+    /// SSRC of the reporter.
     pub sender: u32,
-    /// Whose media; any of those of the transport.
+    /// SSRC of any media source on the transport.
     pub media: u32,
-    /// The first number that it tells of: that after the last one of the feedback before.
+    /// The first sequence number covered: one past the end of the previous feedback.
     pub base: u16,
-    /// The number of this feedback.
+    /// The feedback packet count.
     pub number: u8,
 }
 
-/// Appends one feedback about as many of `arrivals` as fit into it, and says how many: the rest takes another one, which begins
-/// after the last that was taken. They are in the order of their numbers, none before the base; those in between did not come.
-/// Where the first has no time it is left out, for there is nothing to begin from.
+/// Appends one feedback packet with as many `arrivals` as fit, and returns how many it consumed. The caller writes the
+/// rest in another packet that starts after the last consumed arrival.
+///
+/// `arrivals` must be in sequence order and not precede the base. Gaps are reported as lost. If the first arrival has
+/// no time, it is skipped because it cannot provide a reference time.
 pub fn write_transport_feedback(out: &mut Vec<u8>, head: &FeedbackHeader, arrivals: &[PacketArrival]) -> usize {
     let Some(PacketArrival { at: Some(first), .. }) = arrivals.first().copied() else { return arrivals.len().min(1) };
     let begin = out.len();
     let reference = first.div_euclid(REFERENCE_MICROS);
-    // Further than a feedback reaches: what lies before is told by nobody.
+    // If the first arrival is out of range of the base, start there and leave the gap unreported.
     let is_far = arrivals[0].sequence.wrapping_sub(head.base) == u16::MAX;
     let base = if is_far { arrivals[0].sequence } else { head.base };
     let mut contents = FeedbackBody::default();
     let mut taken = arrivals.len();
     loop {
         taken = contents.take(base, reference, &arrivals[..taken]);
-        put_head(out, ARRIVALS, TRANSPORT_FEEDBACK, 0);
+        put_head(out, TWCC, TRANSPORT_FEEDBACK, 0);
         put(out, &[head.sender, head.media, u32::from(base) << 16 | contents.statuses.len() as u32]);
         put(out, &[(reference as u32) << 8 | u32::from(head.number)]);
         let mut rest = &contents.statuses[..];
@@ -317,7 +310,7 @@ pub fn write_transport_feedback(out: &mut Vec<u8>, head: &FeedbackHeader, arriva
             out.extend_from_slice(&chunk.word().to_be_bytes());
             rest = &rest[chunk.len().min(rest.len())..];
         }
-        out.extend_from_slice(&contents.differences);
+        out.extend_from_slice(&contents.deltas);
         if out.len() - begin <= FEEDBACK_BYTES_MAX || taken <= 1 {
             break;
         }
@@ -329,7 +322,7 @@ pub fn write_transport_feedback(out: &mut Vec<u8>, head: &FeedbackHeader, arriva
     taken
 }
 
-/// Up to whole words, and says so (RFC 3550 section 6.4.1).
+/// Pads the packet to a 32-bit boundary and sets the padding bit (RFC 3550 section 6.4.1).
 fn pad(out: &mut Vec<u8>, begin: usize) {
     let padding = (out.len() - begin).wrapping_neg() % 4;
     if padding > 0 {
@@ -341,35 +334,35 @@ fn pad(out: &mut Vec<u8>, begin: usize) {
     }
 }
 
-/// What a feedback is made of.
+/// The statuses and receive deltas of a feedback packet being written.
 #[derive(Default)]
 struct FeedbackBody {
     statuses: Vec<PacketStatus>,
-    differences: Vec<u8>,
+    deltas: Vec<u8>,
 }
 
 impl FeedbackBody {
-    /// Takes as many arrivals as one feedback can tell of, whatever its length.
+    /// Encodes as many arrivals as one packet can represent, ignoring the size limit, and returns their number.
     fn take(&mut self, base: u16, reference: i64, arrivals: &[PacketArrival]) -> usize {
         self.statuses.clear();
-        self.differences.clear();
+        self.deltas.clear();
         let mut last = reference * STEPS_PER_REFERENCE;
         for (taken, arrival) in arrivals.iter().enumerate() {
             let ahead = usize::from(arrival.sequence.wrapping_sub(base));
-            // Numbers that go back end it: 65,535 is all that a feedback can tell of.
+            // Stop if the sequence number goes backward or exceeds the maximum status count of 65,535.
             if ahead < self.statuses.len() || ahead >= usize::from(u16::MAX) {
                 return taken;
             }
             let steps = arrival.at.map(|at| at.div_euclid(STEP_MICROS));
             let status = match steps.map(|steps| steps - last) {
                 None => PacketStatus::Untimed,
-                Some(difference @ 0..=255) => {
-                    self.differences.push(difference as u8);
+                Some(delta @ 0..=255) => {
+                    self.deltas.push(delta as u8);
                     PacketStatus::Small
                 }
-                Some(difference) => {
-                    let Ok(difference) = i16::try_from(difference) else { return taken };
-                    self.differences.extend_from_slice(&difference.to_be_bytes());
+                Some(delta) => {
+                    let Ok(delta) = i16::try_from(delta) else { return taken };
+                    self.deltas.extend_from_slice(&delta.to_be_bytes());
                     PacketStatus::Large
                 }
             };

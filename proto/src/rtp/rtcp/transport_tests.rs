@@ -15,18 +15,18 @@ fn read(bytes: &[u8]) -> Option<TransportFeedback<'_>> {
 }
 
 fn arrivals(bytes: &[u8]) -> Vec<(u16, Option<i64>)> {
-    read(bytes).expect("a feedback").arrivals().map(|PacketArrival { sequence, at }| (sequence, at)).collect()
+    read(bytes).expect("valid feedback").arrivals().map(|PacketArrival { sequence, at }| (sequence, at)).collect()
 }
 
-/// A feedback with these chunks and differences, whose base is 100 and whose clock stands at 64 ms.
-fn feedback(count: u16, chunks: &[u16], differences: &[u8]) -> Vec<u8> {
+/// Builds a feedback packet from chunks and deltas, with base 100 and a reference time of 64 ms.
+fn feedback(count: u16, chunks: &[u16], deltas: &[u8]) -> Vec<u8> {
     let chunks: Vec<u8> = chunks.iter().flat_map(|chunk| chunk.to_be_bytes()).collect();
     let [high, low] = count.to_be_bytes();
     let head = [0x8f, 205, 0, 255, 0, 0, 0, 1, 0, 0, 0, 2, 0, 100, high, low, 0, 0, 1, 0];
-    [&head[..], &chunks, differences].concat()
+    [&head[..], &chunks, deltas].concat()
 }
 
-/// Writes all of them, in as many feedbacks as it takes.
+/// Writes all arrivals, using as many feedback packets as needed.
 fn write(arrivals: &[PacketArrival]) -> Vec<Vec<u8>> {
     let (mut rest, mut head, mut all) = (arrivals, HEAD, Vec::new());
     while !rest.is_empty() {
@@ -42,7 +42,7 @@ fn write(arrivals: &[PacketArrival]) -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn feedback_of_a_browser_about_one_packet_is_read() {
+fn parses_single_packet_browser_feedback() {
     let bytes = hex("afcd0005fa17fa1743032fa0009900013de8021720019401");
     let read = read(&bytes).unwrap();
     assert_eq!((read.sender, read.media, read.number), (0xfa17_fa17, 0x4303_2fa0, 23));
@@ -51,10 +51,10 @@ fn feedback_of_a_browser_about_one_packet_is_read() {
 }
 
 #[test]
-fn a_reserved_status_says_that_a_packet_came_but_not_when() {
+fn reserved_status_has_no_arrival_time() {
     // Two bits each: small, reserved, missing, small.
     assert_eq!(arrivals(&feedback(4, &[0xdc40], &[4, 4])), [(100, Some(65_000)), (101, None), (103, Some(66_000))]);
-    assert_eq!(read(&feedback(100, &[0x6064], &[])), None, "a run of them is nobody's");
+    assert_eq!(read(&feedback(100, &[0x6064], &[])), None, "a run of reserved statuses is rejected");
     let untimed = (1..100).map(|n| PacketArrival { sequence: HEAD.base.wrapping_add(n), at: None });
     let all: Vec<_> = [PacketArrival { sequence: HEAD.base, at: Some(0) }].into_iter().chain(untimed).collect();
     let written: Vec<_> = write(&all).iter().flat_map(|bytes| arrivals(bytes)).collect();
@@ -62,7 +62,7 @@ fn a_reserved_status_says_that_a_packet_came_but_not_when() {
 }
 
 #[test]
-fn all_kinds_of_chunks_are_read() {
+fn parses_all_chunk_types() {
     // Two missing; one bit each: 1 0 1; two bits each: small, large, missing, small.
     let bytes = feedback(20, &[0x0002, 0xa800, 0xd840], &[4, 8, 4, 0xff, 0xf8, 4]);
     let expected = [(102, 65_000), (104, 67_000), (116, 68_000), (117, 66_000), (119, 67_000)];
@@ -72,35 +72,35 @@ fn all_kinds_of_chunks_are_read() {
 }
 
 #[test]
-fn more_than_the_count_is_not_read() {
+fn statuses_beyond_count_are_ignored() {
     assert_eq!(arrivals(&feedback(1, &[0x2005], &[4])), [(100, Some(65_000))]);
     assert_eq!(arrivals(&feedback(0, &[], &[])), []);
 }
 
 #[test]
-fn feedback_that_ends_early_is_no_feedback() {
-    assert_eq!(read(&feedback(2, &[0x2002], &[4])), None, "a difference is missing");
+fn truncated_feedback_is_rejected() {
+    assert_eq!(read(&feedback(2, &[0x2002], &[4])), None, "a delta is missing");
     assert_eq!(read(&feedback(3, &[0x2002], &[4, 4])), None, "a chunk is missing");
     assert_eq!(read(&feedback(1, &[], &[])), None);
 }
 
 #[test]
-fn hostile_counts_cost_no_more_than_their_bytes() {
+fn huge_status_count_is_bounded() {
     let bytes = feedback(u16::MAX, &[0x1fff; 9], &[]);
     assert_eq!(arrivals(&bytes), []);
     let nothing = feedback(u16::MAX, &[0; 700], &[]);
-    assert_eq!(read(&nothing), None, "runs of no length end nowhere");
+    assert_eq!(read(&nothing), None, "zero-length runs never reach the count");
 }
 
 #[test]
-fn the_clock_of_a_feedback_may_stand_before_zero() {
+fn negative_reference_time_wraps() {
     let mut bytes = feedback(1, &[0x2001], &[4]);
     bytes[16..19].copy_from_slice(&[0xff; 3]);
     assert_eq!(arrivals(&bytes), [(100, Some(CLOCK_MICROS - 63_000))]);
 }
 
 #[test]
-fn chunks_are_as_few_as_they_can_be() {
+fn writes_fewest_chunks() {
     let chunks = |statuses: &[(u16, i64)]| {
         let arrivals: Vec<PacketArrival> = statuses
             .iter()
@@ -117,7 +117,7 @@ fn chunks_are_as_few_as_they_can_be() {
 }
 
 #[test]
-fn what_does_not_fit_is_told_by_the_next_one() {
+fn overflow_continues_in_next_packet() {
     let far = [(0, 0), (1, 60_000_000), (2, 60_000_000)];
     let sequences = |bytes: &Vec<u8>| arrivals(bytes).iter().map(|(sequence, _)| *sequence).collect::<Vec<_>>();
     let arrival = |(n, at): (u16, i64)| PacketArrival { sequence: HEAD.base.wrapping_add(n), at: Some(at) };
@@ -133,7 +133,7 @@ fn what_does_not_fit_is_told_by_the_next_one() {
 
 proptest! {
     #[test]
-    fn what_is_written_is_read_again(
+    fn arrivals_round_trip(
         start in 0i64..CLOCK_MICROS / 250,
         steps in prop::collection::vec((1u16..30, prop_oneof![9 => 0i64..300, 1 => -40_000i64..40_000]), 1..600),
     ) {
@@ -143,15 +143,15 @@ proptest! {
             all.push(PacketArrival { sequence, at: Some(at) });
         }
         let written = write(&all);
-        let told: Vec<_> = written.iter().flat_map(|bytes| arrivals(bytes)).collect();
+        let reported: Vec<_> = written.iter().flat_map(|bytes| arrivals(bytes)).collect();
         let expected: Vec<_> = all.iter().map(|a| (a.sequence, a.at.map(|at| at % CLOCK_MICROS))).collect();
-        prop_assert_eq!(told, expected);
+        prop_assert_eq!(reported, expected);
         let counts: usize = written.iter().map(|bytes| usize::from(read(bytes).unwrap().count)).sum();
-        prop_assert_eq!(counts as u16, sequence.wrapping_sub(HEAD.base).wrapping_add(1), "each number is told of once");
+        prop_assert_eq!(counts as u16, sequence.wrapping_sub(HEAD.base).wrapping_add(1), "each packet is covered once");
     }
 
     #[test]
-    fn no_bytes_make_it_panic(body: Vec<u8>, count: u16) {
+    fn arbitrary_input_does_not_panic(body: Vec<u8>, count: u16) {
         let mut bytes = feedback(count, &[], &body);
         if let Some(feedback) = read(&bytes) {
             prop_assert!(feedback.arrivals().count() <= usize::from(count));

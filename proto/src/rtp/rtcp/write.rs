@@ -1,9 +1,9 @@
-//! What this end says in RTCP. Each of the feedback packets may stand alone, without a report in front of it, where both ends
-//! allow reduced size (RFC 5506); a compound begins with [`write_receiver_report`].
+//! Writes RTCP packets. A feedback packet may be sent alone if both peers support reduced-size RTCP (RFC 5506).
+//! Otherwise, start the compound packet with [`write_receiver_report`].
 
 use super::*;
 
-/// Appends a sender report with a canonical name (RFC 3550 sections 6.4.1 and 6.5). The first 31 reports are written.
+/// Appends a sender report and a CNAME (RFC 3550 sections 6.4.1 and 6.5). At most 31 report blocks are written.
 pub fn write_sender_report(out: &mut Vec<u8>, info: &SenderInfo, reports: &[ReportBlock], cname: &str) {
     let reports = &reports[..reports.len().min(REPORTS_MAX)];
     put_head(out, reports.len() as u8, SENDER_REPORT, 6 + 6 * reports.len());
@@ -13,21 +13,21 @@ pub fn write_sender_report(out: &mut Vec<u8>, info: &SenderInfo, reports: &[Repo
     put_sdes(out, info.ssrc, cname);
 }
 
-/// Appends a receiver report with a canonical name (RFC 3550 sections 6.4.2 and 6.5). The first 31 reports are written.
+/// Appends a receiver report and a CNAME (RFC 3550 sections 6.4.2 and 6.5). At most 31 report blocks are written.
 pub fn write_receiver_report(out: &mut Vec<u8>, ssrc: u32, reports: &[ReportBlock], cname: &str) {
     put_receiver_report(out, ssrc, reports);
     put_sdes(out, ssrc, cname);
 }
 
-/// Appends a goodbye (RFC 3550 section 6.6), behind the empty receiver report that a compound has to begin with.
+/// Appends a BYE (RFC 3550 section 6.6), preceded by the empty receiver report that a compound packet requires.
 pub fn write_bye(out: &mut Vec<u8>, ssrc: u32) {
     put_receiver_report(out, ssrc, &[]);
     put_head(out, 1, BYE, 1);
     put(out, &[ssrc]);
 }
 
-/// Appends a request for packets (RFC 4585 section 6.2.1). `lost` is in order, the oldest first; what is said twice is asked for
-/// once. Nothing is written when it is empty.
+/// Appends a generic NACK (RFC 4585 section 6.2.1). `lost` must be sorted oldest first, and duplicates are ignored.
+/// Writes nothing if `lost` is empty.
 pub fn write_nack(out: &mut Vec<u8>, sender: u32, media: u32, lost: &[u16]) {
     let Some(first) = lost.first() else { return };
     let begin = out.len();
@@ -48,22 +48,22 @@ pub fn write_nack(out: &mut Vec<u8>, sender: u32, media: u32, lost: &[u16]) {
     set_length(out, begin);
 }
 
-/// Appends a request for a random access point (PLI, RFC 4585 section 6.3.1).
+/// Appends a keyframe request (PLI, RFC 4585 section 6.3.1).
 pub fn write_picture_loss(out: &mut Vec<u8>, sender: u32, media: u32) {
     put_head(out, PLI, PAYLOAD_FEEDBACK, 2);
     put(out, &[sender, media]);
 }
 
-/// Appends the same with a number, which grows with each new request and stays when one is said again (FIR, RFC 5104
-/// section 4.3.1).
+/// Appends a full intra request (FIR, RFC 5104 section 4.3.1). `sequence` must increase for each new request and stay
+/// the same for a repeated one.
 pub fn write_full_intra_request(out: &mut Vec<u8>, sender: u32, media: u32, sequence: u8) {
     put_head(out, FIR, PAYLOAD_FEEDBACK, 4);
-    // The media source stands in the entry; that of the head is not used (RFC 5104 section 4.3.1.2).
+    // The media SSRC goes in the FCI entry, and the header field is unused (RFC 5104 section 4.3.1.2).
     put(out, &[sender, 0, media, u32::from(sequence) << 24]);
 }
 
-/// Appends what this end believes that the way carries (REMB, draft-alvestrand-rmcat-remb-03 section 2.2): `bits` per second, of
-/// the first 255 of `media` together. Of the rate 18 bits are said, rounded down.
+/// Appends a bandwidth estimate (REMB, draft-alvestrand-rmcat-remb-03 section 2.2) of `bits` per second in total for
+/// the first 255 SSRCs in `media`. The rate is rounded down to an 18-bit mantissa.
 pub fn write_receiver_estimate(out: &mut Vec<u8>, sender: u32, bits: u64, media: &[u32]) {
     let media = &media[..media.len().min(255)];
     let exponent = (u64::BITS - bits.leading_zeros()).saturating_sub(18);
@@ -82,7 +82,7 @@ fn put_receiver_report(out: &mut Vec<u8>, ssrc: u32, reports: &[ReportBlock]) {
 
 fn put_sdes(out: &mut Vec<u8>, ssrc: u32, cname: &str) {
     let cname = &cname.as_bytes()[..cname.len().min(255)];
-    // The item, then at least one zero byte, up to a multiple of four.
+    // The item is followed by at least one zero byte and padded to a multiple of four.
     let words = (2 + cname.len()) / 4 + 1;
     put_head(out, 1, SDES, 1 + words);
     put(out, &[ssrc]);
@@ -98,7 +98,7 @@ fn put_report(out: &mut Vec<u8>, report: &ReportBlock) {
     put(out, &[ssrc, lost, highest_sequence, jitter, last_report, delay]);
 }
 
-/// The length of the packet that begins at `begin` and ends with what is written. It is whole words.
+/// Sets the length field of the packet that spans from `begin` to the end of `out`. The packet must be word-aligned.
 pub(super) fn set_length(out: &mut [u8], begin: usize) {
     let words = (out.len() - begin) / 4 - 1;
     out[begin + 2..begin + 4].copy_from_slice(&(words as u16).to_be_bytes());

@@ -1,9 +1,9 @@
-//! AAC (RFC 3640): several access units a packet, or one in fragments.
+//! AAC (RFC 3640): several access units per packet, or one fragmented access unit.
 //!
-//! Each packet begins with the bits of its access unit headers: size and index of the first, size and index delta of the
-//! later ones. A fragment carries the size of its whole access unit; one is delivered when its bytes add up to it, which
-//! is also how a start that was lost shows. Interleaved units go out in the order they come, each with its own time.
-//! Cameras that leave an ADTS header on each access unit are known: it is taken off.
+//! Each packet starts with AU headers: a size and index for the first access unit, and a size and index delta for the
+//! others. Every fragment carries the size of the entire access unit, which is emitted once the fragments add up to
+//! that size. This also detects a lost first fragment. Interleaved units are emitted in arrival order, each with its
+//! own timestamp. Some cameras leave an ADTS header on each access unit; it is stripped.
 
 use bytes::Bytes;
 
@@ -17,7 +17,7 @@ use crate::time::ClockRate;
 #[derive(Debug)]
 pub(super) struct AacUnpacker {
     format: PayloadFormat,
-    /// Ticks of `unit_rate` units.
+    /// An access unit lasts `unit_ticks / unit_rate` ticks.
     unit_ticks: u64,
     unit_rate: u64,
     partial: FragmentAssembler,
@@ -64,10 +64,10 @@ impl AacUnpacker {
         self.partial.dropped()
     }
 
-    /// The bits of the headers and the data behind them (RFC 3640 section 3.2.1).
+    /// Splits a payload into the AU headers and the data (RFC 3640 section 3.2.1).
     fn split(&self, payload: &Bytes) -> Option<(AuHeaders, Bytes)> {
         if self.format.size_length == 0 {
-            // Without any length field there is no header section.
+            // Without a size field, there is no header section.
             return Some((AuHeaders { bytes: Bytes::new(), bits: 0 }, payload.clone()));
         }
         let bits = usize::from(u16::from_be_bytes(*payload.first_chunk()?));
@@ -94,7 +94,7 @@ impl AacUnpacker {
         while let Ok(Some((size, step))) = self.read_header(&mut reader, &mut left, first) {
             index += step;
             if size > data.len() {
-                // Only a lone access unit may be in fragments (RFC 3640 section 3.2.3.1).
+                // A fragment must be the only access unit in its packet (RFC 3640 section 3.2.3.1).
                 return if first && left == 0 {
                     self.push_fragment(size, data, ticks, marker, out)
                 } else {
@@ -108,7 +108,7 @@ impl AacUnpacker {
         if first { self.partial.refuse(UnpackReason::Truncated) } else { Ok(()) }
     }
 
-    /// Size of the next access unit, and how many units it stands behind the one before.
+    /// Returns the size of the next access unit and its index relative to the previous one.
     fn read_header(
         &self,
         reader: &mut BitReader<'_>,
@@ -123,7 +123,7 @@ impl AacUnpacker {
         *left -= length;
         let size = reader.bits(u32::from(self.format.size_length))? as usize;
         let index = u64::from(reader.bits(u32::from(index_length))?);
-        // The first index only counts where units are interleaved; the timestamp is the first unit's in any case.
+        // The first index only matters for interleaving. The RTP timestamp always belongs to the first unit.
         Ok(Some((size, if first { 0 } else { index + 1 })))
     }
 
@@ -163,8 +163,8 @@ struct AuHeaders {
     bits: usize,
 }
 
-/// Takes off an ADTS header (ISO/IEC 14496-3 section 1.A.2.2). A raw access unit cannot begin with its twelve ones: they
-/// would be an end element with more behind it.
+/// Strips an ADTS header, if present (ISO/IEC 14496-3 section 1.A.2.2). A raw access unit cannot start with the
+/// twelve one bits of the sync word, because they would encode an end element followed by more data.
 fn without_adts(unit: Bytes) -> Bytes {
     let [0xff, second, _, a, b, c, _, ..] = unit[..] else { return unit };
     let length = usize::from(a & 3) << 11 | usize::from(b) << 3 | usize::from(c) >> 5;
@@ -172,7 +172,8 @@ fn without_adts(unit: Bytes) -> Bytes {
     if second & 0xf6 == 0xf0 && length == unit.len() && length >= header { unit.slice(header..) } else { unit }
 }
 
-/// Samples of an access unit at the core's rate, from the AudioSpecificConfig (ISO/IEC 14496-3 section 1.6.2.1).
+/// Returns the samples per access unit at the core rate, from the AudioSpecificConfig (ISO/IEC 14496-3 section
+/// 1.6.2.1).
 fn samples_per_unit(asc: &[u8]) -> Result<u32, EndOfBits> {
     let mut reader = BitReader::new(asc);
     let mut object_type = read_object_type(&mut reader)?;

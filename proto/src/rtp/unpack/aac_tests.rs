@@ -14,7 +14,7 @@ fn unpacker() -> Unpacker {
     unpacker_at(&[0x11, 0x90], 48_000, PayloadFormat::default())
 }
 
-/// Header section and data of units in one packet, each with its index delta.
+/// Builds a payload from access units and their index deltas.
 fn packet(units: &[(&[u8], u16)]) -> Vec<u8> {
     let mut bytes = (units.len() as u16 * 16).to_be_bytes().to_vec();
     units.iter().for_each(|(unit, delta)| bytes.extend(((unit.len() as u16) << 3 | delta).to_be_bytes()));
@@ -23,7 +23,7 @@ fn packet(units: &[(&[u8], u16)]) -> Vec<u8> {
 }
 
 #[test]
-fn real_senders_are_unpacked_to_the_units_of_their_file() {
+fn captures_match_source_units() {
     for text in [
         include_str!("../testdata/aac_ffmpeg.hex"),
         include_str!("../testdata/aac_gstreamer.hex"),
@@ -36,10 +36,10 @@ fn real_senders_are_unpacked_to_the_units_of_their_file() {
 }
 
 #[test]
-fn later_units_are_later_by_their_duration_in_the_tracks_clock() {
+fn timestamps_advance_by_unit_duration() {
     for (asc, rate, ticks) in [
         (&[0x11, 0x90][..], 48_000, 1024),
-        (&[0x2b, 0x09, 0x88, 0x00], 24_000, 2048), // HE-AAC: the clock is that of the output
+        (&[0x2b, 0x09, 0x88, 0x00], 24_000, 2048), // HE-AAC: the clock runs at the output rate
         (&[0x11, 0x94], 48_000, 960),
         (&[0xb9, 0x90], 48_000, 512),
     ] {
@@ -51,7 +51,7 @@ fn later_units_are_later_by_their_duration_in_the_tracks_clock() {
 }
 
 #[test]
-fn field_lengths_of_low_bit_rate_mode_are_read() {
+fn supports_other_header_field_lengths() {
     let format = PayloadFormat { size_length: 6, index_length: 2, index_delta_length: 2 };
     let mut feed = UnpackerFixture::new(unpacker_at(&[0x11, 0x90], 48_000, format));
     feed.push(1, 0, true, &[0, 16, 1 << 2, 2 << 2, b'a', b'b', b'c']);
@@ -63,17 +63,17 @@ fn field_lengths_of_low_bit_rate_mode_are_read() {
 }
 
 #[test]
-fn an_adts_header_is_taken_off() {
+fn adts_header_is_stripped() {
     let mut feed = UnpackerFixture::new(unpacker());
     let adts = [0xff, 0xf1, 0x4c, 0x80, 0x01, 0x3f, 0xfc, b'a', b'b'];
     feed.push(1, 0, true, &packet(&[(&adts, 0)]));
     let other = [0xff, 0xf1, 0x4c, 0x80, 0x02, 0x3f, 0xfc, b'a', b'b'];
     feed.push(2, 1024, true, &packet(&[(&other, 0)]));
-    assert_eq!(feed.take(), [(0, vec![b"ab".to_vec()]), (1024, vec![other.to_vec()])], "only with its true length");
+    assert_eq!(feed.take(), [(0, vec![b"ab".to_vec()]), (1024, vec![other.to_vec()])], "only if the length matches");
 }
 
 #[test]
-fn fragments_make_a_unit_only_when_all_are_there() {
+fn unit_requires_all_fragments() {
     let fragment = |data: &[u8]| [&[0, 16, 0, 6 << 3][..], data].concat();
     let mut feed = UnpackerFixture::new(unpacker());
     feed.push(1, 0, false, &fragment(b"ab"));

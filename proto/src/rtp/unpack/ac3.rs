@@ -1,4 +1,4 @@
-//! AC-3 (RFC 4184): several syncframes a packet, or one in fragments.
+//! AC-3 (RFC 4184): several syncframes per packet, or one fragmented syncframe.
 
 use bytes::Bytes;
 
@@ -19,8 +19,8 @@ impl Ac3Unpacker {
         Self { clock_rate, partial: FragmentAssembler::default() }
     }
 
-    /// The payload's head is two bytes: the frame type in the lowest bits of the first, a count in the second
-    /// (RFC 4184 section 4.1.1).
+    /// Handles a packet. The payload header has two bytes: the frame type in the low bits of the first, and a count in
+    /// the second (RFC 4184 section 4.1.1).
     pub(super) fn push(
         &mut self,
         ordered: &OrderedPacket,
@@ -81,7 +81,7 @@ impl Ac3Unpacker {
     }
 }
 
-/// Bytes and sample rate of a syncframe (ETSI TS 102 366 section 4.4.1).
+/// Returns the size and sample rate of a syncframe (ETSI TS 102 366 section 4.4.1).
 fn read_syncinfo(bytes: &[u8]) -> Option<(usize, u32)> {
     let [0x0b, 0x77, _, _, codes, ..] = *bytes else { return None };
     let kilobits = u32::from(*BIT_RATES.get(usize::from(codes & 0x3f) / 2)?);
@@ -98,10 +98,10 @@ fn read_syncinfo(bytes: &[u8]) -> Option<(usize, u32)> {
 /// The frame type of a fragment that is not the first.
 const CONTINUATION: u8 = 3;
 
-/// Samples of a syncframe.
+/// Samples per syncframe.
 const SAMPLES: u64 = 1536;
 
-/// In kbit/s (ETSI TS 102 366 table 4.13).
+/// Bit rates in kbit/s (ETSI TS 102 366 table 4.13).
 const BIT_RATES: [u16; 19] = [32, 40, 48, 56, 64, 80, 96, 112, 128, 160, 192, 224, 256, 320, 384, 448, 512, 576, 640];
 
 #[cfg(test)]
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn gstreamer_is_unpacked_to_the_frames_of_its_file() {
+    fn captures_match_source_frames() {
         for text in
             [include_str!("../testdata/ac3_gstreamer.hex"), include_str!("../testdata/ac3_fragments_gstreamer.hex")]
         {
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_follow_the_table_of_the_standard() {
+    fn frame_sizes_match_specification() {
         let size = |codes: u8| read_syncinfo(&[0x0b, 0x77, 0, 0, codes]);
         assert_eq!(size(0x00), Some((128, 48_000)));
         assert_eq!(size(0x40), Some((138, 44_100)));
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_frame_is_refused() {
+    fn invalid_frames_are_rejected() {
         let mut feed = UnpackerFixture::new(unpacker());
         feed.push(1, 0, false, &[0, 1]);
         feed.push(2, 1, false, &[0, 1, 0x0b, 0x78, 0, 0, 0]);

@@ -1,4 +1,4 @@
-//! Gathers the packets of one unit of video and decides when it is whole.
+//! Assembles the packets of a video unit and decides when it is complete.
 
 use bytes::Bytes;
 
@@ -7,7 +7,7 @@ use crate::limits::{UNIT_BYTES_MAX, UNIT_FRAMES_MAX, UNIT_SLICES_MAX};
 use crate::media::PayloadBuilder;
 use crate::rtp::OrderedPacket;
 
-/// The unit being gathered.
+/// The unit being assembled.
 #[derive(Debug)]
 pub(super) struct FrameAssembler {
     builder: PayloadBuilder,
@@ -18,23 +18,23 @@ pub(super) struct FrameAssembler {
     dropped: u32,
 }
 
-/// What is known of what came before the unit's first seen packet.
+/// Describes what preceded the first received packet of the unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FrameStart {
-    /// The unit before it.
-    Sure,
-    /// Nothing: the stream was joined here, perhaps in the middle of a unit.
+    /// The previous unit, with no gap.
+    Contiguous,
+    /// Nothing. The stream was joined here, possibly in the middle of a unit.
     Joined,
-    /// Packets that are missing and may have been its own.
+    /// Lost packets, which may have belonged to this unit.
     Lost,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// The last unit ended, none began.
+    /// Between units.
     Idle,
     Open,
-    /// Part of the unit is missing: what is left of it is passed over.
+    /// Part of the unit is missing, so the rest is discarded.
     Broken,
 }
 
@@ -46,9 +46,9 @@ impl Default for FrameAssembler {
 }
 
 impl FrameAssembler {
-    /// Looks at the next packet before its payload is added. True if it begins a unit.
+    /// Updates the state for a packet before its payload is added. Returns `true` if the packet starts a unit.
     ///
-    /// Open => Broken where packets are missing; Open => Idle where the timestamp changes; then Idle => Open.
+    /// Packet loss moves Open to Broken, and a new timestamp moves Open to Idle. Idle then moves to Open.
     pub(super) fn begin(&mut self, ordered: &OrderedPacket, ticks: i64, out: &mut impl FnMut(UnpackedUnit)) -> bool {
         if ordered.lost_before > 0 {
             self.on_loss(ticks);
@@ -73,7 +73,7 @@ impl FrameAssembler {
         }
     }
 
-    /// Ends the unit and hands it out if it is whole.
+    /// Ends the unit and emits it if it is complete.
     pub(super) fn end(&mut self, marker: bool, out: &mut impl FnMut(UnpackedUnit)) {
         if self.state == State::Open && self.slices > 0 {
             let payload = core::mem::take(&mut self.builder).finish();
@@ -81,10 +81,10 @@ impl FrameAssembler {
         }
         self.slices = 0;
         self.state = State::Idle;
-        self.head = FrameStart::Sure;
+        self.head = FrameStart::Contiguous;
     }
 
-    /// Gives the unit up, counts it, and passes over what is left of it.
+    /// Counts the unit as dropped and discards its remaining packets.
     pub(super) fn break_unit(&mut self) {
         if self.state != State::Broken {
             self.dropped = self.dropped.saturating_add(1);
@@ -94,20 +94,21 @@ impl FrameAssembler {
         }
     }
 
-    /// Gives the unit up for a packet that does not follow its format.
+    /// Drops the unit because a packet violates the payload format.
     pub(super) fn refuse(&mut self, reason: UnpackReason) -> Result<(), UnpackReason> {
         self.break_unit();
         Err(reason)
     }
 
-    /// A fragment came that continues nothing. An error only if no packet is missing.
+    /// Drops the unit because of a fragment without a start. This is an error only if packet loss cannot explain it.
     pub(super) fn refuse_headless(&mut self) -> Result<(), UnpackReason> {
-        let known = self.state == State::Broken || self.head_unsure();
+        let known = self.state == State::Broken || self.may_lack_start();
         self.break_unit();
         if known { Ok(()) } else { Err(UnpackReason::FragmentWithoutStart) }
     }
 
-    /// Adds a whole frame. A fragmented one still open ends here: no packet is missing, so only its end flag is.
+    /// Adds a complete frame. This also ends an open fragmented frame: no packet was lost, so only its end flag is
+    /// missing.
     pub(super) fn push_frame(&mut self, frame: Bytes) -> Result<(), UnpackReason> {
         self.end_fragments();
         self.push_fragment(frame)?;
@@ -115,7 +116,7 @@ impl FrameAssembler {
         Ok(())
     }
 
-    /// Adds a piece of the open frame, or begins one.
+    /// Appends a fragment to the open frame, or starts a new frame.
     pub(super) fn push_fragment(&mut self, slice: Bytes) -> Result<(), UnpackReason> {
         if self.state == State::Broken || slice.is_empty() {
             return Ok(());
@@ -145,17 +146,17 @@ impl FrameAssembler {
         matches!(self.state, State::Broken)
     }
 
-    /// Whether nothing was added to the unit yet.
+    /// Whether the unit has no data yet.
     pub(super) const fn is_empty(&self) -> bool {
         self.slices == 0
     }
 
-    /// Whether anything may be missing before this unit, be it because the stream was joined in it.
-    pub(super) const fn head_unsure(&self) -> bool {
-        !matches!(self.head, FrameStart::Sure)
+    /// Whether the start of the unit may be missing, because of loss or because the stream was joined mid-unit.
+    pub(super) const fn may_lack_start(&self) -> bool {
+        !matches!(self.head, FrameStart::Contiguous)
     }
 
-    /// Whether packets were lost that may have been the beginning of this unit.
+    /// Whether lost packets may have contained the start of this unit.
     pub(super) const fn lost_before(&self) -> bool {
         matches!(self.head, FrameStart::Lost)
     }
@@ -169,7 +170,7 @@ impl FrameAssembler {
     }
 }
 
-/// A byte as a shared slice, without allocation.
+/// Returns a one-byte slice without allocating.
 pub(super) fn byte(value: u8) -> Bytes {
     let at = usize::from(value);
     Bytes::from_static(&BYTES[at..=at])
@@ -197,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_unit_has_no_more_slices_frames_or_bytes_than_its_limits() {
+    fn unit_size_limits_are_enforced() {
         let piece = |len| Bytes::from(vec![1; len]);
         let mut unit = FrameAssembler::default();
         unit.begin(&ordered(0), 0, &mut |_| {});
@@ -211,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn loss_breaks_the_open_unit_once_and_leaves_a_finished_one_alone() {
+    fn loss_drops_only_the_open_unit() {
         let mut units = 0;
         let mut unit = FrameAssembler::default();
         unit.begin(&ordered(0), 0, &mut |_| {});

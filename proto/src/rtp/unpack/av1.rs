@@ -1,9 +1,9 @@
 //! AV1 (RTP payload format of the Alliance for Open Media, version 1.0.0).
 //!
-//! Frames of the unit are OBUs without size field; temporal delimiters and tile lists are left out, as the format says.
-//! After a loss a temporal unit counts as whole from its start when its first packet continues no OBU and its first OBU
-//! may begin a frame. (A temporal unit of several frames whose first packet ends with a frame looks the same without it;
-//! the format gives no sign to tell.)
+//! Each frame of a unit is an OBU without a size field. Temporal delimiters and tile lists are dropped, as the format
+//! requires. After packet loss, the start of a temporal unit is assumed intact if its first packet does not continue an
+//! OBU and its first OBU can start a frame. The format gives no way to detect a lost first packet that ended exactly at
+//! a frame boundary within a multi-frame temporal unit.
 
 use bytes::{Buf, Bytes};
 
@@ -41,7 +41,7 @@ impl Av1Unpacker {
         self.unit.dropped()
     }
 
-    /// The aggregation header and the elements behind it (section 4.4).
+    /// Parses the aggregation header and the OBU elements that follow it (section 4.4).
     fn push_payload(&mut self, payload: &Bytes) -> Result<(), UnpackReason> {
         if payload.is_empty() || self.unit.is_broken() {
             return Ok(());
@@ -58,7 +58,7 @@ impl Av1Unpacker {
         let count = flags >> 4 & 3;
         let mut number = 0;
         while !payload.is_empty() {
-            // Of a counted number of elements the last has no size; more cannot follow.
+            // If the header gives an element count, the last element has no size field and fills the packet.
             number = u8::min(number + 1, 4);
             let Some(element) = take_element(&mut payload, number == count) else {
                 return self.unit.refuse(UnpackReason::Truncated);
@@ -75,7 +75,7 @@ impl Av1Unpacker {
         Ok(())
     }
 
-    /// The beginning of an OBU, or all of it.
+    /// Adds a complete OBU or its first fragment.
     fn push_obu(&mut self, mut obu: Bytes, flags: u8) -> Result<(), UnpackReason> {
         let Some(header) = obu.first().copied() else { return Ok(()) };
         let obu_type = header >> 3 & 0x0f;
@@ -83,7 +83,7 @@ impl Av1Unpacker {
             return Ok(());
         }
         let may_begin = flags & NEW_SEQUENCE != 0 || !matches!(obu_type, TILE_GROUP | REDUNDANT_FRAME_HEADER);
-        if self.unit.is_empty() && self.unit.head_unsure() && !may_begin {
+        if self.unit.is_empty() && self.unit.may_lack_start() && !may_begin {
             return self.unit.refuse_headless();
         }
         if header & HAS_SIZE == 0 {
@@ -106,7 +106,7 @@ fn take_element(payload: &mut Bytes, last: bool) -> Option<Bytes> {
     (size <= payload.len()).then(|| payload.split_to(size))
 }
 
-/// A number of seven bits a byte, lowest first, eight bytes at most (AV1 specification section 4.10.5).
+/// Reads a `leb128` value of at most eight bytes (AV1 specification section 4.10.5).
 fn take_leb128(bytes: &mut Bytes) -> Option<usize> {
     let mut value = 0u64;
     for (at, byte) in bytes.iter().take(8).enumerate() {
@@ -149,14 +149,14 @@ mod tests {
     }
 
     #[test]
-    fn what_ffmpeg_sends_is_the_units_of_its_file() {
+    fn capture_matches_source_units() {
         let golden = GoldenCapture::parse(include_str!("../testdata/av1_ffmpeg.hex"));
         golden.check(&mut video(&Codec::Av1(Av1Config::default())));
         golden.check_each_loss(|| video(&Codec::Av1(Av1Config::default())), |_| false);
     }
 
     #[test]
-    fn elements_come_with_sizes_or_counted() {
+    fn parses_sized_and_counted_elements() {
         for (flags, last_size) in [(0x28, &[][..]), (0x08, &[3])] {
             let mut feed = feed();
             let payload = [&[flags, 1, TEMPORAL_DELIMITER << 3, 2][..], SEQUENCE, last_size, FRAME].concat();
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn an_obu_in_fragments_is_joined_and_its_size_field_taken_out() {
+    fn reassembles_obu_without_size_field() {
         let mut feed = feed();
         feed.push(1, 0, false, &[0x50, 6 << 3 | 6, 0x20, 5, b'a', b'b']);
         feed.push(2, 0, false, &[0xd0, b'c']);
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fragment_that_fits_nothing_costs_its_unit() {
+    fn mismatched_fragment_drops_unit() {
         let mut feed = feed();
         feed.push(1, 0, true, &[0x10, 6 << 3, 1]);
         feed.push(2, 90, true, &[0x90, 1]);
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn loss_costs_the_unit_it_falls_into_and_no_other() {
+    fn loss_drops_only_affected_unit() {
         let mut feed = feed();
         feed.push(1, 0, false, &[0x50, 6 << 3, 1]);
         feed.push(3, 0, true, &[0x90, 3]);

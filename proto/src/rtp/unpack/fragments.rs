@@ -1,4 +1,4 @@
-//! Gathers the fragments of one audio frame, whose size its first fragment tells.
+//! Reassembles a fragmented audio frame, whose size is known from the first fragment.
 
 use bytes::Bytes;
 
@@ -9,7 +9,7 @@ use crate::media::{Payload, PayloadBuilder};
 #[derive(Debug, Default)]
 pub(super) struct FragmentAssembler {
     open: Option<PartialFrame>,
-    /// Timestamp of the frame given up last: what is left of it is passed over.
+    /// Timestamp of the last dropped frame. Its remaining fragments are discarded.
     broken: Option<i64>,
     dropped: u32,
 }
@@ -22,33 +22,33 @@ struct PartialFrame {
 }
 
 impl FragmentAssembler {
-    /// Gives up the open frame, if any, and counts it.
+    /// Drops the open frame, if any, and counts it.
     pub(super) fn abandon(&mut self) {
         if let Some(open) = self.open.take() {
-            self.give_up(open.ticks);
+            self.drop_frame(open.ticks);
         }
     }
 
-    /// Whether a frame with this timestamp and these bytes so far is open.
+    /// Whether the open frame has this timestamp and, if `bytes` is given, this length so far.
     pub(super) fn continues(&self, ticks: i64, bytes: Option<usize>) -> bool {
         self.open
             .as_ref()
             .is_some_and(|open| open.ticks == ticks && bytes.is_none_or(|bytes| bytes == open.builder.bytes()))
     }
 
-    /// Bytes of the open frame when complete.
+    /// Returns the expected size of the open frame.
     pub(super) fn size(&self) -> Option<usize> {
         self.open.as_ref().map(|open| open.size)
     }
 
-    /// Begins a frame of `size` bytes, unless it is what is left of one given up.
+    /// Starts a frame of `size` bytes, unless the fragment belongs to a frame that was already dropped.
     pub(super) fn start(&mut self, ticks: i64, size: usize, first: Bytes) -> Result<(), UnpackReason> {
         self.abandon();
         if self.broken == Some(ticks) {
             return Ok(());
         }
         if size > UNIT_BYTES_MAX {
-            self.give_up(ticks);
+            self.drop_frame(ticks);
             return Err(UnpackReason::TooLarge);
         }
         let mut builder = PayloadBuilder::default();
@@ -57,7 +57,7 @@ impl FragmentAssembler {
         Ok(())
     }
 
-    /// Adds a fragment to the open frame and hands it out when complete.
+    /// Adds a fragment to the open frame and returns the frame once it is complete.
     pub(super) fn push(&mut self, fragment: Bytes) -> Result<Option<Payload>, UnpackReason> {
         let Some(mut open) = self.open.take() else { return Ok(None) };
         let bytes = open.builder.bytes() + fragment.len();
@@ -73,21 +73,21 @@ impl FragmentAssembler {
                 return Ok(None);
             }
         };
-        self.give_up(open.ticks);
+        self.drop_frame(open.ticks);
         Err(reason)
     }
 
-    /// Passes over a fragment that continues nothing; its frame is counted once. An error unless packets are missing.
+    /// Discards a fragment without a start and counts its frame once. This is an error unless packets were lost.
     pub(super) fn refuse_headless(&mut self, ticks: i64, lost: bool) -> Result<(), UnpackReason> {
         self.abandon();
         if self.broken == Some(ticks) {
             return Ok(());
         }
-        self.give_up(ticks);
+        self.drop_frame(ticks);
         if lost { Ok(()) } else { Err(UnpackReason::FragmentWithoutStart) }
     }
 
-    /// Counts a packet that holds no frame that could be read.
+    /// Counts a packet that contains no valid frame.
     pub(super) fn refuse(&mut self, reason: UnpackReason) -> Result<(), UnpackReason> {
         self.abandon();
         self.dropped = self.dropped.saturating_add(1);
@@ -98,7 +98,7 @@ impl FragmentAssembler {
         &mut self.dropped
     }
 
-    fn give_up(&mut self, ticks: i64) {
+    fn drop_frame(&mut self, ticks: i64) {
         self.broken = Some(ticks);
         self.dropped = self.dropped.saturating_add(1);
     }

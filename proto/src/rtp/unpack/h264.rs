@@ -1,8 +1,8 @@
 //! H.264 (RFC 6184): single NAL unit packets, STAP-A, STAP-B, FU-A, FU-B.
 //!
-//! Interleaved packets are taken in the order they come, their decoding order numbers passed over. MTAPs, which would need
-//! reordering by time, are refused; no sender of them is known. After a loss a unit is whole from its start when its first
-//! slice is the first of a picture (`first_mb_in_slice` is 0).
+//! Interleaved packets are processed in arrival order, ignoring their decoding order numbers. MTAPs are rejected: they
+//! would need reordering by timestamp, and no known sender uses them. After packet loss, the start of a unit is assumed
+//! intact if its first slice starts a picture (`first_mb_in_slice` is 0).
 
 use bytes::Bytes;
 
@@ -25,7 +25,7 @@ impl H264Unpacker {
         out: &mut impl FnMut(UnpackedUnit),
     ) -> Result<(), UnpackReason> {
         self.unit.begin(ordered, ticks, out);
-        self.non_vcl.look(ordered, ticks);
+        self.non_vcl.discard_stale(ordered, ticks);
         let mut pushed = self.push_payload(&ordered.packet.payload);
         if ordered.packet.marker {
             pushed = pushed.and(self.end_non_vcl());
@@ -51,11 +51,11 @@ impl H264Unpacker {
         }
     }
 
-    /// A NAL unit. Types that none may have are ignored (RFC 6184 section 5.2).
+    /// Adds a NAL unit. Reserved types are ignored (RFC 6184 section 5.2).
     fn push_nal(&mut self, nal: Bytes) -> Result<(), UnpackReason> {
         self.end_non_vcl()?;
         match nal.first().map_or(0, |header| header & 0x1f) {
-            // Slices are not looked through: they are large, and no sender is known that puts anything behind them.
+            // Do not scan slices for start codes: they are large, and no known sender appends NAL units to them.
             nal_type if !is_slice(nal_type) && has_start_code(&nal) => {
                 split_annex_b(nal).try_for_each(|nal| self.push_nal(nal))
             }
@@ -64,7 +64,7 @@ impl H264Unpacker {
         }
     }
 
-    /// NAL units behind a header of `skip` bytes (RFC 6184 section 5.7.1).
+    /// Adds the aggregated NAL units that follow a header of `skip` bytes (RFC 6184 section 5.7.1).
     fn push_aggregate(&mut self, payload: &Bytes, skip: usize) -> Result<(), UnpackReason> {
         if payload.len() < skip {
             return self.unit.refuse(UnpackReason::Truncated);
@@ -78,11 +78,11 @@ impl H264Unpacker {
         Ok(())
     }
 
-    /// A fragment behind a header of `skip` bytes (RFC 6184 section 5.8).
+    /// Adds the fragment that follows a header of `skip` bytes (RFC 6184 section 5.8).
     fn push_fragment(&mut self, payload: &Bytes, skip: usize) -> Result<(), UnpackReason> {
         let [indicator, flags, ..] = payload[..] else { return self.unit.refuse(UnpackReason::Truncated) };
         if payload.len() <= skip {
-            // An empty fragment is allowed (RFC 6184 section 5.8), but a start needs its first byte.
+            // Empty fragments are allowed (RFC 6184 section 5.8), but we need the first byte of a start fragment.
             return if flags & START != 0 { self.unit.refuse(UnpackReason::Truncated) } else { Ok(()) };
         }
         if matches!(flags & 0x1f, 24..) {
@@ -119,8 +119,8 @@ const fn is_slice(nal_type: u8) -> bool {
     matches!(nal_type, 1..=5)
 }
 
-/// By NAL unit type and the first byte behind the header: a slice begins with `first_mb_in_slice` as ue(v), and 0 is
-/// written as a single 1 (ITU-T H.264 section 7.3.3).
+/// Classifies a NAL unit by its type and the first byte after the header. A slice starts with `first_mb_in_slice` as
+/// ue(v), which encodes 0 as a single 1 bit (ITU-T H.264 section 7.3.3).
 fn classify(nal_type: u8, slice: Option<&u8>) -> NalKind {
     match nal_type {
         1 | 2 | 5 => NalKind::Slice { first: slice.is_some_and(|byte| byte & 0x80 != 0) },

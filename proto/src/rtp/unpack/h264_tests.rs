@@ -16,13 +16,13 @@ fn feed() -> UnpackerFixture {
     UnpackerFixture::new(unpacker())
 }
 
-/// `(ticks, frames)` as [`UnpackerFixture::take`] gives them.
+/// Builds `(ticks, frames)` in the form that [`UnpackerFixture::take`] returns.
 fn unit(ticks: i64, frames: &[&[u8]]) -> (i64, Vec<Vec<u8>>) {
     (ticks, frames.iter().map(|frame| frame.to_vec()).collect())
 }
 
 #[test]
-fn real_senders_are_unpacked_to_the_frames_of_their_file() {
+fn captures_match_source_frames() {
     for text in [
         include_str!("../testdata/h264_ffmpeg.hex"),
         include_str!("../testdata/h264_slices_ffmpeg.hex"),
@@ -35,7 +35,7 @@ fn real_senders_are_unpacked_to_the_frames_of_their_file() {
 }
 
 #[test]
-fn a_camera_that_never_sets_the_marker_ends_units_by_their_timestamp() {
+fn timestamp_ends_unit_without_marker() {
     for text in [include_str!("../testdata/h264_ffmpeg.hex"), include_str!("../testdata/h264_slices_ffmpeg.hex")] {
         let mut golden = GoldenCapture::parse(text);
         golden.packets.iter_mut().for_each(|packet| packet.marker = false);
@@ -47,7 +47,7 @@ fn a_camera_that_never_sets_the_marker_ends_units_by_their_timestamp() {
 }
 
 #[test]
-fn parameter_sets_with_their_own_marker_go_out_with_the_picture() {
+fn marked_parameter_sets_join_frame() {
     let mut feed = feed();
     feed.push(1, 0, true, SPS);
     feed.push(2, 0, true, PPS);
@@ -55,11 +55,11 @@ fn parameter_sets_with_their_own_marker_go_out_with_the_picture() {
     assert_eq!(feed.take(), [unit(0, &[SPS, PPS, FIRST])]);
     feed.push(4, 90, true, SPS);
     feed.push(5, 180, true, FIRST);
-    assert_eq!(feed.take(), [unit(90, &[SPS]), unit(180, &[FIRST])], "another timestamp: they go out alone");
+    assert_eq!(feed.take(), [unit(90, &[SPS]), unit(180, &[FIRST])], "a different timestamp separates them");
 }
 
 #[test]
-fn a_camera_that_marks_every_slice_costs_one_picture_until_it_is_known() {
+fn adapts_to_marker_on_every_slice() {
     let mut feed = feed();
     for (sequence, ticks) in [(1, 0), (3, 90), (5, 180)] {
         feed.push(sequence, ticks, true, FIRST);
@@ -71,7 +71,7 @@ fn a_camera_that_marks_every_slice_costs_one_picture_until_it_is_known() {
 }
 
 #[test]
-fn loss_inside_a_unit_costs_the_unit_and_loss_between_units_costs_nothing() {
+fn loss_drops_only_affected_unit() {
     let mut feed = feed();
     feed.push(1, 0, false, FIRST);
     feed.push(3, 0, true, SECOND);
@@ -88,7 +88,7 @@ fn loss_inside_a_unit_costs_the_unit_and_loss_between_units_costs_nothing() {
 }
 
 #[test]
-fn a_stream_joined_in_the_middle_of_a_picture_begins_with_the_next() {
+fn joining_mid_frame_skips_that_frame() {
     let mut feed = feed();
     feed.push(1, 0, false, &[0x7c, 0x05, 1]);
     feed.push(2, 0, true, &[0x7c, 0x45, 2]);
@@ -97,7 +97,7 @@ fn a_stream_joined_in_the_middle_of_a_picture_begins_with_the_next() {
 }
 
 #[test]
-fn a_picture_without_a_first_slice_is_whole_unless_packets_were_lost() {
+fn first_slice_required_only_after_loss() {
     let mut feed = feed();
     feed.push(1, 0, true, SECOND);
     feed.push(2, 90, true, SECOND);
@@ -108,7 +108,7 @@ fn a_picture_without_a_first_slice_is_whole_unless_packets_were_lost() {
 }
 
 #[test]
-fn a_fragmented_nal_unit_gets_its_header_back() {
+fn fragmented_nal_header_is_rebuilt() {
     let mut feed = feed();
     feed.push(1, 0, false, &[0x7c, 0x85, 0x88, 1]);
     feed.push(2, 0, false, &[0x7c, 0x05]);
@@ -118,7 +118,7 @@ fn a_fragmented_nal_unit_gets_its_header_back() {
 }
 
 #[test]
-fn parameter_sets_that_are_a_byte_stream_are_taken_apart_however_they_are_packed() {
+fn annex_b_parameter_sets_are_split() {
     let start: &[u8] = &[0, 0, 0, 1];
     let stream = [start, SPS, &start[1..], PPS].concat();
     let mut feed = feed();
@@ -133,11 +133,11 @@ fn parameter_sets_that_are_a_byte_stream_are_taken_apart_however_they_are_packed
     assert_eq!((feed.take(), feed.errors.len()), (vec![whole(0), whole(90), whole(180)], 0));
     feed.push(7, 270, false, &[&[0x1c, 0x80][..], &stream[1..5]].concat());
     feed.push(9, 270, true, FIRST);
-    assert_eq!(feed.take(), [unit(270, &[FIRST])], "half of it is of no use");
+    assert_eq!(feed.take(), [unit(270, &[FIRST])], "an incomplete parameter set is discarded");
 }
 
 #[test]
-fn a_fragment_start_without_end_is_ended_by_what_follows() {
+fn missing_end_flag_is_tolerated() {
     let mut feed = feed();
     feed.push(1, 0, false, &[0x7c, 0x85, 0x88, 1]);
     feed.push(2, 0, false, &[0x7c, 0x05, 2]);
@@ -148,12 +148,12 @@ fn a_fragment_start_without_end_is_ended_by_what_follows() {
     assert_eq!(feed.take(), [unit(0, &[fragmented, SECOND]), unit(90, &[fragmented])]);
     feed.push(6, 180, false, &[0x7c, 0x85, 0x88, 1]);
     feed.push(7, 270, true, FIRST);
-    assert_eq!(feed.take(), [unit(270, &[FIRST])], "neither end nor marker: given up");
+    assert_eq!(feed.take(), [unit(270, &[FIRST])], "dropped without an end flag or marker");
     assert_eq!(feed.unpacker.take_dropped(), 1);
 }
 
 #[test]
-fn a_fragment_without_start_is_refused() {
+fn fragment_without_start_is_rejected() {
     let mut feed = feed();
     feed.push(1, 0, true, FIRST);
     feed.push(2, 90, false, &[0x7c, 0x05, 1]);
@@ -164,7 +164,7 @@ fn a_fragment_without_start_is_refused() {
 }
 
 #[test]
-fn aggregates_with_zeros_behind_them_are_read() {
+fn aggregate_with_trailing_zeros_is_accepted() {
     for zeros in 0..5 {
         let mut feed = feed();
         let stap = [&[0x78, 0, 3][..], SPS, &[0, 2], PPS, &[0, 3], FIRST, &[0; 4][..zeros]].concat();
@@ -177,7 +177,7 @@ fn aggregates_with_zeros_behind_them_are_read() {
 }
 
 #[test]
-fn malformed_and_unsupported_packets_cost_their_unit() {
+fn invalid_packet_drops_its_unit() {
     let mut feed = feed();
     let bad: [&[u8]; 6] = [&[0x78, 0, 9, 1], &[0x79, 0], &[0x7c], &[0x7c, 0x85], &[0x7a, 1, 2], &[0x7c, 0x80 | 24, 1]];
     for (n, payload) in (1..).zip(bad) {
@@ -191,7 +191,7 @@ fn malformed_and_unsupported_packets_cost_their_unit() {
 }
 
 #[test]
-fn a_camera_that_sends_start_codes_is_understood() {
+fn annex_b_payload_is_accepted() {
     let mut feed = feed();
     let start: &[u8] = &[0, 0, 0, 1];
     feed.push(1, 0, true, &[start, SPS, start, PPS, &start[1..], FIRST].concat());
@@ -199,7 +199,7 @@ fn a_camera_that_sends_start_codes_is_understood() {
 }
 
 #[test]
-fn empty_packets_between_units_change_nothing() {
+fn empty_packets_are_ignored() {
     let mut feed = feed();
     feed.push(1, 0, true, FIRST);
     feed.push(2, 0, false, b"");

@@ -1,7 +1,7 @@
 //! H.265 (RFC 7798): single NAL unit packets, aggregation packets, fragmentation units.
 //!
-//! Without decoding order numbers: `sprop-max-don-diff` above 0 is not known to be sent by anybody. PACI packets are
-//! refused. After a loss a unit is whole from its start when its first slice is the first of a picture
+//! Decoding order numbers are not supported, because no known sender sets `sprop-max-don-diff` above 0. PACI packets
+//! are rejected. After packet loss, the start of a unit is assumed intact if its first slice starts a picture
 //! (`first_slice_segment_in_pic_flag`).
 
 use bytes::Bytes;
@@ -24,7 +24,7 @@ impl H265Unpacker {
         out: &mut impl FnMut(UnpackedUnit),
     ) -> Result<(), UnpackReason> {
         self.unit.begin(ordered, ticks, out);
-        self.non_vcl.look(ordered, ticks);
+        self.non_vcl.discard_stale(ordered, ticks);
         let mut pushed = self.push_payload(&ordered.packet.payload);
         if ordered.packet.marker {
             pushed = pushed.and(self.end_non_vcl());
@@ -50,7 +50,7 @@ impl H265Unpacker {
         }
     }
 
-    /// A NAL unit. Types that none may have are ignored (RFC 7798 section 4.4), and what has no whole header.
+    /// Adds a NAL unit. Reserved types (RFC 7798 section 4.4) and units with a truncated header are ignored.
     fn push_nal(&mut self, nal: Bytes) -> Result<(), UnpackReason> {
         self.end_non_vcl()?;
         match nal[..] {
@@ -64,7 +64,7 @@ impl H265Unpacker {
         }
     }
 
-    /// RFC 7798 section 4.4.2.
+    /// Handles an aggregation packet (RFC 7798 section 4.4.2).
     fn push_aggregate(&mut self, payload: &Bytes) -> Result<(), UnpackReason> {
         for nal in AggregatedNals::new(payload.slice(2..)) {
             match nal {
@@ -75,7 +75,7 @@ impl H265Unpacker {
         Ok(())
     }
 
-    /// RFC 7798 section 4.4.3.
+    /// Handles a fragmentation unit (RFC 7798 section 4.4.3).
     fn push_fragment(&mut self, payload: &Bytes) -> Result<(), UnpackReason> {
         let [first, second, flags, slice, ..] = payload[..] else {
             return self.unit.refuse(UnpackReason::Truncated);
@@ -111,13 +111,14 @@ impl H265Unpacker {
     }
 }
 
-/// Types below 32 are slices. A second byte of zero is in no header (ITU-T H.265 section 7.4.2.2), but in a start code.
+/// Types below 32 are slices. A header's second byte is never zero (ITU-T H.265 section 7.4.2.2), so zero indicates a
+/// start code.
 const fn is_slice(nal_type: u8, second: u8) -> bool {
     nal_type < 32 && second != 0
 }
 
-/// By NAL unit type and the first byte behind the header, whose first bit says whether the slice is its picture's first
-/// (ITU-T H.265 section 7.3.6.1). Types below 32 are slices.
+/// Classifies a NAL unit by its type and the first byte after the header. Types below 32 are slices, and the top bit of
+/// that byte marks the first slice of a picture (ITU-T H.265 section 7.3.6.1).
 fn classify(nal_type: u8, slice: Option<&u8>) -> NalKind {
     match nal_type {
         0..32 => NalKind::Slice { first: slice.is_some_and(|byte| byte & 0x80 != 0) },
@@ -125,7 +126,8 @@ fn classify(nal_type: u8, slice: Option<&u8>) -> NalKind {
     }
 }
 
-/// A NAL unit header as a shared slice: from a table for layer 0, copied for the rest, which nobody sends.
+/// Returns a NAL unit header as `Bytes`. Layer 0 uses a static table; other layers allocate but are not seen in
+/// practice.
 fn header(first: u8, second: u8) -> Bytes {
     let at = (usize::from(first >> 1) << 3 | usize::from(second)) * 2;
     if first & 0x81 == 0 && second < 8 {
@@ -135,7 +137,7 @@ fn header(first: u8, second: u8) -> Bytes {
     }
 }
 
-/// The headers of layer 0: 64 types, 8 values of `nuh_temporal_id_plus1`.
+/// All layer 0 headers: 64 types times 8 values of `nuh_temporal_id_plus1`.
 static HEADERS: [u8; 64 * 8 * 2] = {
     let mut headers = [0; 64 * 8 * 2];
     let mut at = 0;
@@ -171,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn real_senders_are_unpacked_to_the_frames_of_their_file() {
+    fn captures_match_source_frames() {
         for text in [
             include_str!("../testdata/h265_ffmpeg.hex"),
             include_str!("../testdata/h265_gstreamer.hex"),
@@ -184,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fragmented_header_is_rebuilt_for_any_layer() {
+    fn fragmented_nal_header_is_rebuilt() {
         assert_eq!(header(0x26, 1), [0x26, 1][..]);
         assert_eq!(header(0x7e, 7), [0x7e, 7][..]);
         assert_eq!(header(0x27, 9), [0x27, 9][..]);
@@ -195,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn parameter_sets_with_their_own_marker_go_out_with_the_picture() {
+    fn marked_parameter_sets_join_frame() {
         let mut feed = feed();
         feed.push(1, 0, true, SPS);
         feed.push(2, 0, true, FIRST);
@@ -203,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_picture_whose_first_slice_is_lost_is_dropped() {
+    fn lost_first_slice_drops_frame() {
         let mut feed = feed();
         feed.push(1, 0, true, FIRST);
         feed.push(3, 90, true, SECOND);
@@ -213,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_picture_without_a_first_slice_is_whole_while_no_packet_is_missing() {
+    fn first_slice_is_optional_without_loss() {
         let mut feed = feed();
         feed.push(1, 0, true, SECOND);
         feed.push(2, 90, true, SECOND);
@@ -221,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn parameter_sets_that_are_a_byte_stream_are_taken_apart() {
+    fn annex_b_parameter_sets_are_split() {
         let stream = [&[0, 0, 0, 1][..], SPS, &[0, 0, 1], SPS].concat();
         let mut feed = feed();
         feed.push(1, 0, false, &[&[0x62, 0, 0x80][..], &stream[2..6]].concat());

@@ -1,19 +1,19 @@
-//! Packets to units: one payload format a file.
+//! Depacketizes RTP into units, with one file per payload format.
 //!
-//! Driving: make one [`Unpacker`] a track; push every [`OrderedPacket`] packet with its unwrapped timestamp; each call
-//! hands out the units that became complete. An error concerns one packet: log it, count [`Unpacker::take_dropped`] and
-//! go on.
+//! Create one [`Unpacker`] per track and push each [`OrderedPacket`] with its unwrapped timestamp. Each call emits the
+//! units that are now complete. An error affects only one packet: log it, count [`Unpacker::take_dropped`] and
+//! continue.
 //!
-//! What makes a unit of video complete, for devices differ:
-//! - the marker bit, as all payload formats say; the unit goes out at once;
-//! - another timestamp without a marker before it, for cameras that never set one;
-//! - H.264 and H.265: a marker behind parameter sets alone ends nothing (cameras mark SPS, PPS and picture one by one):
-//!   they go out with the picture of the same timestamp, or alone when the timestamp changes;
-//! - H.264 and H.265: a sender that marks every slice gives itself away by a slice that is not its picture's first right
-//!   behind a marker, at the same timestamp. From then on its units end where the timestamp changes.
+//! Devices signal the end of a video unit in different ways:
+//! - The marker bit ends the unit immediately, as all payload formats specify.
+//! - A new timestamp also ends it, because some cameras never set the marker.
+//! - In H.264 and H.265, a marker after parameter sets alone is ignored, because some cameras mark the SPS, PPS and
+//!   frame separately. The sets are emitted with the frame of the same timestamp, or alone if the timestamp changes.
+//! - In H.264 and H.265, some senders mark every slice. They are detected when a slice that does not start a picture
+//!   follows a marker with the same timestamp. From then on, only a new timestamp ends a unit.
 //!
-//! What is missing is never papered over: a packet lost inside a unit costs the whole unit. Where packets are lost behind
-//! a finished unit, the next one is kept if it shows itself whole from its start (each format says how).
+//! Loss is never concealed: a packet lost inside a unit drops the entire unit. After a loss between units, the next
+//! unit is kept if its start is intact. Each format documents how it checks this.
 
 mod aac;
 mod ac3;
@@ -32,19 +32,19 @@ use super::OrderedPacket;
 use crate::media::{Codec, Payload};
 use crate::time::ClockRate;
 
-/// What the session description says about the payload format beyond the codec.
+/// Payload format parameters from the SDP that are not part of the codec.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PayloadFormat {
-    /// AAC: bits of an access unit's size (RFC 3640 section 4.1, `sizelength`).
+    /// AAC: width of the AU size field in bits (RFC 3640 section 4.1, `sizelength`).
     pub size_length: u8,
-    /// AAC: bits of the first access unit's index (`indexlength`).
+    /// AAC: width of the first AU's index field in bits (`indexlength`).
     pub index_length: u8,
-    /// AAC: bits of the later access units' index (`indexdeltalength`).
+    /// AAC: width of the index delta field of later AUs in bits (`indexdeltalength`).
     pub index_delta_length: u8,
 }
 
 impl Default for PayloadFormat {
-    /// The lengths of mode `AAC-hbr` (RFC 3640 section 3.3.6), which nearly all senders use.
+    /// Returns the field widths of mode `AAC-hbr` (RFC 3640 section 3.3.6), which nearly all senders use.
     fn default() -> Self {
         Self { size_length: 13, index_length: 3, index_delta_length: 3 }
     }
@@ -53,52 +53,52 @@ impl Default for PayloadFormat {
 /// A complete unit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnpackedUnit {
-    /// The unit's extended RTP timestamp. For later units of the same packet the duration of the earlier is added.
+    /// The extended RTP timestamp. Later units in a packet are offset by the duration of the earlier ones.
     pub ticks: i64,
-    /// The frames, shared with the packets.
+    /// The frames, which share memory with the packets.
     pub payload: Payload,
     /// The marker bit of the unit's last packet.
     pub marker: bool,
 }
 
-/// A packet that does not follow its payload format.
+/// An error for a packet that violates its payload format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("packet {sequence}: {reason}")]
 pub struct UnpackError {
-    /// Its sequence number.
+    /// The packet's sequence number.
     pub sequence: u16,
-    /// What is wrong with it.
+    /// The cause of the error.
     pub reason: UnpackReason,
 }
 
-/// What is wrong with a packet.
+/// The reason a packet could not be unpacked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum UnpackReason {
-    /// It ends inside a header or before what a length field promises.
+    /// The payload ends inside a header or is shorter than a length field declares.
     #[error("payload ends early")]
     Truncated,
-    /// A fragment that continues nothing, although no packet is missing.
+    /// A fragment has no start, although no packet was lost.
     #[error("fragment without a start")]
     FragmentWithoutStart,
-    /// A fragment that contradicts the one it continues.
+    /// A fragment is inconsistent with the previous one.
     #[error("fragments do not fit together")]
     FragmentMismatch,
     /// The audio frame does not begin with a valid header.
     #[error("no valid frame header")]
     BadFrameHeader,
-    /// Not a multiple of the size of a sample.
-    #[error("payload holds a broken sample")]
+    /// The payload length is not a multiple of the sample size.
+    #[error("payload ends with a partial sample")]
     BrokenSample,
-    /// Part of the payload format that nobody is known to send.
+    /// The packet uses a part of the payload format that no known sender uses.
     #[error("unsupported packet type {0}")]
     Unsupported(u8),
-    /// The unit outgrew `UNIT_BYTES_MAX`, `UNIT_FRAMES_MAX` or `UNIT_SLICES_MAX`.
+    /// The unit exceeds `UNIT_BYTES_MAX`, `UNIT_FRAMES_MAX` or `UNIT_SLICES_MAX`.
     #[error("unit is too large")]
     TooLarge,
 }
 
-/// Makes units of the packets of one track.
+/// Assembles the packets of one track into units.
 #[derive(Debug)]
 pub struct Unpacker {
     inner: CodecUnpacker,
@@ -118,7 +118,7 @@ enum CodecUnpacker {
 }
 
 impl Unpacker {
-    /// An unpacker for a track of this codec, whose timestamps tick at `clock_rate`.
+    /// Creates an unpacker for a track with this codec and clock rate.
     pub fn new(codec: &Codec, clock_rate: ClockRate, format: &PayloadFormat) -> Self {
         let inner = match codec {
             Codec::H264(_) => CodecUnpacker::H264(h264::H264Unpacker::default()),
@@ -137,7 +137,7 @@ impl Unpacker {
         Self { inner }
     }
 
-    /// Takes the next packet, whose timestamp is `ticks` when unwrapped, and hands out the units that are complete now.
+    /// Handles the next packet, whose unwrapped timestamp is `ticks`, and emits the units that are now complete.
     pub fn push(
         &mut self,
         ordered: &OrderedPacket,
@@ -158,7 +158,7 @@ impl Unpacker {
         pushed.map_err(|reason| UnpackError { sequence: ordered.packet.sequence, reason })
     }
 
-    /// Units dropped because packets were lost or malformed, since the last call.
+    /// Returns the number of units dropped since the last call because of lost or malformed packets.
     pub fn take_dropped(&mut self) -> u32 {
         core::mem::take(match &mut self.inner {
             CodecUnpacker::H264(inner) => inner.dropped(),

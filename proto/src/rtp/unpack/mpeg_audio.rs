@@ -1,4 +1,4 @@
-//! MPEG-1/2 audio (RFC 2250 section 3.5): several frames a packet, or one in fragments behind their offset.
+//! MPEG-1/2 audio (RFC 2250 section 3.5): several frames per packet, or one frame in fragments with offsets.
 
 use bytes::Bytes;
 
@@ -14,7 +14,7 @@ pub(super) struct MpegAudioUnpacker {
     partial: FragmentAssembler,
 }
 
-/// What the head of a frame says (ISO/IEC 11172-3 section 2.4.1.3, ISO/IEC 13818-3).
+/// The size and duration given by a frame header (ISO/IEC 11172-3 section 2.4.1.3, ISO/IEC 13818-3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct FrameSize {
     bytes: usize,
@@ -89,7 +89,7 @@ impl MpegAudioUnpacker {
 }
 
 impl FrameSize {
-    /// Free format (bit rate index 0), whose length no header tells, is refused.
+    /// Parses a frame header. Rejects free format (bit rate index 0), because its header does not give the length.
     fn read(bytes: &[u8]) -> Option<Self> {
         let [0xff, second, third, ..] = *bytes else { return None };
         let version = second >> 3 & 3;
@@ -129,7 +129,7 @@ const MPEG_2_5: u8 = 0;
 const LAYER_1: [u16; 14] = [32, 64, 96, 128, 160, 192, 224, 256, 288, 320, 352, 384, 416, 448];
 const LAYER_2: [u16; 14] = [32, 48, 56, 64, 80, 96, 112, 128, 160, 192, 224, 256, 320, 384];
 const LAYER_3: [u16; 14] = [32, 40, 48, 56, 64, 80, 96, 112, 128, 160, 192, 224, 256, 320];
-/// The same at half and quarter sample rates (MPEG-2 and 2.5).
+/// Bit rates at half and quarter sample rates (MPEG-2 and 2.5).
 const LAYER_1_HALF: [u16; 14] = [32, 48, 56, 64, 80, 96, 112, 128, 144, 160, 176, 192, 224, 256];
 const LAYER_2_3_HALF: [u16; 14] = [8, 16, 24, 32, 40, 48, 56, 64, 80, 96, 112, 128, 144, 160];
 
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn real_senders_are_unpacked_to_the_frames_of_their_file() {
+    fn captures_match_source_frames() {
         for text in [
             include_str!("../testdata/mp3_ffmpeg.hex"),
             include_str!("../testdata/mp2_ffmpeg.hex"),
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn frame_heads_of_all_layers_are_read() {
+    fn parses_headers_of_all_layers() {
         let read = |bytes: [u8; 3]| FrameSize::read(&bytes).map(|head| (head.bytes, head.samples, head.sample_rate));
         assert_eq!(read([0xff, 0xfb, 0x90]), Some((417, 1152, 44_100)), "layer III, 128 kbit/s");
         assert_eq!(read([0xff, 0xfb, 0x92]), Some((418, 1152, 44_100)), "padded");
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_frame_is_refused() {
+    fn invalid_frames_are_rejected() {
         let mut feed = UnpackerFixture::new(unpacker());
         feed.push(1, 0, false, &[0, 0, 0]);
         feed.push(2, 1, false, &[0, 0, 0, 0, 1, 2, 3]);

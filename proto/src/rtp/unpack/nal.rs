@@ -1,4 +1,4 @@
-//! What H.264 and H.265 share: units made of NAL units, and the oddities of cameras about where they end.
+//! NAL unit assembly shared by H.264 and H.265, including workarounds for cameras that mark frame ends incorrectly.
 
 use bytes::{Buf, Bytes};
 
@@ -7,32 +7,32 @@ use super::{UnpackReason, UnpackedUnit};
 use crate::limits::UNIT_BYTES_MAX;
 use crate::rtp::OrderedPacket;
 
-/// What a NAL unit says about the picture it belongs to.
+/// The role of a NAL unit within its picture.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum NalKind {
-    /// A slice. `first` if it is its picture's first, so that nothing of the picture is missing before it.
+    /// A slice. `first` is set if it starts the picture, so no earlier slice can be missing.
     Slice { first: bool },
-    /// Parameter sets, delimiters, messages.
+    /// A parameter set, delimiter or SEI message.
     Other,
 }
 
-/// A unit of NAL units being gathered.
+/// Assembles NAL units into an access unit.
 #[derive(Debug, Default)]
 pub(super) struct NalAssembler {
     unit: FrameAssembler,
     /// The unit holds a slice.
     has_slice: bool,
-    /// The sender marks every slice; its markers end nothing.
+    /// The sender sets the marker on every slice, so markers are ignored.
     marks_slices: bool,
     /// Timestamp of the last unit that a marker ended.
     ended: Option<i64>,
 }
 
 impl NalAssembler {
-    /// Looks at the next packet before its payload is added.
+    /// Updates the state for a packet before its payload is added.
     pub(super) fn begin(&mut self, ordered: &OrderedPacket, ticks: i64, out: &mut impl FnMut(UnpackedUnit)) {
         if self.unit.in_fragments() && self.unit.ticks() != ticks {
-            // Neither end flag nor marker: the sender gave up in the middle.
+            // There was no end flag or marker, so the sender abandoned the NAL unit.
             self.unit.break_unit();
         }
         if self.unit.begin(ordered, ticks, out) {
@@ -40,7 +40,7 @@ impl NalAssembler {
         }
     }
 
-    /// Adds a whole NAL unit.
+    /// Adds a complete NAL unit.
     pub(super) fn push(&mut self, nal: NalKind, frame: Bytes) -> Result<(), UnpackReason> {
         self.inspect(nal);
         self.unit.push_frame(frame)
@@ -53,7 +53,7 @@ impl NalAssembler {
         self.unit.push_fragment(header)
     }
 
-    /// Adds a fragment of a NAL unit begun before.
+    /// Appends a fragment to the open NAL unit.
     pub(super) fn push_fragment(&mut self, fragment: Bytes, last: bool) -> Result<(), UnpackReason> {
         if !self.unit.in_fragments() {
             return self.unit.refuse_headless();
@@ -65,7 +65,7 @@ impl NalAssembler {
         Ok(())
     }
 
-    /// Ends the unit if the packet's marker says so and can be believed.
+    /// Ends the unit if the marker is set and can be trusted.
     pub(super) fn finish(&mut self, marker: bool, out: &mut impl FnMut(UnpackedUnit)) {
         if marker && !self.marks_slices && (self.has_slice || self.unit.is_broken()) {
             self.ended = Some(self.unit.ticks());
@@ -88,7 +88,7 @@ impl NalAssembler {
     fn inspect(&mut self, nal: NalKind) {
         let NalKind::Slice { first } = nal else { return };
         if !first && !self.has_slice {
-            // Without a loss it is whole, whatever its slices say: some encoders number them from elsewhere.
+            // Without packet loss, assume the picture is complete: some encoders do not number slices from zero.
             if self.unit.lost_before() {
                 self.unit.break_unit();
             } else if self.ended == Some(self.unit.ticks()) {
@@ -100,8 +100,8 @@ impl NalAssembler {
     }
 }
 
-/// The fragments of what is no slice: parameter sets and messages, put together in one piece. They are small, and some cameras
-/// (Amatek) send a byte stream in them, with start codes between several NAL units.
+/// Reassembles a fragmented non-VCL NAL unit (a parameter set or SEI) into one buffer. These are small, and some
+/// cameras (Amatek) put several NAL units in one, separated by start codes.
 #[derive(Debug, Default)]
 pub(super) struct NonVclFragments {
     bytes: Vec<u8>,
@@ -109,21 +109,21 @@ pub(super) struct NonVclFragments {
 }
 
 impl NonVclFragments {
-    /// Forgets what was begun before a loss, or under another timestamp.
-    pub(super) fn look(&mut self, ordered: &OrderedPacket, ticks: i64) {
+    /// Discards the buffered fragments after packet loss or a timestamp change.
+    pub(super) fn discard_stale(&mut self, ordered: &OrderedPacket, ticks: i64) {
         if ordered.lost_before > 0 || self.ticks != ticks {
             self.bytes.clear();
             self.ticks = ticks;
         }
     }
 
-    /// Begins with a rebuilt header.
+    /// Starts a NAL unit with its rebuilt header.
     pub(super) fn start(&mut self, header: &[u8]) {
         self.bytes.clear();
         self.bytes.extend_from_slice(header);
     }
 
-    /// Adds a fragment; false if it continues nothing, or too much.
+    /// Appends a fragment. Returns `false` if no NAL unit is open or the size limit would be exceeded.
     pub(super) fn push(&mut self, fragment: &[u8]) -> bool {
         let fits = !self.bytes.is_empty() && self.bytes.len() + fragment.len() <= UNIT_BYTES_MAX;
         if fits {
@@ -132,15 +132,15 @@ impl NonVclFragments {
         fits
     }
 
-    /// All of it, if there is any.
+    /// Takes the buffered NAL unit, if any.
     pub(super) fn take(&mut self) -> Option<Bytes> {
         (!self.bytes.is_empty()).then(|| core::mem::take(&mut self.bytes).into())
     }
 }
 
-/// The NAL units of an aggregation packet: each behind its size in two bytes.
+/// Iterates over the NAL units of an aggregation packet, each of which has a 16-bit size prefix.
 ///
-/// Zeros at the end are padding that some cameras add; a size beyond the packet is an error, once.
+/// Skips the trailing zeros that some cameras add as padding. A size that exceeds the packet yields one final error.
 pub(super) struct AggregatedNals {
     rest: Bytes,
 }
@@ -170,12 +170,12 @@ impl Iterator for AggregatedNals {
     }
 }
 
-/// Whether a payload begins with a start code (ITU-T H.264 annex B) instead of a NAL header, as some cameras send it.
+/// Whether a payload begins with a start code (ITU-T H.264 annex B) instead of a NAL header. Some cameras send these.
 pub(super) const fn is_annex_b(payload: &[u8]) -> bool {
     matches!(payload, [0, 0, 1, ..] | [0, 0, 0, 1, ..])
 }
 
-/// Whether a start code is in a payload. In no NAL unit there is one (ITU-T H.264 section 7.4.1).
+/// Whether a payload contains a start code, which never occurs inside a NAL unit (ITU-T H.264 section 7.4.1).
 pub(super) fn has_start_code(payload: &[u8]) -> bool {
     payload.windows(3).any(|code| code == [0, 0, 1])
 }

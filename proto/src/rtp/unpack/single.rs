@@ -1,4 +1,4 @@
-//! Formats with one unit a packet: Opus (RFC 7587), G.711 and linear PCM (RFC 3551 section 4.5), and opaque tracks.
+//! Formats with one unit per packet: Opus (RFC 7587), G.711 and linear PCM (RFC 3551 section 4.5), and opaque tracks.
 
 use super::{UnpackReason, UnpackedUnit};
 use crate::media::{LpcmConfig, Payload};
@@ -6,7 +6,7 @@ use crate::rtp::OrderedPacket;
 
 #[derive(Debug)]
 pub(super) struct SinglePacketUnpacker {
-    /// Bytes of a sample of all channels; payloads are multiples of it.
+    /// Size of one sample across all channels. The payload length must be a multiple of it.
     block: usize,
     dropped: u32,
 }
@@ -55,7 +55,7 @@ mod tests {
     use crate::time::ClockRate;
 
     #[test]
-    fn opus_of_ffmpeg_is_one_packet_a_unit() {
+    fn opus_has_one_unit_per_packet() {
         let codec = Codec::Opus(OpusConfig { channels: 2 });
         let mut unpacker = Unpacker::new(&codec, ClockRate::new(48_000).unwrap(), &PayloadFormat::default());
         let units = GoldenCapture::parse(include_str!("../testdata/opus_ffmpeg.hex")).check(&mut unpacker);
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn an_opaque_unit_keeps_its_marker_and_an_empty_packet_is_none() {
+    fn opaque_keeps_markers_and_skips_empty_packets() {
         let (kind, rtpmap, fmtp) = (Kind::Video, None, None);
         let config = OpaqueConfig { kind, label: "M-JPEG", payload_type: 26, rtpmap, fmtp, in_band: None };
         let mut unpacker = video(&Codec::Opaque(config));
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn pcm_with_a_broken_sample_is_refused() {
+    fn partial_pcm_sample_is_rejected() {
         let config = LpcmConfig { bit_depth: 24, sample_rate: 48_000, channels: 2 };
         let mut feed = UnpackerFixture::new(video(&Codec::Lpcm(config)));
         feed.push(1, 0, false, &[1; 12]);

@@ -8,7 +8,7 @@ use crate::media::{
 };
 use crate::rtp::Packet;
 
-/// Pushes packets and gathers what comes out.
+/// Feeds packets to an unpacker and collects its output.
 pub(super) struct UnpackerFixture {
     pub(super) unpacker: Unpacker,
     pub(super) errors: Vec<UnpackReason>,
@@ -21,7 +21,7 @@ impl UnpackerFixture {
         Self { unpacker, errors: Vec::new(), units: Vec::new(), next: None }
     }
 
-    /// Numbers left out are lost packets.
+    /// Pushes a packet. Skipped sequence numbers count as lost packets.
     pub(super) fn push(&mut self, sequence: u16, ticks: i64, marker: bool, payload: &[u8]) {
         let lost_before = u32::from(sequence - self.next.unwrap_or(sequence));
         self.next = Some(sequence + 1);
@@ -34,13 +34,13 @@ impl UnpackerFixture {
         self.errors.extend(pushed.err().map(|error| error.reason));
     }
 
-    /// Timestamps and frames of the units since the last call.
+    /// Returns the timestamps and frames of the units emitted since the last call.
     pub(super) fn take(&mut self) -> Vec<(i64, Vec<Vec<u8>>)> {
         core::mem::take(&mut self.units)
     }
 }
 
-/// An unpacker at 90 kHz.
+/// Creates an unpacker with a 90 kHz clock.
 pub(super) fn video(codec: &Codec) -> Unpacker {
     Unpacker::new(codec, ClockRate::VIDEO, &PayloadFormat::default())
 }
@@ -61,21 +61,21 @@ fn codecs() -> Vec<Codec> {
 }
 
 #[test]
-fn an_unpacker_stays_small() {
-    // 200 publishers of two tracks each must not feel it.
+fn unpacker_stays_small() {
+    // The memory cost must be negligible for 200 publishers with two tracks each.
     assert!(size_of::<Unpacker>() <= 320, "{}", size_of::<Unpacker>());
 }
 
 #[test]
-fn another_payload_type_than_announced_is_no_matter_here() {
-    // RTP over TCP: the channel names the track, and some cameras send a payload type that their SDP does not know.
+fn payload_type_is_not_checked() {
+    // Over TCP the channel identifies the track, and some cameras send a payload type that is not in their SDP.
     let mut golden = crate::rtp::golden::GoldenCapture::parse(include_str!("../testdata/h264_ffmpeg.hex"));
     golden.packets.iter_mut().for_each(|packet| packet.payload_type = 35);
     golden.check(&mut video(&Codec::H264(H264Config::default())));
 }
 
 #[test]
-fn units_go_on_across_the_wrap_of_sequence_and_timestamp() {
+fn survives_sequence_and_timestamp_wraparound() {
     let mut golden = crate::rtp::golden::GoldenCapture::parse(include_str!("../testdata/h264_gstreamer.hex"));
     let first = golden.packets[0].clone();
     for packet in &mut golden.packets {
@@ -88,7 +88,7 @@ fn units_go_on_across_the_wrap_of_sequence_and_timestamp() {
 
 proptest! {
     #[test]
-    fn no_packets_make_it_panic_and_units_are_never_empty(
+    fn arbitrary_packets_never_yield_empty_units(
         codec in prop::sample::select(codecs()),
         packets in prop::collection::vec(
             (0u16..3, 0i64..2, any::<bool>(), prop::collection::vec(any::<u8>(), 0..40)),
@@ -107,7 +107,7 @@ proptest! {
     }
 
     #[test]
-    fn real_packets_with_a_flipped_byte_make_no_panic(packet in 0usize..13, at: prop::sample::Index, value: u8) {
+    fn corrupted_captures_do_not_panic(packet in 0usize..13, at: prop::sample::Index, value: u8) {
         let golden = crate::rtp::golden::GoldenCapture::parse(include_str!("../testdata/h264_ffmpeg.hex"));
         for codec in codecs() {
             let mut packets = golden.packets.clone();

@@ -1,5 +1,5 @@
-//! VP8 (RFC 7741). A frame begins where the descriptor says so (S set, partition 0), which also tells after a loss whether
-//! its head is there.
+//! VP8 (RFC 7741). A frame starts at a packet with the S bit set and partition index 0. After packet loss, this also
+//! shows whether the start of a frame was received.
 
 use super::assembler::FrameAssembler;
 use super::{UnpackReason, UnpackedUnit};
@@ -45,7 +45,7 @@ impl Vp8Unpacker {
     }
 }
 
-/// Bytes of the payload descriptor (RFC 7741 section 4.2).
+/// Returns the size of the payload descriptor (RFC 7741 section 4.2).
 fn descriptor_bytes(payload: &[u8]) -> Option<usize> {
     let first = payload.first()?;
     if first & EXTENDED == 0 {
@@ -54,7 +54,7 @@ fn descriptor_bytes(payload: &[u8]) -> Option<usize> {
     let flags = payload.get(1)?;
     let mut length = 2;
     if flags & PICTURE_ID != 0 {
-        // The first bit says whether the picture id has 15 bits or 7.
+        // The top bit selects a 15-bit or 7-bit picture id.
         length += if payload.get(length)? & 0x80 != 0 { 2 } else { 1 };
     }
     length += usize::from(flags & LEVEL != 0);
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn real_senders_are_unpacked_to_the_frames_of_their_file() {
+    fn captures_match_source_frames() {
         for text in [include_str!("../testdata/vp8_ffmpeg.hex"), include_str!("../testdata/vp8_gstreamer.hex")] {
             GoldenCapture::parse(text).check(&mut video(&codec()));
             GoldenCapture::parse(text).check_each_loss(|| video(&codec()), |_| false);
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn descriptors_have_all_their_lengths() {
+    fn parses_all_descriptor_lengths() {
         for (length, descriptor) in [
             (1, &[0x10][..]),
             (3, &[0x90, 0x80, 0x11]),
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_joined_in_the_middle_is_dropped_without_error() {
+    fn joining_mid_frame_is_not_an_error() {
         let mut feed = UnpackerFixture::new(video(&codec()));
         feed.push(1, 0, true, &[0x00, 1]);
         feed.push(2, 90, true, &[0x10, 2]);

@@ -1,6 +1,6 @@
-//! VP9 (RFC 9628). The layer frames of one picture, if there are several, go out joined as one frame, as decoders take
-//! them. A picture begins with a beginning layer frame (B set) that is the lowest there is, which also tells after a loss
-//! whether its head is there.
+//! VP9 (RFC 9628). The layer frames of a picture are joined into one frame, as decoders expect. A picture starts at a
+//! packet of the lowest layer with the B bit set. After packet loss, this also shows whether the start of a picture was
+//! received.
 
 use super::assembler::FrameAssembler;
 use super::{UnpackReason, UnpackedUnit};
@@ -11,7 +11,7 @@ pub(super) struct Vp9Unpacker {
     unit: FrameAssembler,
 }
 
-/// What the payload descriptor says (RFC 9628 section 4.2).
+/// A parsed payload descriptor (RFC 9628 section 4.2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Vp9Descriptor {
     bytes: usize,
@@ -61,7 +61,7 @@ fn read_descriptor(payload: &[u8]) -> Option<Vp9Descriptor> {
     }
     let mut depends = false;
     if flags & LAYERS != 0 {
-        // TID 3 bits, U, SID 3 bits, D. A layer that is not the lowest, or builds on a lower one, begins no picture.
+        // TID (3 bits), U, SID (3 bits), D. Only the lowest, independent spatial layer can start a picture.
         let layers = payload.get(bytes)?;
         depends = layers & 0x0e != 0 || layers & 0x01 != 0;
         bytes += if flags & FLEXIBLE == 0 { 2 } else { 1 };
@@ -75,7 +75,7 @@ fn read_descriptor(payload: &[u8]) -> Option<Vp9Descriptor> {
     Some(Vp9Descriptor { bytes, starts: flags & BEGINS != 0 && !depends })
 }
 
-/// Up to three P_DIFF, each saying whether another follows.
+/// Returns the size of the P_DIFF list: up to three bytes, each with a flag that marks whether another follows.
 fn reference_bytes(bytes: &[u8]) -> Option<usize> {
     for at in 0..3 {
         if bytes.get(at)? & 1 == 0 {
@@ -85,7 +85,7 @@ fn reference_bytes(bytes: &[u8]) -> Option<usize> {
     Some(3)
 }
 
-/// The scalability structure (RFC 9628 section 4.2.1).
+/// Returns the size of the scalability structure (RFC 9628 section 4.2.1).
 fn structure_bytes(bytes: &[u8]) -> Option<usize> {
     let head = bytes.first()?;
     let mut length = 1;
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn real_senders_are_unpacked_to_the_frames_of_their_file() {
+    fn captures_match_source_frames() {
         for text in [include_str!("../testdata/vp9_ffmpeg.hex"), include_str!("../testdata/vp9_gstreamer.hex")] {
             GoldenCapture::parse(text).check(&mut video(&codec()));
             GoldenCapture::parse(text).check_each_loss(|| video(&codec()), |_| false);
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn descriptors_have_all_their_lengths() {
+    fn parses_all_descriptor_lengths() {
         let read = |bytes: &[u8]| read_descriptor(bytes).map(|descriptor| (descriptor.bytes, descriptor.starts));
         assert_eq!(read(&[0x08]), Some((1, true)));
         assert_eq!(read(&[0x88, 0x11]), Some((2, true)));
@@ -137,14 +137,14 @@ mod tests {
         assert_eq!(read(&[0x28, 0x00, 7]), Some((3, true)), "not flexible: layers and TL0PICIDX");
         assert_eq!(read(&[0x38, 0x02]), Some((2, false)), "flexible: second spatial layer");
         assert_eq!(read(&[0x58, 0x03, 0x02]), Some((3, true)), "two references");
-        assert_eq!(read(&[0x58, 1, 1, 1]), Some((4, true)), "three references, whatever the last says");
+        assert_eq!(read(&[0x58, 1, 1, 1]), Some((4, true)), "at most three references");
         assert_eq!(read(&[0x58, 1]), None);
         assert_eq!(read(&[0x0a, 0x18, 1, 0, 1, 0, 1, 0x04, 9]), Some((9, true)), "one layer, one picture");
         assert_eq!(read(&[0x0a, 0x08]), None);
     }
 
     #[test]
-    fn layer_frames_go_out_joined_and_never_without_the_lowest() {
+    fn layers_are_joined_and_need_base_layer() {
         let mut feed = UnpackerFixture::new(video(&codec()));
         feed.push(1, 0, false, &[0x2c, 0x00, 1, b'a']);
         feed.push(2, 0, true, &[0x2c, 0x03, 1, b'b']);
