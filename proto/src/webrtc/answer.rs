@@ -1,121 +1,121 @@
-//! Session descriptions that this end writes: answers, and its own offers (RFC 8829 section 5).
+//! Writes local session descriptions, both answers and offers (RFC 8829 section 5).
 
 use core::fmt::{self, Display, Formatter, Write};
 use core::net::SocketAddr;
 
 use super::description::{DtlsSetup, ExtMap, Fingerprint, IceCredentials, PayloadParams, SectionKind};
 
-/// Bytes of a message on a data channel that is taken (RFC 8841 section 6): what browsers say of themselves.
+/// Maximum accepted data channel message size (RFC 8841 section 6). Browsers advertise the same value.
 const MESSAGE_BYTES_MAX: u32 = 256 << 10;
 
-/// A description that is to be written.
+/// A local session description. Its `Display` output is the SDP.
 #[derive(Clone, Debug)]
 pub struct LocalDescription<'a> {
-    /// A number that is nobody else's, below 2^63.
+    /// A unique session id below 2^63.
     pub session: u64,
-    /// How this end is reached.
+    /// The local ICE credentials.
     pub credentials: &'a IceCredentials,
-    /// Whether this end answers checks and makes none.
+    /// Whether the local agent is ICE lite, so it only responds to connectivity checks.
     pub is_lite: bool,
-    /// Of this end's certificate.
+    /// The fingerprint of the local certificate.
     pub fingerprint: Fingerprint,
-    /// Who begins with DTLS.
+    /// The local DTLS role.
     pub setup: DtlsSetup,
-    /// Where this end is reached, the best first. They stand in the first section that is wanted: all go there. Where nothing goes
-    /// in that one they stand in the first in which something does, too: pion and its like look there only.
+    /// The local candidates, in order of preference. They are listed in the first accepted section, whose transport all
+    /// sections share. If it is inactive, they are repeated in the first active one, where pion and others expect them.
     pub candidates: &'a [Candidate],
-    /// The sections, in the order of the offer.
+    /// The media sections, in the order of the offer.
     pub sections: &'a [LocalSection],
 }
 
-/// A section of it.
+/// A media section of a local description.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LocalSection {
-    /// Its name.
+    /// The media id.
     pub mid: String,
-    /// What it is.
+    /// The media type.
     pub kind: SectionKind,
-    /// What is said of it; nothing where it is refused.
+    /// The section's media parameters, or `None` if it is rejected.
     pub media: Option<LocalMedia>,
-    /// What was offered first: a section that is refused names a codec, too (RFC 3264 section 6), and some clients (aiortc) look
-    /// whether they know it.
+    /// The first offered codec. A rejected section must still list a codec (RFC 3264 section 6), and some clients
+    /// (aiortc) check that they support it.
     pub offered: Option<PayloadParams>,
 }
 
-/// What is said of a section that is wanted.
+/// The media parameters of an accepted section.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LocalMedia {
-    /// Whether this end sends, and receives.
+    /// Whether the local endpoint sends media.
     pub sends: bool,
-    /// See [`Self::sends`].
+    /// Whether the local endpoint receives media.
     pub receives: bool,
-    /// Codecs, the most wanted one first; none for data channels.
+    /// Codecs in order of preference. Empty for data channels.
     pub payloads: Vec<PayloadParams>,
-    /// Header extensions.
+    /// RTP header extensions.
     pub extensions: Vec<ExtMap>,
-    /// Names of layers that are received.
+    /// RIDs of the simulcast layers to receive.
     pub layers: Vec<String>,
-    /// What this end sends.
+    /// The source that the local endpoint sends.
     pub source: Option<SsrcAttributes>,
 }
 
-/// A source of media (RFC 5576).
+/// The SSRC attributes of a media source (RFC 5576).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SsrcAttributes {
-    /// Its number.
+    /// The media SSRC.
     pub ssrc: u32,
-    /// Where its packets are repeated (RFC 4588).
+    /// The SSRC of its retransmission stream (RFC 4588).
     pub repeat: Option<u32>,
-    /// The name that it shares with what plays together with it (RFC 3550 section 6.5.1), and of its stream (RFC 8830).
+    /// The CNAME, shared by synchronized sources (RFC 3550 section 6.5.1). It is also the stream id (RFC 8830).
     pub cname: String,
-    /// The name of its track.
+    /// The track id.
     pub track: String,
 }
 
-/// Where an end is reached (RFC 8839 section 5.1).
+/// An ICE candidate (RFC 8839 section 5.1).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Candidate {
-    /// The address.
+    /// The transport address.
     pub address: SocketAddr,
-    /// By TCP, to which the other end connects (RFC 6544 section 4.5); else by UDP.
+    /// Whether this is a passive TCP candidate (RFC 6544 section 4.5) rather than UDP.
     pub is_tcp: bool,
-    /// Whose address it is.
+    /// The candidate type.
     pub origin: CandidateKind,
 }
 
-/// How an end comes by an address (RFC 8445 section 5.1.1).
+/// The type of an ICE candidate (RFC 8445 section 5.1.1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CandidateKind {
-    /// It is this machine's.
+    /// An address of this host.
     Host,
-    /// A STUN server has seen it in front of this one of the machine's own.
+    /// A server-reflexive address learned through STUN. Contains the local base address.
     Reflexive(SocketAddr),
-    /// It is a TURN server's, who has seen this machine at that one.
+    /// An address on a TURN server. Contains this host's mapped address.
     Relayed(SocketAddr),
 }
 
 impl Candidate {
-    /// By UDP, at an address of this machine.
+    /// Creates a UDP host candidate.
     pub const fn udp(address: SocketAddr) -> Self {
         Self { address, is_tcp: false, origin: CandidateKind::Host }
     }
 
-    /// By TCP, the other end connecting.
+    /// Creates a passive TCP host candidate.
     pub const fn tcp(address: SocketAddr) -> Self {
         Self { address, is_tcp: true, origin: CandidateKind::Host }
     }
 
-    /// By UDP, as a STUN server has seen it in front of `base`.
+    /// Creates a server-reflexive UDP candidate for the local address `base`.
     pub const fn reflexive(address: SocketAddr, base: SocketAddr) -> Self {
         Self { address, is_tcp: false, origin: CandidateKind::Reflexive(base) }
     }
 
-    /// By UDP, through a TURN server that has seen this machine at `mapped`.
+    /// Creates a relayed UDP candidate. `mapped` is this host's address as seen by the TURN server.
     pub const fn relayed(address: SocketAddr, mapped: SocketAddr) -> Self {
         Self { address, is_tcp: false, origin: CandidateKind::Relayed(mapped) }
     }
 
-    /// The word for its kind.
+    /// Returns the candidate type as written in SDP.
     pub const fn kind(&self) -> &'static str {
         match self.origin {
             CandidateKind::Host => "host",
@@ -124,25 +124,25 @@ impl Candidate {
         }
     }
 
-    /// The higher the better (RFC 8445 section 5.1.2): UDP before TCP, an address of the machine before one that others see, a
-    /// relay's last, and in the given order.
-    fn priority(&self, place: usize) -> u32 {
+    /// Returns the priority (RFC 8445 section 5.1.2). From highest to lowest: UDP host, server-reflexive, TCP and
+    /// relayed. The position in the list breaks ties.
+    fn priority(&self, index: usize) -> u32 {
         let kind: u32 = match (self.is_tcp, self.origin) {
             (_, CandidateKind::Relayed(_)) => 0,
             (true, _) => 90,
             (false, CandidateKind::Host) => 126,
             (false, CandidateKind::Reflexive(_)) => 100,
         };
-        let place = u16::MAX - u16::try_from(place).unwrap_or(u16::MAX);
-        kind << 24 | u32::from(place) << 8 | 255
+        let index = u16::MAX - u16::try_from(index).unwrap_or(u16::MAX);
+        kind << 24 | u32::from(index) << 8 | 255
     }
 
-    /// The attribute's value, as the candidate at this place of a list.
-    pub fn to_attribute(&self, place: usize) -> String {
+    /// Formats the value of the `a=candidate` attribute for the candidate at this position in the list.
+    pub fn to_attribute(&self, index: usize) -> String {
         let (ip, port) = (self.address.ip().to_canonical(), self.address.port());
         let transport = if self.is_tcp { "tcp" } else { "udp" };
-        let (kind, priority) = (self.kind(), self.priority(place));
-        let mut text = format!("{} 1 {transport} {priority} {ip} {port} typ {kind}", place + 1);
+        let (kind, priority) = (self.kind(), self.priority(index));
+        let mut text = format!("{} 1 {transport} {priority} {ip} {port} typ {kind}", index + 1);
         if let CandidateKind::Reflexive(related) | CandidateKind::Relayed(related) = self.origin {
             let _ = write!(text, " raddr {} rport {}", related.ip().to_canonical(), related.port());
         }
@@ -164,11 +164,11 @@ impl Display for LocalDescription<'_> {
         }
         write!(f, "a=extmap-allow-mixed\r\na=msid-semantic: WMS *\r\n")?;
         for section in self.sections {
-            let goes = |section: &&LocalSection| {
+            let is_active = |section: &&LocalSection| {
                 section.kind == SectionKind::Data
                     || section.media.as_ref().is_some_and(|media| media.sends || media.receives)
             };
-            let mut firsts = [wanted().next(), wanted().find(goes)].into_iter().flatten();
+            let mut firsts = [wanted().next(), wanted().find(is_active)].into_iter().flatten();
             self.section(f, section, firsts.any(|first| first.mid == section.mid))?;
         }
         Ok(())
@@ -178,7 +178,7 @@ impl Display for LocalDescription<'_> {
 impl LocalDescription<'_> {
     fn section(&self, f: &mut Formatter<'_>, section: &LocalSection, is_first: bool) -> fmt::Result {
         let LocalSection { mid, kind, media, offered } = section;
-        let (word, protocol) = match kind {
+        let (media_type, protocol) = match kind {
             SectionKind::Audio => ("audio", "UDP/TLS/RTP/SAVPF"),
             SectionKind::Video => ("video", "UDP/TLS/RTP/SAVPF"),
             SectionKind::Data | SectionKind::Other => ("application", "UDP/DTLS/SCTP"),
@@ -193,7 +193,7 @@ impl LocalDescription<'_> {
             (true, false) => "webrtc-datachannel".into(),
         };
         let port = if media.is_some() { 9 } else { 0 };
-        write!(f, "m={word} {port} {protocol} {formats}\r\nc=IN IP4 0.0.0.0\r\na=mid:{mid}\r\n")?;
+        write!(f, "m={media_type} {port} {protocol} {formats}\r\nc=IN IP4 0.0.0.0\r\na=mid:{mid}\r\n")?;
         let IceCredentials { ufrag, password } = self.credentials;
         let setup = match self.setup {
             DtlsSetup::Active => "active",
@@ -202,7 +202,7 @@ impl LocalDescription<'_> {
         };
         write!(f, "a=ice-ufrag:{ufrag}\r\na=ice-pwd:{password}\r\na=ice-options:trickle\r\n")?;
         write!(f, "a=fingerprint:{}\r\na=setup:{setup}\r\n", self.fingerprint)?;
-        // What is refused needs no transport, but some clients (aiortc) look for one in each section.
+        // Rejected sections need no transport attributes, but some clients (aiortc) expect them in every section.
         let Some(media) = media else {
             let mux = if is_media { "a=rtcp-mux\r\n" } else { "" };
             write!(f, "a=inactive\r\n{mux}")?;
@@ -215,8 +215,8 @@ impl LocalDescription<'_> {
             }
         }
         if is_first {
-            for (place, candidate) in self.candidates.iter().enumerate() {
-                write!(f, "a=candidate:{}\r\n", candidate.to_attribute(place))?;
+            for (index, candidate) in self.candidates.iter().enumerate() {
+                write!(f, "a=candidate:{}\r\n", candidate.to_attribute(index))?;
             }
             f.write_str("a=end-of-candidates\r\n")?;
         }

@@ -69,7 +69,7 @@ fn written(sections: &[LocalSection]) -> String {
 }
 
 #[test]
-fn what_is_written_is_read() {
+fn description_round_trips() {
     let text = written(&sections());
     let read = description::parse(text.as_bytes()).unwrap();
     let transport = &read.transport;
@@ -93,7 +93,7 @@ fn what_is_written_is_read() {
 }
 
 #[test]
-fn candidates_stand_where_something_goes_too() {
+fn candidates_repeat_in_first_active_section() {
     let kept = LocalMedia { payloads: vec![h264()], ..LocalMedia::default() };
     let kept = LocalSection { mid: "k".into(), kind: SectionKind::Video, media: Some(kept), offered: None };
     let text = written(&[&[kept], &sections()[1..]].concat());
@@ -102,7 +102,7 @@ fn candidates_stand_where_something_goes_too() {
 }
 
 #[test]
-fn candidates_stand_once_and_the_best_ones_first() {
+fn candidates_are_listed_once_with_priorities() {
     let text = written(&sections());
     let lines: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix("a=candidate:")).collect();
     assert_eq!(

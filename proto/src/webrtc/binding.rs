@@ -1,5 +1,5 @@
-//! Asking a STUN server where this node is seen to come from (RFC 8489 section 3), again and again: so a NAT in between keeps its
-//! binding (RFC 8445 section 11). Pure.
+//! A sans-IO STUN client that discovers this node's mapped address (RFC 8489 section 3). It repeats the request
+//! periodically to keep the NAT binding alive (RFC 8445 section 11).
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -9,46 +9,46 @@ use crate::time::Now;
 use super::retransmission::{RetransmitAction, RetransmitTimer};
 use super::stun::{Class, StunMessage, StunMethod, StunWriter, TransactionId};
 
-/// How often it is asked (RFC 8445 section 11: Tr).
+/// The interval between binding requests (Tr in RFC 8445 section 11).
 const INTERVAL: Duration = Duration::from_secs(15);
 
-/// One server at one of its addresses. What comes from elsewhere must not get here.
+/// A client for one address of a STUN server. The caller must filter out messages from other addresses.
 #[derive(Clone, Debug)]
 pub struct BindingClient {
     pending: Option<(TransactionId, RetransmitTimer)>,
-    ask_at: Now,
+    next_request_at: Now,
     mapped: Option<SocketAddr>,
     is_settled: bool,
 }
 
 impl BindingClient {
-    /// Asks at once.
+    /// Creates a client whose first request is due immediately.
     pub const fn new(now: Now) -> Self {
-        Self { pending: None, ask_at: now, mapped: None, is_settled: false }
+        Self { pending: None, next_request_at: now, mapped: None, is_settled: false }
     }
 
-    /// Where the server has seen this node, as long as it answers.
+    /// Returns the mapped address, or `None` if the server is not responding.
     pub const fn mapped(&self) -> Option<SocketAddr> {
         self.mapped
     }
 
-    /// Whether it has answered, or is known not to.
+    /// Whether the first request has completed or timed out.
     pub const fn is_settled(&self) -> bool {
         self.is_settled
     }
 
-    /// When [`Self::handle_timeout`] is to be called.
+    /// Returns the time at which to call [`Self::handle_timeout`].
     pub fn next_timeout(&self) -> Now {
-        self.pending.map_or(self.ask_at, |(_, times)| times.at())
+        self.pending.map_or(self.next_request_at, |(_, timer)| timer.at())
     }
 
-    /// What is to be sent now. `transaction` is random, for the next question.
+    /// Returns a request to send, if one is due. `transaction` is a random id that is used if the request is new.
     pub fn handle_timeout(&mut self, now: Now, transaction: TransactionId) -> Option<Vec<u8>> {
-        if self.pending.is_none() && self.ask_at <= now {
+        if self.pending.is_none() && self.next_request_at <= now {
             self.pending = Some((transaction, RetransmitTimer::new(now, false)));
         }
-        let (transaction, times) = self.pending.as_mut()?;
-        match times.due(now) {
+        let (transaction, timer) = self.pending.as_mut()?;
+        match timer.due(now) {
             RetransmitAction::Wait => None,
             RetransmitAction::Send => Some(StunWriter::binding(transaction).unsigned()),
             RetransmitAction::GiveUp => {
@@ -58,7 +58,7 @@ impl BindingClient {
         }
     }
 
-    /// The server has sent this. Whether it is an answer to what was asked.
+    /// Handles a message from the server. Returns whether it was the response to the pending request.
     pub fn handle_input(&mut self, message: &StunMessage<'_>, now: Now) -> bool {
         let is_ours = message.method() == StunMethod::Binding
             && self.pending.is_some_and(|(transaction, _)| transaction == message.transaction());
@@ -72,7 +72,7 @@ impl BindingClient {
 
     fn settle(&mut self, mapped: Option<SocketAddr>, now: Now) {
         (self.pending, self.mapped, self.is_settled) = (None, mapped, true);
-        self.ask_at = now.after(INTERVAL);
+        self.next_request_at = now.after(INTERVAL);
     }
 }
 
@@ -86,10 +86,10 @@ mod tests {
         Now::from_micros(seconds * 1_000_000)
     }
 
-    fn answer(question: &[u8], seen: &str) -> Vec<u8> {
-        let question = StunMessage::parse(question).unwrap();
-        assert_eq!((question.class(), question.username()), (Class::Request, None));
-        StunWriter::success(&question.transaction(), seen.parse().unwrap()).unsigned()
+    fn response(request: &[u8], seen: &str) -> Vec<u8> {
+        let request = StunMessage::parse(request).unwrap();
+        assert_eq!((request.class(), request.username()), (Class::Request, None));
+        StunWriter::success(&request.transaction(), seen.parse().unwrap()).unsigned()
     }
 
     fn handle_input(client: &mut BindingClient, bytes: &[u8], now: Now) -> bool {
@@ -97,49 +97,49 @@ mod tests {
     }
 
     #[test]
-    fn it_is_asked_again_and_the_last_answer_counts() {
+    fn refresh_updates_mapped_address() {
         let mut client = BindingClient::new(at(0));
-        let question = client.handle_timeout(at(0), [1; 12]).unwrap();
+        let request = client.handle_timeout(at(0), [1; 12]).unwrap();
         assert!(!client.is_settled());
-        assert!(handle_input(&mut client, &answer(&question, SEEN), at(0)));
+        assert!(handle_input(&mut client, &response(&request, SEEN), at(0)));
         assert_eq!((client.mapped(), client.is_settled(), client.next_timeout()), (SEEN.parse().ok(), true, at(15)));
         assert_eq!(client.handle_timeout(at(14), [2; 12]), None);
-        let question = client.handle_timeout(at(15), [2; 12]).unwrap();
-        assert!(handle_input(&mut client, &answer(&question, "192.0.2.7:40001"), at(15)));
+        let request = client.handle_timeout(at(15), [2; 12]).unwrap();
+        assert!(handle_input(&mut client, &response(&request, "192.0.2.7:40001"), at(15)));
         assert_eq!(client.mapped(), "192.0.2.7:40001".parse().ok());
     }
 
     #[test]
-    fn only_the_answer_to_the_question_counts() {
+    fn only_matching_response_is_accepted() {
         let mut client = BindingClient::new(at(0));
-        let question = client.handle_timeout(at(0), [1; 12]).unwrap();
+        let request = client.handle_timeout(at(0), [1; 12]).unwrap();
         let seen = SEEN.parse().unwrap();
         assert!(
             !handle_input(&mut client, &StunWriter::success(&[2; 12], seen).unsigned(), at(0)),
             "another transaction"
         );
-        assert!(!handle_input(&mut client, &question, at(0)), "a question");
-        let answer = answer(&question, SEEN);
-        assert!(handle_input(&mut client, &answer, at(0)) && !handle_input(&mut client, &answer, at(1)), "once");
+        assert!(!handle_input(&mut client, &request, at(0)), "a request is not a response");
+        let response = response(&request, SEEN);
+        assert!(handle_input(&mut client, &response, at(0)) && !handle_input(&mut client, &response, at(1)), "once");
     }
 
     #[test]
-    fn the_address_goes_when_the_server_answers_no_more() {
+    fn timeout_clears_mapped_address() {
         let mut client = BindingClient::new(at(0));
-        let question = client.handle_timeout(at(0), [1; 12]).unwrap();
-        handle_input(&mut client, &answer(&question, SEEN), at(0));
-        let (mut now, mut said) = (at(15), 0);
+        let request = client.handle_timeout(at(0), [1; 12]).unwrap();
+        handle_input(&mut client, &response(&request, SEEN), at(0));
+        let (mut now, mut sent) = (at(15), 0);
         while client.mapped().is_some() {
-            said += u32::from(client.handle_timeout(now, [2; 12]).is_some());
+            sent += u32::from(client.handle_timeout(now, [2; 12]).is_some());
             now = client.next_timeout();
         }
-        assert_eq!(said, 7);
-        assert_eq!(now, Now::from_micros(54_500_000 + 15_000_000), "and it is asked again");
+        assert_eq!(sent, 7);
+        assert_eq!(now, Now::from_micros(54_500_000 + 15_000_000), "the next request is scheduled");
         assert!(client.handle_timeout(now, [3; 12]).is_some());
     }
 
     #[test]
-    fn an_error_settles_it_too() {
+    fn error_response_completes_request() {
         let mut client = BindingClient::new(at(0));
         client.handle_timeout(at(0), [1; 12]).unwrap();
         assert!(handle_input(&mut client, &StunWriter::error(&[1; 12], 400, &[]).unsigned(), at(0)));

@@ -1,11 +1,11 @@
-//! Which of the codecs that a section offers fits a track, and what track a codec makes.
+//! Matches tracks to offered codecs, and creates tracks from offered codecs.
 
 use super::description::{MediaSection, PayloadParams, SectionKind};
 use crate::media::{AudioLayout, Codec, G711Law, H264Config, Kind, LpcmConfig, OpaqueConfig, OpusConfig, Track};
 use crate::sdp;
 use crate::time::ClockRate;
 
-/// The offered format in which a track can be sent, as the answer has it.
+/// Selects an offered format for sending a track and returns it as it appears in the answer.
 pub(super) fn chosen_for(codec: &Codec, rate: ClockRate, offered: &[PayloadParams]) -> Option<PayloadParams> {
     let named = |name: &str| {
         let name = name.to_owned();
@@ -26,14 +26,16 @@ pub(super) fn chosen_for(codec: &Codec, rate: ClockRate, offered: &[PayloadParam
             G711Law::A => plain("PCMA", *channels),
         },
         Codec::Lpcm(LpcmConfig { bit_depth: 16, channels, .. }) => plain("L16", *channels),
-        Codec::Opaque(opaque) => unopened(opaque, offered),
+        Codec::Opaque(opaque) => opaque_format(opaque, offered),
         Codec::Lpcm(_) | Codec::Aac(_) | Codec::MpegAudio(_) | Codec::Ac3(_) | Codec::Flac(_) => None,
     }
 }
 
-/// Packets of any size go under packetization mode 1 only (RFC 6184 section 6.2). Decoders take what comes, whatever profile was
-/// agreed; one that says the stream's own profile is preferred. Who names no mode means 0 by the letter (section 8.1), but GStreamer's
-/// `whepsrc` says nothing where its user has written short caps, and takes mode 1: that is the last choice, and better than no picture.
+/// Selects an H.264 format. Only packetization mode 1 allows NAL units of any size (RFC 6184 section 6.2). The stream's
+/// own profile is preferred, but decoders accept any stream regardless of the negotiated profile.
+///
+/// A missing mode formally means 0 (section 8.1). However, GStreamer's `whepsrc` omits it when given minimal caps and
+/// still accepts mode 1, so such a format is used as a last resort.
 fn h264<'a>(config: &H264Config, offered: impl Iterator<Item = &'a PayloadParams>) -> Option<PayloadParams> {
     let profile = config.sps.first().and_then(|sps| sps.get(1)).copied();
     let of = |payload: &PayloadParams| {
@@ -49,12 +51,12 @@ fn h264<'a>(config: &H264Config, offered: impl Iterator<Item = &'a PayloadParams
     best_of(Some("1")).or_else(|| best_of(None)).map(|payload| (*payload).clone())
 }
 
-/// RFC 9628 section 7: 0 where nothing is said.
+/// Returns the VP9 profile, which defaults to 0 (RFC 9628 section 7).
 fn profile(payload: &PayloadParams) -> u8 {
     payload.parameter("profile-id").and_then(|profile| profile.parse().ok()).unwrap_or(0)
 }
 
-/// Two channels are told on both ends, or browsers play one (RFC 7587 section 7.1).
+/// Signals stereo in both directions, because browsers otherwise play mono (RFC 7587 section 7.1).
 fn opus(payload: &PayloadParams, config: OpusConfig) -> PayloadParams {
     let mut payload = payload.clone();
     if config.channels == 2 {
@@ -68,38 +70,38 @@ fn opus(payload: &PayloadParams, config: OpusConfig) -> PayloadParams {
     payload
 }
 
-/// G.722, and Opus of more channels than two: offered under the same name with the same parameters.
-fn unopened(opaque: &OpaqueConfig, offered: &[PayloadParams]) -> Option<PayloadParams> {
+/// Matches an opaque track (G.722 or multichannel Opus) to an offered format with the same name and parameters.
+fn opaque_format(opaque: &OpaqueConfig, offered: &[PayloadParams]) -> Option<PayloadParams> {
     let map = opaque.rtpmap.as_deref().or(if opaque.label == "G722" { Some("G722/8000") } else { None })?;
     let mut parts = map.split('/');
     let (encoding, rate) = (parts.next()?, parts.next()?.parse().ok()?);
     let channels = parts.next().and_then(|channels| channels.parse().ok()).unwrap_or(1);
-    let is_carried = ["G722", "multiopus"].iter().any(|name| encoding.eq_ignore_ascii_case(name));
+    let is_supported = ["G722", "multiopus"].iter().any(|name| encoding.eq_ignore_ascii_case(name));
     let fits = |payload: &&PayloadParams| {
         payload.encoding.eq_ignore_ascii_case(encoding)
             && (payload.clock_rate, payload.channels) == (rate, channels)
             && CHANNELS.iter().all(|name| payload.parameter(name) == opaque.parameter(name))
     };
-    is_carried.then(|| offered.iter().find(fits).cloned()).flatten()
+    is_supported.then(|| offered.iter().find(fits).cloned()).flatten()
 }
 
-/// What tells one multi-channel stream of Opus from another.
+/// The parameters that define a multichannel Opus layout.
 const CHANNELS: [&str; 3] = ["num_streams", "coupled_streams", "channel_mapping"];
 
-/// The first offered format that this end can take, and the track that it makes.
+/// Returns the first supported format in the offer, with the corresponding track.
 pub(super) fn taken_as(section: &MediaSection) -> Option<(Track, PayloadParams)> {
     section.payloads.iter().find_map(|payload| Some((track_of(section.kind, payload)?, payload.clone())))
 }
 
 fn track_of(kind: SectionKind, payload: &PayloadParams) -> Option<Track> {
     let name = payload.encoding.to_ascii_uppercase();
-    let is_taken = match (kind, name.as_str()) {
-        // What comes in mode 0 is a part of what comes in mode 1.
+    let is_supported = match (kind, name.as_str()) {
+        // H.264 packetization mode 0 is a subset of mode 1, so both are accepted.
         (SectionKind::Video, "H264" | "H265" | "AV1" | "VP8" | "VP9") => true,
         (SectionKind::Audio, "OPUS" | "MULTIOPUS" | "PCMU" | "PCMA" | "G722" | "L16") => true,
         _ => false,
     };
-    if !is_taken {
+    if !is_supported {
         return None;
     }
     let media = if kind == SectionKind::Video { Kind::Video } else { Kind::Audio };

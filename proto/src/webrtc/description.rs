@@ -1,136 +1,136 @@
-//! What the other end of a WebRTC session offers or answers (RFC 8829; the syntax is RFC 8866).
+//! Parses the remote peer's offer or answer (RFC 8829, with the syntax of RFC 8866).
 //!
-//! Everything goes over one transport (BUNDLE, RFC 9143, and RTCP beside RTP, RFC 8834): a description without that, or
-//! without the fingerprint and the ICE credentials which make it safe, is refused with words that a person understands.
+//! All media must share one transport (BUNDLE, RFC 9143, and RTCP multiplexing, RFC 8834). A description that does not
+//! allow this, or that lacks a fingerprint or ICE credentials, is rejected with a human-readable error.
 
 use core::net::IpAddr;
 
 use sdp_types::{Attribute, Media, Session};
 
-/// Bytes of a description. A browser's with all its codecs for four tracks has 20 KB.
+/// Maximum size of a description. A browser's offer with all codecs for four tracks is 20 KB.
 pub const DESCRIPTION_BYTES_MAX: usize = 64 << 10;
 
-/// Media sections of a description.
+/// Maximum number of media sections.
 pub const SECTIONS_MAX: usize = 32;
 
-/// Payload types of a section, header extensions, layers: what is beyond is passed over. A browser's video has 50.
+/// Maximum payload types, header extensions or layers kept per section. A browser offers 50 video payload types.
 const LIST_MAX: usize = 128;
 
-/// Letters of the parameters of a codec, and kinds of feedback of one: a browser has 120 and six.
-const WORDS_MAX: usize = 512;
+/// Maximum length of a codec's parameters, and maximum number of its feedback types. Browsers use 120 and six.
+const PARAMETER_BYTES_MAX: usize = 512;
 const FEEDBACK_MAX: usize = 16;
 
-/// Candidates whose addresses are kept: a browser with ten addresses of two families names 20, in each section again.
+/// Maximum number of candidate addresses to keep. A dual-stack browser with ten addresses lists 20 in each section.
 pub(super) const CANDIDATES_MAX: usize = 32;
 
-/// Letters of names and passwords (RFC 8839 section 5.4).
+/// Maximum length of ICE username fragments and passwords (RFC 8839 section 5.4).
 pub(super) const UFRAG_MAX: usize = 256;
 
-/// A description.
+/// A parsed remote session description.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RemoteDescription {
-    /// The transport that all of it takes.
+    /// The transport shared by all sections.
     pub transport: TransportParams,
-    /// Its media, in order, those that are refused as well.
+    /// All media sections in order, including rejected ones.
     pub sections: Vec<MediaSection>,
 }
 
-/// How the other end is reached and recognised.
+/// The peer's ICE and DTLS parameters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TransportParams {
-    /// For connectivity checks.
+    /// The credentials for connectivity checks.
     pub credentials: IceCredentials,
-    /// It answers checks and makes none (RFC 8445 section 2.5).
+    /// Whether the peer is ICE lite, so it only responds to connectivity checks (RFC 8445 section 2.5).
     pub is_lite: bool,
-    /// The hash of the certificate that its DTLS has.
+    /// The fingerprint of the peer's DTLS certificate.
     pub fingerprint: Fingerprint,
-    /// Who begins with DTLS.
+    /// The peer's DTLS role.
     pub setup: DtlsSetup,
-    /// Addresses of its candidates by UDP, each once; names (`….local`) are left out.
+    /// The distinct IP addresses of the peer's UDP candidates. Host names (`….local`) are skipped.
     pub addresses: Vec<IpAddr>,
 }
 
-/// Name fragment and password of ICE (RFC 8839 section 5.4).
+/// An ICE username fragment and password (RFC 8839 section 5.4).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IceCredentials {
-    /// The name fragment.
+    /// The username fragment.
     pub ufrag: String,
     /// The password.
     pub password: String,
 }
 
-/// The hash of a certificate (RFC 8122 section 5), by SHA-256: what every browser says.
+/// A certificate fingerprint (RFC 8122 section 5). Only SHA-256 is supported, which all browsers use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fingerprint(pub [u8; 32]);
 
-/// Who begins with DTLS (RFC 8842 section 5).
+/// The `a=setup` attribute, which determines the DTLS role (RFC 8842 section 5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DtlsSetup {
-    /// The one who says it.
+    /// The endpoint initiates the handshake.
     Active,
-    /// The other one.
+    /// The endpoint waits for its peer to initiate the handshake.
     Passive,
-    /// Whoever answers decides.
+    /// The answerer chooses the role.
     Either,
 }
 
 /// One media section.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MediaSection {
-    /// Its name (RFC 9143 section 8.5).
+    /// The media id (RFC 9143 section 8.5).
     pub mid: String,
-    /// What it is.
+    /// The media type.
     pub kind: SectionKind,
-    /// Port 0 without being bundled: it is not wanted.
+    /// Whether the section is rejected: it has port 0 and is not bundle-only.
     pub is_refused: bool,
-    /// Whether who describes it sends, and receives.
+    /// Whether the peer sends media.
     pub sends: bool,
-    /// See [`Self::sends`].
+    /// Whether the peer receives media.
     pub receives: bool,
-    /// Codecs, the most wanted one first.
+    /// Codecs in order of preference.
     pub payloads: Vec<PayloadParams>,
-    /// Header extensions by their numbers (RFC 8285).
+    /// RTP header extensions and their ids (RFC 8285).
     pub extensions: Vec<ExtMap>,
-    /// Names of the layers that are sent (RFC 8853), the most wanted one first.
+    /// RIDs of the simulcast layers that the peer sends (RFC 8853), in order of preference.
     pub layers: Vec<String>,
-    /// Sources that are named (RFC 5576), in order.
+    /// The declared SSRCs, in order (RFC 5576).
     pub sources: Vec<u32>,
-    /// Which of them repeats which one (RFC 4588 section 8.6): what is repeated first.
+    /// Pairs of a media SSRC and its retransmission SSRC (RFC 4588 section 8.6).
     pub repeats: Vec<(u32, u32)>,
 }
 
-/// What a section is.
+/// The media type of a section.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SectionKind {
-    /// Sound.
+    /// An `m=audio` section.
     Audio,
-    /// Pictures.
+    /// An `m=video` section.
     Video,
     /// Data channels (RFC 8841).
     Data,
-    /// Something else, which is refused.
+    /// Any other type. These sections are rejected.
     Other,
 }
 
-/// A codec under a payload type.
+/// A payload type and its codec parameters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PayloadParams {
     /// The payload type, below 128.
     pub payload_type: u8,
-    /// As `rtpmap` has it: `H264`, `opus`, `rtx`.
+    /// The encoding name from `rtpmap`, such as `H264`, `opus` or `rtx`.
     pub encoding: String,
-    /// Ticks a second.
+    /// The clock rate in Hz.
     pub clock_rate: u32,
-    /// Channels of sound, one where nothing is said.
+    /// The number of audio channels, 1 by default.
     pub channels: u8,
-    /// The parameters, as they are; empty where there are none.
+    /// The raw format parameters, or an empty string.
     pub fmtp: String,
-    /// What the receiver wants to say of it (RFC 4585 section 4.2): `nack`, `nack pli`, `transport-cc`.
+    /// The supported RTCP feedback types (RFC 4585 section 4.2), such as `nack`, `nack pli` or `transport-cc`.
     pub feedback: Vec<String>,
 }
 
 impl PayloadParams {
-    /// A parameter; names compare without case.
+    /// Returns the value of a format parameter. Names are case-insensitive.
     pub fn parameter(&self, name: &str) -> Option<&str> {
         self.fmtp.split(';').find_map(|part| {
             let (key, value) = part.split_once('=')?;
@@ -138,55 +138,55 @@ impl PayloadParams {
         })
     }
 
-    /// The payload type whose packets it repeats (RFC 4588 section 8.1).
+    /// Returns the associated payload type if this is an RTX format (RFC 4588 section 8.1).
     pub fn repeats(&self) -> Option<u8> {
         let is_rtx = self.encoding.eq_ignore_ascii_case("rtx");
         is_rtx.then(|| self.parameter("apt")?.parse().ok()).flatten()
     }
 
-    /// Whether the receiver says this.
+    /// Whether this RTCP feedback type is supported.
     pub fn has_feedback(&self, wanted: &str) -> bool {
         self.feedback.iter().any(|known| known.eq_ignore_ascii_case(wanted))
     }
 }
 
-/// A header extension.
+/// An RTP header extension mapping (`a=extmap`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExtMap {
-    /// Its number in packets, 1 to 14 where they are short (RFC 8285 section 4.2).
+    /// The id used in packets: 1 to 14 in the one-byte form (RFC 8285 section 4.2).
     pub id: u8,
-    /// What it is.
+    /// The URI that identifies the extension.
     pub uri: String,
 }
 
-/// Why a description cannot be answered.
+/// The reason a description was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DescriptionError {
-    /// Longer than [`DESCRIPTION_BYTES_MAX`].
+    /// The description exceeds [`DESCRIPTION_BYTES_MAX`].
     #[error("the SDP is larger than {} KB", DESCRIPTION_BYTES_MAX >> 10)]
     TooLarge,
-    /// No SDP.
+    /// The description is not valid SDP.
     #[error("the SDP is malformed: {0}")]
     Syntax(String),
-    /// No `m=` line, or too many.
+    /// There are no media sections, or too many.
     #[error("the SDP has {0} media sections; from 1 to {SECTIONS_MAX} are supported")]
     Sections(usize),
-    /// No ICE.
+    /// The ICE credentials are missing.
     #[error("the SDP has no ICE credentials (a=ice-ufrag, a=ice-pwd)")]
     NoIce,
-    /// No DTLS, or one by a hash that nobody should believe.
+    /// The fingerprint is missing or does not use SHA-256.
     #[error("the SDP has no SHA-256 certificate fingerprint (a=fingerprint)")]
     NoFingerprint,
     /// More than one transport would be needed.
     #[error("section {0} is not bundled with the first one (a=group:BUNDLE)")]
     NotBundled(String),
-    /// RTCP on a port of its own.
+    /// RTCP would need a separate port.
     #[error("section {0} does not multiplex RTCP (a=rtcp-mux is missing)")]
     NoMux(String),
 }
 
-/// Reads a description.
+/// Parses and validates a description.
 pub fn parse(sdp: &[u8]) -> Result<RemoteDescription, DescriptionError> {
     if sdp.len() > DESCRIPTION_BYTES_MAX {
         return Err(DescriptionError::TooLarge);
@@ -200,9 +200,8 @@ pub fn parse(sdp: &[u8]) -> Result<RemoteDescription, DescriptionError> {
     Ok(RemoteDescription { transport: transport(&session)?, sections })
 }
 
-/// All that is wanted shares one transport. What belongs to it is asked of the section that the bundle is tagged by:
-/// those that are there for the bundle only need not say it again (RFC 9143 section 7.1.3), and do not in the example
-/// of RFC 9725 section 4.2.
+/// Checks that all accepted sections share one transport. Only the tagged section must have the transport attributes.
+/// Bundle-only sections may omit them (RFC 9143 section 7.1.3), as in the example of RFC 9725 section 4.2.
 fn check_bundle(session: &Session, sections: &[MediaSection]) -> Result<(), DescriptionError> {
     let group = values(&session.attributes, "group").find_map(|group| group.strip_prefix("BUNDLE"));
     let bundled: Vec<&str> = group.unwrap_or_default().split_ascii_whitespace().collect();
@@ -219,7 +218,8 @@ fn check_bundle(session: &Session, sections: &[MediaSection]) -> Result<(), Desc
     apart.map_or(Ok(()), |(section, _)| Err(DescriptionError::NoMux(section.mid.clone())))
 }
 
-/// What the session says, or the first section: with BUNDLE the others say the same (RFC 9143 section 7.1.3).
+/// Reads the transport parameters from the session or the first section that has them. With BUNDLE, all sections agree
+/// (RFC 9143 section 7.1.3).
 fn transport(session: &Session) -> Result<TransportParams, DescriptionError> {
     let places: Vec<&[Attribute]> = core::iter::once(&session.attributes)
         .chain(session.medias.iter().map(|media| &media.attributes))
@@ -255,7 +255,7 @@ fn addresses(places: &[&[Attribute]]) -> Vec<IpAddr> {
     addresses
 }
 
-/// The address of a candidate by UDP, if it is no name (RFC 8839 section 5.1).
+/// Returns the IP address of a UDP candidate, or `None` for TCP and host names (RFC 8839 section 5.1).
 pub(super) fn candidate_address(value: &str) -> Option<IpAddr> {
     let mut words = value.split_ascii_whitespace().skip(2);
     let is_udp = words.next()?.eq_ignore_ascii_case("udp");
@@ -377,9 +377,9 @@ fn payload(media: &Media, payload_type: u8) -> Option<PayloadParams> {
         encoding: parts.next()?.to_owned(),
         clock_rate: parts.next()?.parse().ok()?,
         channels: parts.next().and_then(|channels| channels.parse().ok()).unwrap_or(1),
-        fmtp: of("fmtp").find(|fmtp| fmtp.len() <= WORDS_MAX).unwrap_or_default().to_owned(),
+        fmtp: of("fmtp").find(|fmtp| fmtp.len() <= PARAMETER_BYTES_MAX).unwrap_or_default().to_owned(),
         feedback: of("rtcp-fb")
-            .filter(|words| words.len() <= WORDS_MAX)
+            .filter(|words| words.len() <= PARAMETER_BYTES_MAX)
             .map(str::to_owned)
             .take(FEEDBACK_MAX)
             .collect(),

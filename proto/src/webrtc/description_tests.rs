@@ -1,6 +1,6 @@
 use super::*;
 
-/// What Chromium offers to publish a camera and a microphone, with fewer codecs.
+/// Chromium's offer for publishing a camera and microphone, with some codecs removed.
 pub(crate) const PUBLISHER: &str = "v=0\r\n\
 o=- 4611731400430051336 2 IN IP4 127.0.0.1\r\ns=-\r\nt=0 0\r\n\
 a=group:BUNDLE 0 1\r\na=extmap-allow-mixed\r\na=msid-semantic: WMS stream\r\n\
@@ -24,7 +24,7 @@ a=fmtp:103 level-asymmetry-allowed=1;packetization-mode=1;profile-level-id=42e01
 a=fmtp:104 apt=103\r\na=ssrc-group:FID 2231627014 632943048\r\na=ssrc:2231627014 cname:4TOk42mSjXCkVIa6\r\n\
 a=ssrc:632943048 cname:4TOk42mSjXCkVIa6\r\n";
 
-/// What a reader offers that wants layers and data channels as well.
+/// An offer with simulcast layers, a data channel and a rejected section.
 pub(crate) const OTHERS: &str = "v=0\r\no=- 1 1 IN IP4 0.0.0.0\r\ns=-\r\nt=0 0\r\na=group:BUNDLE v d\r\na=ice-lite\r\na=ice-ufrag:u\r\na=ice-pwd:p\r\n\
 a=setup:active\r\na=fingerprint:sha-1 AA:BB\r\n\
 a=fingerprint:SHA-256 00:01:02:03:04:05:06:07:08:09:0a:0b:0c:0d:0e:0f:10:11:12:13:14:15:16:17:18:19:1a:1b:1c:1d:1e:1f\r\n\
@@ -34,7 +34,7 @@ m=application 9 UDP/DTLS/SCTP webrtc-datachannel\r\na=mid:d\r\na=sctp-port:5000\
 m=audio 0 UDP/TLS/RTP/SAVPF 0\r\na=mid:gone\r\n";
 
 #[test]
-fn the_offer_of_a_browser_is_read() {
+fn parses_browser_offer() {
     let offer = parse(PUBLISHER.as_bytes()).unwrap();
     let TransportParams { credentials, is_lite, fingerprint, setup, addresses } = &offer.transport;
     assert_eq!((credentials.ufrag.as_str(), credentials.password.as_str()), ("Wm+/", "t8Th5p2AVp+uRDYYWGbWN1Hj"));
@@ -58,20 +58,20 @@ fn the_offer_of_a_browser_is_read() {
 }
 
 #[test]
-fn layers_data_channels_and_refused_sections_are_read() {
+fn parses_simulcast_data_and_rejected_sections() {
     let offer = parse(OTHERS.as_bytes()).unwrap();
     let TransportParams { is_lite, fingerprint, setup, .. } = offer.transport;
     assert_eq!((is_lite, setup, fingerprint.0[31]), (true, DtlsSetup::Active, 0x1f));
     let [video, data, gone] = &offer.sections[..] else { panic!("{:?}", offer.sections) };
     assert_eq!((video.layers.join(","), video.is_refused, video.sends), ("h,l".to_owned(), false, true));
-    assert!(video.payloads[0].has_feedback("nack"), "for all of them");
+    assert!(video.payloads[0].has_feedback("nack"), "the wildcard applies to all payload types");
     assert_eq!((data.kind, data.mid.as_str(), data.payloads.len()), (SectionKind::Data, "d", 0));
     assert!(gone.is_refused);
     assert_eq!(gone.payloads[0].encoding, "PCMU", "a static payload type needs no rtpmap");
 }
 
 #[test]
-fn what_cannot_be_answered_is_refused_with_a_reason() {
+fn invalid_offers_give_specific_errors() {
     let without = |what: &str| {
         let kept = PUBLISHER.split_inclusive("\r\n").filter(|line| !line.starts_with(what));
         parse(kept.collect::<String>().as_bytes())
@@ -89,23 +89,24 @@ fn what_cannot_be_answered_is_refused_with_a_reason() {
 
 /// As in the example of RFC 9725 section 4.2.
 #[test]
-fn sections_that_are_for_the_bundle_only_leave_the_transport_to_the_tagged_one() {
+fn bundle_only_section_inherits_transport() {
     let (first, second) = PUBLISHER.split_at(PUBLISHER.find("m=video 9").unwrap());
-    let of_the_way = ["a=ice-", "a=fingerprint", "a=setup", "a=rtcp-mux"];
-    let kept = second.split_inclusive("\r\n").filter(|line| !of_the_way.iter().any(|name| line.starts_with(name)));
+    let transport_attributes = ["a=ice-", "a=fingerprint", "a=setup", "a=rtcp-mux"];
+    let kept =
+        second.split_inclusive("\r\n").filter(|line| !transport_attributes.iter().any(|name| line.starts_with(name)));
     let second =
         kept.collect::<String>().replace("m=video 9", "m=video 0").replace("a=mid:1", "a=bundle-only\r\na=mid:1");
     let offer = parse(format!("{first}{second}").as_bytes()).unwrap();
     assert_eq!(offer.transport.credentials.ufrag, "Wm+/");
     assert!(offer.sections.iter().all(|section| section.sends && !section.is_refused));
-    let apart = first.replace("a=rtcp-mux\r\n", "");
-    assert_eq!(parse(format!("{apart}{second}").as_bytes()), Err(DescriptionError::NoMux("0".into())));
-    let other = format!("{apart}{second}a=rtcp-mux\r\n").replace("BUNDLE 0 1", "BUNDLE 1 0");
-    assert!(parse(other.as_bytes()).is_ok(), "whichever is tagged");
+    let no_mux = first.replace("a=rtcp-mux\r\n", "");
+    assert_eq!(parse(format!("{no_mux}{second}").as_bytes()), Err(DescriptionError::NoMux("0".into())));
+    let other = format!("{no_mux}{second}a=rtcp-mux\r\n").replace("BUNDLE 0 1", "BUNDLE 1 0");
+    assert!(parse(other.as_bytes()).is_ok(), "only the tagged section needs rtcp-mux");
 }
 
 #[test]
-fn many_words_do_not_become_more() {
+fn oversized_attributes_are_bounded() {
     let long = format!("a=fmtp:* {}", "x".repeat(40_000));
     let many = "a=rtcp-fb:* nack\r\n".repeat(500);
     let types = "0 ".repeat(1_000);
@@ -117,7 +118,7 @@ fn many_words_do_not_become_more() {
 }
 
 #[test]
-fn addresses_of_candidates_are_kept_once_and_names_are_not() {
+fn collects_distinct_udp_candidate_addresses() {
     let candidates = "a=candidate:1 1 udp 2122260223 192.0.2.1 61764 typ host generation 0\r\n\
 a=candidate:2 1 UDP 2122260223 2001:db8::1 61764 typ host\r\na=candidate:3 1 tcp 1518280447 192.0.2.9 9 typ host tcptype active\r\n\
 a=candidate:4 1 udp 2122260223 0b1c2d3e.local 61764 typ host\r\na=candidate:5 2 udp 1 192.0.2.1 61765 typ host\r\na=candidate:6 1\r\n";

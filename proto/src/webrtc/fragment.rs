@@ -1,30 +1,30 @@
-//! What is said of ICE after the description: `application/trickle-ice-sdpfrag` (RFC 8840), as WHIP and WHEP send it (RFC 9725
-//! section 4.3).
+//! Parses trickle ICE fragments (`application/trickle-ice-sdpfrag`, RFC 8840), as sent by WHIP and WHEP clients
+//! (RFC 9725 section 4.3).
 //!
-//! Of candidates only the addresses count, for relays that want to know who is to be let through: this end answers checks (it is
-//! lite), and learns from them where they come from.
+//! Only the IP addresses of candidates are kept, for TURN permissions. As an ICE lite agent, we learn the peer's
+//! transport addresses from its connectivity checks.
 
 use core::net::IpAddr;
 
 use super::description::{CANDIDATES_MAX, IceCredentials, UFRAG_MAX, candidate_address};
 
-/// Bytes of a fragment. A browser with ten addresses sends 2 KB at once.
+/// Maximum size of a fragment. A browser with ten addresses sends 2 KB at once.
 pub const FRAGMENT_BYTES_MAX: usize = 16 << 10;
 
-/// A fragment.
+/// A parsed SDP fragment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SdpFragment {
-    /// The sender's credentials: others than before mean that ICE begins anew (RFC 9725 section 4.3.3).
+    /// The sender's ICE credentials. New credentials indicate an ICE restart (RFC 9725 section 4.3.3).
     pub credentials: Option<IceCredentials>,
-    /// How many candidates it has.
+    /// The number of candidates.
     pub candidates: usize,
-    /// Their addresses, where they are by UDP and no names, the first ones of many.
+    /// The IP addresses of the UDP candidates, up to a limit. Host names are skipped.
     pub addresses: Vec<IpAddr>,
-    /// No more come.
+    /// Whether the fragment contains `a=end-of-candidates`.
     pub is_last: bool,
 }
 
-/// Reads a fragment; `None` where it is too long, or no text. Lines that are not known are passed over.
+/// Parses a fragment, ignoring unknown lines. Returns `None` if it is too long or not UTF-8.
 pub fn parse(fragment: &[u8]) -> Option<SdpFragment> {
     let text = core::str::from_utf8(fragment).ok().filter(|text| text.len() <= FRAGMENT_BYTES_MAX)?;
     let (mut ufrag, mut password) = (None, None);
@@ -52,14 +52,14 @@ pub fn parse(fragment: &[u8]) -> Option<SdpFragment> {
 mod tests {
     use super::*;
 
-    /// The example of RFC 9725 section 4.3.2, with a line feed where a browser has a pair.
+    /// The example from RFC 9725 section 4.3.2, with one CRLF replaced by a bare LF.
     const TRICKLED: &str = "a=ice-ufrag:EsAw\r\na=ice-pwd:P2uYro0UCOQ4zxjKXaWCBui1\r\nm=audio 9 UDP/TLS/RTP/SAVPF 0\na=mid:0\r\n\
 a=candidate:1387637174 1 udp 2122260223 192.0.2.1 61764 typ host generation 0 ufrag EsAw network-id 1\r\n\
 a=candidate:3471623853 1 udp 2122194687 198.51.100.2 61765 typ host generation 0 ufrag EsAw network-id 2\r\n\
 a=end-of-candidates\r\n";
 
     #[test]
-    fn candidates_that_come_later_are_counted() {
+    fn parses_trickled_candidates() {
         let read = parse(TRICKLED.as_bytes()).unwrap();
         let credentials = read.credentials.unwrap();
         assert_eq!((credentials.ufrag.as_str(), credentials.password.as_str()), ("EsAw", "P2uYro0UCOQ4zxjKXaWCBui1"));
@@ -68,9 +68,9 @@ a=end-of-candidates\r\n";
     }
 
     #[test]
-    fn what_is_no_fragment_says_nothing() {
+    fn malformed_fragment_is_ignored() {
         assert_eq!(parse(b""), Some(SdpFragment::default()));
-        assert_eq!(parse(b"a=ice-ufrag:x"), Some(SdpFragment::default()), "half of the credentials");
+        assert_eq!(parse(b"a=ice-ufrag:x"), Some(SdpFragment::default()), "the password is missing");
         assert_eq!(parse(&[0xff; 10]), None);
         assert_eq!(parse(&vec![b'a'; FRAGMENT_BYTES_MAX + 1]), None);
     }

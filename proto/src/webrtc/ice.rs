@@ -1,10 +1,8 @@
-//! ICE of an end that is lite (RFC 8445 section 2.5): it has addresses that everybody reaches, so it answers checks and
-//! makes none. The other end, which is behind whatever it is behind, checks candidate pairs and says which one it is to
-//! be. Pure.
+//! A sans-IO ICE lite agent (RFC 8445 section 2.5). It has publicly reachable addresses, so it only responds to
+//! connectivity checks. The peer, which may be behind a NAT, checks the candidate pairs and nominates one.
 //!
-//! Nothing is sent to an address from which no authentic check has come; what is sent before is never more than what
-//! came. A pair on which nothing authentic has been heard for half a minute is not used any more (RFC 7675 section
-//! 5.1).
+//! Nothing is sent to an address until an authenticated check arrives from it, and responses are never larger than the
+//! checks. A pair expires after 30 seconds without authenticated traffic (RFC 7675 section 5.1).
 
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
@@ -14,99 +12,100 @@ use crate::time::Now;
 use super::description::IceCredentials;
 use super::stun::{Class, IceRole, StunMessage, StunWriter, TransactionId};
 
-/// Pairs that are remembered: a browser with two families of addresses on three interfaces has six.
+/// Maximum number of candidate pairs. A dual-stack browser with three interfaces has six.
 const PAIRS_MAX: usize = 16;
 
-/// Of this end's questions: it decides nothing by them (RFC 8445 section 7.1.1), and never is in conflict about roles.
+/// The priority and tie-breaker in our own checks (RFC 8445 section 7.1.1). Their values do not matter, because a lite
+/// agent neither selects pairs nor competes for a role.
 const PRIORITY: u32 = 1 << 24;
-const TIE: u64 = 0;
+const TIE_BREAKER: u64 = 0;
 
-/// For so long a pair is good after the last check on it, or what counts as one (RFC 7675 section 5.1).
+/// How long a pair stays valid after the last check or equivalent traffic (RFC 7675 section 5.1).
 const CONSENT: Duration = Duration::from_secs(30);
 
-/// A pair of addresses: this end's and the other's.
+/// A local endpoint and a remote address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CandidatePair {
-    /// This end of it.
+    /// The local endpoint.
     pub from: LocalEndpoint,
-    /// The other end's address.
+    /// The peer's address.
     pub to: SocketAddr,
 }
 
-/// This machine's end of a pair.
+/// The local side of a candidate pair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum LocalEndpoint {
-    /// The UDP port, at this address where that is known.
+    /// The UDP port, with the local IP address if known.
     Udp(Option<IpAddr>),
-    /// A TCP connection, by a number of its own.
+    /// A TCP connection, identified by a unique id.
     Tcp(u64),
-    /// An address at a TURN server, by a number of the allocation's own.
+    /// A relayed address on a TURN server, identified by the allocation's id.
     Relay(u32),
 }
 
-/// What came of a datagram.
+/// The result of handling a STUN message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StunOutcome {
-    /// It is nobody's check: forged, of another session, or nothing that is answered.
+    /// The message is ignored: it is forged, belongs to another session or needs no response.
     Nothing,
-    /// This is to be sent back.
+    /// Send this response.
     Answer(Vec<u8>),
-    /// The same, and from now on media takes this pair.
+    /// Send this response. The pair is now selected for media.
     Selected(Vec<u8>),
-    /// The same, and the other end wants media to take another pair than before: it is to be asked there, see
+    /// Send this response. The peer has nominated a different pair, which must first be verified with
     /// [`LiteAgent::ask`].
     Wanted(Vec<u8>),
-    /// It was asked, and has answered: from now on media takes this pair.
+    /// The peer responded to our check, and the pair is now selected for media.
     Moved,
 }
 
-/// One session's end.
+/// The ICE lite agent of one session.
 #[derive(Clone, Debug)]
 pub struct LiteAgent {
     local: IceCredentials,
-    /// Those of the other end, when it has said them.
+    /// The peer's credentials, once known.
     remote: Option<IceCredentials>,
-    /// Pairs that were proven, and when each was last.
+    /// Validated pairs and the time at which each was last confirmed.
     pairs: Vec<(CandidatePair, Now)>,
     selected: Option<CandidatePair>,
-    /// A pair that the other end wants next, and the question that was sent there.
+    /// A newly nominated pair and the transaction id of our check on it.
     wanted: Option<(CandidatePair, TransactionId)>,
 }
 
 impl LiteAgent {
-    /// An end that has said these credentials, and was told those.
+    /// Creates an agent with the local and, if known, the remote credentials.
     pub const fn new(local: IceCredentials, remote: Option<IceCredentials>) -> Self {
         Self { local, remote, pairs: Vec::new(), selected: None, wanted: None }
     }
 
-    /// What this end has said.
+    /// Returns the local credentials.
     pub const fn local(&self) -> &IceCredentials {
         &self.local
     }
 
-    /// What the other end has said.
+    /// Returns the peer's credentials.
     pub const fn remote(&self) -> Option<&IceCredentials> {
         self.remote.as_ref()
     }
 
-    /// ICE begins anew with other credentials on both ends (RFC 8445 section 9). The pair of before goes on being used
-    /// until the other end has selected one.
+    /// Restarts ICE with new credentials on both sides (RFC 8445 section 9). The selected pair stays in use until the
+    /// peer nominates a new one.
     pub fn restart(&mut self, local: IceCredentials, remote: IceCredentials) {
         (self.local, self.remote) = (local, Some(remote));
         self.pairs.retain(|(pair, _)| Some(*pair) == self.selected);
     }
 
-    /// The pair that media takes.
+    /// Returns the pair that is selected for media.
     pub const fn selected(&self) -> Option<CandidatePair> {
         self.selected
     }
 
-    /// Whether authentic checks have come on this pair, so that things may be sent there.
+    /// Whether an authenticated check has arrived on this pair, which permits sending on it.
     pub fn is_proven(&self, pair: CandidatePair) -> bool {
         self.pairs.iter().any(|(known, _)| *known == pair)
     }
 
-    /// A check has come. `message` is what [`StunMessage::parse`] gave.
+    /// Handles a connectivity check or a response. `message` comes from [`StunMessage::parse`].
     pub fn handle_input(&mut self, message: &StunMessage<'_>, pair: CandidatePair, now: Now) -> StunOutcome {
         if message.class() == Class::Success {
             return self.handle_response(message, pair, now);
@@ -122,7 +121,7 @@ impl LiteAgent {
         if !unknown.is_empty() {
             return StunOutcome::Answer(StunWriter::error(&transaction, 420, &unknown).signed(&self.local.password));
         }
-        // Who is lite never decides; an end that wants to be told is told so, and decides itself (RFC 8445 section 7.3.1.1).
+        // A lite agent is always controlled. A role conflict makes the peer take control (RFC 8445 section 7.3.1.1).
         if let Some(IceRole::Controlled(_)) = message.role() {
             return StunOutcome::Answer(StunWriter::error(&transaction, 487, &[]).signed(&self.local.password));
         }
@@ -131,9 +130,9 @@ impl LiteAgent {
         if !message.nominates() || self.selected == Some(pair) {
             return StunOutcome::Answer(answer);
         }
-        // Browsers nominate again when they know a better pair: the last word counts. But a check shows only that its
-        // sender knows the password, not that it is there: whoever writes somebody else's address on one must not have
-        // media sent to them.
+        // Browsers nominate again when they find a better pair, and the latest nomination wins. However, a check proves
+        // only that the sender knows the password, not that it owns the source address. Verify the new pair first, so
+        // that a spoofed check cannot redirect media to a third party.
         if self.selected.is_some() {
             return StunOutcome::Wanted(answer);
         }
@@ -141,28 +140,31 @@ impl LiteAgent {
         StunOutcome::Selected(answer)
     }
 
-    /// Something else than a check has come on this pair that keeps it good. Clients that make no checks once they are
-    /// connected (GStreamer with the libnice of Debian 12 and Ubuntu 24.04, ffmpeg's first WHIP muxer) were dropped
-    /// after half a minute in the middle of their media.
+    /// Refreshes consent for a pair on traffic other than a check. Some clients stop sending checks once connected
+    /// (GStreamer with the libnice of Debian 12 and Ubuntu 24.04, ffmpeg's first WHIP muxer) and would otherwise be
+    /// dropped mid-stream after 30 seconds.
     ///
-    /// Who calls this has to know that the other end has written it, or that next to nothing is sent there. What SRTP
-    /// has opened says as much as a check does: who has written it has the keys. It proves no new pair, and does not
-    /// bring back one that has expired.
+    /// The caller must know that the traffic came from the peer, or that almost nothing is sent on the pair. An
+    /// authenticated SRTP packet is as good as a check, because its sender has the keys. This neither validates a new
+    /// pair nor revives an expired one.
     pub fn keep(&mut self, pair: CandidatePair, now: Now) {
         if let Some((_, at)) = self.pairs.iter_mut().find(|(known, _)| *known == pair) {
             *at = now;
         }
     }
 
-    /// The question to be sent on a pair that is wanted. `transaction`: random.
+    /// Builds a check that verifies a newly nominated pair. `transaction` must be random.
     pub fn ask(&mut self, pair: CandidatePair, transaction: TransactionId) -> Option<Vec<u8>> {
         let remote = self.remote.as_ref()?;
         self.wanted = Some((pair, transaction));
         let names = (remote.ufrag.as_str(), self.local.ufrag.as_str());
-        Some(StunWriter::request(&transaction, names, PRIORITY, IceRole::Controlled(TIE)).signed(&remote.password))
+        Some(
+            StunWriter::request(&transaction, names, PRIORITY, IceRole::Controlled(TIE_BREAKER))
+                .signed(&remote.password),
+        )
     }
 
-    /// The answer to the question: whoever sends it has got that, and is there.
+    /// Handles the response to our check, which proves that the peer is reachable at that address.
     fn handle_response(&mut self, message: &StunMessage<'_>, pair: CandidatePair, now: Now) -> StunOutcome {
         let is_asked = self.wanted == Some((pair, message.transaction()));
         let is_authentic = self.remote.as_ref().is_some_and(|remote| message.is_authentic(&remote.password));
@@ -175,7 +177,7 @@ impl LiteAgent {
         StunOutcome::Moved
     }
 
-    /// Whether the other end of this session has written it, now.
+    /// Whether the message is authenticated with this session's current credentials.
     fn is_ours(&self, message: &StunMessage<'_>) -> bool {
         let Some((receiver, sender)) = message.username() else { return false };
         let knows = self.remote.as_ref().is_none_or(|remote| remote.ufrag == sender);
@@ -199,8 +201,8 @@ impl LiteAgent {
         self.pairs.push((pair, now));
     }
 
-    /// Forgets pairs on which nothing was heard for long; false when the one that media takes is among them: the other
-    /// end is gone.
+    /// Removes pairs whose consent has expired. Returns `false` if the selected pair has expired, which means that the
+    /// peer is gone.
     pub fn expire(&mut self, now: Now) -> bool {
         self.pairs.retain(|(_, at)| now.since(*at) < CONSENT);
         self.selected.is_none_or(|selected| self.is_proven(selected))
@@ -243,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn the_other_end_finds_the_pair_and_says_which_one_it_is() {
+    fn peer_checks_and_nominates_pair() {
         let mut agent = agent();
         let StunOutcome::Answer(answer) = handle_input(&mut agent, &check().signed(&password()), pair(1), at(0)) else {
             panic!()
@@ -254,22 +256,22 @@ mod tests {
         assert!(agent.is_proven(pair(1)) && !agent.is_proven(pair(2)) && agent.selected().is_none());
         let nomination = check().nominating().signed(&password());
         assert!(matches!(handle_input(&mut agent, &nomination, pair(2), at(1)), StunOutcome::Selected(_)));
-        assert!(matches!(handle_input(&mut agent, &nomination, pair(2), at(1)), StunOutcome::Answer(_)), "said again");
+        assert!(matches!(handle_input(&mut agent, &nomination, pair(2), at(1)), StunOutcome::Answer(_)), "repeated");
         assert_eq!(agent.selected(), Some(pair(2)));
     }
 
     #[test]
-    fn media_moves_only_to_who_answers_there() {
+    fn new_pair_is_verified_before_switching() {
         let mut agent = agent();
         let nomination = check().nominating().signed(&password());
         handle_input(&mut agent, &nomination, pair(1), at(0));
-        assert!(matches!(handle_input(&mut agent, &nomination, pair(2), at(1)), StunOutcome::Wanted(_)), "another one");
+        assert!(matches!(handle_input(&mut agent, &nomination, pair(2), at(1)), StunOutcome::Wanted(_)), "new pair");
         assert_eq!(agent.selected(), Some(pair(1)));
         let other: TransactionId = *b"another one!";
-        let question = agent.ask(pair(2), other).unwrap();
-        let question = StunMessage::parse(&question).unwrap();
-        assert_eq!(question.username(), Some(("browser", "server")));
-        assert!(question.is_authentic(&credentials("browser").password) && !question.nominates());
+        let request = agent.ask(pair(2), other).unwrap();
+        let request = StunMessage::parse(&request).unwrap();
+        assert_eq!(request.username(), Some(("browser", "server")));
+        assert!(request.is_authentic(&credentials("browser").password) && !request.nominates());
         let answer = |transaction: &TransactionId, name: &str| {
             StunWriter::success(transaction, pair(9).to).signed(&credentials(name).password)
         };
@@ -286,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn strangers_are_not_answered() {
+    fn unauthenticated_messages_are_ignored() {
         let mut agent = agent();
         let of = |names, password: &str| StunWriter::request(&ID, names, 7, IceRole::Controlling(1)).signed(password);
         for bytes in [
@@ -303,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_is_no_longer_than_the_check() {
+    fn response_is_not_larger_than_check() {
         let mut agent = agent();
         let check = check().signed(&password());
         let v6 = CandidatePair { from: LocalEndpoint::Udp(None), to: "[2001:db8::1]:5000".parse().unwrap() };
@@ -314,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn an_end_that_wants_to_be_told_is_told_to_decide() {
+    fn controlled_peer_gets_role_conflict() {
         let mut agent = agent();
         let check = StunWriter::request(&ID, ("server", "browser"), 7, IceRole::Controlled(1)).signed(&password());
         let StunOutcome::Answer(answer) = handle_input(&mut agent, &check, pair(1), at(0)) else { panic!() };
@@ -323,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pair_is_good_for_half_a_minute() {
+    fn consent_expires_after_30_seconds() {
         let mut agent = agent();
         let nomination = check().nominating().signed(&password());
         handle_input(&mut agent, &nomination, pair(1), at(0));
@@ -333,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn what_else_comes_keeps_a_pair_and_proves_none() {
+    fn traffic_refreshes_only_validated_pairs() {
         let mut agent = agent();
         let nomination = check().nominating().signed(&password());
         handle_input(&mut agent, &nomination, pair(1), at(0));
@@ -341,13 +343,13 @@ mod tests {
         agent.keep(pair(2), at(29));
         assert!(agent.expire(at(58)) && !agent.is_proven(pair(2)));
         agent.keep(pair(2), at(58));
-        assert!(!agent.expire(at(60)), "it is silent there");
+        assert!(!agent.expire(at(60)), "the selected pair had no traffic");
         agent.keep(pair(1), at(60));
         assert!(!agent.is_proven(pair(1)), "too late");
     }
 
     #[test]
-    fn media_goes_on_over_a_restart_until_a_pair_is_selected() {
+    fn restart_keeps_selected_pair() {
         let mut agent = agent();
         let nomination = check().nominating().signed(&password());
         handle_input(&mut agent, &nomination, pair(1), at(0));
@@ -357,14 +359,14 @@ mod tests {
             (agent.selected(), agent.is_proven(pair(1)), agent.is_proven(pair(2))),
             (Some(pair(1)), true, false)
         );
-        assert_eq!(handle_input(&mut agent, &nomination, pair(2), at(1)), StunOutcome::Nothing, "with the old ones");
+        assert_eq!(handle_input(&mut agent, &nomination, pair(2), at(1)), StunOutcome::Nothing, "old credentials");
         let again = StunWriter::request(&ID, ("server2", "browser2"), 7, IceRole::Controlling(1)).nominating();
         let again = again.signed(&credentials("server2").password);
         assert!(matches!(handle_input(&mut agent, &again, pair(3), at(1)), StunOutcome::Wanted(_)));
     }
 
     #[test]
-    fn whoever_tries_many_pairs_makes_it_remember_few() {
+    fn pair_count_is_bounded() {
         let mut agent = agent();
         let nomination = check().nominating().signed(&password());
         handle_input(&mut agent, &nomination, pair(1), at(0));

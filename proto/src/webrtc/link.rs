@@ -1,18 +1,18 @@
-//! The ICE servers that a WHIP or WHEP server names in its `Link` headers (RFC 9725 section 4.6, RFC 8288).
+//! Parses the ICE servers in a WHIP or WHEP server's `Link` headers (RFC 9725 section 4.6, RFC 8288).
 
-/// An ICE server.
+/// A STUN or TURN server and its credentials.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct IceServer {
-    /// `stun:` or `turn:` with host and port (RFC 7064, RFC 7065).
+    /// A `stun:` or `turn:` URL with host and port (RFC 7064, RFC 7065).
     pub url: String,
-    /// The user of a TURN server.
+    /// The TURN user name.
     pub username: String,
-    /// The user's password.
+    /// The TURN password.
     pub credential: String,
 }
 
-/// The ICE servers of one header's value: `<stun:host:port>; rel="ice-server"; username="…"; credential="…"`, several of them
-/// with commas between.
+/// Parses a header value with comma-separated links of the form
+/// `<stun:host:port>; rel="ice-server"; username="…"; credential="…"`.
 pub fn ice_servers(value: &str) -> Vec<IceServer> {
     split(value, ',').filter_map(ice_server).collect()
 }
@@ -33,12 +33,12 @@ fn ice_server(link: &str) -> Option<IceServer> {
     })
 }
 
-/// The pieces between separators that stand outside of quotes and angle brackets.
+/// Splits at each `separator` that is outside quotes and angle brackets.
 fn split(value: &str, separator: char) -> impl Iterator<Item = &str> {
     let (mut quoted, mut escaped, mut bracketed) = (false, false, false);
-    value.split(move |letter| {
-        let is_separator = letter == separator && !quoted && !bracketed;
-        match letter {
+    value.split(move |ch| {
+        let is_separator = ch == separator && !quoted && !bracketed;
+        match ch {
             _ if escaped => escaped = false,
             '\\' if quoted => escaped = true,
             '"' => quoted = !quoted,
@@ -50,12 +50,12 @@ fn split(value: &str, separator: char) -> impl Iterator<Item = &str> {
     })
 }
 
-/// A quoted text, or one without quotes (RFC 9110 section 5.6.4).
+/// Unquotes a quoted string (RFC 9110 section 5.6.4). Other values are returned unchanged.
 fn unquoted(value: &str) -> String {
     let Some(inside) = value.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) else { return value.to_owned() };
     let mut escaped = false;
-    let keep = |letter: &char| {
-        escaped = *letter == '\\' && !escaped;
+    let keep = |ch: &char| {
+        escaped = *ch == '\\' && !escaped;
         !escaped
     };
     inside.chars().filter(keep).collect()
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn servers_are_found_with_their_credentials() {
+    fn parses_servers_with_credentials() {
         let of = |url: &str, username: &str, credential: &str| IceServer {
             url: url.into(),
             username: username.into(),
@@ -84,7 +84,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_value_makes_it_panic(value: String) {
+        fn arbitrary_input_does_not_panic(value: String) {
             let _ = ice_servers(&value);
         }
     }

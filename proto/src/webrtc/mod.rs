@@ -1,4 +1,4 @@
-//! WebRTC's own words: what browsers say before and beside media, and what both ends make of it.
+//! WebRTC signalling and transport logic: SDP negotiation, ICE, STUN, TURN, NACK and congestion control.
 
 pub mod answer;
 pub mod binding;

@@ -1,7 +1,7 @@
-//! What is agreed of an offer: which codec goes under which payload type in which section (RFC 8829 section 5.3, RFC 3264).
+//! Negotiates the codec and payload type for each section of an offer (RFC 8829 section 5.3, RFC 3264).
 //!
-//! One codec is agreed for each section, the most wanted one that fits, and with it its repetition format. So it is known
-//! before the first packet what comes.
+//! Each section gets exactly one codec, the most preferred one that fits, along with its RTX format. The codec is
+//! therefore known before the first packet arrives.
 
 use super::answer::{LocalMedia, LocalSection};
 use super::codecs::{chosen_for, taken_as};
@@ -9,82 +9,82 @@ use super::description::{ExtMap, MediaSection, PayloadParams, RemoteDescription,
 use crate::media::{Kind, Track, TrackId, Tracks};
 use crate::rtp::extension::{MID, PLAYOUT_DELAY, REPAIRED_RID, RID, TRANSPORT_SEQUENCE};
 
-/// What is understood of what receivers say.
+/// The supported RTCP feedback types.
 const FEEDBACK: [&str; 5] = ["nack", "nack pli", "ccm fir", "transport-cc", "goog-remb"];
 
-/// Layers of one picture that are taken: more than any browser sends.
+/// Maximum number of simulcast layers per section, which is more than any browser sends.
 const LAYERS_MAX: usize = 4;
 
-/// What is agreed with a reader.
+/// The result of negotiating with a reader.
 #[derive(Clone, Debug)]
 pub struct ReadNegotiation {
-    /// The sections of the answer; what this end sends in them has no source yet.
+    /// The sections of the answer. Their SSRCs are not assigned yet.
     pub sections: Vec<LocalSection>,
-    /// The tracks that are sent.
+    /// The tracks to send.
     pub negotiated: Vec<ReadTrack>,
-    /// Tracks for which the offer has no section, or no codec.
+    /// Tracks for which the offer has no section or no matching codec.
     pub left_out: Vec<TrackId>,
-    /// Tracks that are sent over data channels, where those are offered: metadata.
+    /// Metadata tracks to send over data channels, if the offer has a data section.
     pub data: Vec<TrackId>,
 }
 
-/// A track that a reader gets.
+/// A track negotiated for a reader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReadTrack {
-    /// The track.
+    /// The id of the track in the stream.
     pub track: TrackId,
-    /// Its section.
+    /// The index of its media section.
     pub section: usize,
-    /// How it is sent.
+    /// The negotiated RTP parameters.
     pub format: RtpParams,
 }
 
-/// What is agreed with a publisher.
+/// The result of negotiating with a publisher.
 #[derive(Clone, Debug)]
 pub struct PublishNegotiation {
     /// The sections of the answer.
     pub sections: Vec<LocalSection>,
-    /// The tracks that come, the layers of a picture each as its own.
+    /// The tracks to receive. Each simulcast layer is a separate track.
     pub negotiated: Vec<PublishTrack>,
 }
 
 /// A track that a publisher sends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublishTrack {
-    /// The track, as far as the offer tells.
+    /// The track, with the parameters known from the offer.
     pub track: Track,
-    /// Its section.
+    /// The index of its media section.
     pub section: usize,
-    /// How it is sent.
+    /// The negotiated RTP parameters.
     pub format: RtpParams,
-    /// The name of the layer, where a picture comes in several.
+    /// The RID, if the track is a simulcast layer.
     pub layer: Option<String>,
-    /// Its source, where the offer names it.
+    /// The media SSRC, if the offer declares it.
     pub source: Option<u32>,
-    /// The source of its repetitions, where the offer names it.
+    /// The RTX SSRC, if the offer declares it.
     pub repeat: Option<u32>,
 }
 
-/// Numbers under which a track is sent.
+/// The negotiated RTP parameters of a track.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RtpParams {
-    /// The payload type.
+    /// The media payload type.
     pub payload_type: u8,
-    /// The payload type of repeated packets (RFC 4588).
+    /// The RTX payload type (RFC 4588).
     pub rtx_payload_type: Option<u8>,
-    /// The receiver asks for packets again (RFC 4585 section 6.2.1).
+    /// The receiver may request retransmissions (RFC 4585 section 6.2.1).
     pub nack: bool,
-    /// The receiver asks for keyframes.
+    /// The receiver may request keyframes.
     pub pli: bool,
-    /// The receiver reports on the whole transport.
+    /// The receiver sends transport-wide congestion control feedback.
     pub transport_cc: bool,
-    /// Header extensions.
+    /// The header extension ids.
     pub extensions: ExtensionIds,
-    /// The name of the section.
+    /// The media id of the section.
     pub mid: String,
 }
 
-/// Numbers of header extensions.
+/// The ids of the negotiated header extensions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ExtensionIds {
     /// [`TRANSPORT_SEQUENCE`].
@@ -99,12 +99,12 @@ pub struct ExtensionIds {
     pub playout_delay: Option<u8>,
 }
 
-/// Agrees with a reader who is to get these tracks.
+/// Negotiates sending `tracks` to a reader.
 pub fn reading(offer: &RemoteDescription, tracks: &Tracks) -> ReadNegotiation {
     let mut left: Vec<TrackId> = tracks.iter().map(|(id, _)| id).collect();
     let mut agreed =
         ReadNegotiation { sections: Vec::new(), negotiated: Vec::new(), left_out: Vec::new(), data: Vec::new() };
-    for (place, section) in offer.sections.iter().enumerate() {
+    for (index, section) in offer.sections.iter().enumerate() {
         let found = is_wanted(section, section.receives).then(|| {
             left.iter().enumerate().find_map(|(at, id)| {
                 let track = tracks.get(*id).filter(|track| is_of(section, track))?;
@@ -114,10 +114,10 @@ pub fn reading(offer: &RemoteDescription, tracks: &Tracks) -> ReadNegotiation {
         let mut media = found.flatten().map(|(at, track, payload)| {
             left.remove(at);
             let (media, format) = agree(section, payload, &[TRANSPORT_SEQUENCE, MID, PLAYOUT_DELAY]);
-            agreed.negotiated.push(ReadTrack { track, section: place, format });
+            agreed.negotiated.push(ReadTrack { track, section: index, format });
             LocalMedia { sends: true, ..media }
         });
-        media = media.or_else(|| kept(section, place));
+        media = media.or_else(|| inactive_first(section, index));
         if section.kind == SectionKind::Data && !section.is_refused {
             let (data, others) = left.into_iter().partition(|id| tracks.get(*id).is_some_and(is_metadata));
             left = others;
@@ -130,15 +130,15 @@ pub fn reading(offer: &RemoteDescription, tracks: &Tracks) -> ReadNegotiation {
     agreed
 }
 
-/// Agrees with a publisher.
+/// Negotiates receiving tracks from a publisher.
 pub fn publishing(offer: &RemoteDescription) -> PublishNegotiation {
     let mut agreed = PublishNegotiation { sections: Vec::new(), negotiated: Vec::new() };
-    for (place, section) in offer.sections.iter().enumerate() {
+    for (index, section) in offer.sections.iter().enumerate() {
         let found = is_wanted(section, section.sends).then(|| taken_as(section)).flatten();
         let media = found.map(|(track, payload)| {
             let (media, format) = agree(section, payload, &[TRANSPORT_SEQUENCE, MID, RID, REPAIRED_RID]);
             let layers: Vec<String> = section.layers.iter().take(LAYERS_MAX).cloned().collect();
-            let mapping = PublishTrack { track, section: place, format, layer: None, source: None, repeat: None };
+            let mapping = PublishTrack { track, section: index, format, layer: None, source: None, repeat: None };
             if layers.is_empty() {
                 let source = section.sources.first().copied();
                 let repeat = section.repeats.iter().find(|(media, _)| Some(*media) == source);
@@ -150,18 +150,18 @@ pub fn publishing(offer: &RemoteDescription) -> PublishNegotiation {
             }
             LocalMedia { receives: true, layers, ..media }
         });
-        let media = media.or_else(|| kept(section, place));
+        let media = media.or_else(|| inactive_first(section, index));
         agreed.sections.push(written(section, media));
     }
     agreed
 }
 
-/// What comes by an answer of which packets of these payload types have come: an answer may name several codecs, and sections in
-/// which nothing is sent.
-pub fn receiving(answer: &RemoteDescription, heard: &[u8]) -> Vec<PublishTrack> {
+/// Returns the tracks of an answer, given the payload types received so far. Those are needed because an answer may
+/// list several codecs per section, or sections that carry no media.
+pub fn receiving(answer: &RemoteDescription, received: &[u8]) -> Vec<PublishTrack> {
     let mut answer = answer.clone();
     for section in &mut answer.sections {
-        match section.payloads.iter().position(|payload| heard.contains(&payload.payload_type)) {
+        match section.payloads.iter().position(|payload| received.contains(&payload.payload_type)) {
             Some(at) => section.payloads[..=at].rotate_right(1),
             None => section.sends = false,
         }
@@ -173,16 +173,16 @@ fn is_wanted(section: &MediaSection, has_direction: bool) -> bool {
     !section.is_refused && has_direction && matches!(section.kind, SectionKind::Audio | SectionKind::Video)
 }
 
-/// KLV and its like: each unit means something by itself.
+/// Whether the track carries metadata such as KLV, whose units are self-contained.
 fn is_metadata(track: &Track) -> bool {
     track.kind() == Kind::Data && track.codec.label() == "KLV"
 }
 
-/// The answer of a first section with which nothing can be done. All sections share the transport of the first (RFC
-/// 8843 section 7.2.1): it is kept idle, for Chromium takes no answer that refuses it and wants another one.
-fn kept(section: &MediaSection, place: usize) -> Option<LocalMedia> {
+/// Keeps an unusable first section as inactive instead of rejecting it. All sections share its transport (RFC 8843
+/// section 7.2.1), and Chromium refuses an answer that rejects the first section but accepts another.
+fn inactive_first(section: &MediaSection, index: usize) -> Option<LocalMedia> {
     let is_media = matches!(section.kind, SectionKind::Audio | SectionKind::Video);
-    let payload = section.payloads.first().filter(|_| place == 0 && is_media && !section.is_refused)?;
+    let payload = section.payloads.first().filter(|_| index == 0 && is_media && !section.is_refused)?;
     Some(agree(section, payload.clone(), &[]).0)
 }
 
@@ -198,16 +198,16 @@ fn is_of(section: &MediaSection, track: &Track) -> bool {
     }
 }
 
-/// The answer of a section with this codec.
+/// Builds a section's answer and RTP parameters for the chosen codec.
 fn agree(section: &MediaSection, mut payload: PayloadParams, wanted: &[&str]) -> (LocalMedia, RtpParams) {
     payload.feedback.retain(|words| FEEDBACK.iter().any(|known| known.eq_ignore_ascii_case(words)));
     let extensions: Vec<ExtMap> =
         section.extensions.iter().filter(|extension| wanted.contains(&extension.uri.as_str())).cloned().collect();
     let numbered = |uri: &str| extensions.iter().find(|extension| extension.uri == uri).map(|extension| extension.id);
-    let again = section.payloads.iter().find(|other| other.repeats() == Some(payload.payload_type)).cloned();
+    let rtx = section.payloads.iter().find(|other| other.repeats() == Some(payload.payload_type)).cloned();
     let format = RtpParams {
         payload_type: payload.payload_type,
-        rtx_payload_type: again.as_ref().map(|again| again.payload_type),
+        rtx_payload_type: rtx.as_ref().map(|rtx| rtx.payload_type),
         nack: payload.has_feedback("nack"),
         pli: payload.has_feedback("nack pli") || payload.has_feedback("ccm fir"),
         transport_cc: payload.has_feedback("transport-cc"),
@@ -220,7 +220,7 @@ fn agree(section: &MediaSection, mut payload: PayloadParams, wanted: &[&str]) ->
         },
         mid: section.mid.clone(),
     };
-    let payloads = core::iter::once(payload).chain(again).collect();
+    let payloads = core::iter::once(payload).chain(rtx).collect();
     (LocalMedia { payloads, extensions, ..LocalMedia::default() }, format)
 }
 

@@ -26,16 +26,16 @@ fn h264(profile: u8) -> Track {
     Track { codec: Codec::H264(H264Config { sps, pps: Vec::new() }), clock_rate: ClockRate::VIDEO }
 }
 
-fn sound(codec: Codec) -> Track {
+fn audio_track(codec: Codec) -> Track {
     Track { codec, clock_rate: ClockRate::new(48_000).unwrap() }
 }
 
 fn opus(channels: u8) -> Track {
-    sound(Codec::Opus(OpusConfig { channels }))
+    audio_track(Codec::Opus(OpusConfig { channels }))
 }
 
 fn aac() -> Track {
-    sound(Codec::Aac(AacConfig { asc: bytes::Bytes::new(), sample_rate: 48_000, channels: 2 }))
+    audio_track(Codec::Aac(AacConfig { asc: bytes::Bytes::new(), sample_rate: 48_000, channels: 2 }))
 }
 
 fn read(sections: &[&str], tracks: Vec<Track>) -> ReadNegotiation {
@@ -43,7 +43,7 @@ fn read(sections: &[&str], tracks: Vec<Track>) -> ReadNegotiation {
 }
 
 #[test]
-fn a_reader_gets_each_track_under_its_own_numbers() {
+fn reader_tracks_use_offered_payload_types() {
     let agreed = read(&[VIDEO, AUDIO], vec![opus(2), h264(0x64)]);
     let [video, audio] = &agreed.negotiated[..] else { panic!("{agreed:?}") };
     assert_eq!((video.track, video.section, audio.track, audio.section), (TrackId(1), 0, TrackId(0), 1));
@@ -56,11 +56,11 @@ fn a_reader_gets_each_track_under_its_own_numbers() {
     let media = agreed.sections[1].media.as_ref().unwrap();
     assert_eq!(media.payloads[0].fmtp, "minptime=10;stereo=1;sprop-stereo=1");
     assert!(media.sends && !media.receives && agreed.left_out.is_empty());
-    assert_eq!(agreed.sections[0].media.as_ref().unwrap().extensions.len(), 1, "what is not known is left out");
+    assert_eq!(agreed.sections[0].media.as_ref().unwrap().extensions.len(), 1, "unknown extensions are omitted");
 }
 
 #[test]
-fn any_profile_is_better_than_none_but_not_another_mode() {
+fn h264_needs_matching_mode_not_profile() {
     let agreed = read(&[VIDEO], vec![h264(0x4d)]);
     assert_eq!(agreed.negotiated[0].format.payload_type, 99);
     let single = VIDEO.replace("packetization-mode=1", "packetization-mode=0");
@@ -68,20 +68,20 @@ fn any_profile_is_better_than_none_but_not_another_mode() {
 }
 
 #[test]
-fn h264_without_a_mode_is_the_last_choice() {
+fn h264_without_mode_is_last_resort() {
     let short = "m=video 9 UDP/TLS/RTP/SAVPF 104 105\r\na=mid:0\r\na=rtcp-mux\r\na=recvonly\r\na=rtpmap:104 H264/90000\r\n\
 a=rtpmap:105 H264/90000\r\na=fmtp:105 packetization-mode=1;profile-level-id=42e01f\r\n";
     let agreed = |section: &str| {
         let agreed = read(&[section], vec![h264(0x64)]);
         agreed.negotiated.first().map(|mapping| mapping.format.payload_type)
     };
-    assert_eq!(agreed(short), Some(105), "who names the mode is believed first");
+    assert_eq!(agreed(short), Some(105), "an explicit mode is preferred");
     assert_eq!(agreed(&short.replace("packetization-mode=1", "packetization-mode=0")), Some(104));
     assert_eq!(agreed(&short.replace("a=fmtp:105 packetization-mode=1;profile-level-id=42e01f\r\n", "")), Some(104));
 }
 
 #[test]
-fn what_the_other_end_cannot_play_is_left_out() {
+fn unsupported_tracks_are_omitted() {
     let agreed = read(&[VIDEO, AUDIO], vec![h264(0x42), aac()]);
     assert_eq!((agreed.negotiated.len(), agreed.left_out), (1, vec![TrackId(1)]));
     assert_eq!(agreed.sections[1].media, None);
@@ -91,18 +91,18 @@ fn what_the_other_end_cannot_play_is_left_out() {
 }
 
 #[test]
-fn the_section_whose_way_all_others_go_is_kept_idle() {
+fn unused_first_section_stays_inactive() {
     let agreed = read(&[VIDEO, AUDIO], vec![opus(2)]);
     assert_eq!(agreed.negotiated.iter().map(|mapping| mapping.section).collect::<Vec<_>>(), [1]);
     let media = agreed.sections[0].media.as_ref().unwrap();
     assert!(!media.sends && !media.receives, "{media:?}");
-    assert_eq!(media.payloads[0].payload_type, 96, "what is named must have been offered");
+    assert_eq!(media.payloads[0].payload_type, 96, "the answer must list an offered codec");
     let refused = VIDEO.replace("m=video 9", "m=video 0");
     assert_eq!(read(&[&refused, AUDIO], vec![opus(2)]).sections[0].media, None);
 }
 
 #[test]
-fn two_pictures_need_two_sections() {
+fn two_video_tracks_use_two_sections() {
     let second = VIDEO.replace("mid:0", "mid:2");
     let agreed = read(&[VIDEO, AUDIO, &second], vec![h264(0x42), h264(0x64)]);
     let places: Vec<_> = agreed.negotiated.iter().map(|mapping| (mapping.track.0, mapping.section)).collect();
@@ -110,7 +110,7 @@ fn two_pictures_need_two_sections() {
 }
 
 #[test]
-fn more_channels_are_matched_by_how_they_are_laid_out() {
+fn multichannel_opus_matches_by_layout() {
     let carried = |fmtp: &str| {
         let track = crate::sdp::track_of(Kind::Audio, 96, "multiopus/48000/6", Some(fmtp));
         read(&[AUDIO], vec![track]).negotiated.first().map(|mapping| mapping.format.payload_type)
@@ -120,7 +120,7 @@ fn more_channels_are_matched_by_how_they_are_laid_out() {
 }
 
 #[test]
-fn a_publisher_sends_the_codec_that_it_wants_most() {
+fn publisher_gets_its_preferred_codec() {
     let agreed = publishing(&description::parse(description::tests::PUBLISHER.as_bytes()).unwrap());
     let [audio, video] = &agreed.negotiated[..] else { panic!("{agreed:?}") };
     assert_eq!((audio.track.codec.label(), video.track.codec.label()), ("Opus", "VP8"));
@@ -131,7 +131,7 @@ fn a_publisher_sends_the_codec_that_it_wants_most() {
 }
 
 #[test]
-fn layers_are_tracks_of_their_own() {
+fn simulcast_layers_become_separate_tracks() {
     let agreed = publishing(&description::parse(description::tests::OTHERS.as_bytes()).unwrap());
     let layers: Vec<_> = agreed.negotiated.iter().map(|mapping| mapping.layer.as_deref()).collect();
     assert_eq!(layers, [Some("h"), Some("l")]);
@@ -140,25 +140,25 @@ fn layers_are_tracks_of_their_own() {
 }
 
 #[test]
-fn metadata_goes_over_data_channels() {
+fn metadata_uses_data_channels() {
     let klv = crate::sdp::track_of(Kind::Data, 97, "smpte336m/90000", None);
     let data = "m=application 9 UDP/DTLS/SCTP webrtc-datachannel\r\na=mid:2\r\na=sctp-port:5000\r\n";
     let agreed = read(&[VIDEO, AUDIO, data], vec![klv.clone(), h264(0x42)]);
     assert_eq!((agreed.data, agreed.left_out.len()), (vec![TrackId(0)], 0));
     assert!(agreed.sections[2].media.is_some());
     let without = read(&[VIDEO, AUDIO, data], vec![h264(0x42)]);
-    assert!(without.sections[2].media.is_none(), "nobody needs it");
+    assert!(without.sections[2].media.is_none(), "there is no metadata track");
     assert_eq!(read(&[VIDEO], vec![klv, h264(0x42)]).left_out, [TrackId(0)]);
 }
 
 #[test]
-fn of_an_answer_counts_what_was_heard() {
+fn received_payload_types_select_codecs() {
     let answer = offer(&[&VIDEO.replace("recvonly", "sendonly"), &AUDIO.replace("recvonly", "sendonly")]);
-    let came = |heard: &[u8]| -> Vec<(usize, u8)> {
-        receiving(&answer, heard).iter().map(|mapping| (mapping.section, mapping.format.payload_type)).collect()
+    let negotiated = |received: &[u8]| -> Vec<(usize, u8)> {
+        receiving(&answer, received).iter().map(|mapping| (mapping.section, mapping.format.payload_type)).collect()
     };
-    assert_eq!(came(&[8, 102]), [(0, 102), (1, 8)]);
-    assert_eq!(came(&[99]), [(0, 99)], "no sound comes");
-    assert_eq!(came(&[77]), []);
+    assert_eq!(negotiated(&[8, 102]), [(0, 102), (1, 8)]);
+    assert_eq!(negotiated(&[99]), [(0, 99)], "no audio was received");
+    assert_eq!(negotiated(&[77]), []);
     assert_eq!(receiving(&answer, &[102])[0].format.rtx_payload_type, Some(103));
 }

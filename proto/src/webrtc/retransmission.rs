@@ -1,32 +1,31 @@
-//! A request to a STUN or TURN server that waits for its answer: when it is said again, and when nobody answers (RFC 8489
-//! section 6.2). Pure.
+//! A sans-IO retransmission and timeout schedule for STUN and TURN requests (RFC 8489 section 6.2).
 
 use core::time::Duration;
 
 use crate::time::Now;
 
-/// The first wait for an answer; each is twice the one before (RFC 8489 section 6.2.1: RTO).
+/// The initial retransmission timeout, which doubles after each attempt (RTO in RFC 8489 section 6.2.1).
 const FIRST_WAIT: Duration = Duration::from_millis(500);
 
-/// How often it is said (Rc), and how many first waits the last one has (Rm).
+/// The number of transmissions (Rc), and the final wait as a multiple of the initial timeout (Rm).
 const SENDS_MAX: u32 = 7;
 const LAST_WAIT: u32 = 16;
 
-/// How long an answer over TCP is waited for (RFC 8489 section 6.2.2: Ti).
+/// The response timeout over TCP (Ti in RFC 8489 section 6.2.2).
 const WAIT_RELIABLE: Duration = Duration::from_millis(39_500);
 
-/// What is to be done about it.
+/// The next action for a pending request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RetransmitAction {
-    /// Nothing yet.
+    /// Nothing is due yet.
     Wait,
-    /// It is to be sent.
+    /// Send the request.
     Send,
-    /// Nobody answers.
+    /// The request has timed out.
     GiveUp,
 }
 
-/// The request's times.
+/// The retransmission timer of one request.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RetransmitTimer {
     sends: u32,
@@ -35,17 +34,17 @@ pub(super) struct RetransmitTimer {
 }
 
 impl RetransmitTimer {
-    /// A request that is due now. `is_reliable`: over TCP, which says it again by itself.
+    /// Creates a timer that is due now. Set `is_reliable` for TCP, which needs no retransmissions.
     pub(super) const fn new(now: Now, is_reliable: bool) -> Self {
         Self { sends: 0, at: now, is_reliable }
     }
 
-    /// When it is to be looked at.
+    /// Returns the next deadline.
     pub(super) const fn at(&self) -> Now {
         self.at
     }
 
-    /// What is to be done now.
+    /// Returns the action that is due and advances the timer.
     pub(super) fn due(&mut self, now: Now) -> RetransmitAction {
         if now < self.at {
             return RetransmitAction::Wait;
@@ -66,9 +65,9 @@ impl RetransmitTimer {
 mod tests {
     use super::*;
 
-    /// The example of RFC 8489 section 6.2.1.
+    /// The example from RFC 8489 section 6.2.1.
     #[test]
-    fn a_request_is_said_seven_times() {
+    fn udp_request_is_sent_seven_times() {
         let mut one = RetransmitTimer::new(Now::default(), false);
         let mut sent = Vec::new();
         loop {
@@ -76,7 +75,7 @@ mod tests {
             match one.due(at) {
                 RetransmitAction::Send => sent.push(at.micros() / 1_000),
                 RetransmitAction::GiveUp => break assert_eq!(at.micros() / 1_000, 39_500),
-                RetransmitAction::Wait => unreachable!("it is due"),
+                RetransmitAction::Wait => unreachable!("the timer is due"),
             }
             assert_eq!(one.due(at), RetransmitAction::Wait);
         }
@@ -84,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn over_tcp_it_is_said_once() {
+    fn tcp_request_is_sent_once() {
         let mut one = RetransmitTimer::new(Now::default(), true);
         assert_eq!(one.due(Now::default()), RetransmitAction::Send);
         assert_eq!(one.due(Now::default().after(WAIT_RELIABLE)), RetransmitAction::GiveUp);

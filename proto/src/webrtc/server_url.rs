@@ -1,39 +1,39 @@
 //! URLs of STUN and TURN servers (RFC 7064, RFC 7065).
 
-/// What a server does.
+/// The type of an ICE server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ServerKind {
-    /// It says where one is seen to come from.
+    /// A STUN server, which reports a client's mapped address.
     Stun,
-    /// It relays.
+    /// A TURN server, which relays traffic.
     Turn,
 }
 
-/// How a server is reached.
+/// The transport used to reach a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ServerTransport {
-    /// By UDP.
+    /// Plain UDP.
     Udp,
-    /// By TCP.
+    /// Plain TCP.
     Tcp,
-    /// By TLS, over TCP.
+    /// TLS over TCP.
     Tls,
 }
 
-/// A server's URL, taken apart.
+/// A parsed STUN or TURN URL.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServerUrl {
-    /// What it does.
+    /// The server type.
     pub kind: ServerKind,
-    /// How it is reached.
+    /// The transport to connect with.
     pub transport: ServerTransport,
-    /// Its name or address, without brackets.
+    /// The host name or IP address, without brackets.
     pub host: String,
-    /// Its port.
+    /// The port from the URL, or the scheme's default.
     pub port: u16,
 }
 
-/// Why a text is no URL of a server.
+/// An error from parsing a STUN or TURN URL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "invalid STUN or TURN server URL: write stun:host[:port], turn:host[:port][?transport=udp|tcp] or \
@@ -41,14 +41,15 @@ pub struct ServerUrl {
 )]
 pub struct InvalidServerUrl;
 
-/// Letters of a name in the DNS.
+/// Maximum length of a DNS name.
 const HOST_MAX: usize = 255;
 
 impl ServerUrl {
-    /// Takes a URL apart. DTLS (`turns:` with `transport=udp`, RFC 7350) is not known here.
+    /// Parses a URL. DTLS (`turns:` with `transport=udp`, RFC 7350) is not supported.
     pub fn parse(url: &str) -> Result<Self, InvalidServerUrl> {
         let (scheme, rest) = url.split_once(':').ok_or(InvalidServerUrl)?;
-        let (place, query) = rest.split_once('?').map_or((rest, None), |(place, query)| (place, Some(query)));
+        let (authority, query) =
+            rest.split_once('?').map_or((rest, None), |(authority, query)| (authority, Some(query)));
         let transport = match query.map(|query| query.strip_prefix("transport=").ok_or(InvalidServerUrl)).transpose()? {
             None => None,
             Some("udp") => Some(ServerTransport::Udp),
@@ -62,18 +63,18 @@ impl ServerUrl {
             ("turns", None | Some(ServerTransport::Tcp)) => (ServerKind::Turn, ServerTransport::Tls),
             _ => return Err(InvalidServerUrl),
         };
-        let (host, port) = place_of(place).ok_or(InvalidServerUrl)?;
+        let (host, port) = split_host_port(authority).ok_or(InvalidServerUrl)?;
         let port = port.unwrap_or(if transport == ServerTransport::Tls { 5349 } else { 3478 });
         Ok(Self { kind, transport, host: host.to_owned(), port })
     }
 }
 
-fn place_of(place: &str) -> Option<(&str, Option<u16>)> {
-    let (host, rest) = match place.strip_prefix('[') {
+fn split_host_port(authority: &str) -> Option<(&str, Option<u16>)> {
+    let (host, rest) = match authority.strip_prefix('[') {
         Some(inside) => inside.split_once(']').filter(|(host, _)| host.contains(':'))?,
-        None => place.split_at(place.find(':').unwrap_or(place.len())),
+        None => authority.split_at(authority.find(':').unwrap_or(authority.len())),
     };
-    let is_host = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '.' | '-' | '_' | ':' | '%');
+    let is_host = |ch: char| ch.is_ascii_alphanumeric() || matches!(ch, '.' | '-' | '_' | ':' | '%');
     let port = match rest {
         "" => None,
         rest => Some(rest.strip_prefix(':')?.parse().ok().filter(|port| *port > 0)?),
@@ -90,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn urls_are_taken_apart() {
+    fn parses_valid_urls() {
         for (url, kind, transport, host, port) in [
             ("stun:stun.example", Stun, Udp, "stun.example", 3478),
             ("stun:192.0.2.1:19302", Stun, Udp, "192.0.2.1", 19302),
@@ -107,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_url_is_refused() {
+    fn rejects_invalid_urls() {
         for url in [
             "",
             "stun",
@@ -132,7 +133,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_text_makes_it_panic(url: String) {
+        fn arbitrary_input_does_not_panic(url: String) {
             let _ = ServerUrl::parse(&url);
         }
     }

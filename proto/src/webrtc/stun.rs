@@ -1,7 +1,7 @@
-//! STUN messages: ICE's connectivity checks and their answers (RFC 8489, RFC 8445 section 7), and what STUN and TURN servers are
-//! asked ([`super::binding`], [`super::turn`]).
+//! STUN messages (RFC 8489), for ICE connectivity checks (RFC 8445 section 7) and for requests to STUN and TURN servers
+//! ([`super::binding`], [`super::turn`]).
 //!
-//! Reading borrows from the datagram and allocates nothing. What a message claims counts only after
+//! The parser borrows from the datagram and does not allocate. Do not trust a message's contents before checking
 //! [`StunMessage::is_authentic`].
 
 mod attribute;
@@ -16,44 +16,44 @@ pub(super) use attribute::Attribute;
 pub use attribute::StunMethod;
 pub use writer::StunWriter;
 
-/// Bytes of the header (RFC 8489 section 5).
+/// Size of the message header (RFC 8489 section 5).
 const HEADER: usize = 20;
 
-/// The first four bytes of a transaction, the same in each message.
+/// The magic cookie, which precedes the transaction id in every message.
 const COOKIE: u32 = 0x2112_a442;
 
-/// Bytes of a message; a check has about 100, and what is longer than a packet is none.
+/// Maximum size of a connectivity check. A typical one is about 100 bytes, and a valid one fits in a packet.
 pub const STUN_BYTES_MAX: usize = 1500;
 
-/// Attributes that are looked at; a check has eight.
+/// Maximum number of attributes per message. A typical check has eight.
 const ATTRIBUTES_MAX: usize = 32;
 
-/// What identifies a request and its answer.
+/// The id that matches a response to its request.
 pub type TransactionId = [u8; 12];
 
-/// What a message is (RFC 8489 section 5).
+/// The class of a message (RFC 8489 section 5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
-    /// Wants an answer.
+    /// A request, which expects a response.
     Request,
-    /// Wants none: a keep-alive.
+    /// An indication, such as a keepalive, which expects no response.
     Indication,
-    /// It went well.
+    /// A success response.
     Success,
-    /// It did not.
+    /// An error response.
     Error,
 }
 
-/// Which end decides about the candidate pair (RFC 8445 section 6.1.1), with its tie-breaker.
+/// An agent's ICE role (RFC 8445 section 6.1.1) and its tie-breaker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IceRole {
-    /// It does.
+    /// The agent nominates the candidate pair.
     Controlling(u64),
-    /// The other one does.
+    /// The agent's peer nominates the candidate pair.
     Controlled(u64),
 }
 
-/// A message.
+/// A parsed STUN message that borrows from its datagram.
 #[derive(Clone, Copy, Debug)]
 pub struct StunMessage<'a> {
     bytes: &'a [u8],
@@ -61,25 +61,25 @@ pub struct StunMessage<'a> {
     class: Class,
 }
 
-/// Whether a datagram on a shared socket is STUN (RFC 7983 section 7): a cheap first look.
+/// A cheap check for whether a datagram on a shared socket is STUN (RFC 7983 section 7).
 pub fn is_stun(datagram: &[u8]) -> bool {
     datagram.len() >= HEADER && datagram[0] < 4 && datagram[4..8] == COOKIE.to_be_bytes()
 }
 
-/// Whether a datagram is a keep-alive of ICE (RFC 8445 section 11), which names nobody and wants no answer.
+/// Whether a datagram is an ICE keepalive (RFC 8445 section 11), which has no username and needs no response.
 pub fn is_indication(datagram: &[u8]) -> bool {
     StunMessage::parse(datagram).is_some_and(|message| message.class() == Class::Indication)
 }
 
 impl<'a> StunMessage<'a> {
-    /// Reads a datagram; `None` where it is no binding message, as ICE's are, or [`Self::read`] does not take it.
+    /// Parses a Binding message, as used by ICE. Returns `None` for other methods or if [`Self::read`] rejects it.
     pub fn parse(bytes: &'a [u8]) -> Option<Self> {
         let is_short = bytes.len() <= STUN_BYTES_MAX;
         is_short.then(|| Self::read(bytes)).flatten().filter(|message| message.method == StunMethod::Binding)
     }
 
-    /// Reads a message about anything; `None` where it is none, or its lengths contradict each other. With a fingerprint it must
-    /// be the right one (RFC 8489 section 14.7).
+    /// Parses a message of any supported method. Returns `None` if it is not STUN, has inconsistent lengths or has a
+    /// wrong fingerprint (RFC 8489 section 14.7).
     pub fn read(bytes: &'a [u8]) -> Option<Self> {
         if !is_stun(bytes) {
             return None;
@@ -100,24 +100,24 @@ impl<'a> StunMessage<'a> {
         (end == bytes.len() && message.has_right_fingerprint()).then_some(message)
     }
 
-    /// What it is about.
+    /// Returns the message method.
     pub const fn method(&self) -> StunMethod {
         self.method
     }
 
-    /// What it is.
+    /// Returns the message class.
     pub const fn class(&self) -> Class {
         self.class
     }
 
-    /// Of the request and its answer.
+    /// Returns the transaction id.
     pub fn transaction(&self) -> TransactionId {
         let mut id = [0; 12];
         id.copy_from_slice(&self.bytes[8..HEADER]);
         id
     }
 
-    /// Number, offset and value of each, up to the first that is cut off.
+    /// Iterates over the type, offset and value of each attribute, stopping at a truncated one.
     fn attributes(&self) -> impl Iterator<Item = (Attribute, usize, &'a [u8])> + use<'a> {
         let bytes = self.bytes;
         let mut at = HEADER;
@@ -131,7 +131,8 @@ impl<'a> StunMessage<'a> {
         })
     }
 
-    /// Those that count: what follows the integrity check is not covered by it, but for the fingerprint (RFC 8489 section 14.5).
+    /// Iterates over the attributes that the integrity check covers. Later ones must be ignored, except for the
+    /// fingerprint (RFC 8489 section 14.5).
     fn covered(&self) -> impl Iterator<Item = (Attribute, &'a [u8])> + use<'a> {
         let checks = [Attribute::MESSAGE_INTEGRITY, Attribute::MESSAGE_INTEGRITY_SHA256];
         self.attributes().take_while(move |(kind, ..)| !checks.contains(kind)).map(|(kind, _, value)| (kind, value))
@@ -145,35 +146,35 @@ impl<'a> StunMessage<'a> {
         self.value(wanted)?.try_into().ok().map(u64::from_be_bytes)
     }
 
-    /// Whose it is: the name fragments of the receiver and the sender, with a colon between them (RFC 8445 section 7.2.2).
+    /// Returns the receiver's and sender's username fragments, which a colon separates (RFC 8445 section 7.2.2).
     pub fn username(&self) -> Option<(&'a str, &'a str)> {
         core::str::from_utf8(self.value(Attribute::USERNAME)?).ok()?.split_once(':')
     }
 
-    /// The sender wants this candidate pair to be the one (RFC 8445 section 7.1.2).
+    /// Whether the sender nominates this candidate pair (RFC 8445 section 7.1.2).
     pub fn nominates(&self) -> bool {
         self.value(Attribute::USE_CANDIDATE).is_some()
     }
 
-    /// The priority that a candidate found by this check would have (RFC 8445 section 7.1.1).
+    /// Returns the priority of a peer-reflexive candidate learned from this check (RFC 8445 section 7.1.1).
     pub fn priority(&self) -> Option<u32> {
         self.value(Attribute::PRIORITY)?.try_into().ok().map(u32::from_be_bytes)
     }
 
-    /// What the sender takes itself for.
+    /// Returns the ICE role that the sender claims.
     pub fn role(&self) -> Option<IceRole> {
         let controlling = self.number(Attribute::ICE_CONTROLLING).map(IceRole::Controlling);
         controlling.or_else(|| self.number(Attribute::ICE_CONTROLLED).map(IceRole::Controlled))
     }
 
-    /// The code of an error, 300 to 699.
+    /// Returns the error code, from 300 to 699.
     pub fn error(&self) -> Option<u16> {
         let value = self.value(Attribute::ERROR_CODE)?;
         let (class, number) = (value.get(2)? & 7, value.get(3)?);
         Some(u16::from(class) * 100 + u16::from(*number))
     }
 
-    /// Where the answering end saw the request come from (RFC 8489 section 14.2).
+    /// Returns the request's source address as seen by the responder (RFC 8489 section 14.2).
     pub fn mapped_address(&self) -> Option<SocketAddr> {
         self.address(Attribute::XOR_MAPPED_ADDRESS)
     }
@@ -182,22 +183,22 @@ impl<'a> StunMessage<'a> {
         attribute::read_address(self.value(wanted)?, &self.transaction())
     }
 
-    /// The first attributes that must be known and are not, for a refusal with 420.
+    /// Iterates over the unknown comprehension-required attributes, for a 420 response.
     pub fn unknown(&self) -> impl Iterator<Item = u16> + use<'a> {
         self.covered().map(|(kind, _)| kind).filter(|kind| kind.is_required() && !kind.is_known()).map(|kind| kind.0)
     }
 
-    /// Whether somebody has written it who knows this password (RFC 8489 section 14.5).
+    /// Verifies the message integrity with a short-term password (RFC 8489 section 14.5).
     pub fn is_authentic(&self, password: &str) -> bool {
         self.is_keyed(password.as_bytes())
     }
 
-    /// Whether somebody has written it who has this key.
+    /// Verifies the message integrity with `key`.
     pub(super) fn is_keyed(&self, key: &[u8]) -> bool {
         let Some((_, at, value)) = self.attributes().find(|(kind, ..)| *kind == Attribute::MESSAGE_INTEGRITY) else {
             return false;
         };
-        // In constant time.
+        // `verify_slice` compares in constant time.
         integrity(&self.bytes[..at], key).verify_slice(value).is_ok()
     }
 
@@ -209,7 +210,7 @@ impl<'a> StunMessage<'a> {
     }
 }
 
-/// The two parts of a message's type (RFC 8489 section 5). No method here has more than four bits.
+/// Splits a message type into method and class (RFC 8489 section 5). All supported methods fit in four bits.
 fn kind(word: u16) -> Option<(StunMethod, Class)> {
     let class = match word & 0xfff0 {
         0x0000 => Class::Request,
@@ -221,7 +222,7 @@ fn kind(word: u16) -> Option<(StunMethod, Class)> {
     Some((StunMethod::of(word & 0x000f)?, class))
 }
 
-/// The HMAC of a message up to its integrity check, with the length that it has with it.
+/// Computes the HMAC of the bytes before MESSAGE-INTEGRITY, with the length field adjusted to include that attribute.
 fn integrity(before: &[u8], key: &[u8]) -> Hmac<Sha1> {
     #[expect(clippy::expect_used, reason = "HMAC takes keys of any length")]
     let mut mac = Hmac::<Sha1>::new_from_slice(key).expect("any length");
@@ -232,7 +233,8 @@ fn integrity(before: &[u8], key: &[u8]) -> Hmac<Sha1> {
     mac
 }
 
-/// The check of a message up to its fingerprint, with the length that it has with it (RFC 8489 section 14.7).
+/// Computes the CRC of the bytes before FINGERPRINT, with the length field adjusted to include that attribute
+/// (RFC 8489 section 14.7).
 fn fingerprint(before: &[u8]) -> u32 {
     let length = (before.len() - HEADER + 8) as u16;
     let mut crc = crc32fast::Hasher::new();

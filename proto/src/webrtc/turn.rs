@@ -1,7 +1,7 @@
-//! TURN (RFC 8656): an address at a relay, which passes on what comes there. Pure.
+//! A sans-IO TURN client (RFC 8656), which obtains a relayed address that forwards traffic to this node.
 //!
-//! [`TurnClient`] gets the address and keeps it; this file says how data is wrapped on its way to the server and back. One client is
-//! one allocation: when that is lost its driver makes another one.
+//! [`TurnClient`] creates and maintains the allocation, and this file frames the data sent to and from the server. Each
+//! client manages one allocation. If it is lost, the caller creates a new client.
 
 mod client;
 
@@ -11,28 +11,28 @@ pub use client::{AllocationError, Event, PEERS_MAX, TurnClient};
 
 use super::stun::{Attribute, Class, StunMessage, StunMethod, StunWriter, TransactionId, is_stun};
 
-/// Bytes in front of what goes over a channel: its number and a length (RFC 8656 section 12.4).
+/// Size of the ChannelData header: the channel number and the length (RFC 8656 section 12.4).
 const CHANNEL_HEADER: usize = 4;
 
-/// Bytes of the header of other messages.
+/// Size of the STUN message header.
 const MESSAGE_HEADER: usize = 20;
 
-/// Numbers of channels (RFC 8656 section 12).
+/// The range of valid channel numbers (RFC 8656 section 12).
 const CHANNEL_FIRST: u16 = 0x4000;
 const CHANNEL_LAST: u16 = 0x4fff;
 
-/// What a server has sent.
+/// A message from a TURN server.
 #[derive(Clone, Copy, Debug)]
 pub enum TurnMessage<'a> {
     /// Data from the peer that this channel is bound to.
     Channel(u16, &'a [u8]),
     /// Data from this peer.
     Data(SocketAddr, &'a [u8]),
-    /// Something for [`TurnClient::handle_input`].
+    /// A STUN message to pass to [`TurnClient::handle_input`].
     Message(StunMessage<'a>),
 }
 
-/// Takes what a server has sent apart; `None` where it is nothing that a client is sent.
+/// Parses a message from a TURN server. Returns `None` if it is malformed.
 pub fn read(bytes: &[u8]) -> Option<TurnMessage<'_>> {
     if !is_stun(bytes) {
         let (number, length) = channel_head(bytes)?;
@@ -52,8 +52,8 @@ fn channel_head(bytes: &[u8]) -> Option<(u16, usize)> {
     is_channel.then(|| (number, usize::from(u16::from_be_bytes([*high, *low]))))
 }
 
-/// Bytes of the message with which a stream begins, with the padding that follows it (RFC 8656 section 12.5): `Ok(None)` where the
-/// next bytes must be waited for. An error says that this is no stream of a TURN server.
+/// Returns the length, including padding, of the first message in a TCP stream (RFC 8656 section 12.5). Returns
+/// `Ok(None)` if more bytes are needed, and an error if the stream is not TURN.
 pub fn stream_length(bytes: &[u8]) -> Result<Option<usize>, InvalidTurnMessage> {
     let Some(head) = bytes.first_chunk::<CHANNEL_HEADER>() else { return Ok(None) };
     let length = usize::from(u16::from_be_bytes([head[2], head[3]]));
@@ -64,13 +64,13 @@ pub fn stream_length(bytes: &[u8]) -> Result<Option<usize>, InvalidTurnMessage> 
     }
 }
 
-/// Neither a message nor a channel's.
+/// The data is neither a STUN message nor ChannelData.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("malformed TURN message")]
 pub struct InvalidTurnMessage;
 
-/// Puts a packet behind the head of its channel. `is_stream`: with padding, as over TCP (RFC 8656 section 12.5). A packet that is too
-/// long for a length is none.
+/// Appends a packet as ChannelData. `is_stream` adds the padding required over TCP (RFC 8656 section 12.5). A packet
+/// that is too long for the length field is dropped.
 pub fn write_channel(out: &mut Vec<u8>, channel: u16, packet: &[u8], is_stream: bool) {
     let Ok(length) = u16::try_from(packet.len()) else { return };
     let end = out.len() + CHANNEL_HEADER + packet.len();
@@ -83,7 +83,7 @@ pub fn write_channel(out: &mut Vec<u8>, channel: u16, packet: &[u8], is_stream: 
     }
 }
 
-/// A packet for a peer without a channel.
+/// Wraps a packet in a Send indication, for a peer that has no channel.
 pub fn send_indication(transaction: &TransactionId, peer: SocketAddr, packet: &[u8]) -> Vec<u8> {
     let mut writer = StunWriter::new(StunMethod::Send, Class::Indication, transaction);
     writer.address(Attribute::XOR_PEER_ADDRESS, peer);

@@ -22,34 +22,34 @@ fn ip(last: u16) -> IpAddr {
     IpAddr::from([192, 0, (last >> 8) as u8, last as u8])
 }
 
-/// A client with its server, as far as that goes.
+/// A client and a minimal mock server.
 struct TurnFixture {
     client: TurnClient,
-    names: u64,
+    ids: u64,
     nonce: &'static str,
     password: &'static str,
     lifetime: u32,
-    /// Errors instead of answers.
+    /// Error codes to return for particular methods.
     errors: Vec<(StunMethod, u16)>,
-    asked: Vec<StunMethod>,
+    requests: Vec<StunMethod>,
 }
 
 impl TurnFixture {
     fn new() -> Self {
         let client = TurnClient::new("joe".into(), "secret".into(), false);
-        let (errors, asked) = (Vec::new(), Vec::new());
-        Self { client, names: 0, nonce: "first", password: "secret", lifetime: 600, errors, asked }
+        let (errors, requests) = (Vec::new(), Vec::new());
+        Self { client, ids: 0, nonce: "first", password: "secret", lifetime: 600, errors, requests }
     }
 
     fn key(&self) -> Vec<u8> {
         Md5::digest(format!("joe:realm:{}", self.password)).to_vec()
     }
 
-    /// What the server says to a request.
+    /// Returns the server's response to a request.
     fn answer(&mut self, request: &[u8]) -> Vec<u8> {
         let message = StunMessage::read(request).unwrap();
         let (method, transaction) = (message.method(), message.transaction());
-        self.asked.push(method);
+        self.requests.push(method);
         let challenge = |code: u8| {
             let mut writer = StunWriter::new(method, Class::Error, &transaction);
             writer.attribute(Attribute::ERROR_CODE, &[0, 0, 4, code]);
@@ -78,26 +78,26 @@ impl TurnFixture {
         writer.keyed(&self.key())
     }
 
-    fn look(&mut self, now: Now) -> Vec<Vec<u8>> {
+    fn poll(&mut self, now: Now) -> Vec<Vec<u8>> {
         let mut out = Vec::new();
-        let names = &mut self.names;
-        self.client.handle_timeout(now, &mut || next(names), &mut out);
+        let ids = &mut self.ids;
+        self.client.handle_timeout(now, &mut || next(ids), &mut out);
         out
     }
 
     fn handle_input(&mut self, bytes: &[u8], now: Now) {
-        let names = &mut self.names;
-        self.client.handle_input(&StunMessage::read(bytes).unwrap(), now, &mut || next(names));
+        let ids = &mut self.ids;
+        self.client.handle_input(&StunMessage::read(bytes).unwrap(), now, &mut || next(ids));
     }
 
-    /// Lets both talk until nothing is left to say now.
-    fn talk(&mut self, now: Now) -> Vec<Event> {
+    /// Exchanges messages until the client has nothing left to send, and returns its events.
+    fn exchange(&mut self, now: Now) -> Vec<Event> {
         loop {
-            let said = self.look(now);
-            if said.is_empty() {
+            let sent = self.poll(now);
+            if sent.is_empty() {
                 return core::iter::from_fn(|| self.client.poll_event()).collect();
             }
-            for request in said {
+            for request in sent {
                 let answer = self.answer(&request);
                 self.handle_input(&answer, now);
             }
@@ -107,44 +107,44 @@ impl TurnFixture {
     fn allocated() -> Self {
         let mut fixture = Self::new();
         let allocated = Event::Allocated { relayed: address(RELAYED), mapped: address(MAPPED) };
-        assert_eq!(fixture.talk(at(0)), [allocated]);
-        fixture.asked.clear();
+        assert_eq!(fixture.exchange(at(0)), [allocated]);
+        fixture.requests.clear();
         fixture
     }
 }
 
-fn next(names: &mut u64) -> TransactionId {
-    *names += 1;
+fn next(ids: &mut u64) -> TransactionId {
+    *ids += 1;
     let mut transaction = TransactionId::default();
-    transaction[..8].copy_from_slice(&names.to_be_bytes());
+    transaction[..8].copy_from_slice(&ids.to_be_bytes());
     transaction
 }
 
 #[test]
-fn an_allocation_is_asked_for_and_kept() {
+fn allocation_is_refreshed_and_released() {
     let mut fixture = TurnFixture::allocated();
     assert_eq!(fixture.client.next_timeout(), Some(at(15)));
-    assert_eq!(fixture.talk(at(14)), []);
-    fixture.talk(at(15));
-    assert_eq!((&fixture.asked[..], fixture.client.next_timeout()), (&[StunMethod::Refresh][..], Some(at(30))));
+    assert_eq!(fixture.exchange(at(14)), []);
+    fixture.exchange(at(15));
+    assert_eq!((&fixture.requests[..], fixture.client.next_timeout()), (&[StunMethod::Refresh][..], Some(at(30))));
     fixture.lifetime = 0;
-    fixture.talk(at(30));
-    assert_eq!(fixture.client.next_timeout(), Some(at(31)), "no server makes it ask without end");
+    fixture.exchange(at(30));
+    assert_eq!(fixture.client.next_timeout(), Some(at(31)), "a zero lifetime must not cause a busy loop");
     let end = fixture.client.release(&[9; 12]).unwrap();
     let end = StunMessage::read(&end).unwrap();
     assert_eq!((end.method(), end.value(Attribute::LIFETIME)), (StunMethod::Refresh, Some(&[0; 4][..])));
 }
 
 #[test]
-fn another_nonce_is_taken_but_not_for_ever() {
+fn stale_nonce_retries_are_limited() {
     let mut fixture = TurnFixture::allocated();
     fixture.nonce = "second";
-    assert_eq!(fixture.talk(at(15)), []);
-    assert_eq!(fixture.asked, [StunMethod::Refresh, StunMethod::Refresh]);
+    assert_eq!(fixture.exchange(at(15)), []);
+    assert_eq!(fixture.requests, [StunMethod::Refresh, StunMethod::Refresh]);
     let mut stale = TurnFixture::new();
     let mut events = Vec::new();
     for nonce in ["a", "b", "c", "d", "e", "f"] {
-        let Some(request) = stale.look(at(0)).pop() else { break };
+        let Some(request) = stale.poll(at(0)).pop() else { break };
         stale.nonce = nonce;
         let answer = stale.answer(&request);
         stale.handle_input(&answer, at(0));
@@ -154,33 +154,33 @@ fn another_nonce_is_taken_but_not_for_ever() {
 }
 
 #[test]
-fn a_wrong_password_is_said_to_be_wrong() {
+fn wrong_password_is_reported() {
     let mut fixture = TurnFixture::new();
     fixture.password = "another";
-    assert_eq!(fixture.talk(at(0)), [Event::Failed(AllocationError::Credentials)]);
-    assert_eq!((fixture.client.next_timeout(), fixture.look(at(100)).len()), (None, 0));
+    assert_eq!(fixture.exchange(at(0)), [Event::Failed(AllocationError::Credentials)]);
+    assert_eq!((fixture.client.next_timeout(), fixture.poll(at(100)).len()), (None, 0));
 }
 
 #[test]
-fn a_server_that_has_forgotten_it_or_is_silent_is_given_up() {
+fn lost_allocation_or_timeout_fails_client() {
     let mut forgotten = TurnFixture::allocated();
     forgotten.errors.push((StunMethod::Refresh, 437));
-    assert_eq!(forgotten.talk(at(15)), [Event::Failed(AllocationError::Code(437))]);
+    assert_eq!(forgotten.exchange(at(15)), [Event::Failed(AllocationError::Code(437))]);
     let mut silent = TurnFixture::allocated();
-    let mut said = 0;
+    let mut sent = 0;
     while let Some(now) = silent.client.next_timeout() {
-        said += silent.look(now).len();
+        sent += silent.poll(now).len();
     }
-    assert_eq!((said, silent.client.poll_event()), (7, Some(Event::Failed(AllocationError::Silent))));
+    assert_eq!((sent, silent.client.poll_event()), (7, Some(Event::Failed(AllocationError::Silent))));
 }
 
 #[test]
-fn nobody_is_believed_who_does_not_know_the_password() {
+fn forged_responses_are_ignored() {
     let mut fixture = TurnFixture::new();
-    let first = fixture.look(at(0)).pop().unwrap();
+    let first = fixture.poll(at(0)).pop().unwrap();
     let challenge = fixture.answer(&first);
     fixture.handle_input(&challenge, at(0));
-    let request = fixture.look(at(0)).pop().unwrap();
+    let request = fixture.poll(at(0)).pop().unwrap();
     let transaction = StunMessage::read(&request).unwrap().transaction();
     let forged = |key: &[u8], transaction: &TransactionId| {
         let mut writer = StunWriter::new(StunMethod::Allocate, Class::Success, transaction);
@@ -197,53 +197,53 @@ fn nobody_is_believed_who_does_not_know_the_password() {
 }
 
 #[test]
-fn peers_are_let_through_as_long_as_they_are_wanted() {
+fn permissions_are_renewed_while_needed() {
     let mut fixture = TurnFixture::allocated();
     fixture.client.permit([ip(1), ip(2), "2001:db8::1".parse().unwrap()], at(0));
-    fixture.talk(at(0));
-    assert_eq!(fixture.asked, [StunMethod::CreatePermission; 2], "the relayed address is of the other family");
-    fixture.asked.clear();
+    fixture.exchange(at(0));
+    assert_eq!(fixture.requests, [StunMethod::CreatePermission; 2], "the IPv6 peer is skipped");
+    fixture.requests.clear();
     fixture.client.permit([ip(2)], at(1));
-    fixture.talk(at(240));
-    assert_eq!(fixture.asked, [StunMethod::Refresh, StunMethod::CreatePermission]);
+    fixture.exchange(at(240));
+    assert_eq!(fixture.requests, [StunMethod::Refresh, StunMethod::CreatePermission]);
     fixture.errors.push((StunMethod::CreatePermission, 403));
     fixture.client.permit([ip(2), ip(3)], at(241));
-    assert_eq!(fixture.talk(at(241)), [Event::Refused(ip(3), 403)]);
-    assert_eq!(fixture.talk(at(242)), [], "it is not asked for again at once");
+    assert_eq!(fixture.exchange(at(241)), [Event::Refused(ip(3), 403)]);
+    assert_eq!(fixture.exchange(at(242)), [], "a refused permission is not retried immediately");
     fixture.client.permit((0..5_000).map(ip), at(250));
-    assert_eq!(fixture.look(at(250)).len(), PEERS_MAX - 2);
+    assert_eq!(fixture.poll(at(250)).len(), PEERS_MAX - 2);
 }
 
 #[test]
-fn peers_get_channels_of_their_own() {
+fn each_peer_gets_its_own_channel() {
     let mut fixture = TurnFixture::allocated();
     let (one, two) = (address("192.0.2.1:5000"), address("192.0.2.2:5000"));
     fixture.client.bind(one, at(0));
     fixture.client.bind(one, at(0));
     fixture.client.bind(two, at(0));
     fixture.client.bind(address("[2001:db8::1]:5000"), at(0));
-    assert_eq!(fixture.talk(at(0)), [Event::Bound(one, 0x4000), Event::Bound(two, 0x4001)]);
+    assert_eq!(fixture.exchange(at(0)), [Event::Bound(one, 0x4000), Event::Bound(two, 0x4001)]);
     fixture.client.unbind(one);
-    fixture.asked.clear();
-    assert_eq!(fixture.talk(at(300)), [], "the other one is renewed, and nobody needs to know");
-    assert_eq!(fixture.asked, [StunMethod::Refresh, StunMethod::ChannelBind]);
+    fixture.requests.clear();
+    assert_eq!(fixture.exchange(at(300)), [], "renewing a channel emits no event");
+    assert_eq!(fixture.requests, [StunMethod::Refresh, StunMethod::ChannelBind]);
     fixture.errors.push((StunMethod::ChannelBind, 400));
-    assert_eq!(fixture.talk(at(600)), [Event::Unbound(two)]);
+    assert_eq!(fixture.exchange(at(600)), [Event::Unbound(two)]);
     fixture.errors.clear();
-    assert_eq!(fixture.talk(at(900)), [Event::Bound(two, 0x4001)]);
+    assert_eq!(fixture.exchange(at(900)), [Event::Bound(two, 0x4001)]);
     let bind_many = |fixture: &mut TurnFixture, now| {
         (0..5_000).for_each(|port| fixture.client.bind(SocketAddr::new(ip(9), port), now));
     };
     bind_many(&mut fixture, at(901));
-    let bound = fixture.talk(at(901));
+    let bound = fixture.exchange(at(901));
     assert_eq!(bound.len(), PEERS_MAX - 1);
     let numbers = bound.iter().map(|event| if let Event::Bound(_, number) = event { *number } else { 0 });
     let numbers: std::collections::BTreeSet<u16> = numbers.collect();
-    assert_eq!((numbers.len(), numbers.first()), (PEERS_MAX - 1, Some(&0x4002)), "no number is another peer's soon");
+    assert_eq!((numbers.len(), numbers.first()), (PEERS_MAX - 1, Some(&0x4002)), "numbers are not reused early");
 }
 
 #[test]
-fn data_is_wrapped_and_found_again() {
+fn data_framing_round_trips() {
     let peer = address("192.0.2.1:5000");
     let sent = send_indication(&[1; 12], peer, b"hello");
     let message = StunMessage::read(&sent).unwrap();
@@ -267,13 +267,13 @@ fn data_is_wrapped_and_found_again() {
     assert_eq!(
         stream_length(b"HTTP/1.1"),
         Ok(Some((4 + 0x5450_usize).next_multiple_of(4))),
-        "told by its first bits only"
+        "only the first two bits are checked"
     );
     assert_eq!(stream_length(&[0x80; 8]), Err(InvalidTurnMessage));
 }
 
 #[test]
-fn what_is_cut_off_or_too_long_is_nothing() {
+fn truncated_or_oversized_data_is_dropped() {
     let mut out = Vec::new();
     write_channel(&mut out, 0x4001, &[0; 70_000], false);
     assert!(out.is_empty());
@@ -281,35 +281,35 @@ fn what_is_cut_off_or_too_long_is_nothing() {
     for length in 0..out.len() {
         assert!(read(&out[..length]).is_none());
     }
-    assert!(read(&[0x50, 0, 0, 0]).is_none(), "a number that is no channel's");
+    assert!(read(&[0x50, 0, 0, 0]).is_none(), "the channel number is out of range");
 }
 
 proptest! {
     #[test]
-    fn nothing_that_a_server_says_makes_it_panic_or_grow(
-        says in proptest::collection::vec((proptest::collection::vec(any::<u8>(), 0..120), 0..1_500_u16, any::<bool>()), 0..20),
+    fn arbitrary_responses_keep_state_bounded(
+        responses in proptest::collection::vec((proptest::collection::vec(any::<u8>(), 0..120), 0..1_500_u16, any::<bool>()), 0..20),
     ) {
         let mut fixture = TurnFixture::allocated();
         fixture.client.permit([ip(1)], at(0));
         fixture.client.bind(address("192.0.2.1:5000"), at(0));
         let (mut now, mut kinds) = (Now::default(), [0x0103_u16, 0x0113, 0x0104, 0x0114, 0x0108, 0x0118, 0x0109, 0x0119, 0x0017].into_iter().cycle());
-        for (mut bytes, step, is_asked) in says {
+        for (mut bytes, step, is_matching) in responses {
             now = now.after(Duration::from_secs(step.into()));
-            let asked = fixture.look(now);
+            let requests = fixture.poll(now);
             bytes.resize(bytes.len().next_multiple_of(4).max(20), 0);
             let length = (bytes.len() - 20) as u16;
             bytes[..2].copy_from_slice(&kinds.next().unwrap_or_default().to_be_bytes());
             bytes[2..4].copy_from_slice(&length.to_be_bytes());
             bytes[4..8].copy_from_slice(&0x2112_a442_u32.to_be_bytes());
-            if let Some(asked) = asked.first().filter(|_| is_asked) {
-                bytes[8..20].copy_from_slice(&asked[8..20]);
+            if let Some(requests) = requests.first().filter(|_| is_matching) {
+                bytes[8..20].copy_from_slice(&requests[8..20]);
             }
             let _ = stream_length(&bytes);
             if let Some(TurnMessage::Message(message)) = read(&bytes) {
-                let names = &mut fixture.names;
-                fixture.client.handle_input(&message, now, &mut || next(names));
+                let ids = &mut fixture.ids;
+                fixture.client.handle_input(&message, now, &mut || next(ids));
             }
-            prop_assert!(fixture.look(now).len() <= 3);
+            prop_assert!(fixture.poll(now).len() <= 3);
         }
     }
 }

@@ -1,99 +1,99 @@
-//! Whether something waits on the link, from when packets were sent and when they came (draft-ietf-rmcat-gcc-02 section
-//! 5).
+//! Detects queuing on the link from send and arrival times (draft-ietf-rmcat-gcc-02 section 5).
 //!
-//! Two looks at the same times. The trend: packets are put into groups of 5 ms, and a line is laid through the delays
-//! of the last twenty; its slope is held against a threshold that learns. It sees little queues, but at 30 frames a
-//! second it takes 660 ms, in which a stream of twice what the link carries makes a queue as long. So there are steps
-//! beside it: the least delay in each 25 ms. Three steps that grow well above the least delay of all are a queue that
-//! is built up, whatever the trend says.
+//! Two detectors use the same samples. The trendline detector groups packets into 5 ms bursts, fits a line to the
+//! delays of the last twenty groups and compares its slope with an adaptive threshold. It finds small queues, but needs
+//! 660 ms at 30 fps, and a stream at twice the link capacity builds a queue of that length in the meantime. The step
+//! detector reacts faster: it tracks the minimum delay in each 25 ms step, and signals overuse when three consecutive
+//! steps rise well above the base delay, regardless of the trendline.
 
 use core::time::Duration;
 
 use super::trendline::{ArrivalGroup, TrendlineEstimator};
 
-/// What goes on on the link.
+/// The detected state of the link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum BandwidthUsage {
-    /// Nothing changes.
+    /// The delay is stable.
     #[default]
     Normal,
-    /// A queue grows.
+    /// A queue is growing.
     Over,
-    /// A queue shrinks.
+    /// A queue is draining.
     Under,
-    /// What was taken for a queue was none.
-    Mistaken,
+    /// The last overuse signal was a false alarm.
+    FalseAlarm,
 }
 
-/// Packets that were sent within so many microseconds are one group (section 5.2).
+/// Packets sent within this many microseconds form a group (section 5.2).
 const GROUP_MICROS: i64 = 5_000;
 
-/// Microseconds of sending in a step.
+/// Length of a step in microseconds of send time.
 const STEP_MICROS: i64 = 25_000;
 
-/// A delay that is so much above the least one, in microseconds, is a queue's: jitter of a wired link stays below.
-/// Where there is more, twice of it.
+/// Delay above the base delay that indicates a queue, in microseconds. Jitter on a wired link stays below this. On
+/// noisier links, the threshold is twice the measured jitter.
 const IDLE_MICROS: f64 = 10_000.0;
 
-/// What a step counts for the jitter, and how much of its difference from the one before in microseconds: a queue is no jitter.
-const JITTER_FRESH: f64 = 1.0 / 16.0;
-const JITTER_MOST: f64 = 30_000.0;
+/// The weight of each step in the jitter average, and a cap on each sample in microseconds, so that queues are not
+/// mistaken for jitter.
+const JITTER_WEIGHT: f64 = 1.0 / 16.0;
+const JITTER_SAMPLE_MAX: f64 = 30_000.0;
 
-/// Three steps above that, each with more delay than the one before, are a queue that grows: when the last one is so far above the
-/// least delay, in microseconds, and three fifths of that above the first. The last one is judged by its first packet: each frame
-/// that is waited for is sent meanwhile.
-const BUILT_UP_MICROS: f64 = 25_000.0;
-const BUILT_UP_MOST: f64 = 150_000.0;
+/// The step detector's initial and maximum threshold, in microseconds. Three rising steps signal overuse if the last is
+/// this far above the base delay and three fifths of this above the first. The last step is judged by its first packet,
+/// because every frame spent waiting adds to the queue.
+const OVERUSE_MICROS: f64 = 25_000.0;
+const OVERUSE_MICROS_MAX: f64 = 150_000.0;
 
-/// A packet that waits so many times as long is enough: where the link has become much narrower, three steps take
-/// seconds.
-const BUILT_UP_AT_ONCE: f64 = 4.0;
+/// A single packet delayed by this multiple of the threshold signals overuse. After a sharp drop in capacity, three
+/// steps would take seconds to arrive.
+const IMMEDIATE_OVERUSE_FACTOR: f64 = 4.0;
 
-/// By so much that grows with each mistake, for then it was jitter; and what is left of the growth with each step: half of it is
-/// gone after half a minute.
-const MISTAKEN: f64 = 1.5;
-const STILL_MISTAKEN: f64 = 0.999;
+/// The factor by which the threshold grows after a false alarm, which indicates jitter, and the per-step decay of that
+/// increase, which halves it in about half a minute.
+const FALSE_ALARM_FACTOR: f64 = 1.5;
+const FALSE_ALARM_DECAY: f64 = 0.999;
 
-/// The least delay is that of ten to twenty seconds: clocks drift by one millisecond in twenty seconds at most, and
-/// whatever fits its rate to the link empties its queue within.
-const LEAST_MICROS: i64 = 10_000_000;
+/// The base delay is the minimum over one to two windows of this length. Clocks drift by at most a millisecond in
+/// twenty seconds, and a sender that adapts its rate drains its queue within that time.
+const BASE_WINDOW_MICROS: i64 = 10_000_000;
 
-/// Times of which the difference is more than that are those of another clock, or it was set anew.
-const CLOCK_LEAP_MICROS: i64 = 10_000_000;
+/// A larger change in delay indicates that the receiver's clock was reset.
+const CLOCK_JUMP_MICROS: i64 = 10_000_000;
 
-/// What was carried while something waits is measured for so long at least, and at most, in microseconds.
-const CARRIED_LEAST: i64 = 50_000;
-const CARRIED_MOST: i64 = 500_000;
+/// The shortest and longest period over which throughput is measured while a queue exists, in microseconds.
+const BUSY_MICROS_MIN: i64 = 50_000;
+const BUSY_MICROS_MAX: i64 = 500_000;
 
-/// See the module.
+/// Combines the trendline and step detectors.
 #[derive(Clone, Debug)]
 pub(super) struct OveruseDetector {
     group: Option<ArrivalGroup>,
     trend: TrendlineEstimator,
     step: Option<DelayStep>,
-    /// The delays of the last steps, newest first.
+    /// Delays of the last two steps, newest first.
     steps: [Option<i64>; 2],
     least: MinDelayFilter,
-    /// When the first packet came after the last step in which nothing waited, and the bytes that came since.
+    /// The arrival time of the first packet after the last step without a queue, and the bytes received since.
     busy: Option<(i64, u64)>,
     last_arrival: i64,
-    /// Steps have told of this queue.
-    is_told: bool,
-    /// See [`BUILT_UP_MICROS`].
-    built_up: f64,
-    /// How much the delays of steps differ from one to the next, in microseconds.
+    /// The step detector has already signalled the current queue.
+    is_signalled: bool,
+    /// The step detector's current threshold; see [`OVERUSE_MICROS`].
+    threshold: f64,
+    /// Average delay difference between consecutive steps, in microseconds.
     jitter: f64,
     alarm: Option<OveruseSignal>,
     usage: BandwidthUsage,
 }
 
-/// A queue that was told of, by the sender's clock.
+/// An overuse signal, with times on the sender's clock.
 #[derive(Clone, Copy, Debug)]
 struct OveruseSignal {
-    /// When the packet was sent that showed it.
+    /// Send time of the packet that triggered the signal.
     sent: i64,
-    /// Since when less is sent because of it.
-    heeded: Option<i64>,
+    /// When the rate was reduced in response.
+    acted_on: Option<i64>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -112,18 +112,18 @@ impl OveruseDetector {
             least: MinDelayFilter { now: None, before: None },
             busy: None,
             last_arrival: 0,
-            is_told: false,
-            built_up: BUILT_UP_MICROS,
+            is_signalled: false,
+            threshold: OVERUSE_MICROS,
             jitter: 0.0,
             alarm: None,
             usage: BandwidthUsage::Normal,
         }
     }
 
-    /// A packet was sent and came then, in microseconds of two clocks.
+    /// Records a packet's send and arrival times, in microseconds on the sender's and receiver's clocks.
     pub(super) fn push(&mut self, sent: i64, arrival: i64, bytes: u32) {
         let delay = arrival - sent;
-        if self.least.get().is_some_and(|least| (delay - least).abs() > CLOCK_LEAP_MICROS) {
+        if self.least.get().is_some_and(|least| (delay - least).abs() > CLOCK_JUMP_MICROS) {
             *self = Self { usage: self.usage, ..Self::new() };
         }
         self.last_arrival = self.last_arrival.max(arrival);
@@ -134,40 +134,41 @@ impl OveruseDetector {
         }
         self.push_step(sent, arrival);
         let waits = self.least.get().map_or(0, |least| delay - least);
-        if waits as f64 > BUILT_UP_AT_ONCE * self.built_up && !core::mem::replace(&mut self.is_told, true) {
+        if waits as f64 > IMMEDIATE_OVERUSE_FACTOR * self.threshold && !core::mem::replace(&mut self.is_signalled, true)
+        {
             self.raise(sent);
         }
         self.push_group(sent, arrival);
     }
 
-    /// What the packets since the last call have shown; a queue that grows counts more than what came after.
+    /// Returns the state detected since the last call. Overuse takes precedence over later samples.
     pub(super) const fn take_usage(&mut self) -> BandwidthUsage {
         core::mem::replace(&mut self.usage, BandwidthUsage::Normal)
     }
 
-    /// Whether less is sent from now on because of the queue that was told of; else it may be told of again.
-    pub(super) fn heeded(&mut self, is_heeded: bool, now: i64) {
-        if is_heeded && let Some(alarm) = &mut self.alarm {
-            alarm.heeded = Some(now);
+    /// Records whether the rate was reduced after an overuse signal. If not, the same queue can be signalled again.
+    pub(super) fn acted_on(&mut self, was_reduced: bool, now: i64) {
+        if was_reduced && let Some(alarm) = &mut self.alarm {
+            alarm.acted_on = Some(now);
         } else {
-            (self.alarm, self.is_told) = (None, false);
+            (self.alarm, self.is_signalled) = (None, false);
         }
     }
 
-    /// How long packets wait.
+    /// Returns the current queuing delay.
     pub(super) fn waiting(&self) -> Duration {
         let least_of_two = self.steps.iter().flatten().min();
         let micros = least_of_two.zip(self.least.get()).map_or(0, |(delay, least)| delay - least);
         Duration::from_micros(micros.max(0).cast_unsigned())
     }
 
-    /// What was delivered while something waited, in bits per second: that is what the link carries. Nothing where that
-    /// was too short a time; where it was long, what was delivered lately says it: `lately`.
-    pub(super) fn carried(&self, lately: Option<f64>) -> Option<f64> {
+    /// Returns the link capacity in bits per second, measured as the throughput while a queue exists. Returns `None` if
+    /// the queue is too recent to measure, and the recent delivery rate `recent_rate` if it has lasted a long time.
+    pub(super) fn carried(&self, recent_rate: Option<f64>) -> Option<f64> {
         let (since, bytes) = self.busy?;
         match self.last_arrival - since {
-            ..CARRIED_LEAST => None,
-            CARRIED_MOST.. => lately,
+            ..BUSY_MICROS_MIN => None,
+            BUSY_MICROS_MAX.. => recent_rate,
             micros => Some(bytes as f64 * 8e6 / micros as f64),
         }
     }
@@ -185,51 +186,52 @@ impl OveruseDetector {
         let ended = core::mem::replace(step, fresh);
         let least = self.least.push(ended.least, sent);
         if let [Some(before), _] = self.steps {
-            let differs = ((ended.least - before).abs() as f64).min(JITTER_MOST);
-            self.jitter += JITTER_FRESH * (differs - self.jitter);
+            let differs = ((ended.least - before).abs() as f64).min(JITTER_SAMPLE_MAX);
+            self.jitter += JITTER_WEIGHT * (differs - self.jitter);
         }
         self.steps = [Some(ended.least), self.steps[0]];
-        self.built_up = BUILT_UP_MICROS + (self.built_up - BUILT_UP_MICROS) * STILL_MISTAKEN;
+        self.threshold = OVERUSE_MICROS + (self.threshold - OVERUSE_MICROS) * FALSE_ALARM_DECAY;
         let is_idle = !self.waits(ended.least - least);
-        // Where nothing was sent for so long, nothing was carried.
-        if is_idle || sent - ended.since > CARRIED_MOST {
+        // Restart the throughput measurement after a pause in sending, too.
+        if is_idle || sent - ended.since > BUSY_MICROS_MAX {
             self.busy = Some((arrival, 0));
         }
         if is_idle {
-            self.is_told = false;
-            self.reconsider(ended.since);
+            self.is_signalled = false;
+            self.check_false_alarm(ended.since);
         }
-        if self.is_built_up(fresh.least, least) && !core::mem::replace(&mut self.is_told, true) {
+        if self.is_rising(fresh.least, least) && !core::mem::replace(&mut self.is_signalled, true) {
             self.raise(sent);
         }
     }
 
-    /// Whether the first delay of a new step goes on where the last two rose to.
-    fn is_built_up(&self, third: i64, least: i64) -> bool {
+    /// Whether the first delay of a new step continues the rise of the previous two steps.
+    fn is_rising(&self, third: i64, least: i64) -> bool {
         let [Some(second), Some(first)] = self.steps else { return false };
-        let rises = first < second && second < third && (third - first) as f64 > 0.6 * self.built_up;
-        rises && self.waits(first - least) && (third - least) as f64 > self.built_up
+        let rises = first < second && second < third && (third - first) as f64 > 0.6 * self.threshold;
+        rises && self.waits(first - least) && (third - least) as f64 > self.threshold
     }
 
-    /// Whether a delay that is so much above the least one is a queue's.
+    /// Whether this much delay above the base delay indicates a queue.
     fn waits(&self, more: i64) -> bool {
         more as f64 > IDLE_MICROS.max(2.0 * self.jitter)
     }
 
-    /// A queue grows, as a packet shows that was sent then.
+    /// Signals overuse, triggered by a packet sent at `sent`.
     fn raise(&mut self, sent: i64) {
         self.usage = BandwidthUsage::Over;
-        self.alarm = self.alarm.filter(|alarm| alarm.heeded.is_none()).or(Some(OveruseSignal { sent, heeded: None }));
+        self.alarm =
+            self.alarm.filter(|alarm| alarm.acted_on.is_none()).or(Some(OveruseSignal { sent, acted_on: None }));
     }
 
-    /// Nothing waited when packets were sent then. Where that was after a queue was told of, but before less was sent, there was
-    /// none: it would have grown on.
-    fn reconsider(&mut self, sent: i64) {
+    /// Handles a step that saw no queue. If it was sent after an overuse signal but before the rate was reduced, the
+    /// signal was a false alarm, because a real queue would have kept growing.
+    fn check_false_alarm(&mut self, sent: i64) {
         let Some(alarm) = self.alarm.filter(|alarm| sent > alarm.sent) else { return };
         self.alarm = None;
-        if alarm.heeded.is_none_or(|heeded| sent < heeded) {
-            self.built_up = (MISTAKEN * self.built_up).min(BUILT_UP_MOST);
-            self.usage = if alarm.heeded.is_some() { BandwidthUsage::Mistaken } else { BandwidthUsage::Normal };
+        if alarm.acted_on.is_none_or(|acted_on| sent < acted_on) {
+            self.threshold = (FALSE_ALARM_FACTOR * self.threshold).min(OVERUSE_MICROS_MAX);
+            self.usage = if alarm.acted_on.is_some() { BandwidthUsage::FalseAlarm } else { BandwidthUsage::Normal };
         }
     }
 
@@ -246,8 +248,8 @@ impl OveruseDetector {
         }
         let ended = core::mem::replace(group, fresh);
         let usage = self.trend.push(&ended);
-        // A slope without a queue is jitter; where steps fall by more than that, what the line remembers is over, as behind a large
-        // frame.
+        // A slope without a queue is jitter. If the steps fall by more than the jitter, the trendline still reflects a
+        // queue that is already draining, as after a large frame.
         let falls = matches!(self.steps, [Some(last), Some(before)] if (before - last) as f64 > self.jitter);
         let is_queue = !falls && self.waits(self.waiting().as_micros() as i64);
         match usage {
@@ -262,10 +264,10 @@ impl OveruseDetector {
     }
 }
 
-/// The least delay of the last ten to twenty seconds.
+/// Tracks the base delay: the minimum over the last ten to twenty seconds.
 #[derive(Clone, Debug)]
 struct MinDelayFilter {
-    /// With the time since when it counts.
+    /// The start time and minimum of the current window.
     now: Option<(i64, i64)>,
     before: Option<i64>,
 }
@@ -273,7 +275,7 @@ struct MinDelayFilter {
 impl MinDelayFilter {
     fn push(&mut self, delay: i64, at: i64) -> i64 {
         self.now = match self.now {
-            Some((since, least)) if at - since < LEAST_MICROS => Some((since, least.min(delay))),
+            Some((since, least)) if at - since < BASE_WINDOW_MICROS => Some((since, least.min(delay))),
             ended => {
                 self.before = ended.map(|(_, least)| least);
                 Some((at, delay))

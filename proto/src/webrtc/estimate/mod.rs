@@ -1,14 +1,12 @@
-//! What the link to a reader carries: congestion control of the sending end by the feedback about all packets of a
-//! transport, as in draft-ietf-rmcat-gcc-02. Pure.
+//! Sans-IO sender-side bandwidth estimation from transport-wide feedback, based on draft-ietf-rmcat-gcc-02.
 //!
-//! Driving: [`BandwidthEstimator::sent`] each packet that got a transport sequence number,
-//! [`BandwidthEstimator::feedback`] whatever comes of it, and send no more than [`BandwidthEstimator::estimate`].
-//! `delay` and `trend` see from the times of arrival whether something waits on the link, `rate` makes bits per second
-//! of it, `loss` caps them where much is lost.
+//! Call [`BandwidthEstimator::sent`] for each packet with a transport sequence number and
+//! [`BandwidthEstimator::feedback`] for each feedback packet, and send no faster than [`BandwidthEstimator::estimate`].
+//! `delay` and `trendline` detect queuing from arrival times, `rate` turns that into a bitrate, and `loss` caps the
+//! bitrate under heavy loss.
 //!
-//! This end does not pad: often it sends less than the link carries. So the estimate begins high, it is never raised
-//! beyond one and a half times of what was delivered, and it falls only where packets wait or are lost, never because
-//! little is sent.
+//! The sender does not pad, so it often sends below the link capacity. The estimate therefore starts high, is never
+//! raised above 1.5 times the delivered rate, and falls only on queuing or loss, never because little is being sent.
 
 mod acked_bitrate;
 mod delay;
@@ -27,41 +25,41 @@ use delay::{BandwidthUsage, OveruseDetector};
 use loss::LossController;
 use rate::{AimdRateControl, RateControlInput};
 
-/// The estimate before anything is known, in bits per second: more than one stream has. What is too much is known from feedback
-/// within some hundred milliseconds; what is too little would have to grow for many seconds.
+/// The initial estimate in bits per second, above the rate of any single stream. Feedback corrects an overestimate in a
+/// few hundred milliseconds, whereas an underestimate would take many seconds to grow.
 pub const START: u64 = 50_000_000;
 
-/// The estimate never falls below that, in bits per second: sound and what is said beside media always go.
+/// The minimum estimate in bits per second, which leaves enough for audio and control traffic.
 pub const LEAST: u64 = 50_000;
 
-/// Packets that wait for longer wait too long, and what is more is to be emptied in that time; but half of what the
-/// link carries is sent in any case.
-const WAITING: Duration = Duration::from_millis(150);
-const EMPTIED_IN: Duration = Duration::from_secs(1);
-const PART_LEAST: f64 = 0.5;
+/// When the queuing delay exceeds the target, the rate is reduced to drain the excess within the drain time, but never
+/// below half of the estimate.
+const QUEUE_DELAY_TARGET: Duration = Duration::from_millis(150);
+const DRAIN_TIME: Duration = Duration::from_secs(1);
+const DRAIN_FACTOR_MIN: f64 = 0.5;
 
-/// Who is sent something and says nothing of it for so long may get nothing: browsers tell 4 to 20 times a second. Shorter, pictures
-/// would stop where only the way back is broken for a moment.
-const UNHEARD: Duration = Duration::from_secs(5);
+/// A receiver that sends no feedback for this long may be unreachable; browsers send it 4 to 20 times per second. A
+/// shorter timeout would freeze the video during brief outages of the return path.
+const FEEDBACK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Packets that are remembered at most: 400 ms of 50 Mbit/s. They take 24 KB a reader.
+/// Maximum size of the send history: 400 ms at 50 Mbit/s, or 24 KB per reader.
 const SENT_MAX: usize = 2048;
 
-/// The same where few are under way: a second of 2 Mbit/s, in 3 KB. Thousands of readers are to have them in a processor's cache.
-const SENT_LEAST: usize = 256;
+/// Initial size of the send history: one second at 2 Mbit/s, or 3 KB, so thousands of readers fit in the CPU cache.
+const SENT_MIN: usize = 256;
 
-/// So long a packet may be on its way and still be told of: what is younger makes room for a newer one only where there is the most.
+/// How long feedback for a packet is expected. Younger entries are overwritten only if the history is at maximum size.
 const REPORTED_WITHIN: Duration = Duration::from_secs(1);
 
-/// See the module.
+/// Estimates the bandwidth available towards one reader.
 #[derive(Clone, Debug)]
 pub struct BandwidthEstimator {
-    /// What was sent, each at its number modulo the length. Empty before the first packet.
+    /// The send history, indexed by sequence number modulo its length. Empty before the first packet.
     sent: Vec<SentPacket>,
-    /// The number after the last that was sent, and after the last that was told of.
+    /// One past the last sequence number sent, and one past the last one reported.
     next: u16,
     reported: Option<u16>,
-    /// When the last packet came, in microseconds of the receiver's clock, unwrapped.
+    /// The unwrapped arrival time of the last packet, in microseconds on the receiver's clock.
     arrived: Option<i64>,
     delay: OveruseDetector,
     delivered: AckedBitrate,
@@ -69,13 +67,13 @@ pub struct BandwidthEstimator {
     loss: LossController,
     receiver: Option<u64>,
     round_trip: Option<Duration>,
-    /// When something was sent first since the last feedback.
-    unheard: Option<Now>,
+    /// Send time of the first packet since the last feedback.
+    unacked_since: Option<Now>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct SentPacket {
-    /// Microseconds, modulo 2^32: it is never asked how long ago an hour was.
+    /// Send time in microseconds modulo 2^32, which is enough because entries never matter for an hour.
     at: u32,
     sequence: u16,
     bytes: u16,
@@ -84,10 +82,10 @@ struct SentPacket {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum DeliveryStatus {
-    /// Nothing was sent, or it was delivered.
+    /// The slot is unused or the packet was delivered.
     Settled,
     Unknown,
-    /// It was said not to have come. It still may.
+    /// Reported as lost, but it may still arrive.
     Lost,
 }
 
@@ -98,7 +96,7 @@ impl Default for BandwidthEstimator {
 }
 
 impl BandwidthEstimator {
-    /// Begins with `start` bits per second, see [`START`].
+    /// Creates an estimator with an initial estimate of `start` bits per second; see [`START`].
     pub const fn new(start: u64) -> Self {
         Self {
             sent: Vec::new(),
@@ -111,57 +109,58 @@ impl BandwidthEstimator {
             loss: LossController::new(),
             receiver: None,
             round_trip: None,
-            unheard: None,
+            unacked_since: None,
         }
     }
 
-    /// A packet of so many bytes, as they are on the link, was sent.
+    /// Records a sent packet. `bytes` is its size on the wire.
     pub fn sent(&mut self, transport_sequence: u16, bytes: usize, now: Now) {
         self.next = transport_sequence.wrapping_add(1);
-        self.unheard.get_or_insert(now);
+        self.unacked_since.get_or_insert(now);
         let bytes = u16::try_from(bytes).unwrap_or(u16::MAX);
         let at = now.micros() as u32;
-        let place = self.make_room(transport_sequence, at);
-        self.sent[place] = SentPacket { at, sequence: transport_sequence, bytes, status: DeliveryStatus::Unknown };
+        let slot = self.reserve_slot(transport_sequence, at);
+        self.sent[slot] = SentPacket { at, sequence: transport_sequence, bytes, status: DeliveryStatus::Unknown };
     }
 
-    /// A packet is sent once more under its number, for it was lost: when it comes says nothing of the first time.
+    /// Records a retransmission that reuses a transport sequence number. The packet counts as lost, and its arrival
+    /// time is ignored because it does not reflect the original send time.
     pub fn sent_again(&mut self, transport_sequence: u16) {
-        let place = self.place(transport_sequence);
-        let Some(sent) = self.sent.get_mut(place).filter(|sent| sent.sequence == transport_sequence) else { return };
+        let slot = self.slot(transport_sequence);
+        let Some(sent) = self.sent.get_mut(slot).filter(|sent| sent.sequence == transport_sequence) else { return };
         if core::mem::replace(&mut sent.status, DeliveryStatus::Settled) == DeliveryStatus::Unknown {
             self.loss.lost(u32::from(sent.bytes));
         }
     }
 
-    /// The place of a packet that is sent now. Doubles the room where that is another one's that may still be told of.
-    fn make_room(&mut self, sequence: u16, at: u32) -> usize {
+    /// Returns the history slot for a new packet. Doubles the history if that slot is still waiting for feedback.
+    fn reserve_slot(&mut self, sequence: u16, at: u32) -> usize {
         const NOTHING: SentPacket = SentPacket { at: 0, sequence: 0, bytes: 0, status: DeliveryStatus::Settled };
         if self.sent.is_empty() {
-            self.sent = vec![NOTHING; SENT_LEAST];
+            self.sent = vec![NOTHING; SENT_MIN];
         }
-        let there = self.sent[self.place(sequence)];
+        let there = self.sent[self.slot(sequence)];
         let may_be_reported = u128::from(at.wrapping_sub(there.at)) < REPORTED_WITHIN.as_micros();
-        let is_anothers = there.status != DeliveryStatus::Settled && there.sequence != sequence;
-        if is_anothers && may_be_reported && self.sent.len() < SENT_MAX {
+        let is_occupied = there.status != DeliveryStatus::Settled && there.sequence != sequence;
+        if is_occupied && may_be_reported && self.sent.len() < SENT_MAX {
             let more = vec![NOTHING; 2 * self.sent.len()];
             for sent in core::mem::replace(&mut self.sent, more)
                 .into_iter()
                 .filter(|sent| sent.status != DeliveryStatus::Settled)
             {
-                let place = self.place(sent.sequence);
-                self.sent[place] = sent;
+                let slot = self.slot(sent.sequence);
+                self.sent[slot] = sent;
             }
         }
-        self.place(sequence)
+        self.slot(sequence)
     }
 
-    /// The other end has told which packets came, and when.
+    /// Handles a transport-wide feedback packet.
     pub fn feedback(&mut self, feedback: &TransportFeedback<'_>, now: Now) {
         if self.sent.is_empty() {
             return;
         }
-        self.unheard = None;
+        self.unacked_since = None;
         let (mut next, mut newest) = (feedback.base, None);
         for arrival in feedback.arrivals() {
             self.lose(next, arrival.sequence);
@@ -184,65 +183,64 @@ impl BandwidthEstimator {
             carried: self.delay.carried(delivered),
             round_trip: self.round_trip.unwrap_or_default(),
         };
-        let is_less = self.rate.update(&input, now);
+        let was_reduced = self.rate.update(&input, now);
         if input.usage == BandwidthUsage::Over {
-            self.delay.heeded(is_less, now.micros() as i64);
+            self.delay.acted_on(was_reduced, now.micros() as i64);
         }
         self.loss.update(self.rate.bits(), now);
     }
 
-    /// The other end has said what it believes that the link carries, in bits per second (REMB). It counts until it
-    /// says otherwise.
+    /// Records the receiver's own estimate in bits per second (REMB). It caps the estimate until the next one arrives.
     pub const fn remb(&mut self, bits: u64) {
         self.receiver = Some(bits);
     }
 
-    /// What may be sent, in bits per second of packets as they were told to [`Self::sent`].
+    /// Returns the allowed send rate in bits per second, counting packet sizes as passed to [`Self::sent`].
     pub fn estimate(&self) -> u64 {
-        let bits = (self.rate.bits().min(self.loss.cap()) * self.part()) as u64;
+        let bits = (self.rate.bits().min(self.loss.cap()) * self.drain_factor()) as u64;
         self.receiver.map_or(bits, |most| bits.min(most)).max(LEAST)
     }
 
-    /// Whether the other end, which has told of packets before, tells nothing of those that are sent now: until it does, what is
-    /// worth sending is what makes it tell.
+    /// Whether the receiver has stopped sending feedback for new packets. Until it resumes, send only enough to prompt
+    /// more feedback.
     pub fn is_unheard(&self, now: Now) -> bool {
-        self.reported.is_some() && self.unheard.is_some_and(|since| now.since(since) > UNHEARD)
+        self.reported.is_some() && self.unacked_since.is_some_and(|since| now.since(since) > FEEDBACK_TIMEOUT)
     }
 
-    /// From sending a packet to the feedback about it, smoothed. The time for which the other end keeps it is in it.
+    /// Returns the smoothed time from sending a packet to its feedback, including the receiver's reporting delay.
     pub const fn round_trip(&self) -> Option<Duration> {
         self.round_trip
     }
 
-    /// How long packets wait on the link now, as far as it is known.
+    /// Returns the estimated queuing delay on the link.
     pub fn waiting(&self) -> Duration {
         self.delay.waiting()
     }
 
-    /// What is sent of what the link carries while packets wait for long: the rest empties the queue. Where that is
-    /// long, 15 % less would take many seconds.
-    fn part(&self) -> f64 {
-        let long = self.waiting().saturating_sub(WAITING).as_secs_f64();
-        (1.0 - long / EMPTIED_IN.as_secs_f64()).max(PART_LEAST)
+    /// Returns the fraction of the estimate to use while a long queue drains. The usual 15% reduction would take many
+    /// seconds to drain it.
+    fn drain_factor(&self) -> f64 {
+        let long = self.waiting().saturating_sub(QUEUE_DELAY_TARGET).as_secs_f64();
+        (1.0 - long / DRAIN_TIME.as_secs_f64()).max(DRAIN_FACTOR_MIN)
     }
 
-    /// A packet was delivered: for the first time it gives how old it is, in microseconds, and its bytes.
+    /// Marks a packet as delivered. Returns its age in microseconds and its size, unless it was already marked.
     fn settle(&mut self, sequence: u16, now: Now) -> Option<(i64, u32)> {
-        let place = self.place(sequence);
-        let sent = self.sent.get_mut(place).filter(|sent| sent.sequence == sequence)?;
+        let slot = self.slot(sequence);
+        let sent = self.sent.get_mut(slot).filter(|sent| sent.sequence == sequence)?;
         let before = core::mem::replace(&mut sent.status, DeliveryStatus::Settled);
         let age = i64::from((now.micros() as u32).wrapping_sub(sent.at));
         let bytes = u32::from(sent.bytes);
         match before {
             DeliveryStatus::Settled => return None,
             DeliveryStatus::Unknown => self.loss.delivered(bytes),
-            DeliveryStatus::Lost => self.loss.came_after_all(),
+            DeliveryStatus::Lost => self.loss.recovered(),
         }
         Some((age, bytes))
     }
 
-    /// Packets from `from` up to `to` did not come, so far. Each number is looked at once, whatever is said how often; what was
-    /// not sent is not looked at.
+    /// Marks the packets in `from..to` as lost. Each sequence number is visited only once, however often it is
+    /// reported, and numbers that were never sent are skipped.
     fn lose(&mut self, from: u16, to: u16) {
         let end = if is_ahead(to, self.next) { self.next } else { to };
         let begin = self.reported.filter(|reported| is_ahead(*reported, from)).unwrap_or(from);
@@ -254,8 +252,8 @@ impl BandwidthEstimator {
         }
         for back in 1..=end.wrapping_sub(begin).min(self.sent.len() as u16) {
             let sequence = end.wrapping_sub(back);
-            let place = self.place(sequence);
-            let sent = &mut self.sent[place];
+            let slot = self.slot(sequence);
+            let sent = &mut self.sent[slot];
             if sent.sequence == sequence && sent.status == DeliveryStatus::Unknown {
                 sent.status = DeliveryStatus::Lost;
                 self.loss.lost(u32::from(sent.bytes));
@@ -263,12 +261,12 @@ impl BandwidthEstimator {
         }
     }
 
-    /// Where a number is remembered. The room is a power of two, so it divides the numbers.
-    fn place(&self, sequence: u16) -> usize {
+    /// Returns the history slot of a sequence number. The length is a power of two, so slots survive wraparound.
+    fn slot(&self, sequence: u16) -> usize {
         usize::from(sequence) & self.sent.len().wrapping_sub(1)
     }
 
-    /// A time of the other end's clock, which begins anew every twelve days.
+    /// Unwraps a time on the receiver's clock, which wraps every twelve days.
     fn unwrap(&mut self, at: i64) -> i64 {
         let last = *self.arrived.get_or_insert(at);
         let half = CLOCK_MICROS / 2;
@@ -277,23 +275,23 @@ impl BandwidthEstimator {
         last + ahead
     }
 
-    /// RFC 6298 section 2.
+    /// Updates the smoothed round-trip time (RFC 6298 section 2).
     fn measure(&mut self, sample: Duration) {
         self.round_trip = Some(self.round_trip.map_or(sample, |before| before - before / 8 + sample / 8));
     }
 }
 
-/// Within this part of what the link has carried, growth is slow.
+/// The rate grows slowly within this fraction of the last measured capacity.
 const NEAR: f64 = 0.1;
 
-/// Whether a rate is near to what the link has carried when it was given too much, or below. That is forgotten once
-/// more has come.
+/// Whether `rate` is close to the capacity measured at the last congestion. Clears that capacity once `rate` clearly
+/// exceeds it.
 fn is_near(carried: &mut Option<f64>, rate: f64) -> bool {
     *carried = carried.filter(|carried| rate <= (1.0 + NEAR) * carried);
     carried.is_some_and(|carried| rate >= (1.0 - NEAR) * carried)
 }
 
-/// Whether a number comes after another one.
+/// Whether `sequence` comes after `of`, allowing for wraparound.
 const fn is_ahead(sequence: u16, of: u16) -> bool {
     sequence.wrapping_sub(of).cast_signed() > 0
 }

@@ -1,4 +1,4 @@
-//! The estimator at the end of a simulated link, with a sender that obeys it and a receiver that tells by
+//! Tests the estimator on a simulated link. The sender follows the estimate, and the receiver produces feedback with
 //! [`TwccRecorder`].
 
 use std::collections::BTreeMap;
@@ -11,31 +11,31 @@ use crate::rtp::rtcp::{RtcpItem, parse};
 
 const MBIT: u64 = 1_000_000;
 
-/// Bytes of a packet.
+/// Packet size in bytes.
 const PACKET: usize = 1200;
 
-/// A link with a queue, in microseconds and bits per second.
+/// A link with a queue. Times are in microseconds and the rate is in bits per second.
 #[derive(Clone, Copy, Debug)]
 struct SimulatedLink {
     rate: u64,
     delay: u64,
-    /// Up to so much more for each packet, in which they keep their order.
+    /// Maximum random delay added to each packet. Packets stay in order.
     jitter: u64,
-    /// Of a thousand packets.
+    /// Packets lost per thousand.
     lost: u64,
-    /// What would wait longer is lost.
+    /// Packets that would be queued for longer are dropped.
     queue: u64,
 }
 
 const WIDE: SimulatedLink = SimulatedLink { rate: 10 * MBIT, delay: 20_000, jitter: 0, lost: 0, queue: u64::MAX };
 
-/// A stream of 30 frames a second, each sent at once; every so many is so many times as large.
+/// A 30 fps stream. One frame in every `group` is a keyframe, `key` times as large as the others.
 #[derive(Clone, Copy, Debug)]
 struct SimulatedStream {
     rate: u64,
     group: u64,
     key: u64,
-    /// Packets in a millisecond; the rest of a frame follows in the next ones.
+    /// Maximum packets per millisecond. The rest of a frame is sent later.
     pace: usize,
 }
 
@@ -47,19 +47,19 @@ struct Simulation {
     estimator: BandwidthEstimator,
     twcc: TwccRecorder,
     now: u64,
-    /// When the last packet leaves the queue, and when the last one comes.
+    /// When the last packet leaves the queue, and when it arrives.
     busy: u64,
     last: u64,
-    /// What is on its way, by its time.
+    /// Packets in flight, ordered by arrival time.
     packets: BTreeMap<(u64, u16), ()>,
     feedback: BTreeMap<u64, Vec<Vec<u8>>>,
     sequence: u16,
     frames: u64,
-    /// Bytes of frames that are still to be sent.
+    /// Frame bytes waiting to be sent.
     left: usize,
     sent_bytes: u64,
-    chance: u64,
-    /// How far the receiver's clock is ahead, and by how many microseconds more each second.
+    rng: u64,
+    /// The offset of the receiver's clock, and its drift in microseconds per second.
     clock: u64,
     drift: u64,
 }
@@ -80,31 +80,31 @@ impl Simulation {
             frames: 0,
             left: 0,
             sent_bytes: 0,
-            chance: 0x9e37_79b9_7f4a_7c15,
+            rng: 0x9e37_79b9_7f4a_7c15,
             clock: 777_000_000,
             drift: 0,
         }
     }
 
-    /// Xorshift.
+    /// Returns a pseudorandom number less than `below` (xorshift).
     fn draw(&mut self, below: u64) -> u64 {
-        self.chance ^= self.chance << 13;
-        self.chance ^= self.chance >> 7;
-        self.chance ^= self.chance << 17;
-        self.chance % below.max(1)
+        self.rng ^= self.rng << 13;
+        self.rng ^= self.rng >> 7;
+        self.rng ^= self.rng << 17;
+        self.rng % below.max(1)
     }
 
-    /// An instant by the receiver's clock.
-    fn theirs(&self, at: u64) -> Now {
+    /// Converts a time to the receiver's clock.
+    fn receiver_time(&self, at: u64) -> Now {
         Now::from_micros(at + self.clock + at * self.drift / 1_000_000)
     }
 
-    /// How long the queue is, in milliseconds.
+    /// Returns the queuing delay in milliseconds.
     fn queue(&self) -> u64 {
         self.busy.saturating_sub(self.now) / 1000
     }
 
-    /// Goes on for so many milliseconds; `each` looks after each of them.
+    /// Runs for `millis` milliseconds and calls `each` after every one.
     fn run(&mut self, millis: u64, mut each: impl FnMut(&Self)) {
         for _ in 0..millis {
             self.now += 1000;
@@ -127,7 +127,7 @@ impl Simulation {
     fn add_frame(&mut self) {
         let SimulatedStream { rate, group, key, .. } = self.stream;
         let times = if self.frames.is_multiple_of(group) { key } else { 1 };
-        // So that all frames together have the rate of the stream.
+        // Scale the frame size so that the average, including keyframes, matches the stream's rate.
         let usual = rate.min(self.estimator.estimate()) / 30 / 8 * group / (group + key - 1);
         self.left += (usual * times) as usize;
     }
@@ -150,10 +150,10 @@ impl Simulation {
         while let Some(entry) = self.packets.first_entry().filter(|entry| entry.key().0 <= self.now) {
             let (at, sequence) = *entry.key();
             entry.remove();
-            // The other end's clock is another one.
-            self.twcc.on_packet(sequence, self.theirs(at));
+            // The receiver has its own clock.
+            self.twcc.on_packet(sequence, self.receiver_time(at));
         }
-        let packets = self.twcc.feedback(self.theirs(self.now), 1, 2);
+        let packets = self.twcc.feedback(self.receiver_time(self.now), 1, 2);
         if !packets.is_empty() {
             self.feedback.insert(self.now + self.link.delay, packets);
         }
@@ -166,7 +166,7 @@ impl Simulation {
     }
 }
 
-/// The least and the largest estimate of so many milliseconds, and the longest queue.
+/// Runs the simulation and returns the minimum estimate, the maximum estimate and the longest queue.
 fn watch(simulation: &mut Simulation, millis: u64) -> (u64, u64, u64) {
     let (mut least, mut most, mut queue) = (u64::MAX, 0, 0);
     simulation.run(millis, |simulation| {
@@ -177,7 +177,7 @@ fn watch(simulation: &mut Simulation, millis: u64) -> (u64, u64, u64) {
 }
 
 #[test]
-fn a_stream_that_fits_is_never_throttled() {
+fn stream_within_capacity_is_not_throttled() {
     for rate in [10 * MBIT, 3 * MBIT] {
         for jitter in [0, 1_000, 5_000, 15_000, 30_000] {
             for (pace, key) in [(usize::MAX, 1), (usize::MAX, 5), (usize::MAX, 15), (1, 1), (1, 15)] {
@@ -186,20 +186,20 @@ fn a_stream_that_fits_is_never_throttled() {
                     SimulatedStream { key, pace, ..STREAM },
                 );
                 let (found, ..) = watch(&mut simulation, 60_000);
-                // Where a frame takes as long as the next one is away, much jitter may cost a step down.
+                // If a frame takes almost the whole frame interval to transmit, high jitter can cause one decrease.
                 let part = if rate < 10 * MBIT && jitter >= 15_000 { 80 } else { 100 };
                 let what = format!("{found} over {rate}, jitter of {jitter} us, key frames of {key}, paced by {pace}");
                 assert!(found >= 2 * MBIT / 100 * part, "{what}");
             }
         }
     }
-    let sound = SimulatedStream { rate: 64_000, group: 1, ..STREAM };
-    let (least, ..) = watch(&mut Simulation::new(SimulatedLink { rate: 100_000, ..WIDE }, sound), 60_000);
+    let audio = SimulatedStream { rate: 64_000, group: 1, ..STREAM };
+    let (least, ..) = watch(&mut Simulation::new(SimulatedLink { rate: 100_000, ..WIDE }, audio), 60_000);
     assert!(least >= 64_000, "{least}");
 }
 
 #[test]
-fn a_narrow_link_is_found_within_two_seconds() {
+fn finds_bottleneck_within_two_seconds() {
     for (stream, rate, delay, key) in [
         (2 * MBIT, MBIT, 20_000, 1),
         (2 * MBIT, MBIT, 20_000, 5),
@@ -228,7 +228,7 @@ fn a_narrow_link_is_found_within_two_seconds() {
 }
 
 #[test]
-fn a_short_queue_that_loses_what_is_too_much_is_found_too() {
+fn finds_bottleneck_with_short_queue() {
     let mut simulation = Simulation::new(SimulatedLink { rate: MBIT, queue: 100_000, ..WIDE }, STREAM);
     watch(&mut simulation, 3_000);
     let (least, most, _) = watch(&mut simulation, 60_000);
@@ -236,7 +236,7 @@ fn a_short_queue_that_loses_what_is_too_much_is_found_too() {
 }
 
 #[test]
-fn after_the_link_is_wide_again_the_estimate_grows() {
+fn estimate_grows_after_link_recovers() {
     let mut simulation = Simulation::new(WIDE, STREAM);
     watch(&mut simulation, 10_000);
     simulation.link.rate = MBIT;
@@ -249,7 +249,7 @@ fn after_the_link_is_wide_again_the_estimate_grows() {
 }
 
 #[test]
-fn a_link_that_was_very_narrow_is_used_again_soon() {
+fn recovers_quickly_from_severe_bottleneck() {
     for narrow in [150_000, 300_000, 600_000] {
         let mut simulation = Simulation::new(WIDE, STREAM);
         watch(&mut simulation, 10_000);
@@ -261,9 +261,9 @@ fn a_link_that_was_very_narrow_is_used_again_soon() {
     }
 }
 
-/// Radio: it is tried with less once, which does not help.
+/// Models a wireless link: the estimator tries a lower rate once and finds that it does not help.
 #[test]
-fn loss_that_sending_does_not_cause_does_not_throttle_for_long() {
+fn random_loss_throttles_only_briefly() {
     let least = |lost| watch(&mut Simulation::new(SimulatedLink { lost, ..WIDE }, STREAM), 30_000).0;
     assert_eq!(least(20), START);
     assert!(least(50) >= 2 * MBIT);
@@ -277,9 +277,9 @@ fn loss_that_sending_does_not_cause_does_not_throttle_for_long() {
     assert!(simulation.estimator.estimate() > 2 * MBIT, "it grows again");
 }
 
-/// Radio again: for two seconds nearly nothing comes.
+/// Models a wireless link that loses most packets for two seconds.
 #[test]
-fn a_moment_in_which_nearly_all_is_lost_is_forgotten_in_another() {
+fn recovers_quickly_from_loss_burst() {
     let mut simulation = Simulation::new(WIDE, STREAM);
     watch(&mut simulation, 5_000);
     simulation.link.lost = 700;
@@ -291,7 +291,7 @@ fn a_moment_in_which_nearly_all_is_lost_is_forgotten_in_another() {
 }
 
 #[test]
-fn when_a_packet_comes_that_was_sent_twice_says_nothing() {
+fn retransmission_arrival_time_is_ignored() {
     let mut estimator = BandwidthEstimator::default();
     let at = |millis: u64| Now::from_micros(1_000_000 + millis * 1000);
     let mut twcc = TwccRecorder::new();
@@ -311,17 +311,17 @@ fn when_a_packet_comes_that_was_sent_twice_says_nothing() {
         }
     }
     assert_eq!((estimator.waiting(), estimator.estimate()), (Duration::ZERO, START));
-    assert_eq!(estimator.loss.counted().1 * 10, estimator.loss.counted().0, "they were lost");
+    assert_eq!(estimator.loss.counted().1 * 10, estimator.loss.counted().0, "retransmitted packets count as lost");
     estimator.sent_again(7);
     BandwidthEstimator::default().sent_again(7);
 }
 
 #[test]
-fn who_says_nothing_any_more_is_sent_little_until_it_speaks() {
+fn detects_missing_feedback_and_recovers() {
     let mut simulation = Simulation::new(WIDE, STREAM);
     watch(&mut simulation, 5_000);
     let now = Now::from_micros(simulation.now);
-    simulation.estimator.unheard.get_or_insert(now);
+    simulation.estimator.unacked_since.get_or_insert(now);
     assert!(!simulation.estimator.is_unheard(now.after(Duration::from_millis(4_500))));
     assert!(simulation.estimator.is_unheard(now.after(Duration::from_millis(5_100))));
     watch(&mut simulation, 3_000);
@@ -330,7 +330,7 @@ fn who_says_nothing_any_more_is_sent_little_until_it_speaks() {
 }
 
 #[test]
-fn the_estimate_is_not_raised_beyond_what_was_delivered_and_stays_when_less_is_sent() {
+fn estimate_is_bounded_and_survives_idle() {
     let mut simulation = Simulation::new(WIDE, STREAM);
     simulation.estimator = BandwidthEstimator::new(MBIT);
     let (least, most, _) = watch(&mut simulation, 60_000);
@@ -345,7 +345,7 @@ fn the_estimate_is_not_raised_beyond_what_was_delivered_and_stays_when_less_is_s
 }
 
 #[test]
-fn a_link_that_becomes_longer_is_not_taken_for_a_queue_for_long() {
+fn recovers_from_base_delay_increase() {
     let mut simulation = Simulation::new(WIDE, STREAM);
     watch(&mut simulation, 10_000);
     simulation.link.delay += 60_000;
@@ -354,9 +354,9 @@ fn a_link_that_becomes_longer_is_not_taken_for_a_queue_for_long() {
 }
 
 #[test]
-fn clocks_that_drift_and_begin_anew_change_nothing() {
+fn tolerates_clock_drift_and_wraparound() {
     let mut simulation = Simulation::new(WIDE, STREAM);
-    // The sender's microseconds wrap 32 bits, the receiver's what a feedback can say.
+    // The sender's 32-bit microsecond counter and the receiver's feedback clock both wrap during the run.
     simulation.now = u64::from(u32::MAX) - 5_000_000;
     simulation.frames = simulation.now / 33_333;
     simulation.clock = CLOCK_MICROS.cast_unsigned() - 10_000_000 - simulation.now;
@@ -367,7 +367,7 @@ fn clocks_that_drift_and_begin_anew_change_nothing() {
 }
 
 #[test]
-fn neither_a_pause_nor_a_clock_that_is_set_throttles() {
+fn tolerates_pauses_and_clock_steps() {
     for rate in [MBIT, 10 * MBIT] {
         let mut simulation = Simulation::new(SimulatedLink { rate, ..WIDE }, STREAM);
         watch(&mut simulation, 10_000);
@@ -385,7 +385,7 @@ fn neither_a_pause_nor_a_clock_that_is_set_throttles() {
 }
 
 #[test]
-fn a_receiver_may_say_that_less_is_carried() {
+fn remb_caps_estimate() {
     let mut estimator = BandwidthEstimator::default();
     assert_eq!(estimator.estimate(), START);
     estimator.remb(MBIT);
@@ -397,7 +397,7 @@ fn a_receiver_may_say_that_less_is_carried() {
 }
 
 #[test]
-fn what_is_told_twice_counts_once() {
+fn duplicate_feedback_counts_once() {
     let mut estimator = BandwidthEstimator::default();
     let mut twcc = TwccRecorder::new();
     let at = |millis: u64| Now::from_micros(millis * 1000);
@@ -411,10 +411,10 @@ fn what_is_told_twice_counts_once() {
         estimator.feedback(&feedback, at(500));
     }
     let delivered = estimator.delivered.rate().unwrap() as u64;
-    assert!((9_500_000..9_900_000).contains(&delivered), "1,200 bytes a millisecond, and not {delivered}");
+    assert!((9_500_000..9_900_000).contains(&delivered), "expected 1,200 bytes per ms, got {delivered} bit/s");
 }
 
-/// Packets that are sent every 40 ms and take so many milliseconds each, from the one with this number on.
+/// Feeds packets sent 40 ms apart with the given delays in milliseconds, starting at packet number `first`.
 fn take(delay: &mut OveruseDetector, first: i64, millis: &[i64]) -> BandwidthUsage {
     for (n, millis) in millis.iter().enumerate() {
         let sent = (first + n as i64) * 40_000;
@@ -424,32 +424,32 @@ fn take(delay: &mut OveruseDetector, first: i64, millis: &[i64]) -> BandwidthUsa
 }
 
 #[test]
-fn what_rises_like_a_queue_and_is_none_is_found_out() {
+fn detects_false_overuse_alarm() {
     let mut delay = OveruseDetector::new();
     assert_eq!(take(&mut delay, 0, &[5, 5, 5, 20, 30]), BandwidthUsage::Normal);
     assert_eq!(take(&mut delay, 5, &[45]), BandwidthUsage::Over);
-    delay.heeded(true, 8 * 40_000);
-    // Nothing waited for the packet that was sent next, before less was sent.
-    assert_eq!(take(&mut delay, 6, &[5, 5]), BandwidthUsage::Mistaken);
-    assert_eq!(take(&mut delay, 8, &[5, 20, 30, 38, 5]), BandwidthUsage::Normal, "it has learned");
+    delay.acted_on(true, 8 * 40_000);
+    // The next packet saw no queue, although it was sent before the rate was reduced.
+    assert_eq!(take(&mut delay, 6, &[5, 5]), BandwidthUsage::FalseAlarm);
+    assert_eq!(take(&mut delay, 8, &[5, 20, 30, 38, 5]), BandwidthUsage::Normal, "the threshold has adapted");
     assert_eq!(take(&mut delay, 13, &[5, 40, 80, 120]), BandwidthUsage::Over);
-    delay.heeded(true, 17 * 40_000);
-    assert_eq!(take(&mut delay, 17, &[80, 40, 5, 5]), BandwidthUsage::Normal, "a queue that was emptied");
+    delay.acted_on(true, 17 * 40_000);
+    assert_eq!(take(&mut delay, 17, &[80, 40, 5, 5]), BandwidthUsage::Normal, "a real queue has drained");
     assert_eq!(take(&mut delay, 21, &[5, 60, 120, 180]), BandwidthUsage::Over);
-    delay.heeded(false, 25 * 40_000);
-    assert_eq!(take(&mut delay, 25, &[240]), BandwidthUsage::Over, "nothing was done about it");
-    delay.heeded(true, 26 * 40_000);
-    assert_eq!(take(&mut delay, 26, &[300, 360]), BandwidthUsage::Normal, "it is told of once");
+    delay.acted_on(false, 25 * 40_000);
+    assert_eq!(take(&mut delay, 25, &[240]), BandwidthUsage::Over, "the rate was not reduced");
+    delay.acted_on(true, 26 * 40_000);
+    assert_eq!(take(&mut delay, 26, &[300, 360]), BandwidthUsage::Normal, "a queue is signalled only once");
 }
 
 #[test]
-fn what_is_known_before_it_was_heeded_is_not_told() {
+fn early_false_alarm_is_not_reported() {
     let mut delay = OveruseDetector::new();
     assert_eq!(take(&mut delay, 0, &[5, 5, 5, 20, 30, 45, 5, 5]), BandwidthUsage::Normal);
 }
 
 #[test]
-fn a_decrease_that_was_a_mistake_is_taken_back() {
+fn false_alarm_reverts_decrease() {
     let at = |millis: u64| Now::from_micros(millis * 1000);
     let input = |usage| RateControlInput {
         usage,
@@ -460,19 +460,19 @@ fn a_decrease_that_was_a_mistake_is_taken_back() {
     let mut rate = AimdRateControl::new(5e6);
     assert!(rate.update(&input(BandwidthUsage::Over), at(0)));
     assert_eq!(rate.bits(), 850_000.0);
-    assert!(!rate.update(&input(BandwidthUsage::Over), at(40)), "what is sent now is not to be seen yet");
-    assert!(!rate.update(&input(BandwidthUsage::Mistaken), at(60)));
+    assert!(!rate.update(&input(BandwidthUsage::Over), at(40)), "at most one decrease per round trip");
+    assert!(!rate.update(&input(BandwidthUsage::FalseAlarm), at(60)));
     assert_eq!(rate.bits(), 5e6);
-    rate.update(&input(BandwidthUsage::Mistaken), at(70));
-    assert_eq!(rate.bits(), 5e6, "once");
+    rate.update(&input(BandwidthUsage::FalseAlarm), at(70));
+    assert_eq!(rate.bits(), 5e6, "a decrease is reverted only once");
 }
 
 #[test]
-fn losses_are_counted_once_and_only_of_what_was_sent() {
+fn losses_count_once_per_sent_packet() {
     let mut estimator = BandwidthEstimator::default();
     let at = |millis: u64| Now::from_micros(millis * 1000);
     (0..100u16).for_each(|n| estimator.sent(n.wrapping_sub(50), PACKET, at(u64::from(n))));
-    // A run of what did not come: the 40 numbers from -50 on, then 30,000 of them.
+    // Runs of lost packets starting at -50: first 40 packets, then 30,000.
     for (count, chunks) in [(40u16, vec![40u16]), (40, vec![40]), (30_000, vec![0x1fff; 4]), (30_000, vec![0x1fff; 4])]
     {
         let mut packet = vec![0x8f, 205, 255, 255, 0, 0, 0, 1, 0, 0, 0, 2, 0xff, 0xce];
@@ -486,10 +486,10 @@ fn losses_are_counted_once_and_only_of_what_was_sent() {
 }
 
 #[test]
-fn few_packets_need_little_room_and_none_of_a_burst_is_forgotten() {
+fn history_grows_only_for_bursts() {
     let mut estimator = BandwidthEstimator::default();
     let at = |millis: u64| Now::from_micros(millis * 1000);
-    // A burst over the end of the numbers, then 200 packets a second.
+    // A burst across the sequence number wraparound, then 200 packets per second.
     let numbers = || (0..900u16).map(|n| n.wrapping_sub(400));
     numbers().for_each(|n| estimator.sent(n, PACKET, at(u64::from(n.wrapping_add(400)) / 9)));
     assert_eq!(estimator.sent.len(), 1024);
@@ -499,16 +499,16 @@ fn few_packets_need_little_room_and_none_of_a_burst_is_forgotten() {
         let Some(RtcpItem::TransportFeedback(feedback)) = parse(&packet).next() else { panic!() };
         estimator.feedback(&feedback, at(200));
     }
-    assert_eq!(estimator.loss.counted(), (900, 0), "all are known");
+    assert_eq!(estimator.loss.counted(), (900, 0), "all packets are still in the history");
     let mut slow = BandwidthEstimator::default();
     (0..30_000u16).for_each(|n| slow.sent(n, PACKET, at(u64::from(n) * 5)));
-    assert_eq!(slow.sent.len(), SENT_LEAST, "whoever never tells anything costs no more");
+    assert_eq!(slow.sent.len(), SENT_MIN, "a silent receiver does not grow the history");
     (0..30_000u16).for_each(|n| slow.sent(n, PACKET, at(150_000)));
     assert_eq!(slow.sent.len(), SENT_MAX);
 }
 
 #[test]
-fn a_link_that_changes_all_the_time_is_followed() {
+fn tracks_constantly_changing_capacity() {
     for (pace, jitter) in [(1, 0), (1, 10_000), (usize::MAX, 0), (usize::MAX, 10_000)] {
         let mut simulation = Simulation::new(
             SimulatedLink { jitter, ..WIDE },
@@ -516,7 +516,7 @@ fn a_link_that_changes_all_the_time_is_followed() {
         );
         let (mut room, mut queues) = (0, Vec::new());
         for _ in 0..200 {
-            // From half a Mbit/s to eight.
+            // Between 0.5 and 8 Mbit/s.
             simulation.link.rate = (MBIT / 2) << simulation.draw(5);
             queues.push(watch(&mut simulation, 3_000).2);
             room += simulation.link.rate.min(4 * MBIT) * 3;
@@ -524,15 +524,15 @@ fn a_link_that_changes_all_the_time_is_followed() {
         queues.sort_unstable();
         let used = simulation.sent_bytes * 8 * 100 / room;
         let what = format!("{used} %, {} {} {} ms", queues[100], queues[180], queues[199]);
-        // From eight to a half the queue grows by seven milliseconds in each, until the first feedback tells of it: the
-        // more is used of a link, the longer are the queues when it gets narrow.
+        // After a drop from 8 to 0.5 Mbit/s, the queue grows by 7 ms per millisecond until the first feedback arrives.
+        // Higher utilization therefore means longer queues when the capacity drops.
         assert!(used >= 40 && queues[100] < 150 && queues[180] < 1_000 && queues[199] < 3_000, "{what}");
     }
 }
 
 proptest! {
     #[test]
-    fn no_feedback_makes_it_panic(
+    fn arbitrary_feedback_does_not_panic(
         bodies in prop::collection::vec((any::<u16>(), any::<u16>(), prop::collection::vec(any::<u8>(), 0..60)), 1..20),
         sent in prop::collection::vec(any::<u16>(), 0..200),
     ) {

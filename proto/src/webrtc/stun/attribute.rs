@@ -1,10 +1,10 @@
-//! What stands in messages: attributes, methods, and addresses as they are written.
+//! STUN attribute types, methods and address encoding.
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use super::{COOKIE, TransactionId};
 
-/// An attribute, by its number (RFC 8489 section 18.3, RFC 8445 section 16.1, RFC 8656 section 18).
+/// An attribute type (RFC 8489 section 18.3, RFC 8445 section 16.1, RFC 8656 section 18).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::webrtc) struct Attribute(pub(super) u16);
 
@@ -29,12 +29,13 @@ impl Attribute {
     pub(super) const ICE_CONTROLLED: Self = Self(0x8029);
     pub(super) const ICE_CONTROLLING: Self = Self(0x802a);
 
-    /// Who does not know it must refuse the message (RFC 8489 section 14).
+    /// Whether the attribute is comprehension-required: a receiver that does not know it must reject the message
+    /// (RFC 8489 section 14).
     pub(super) const fn is_required(self) -> bool {
         self.0 < 0x8000
     }
 
-    /// Whether an end of ICE knows it.
+    /// Whether our ICE agent understands the attribute.
     pub(super) const fn is_known(self) -> bool {
         matches!(
             self,
@@ -50,22 +51,22 @@ impl Attribute {
     }
 }
 
-/// What a message is about (RFC 8489 section 18.2, RFC 8656 section 17).
+/// The method of a message (RFC 8489 section 18.2, RFC 8656 section 17).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StunMethod {
-    /// Where a request is seen to come from; ICE's connectivity checks.
+    /// Discovers the mapped address. ICE also uses it for connectivity checks.
     Binding,
-    /// An address at a relay is wanted.
+    /// Requests a relayed address.
     Allocate,
-    /// It is wanted for longer, or no more.
+    /// Extends or releases an allocation.
     Refresh,
-    /// Data to a peer, through the relay.
+    /// Sends data to a peer through the relay.
     Send,
-    /// Data from a peer, through the relay.
+    /// Delivers data from a peer through the relay.
     Data,
-    /// A peer's address is let through.
+    /// Permits traffic from a peer's IP address.
     CreatePermission,
-    /// A peer gets a short number.
+    /// Binds a channel number to a peer.
     ChannelBind,
 }
 
@@ -96,7 +97,7 @@ impl StunMethod {
     }
 }
 
-/// What addresses are hidden by from those who change addresses in packets.
+/// Returns the XOR mask that hides addresses from middleboxes that rewrite them in payloads.
 fn mask(transaction: &TransactionId) -> [u8; 16] {
     let mut mask = [0; 16];
     mask[..4].copy_from_slice(&COOKIE.to_be_bytes());
@@ -109,7 +110,7 @@ fn xor<const N: usize>(mut bytes: [u8; N], mask: &[u8; 16]) -> [u8; N] {
     bytes
 }
 
-/// Reads an address (RFC 8489 section 14.2).
+/// Decodes an XOR-encoded address (RFC 8489 section 14.2).
 pub(super) fn read_address(value: &[u8], transaction: &TransactionId) -> Option<SocketAddr> {
     let mask = mask(transaction);
     let port = u16::from_be_bytes([*value.get(2)?, *value.get(3)?]) ^ (COOKIE >> 16) as u16;
@@ -121,7 +122,7 @@ pub(super) fn read_address(value: &[u8], transaction: &TransactionId) -> Option<
     Some(SocketAddr::new(ip, port))
 }
 
-/// Writes an address.
+/// XOR-encodes an address.
 pub(super) fn written_address(address: SocketAddr, transaction: &TransactionId) -> Vec<u8> {
     let mask = mask(transaction);
     let port = (address.port() ^ (COOKIE >> 16) as u16).to_be_bytes();

@@ -1,4 +1,4 @@
-//! Writing messages.
+//! Encodes STUN messages.
 
 use core::net::SocketAddr;
 
@@ -7,14 +7,14 @@ use hmac::Mac as _;
 use super::attribute::{self, Attribute, StunMethod};
 use super::{COOKIE, Class, HEADER, IceRole, TransactionId, fingerprint, integrity};
 
-/// A message that is being written.
+/// A builder for a STUN message.
 #[derive(Clone, Debug)]
 pub struct StunWriter {
     pub(super) bytes: Vec<u8>,
 }
 
 impl StunWriter {
-    /// A message without attributes.
+    /// Starts a message with no attributes.
     pub(in crate::webrtc) fn new(method: StunMethod, class: Class, transaction: &TransactionId) -> Self {
         let class: u16 = match class {
             Class::Request => 0x0000,
@@ -31,12 +31,12 @@ impl StunWriter {
         Self { bytes }
     }
 
-    /// The question where this is seen to come from (RFC 8489 section 3).
+    /// Starts a Binding request that discovers the mapped address (RFC 8489 section 3).
     pub fn binding(transaction: &TransactionId) -> Self {
         Self::new(StunMethod::Binding, Class::Request, transaction)
     }
 
-    /// A connectivity check from one end to the other: name fragments of the receiver and the sender.
+    /// Starts a connectivity check with the receiver's and sender's username fragments.
     pub fn request(
         transaction: &TransactionId,
         (receiver, sender): (&str, &str),
@@ -59,15 +59,15 @@ impl StunWriter {
         self
     }
 
-    /// The answer to a request that came from this address.
+    /// Starts a success response to a request from the address `from`.
     pub fn success(transaction: &TransactionId, from: SocketAddr) -> Self {
         let mut writer = Self::new(StunMethod::Binding, Class::Success, transaction);
         writer.attribute(Attribute::XOR_MAPPED_ADDRESS, &attribute::written_address(from, transaction));
         writer
     }
 
-    /// The answer to a request that cannot be: 400 (bad), 401 (not who it says), 420 (attributes that are not known, these), 487
-    /// (both ends want to decide).
+    /// Starts an error response: 400 (bad request), 401 (unauthenticated), 420 (the attributes in `unknown` are not
+    /// understood) or 487 (role conflict).
     pub fn error(transaction: &TransactionId, code: u16, unknown: &[u16]) -> Self {
         let mut writer = Self::new(StunMethod::Binding, Class::Error, transaction);
         let reason: &[u8] = match code {
@@ -85,19 +85,19 @@ impl StunWriter {
         writer
     }
 
-    /// The name of a user (RFC 8489 section 14.3).
+    /// Appends a USERNAME attribute (RFC 8489 section 14.3).
     pub(in crate::webrtc) fn username(&mut self, name: &str) {
         self.attribute(Attribute::USERNAME, name.as_bytes());
     }
 
-    /// An address, written so that nobody on the way changes it (RFC 8489 section 14.2).
+    /// Appends an address, XOR-encoded so that middleboxes do not rewrite it (RFC 8489 section 14.2).
     pub(in crate::webrtc) fn address(&mut self, kind: Attribute, address: SocketAddr) {
         let mut transaction = TransactionId::default();
         transaction.copy_from_slice(&self.bytes[8..HEADER]);
         self.attribute(kind, &attribute::written_address(address, &transaction));
     }
 
-    /// Any attribute.
+    /// Appends an attribute.
     pub(in crate::webrtc) fn attribute(&mut self, kind: Attribute, value: &[u8]) {
         self.bytes.extend_from_slice(&kind.0.to_be_bytes());
         self.bytes.extend_from_slice(&(value.len() as u16).to_be_bytes());
@@ -107,24 +107,24 @@ impl StunWriter {
         self.bytes[2..4].copy_from_slice(&length.to_be_bytes());
     }
 
-    /// The whole message, signed with this password.
+    /// Finishes the message and signs it with a short-term password.
     pub fn signed(self, password: &str) -> Vec<u8> {
         self.keyed(password.as_bytes())
     }
 
-    /// The whole message, signed with this key.
+    /// Finishes the message and signs it with `key`.
     pub(in crate::webrtc) fn keyed(mut self, key: &[u8]) -> Vec<u8> {
         let mac = integrity(&self.bytes, key).finalize().into_bytes();
         self.attribute(Attribute::MESSAGE_INTEGRITY, &mac);
         self.unsigned()
     }
 
-    /// The whole message, with nothing added: for what has data in it, where a check would be of no use.
+    /// Finishes the message without integrity or fingerprint, which would add nothing to relayed data.
     pub(in crate::webrtc) fn plain(self) -> Vec<u8> {
         self.bytes
     }
 
-    /// The whole message, as those are answered who have not shown that they know the password.
+    /// Finishes the message with only a fingerprint, as in responses to unauthenticated requests.
     pub fn unsigned(mut self) -> Vec<u8> {
         let crc = fingerprint(&self.bytes);
         self.attribute(Attribute::FINGERPRINT, &crc.to_be_bytes());

@@ -1,4 +1,4 @@
-//! One allocation at one server: asked for with the user's password (RFC 8489 section 9.2), kept, and let peers through.
+//! Manages one TURN allocation: long-term authentication (RFC 8489 section 9.2), refreshes, permissions and channels.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -12,11 +12,11 @@ use crate::time::Now;
 use crate::webrtc::retransmission::{RetransmitAction, RetransmitTimer};
 use crate::webrtc::stun::{Attribute, Class, StunMessage, StunMethod, StunWriter, TransactionId};
 
-/// Addresses of peers that are let through, and channels that are bound: a request every four minutes each, 4 a second together.
+/// Maximum number of permissions, and of channels. Renewing each every four minutes takes 4 requests per second.
 pub const PEERS_MAX: usize = 1024;
 
-/// How long an allocation is asked for. It is renewed much sooner: so a NAT in between keeps its binding (RFC 8445 section 11), and
-/// a server that has forgotten it is noticed.
+/// The requested allocation lifetime and the refresh interval. Frequent refreshes keep the NAT binding alive (RFC 8445
+/// section 11) and detect a server that has lost the allocation.
 const LIFETIME: Duration = Duration::from_secs(600);
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
@@ -24,53 +24,53 @@ const KEEP_ALIVE: Duration = Duration::from_secs(15);
 const RENEW_PERMISSION: Duration = Duration::from_secs(240);
 const RENEW_CHANNEL: Duration = Duration::from_secs(300);
 
-/// A channel's number is another peer's only so long after its last binding (RFC 8656 section 12: ten minutes and five).
-const CHANNEL_REST: Duration = Duration::from_secs(900);
+/// How long after its last binding a channel number can be reused (RFC 8656 section 12: ten minutes plus five).
+const CHANNEL_REUSE_DELAY: Duration = Duration::from_secs(900);
 
-/// How often a request is said again because the server wants another nonce.
+/// How many times a request is retried with a new nonce.
 const NONCES_MAX: u8 = 3;
 
-/// Bytes of realms and nonces (RFC 8489 section 14.9: fewer than 128 letters).
+/// Maximum size of a realm or nonce in bytes (RFC 8489 section 14.9: fewer than 128 characters).
 const TEXT_BYTES_MAX: usize = 763;
 
-/// What has come of the server's answers.
+/// A change in the state of the allocation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// What peers send to `relayed` comes here.
+    /// The allocation succeeded. Traffic that peers send to `relayed` is forwarded to this node.
     Allocated {
-        /// The address at the server.
+        /// The relayed address on the server.
         relayed: SocketAddr,
-        /// Where the server sees this machine.
+        /// This host's address as seen by the server.
         mapped: SocketAddr,
     },
-    /// The peer's data may go over this channel, and comes over it.
+    /// A channel is now bound to the peer and can carry data in both directions.
     Bound(SocketAddr, u16),
-    /// It may no more.
+    /// The peer's channel is no longer bound.
     Unbound(SocketAddr),
-    /// The server does not let this peer through; the error's code.
+    /// The server refused a permission for the peer with this error code.
     Refused(IpAddr, u16),
-    /// There is no allocation, or no longer: the client is of no use any more.
+    /// The allocation failed or was lost. The client can no longer be used.
     Failed(AllocationError),
 }
 
-/// Why there is no allocation.
+/// The reason an allocation failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AllocationError {
-    /// The server answers no more.
+    /// The server did not respond.
     #[error("it does not answer")]
     Silent,
-    /// The user or the password is wrong.
+    /// The user name or password is wrong.
     #[error("wrong user or password")]
     Credentials,
-    /// Another error (RFC 8656 section 18.4).
+    /// The server returned another error code (RFC 8656 section 18.4).
     #[error("request refused with error {0}")]
     Code(u16),
-    /// An answer that makes no sense.
+    /// The response is malformed.
     #[error("malformed response")]
-    Nonsense,
+    Malformed,
 }
 
-/// What is asked.
+/// A request to the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum TurnRequest {
     Allocate,
@@ -84,12 +84,12 @@ struct TurnTransaction {
     request: TurnRequest,
     transaction: TransactionId,
     bytes: Vec<u8>,
-    times: RetransmitTimer,
+    timer: RetransmitTimer,
     is_signed: bool,
     nonces_left: u8,
 }
 
-/// What the server wants to see of the user.
+/// The server's authentication challenge and the key derived from it.
 #[derive(Debug)]
 struct TurnChallenge {
     realm: Vec<u8>,
@@ -103,11 +103,11 @@ struct ChannelBinding {
     is_wanted: bool,
     is_bound: bool,
     renew_at: Now,
-    /// When its number may be another peer's.
+    /// When the channel number can be reused for another peer.
     free_at: Now,
 }
 
-/// A client with one allocation.
+/// A TURN client that manages one allocation.
 #[derive(Debug)]
 pub struct TurnClient {
     user: String,
@@ -118,18 +118,18 @@ pub struct TurnClient {
     renew_at: Now,
     has_failed: bool,
     pending: Vec<TurnTransaction>,
-    /// Peers that are to be let through, and when they are to be said next.
+    /// Permitted peers and the time at which each permission is next renewed.
     permissions: BTreeMap<IpAddr, Now>,
     channels: BTreeMap<SocketAddr, ChannelBinding>,
     next_channel: u16,
     events: VecDeque<Event>,
 }
 
-/// Gives names for requests, each of them random.
+/// Generates random transaction ids.
 type TransactionIdSource<'a> = &'a mut dyn FnMut() -> TransactionId;
 
 impl TurnClient {
-    /// Asks for an allocation when it is first looked at. `is_reliable`: over TCP or TLS.
+    /// Creates a client that requests an allocation on its first timeout. Set `is_reliable` for TCP or TLS.
     pub fn new(user: String, password: String, is_reliable: bool) -> Self {
         Self {
             user,
@@ -147,8 +147,8 @@ impl TurnClient {
         }
     }
 
-    /// Lets these peers through, and others no more: they are forgotten by the server when their time is over. The first
-    /// [`PEERS_MAX`] that have come count, of the family that the relayed address has.
+    /// Replaces the set of permitted peers. Permissions for removed peers expire on the server. At most [`PEERS_MAX`]
+    /// peers are kept, and only those in the relayed address's family are sent to the server.
     pub fn permit(&mut self, peers: impl IntoIterator<Item = IpAddr>, now: Now) {
         let wanted: BTreeSet<IpAddr> = peers.into_iter().map(|ip| ip.to_canonical()).collect();
         self.permissions.retain(|ip, _| wanted.contains(ip));
@@ -159,7 +159,7 @@ impl TurnClient {
         }
     }
 
-    /// Gives a peer a channel.
+    /// Requests a channel for a peer.
     pub fn bind(&mut self, peer: SocketAddr, now: Now) {
         if let Some(channel) = self.channels.get_mut(&peer) {
             channel.is_wanted = true;
@@ -167,7 +167,7 @@ impl TurnClient {
         }
         self.channels.retain(|_, channel| channel.is_wanted || channel.free_at > now);
         let is_full = self.channels.values().filter(|channel| channel.is_wanted).count() >= PEERS_MAX;
-        if is_full || !self.is_reached(peer.ip()) {
+        if is_full || !self.is_reachable(peer.ip()) {
             return;
         }
         if let Some(number) = self.free_number() {
@@ -176,7 +176,7 @@ impl TurnClient {
         }
     }
 
-    /// Lets a peer's channel go. What was sent over it still comes.
+    /// Stops renewing a peer's channel. Data can still arrive on it until it expires.
     pub fn unbind(&mut self, peer: SocketAddr) {
         if let Some(channel) = self.channels.get_mut(&peer) {
             channel.is_wanted = false;
@@ -192,63 +192,65 @@ impl TurnClient {
         Some(number)
     }
 
-    fn is_reached(&self, peer: IpAddr) -> bool {
+    fn is_reachable(&self, peer: IpAddr) -> bool {
         self.relayed.is_some_and(|relayed| relayed.is_ipv4() == peer.is_ipv4())
     }
 
-    /// What has happened since it was last asked.
+    /// Returns the next pending event.
     pub fn poll_event(&mut self) -> Option<Event> {
         self.events.pop_front()
     }
 
-    /// When [`Self::handle_timeout`] is to be called at the latest; none where it is of no use any more.
+    /// Returns the latest time at which to call [`Self::handle_timeout`], or `None` if the client has failed.
     pub fn next_timeout(&self) -> Option<Now> {
         if self.has_failed {
             return None;
         }
-        let asked = self.pending.iter().map(|pending| pending.times.at());
+        let deadlines = self.pending.iter().map(|pending| pending.timer.at());
         if self.relayed.is_none() {
-            return Some(asked.min().unwrap_or_default());
+            return Some(deadlines.min().unwrap_or_default());
         }
-        let is_asked = |request: &TurnRequest| self.is_pending(request);
-        let refresh = Some(self.renew_at).filter(|_| !is_asked(&TurnRequest::Refresh(LIFETIME)));
-        let permissions =
-            self.permissions.iter().filter(|(ip, _)| self.is_reached(**ip) && !is_asked(&TurnRequest::Permit(**ip)));
+        let is_pending = |request: &TurnRequest| self.is_pending(request);
+        let refresh = Some(self.renew_at).filter(|_| !is_pending(&TurnRequest::Refresh(LIFETIME)));
+        let permissions = self
+            .permissions
+            .iter()
+            .filter(|(ip, _)| self.is_reachable(**ip) && !is_pending(&TurnRequest::Permit(**ip)));
         let channels = self
             .channels
             .iter()
-            .filter(|(peer, channel)| channel.is_wanted && !is_asked(&TurnRequest::Bind(**peer, channel.number)));
+            .filter(|(peer, channel)| channel.is_wanted && !is_pending(&TurnRequest::Bind(**peer, channel.number)));
         let renewals = permissions.map(|(_, at)| *at).chain(channels.map(|(_, channel)| channel.renew_at));
-        asked.chain(refresh).chain(renewals).min()
+        deadlines.chain(refresh).chain(renewals).min()
     }
 
     fn is_pending(&self, request: &TurnRequest) -> bool {
         self.pending.iter().any(|pending| pending.request == *request)
     }
 
-    /// Asks for what is due. What is to be sent is pushed into `out`.
-    pub fn handle_timeout(&mut self, now: Now, names: TransactionIdSource<'_>, out: &mut Vec<Vec<u8>>) {
+    /// Starts and retransmits the requests that are due, and pushes the messages to send into `out`.
+    pub fn handle_timeout(&mut self, now: Now, ids: TransactionIdSource<'_>, out: &mut Vec<Vec<u8>>) {
         if self.has_failed {
             return;
         }
         for request in self.due(now) {
             if !self.is_pending(&request) {
-                self.ask(request, now, names, NONCES_MAX);
+                self.start_request(request, now, ids, NONCES_MAX);
             }
         }
-        let mut silent = Vec::new();
-        self.pending.retain_mut(|pending| match pending.times.due(now) {
+        let mut timed_out = Vec::new();
+        self.pending.retain_mut(|pending| match pending.timer.due(now) {
             RetransmitAction::Wait => true,
             RetransmitAction::Send => {
                 out.push(pending.bytes.clone());
                 true
             }
             RetransmitAction::GiveUp => {
-                silent.push(pending.request);
+                timed_out.push(pending.request);
                 false
             }
         });
-        silent.into_iter().for_each(|request| self.refused(request, AllocationError::Silent, now));
+        timed_out.into_iter().for_each(|request| self.refused(request, AllocationError::Silent, now));
     }
 
     fn due(&self, now: Now) -> Vec<TurnRequest> {
@@ -256,21 +258,21 @@ impl TurnClient {
             return vec![TurnRequest::Allocate];
         }
         let refresh = (self.renew_at <= now).then_some(TurnRequest::Refresh(LIFETIME));
-        let permissions = self.permissions.iter().filter(|(ip, at)| **at <= now && self.is_reached(**ip));
+        let permissions = self.permissions.iter().filter(|(ip, at)| **at <= now && self.is_reachable(**ip));
         let channels = self.channels.iter().filter(|(_, channel)| channel.is_wanted && channel.renew_at <= now);
         let permissions = permissions.map(|(ip, _)| TurnRequest::Permit(*ip));
         let channels = channels.map(|(peer, channel)| TurnRequest::Bind(*peer, channel.number));
         refresh.into_iter().chain(permissions).chain(channels).collect()
     }
 
-    fn ask(&mut self, request: TurnRequest, now: Now, names: TransactionIdSource<'_>, nonces_left: u8) {
-        let transaction = names();
-        let times = RetransmitTimer::new(now, self.is_reliable);
-        let (bytes, is_signed) = (self.written(request, &transaction), self.challenge.is_some());
-        self.pending.push(TurnTransaction { request, transaction, bytes, times, is_signed, nonces_left });
+    fn start_request(&mut self, request: TurnRequest, now: Now, ids: TransactionIdSource<'_>, nonces_left: u8) {
+        let transaction = ids();
+        let timer = RetransmitTimer::new(now, self.is_reliable);
+        let (bytes, is_signed) = (self.encode(request, &transaction), self.challenge.is_some());
+        self.pending.push(TurnTransaction { request, transaction, bytes, timer, is_signed, nonces_left });
     }
 
-    fn written(&self, request: TurnRequest, transaction: &TransactionId) -> Vec<u8> {
+    fn encode(&self, request: TurnRequest, transaction: &TransactionId) -> Vec<u8> {
         let of = |method| StunWriter::new(method, Class::Request, transaction);
         let mut writer = match request {
             TurnRequest::Allocate => {
@@ -304,22 +306,22 @@ impl TurnClient {
         writer.keyed(key)
     }
 
-    /// The server has sent this.
-    pub fn handle_input(&mut self, message: &StunMessage<'_>, now: Now, names: TransactionIdSource<'_>) {
+    /// Handles a STUN message from the server.
+    pub fn handle_input(&mut self, message: &StunMessage<'_>, now: Now, ids: TransactionIdSource<'_>) {
         let transaction = message.transaction();
-        let Some(place) = self.pending.iter().position(|pending| pending.transaction == transaction) else { return };
-        if message.method() != self.pending[place].request.method() {
+        let Some(index) = self.pending.iter().position(|pending| pending.transaction == transaction) else { return };
+        if message.method() != self.pending[index].request.method() {
             return;
         }
         match message.class() {
-            // Who is on the way could write it, but for the key (RFC 8489 section 9.2.5).
-            Class::Success if self.is_authentic(message, &self.pending[place]) => {
-                let pending = self.pending.swap_remove(place);
+            // Without the integrity check, an on-path attacker could forge a success (RFC 8489 section 9.2.5).
+            Class::Success if self.is_authentic(message, &self.pending[index]) => {
+                let pending = self.pending.swap_remove(index);
                 self.granted(pending.request, message, now);
             }
             Class::Error => {
-                let pending = self.pending.swap_remove(place);
-                self.denied(&pending, message, now, names);
+                let pending = self.pending.swap_remove(index);
+                self.denied(&pending, message, now, ids);
             }
             _ => {}
         }
@@ -337,7 +339,7 @@ impl TurnClient {
             TurnRequest::Allocate => {
                 let relayed = message.address(Attribute::XOR_RELAYED_ADDRESS).filter(|address| address.port() != 0);
                 let (Some(relayed), Some(mapped)) = (relayed, message.mapped_address()) else {
-                    return self.fail(AllocationError::Nonsense);
+                    return self.fail(AllocationError::Malformed);
                 };
                 self.relayed = Some(relayed);
                 self.renew_at = now.after(renewal(lifetime));
@@ -351,7 +353,7 @@ impl TurnClient {
                 let Some(channel) = self.channels.get_mut(&peer).filter(|channel| channel.number == number) else {
                     return;
                 };
-                (channel.renew_at, channel.free_at) = (now.after(RENEW_CHANNEL), now.after(CHANNEL_REST));
+                (channel.renew_at, channel.free_at) = (now.after(RENEW_CHANNEL), now.after(CHANNEL_REUSE_DELAY));
                 if !core::mem::replace(&mut channel.is_bound, true) {
                     self.events.push_back(Event::Bound(peer, number));
                 }
@@ -359,17 +361,11 @@ impl TurnClient {
         }
     }
 
-    fn denied(
-        &mut self,
-        pending: &TurnTransaction,
-        message: &StunMessage<'_>,
-        now: Now,
-        names: TransactionIdSource<'_>,
-    ) {
+    fn denied(&mut self, pending: &TurnTransaction, message: &StunMessage<'_>, now: Now, ids: TransactionIdSource<'_>) {
         let code = message.error().unwrap_or_default();
         let is_challenge = (code == 401 && !pending.is_signed) || code == 438;
         if is_challenge && pending.nonces_left > 0 && self.challenge(message) {
-            return self.ask(pending.request, now, names, pending.nonces_left - 1);
+            return self.start_request(pending.request, now, ids, pending.nonces_left - 1);
         }
         let failed = if matches!(code, 401 | 403 | 441) && pending.request == TurnRequest::Allocate {
             AllocationError::Credentials
@@ -379,7 +375,7 @@ impl TurnClient {
         self.refused(pending.request, failed, now);
     }
 
-    /// Takes a realm and a nonce; says whether there are any.
+    /// Stores the realm and nonce of a challenge. Returns `false` if either is missing or invalid.
     fn challenge(&mut self, message: &StunMessage<'_>) -> bool {
         let text = |kind| message.value(kind).filter(|value| (1..=TEXT_BYTES_MAX).contains(&value.len()));
         let (Some(realm), Some(nonce)) = (text(Attribute::REALM), text(Attribute::NONCE)) else { return false };
@@ -390,11 +386,11 @@ impl TurnClient {
         true
     }
 
-    /// A request came to nothing.
+    /// Handles a request that failed or timed out.
     fn refused(&mut self, request: TurnRequest, failed: AllocationError, now: Now) {
         match (request, failed) {
             (TurnRequest::Allocate | TurnRequest::Refresh(_), failed) => self.fail(failed),
-            // It is not asked for again before others would be.
+            // Retry only at the normal renewal interval.
             (TurnRequest::Permit(ip), failed) => {
                 self.permissions.entry(ip).and_modify(|at| *at = now.after(RENEW_PERMISSION));
                 if let AllocationError::Code(code) = failed {
@@ -417,9 +413,9 @@ impl TurnClient {
         self.events.push_back(Event::Failed(failed));
     }
 
-    /// The word that ends the allocation, where there is one (RFC 8656 section 7.1).
+    /// Builds the request that releases the allocation, if there is one (RFC 8656 section 7.1).
     pub fn release(&self, transaction: &TransactionId) -> Option<Vec<u8>> {
-        self.relayed.map(|_| self.written(TurnRequest::Refresh(Duration::ZERO), transaction))
+        self.relayed.map(|_| self.encode(TurnRequest::Refresh(Duration::ZERO), transaction))
     }
 }
 
@@ -434,7 +430,7 @@ impl TurnRequest {
     }
 }
 
-/// When an allocation is renewed that lasts so long.
+/// Returns the refresh interval for an allocation with this lifetime.
 fn renewal(lifetime: Duration) -> Duration {
     (lifetime / 2).clamp(Duration::from_secs(1), KEEP_ALIVE)
 }
