@@ -1,24 +1,25 @@
-//! A synthetic H.264 stream that any decoder accepts: 1280x720 constrained baseline, a grey picture. A random
-//! access point is an IDR slice of Intra16x16 macroblocks without residual, all else is skipped macroblocks; what
-//! is missing to the wanted bitrate is padding in the [`Stamp`]'s SEI. Clauses are those of ITU-T H.264.
+//! A synthetic H.264 stream that any decoder accepts: a grey 1280x720 image in the constrained baseline profile.
+//! Keyframes are IDR slices of Intra16x16 macroblocks without residual; other frames contain only skipped macroblocks.
+//! Padding in the [`Stamp`]'s SEI makes up the target bitrate. Section numbers refer to ITU-T H.264.
 
 use super::stamp::Stamp;
 
 const WIDTH_MBS: u32 = 80;
 const HEIGHT_MBS: u32 = 45;
 const MBS: u32 = WIDTH_MBS * HEIGHT_MBS;
-/// Encoders spend about so many times more on a random access point than on another frame.
+/// Typical size of a keyframe relative to other frames in real encoders.
 const KEY_WEIGHT: f64 = 6.0;
 /// `log2_max_frame_num`: frame numbers count modulo 256.
 const FRAME_NUM_BITS: u32 = 8;
 
-/// Makes the units of one publisher, one after the other.
+/// Generates the access units of one publisher.
 #[derive(Debug)]
 pub struct H264Generator {
     path: u16,
     next: u32,
-    /// Of the next unit in its group, and how many groups have begun.
+    /// Position of the next unit within its group.
     place: u32,
+    /// Number of groups started so far.
     groups: u32,
     group_len: u32,
     sps: Vec<u8>,
@@ -33,9 +34,9 @@ pub struct H264Generator {
 /// One access unit, as NAL units without start codes.
 #[derive(Clone, Copy, Debug)]
 pub struct Unit<'a> {
-    /// What its SEI says.
+    /// The stamp carried in its SEI.
     pub stamp: Stamp,
-    /// SPS, PPS, SEI, slice; without the parameter sets when the unit is no random access point.
+    /// SPS, PPS, SEI and slice. The parameter sets are only sent with keyframes.
     nals: [&'a [u8]; 4],
 }
 
@@ -47,8 +48,8 @@ impl<'a> Unit<'a> {
 }
 
 impl H264Generator {
-    /// A stream of `bitrate` bits per second (video bytes, no packet headers) for publisher number `path`, with a random
-    /// access point each `group_len` frames.
+    /// Creates a stream of `bitrate` bits per second (excluding packet headers) for publisher number `path`, with a
+    /// keyframe every `group_len` frames.
     pub fn new(path: u16, bitrate: u64, fps: u32, group_len: u32) -> Self {
         let group_len = group_len.max(1);
         let group_bytes = bitrate as f64 / 8.0 * f64::from(group_len) / f64::from(fps);
@@ -73,22 +74,22 @@ impl H264Generator {
         }
     }
 
-    /// SPS and PPS, for a session description.
+    /// Returns the SPS and PPS, for use in a session description.
     pub fn parameter_sets(&self) -> (&[u8], &[u8]) {
         (&self.sps, &self.pps)
     }
 
-    /// Makes the next unit a random access point, as an encoder does who is asked for one.
+    /// Forces the next unit to be a keyframe, as an encoder does on a keyframe request.
     pub const fn begin_group(&mut self) {
         self.place = 0;
     }
 
-    /// Gives the next unit this number.
+    /// Sets the sequence number of the next unit.
     pub const fn skip_to(&mut self, seq: u32) {
         self.next = seq;
     }
 
-    /// The next unit, stamped with `sent_ns`.
+    /// Generates the next unit, stamped with `sent_ns`.
     pub fn unit(&mut self, sent_ns: u64) -> Unit<'_> {
         let (seq, place) = (self.next, self.place);
         self.next += 1;
@@ -110,7 +111,7 @@ impl H264Generator {
     }
 }
 
-/// Sequence parameter set with VUI (sections 7.3.2.1.1 and E.1.1): no picture is ever reordered.
+/// Builds a sequence parameter set whose VUI declares no frame reordering (sections 7.3.2.1.1 and E.1.1).
 fn sps(fps: u32, bitrate: u64) -> Vec<u8> {
     let mut bits = BitWriter::default();
     bits.bits(66, 8); // baseline
@@ -136,7 +137,7 @@ fn sps(fps: u32, bitrate: u64) -> Vec<u8> {
     bits.nal(0x67)
 }
 
-/// The lowest of three levels that allows this rate (table A-1).
+/// Returns the lowest of three levels that supports this frame rate and bitrate (table A-1).
 fn level(fps: u32, bitrate: u64) -> u32 {
     match (fps * MBS, bitrate) {
         (0..=108_000, 0..=14_000_000) => 31,
@@ -145,7 +146,7 @@ fn level(fps: u32, bitrate: u64) -> u32 {
     }
 }
 
-/// Picture parameter set (section 7.3.2.2): CAVLC, one slice group, the deblocking filter under the slice's control.
+/// Builds a picture parameter set (section 7.3.2.2): CAVLC, one slice group, per-slice deblocking control.
 fn pps() -> Vec<u8> {
     let mut bits = BitWriter::default();
     bits.ue(0);
@@ -162,7 +163,7 @@ fn pps() -> Vec<u8> {
     bits.nal(0x68)
 }
 
-/// A slice that is a whole picture (sections 7.3.3 and 7.3.4).
+/// Builds a slice that covers a whole frame (sections 7.3.3 and 7.3.4).
 fn slice(key: bool, frame_num: u32, idr_pic_id: u32) -> Vec<u8> {
     let mut bits = BitWriter::default();
     bits.ue(0);
@@ -215,7 +216,7 @@ impl BitWriter {
         self.bits(value + 1, len + 1);
     }
 
-    /// Ends the payload with its stop bit, prevents emulation (section 7.4.1) and puts the NAL header before it.
+    /// Appends the stop bit, applies emulation prevention (section 7.4.1) and prepends the NAL header.
     fn nal(mut self, header: u8) -> Vec<u8> {
         self.bits(1, 1);
         let mut out = vec![header];
@@ -238,7 +239,7 @@ mod tests {
     use weft_proto::bits::BitReader;
 
     #[test]
-    fn group_holds_the_wanted_bitrate_and_keys_are_larger() {
+    fn group_size_matches_bitrate() {
         let mut generator = H264Generator::new(0, 2_000_000, 30, 60);
         let sizes: Vec<usize> = (0..60).map(|_| generator.unit(1).nals().iter().map(|nal| nal.len()).sum()).collect();
         let total: usize = sizes.iter().sum();
@@ -247,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_come_each_group_with_parameter_sets() {
+    fn keyframes_carry_parameter_sets() {
         let mut generator = H264Generator::new(3, 500_000, 30, 30);
         for seq in 0..90 {
             let unit = generator.unit(seq);
@@ -257,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_was_asked_for_begins_a_group() {
+    fn forced_keyframe_starts_new_group() {
         let mut generator = H264Generator::new(0, 500_000, 30, 10);
         let mut keys = Vec::new();
         for seq in 0..30 {
@@ -268,11 +269,11 @@ mod tests {
             keys.extend(unit.stamp.key.then(|| (seq, unit.nals()[3].to_vec())));
         }
         assert_eq!(keys.iter().map(|(seq, _)| *seq).collect::<Vec<_>>(), [0, 10, 14, 24]);
-        assert!(keys.windows(2).all(|two| two[0].1 != two[1].1), "two in a row differ");
+        assert!(keys.windows(2).all(|two| two[0].1 != two[1].1), "consecutive IDR slices must differ");
     }
 
     #[test]
-    fn sps_reads_back() {
+    fn sps_round_trips() {
         let sps = sps(30, 2_000_000);
         assert_eq!(sps[..4], [0x67, 66, 0xc0, 31]);
         let mut bits = BitReader::new(&sps[4..]);

@@ -1,4 +1,4 @@
-//! As much of an HTTP/1.1 client as the probes need: the framing of an answer, and one exchange that blocks.
+//! A minimal HTTP/1.1 client for the probes: response framing and a blocking request/response exchange.
 
 use std::borrow::Cow;
 use std::io::{self, Read as _, Write as _};
@@ -6,14 +6,14 @@ use std::io::{self, Read as _, Write as _};
 use super::ProbeError;
 use super::stream::Stream;
 
-/// A whole answer.
+/// A complete HTTP response.
 pub(crate) struct HttpResponse {
     pub(crate) status: u16,
     pub(crate) location: Option<String>,
     pub(crate) body: Vec<u8>,
 }
 
-/// Sends a request and waits for an answer of at most `bytes_max`.
+/// Sends a request and waits for a response of at most `bytes_max` bytes.
 pub(crate) fn exchange(stream: &mut Stream, request: &str, bytes_max: usize) -> Result<HttpResponse, ProbeError> {
     stream.write_all(request.as_bytes()).map_err(ProbeError::io("write request"))?;
     let (mut bytes, mut chunk) = (Vec::new(), [0; 16 << 10]);
@@ -34,15 +34,15 @@ pub(crate) fn exchange(stream: &mut Stream, request: &str, bytes_max: usize) -> 
 #[derive(Debug, PartialEq, Eq)]
 enum BodyLength {
     Bytes(usize),
-    /// In chunks that say their own (RFC 9112 section 7.1).
+    /// Chunked transfer coding (RFC 9112 section 7.1).
     Chunked,
 }
 
-/// The head of an answer.
+/// The status line and headers of a response.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct ResponseHead {
     pub(super) status: u16,
-    /// Bytes of the head itself.
+    /// Length of the head in bytes.
     length: usize,
     /// How long the body is.
     length_of_body: BodyLength,
@@ -50,7 +50,7 @@ pub(super) struct ResponseHead {
 }
 
 impl ResponseHead {
-    /// Reads the head at the beginning of `bytes`, once it is complete.
+    /// Parses the head at the start of `bytes`. Returns `None` until it is complete.
     pub(super) fn parse(bytes: &[u8]) -> Option<Self> {
         let end = bytes.windows(4).take(16 << 10).position(|four| four == b"\r\n\r\n")?;
         let text = std::str::from_utf8(&bytes[..end]).ok()?;
@@ -70,7 +70,7 @@ impl ResponseHead {
         })
     }
 
-    /// The body of the answer at the beginning of `bytes`, once it is complete.
+    /// Returns the body of the response at the start of `bytes`, or `None` until it is complete.
     pub(super) fn body<'a>(&self, bytes: &'a [u8]) -> Option<Cow<'a, [u8]>> {
         let rest = bytes.get(self.length..)?;
         match self.length_of_body {
@@ -80,7 +80,8 @@ impl ResponseHead {
     }
 }
 
-/// The chunks joined, once the last one is there. What is no chunk never completes, and ends at the bound of answers.
+/// Decodes a chunked body once its last chunk has arrived. A malformed body never completes, so it eventually hits the
+/// response size limit.
 fn chunks(mut rest: &[u8]) -> Option<Vec<u8>> {
     let mut joined = Vec::new();
     loop {
@@ -88,7 +89,7 @@ fn chunks(mut rest: &[u8]) -> Option<Vec<u8>> {
         let size = std::str::from_utf8(&rest[..line]).ok()?.split(';').next()?.trim();
         let size = usize::from_str_radix(size, 16).ok().filter(|size| *size <= rest.len())?;
         let chunk = rest.get(line + 2..line + 2 + size)?;
-        // Both the chunk and the trailer, which nobody sends here, end with an empty line.
+        // Skip the CRLF that ends each chunk and the trailer section. Trailer fields are not expected here.
         rest = rest.get(line + 2 + size + 2..)?;
         if size == 0 {
             return Some(joined);
@@ -102,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_may_come_in_chunks() {
+    fn parses_chunked_response() {
         let answer = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n2;x=y\r\nde\r\n0\r\n\r\n";
         for end in 0..answer.len() {
             let head = ResponseHead::parse(&answer[..end]);

@@ -1,9 +1,9 @@
 //! Synthetic publishers and measuring readers.
 //!
-//! A publisher makes units that say who they are and when they were sent ([`stamp`]); a reader looks for that and
-//! measures without decoding. Between them stands any media server. What a protocol does is behind [`protocol`]: a
-//! [`protocol::Sink`] takes units, a [`protocol::ReaderSession`] is a connection from which a reader thread takes
-//! packets.
+//! A publisher generates units that carry their identity and send time ([`stamp`]); a reader extracts those to measure
+//! delivery without decoding. Any media server can sit between the two. Protocol details are hidden behind
+//! [`protocol`]: a [`protocol::Sink`] accepts units, and a [`protocol::ReaderSession`] is a connection that a reader
+//! thread receives packets from.
 
 pub mod aac;
 pub mod h264;
@@ -25,60 +25,60 @@ use std::net::SocketAddr;
 
 pub use crate::sys::clock;
 
-/// Why a probe could not do its work.
+/// An error from a publisher or reader.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ProbeError {
-    /// The URL is not one we can use.
+    /// The URL is invalid or unsupported.
     #[error("{url}: {reason}")]
     Url {
-        /// As given.
+        /// The URL as given.
         url: String,
-        /// What is wrong with it.
+        /// The reason why it was rejected.
         reason: &'static str,
     },
-    /// Nobody answered.
+    /// The connection could not be established.
     #[error("connect to {addr}: {source}")]
     Connect {
-        /// Whom we called.
+        /// The host and port that were dialed.
         addr: String,
-        /// What came of it.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The server said no.
+    /// The server rejected a request.
     #[error("{method} {url}: server answered {status} {reason}")]
     Refused {
-        /// Our request.
+        /// The request method.
         method: &'static str,
-        /// Its URL.
+        /// The request URL.
         url: String,
-        /// The code.
+        /// The response's status code.
         status: u16,
-        /// The words beside it.
+        /// The reason given by the server.
         reason: String,
     },
-    /// The server's answer makes no sense to us.
+    /// The server's response was invalid or unexpected.
     #[error("{peer}: {what}")]
     Protocol {
-        /// The server.
+        /// The server's address.
         peer: SocketAddr,
-        /// What is wrong.
+        /// A description of the problem.
         what: &'static str,
     },
-    /// A session did not come about.
+    /// A session could not be established.
     #[error("{peer}: {what}")]
     Session {
-        /// The server.
+        /// The server's address.
         peer: SocketAddr,
-        /// What is wrong.
+        /// A description of the problem.
         what: String,
     },
-    /// A socket failed.
+    /// An I/O operation failed.
     #[error("{what}: {source}")]
     Io {
-        /// What we were doing.
+        /// The operation that failed.
         what: &'static str,
-        /// What the system says.
+        /// The underlying error.
         source: io::Error,
     },
 }

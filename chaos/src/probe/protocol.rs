@@ -1,5 +1,5 @@
-//! The border between what is measured and how it travels. A protocol is two functions: one that opens a [`Sink`] to
-//! publish into, one that opens a [`ReaderSession`] to read from. Everything else of it stays in its own module.
+//! The boundary between measurement and transport. Each protocol provides two functions: one opens a [`Sink`] for
+//! publishing, the other a [`ReaderSession`] for reading. Everything else stays in the protocol's own module.
 
 use std::io;
 use std::net::UdpSocket;
@@ -14,19 +14,19 @@ use super::stream::Stream;
 use super::trust::Trust;
 use super::{aac, rtmp, rtsp, webrtc};
 
-/// How media travels below the protocol.
+/// The transport that carries the media.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, clap::ValueEnum, serde::Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Transport {
-    /// In the protocol's own connection.
+    /// Media is sent over the protocol's TCP connection.
     #[default]
     Tcp,
-    /// In datagrams beside it.
+    /// Media is sent in separate UDP datagrams.
     Udp,
 }
 
 impl Transport {
-    /// As the command line spells it.
+    /// Returns the name used on the command line.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Tcp => "tcp",
@@ -35,17 +35,17 @@ impl Transport {
     }
 }
 
-/// What a reader says of what it gets. Only over WebRTC there is a difference.
+/// The RTCP feedback that a reader sends. Only applies to WebRTC.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RtcpMode {
-    /// As browsers: reports, when all packets came, and which are missing.
+    /// Send receiver reports, transport-wide feedback and NACKs, as browsers do.
     #[default]
     AsBrowsers,
-    /// Reports only.
+    /// Send receiver reports only.
     Plain,
 }
 
-/// Takes the units of one publisher to a server. Calls block; an error ends the publisher.
+/// Sends one publisher's units to a server. Calls block, and any error ends the publisher.
 pub trait Sink: Send {
     /// Sends one video unit; `pts` counts 90 kHz ticks.
     fn video(&mut self, unit: &Unit<'_>, pts: u64) -> io::Result<()>;
@@ -53,30 +53,30 @@ pub trait Sink: Send {
     /// Sends one frame of [`Self::sound`]; `pts` counts samples.
     fn audio(&mut self, frame: &[u8], pts: u64) -> io::Result<()>;
 
-    /// What it takes for sound.
+    /// Returns the silent audio frame in the codec that this sink uses.
     fn sound(&self) -> SilentAudio {
         SilentAudio { frame: &aac::SILENCE, samples: aac::FRAME_SAMPLES }
     }
 
-    /// Whether the next unit should be a random access point: readers have asked for one since this was last called.
+    /// Returns true if a keyframe has been requested since the last call.
     fn wants_key(&mut self) -> bool {
         false
     }
 
-    /// Called about once a second: reports, keepalives, and reading what the server says.
+    /// Sends reports and keepalives, and drains the server's messages. Called about once a second.
     fn maintain(&mut self, now_ns: u64) -> io::Result<()>;
 }
 
-/// Silence at 48 kHz.
+/// An encoded frame of silence at 48 kHz.
 #[derive(Clone, Copy, Debug)]
 pub struct SilentAudio {
-    /// One frame.
+    /// The encoded frame.
     pub frame: &'static [u8],
-    /// Its samples.
+    /// Number of samples in the frame.
     pub samples: u32,
 }
 
-/// What [`publish`] needs to describe a stream.
+/// The parameters that [`publish`] needs to describe a stream.
 #[derive(Clone, Copy, Debug)]
 pub struct StreamParams<'a> {
     /// H.264 sequence parameter set.
@@ -87,51 +87,51 @@ pub struct StreamParams<'a> {
     pub audio: bool,
 }
 
-/// One reader's session at a server: media flows from now on.
+/// An established reader session, ready to receive media.
 #[derive(Debug)]
 pub struct ReaderSession {
     /// When the first request was written.
     pub asked_ns: u64,
-    /// When the server had agreed to play: what was sent later is live to this reader.
+    /// When the server accepted the play request. Frames sent after this count as live.
     pub joined_ns: u64,
-    /// The protocol's connection; datagrams may do without.
+    /// The protocol's TCP connection, if it has one.
     pub control: Option<Stream>,
-    /// What keeps the session open, if anything is needed.
+    /// The request that keeps the session alive, if one is needed.
     pub keepalive: Option<Keepalive>,
-    /// Where media comes from.
+    /// The transport on which media arrives.
     pub media: MediaTransport,
 }
 
-/// Where a reader finds its packets.
+/// The way in which a reader receives its media.
 #[derive(Debug)]
 pub enum MediaTransport {
-    /// RTP packets behind `$` headers in the control connection.
+    /// RTP packets interleaved in the control connection with `$` framing.
     Interleaved {
         /// Channel of the video packets.
         video: u8,
         /// Channel of the audio packets.
         audio: Option<u8>,
-        /// What arrived together with the last answer.
+        /// Bytes that arrived together with the last response.
         early: Vec<u8>,
     },
-    /// Parts of HLS segments over the control connection, each asked for.
+    /// HLS parts, each requested over the control connection.
     Parts(Box<HlsViewer>),
     /// RTP packets in datagrams.
     Datagrams {
-        /// Socket of the video packets, and the one of its reports.
+        /// The RTP and RTCP sockets for video.
         video: (UdpSocket, UdpSocket),
-        /// The same for audio.
+        /// The RTP and RTCP sockets for audio.
         audio: Option<(UdpSocket, UdpSocket)>,
     },
-    /// Encrypted packets, reports and checks in the datagrams of one socket.
+    /// SRTP, SRTCP and ICE checks, multiplexed on one UDP socket.
     Srtp(Box<webrtc::WhepReader>),
     /// RTMP messages in the control connection.
     Messages {
-        /// Where the connection stands.
+        /// The connection's chunk parser.
         parser: Box<rtmp::ChunkParser>,
-        /// What arrived together with the last answer.
+        /// Bytes that arrived together with the last response.
         early: Vec<u8>,
-        /// Bytes received before that.
+        /// Number of bytes received before `early`.
         received: u64,
     },
 }
@@ -139,23 +139,23 @@ pub enum MediaTransport {
 /// A request to be repeated on the control connection.
 #[derive(Debug)]
 pub struct Keepalive {
-    /// The request without its number.
+    /// The request without its CSeq header.
     pub request: Box<str>,
-    /// The next number.
+    /// The most recently used CSeq.
     pub number: u32,
-    /// How often, in nanoseconds.
+    /// Interval between keepalives in nanoseconds.
     pub every_ns: u64,
 }
 
 impl Keepalive {
-    /// The next request, complete.
+    /// Returns the next request, including its CSeq header.
     pub fn renew(&mut self) -> String {
         self.number += 1;
         format!("{}CSeq: {}\r\n\r\n", self.request, self.number)
     }
 }
 
-/// Begins to publish at `url`.
+/// Starts publishing to `url`.
 pub fn publish(url: &Url, transport: Transport, offer: StreamParams<'_>) -> Result<Box<dyn Sink>, ProbeError> {
     let transport = url.transport.unwrap_or(transport);
     match url.scheme {
@@ -166,7 +166,7 @@ pub fn publish(url: &Url, transport: Transport, offer: StreamParams<'_>) -> Resu
     }
 }
 
-/// Begins to read from `url`.
+/// Starts reading from `url`.
 pub fn read(url: &Url, transport: Transport, rtcp: RtcpMode) -> Result<ReaderSession, ProbeError> {
     let transport = url.transport.unwrap_or(transport);
     match url.scheme {
@@ -177,23 +177,23 @@ pub fn read(url: &Url, transport: Transport, rtcp: RtcpMode) -> Result<ReaderSes
     }
 }
 
-/// The protocols we speak.
+/// The supported protocols.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scheme {
     /// RTSP 1.0 (RFC 2326).
     Rtsp,
     /// RTMP 1.0, over TCP only.
     Rtmp,
-    /// HLS with parts (RFC 8216bis), read only.
+    /// Low-latency HLS (RFC 8216bis), for reading only.
     Http,
-    /// WebRTC by WHEP and WHIP (RFC 9725), over HTTP.
+    /// WebRTC with WHEP or WHIP (RFC 9725) signalling over HTTP.
     Webrtc,
 }
 
 impl Scheme {
     const ALL: [Self; 4] = [Self::Rtsp, Self::Rtmp, Self::Http, Self::Webrtc];
 
-    /// As it stands in a URL.
+    /// Returns the scheme's URL prefix.
     const fn prefix(self) -> &'static str {
         match self {
             Self::Rtsp => "rtsp://",
@@ -203,7 +203,7 @@ impl Scheme {
         }
     }
 
-    /// The port of URLs without one.
+    /// Returns the default port.
     const fn port(self, is_encrypted: bool) -> u16 {
         match self {
             Self::Rtsp if is_encrypted => 322,
@@ -215,34 +215,34 @@ impl Scheme {
     }
 }
 
-/// Where a stream is: `rtsp://user:password@host:port/path?query`.
+/// A stream URL, such as `rtsp://user:password@host:port/path?query`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Url {
     /// The protocol.
     pub scheme: Scheme,
-    /// How its media travels, where the URL says it.
+    /// The media transport, if the scheme specifies one.
     pub transport: Option<Transport>,
     /// `user:password`, as given.
     pub user: Option<String>,
-    /// Sent where there is no user.
+    /// An access token, sent only if there is no user.
     pub token: Option<String>,
-    /// Whom to trust, if the scheme ends in `s`.
+    /// The certificates to trust, if the scheme uses TLS.
     pub tls: Option<Trust>,
     /// Host and port, ready to dial.
     pub authority: String,
     /// The path without its leading slash.
     pub path: String,
-    /// With its question mark; empty if there is none.
+    /// The query including its leading `?`, or an empty string.
     pub query: String,
 }
 
 impl Url {
-    /// As it stands in requests: how media travels is said elsewhere in them.
+    /// Returns the URL as used in requests, without the transport, which is negotiated in headers.
     fn plain(&self) -> Self {
         Self { transport: None, ..self.clone() }
     }
 
-    /// The header lines that every HTTP request has.
+    /// Returns the header lines common to all HTTP requests.
     pub(crate) fn http_headers(&self) -> String {
         let authorization = match (&self.user, &self.token) {
             (Some(user), _) => format!("Authorization: Basic {}\r\n", rtsp::base64(user.as_bytes())),
@@ -252,7 +252,7 @@ impl Url {
         format!("Host: {}\r\nUser-Agent: weft-chaos\r\n{authorization}", self.authority)
     }
 
-    /// The query with the credentials for which RTSP or RTMP has no other place.
+    /// Returns the query with the credentials that RTSP or RTMP cannot send any other way.
     pub(super) fn query_with_credentials(&self) -> String {
         const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
         let escape = |text| utf8_percent_encode(text, RESERVED);
@@ -266,7 +266,7 @@ impl Url {
         format!("{}{}{added}", self.query, if self.query.is_empty() { '?' } else { '&' })
     }
 
-    /// The URL of stream number `index` out of `count`: itself when it is the only one.
+    /// Returns the URL of stream `index` out of `count`. A single stream keeps the URL unchanged.
     #[must_use]
     pub fn numbered(&self, index: u32, count: u32) -> Self {
         match count {
@@ -276,7 +276,7 @@ impl Url {
     }
 }
 
-/// Without user and password.
+/// Formats the URL without the user and password.
 impl std::fmt::Display for Url {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let prefix = match self.transport {
@@ -298,10 +298,10 @@ impl FromStr for Url {
             url.split_once("s://").filter(|(name, _)| ["rtsp", "rtmp", "http", "whip", "whep"].contains(name));
         let tls = encrypted.map(|_| Trust::default());
         let url = encrypted.map_or_else(|| url.to_owned(), |(name, rest)| format!("{name}://{rest}"));
-        // As GStreamer writes them.
+        // These schemes follow GStreamer's convention.
         let told = [("rtspt://", Transport::Tcp), ("rtspu://", Transport::Udp)];
         let told = told.into_iter().map(|(prefix, transport)| (prefix, Scheme::Rtsp, Some(transport)));
-        // Which of both is a matter of what is done with it.
+        // whip:// and whep:// are interchangeable: the operation determines the endpoint.
         let whip = std::iter::once(("whip://", Scheme::Webrtc, None));
         let mut known = Scheme::ALL.into_iter().map(|scheme| (scheme.prefix(), scheme, None)).chain(told).chain(whip);
         let found = known.find_map(|(prefix, scheme, transport)| Some((scheme, transport, url.strip_prefix(prefix)?)));
@@ -314,7 +314,7 @@ impl FromStr for Url {
             None => (None, authority),
         };
         let (path, query) = path.split_at(path.find('?').unwrap_or(path.len()));
-        // Streams are numbered by their paths.
+        // Strip the suffix, because stream numbers are appended to the path.
         let path = match scheme {
             Scheme::Http => path.strip_suffix("/index.m3u8").unwrap_or(path),
             Scheme::Webrtc => path.strip_suffix("/whep").or(path.strip_suffix("/whip")).unwrap_or(path),
@@ -343,7 +343,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn urls_come_apart_and_hide_secrets() {
+    fn parses_url_and_hides_credentials() {
         let url: Url = "rtsp://me:se@cret@[::1]:8554/cam/front?x=1".parse().unwrap();
         assert_eq!(url.user.as_deref(), Some("me:se@cret"));
         assert_eq!(
@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn urls_that_name_nothing_are_refused() {
+    fn validates_and_normalizes_urls() {
         for url in ["ftp://a/b", "rtsp://a", "rtsp:///b", "rtsp://a/"] {
             assert!(url.parse::<Url>().is_err(), "{url}");
         }

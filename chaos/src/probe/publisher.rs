@@ -1,4 +1,4 @@
-//! Publishers that keep time: a few threads, each sending the units of many streams when they are due.
+//! Real-time publishers. A few threads each send the units of many streams on schedule.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -12,28 +12,28 @@ use super::h264::H264Generator;
 use super::protocol::{self, SilentAudio, Sink, StreamParams, Transport, Url};
 use super::{ProbeError, aac};
 
-/// Streams of one thread. A write that blocks holds up only these.
+/// Maximum streams per thread, which limits how many a blocking write can delay.
 const STREAMS_PER_THREAD: usize = 50;
 const SECOND_NS: u64 = 1_000_000_000;
 
-/// What is published.
+/// Configuration of a set of publishers.
 #[derive(Clone, Debug)]
 pub struct PublisherConfig {
-    /// Where; one stream each.
+    /// One URL per stream.
     pub urls: Vec<Url>,
-    /// How packets travel.
+    /// The media transport.
     pub transport: Transport,
     /// Video bits per second of each stream.
     pub bitrate: u64,
     /// Frames per second.
     pub fps: u32,
-    /// From one random access point to the next.
+    /// Interval between keyframes.
     pub group: Duration,
-    /// Whether a silent track goes along: AAC, over WebRTC Opus.
+    /// Whether to add a silent audio track: AAC, or Opus over WebRTC.
     pub audio: bool,
 }
 
-/// Running publishers; dropping them ends them.
+/// A set of running publishers, which stop when this is dropped.
 #[derive(Debug)]
 pub struct Publishers {
     shared: Arc<PublisherState>,
@@ -48,8 +48,8 @@ struct PublisherState {
 }
 
 impl Publishers {
-    /// Connects all streams, and starts to send on each thread's when all of these are there: nobody is silent for long. The
-    /// streams' groups are spread over one another as those of independent cameras are.
+    /// Connects all streams. Each thread starts sending as soon as its own streams are connected, so that none is idle
+    /// for long. Keyframes are staggered across the streams, like those of independent cameras.
     pub fn start(config: &PublisherConfig) -> Result<Self, ProbeError> {
         let shared = Arc::new(PublisherState {
             stop: AtomicBool::new(false),
@@ -86,7 +86,7 @@ impl Publishers {
         self.shared.sent.iter().map(|count| u64::from(count.load(Ordering::Relaxed))).sum()
     }
 
-    /// Publishers that ended before their time, in words.
+    /// Returns an error message for each publisher that ended early.
     pub fn failures(&self) -> Vec<String> {
         self.shared.failures.lock().map(|failures| failures.clone()).unwrap_or_default()
     }
@@ -101,7 +101,7 @@ impl Drop for Publishers {
     }
 }
 
-/// Connects one thread's streams, one after the other.
+/// Connects one thread's streams sequentially.
 fn connect(config: &PublisherConfig, first: usize, stop: &AtomicBool) -> Result<Vec<PublishedStream>, ProbeError> {
     let frames = (config.group.as_secs_f64() * f64::from(config.fps)).round().max(1.0) as u32;
     let mut streams = Vec::new();
@@ -180,7 +180,7 @@ fn run(mut streams: Vec<PublishedStream>, config: &PublisherConfig, shared: &Pub
 }
 
 impl PublishedStream {
-    /// Does what is due and says when it is due again.
+    /// Performs a task and returns when it is next due.
     fn step(&mut self, what: PublisherTask, fps: u32) -> std::io::Result<u64> {
         match what {
             PublisherTask::Video => {

@@ -1,16 +1,16 @@
-//! RTP packets of the two synthetic tracks, and the header of a packet that came back (RFC 3550 section 5.1).
+//! Packetizes the two synthetic tracks and parses the headers of received RTP packets (RFC 3550 section 5.1).
 //! H.264 as in RFC 6184, packetization mode 1; AAC as in RFC 3640, AAC-hbr.
 
-/// The largest packet we send, header included: what fits a path MTU of 1,500 through a tunnel or two.
+/// Maximum packet size including the header. It fits a 1,500-byte path MTU with room for a tunnel or two.
 pub const PACKET_MAX: usize = 1_400;
 
-/// Bytes of a header without extensions.
+/// Size of an RTP header without extensions.
 pub const HEADER_LEN: usize = 12;
 
 const NAL_STAP_A: u8 = 24;
 const NAL_FU_A: u8 = 28;
 
-/// Packets one after the other in one buffer, each behind its interleaved header (RFC 2326 section 10.12) if it has a channel.
+/// A buffer of consecutive packets. If it has a channel, each gets an interleaved header (RFC 2326 section 10.12).
 #[derive(Debug, Default)]
 pub struct PacketBuf {
     bytes: Vec<u8>,
@@ -19,23 +19,23 @@ pub struct PacketBuf {
 }
 
 impl PacketBuf {
-    /// A buffer for datagrams, or for a TCP channel.
+    /// Creates a buffer for an interleaved TCP channel, or for datagrams if `channel` is `None`.
     pub fn new(channel: Option<u8>) -> Self {
         Self { channel, ..Self::default() }
     }
 
-    /// Forgets all packets.
+    /// Removes all packets.
     pub fn clear(&mut self) {
         self.bytes.clear();
         self.ends.clear();
     }
 
-    /// All packets as they go onto a TCP connection.
+    /// Returns all packets concatenated, for writing to a TCP connection.
     pub fn as_bytes(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// Each packet alone.
+    /// Iterates over the individual packets.
     pub fn packets(&self) -> impl Iterator<Item = &[u8]> {
         let starts = std::iter::once(0).chain(self.ends.iter().copied());
         starts.zip(&self.ends).map(|(start, &end)| &self.bytes[start..end])
@@ -66,23 +66,24 @@ pub struct Packer {
 }
 
 impl Packer {
-    /// A track that starts at sequence number `seq`.
+    /// Creates a packetizer that starts at sequence number `seq`.
     pub const fn new(payload_type: u8, ssrc: u32, seq: u16) -> Self {
         Self { payload_type, ssrc, seq, packet_max: PACKET_MAX, packets: 0, bytes: 0 }
     }
 
-    /// The same with packets of at most so many bytes, header included.
+    /// Sets the maximum packet size, including the header.
     #[must_use]
     pub const fn with_packets_of(self, bytes: usize) -> Self {
         Self { packet_max: bytes, ..self }
     }
 
-    /// Its source, and how many packets and payload bytes it has sent, modulo 2^32.
+    /// Returns the SSRC and the numbers of packets and payload bytes sent, modulo 2^32.
     pub const fn counts(&self) -> (u32, u32, u32) {
         (self.ssrc, self.packets, self.bytes)
     }
 
-    /// One access unit: leading parameter sets together in a STAP-A, large NAL units in FU-As, the marker on the last.
+    /// Packetizes an access unit. Leading parameter sets share a STAP-A, large NAL units are split into FU-As, and the
+    /// last packet has the marker bit set.
     pub fn video(&mut self, nals: &[&[u8]], timestamp: u32, out: &mut PacketBuf) {
         let sets = nals.iter().take_while(|nal| matches!(nal[0] & 0x1f, 7 | 8)).count();
         let (sets, rest) = nals.split_at(if sets > 1 { sets } else { 0 });
@@ -114,19 +115,19 @@ impl Packer {
         }
     }
 
-    /// One AAC frame in a packet of its own.
+    /// Packetizes one AAC frame into a single packet.
     pub fn audio(&mut self, frame: &[u8], timestamp: u32, out: &mut PacketBuf) {
         let size = (frame.len() as u16) << 3;
         let [high, low] = size.to_be_bytes();
         self.emit(true, timestamp, &[&[0, 16, high, low], frame], out);
     }
 
-    /// One frame of sound that needs nothing around it (RFC 7587).
+    /// Packetizes an audio frame that needs no payload header, such as Opus (RFC 7587).
     pub fn frame(&mut self, frame: &[u8], timestamp: u32, out: &mut PacketBuf) {
         self.emit(true, timestamp, &[frame], out);
     }
 
-    /// A sender report (RFC 3550 section 6.4.1) that ties `timestamp` to the wall clock; 28 bytes.
+    /// Builds a 28-byte sender report (RFC 3550 section 6.4.1) that maps `timestamp` to the wall clock.
     pub fn sender_report(&self, ntp: u64, timestamp: u32) -> [u8; 28] {
         let mut out = [0; 28];
         out[..4].copy_from_slice(&[0x80, 200, 0, 6]);
@@ -157,23 +158,23 @@ impl Packer {
     }
 }
 
-/// What a reader wants of a header.
+/// The RTP header fields that a reader needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RtpHeader {
-    /// Last packet of a unit.
+    /// Set on the last packet of a unit.
     pub marker: bool,
     /// Sequence number.
     pub seq: u16,
-    /// In the track's clock.
+    /// Timestamp in units of the track's clock rate.
     pub timestamp: u32,
-    /// Who sends.
+    /// Synchronization source.
     pub ssrc: u32,
-    /// Where the payload begins.
+    /// Offset of the payload within the packet.
     pub payload: usize,
 }
 
 impl RtpHeader {
-    /// Reads the header of a packet whose end may be cut off. The payload may begin beyond what is there.
+    /// Parses the header of a possibly truncated packet. The payload offset may lie beyond the end of `packet`.
     pub fn parse(packet: &[u8]) -> Option<Self> {
         let fixed: &[u8; HEADER_LEN] = packet.first_chunk()?;
         if fixed[0] >> 6 != 2 {
@@ -197,16 +198,16 @@ impl RtpHeader {
 /// A piece of a NAL unit inside a payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NalFragment<'a> {
-    /// The NAL unit from its header on; it may be cut off by the end of what is at hand.
+    /// The start of a NAL unit, possibly truncated.
     Start {
         /// The NAL header.
         header: u8,
-        /// What follows the header.
+        /// The bytes after the header.
         body: &'a [u8],
         /// False when more pieces follow.
         whole: bool,
     },
-    /// What follows in a later packet.
+    /// A continuation of a fragmented NAL unit.
     More {
         /// Bytes of the NAL unit.
         body: &'a [u8],
@@ -215,7 +216,7 @@ pub enum NalFragment<'a> {
     },
 }
 
-/// Calls `each` for the pieces of NAL units in an H.264 payload.
+/// Calls `each` for every NAL unit or fragment in an H.264 payload.
 pub fn pieces<'a>(payload: &'a [u8], mut each: impl FnMut(NalFragment<'a>)) {
     let Some((&first, body)) = payload.split_first() else { return };
     match first & 0x1f {
@@ -248,7 +249,7 @@ mod tests {
     use crate::probe::h264::H264Generator;
 
     #[test]
-    fn what_is_packed_is_unpacked() {
+    fn packetization_round_trips() {
         let mut generator = H264Generator::new(0, 2_000_000, 30, 60);
         let (mut packer, mut out) = (Packer::new(96, 1, 65_530), PacketBuf::new(None));
         let unit = generator.unit(5);
@@ -277,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_with_extension_and_contributors_are_passed() {
+    fn skips_csrcs_and_extension() {
         let mut packet = vec![0x92, 0x80, 0, 1, 0, 0, 0, 2, 0, 0, 0, 3];
         packet.extend([0; 8]);
         packet.extend([0xbe, 0xde, 0, 1, 0, 0, 0, 0, 0x65]);

@@ -1,18 +1,18 @@
-//! What a synthetic unit says about itself: a SEI message of ours that a server carries without looking at it.
+//! The metadata in each synthetic unit: a custom SEI message that servers pass through unchanged.
 //!
 //! One SEI NAL unit (ITU-T H.264 Annex D) holds two `user_data_unregistered` messages. The first is short and
-//! carries the [`Stamp`], so that it stands within the first bytes of the unit's first packet however the unit is split.
-//! The second is padding that brings the unit to its size.
+//! carries the [`Stamp`], so that it is always near the start of a packet, however the unit is fragmented.
+//! The second is padding that brings the unit to its target size.
 //!
 //! ```text
 //! 06 | 05 28 uuid(16) stamp(24) | 05 ff..ff nn uuid(16) padding(n) | 80
 //! ```
 //!
-//! No byte of it is zero, so emulation prevention (section 7.4.1) never changes it and positions can be counted.
+//! It never has two consecutive zero bytes, so emulation prevention (section 7.4.1) leaves all offsets unchanged.
 
 use std::sync::LazyLock;
 
-/// Bytes of a stamp inside its message, after the UUID.
+/// Size of an encoded stamp, which follows the UUID in its message.
 pub const STAMP_LEN: usize = 24;
 
 const NAL_SEI: u8 = 6;
@@ -20,17 +20,17 @@ const USER_DATA_UNREGISTERED: u8 = 5;
 const STAMP_UUID: [u8; 16] = *b"weft-chaos-stamp";
 const PAD_UUID: [u8; 16] = *b"weft-chaos-bytes";
 const STAMP_MESSAGE: u8 = (16 + STAMP_LEN) as u8;
-/// NAL header, type and size of the stamp's message, UUID, stamp.
+/// End offset of the stamp, after the NAL header, the message type and size, and the UUID.
 const STAMP_END: usize = 3 + 16 + STAMP_LEN;
-/// Prime, so that neighbouring units start far apart in the table and no period is a round number.
+/// A prime, so that consecutive units start far apart in the table and the pattern's period is not a round number.
 const TABLE_LEN: usize = 65_521;
 
-/// What each unit carries.
+/// The metadata that each unit carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp {
-    /// Which of the publishers sent it.
+    /// Index of the publisher that sent the unit.
     pub path: u16,
-    /// Counts the units of this publisher from 0.
+    /// The publisher's unit sequence number, starting at 0.
     pub seq: u32,
     /// True for a random access point.
     pub key: bool,
@@ -65,7 +65,7 @@ impl Stamp {
         })
     }
 
-    /// Finds the stamp in a SEI NAL unit of which only the beginning may be at hand. `nal` starts with the NAL header.
+    /// Extracts the stamp from a possibly truncated SEI NAL unit. `nal` starts with the NAL header.
     pub fn find(nal: &[u8]) -> Option<Self> {
         if nal.len() < STAMP_END || nal[0] & 0x1f != NAL_SEI {
             return None;
@@ -84,7 +84,7 @@ impl Stamp {
         out.push(USER_DATA_UNREGISTERED);
         let size = 16 + self.pad_len as usize;
         out.resize(out.len() + size / 255, 0xff);
-        // A last size byte of 0 would be the only zero around: allowed, and not followed by another one.
+        // The last size byte may be 0. That needs no escaping, because its neighbours are never 0.
         out.push((size % 255) as u8);
         out.extend_from_slice(&PAD_UUID);
         for piece in self.padding(0, self.pad_len as usize) {
@@ -98,14 +98,15 @@ impl Stamp {
         self.pad_start() + self.pad_len as usize + 1
     }
 
-    /// The padding length that makes a SEI NAL unit of `total` bytes, or nearly: one byte less where none fits.
+    /// Returns the padding length for an SEI NAL unit of `total` bytes, or one byte less if no length fits exactly.
     pub const fn pad_for(total: usize) -> u32 {
         let rest = total.saturating_sub(STAMP_END + 1 + 1 + 16 + 1);
-        // `rest` pays for the padding and for one size byte per 255 of padding and UUID.
+        // `rest` covers the padding plus one size byte for every 255 bytes of padding and UUID.
         (rest - (rest + 16) / 256) as u32
     }
 
-    /// Compares what arrived of this unit's SEI, from byte `at` on, with what was sent. Bytes that are not padding pass.
+    /// Checks `bytes`, received at offset `at` of this unit's SEI, against the expected padding. Other bytes are
+    /// not checked.
     pub fn matches(&self, at: usize, bytes: &[u8]) -> bool {
         let start = self.pad_start();
         let end = start + self.pad_len as usize;
@@ -125,7 +126,7 @@ impl Stamp {
         STAMP_END + 1 + (16 + self.pad_len as usize) / 255 + 1 + 16
     }
 
-    /// Padding bytes `from..from + len` of this unit, as slices of one table.
+    /// Returns this unit's padding bytes `from..from + len` as slices of a shared table.
     fn padding(&self, from: usize, len: usize) -> impl Iterator<Item = &'static [u8]> {
         static TABLE: LazyLock<Vec<u8>> = LazyLock::new(table);
         let table: &'static [u8] = &TABLE;
@@ -140,7 +141,7 @@ impl Stamp {
     }
 }
 
-/// Bytes from 1 to 255, never 0, from a fixed seed (xorshift64).
+/// Generates the padding table: non-zero bytes from xorshift64 with a fixed seed.
 fn table() -> Vec<u8> {
     let mut state = 0x9e37_79b9_7f4a_7c15_u64;
     let mut next = move || {
@@ -152,7 +153,7 @@ fn table() -> Vec<u8> {
     (0..TABLE_LEN).map(|_| next()).collect()
 }
 
-/// Seven bits a byte, highest first, the top bit set so that no byte is zero.
+/// Encodes `value` big-endian with seven bits per byte. The top bit is always set, so that no byte is zero.
 fn put(out: &mut [u8], mut value: u64) {
     for byte in out.iter_mut().rev() {
         *byte = 0x80 | (value & 0x7f) as u8;
@@ -173,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stamp_is_found_in_the_first_bytes_of_its_sei() {
+    fn finds_stamp_in_truncated_sei() {
         let mut sei = Vec::new();
         stamp(70_000).write_sei(&mut sei);
         assert_eq!(Stamp::find(&sei[..60]), Some(stamp(70_000)));
@@ -182,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn lengths_are_what_they_say() {
+    fn computed_lengths_match_output() {
         for pad in [0, 1, 238, 239, 240, 8_000, 100_000] {
             let mut sei = Vec::new();
             stamp(pad).write_sei(&mut sei);
@@ -202,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn padding_of_another_unit_or_place_is_noticed() {
+    fn detects_mismatched_padding() {
         let (mine, mut sei) = (stamp(100_000), Vec::new());
         mine.write_sei(&mut sei);
         assert!(mine.matches(0, &sei));

@@ -1,4 +1,4 @@
-//! A TCP connection, plain or with TLS. `Read` and `Write` block; the reader threads use `recv` and `send`, which never do.
+//! A TCP connection with optional TLS. `Read` and `Write` block; reader threads use the non-blocking `recv` and `send`.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
@@ -11,7 +11,7 @@ use super::ProbeError;
 use super::protocol::Url;
 use crate::sys;
 
-/// More than rustls decrypts after one read from the socket.
+/// Upper bound on the plaintext that rustls yields from one socket read.
 const PLAINTEXT_STEP_MAX: usize = 64 << 10;
 
 /// A connection to a server.
@@ -22,7 +22,8 @@ pub struct Stream {
 }
 
 impl Stream {
-    /// Connects to the first address of a URL's host that answers. `timeout` holds for each step, and for later reads and writes.
+    /// Connects to the first reachable address of the URL's host. `timeout` applies to each step and to later reads
+    /// and writes.
     pub(crate) fn connect(url: &Url, timeout: Duration) -> Result<(Self, SocketAddr), ProbeError> {
         let failed = |source| ProbeError::Connect { addr: url.authority.clone(), source };
         let mut last = io::Error::from(ErrorKind::NotFound);
@@ -35,7 +36,7 @@ impl Stream {
         Err(failed(last))
     }
 
-    /// Does the handshake, if the URL asks for TLS.
+    /// Wraps a connected socket, performing the TLS handshake if the URL requires it.
     pub(super) fn over(mut socket: TcpStream, url: &Url, timeout: Duration) -> io::Result<Self> {
         socket.set_nodelay(true)?;
         socket.set_read_timeout(Some(timeout))?;
@@ -54,17 +55,18 @@ impl Stream {
         Ok(Self { socket, tls: Some(Box::new(tls)) })
     }
 
-    /// For options and readiness.
+    /// Returns the underlying socket, for setting options and polling.
     pub(crate) const fn socket(&self) -> &TcpStream {
         &self.socket
     }
 
-    /// Reads what is there. No plaintext stays behind, of which epoll would not tell; `into` must be larger than 64 KB for that.
+    /// Reads the available data without blocking. `into` must be larger than 64 KB so that all buffered plaintext is
+    /// drained, because epoll would not report it.
     pub(super) fn recv(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let Some(tls) = &mut self.tls else { return sys::recv(&self.socket, into) };
         let mut filled = 0;
         loop {
-            // The end and errors show again at the socket.
+            // Ignore EOF and errors here: the socket read below reports them too.
             filled += tls.reader().read(&mut into[filled..]).unwrap_or(0);
             if filled > 0 && into.len() - filled < PLAINTEXT_STEP_MAX {
                 return Ok(filled);
@@ -77,7 +79,7 @@ impl Stream {
         }
     }
 
-    /// Writes a small message.
+    /// Writes a small message without blocking.
     pub(super) fn send(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let Some(tls) = &mut self.tls else { return sys::send(&self.socket, bytes) };
         let taken = tls.writer().write(bytes)?;

@@ -1,4 +1,4 @@
-//! Which certificates the probes accept.
+//! TLS certificate verification for the probes.
 
 use std::sync::{Arc, LazyLock};
 
@@ -11,19 +11,19 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
-/// By default, the system's authorities.
+/// The set of trusted certificates. Defaults to the system's root CAs.
 #[derive(Clone, Debug, Default)]
 pub struct Trust(Option<Arc<ClientConfig>>);
 
 impl Trust {
-    /// The authorities in PEM text. A server may also present one of these certificates itself.
+    /// Trusts the CAs in the PEM text. A server may also present one of these certificates directly.
     pub fn of_pem(text: &str) -> Option<Self> {
         let certificates: Vec<_> = CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<_, _>>().ok()?;
         let pinned: Vec<String> = certificates.iter().map(fingerprint).collect();
         (!pinned.is_empty()).then(|| Self(Some(config(pinned, certificates))))
     }
 
-    /// The one certificate with this SHA-256, in hexadecimal or as openssl prints it.
+    /// Trusts only the certificate with this SHA-256 fingerprint, given as plain hexadecimal or in openssl's format.
     pub fn of_fingerprint(text: &str) -> Option<Self> {
         let digits = text.trim().rsplit('=').next()?.replace(':', "").to_ascii_lowercase();
         let is_valid = digits.len() == 64 && digits.chars().all(|digit| digit.is_ascii_hexdigit());
@@ -53,7 +53,7 @@ fn config(pinned: Vec<String>, authorities: Vec<CertificateDer<'_>>) -> Arc<Clie
         Arc::new(PinningVerifier { pinned, chains, algorithms: default_provider().signature_verification_algorithms });
     let mut config =
         ClientConfig::builder().dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth();
-    // Each reader stands for another client, which costs the server a full handshake.
+    // Each reader represents a separate client, so it should cost the server a full handshake.
     config.resumption = Resumption::disabled();
     Arc::new(config)
 }
@@ -65,7 +65,7 @@ fn fingerprint(certificate: &CertificateDer<'_>) -> String {
 #[derive(Debug)]
 struct PinningVerifier {
     pinned: Vec<String>,
-    /// `None` without authorities.
+    /// The chain verifier, or `None` if there are no trusted CAs.
     chains: Option<Arc<WebPkiServerVerifier>>,
     algorithms: WebPkiSupportedAlgorithms,
 }

@@ -1,10 +1,10 @@
-//! The first NAL units of each sample of a fragment (ISO/IEC 14496-12 section 8.8), where our stamps stand.
+//! Finds the stamp among the leading NAL units of each sample in an MP4 fragment (ISO/IEC 14496-12 section 8.8).
 
-/// NAL units that may stand before a stamp: a delimiter and parameter sets.
+/// Number of NAL units to search. A delimiter and parameter sets may precede the stamp.
 const BEFORE_STAMP: usize = 4;
 const SEI: u8 = 6;
 
-/// Calls `each` with the SEI NAL unit of each sample, and when it is to be presented, in the track's clock.
+/// Calls `each` with every sample's SEI NAL unit and its presentation time in the track's timescale.
 pub(super) fn units(fragment: &[u8], mut each: impl FnMut(&[u8], u32)) {
     let (mut rest, mut at) = (fragment, 0);
     while let Some((kind, content, size)) = first_box(rest) {
@@ -18,7 +18,7 @@ pub(super) fn units(fragment: &[u8], mut each: impl FnMut(&[u8], u32)) {
     }
 }
 
-/// Kind, content and whole size of the first box.
+/// Returns the type, payload and total size of the first box.
 fn first_box(bytes: &[u8]) -> Option<(&[u8], &[u8], usize)> {
     let size = u32::from_be_bytes(*bytes.first_chunk()?) as usize;
     Some((bytes.get(4..8)?, bytes.get(8..size)?, size))
@@ -46,7 +46,7 @@ impl FieldReader<'_> {
     }
 }
 
-/// The samples of one track. `moof` begins with the box that offsets count from.
+/// Visits the samples of one track. `moof` starts at the box that data offsets are relative to.
 fn run(moof: &[u8], traf: &[u8], each: &mut impl FnMut(&[u8], u32)) -> Option<()> {
     let time = boxes(traf, b"tfdt").next()?;
     let mut time = match time.first()? {
@@ -57,7 +57,7 @@ fn run(moof: &[u8], traf: &[u8], each: &mut impl FnMut(&[u8], u32)) -> Option<()
         let mut numbers = FieldReader(trun);
         let flags = numbers.next()? & 0xff_ffff;
         let count = numbers.next()?;
-        // Without an offset and with sizes by default we would have to know the track.
+        // Require an explicit data offset and sample sizes, because the track's defaults are not known here.
         if flags & 0x201 != 0x201 {
             return None;
         }
@@ -107,9 +107,9 @@ mod tests {
     }
 
     #[test]
-    fn each_sample_shows_its_sei() {
+    fn finds_sei_in_each_sample() {
         let samples: [&[u8]; 2] = [&[0, 0, 0, 1, 0x67, 0, 0, 0, 2, 6, 5], &[0, 0, 0, 2, 6, 7]];
-        // Duration, size, flags and composition time of each.
+        // Each sample has a duration, size, flags and composition offset.
         let run = |offset| words(&[0x0100_0f01, 2, offset, 3_600, 11, 0, 7_200, 3_600, 6, 0, 0]);
         let time = boxed(b"tfdt", &[&[1, 0, 0, 0][..], &90_000u64.to_be_bytes()].concat());
         let moof = |offset| boxed(b"moof", &boxed(b"traf", &[time.clone(), boxed(b"trun", &run(offset))].concat()));
@@ -121,9 +121,9 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_passed_over() {
-        units(b"", |_, _| panic!("nothing is there"));
-        units(&[0, 0, 0, 9, b'm', b'o', b'o', b'f', 1], |_, _| panic!("nothing is there"));
-        units(&[0xff; 64], |_, _| panic!("nothing is there"));
+    fn malformed_fragment_is_ignored() {
+        units(b"", |_, _| panic!("unexpected sample"));
+        units(&[0, 0, 0, 9, b'm', b'o', b'o', b'f', 1], |_, _| panic!("unexpected sample"));
+        units(&[0xff; 64], |_, _| panic!("unexpected sample"));
     }
 }

@@ -1,5 +1,5 @@
-//! HLS with parts (RFC 8216bis), as much as a viewer of low latency needs: it asks for a playlist that waits for the next
-//! part, then for the part, over one connection. Parts are looked into for stamps, and thrown away.
+//! A minimal low-latency HLS client (RFC 8216bis). It alternates blocking playlist reloads and part requests on one
+//! connection. Parts are scanned for stamps and then discarded.
 
 mod fragment;
 mod viewer;
@@ -14,13 +14,13 @@ use super::http::exchange;
 use super::protocol::{MediaTransport, ReaderSession, Url};
 use crate::probe::stream::Stream;
 
-/// A server may hold an answer until there is something to play.
+/// Response timeout. A server may delay its response until the stream is ready.
 const TIMEOUT: Duration = Duration::from_secs(40);
 const HOPS_MAX: u32 = 5;
-/// Largest answer to a viewer that joins.
+/// Maximum response size while joining.
 const ANSWER_MAX: usize = 1 << 20;
 
-/// Becomes a viewer of `url`.
+/// Starts reading the HLS stream at `url`.
 pub fn watch(url: &Url) -> Result<ReaderSession, ProbeError> {
     let (mut stream, peer) = Stream::connect(url, TIMEOUT)?;
     let wrong = |what| ProbeError::Protocol { peer, what };

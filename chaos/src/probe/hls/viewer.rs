@@ -1,30 +1,30 @@
-//! What a viewer asks next, and what it makes of the answer. Pure but for the time: bytes go in, requests come out.
+//! The sans-IO state machine of an HLS viewer: it consumes response bytes and produces the next request.
 
 use super::fragment;
 use crate::probe::http::ResponseHead;
 use crate::probe::reader::{EndpointMeter, ReaderStats};
 
-/// Answers longer than this are no playlist and no part.
+/// Maximum size of a playlist or part.
 const ANSWER_MAX: usize = 64 << 20;
 
-/// One viewer.
+/// The state of one HLS viewer.
 #[derive(Debug)]
 pub struct HlsViewer {
     headers: Box<str>,
     folder: Box<str>,
     playlist: Box<str>,
     buffer: Vec<u8>,
-    /// What the answer under way is.
+    /// The kind of request in flight.
     waiting: PendingRequest,
-    /// Parts to be asked for.
+    /// URIs of the parts still to be fetched.
     queue: Vec<String>,
     /// The last part that was queued.
     last: Option<Position>,
-    /// What the next playlist must have.
+    /// The part that the next playlist reload blocks for.
     next: Position,
 }
 
-/// A segment's number, and a part's place in it. Players go by these, not by names.
+/// A media sequence number and a part index. Players identify parts by these, not by their URIs.
 type Position = (u64, usize);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,12 +51,12 @@ impl HlsViewer {
         }
     }
 
-    /// The first request.
+    /// Returns the first request.
     pub fn begin(&self) -> String {
         self.request(&self.playlist)
     }
 
-    /// Takes bytes of the connection. Gives the next request when an answer is complete; `Err` when it makes no sense.
+    /// Consumes received bytes. Returns the next request once a response is complete, or `Err` if it is invalid.
     pub fn feed(
         &mut self,
         bytes: &[u8],
@@ -85,7 +85,7 @@ impl HlsViewer {
             }
         }
         drop(body);
-        // The next answer goes into the same memory.
+        // Reuse the buffer for the next response.
         self.buffer = buffer;
         self.buffer.clear();
         Ok(Some(self.ask()))
@@ -106,7 +106,7 @@ impl HlsViewer {
         request(&self.headers, &format!("{}{file}", self.folder))
     }
 
-    /// Queues the parts that are new. If the one before them is not listed, it begins at the last with which decoding can begin.
+    /// Queues the new parts. If the last queued part is no longer listed, starts from the latest independent part.
     fn take_playlist(&mut self, text: &str) -> Result<(), &'static str> {
         let mut edge: Position = (0, 0);
         let mut parts: Vec<(Position, &str, bool)> = Vec::new();
@@ -124,7 +124,7 @@ impl HlsViewer {
         let known = parts.iter().position(|(position, ..)| Some(*position) == self.last);
         let from = known.map_or_else(|| parts.iter().rposition(|(.., independent)| *independent), |at| Some(at + 1));
         let new = &parts[from.ok_or("a playlist without parts")?..];
-        // A segment that has become a gap takes its parts along, and older ones are the last then.
+        // When a segment becomes a gap, its parts disappear and older ones end the list. Do not fetch those again.
         if new.first().is_some_and(|(position, ..)| Some(*position) > self.last) {
             self.queue.extend(new.iter().map(|(_, uri, _)| (*uri).to_owned()));
             self.last = new.last().map(|(position, ..)| *position);
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_viewer_begins_near_the_end_and_takes_each_part_once() {
+    fn starts_near_live_edge() {
         let mut viewer = HlsViewer::new("Host: h\r\nUser-Agent: weft-chaos\r\n", "/cam/", "main.m3u8?s=1");
         let (mut stats, mut meter) = (ReaderStats::default(), EndpointMeter::new(1));
         let mut feed = |bytes: &[u8]| viewer.feed(bytes, 1, &mut stats, &mut meter).unwrap();
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_viewer_does_not_go_back_when_its_segment_becomes_a_gap() {
+    fn no_rewind_when_segment_becomes_gap() {
         let mut viewer = HlsViewer::new("", "/cam/", "main.m3u8");
         let (mut stats, mut meter) = (ReaderStats::default(), EndpointMeter::new(1));
         let mut feed = |body: &str| viewer.feed(&answer(body), 1, &mut stats, &mut meter).unwrap().unwrap();
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_end_a_viewer() {
+    fn error_status_stops_viewer() {
         let mut viewer = HlsViewer::new("Host: h\r\nUser-Agent: weft-chaos\r\n", "/cam/", "main.m3u8");
         let gone = b"HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n";
         assert!(viewer.feed(gone, 1, &mut ReaderStats::default(), &mut EndpointMeter::new(1)).is_err());

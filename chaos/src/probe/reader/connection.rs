@@ -13,22 +13,22 @@ use crate::probe::stream::Stream;
 use crate::probe::webrtc::WhepReader;
 use crate::sys::{Epoll, RecvBatch};
 
-/// Low bits of a token that say which socket of a connection is ready.
+/// Number of low bits in an epoll token that identify which of a connection's sockets is ready.
 pub(super) const LANE_BITS: u32 = 2;
 const LANE_CONTROL: u64 = 0;
 const LANE_VIDEO: u64 = 1;
 const LANE_AUDIO: u64 = 2;
 
-/// One read takes what a socket holds of a large frame, and of no reader so much that others wait long.
+/// Bytes per read: enough to drain a large frame from a socket, but not enough to starve other readers.
 const TCP_CHUNK: usize = 256 << 10;
 const DATAGRAMS: usize = 64;
 const DATAGRAM_MAX: usize = 2_048;
-/// Bytes after which RTMP is acknowledged: a fifth of the usual window.
+/// Bytes between RTMP acknowledgements: a fifth of the usual window.
 const ACKNOWLEDGED_BYTES: u64 = 500_000;
-/// An empty receiver report (RFC 3550 section 6.4.2): players send them, and servers may miss them.
+/// An empty receiver report (RFC 3550 section 6.4.2). Players send reports, so servers may expect them.
 const EMPTY_REPORT: [u8; 8] = [0x80, 201, 0, 1, 0, 0, 0, 0];
 
-/// Memory into which all readers of a thread read.
+/// Receive buffers shared by all readers of a thread.
 pub(super) struct ReadBuffers {
     bytes: Vec<u8>,
     heads: RecvBatch,
@@ -45,7 +45,7 @@ impl ReadBuffers {
     }
 }
 
-/// A reader.
+/// One reader's sockets, parser and statistics.
 #[derive(Debug)]
 pub(super) struct Connection {
     pub(super) stats: ReaderStats,
@@ -54,7 +54,7 @@ pub(super) struct Connection {
     keepalive_ns: u64,
     parser: InterleavedParser,
     media: MediaTransport,
-    /// Bytes of RTMP, and how many of them are acknowledged.
+    /// RTMP bytes received and acknowledged.
     received: (u64, u64),
 }
 
@@ -76,7 +76,7 @@ impl Connection {
         }
     }
 
-    /// Starts to watch its sockets as number `index`, and takes what came while it joined. Returns how many bytes that was.
+    /// Registers the sockets under `index` and processes the data received while joining. Returns its size in bytes.
     pub(super) fn enter(&mut self, epoll: &Epoll, index: u64, meter: &mut EndpointMeter) -> u64 {
         let token = index << LANE_BITS;
         let mut added =
@@ -106,7 +106,7 @@ impl Connection {
         early.len() as u64
     }
 
-    /// Reads from the socket that `token` names. Returns how many bytes of media and messages came.
+    /// Reads from the socket identified by `token` and returns the number of bytes received.
     pub(super) fn read(&mut self, token: u64, scratch: &mut ReadBuffers, meter: &mut EndpointMeter) -> u64 {
         let got = match (token & ((1 << LANE_BITS) - 1), &mut self.media) {
             (_, MediaTransport::Srtp(reading)) => {
@@ -148,11 +148,11 @@ impl Connection {
         0
     }
 
-    /// False when the bytes make no sense.
+    /// Parses bytes from the control connection. Returns false if they are malformed.
     fn walk(&mut self, bytes: &[u8], meter: &mut EndpointMeter) -> bool {
         let now = now_ns();
         if let (MediaTransport::Parts(viewer), Some(control)) = (&mut self.media, &mut self.control) {
-            // A request is small and the only one under way: the socket takes it.
+            // The request is small and the only one in flight, so it fits in the send buffer.
             return match viewer.feed(bytes, now, &mut self.stats, meter) {
                 Ok(Some(request)) => control.send(request.as_bytes()).is_ok_and(|sent| sent == request.len()),
                 Ok(None) => true,
@@ -179,7 +179,7 @@ impl Connection {
         walked.is_ok()
     }
 
-    /// Whether something must be done soon, whatever comes; `false` for most, and at most times.
+    /// Runs pending WebRTC loss recovery. Returns true, which is rare, if it must run again soon even without input.
     pub(super) fn catch_up(&mut self, now_ns: u64, meter: &mut EndpointMeter) -> bool {
         match &mut self.media {
             MediaTransport::Srtp(reading) if !self.stats.ended => reading.catch_up(now_ns, &mut self.stats, meter),
@@ -187,7 +187,7 @@ impl Connection {
         }
     }
 
-    /// Keeps the session open.
+    /// Sends keepalives, acknowledgements and reports when they are due.
     pub(super) fn maintain(&mut self, now_ns: u64) {
         if let MediaTransport::Srtp(reading) = &mut self.media
             && !self.stats.ended
@@ -198,7 +198,7 @@ impl Connection {
         if let (MediaTransport::Messages { .. }, Some(control)) = (&self.media, &mut self.control)
             && self.received.0 > self.received.1 + ACKNOWLEDGED_BYTES
         {
-            // Some servers end readers that do not acknowledge.
+            // Some servers disconnect readers that do not send acknowledgements.
             self.received.1 = self.received.0;
             let _ = control.send(&rtmp::acknowledgement(self.received.0));
         }
@@ -207,7 +207,7 @@ impl Connection {
             return;
         }
         self.keepalive_ns = now_ns;
-        // If the socket is full the server is not reading, and has other worries than this session.
+        // Ignore a full socket: a server that is not reading would not see the keepalive anyway.
         let _ = control.send(keepalive.renew().as_bytes());
         if let MediaTransport::Datagrams { video, audio } = &self.media {
             for (_, reports) in std::iter::once(video).chain(audio) {
@@ -222,14 +222,14 @@ impl Connection {
     }
 }
 
-/// Takes all that a session's socket has, but not for ever; `None` when the server has ended it.
+/// Reads one batch of datagrams and returns their total size, or `None` if the server has ended the session.
 fn read_srtp(
     reading: &mut WhepReader,
     batch: &mut RecvBatch,
     stats: &mut ReaderStats,
     meter: &mut EndpointMeter,
 ) -> Option<u64> {
-    // An error is an ICMP message about something of ours.
+    // Errors are ICMP responses to datagrams that we sent.
     let count = batch.recv(reading.socket()).unwrap_or(0);
     let (now, mut bytes) = (now_ns(), 0);
     for index in 0..count {

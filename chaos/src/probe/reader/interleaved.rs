@@ -1,16 +1,16 @@
-//! Walks the `$` frames and messages of an RTSP connection (RFC 2326 section 10.12) as they come out of a socket, in pieces of any
-//! size, keeping of a frame that is split only its beginning.
+//! An incremental parser for the `$` frames and messages of an RTSP connection (RFC 2326 section 10.12). Input may be
+//! split anywhere. By default, only the start of a split frame is buffered.
 
-/// As much of a packet as a reader looks at: interleaved and RTP headers, and a STAP-A with parameter sets before a stamp.
+/// Bytes of a packet that a reader inspects: the headers, a STAP-A with parameter sets, and the stamp.
 pub(super) const HEAD: usize = 256;
-/// Longest line of a message that we want to understand; the rest of a longer one is passed over.
+/// Maximum length of a message line; longer lines are truncated.
 const LINE_MAX: usize = 128;
 
-/// What is neither a frame nor a message.
+/// The input is neither an interleaved frame nor an RTSP message.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct FramingError;
 
-/// Where in the byte stream a connection stands.
+/// The parser state of one connection.
 #[derive(Debug, Default)]
 pub(super) struct InterleavedParser {
     state: State,
@@ -39,8 +39,8 @@ impl InterleavedParser {
         Self { whole, ..Self::default() }
     }
 
-    /// Takes `data` and calls `each` with channel, packet and full length for every packet that is now complete. The packet
-    /// may be cut off after its head.
+    /// Consumes `data` and calls `each` with the channel, bytes and full length of every completed packet. The bytes
+    /// may be truncated to the packet's head.
     pub(super) fn feed(&mut self, mut data: &[u8], mut each: impl FnMut(u8, &[u8], usize)) -> Result<(), FramingError> {
         while let Some(&first) = data.first() {
             match &mut self.state {
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn packets_are_the_same_however_the_bytes_are_split() {
+    fn parses_input_split_anywhere() {
         let bytes = stream();
         for size in [1, 2, 3, 5, 7, 100, 1_399, 1_404, bytes.len()] {
             let pieces: Vec<&[u8]> = bytes.chunks(size).collect();
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_split_packet_costs_no_more_than_its_head() {
+    fn split_packet_buffers_only_head() {
         let mut parser = InterleavedParser::new(false);
         let mut frame = vec![b'$', 0, 0x20, 0];
         frame.extend((0..0x2000).map(|at| at as u8));
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn garbage_is_told() {
+    fn garbage_is_rejected() {
         assert_eq!(InterleavedParser::new(false).feed(&[0x80, 1], |_, _, _| ()), Err(FramingError));
     }
 }

@@ -1,5 +1,5 @@
-//! Threads that read many connections at once and look at little of what they read, so that a reader costs a small
-//! part of what it costs the server.
+//! Reader threads. Each serves many connections and inspects only a small part of the data, so that a reader costs the
+//! tool far less than it costs the server.
 
 mod connection;
 mod interleaved;
@@ -23,42 +23,42 @@ use super::protocol::ReaderSession;
 use crate::sys::{self, Epoll, EventFd};
 use connection::{Connection, ReadBuffers};
 
-/// Token of the event descriptor; all others are a connection's index and a lane.
+/// The epoll token of the eventfd. All other tokens combine a connection's index with a lane.
 const WAKE: u64 = u64::MAX;
-/// Where a reader waits for something that is missing, it is looked after so often.
+/// Poll timeout while a reader is waiting for a missing packet.
 const CATCH_UP_MS: i32 = 5;
-/// Otherwise whoever wants the thread to end or to measure is noticed so late.
+/// Poll timeout otherwise. It bounds the delay in noticing a request to stop or to start measuring.
 const IDLE_MS: i32 = 250;
-/// A reader in so many compares every byte of padding.
+/// One in this many readers verifies every byte of padding.
 const VERIFY_ONE_IN: usize = 32;
 const MAINTAIN_NS: u64 = 1_000_000_000;
 
-/// A thread with its readers.
+/// A thread that runs many readers.
 #[derive(Debug)]
 pub struct ReaderThread {
     shared: Arc<ReaderThreadState>,
     thread: JoinHandle<Measurements>,
 }
 
-/// Which reader it is.
+/// Identifies a reader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReaderId {
-    /// Where it reads, by its number.
+    /// Index of the endpoint that it reads from.
     pub endpoint: u16,
-    /// Which publisher's stream it should get.
+    /// Index of the publisher whose stream it expects.
     pub path: u16,
-    /// How many came to that endpoint before it.
+    /// Index of this reader among the endpoint's readers.
     pub turn: usize,
 }
 
-/// The way into a [`ReaderThread`].
+/// A handle for adding readers to a [`ReaderThread`].
 #[derive(Clone, Debug)]
 pub struct ReaderThreadHandle {
     shared: Arc<ReaderThreadState>,
 }
 
 impl ReaderThreadHandle {
-    /// Brings a reader.
+    /// Hands an established session to the thread.
     pub fn add(&self, session: ReaderSession, reader_id: ReaderId) {
         let connection = Connection::new(session, reader_id, reader_id.turn.is_multiple_of(VERIFY_ONE_IN));
         if let Ok(mut inbox) = self.shared.inbox.lock() {
@@ -68,7 +68,7 @@ impl ReaderThreadHandle {
     }
 }
 
-/// What a thread tells while it runs.
+/// State shared between a reader thread and its handles.
 #[derive(Debug)]
 struct ReaderThreadState {
     inbox: Mutex<Vec<Connection>>,
@@ -81,10 +81,10 @@ struct ReaderThreadState {
     ended: AtomicU64,
 }
 
-/// Counts of a running thread.
+/// The running totals of a reader thread.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReaderCounts {
-    /// Bytes out of the sockets.
+    /// Bytes received.
     pub bytes: u64,
     /// Complete video units.
     pub units: u64,
@@ -107,18 +107,18 @@ impl std::ops::Add for ReaderCounts {
     }
 }
 
-/// What a thread has measured in the end.
+/// The final results of a reader thread.
 #[derive(Debug)]
 pub struct Measurements {
-    /// Each reader's own.
+    /// Statistics for each reader.
     pub reader_stats: Vec<ReaderStats>,
-    /// What those of an endpoint share.
+    /// Shared statistics for each endpoint.
     pub meters: Vec<EndpointMeter>,
 }
 
 impl ReaderThread {
-    /// Starts a thread without readers, who may come from so many endpoints. A live unit that needs more than `late`
-    /// counts as late.
+    /// Starts a thread with no readers yet, with statistics for `endpoints` endpoints. Live units with a latency above
+    /// `late` count as late.
     pub fn start(late: Duration, endpoints: usize) -> Result<Self, ProbeError> {
         sys::raise_descriptor_limit();
         let shared = Arc::new(ReaderThreadState {
@@ -138,29 +138,29 @@ impl ReaderThread {
         Ok(Self { shared, thread: thread.map_err(ProbeError::io("start thread"))? })
     }
 
-    /// By which other threads bring readers.
+    /// Returns a handle that other threads can use to add readers.
     pub fn handle(&self) -> ReaderThreadHandle {
         ReaderThreadHandle { shared: Arc::clone(&self.shared) }
     }
 
-    /// Begins or ends the measured window.
+    /// Opens or closes the measurement window.
     pub fn measure(&self, on: bool) {
         self.shared.measuring.store(on, Ordering::Relaxed);
     }
 
-    /// What has been counted so far.
+    /// Returns the current totals.
     pub fn counts(&self) -> ReaderCounts {
         let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         let ReaderThreadState { bytes, units, lost, ended, .. } = &*self.shared;
         ReaderCounts { bytes: load(bytes), units: load(units), lost: load(lost), ended: load(ended) }
     }
 
-    /// CPU time it has used so far.
+    /// Returns the CPU time that the thread has used so far.
     pub fn cpu(&self) -> Duration {
         cpu_of(&self.thread)
     }
 
-    /// Ends it. A thread that panicked gives nothing.
+    /// Stops the thread and returns its results, or `None` if it panicked.
     pub fn stop(self) -> Option<Measurements> {
         self.shared.stop.store(true, Ordering::Relaxed);
         sys::wake(&self.shared.event);
@@ -174,7 +174,7 @@ fn run(shared: &ReaderThreadState, epoll: &Epoll, late_ns: u64, endpoints: usize
     let mut meters: Vec<EndpointMeter> = (0..endpoints.max(1)).map(|_| EndpointMeter::new(late_ns)).collect();
     let mut was_measuring = false;
     let (mut bytes, mut ended, mut tended_ns) = (0, 0, now_ns());
-    // Those that must be looked after soon, whatever comes.
+    // Connections that must be polled again soon, even without input.
     let mut behind = BTreeSet::new();
     while !shared.stop.load(Ordering::Relaxed) {
         if epoll.wait(&mut tokens, if behind.is_empty() { IDLE_MS } else { CATCH_UP_MS }).is_err() {

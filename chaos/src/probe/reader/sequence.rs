@@ -1,35 +1,35 @@
-//! Counting what is missing, comes twice or comes late, in numbers that should grow by one.
+//! Detects loss, duplication and reordering from sequence numbers.
 
-/// How a number stands to those before it.
+/// How a sequence number relates to the ones seen before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SequenceStatus {
-    /// The next one, or the first.
+    /// The expected number, or the first one seen.
     InOrder,
-    /// So many are missing before it.
+    /// The number follows a gap of this size.
     After(u32),
-    /// Was missing and is here now.
+    /// The number fills an earlier gap.
     Late,
-    /// Was here before.
+    /// The number is a duplicate.
     Again,
 }
 
-/// The units or packets of one track.
+/// Tracks the sequence numbers of one track's units or packets.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SequenceTracker {
     started: bool,
     highest: u32,
-    /// Bit n: `highest - n` was seen.
+    /// Bit n is set if `highest - n` was seen.
     seen: u64,
-    /// Still missing.
+    /// Count of numbers that are still missing.
     pub missing: u64,
-    /// Came after a higher one.
+    /// Count of numbers that arrived out of order.
     pub reordered: u64,
-    /// Came more than once.
+    /// Count of duplicates.
     pub duplicates: u64,
 }
 
 impl SequenceTracker {
-    /// Takes note of number `seq`.
+    /// Records sequence number `seq`.
     pub fn note(&mut self, seq: u32) -> SequenceStatus {
         if !self.started {
             *self = Self { started: true, highest: seq, seen: !0, ..*self };
@@ -44,7 +44,7 @@ impl SequenceTracker {
         }
         let bit = 1u64.checked_shl(ahead.unsigned_abs()).unwrap_or(0);
         if bit == 0 || self.seen & bit != 0 {
-            // Older than we remember counts as a copy: a loss is never taken back wrongly.
+            // Treat numbers older than the window as duplicates, so that the loss count is never wrongly reduced.
             self.duplicates += 1;
             return SequenceStatus::Again;
         }
@@ -54,14 +54,14 @@ impl SequenceTracker {
         SequenceStatus::Late
     }
 
-    /// The same for 16-bit numbers that wrap, as RTP has them.
+    /// Records a wrapping 16-bit sequence number, as used by RTP.
     pub fn note_u16(&mut self, seq: u16) -> SequenceStatus {
         let step = seq.wrapping_sub(self.highest as u16) as i16;
         let near = self.highest.wrapping_add_signed(i32::from(step));
         self.note(if self.started { near } else { u32::from(seq) })
     }
 
-    /// The highest number so far.
+    /// Returns the highest number seen so far.
     pub const fn highest(&self) -> Option<u32> {
         if self.started { Some(self.highest) } else { None }
     }
@@ -73,7 +73,7 @@ mod tests {
     use SequenceStatus::{After, Again, InOrder, Late};
 
     #[test]
-    fn holes_are_counted_and_filled() {
+    fn late_arrivals_fill_gaps() {
         let mut order = SequenceTracker::default();
         let arrivals = [10, 11, 14, 12, 12, 15, 13].map(|seq| order.note(seq));
         assert_eq!(arrivals, [InOrder, InOrder, After(2), Late, Again, InOrder, Late]);
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn sixteen_bits_wrap() {
+    fn handles_16_bit_wraparound() {
         let mut order = SequenceTracker::default();
         let arrivals = [65_534, 65_535, 1, 0, 2].map(|seq| order.note_u16(seq));
         assert_eq!(arrivals, [InOrder, InOrder, After(1), Late, InOrder]);
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn what_came_before_the_first_is_no_loss() {
+    fn no_loss_before_first_number() {
         let mut order = SequenceTracker::default();
         order.note(50);
         assert_eq!(order.note(49), Again);

@@ -1,4 +1,5 @@
-//! One reader on its caller's thread, which hands out each frame: for experiments, where publishers change.
+//! A single reader that runs on the caller's thread and returns every frame. Experiments need this because their
+//! publishers change.
 
 use super::connection::{Connection, ReadBuffers};
 use super::{CATCH_UP_MS, EndpointMeter, IDLE_MS, MAINTAIN_NS, ReaderId};
@@ -13,7 +14,7 @@ use crate::sys::Epoll;
 pub(crate) struct ReceivedFrame {
     pub(crate) stamp: Stamp,
     pub(crate) arrived_ns: u64,
-    /// Its bytes are not those that were sent.
+    /// Whether the payload differs from what was sent.
     pub(crate) is_corrupt: bool,
 }
 
@@ -34,7 +35,7 @@ impl SingleReader {
         Ok(Self { connection, epoll, buffers: ReadBuffers::new(), meter, maintained_ns: now_ns() })
     }
 
-    /// Waits a short while for frames. `None` once the connection has ended.
+    /// Waits briefly for frames. Returns `None` once the connection has ended.
     pub(crate) fn read(&mut self) -> Option<Vec<ReceivedFrame>> {
         if self.connection.stats.ended {
             return None;
@@ -51,7 +52,7 @@ impl SingleReader {
         self.connection.stats.frames.replace(Vec::new())
     }
 
-    /// How far behind live a player is two seconds after its first picture.
+    /// Returns how far a player would be behind live two seconds after its first frame.
     pub(crate) const fn behind_ns(&self) -> Option<u64> {
         self.connection.stats.behind_ns
     }

@@ -1,4 +1,4 @@
-//! What one reader has seen. Pure: packets and times go in, figures come out.
+//! Per-reader statistics, computed without I/O from packets and their arrival times.
 
 use hdrhistogram::Histogram;
 
@@ -11,24 +11,24 @@ use crate::probe::rtmp::Message;
 use crate::probe::rtp::{NalFragment, RtpHeader, pieces};
 use crate::probe::stamp::Stamp;
 
-/// The moment after the first frame at which we ask how far behind live the picture is.
+/// Time after the first frame at which the delay behind live is measured.
 const SETTLED_NS: u64 = 2_000_000_000;
-/// Audio times may be bent while a server brings a reader to the live edge; holes in them count after that.
+/// Time after joining before audio gaps count. A server may adjust timestamps while moving a reader to the live edge.
 const AUDIO_SETTLED_NS: u64 = 3_000_000_000;
-/// A hole of more than this is a new timeline, not a loss.
+/// A larger timestamp jump is treated as a discontinuity, not as loss.
 const AUDIO_HOLE_MAX: u32 = 60 * aac::RATE;
 const VIDEO_RATE: u64 = 90_000;
 
-/// What all readers of one thread and one endpoint share while they measure.
+/// Statistics shared by all readers of one endpoint on one thread.
 #[derive(Debug)]
 pub struct EndpointMeter {
-    /// True in the measured window: latencies and gaps count only then.
+    /// True during the measurement window. Latencies and gaps are only recorded then.
     pub measuring: bool,
-    /// A live unit that takes longer is late.
+    /// Latency above which a live unit counts as late.
     pub late_ns: u64,
-    /// Microseconds from a unit's first byte in to its last byte out.
+    /// Microseconds from sending a unit's first byte to receiving its last.
     pub latency: Histogram<u64>,
-    /// Bytes out of the sockets in the measured window.
+    /// Bytes received during the measurement window.
     pub bytes: u64,
     /// Complete video units.
     pub units: u64,
@@ -37,7 +37,7 @@ pub struct EndpointMeter {
 }
 
 impl EndpointMeter {
-    /// An empty one.
+    /// Creates an empty meter.
     pub fn new(late_ns: u64) -> Self {
         let latency =
             Histogram::new_with_bounds(1, 60_000_000, 3).unwrap_or_else(|_| unreachable!("constants are valid"));
@@ -45,48 +45,48 @@ impl EndpointMeter {
     }
 }
 
-/// The figures and the state of one reader.
+/// The statistics and state of one reader.
 #[derive(Debug, Default)]
 pub struct ReaderStats {
-    /// Where it reads.
+    /// Index of the endpoint that it reads from.
     pub endpoint: u16,
-    /// Which stream it should get.
+    /// Index of the publisher whose stream it expects.
     pub path: u16,
-    /// Before its first request.
+    /// When it sent its first request.
     pub asked_ns: u64,
-    /// When media could begin.
+    /// When the server accepted it.
     pub joined_ns: u64,
     /// When the first random access point was complete.
     pub first_frame_ns: Option<u64>,
-    /// How far behind live a player's picture is two seconds after its first; negative is impossible, absent is unknown.
+    /// How far a player would be behind live two seconds after its first frame, once that is known.
     pub behind_ns: Option<u64>,
-    /// Longest time between two complete frames in the measured window.
+    /// Longest time between two complete frames during the measurement window.
     pub gap_ns: u64,
-    /// Where pictures or sound stood still in it.
+    /// Video and audio stalls during the measurement window.
     pub stalls: Vec<Stall>,
-    /// Video units by their stamps.
+    /// Tracks video units by the sequence number in their stamps.
     pub units: SequenceTracker,
-    /// Video packets by RTP sequence number.
+    /// Tracks video packets by RTP sequence number.
     pub video: SequenceTracker,
-    /// Audio packets by RTP sequence number.
+    /// Tracks audio packets by RTP sequence number.
     pub audio: SequenceTracker,
-    /// Parts of HLS segments.
+    /// HLS parts received.
     pub parts: u64,
-    /// Frames of sound that arrived.
+    /// Audio frames received.
     pub audio_frames: u64,
-    /// AAC frames missing by their times.
+    /// Missing AAC frames, inferred from timestamp gaps.
     pub audio_holes: u64,
-    /// Units that began and lack packets.
+    /// Units that arrived with packets missing.
     pub incomplete: u64,
-    /// Live units that came too late.
+    /// Live units that exceeded the latency limit.
     pub late: u64,
-    /// Units whose bytes are not those that were sent, or of another stream; packets that cannot be decrypted.
+    /// Units that were altered or belong to another stream, plus packets that failed to decrypt.
     pub corrupt: u64,
-    /// Packets that were lost on the way and came when they were asked for.
+    /// Lost packets that were recovered by retransmission.
     pub repaired: u64,
     /// True once the connection has ended.
     pub ended: bool,
-    /// Each complete unit, where somebody wants them one by one.
+    /// If set, collects every complete unit for the caller.
     pub(super) frames: Option<Vec<ReceivedFrame>>,
     first_timestamp: u32,
     last_frame_ns: u64,
@@ -96,20 +96,20 @@ pub struct ReaderStats {
     check: Option<Box<PayloadCheck>>,
 }
 
-/// A time in which nothing of a kind came.
+/// An interval in which a track received nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stall {
-    /// Sound, or else pictures.
+    /// True for an audio stall, false for video.
     pub is_sound: bool,
-    /// When the last one had come.
+    /// Arrival time of the last frame before the stall.
     pub from_ns: u64,
-    /// When the next one came, or the window ended.
+    /// Arrival time of the next frame, or the end of the window.
     pub to_ns: u64,
 }
 
-/// A shorter time without anything is none: a frame lasts 33 ms, and a server may hold back what it sends for some frames.
+/// Minimum length of a stall. A frame lasts 33 ms, and a server may batch a few frames before sending them.
 const STALL_NS: u64 = 200_000_000;
-/// As many are kept of each reader.
+/// Maximum number of stalls recorded per reader.
 const STALLS_MAX: usize = 512;
 
 #[derive(Clone, Copy, Debug)]
@@ -120,7 +120,7 @@ struct PartialUnit {
     again: bool,
 }
 
-/// Where a reader that compares bytes stands in the current SEI.
+/// A verifying reader's progress through the current SEI.
 #[derive(Debug, Default)]
 struct PayloadCheck {
     stamp: Option<Stamp>,
@@ -129,29 +129,30 @@ struct PayloadCheck {
 }
 
 impl ReaderStats {
-    /// A reader of stream `path`; `verify` makes it compare all padding, for which it must be given whole packets.
+    /// Creates statistics for a reader of stream `path`. With `verify`, all padding is checked, which requires
+    /// untruncated packets.
     pub fn new(path: u16, asked_ns: u64, joined_ns: u64, verify: bool) -> Self {
         Self { path, asked_ns, joined_ns, check: verify.then(Box::default), ..Self::default() }
     }
 
-    /// The same, reading at this endpoint.
+    /// Sets the reader's endpoint.
     #[must_use]
     pub const fn at(mut self, endpoint: u16) -> Self {
         self.endpoint = endpoint;
         self
     }
 
-    /// Whether the unit under way has said who it is.
+    /// Whether the stamp of the current unit has been found.
     pub const fn has_stamp(&self) -> bool {
         self.open.is_some()
     }
 
-    /// Whether it compares bytes.
+    /// Whether this reader verifies payloads.
     pub const fn verifies(&self) -> bool {
         self.check.is_some()
     }
 
-    /// A video packet, whose end may be cut off, arrived in full at `now_ns`.
+    /// Records a video packet received at `now_ns`. `packet` may be truncated.
     pub fn video_packet(&mut self, packet: &[u8], now_ns: u64, meter: &mut EndpointMeter) {
         let Some(header) = RtpHeader::parse(packet) else { return };
         let arrival = self.video.note_u16(header.seq);
@@ -167,7 +168,7 @@ impl ReaderStats {
             }
         }
         let payload = packet.get(header.payload..).unwrap_or_default();
-        // Only a first byte of SEI, STAP-A or FU-A can hold a stamp, and of a FU-A only its start.
+        // A stamp can only be in an SEI, a STAP-A or the first fragment of an FU-A.
         let begins = match payload {
             [first, ..] if matches!(first & 0x1f, 6 | 24) => true,
             [first, fu, ..] if first & 0x1f == 28 => fu & 0x9f == 0x86,
@@ -187,21 +188,21 @@ impl ReaderStats {
         }
     }
 
-    /// A whole unit arrived, whose SEI NAL unit this is.
+    /// Records a complete unit, given its SEI NAL unit.
     pub fn unit(&mut self, sei: &[u8], timestamp: u32, now_ns: u64, meter: &mut EndpointMeter) {
         let Some((header, body)) = sei.split_first() else { return };
         self.begin(*header, body, true, timestamp, meter);
         self.close(now_ns, meter);
     }
 
-    /// An AAC packet arrived.
+    /// Records an AAC packet.
     pub fn audio_packet(&mut self, packet: &[u8], now_ns: u64, meter: &EndpointMeter) {
         let Some(header) = RtpHeader::parse(packet) else { return };
         if self.audio.note_u16(header.seq) == SequenceStatus::Again {
             return;
         }
         self.note_sound(now_ns, meter);
-        // RFC 3640 section 3.2.1: the length in bits of all AU headers, of 16 bits each in AAC-hbr.
+        // RFC 3640 section 3.2.1: the total length of the AU headers in bits. Each has 16 bits in AAC-hbr.
         let Some([high, low, ..]) = packet.get(header.payload..) else { return };
         let frames = u32::from(u16::from_be_bytes([*high, *low])) / 16;
         self.audio_frames += u64::from(frames);
@@ -212,7 +213,7 @@ impl ReaderStats {
         self.next_audio = Some(header.timestamp.wrapping_add(frames * aac::FRAME_SAMPLES));
     }
 
-    /// An Opus packet arrived, which need not be decrypted.
+    /// Records an Opus packet, which may still be encrypted.
     pub fn opus_packet(&mut self, packet: &[u8], now_ns: u64, meter: &EndpointMeter) {
         let Some(header) = RtpHeader::parse(packet) else { return };
         if self.audio.note_u16(header.seq) == SequenceStatus::Again {
@@ -222,7 +223,7 @@ impl ReaderStats {
         self.audio_frames += 1;
     }
 
-    /// An RTMP message arrived in full, of which the end may be cut off.
+    /// Records a complete RTMP message, whose body may be truncated.
     pub fn message(&mut self, message: &Message<'_>, now_ns: u64, meter: &mut EndpointMeter) {
         match (message.kind, message.bytes) {
             // AVC, coded frames, composition time.
@@ -249,7 +250,7 @@ impl ReaderStats {
         }
     }
 
-    /// Without numbers of their own, frames are counted by their times, which are rounded to milliseconds.
+    /// Records an RTMP audio frame. There are no sequence numbers, so loss is inferred from millisecond timestamps.
     fn audio_message(&mut self, millis: u32, now_ns: u64) {
         let samples = (u64::from(millis) * u64::from(aac::RATE) / 1_000) as u32;
         self.audio_frames += 1;
@@ -260,7 +261,7 @@ impl ReaderStats {
         self.next_audio = Some(samples.wrapping_add(aac::FRAME_SAMPLES));
     }
 
-    /// The measured window ends: silence up to now is a gap too.
+    /// Closes the measurement window. A gap that is still open is counted too.
     pub fn end_window(&mut self, now_ns: u64) {
         if self.last_frame_ns > 0 {
             self.gap_ns = self.gap_ns.max(now_ns.saturating_sub(self.last_frame_ns));
@@ -284,18 +285,19 @@ impl ReaderStats {
         }
     }
 
-    /// Audio frames lost, by whichever of both counts sees more: a server that leaves frames out may number on.
+    /// Returns the audio frames lost, by sequence number or by timestamp, whichever is higher. A server that drops
+    /// frames may still number its packets consecutively.
     pub fn audio_lost(&self) -> u64 {
         self.audio.missing.max(self.audio_holes)
     }
 
-    /// Video units lost: never seen, or seen in part.
+    /// Returns the video units that were missing or incomplete.
     pub const fn units_lost(&self) -> u64 {
         self.units.missing + self.incomplete
     }
 
     fn begin(&mut self, nal: u8, body: &[u8], whole: bool, timestamp: u32, meter: &mut EndpointMeter) {
-        // The stamp is found by a whole NAL unit's first bytes; put the header back before what an FU-A carries.
+        // `Stamp::find` expects the NAL header, so put it back in front of the body, which may come from an FU-A.
         let mut head = [0; 64];
         let len = body.len().min(head.len() - 1);
         head[0] = nal;
@@ -326,14 +328,14 @@ impl ReaderStats {
                 check.at += body.len();
                 check.wrong |= end && check.at != stamp.sei_len();
                 if end {
-                    // What follows is the slice.
+                    // The remaining fragments belong to the slice.
                     check.stamp = None;
                 }
             }
         });
     }
 
-    /// The unit's last byte is here, or something of the next one.
+    /// Completes the current unit, when its last packet or a packet of the next unit arrives.
     fn close(&mut self, now_ns: u64, meter: &mut EndpointMeter) {
         let Some(PartialUnit { stamp, timestamp, broken, again }) = self.open.take() else { return };
         let wrong = self.check.as_mut().is_some_and(|check| std::mem::take(&mut **check).wrong);
@@ -372,8 +374,8 @@ impl ReaderStats {
         self.last_frame_ns = now_ns;
     }
 
-    /// A player that shows the first frame when it comes and then follows the stream's times shows this one at `due`, or
-    /// when it comes if that is later.
+    /// Measures the delay behind live. It models a player that shows the first frame on arrival and every later frame
+    /// according to its timestamp, or on arrival if that is later.
     fn note_behind(&mut self, sent_ns: u64, timestamp: u32, now_ns: u64) {
         let (Some(first_ns), None) = (self.first_frame_ns, self.behind_ns) else { return };
         let ticks = u64::from(timestamp.wrapping_sub(self.first_timestamp));

@@ -4,7 +4,7 @@ use crate::probe::rtp::{Packer, PacketBuf};
 
 const FRAME_NS: u64 = 33_333_333;
 
-/// The packets of `count` units, sent one frame apart from second 1 on.
+/// Returns the packets of `count` units, sent one frame interval apart starting at 1 s.
 fn units(count: u64) -> Vec<Vec<Vec<u8>>> {
     let (mut generator, mut packer, mut out) =
         (H264Generator::new(0, 1_000_000, 30, 30), Packer::new(96, 1, 0), PacketBuf::new(None));
@@ -29,7 +29,7 @@ fn measure(units: &[Vec<Vec<u8>>], latency_ns: u64) -> (ReaderStats, EndpointMet
 }
 
 #[test]
-fn a_clean_stream_has_no_faults() {
+fn clean_stream_has_no_faults() {
     let (stats, meter) = measure(&units(90), 4_000_000);
     assert_eq!((stats.units_lost(), stats.corrupt, stats.late, meter.units), (0, 0, 0, 90));
     assert_eq!(stats.first_frame_ns, Some(1_004_000_000));
@@ -39,7 +39,7 @@ fn a_clean_stream_has_no_faults() {
 }
 
 #[test]
-fn a_missing_unit_and_a_missing_packet_are_two_losses() {
+fn counts_missing_and_incomplete_units() {
     let mut units = units(60);
     units[7].clear();
     units[9].remove(1);
@@ -49,7 +49,7 @@ fn a_missing_unit_and_a_missing_packet_are_two_losses() {
 }
 
 #[test]
-fn a_unit_that_comes_twice_counts_once() {
+fn duplicate_unit_counts_once() {
     let mut units = units(10);
     let mut copy = units[4].clone();
     for (index, packet) in copy.iter_mut().enumerate() {
@@ -62,14 +62,14 @@ fn a_unit_that_comes_twice_counts_once() {
 }
 
 #[test]
-fn changed_bytes_are_noticed() {
+fn detects_corrupt_payload() {
     let mut units = units(10);
     units[3][1][700] ^= 1;
     assert_eq!(measure(&units, 0).0.corrupt, 1);
 }
 
 #[test]
-fn a_group_played_in_true_time_stays_behind() {
+fn buffered_gop_delays_playback() {
     let units = units(90);
     let (mut stats, mut meter) = (ReaderStats::new(0, 1, 1_900_000_000, false), EndpointMeter::new(500_000_000));
     for (at, unit) in units.iter().enumerate() {
@@ -81,7 +81,7 @@ fn a_group_played_in_true_time_stays_behind() {
 }
 
 #[test]
-fn audio_is_counted_by_number_and_by_time() {
+fn audio_loss_uses_sequence_and_timestamp() {
     let (mut packer, mut out) = (Packer::new(97, 1, 0), PacketBuf::new(None));
     let (mut stats, meter) = (ReaderStats::new(0, 0, 0, false), EndpointMeter::new(1));
     for frame in 0..100u32 {
@@ -98,12 +98,12 @@ fn audio_is_counted_by_number_and_by_time() {
 }
 
 #[test]
-fn a_reader_is_small() {
+fn reader_stats_stay_small() {
     assert!(size_of::<ReaderStats>() < 512, "{}", size_of::<ReaderStats>());
 }
 
 #[test]
-fn where_pictures_and_sound_stand_still_is_said() {
+fn records_video_and_audio_stalls() {
     let mut units = units(90);
     units.drain(30..60);
     let (mut stats, mut meter) = (ReaderStats::new(0, 1, 2, false), EndpointMeter::new(500_000_000));

@@ -1,41 +1,41 @@
-//! Walks the chunks of an RTMP connection (RTMP 1.0 section 5.3) as they come out of a socket, in pieces of any size,
-//! keeping of a message only its beginning.
+//! An incremental parser for RTMP chunks (RTMP 1.0 section 5.3). Input may be split anywhere. It can be set to buffer
+//! only the start of each message.
 
 use weft_proto::rtmp::message::kind;
 
-/// As much of a message as a reader looks at: the tag's head, parameter sets, a stamp.
+/// Bytes of a message that a reader inspects: the tag header, parameter sets and the stamp.
 const HEAD: usize = 512;
 
 /// Longest header: basic header of 3, message header of 11, extended timestamp of 4 bytes.
 const HEADER_MAX: usize = 18;
 
-/// Messages longer than this are no messages.
+/// Maximum message length.
 const LENGTH_MAX: usize = 16 << 20;
 
-/// What is no chunk.
+/// The input is not a valid RTMP chunk.
 #[derive(Debug, PartialEq, Eq)]
 pub struct ChunkError;
 
-/// A complete message, which may be cut off after its head.
+/// A complete message, possibly truncated to its head.
 #[derive(Clone, Copy, Debug)]
 pub struct Message<'a> {
-    /// Its kind.
+    /// The message type id.
     pub kind: u8,
-    /// Its message stream.
+    /// The message stream id.
     pub stream_id: u32,
-    /// Milliseconds.
+    /// The timestamp in milliseconds.
     pub timestamp: u32,
-    /// Its bytes, or the first of them.
+    /// The payload, or its first bytes if truncated.
     pub bytes: &'a [u8],
 }
 
-/// Where in the byte stream a connection stands.
+/// The chunk parser state of one connection.
 #[derive(Debug)]
 pub struct ChunkParser {
     streams: Vec<ChunkStream>,
     chunk_bytes: usize,
     header: Vec<u8>,
-    /// The stream whose chunk is open, and how much of it is to come.
+    /// Index of the chunk stream being read, and the bytes remaining in its current chunk.
     open: Option<(usize, usize)>,
     /// Keep whole messages, not only their heads.
     pub whole: bool,
@@ -55,12 +55,12 @@ struct ChunkStream {
 }
 
 impl ChunkParser {
-    /// At the first chunk; keeps whole messages until told otherwise.
+    /// Creates a parser that keeps whole messages by default.
     pub const fn new() -> Self {
         Self { streams: Vec::new(), chunk_bytes: 128, header: Vec::new(), open: None, whole: true }
     }
 
-    /// Takes `data` and calls `each` for every message that is now complete.
+    /// Consumes `data` and calls `each` for every completed message.
     pub fn feed(&mut self, mut data: &[u8], mut each: impl FnMut(Message<'_>)) -> Result<(), ChunkError> {
         loop {
             let Some((index, left)) = self.open else {
@@ -103,9 +103,9 @@ impl ChunkParser {
         }
     }
 
-    /// Takes a chunk's header. Whether all of it is here.
+    /// Consumes a chunk header. Returns false if more data is needed.
     fn read_header(&mut self, data: &mut &[u8]) -> Result<bool, ChunkError> {
-        // Nearly always the whole header is in `data`; else it is put together.
+        // The header is almost always contained in `data`; otherwise it is reassembled across calls.
         let stashed = self.header.len();
         let mut joined = [0; HEADER_MAX];
         let seen = (stashed + data.len()).min(HEADER_MAX);
@@ -125,7 +125,7 @@ impl ChunkParser {
         }
     }
 
-    /// Opens the chunk whose header `bytes` begin with; says how long that is.
+    /// Parses the chunk header at the start of `bytes` and returns its length, or `None` if it is incomplete.
     fn parse(&mut self, bytes: &[u8]) -> Result<Option<usize>, ChunkError> {
         let Some(&first) = bytes.first() else { return Ok(None) };
         let (id, basic) = match (first & 0x3f, bytes) {
@@ -197,7 +197,7 @@ mod tests {
             let body: Vec<u8> = (0..length).map(|at| at as u8).collect();
             put_message(kind::VIDEO, 1, number as u32 * 40, &[&body], &mut bytes);
         }
-        // One of three chunks, another stream's message in between, with an extended timestamp.
+        // A three-chunk message with an extended timestamp, interleaved with a message on another chunk stream.
         let body: Vec<u8> = (0..2_500).map(|at| at as u8).collect();
         let header = [&[7, 0xff, 0xff, 0xff, 0, 0x09, 0xc4, 8, 1, 0, 0, 0][..], &[1, 0, 0, 0]].concat();
         bytes.extend([&header[..], &body[..1000]].concat());
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_are_the_same_however_the_bytes_are_split() {
+    fn parses_input_split_anywhere() {
         let bytes = stream();
         for size in [1, 2, 3, 7, 100, 999, 1_012, bytes.len()] {
             for whole in [true, false] {
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_message_costs_no_more_than_its_head() {
+    fn long_message_buffers_only_head() {
         let mut parser = ChunkParser { whole: false, ..ChunkParser::new() };
         let mut bytes = Vec::new();
         put_message(kind::SET_CHUNK_SIZE, 0, 0, &[&100_000u32.to_be_bytes()], &mut bytes);

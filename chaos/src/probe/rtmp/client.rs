@@ -1,4 +1,4 @@
-//! Handshake, connect, createStream, and publish or play, blocking.
+//! Blocking RTMP session setup: handshake, connect, createStream, then publish or play.
 
 use std::io::{Read, Write};
 use std::time::Duration;
@@ -11,24 +11,24 @@ use super::super::protocol::Url;
 use super::{CHUNK_BYTES, ChunkParser, put_message};
 use crate::probe::stream::Stream;
 
-/// Bytes of C1, S1, C2 and S2 (RTMP 1.0 section 5.2).
+/// Size of C1, S1, C2 and S2 (RTMP 1.0 section 5.2).
 const HANDSHAKE_BYTES: usize = 1536;
 
-/// A server that says nothing for so long has no answer.
+/// Time to wait for a response from the server.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A connection that has begun to publish or play.
+/// A connection that has started publishing or playing.
 pub(super) struct RtmpConnection {
     pub(super) socket: Stream,
     pub(super) parser: ChunkParser,
     pub(super) stream_id: u32,
-    /// Bytes of media that came with the answer.
+    /// Media bytes that arrived together with the last response.
     pub(super) early: Vec<u8>,
-    /// Bytes received behind the handshake.
+    /// Number of bytes received after the handshake.
     pub(super) received: u64,
 }
 
-/// Begins.
+/// Connects to `url` and starts publishing or playing.
 pub(super) fn begin(url: &Url, publish: bool) -> Result<RtmpConnection, ProbeError> {
     let (mut socket, _) = Stream::connect(url, TIMEOUT)?;
     shake_hands(&mut socket).map_err(ProbeError::io("RTMP handshake"))?;
@@ -49,7 +49,7 @@ pub(super) fn begin(url: &Url, publish: bool) -> Result<RtmpConnection, ProbeErr
             return Err(refused(url, publish, "the server closed the connection"));
         }
         received += count as u64;
-        // One byte at a time, so that what follows the answer is left to the reader thread.
+        // Feed one byte at a time, so that anything after the response is left for the reader thread.
         for (at, byte) in chunk[..count].iter().enumerate() {
             let mut events = Vec::new();
             let mut failed = None;

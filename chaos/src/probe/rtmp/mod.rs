@@ -1,5 +1,5 @@
-//! An RTMP client as small as the probes need: proto's machine understands the server, a walker of our own keeps of a
-//! message only its beginning.
+//! A minimal RTMP client for the probes. `weft_proto`'s state machine handles the commands, while a separate chunk
+//! parser avoids buffering whole media messages.
 
 mod chunks;
 mod client;
@@ -13,7 +13,7 @@ pub use record::{RtmpSink, record};
 use weft_proto::rtmp::OutboundMessage;
 use weft_proto::rtmp::message::kind;
 
-/// Bytes of our chunks: larger than any frame that we make.
+/// Our chunk size, larger than any frame that we generate.
 const CHUNK_BYTES: u32 = 8 << 20;
 
 /// Appends a message in one chunk with a full header (RTMP 1.0 section 5.3.1.2.1).
@@ -36,7 +36,7 @@ fn put_message(kind: u8, stream_id: u32, timestamp: u32, parts: &[&[u8]], out: &
     parts.iter().for_each(|part| out.extend_from_slice(part));
 }
 
-/// The acknowledgement of all that arrived so far.
+/// Builds an Acknowledgement message for `bytes` received bytes.
 pub fn acknowledgement(bytes: u64) -> Vec<u8> {
     let OutboundMessage { kind, stream_id, payload } = OutboundMessage::number(kind::ACKNOWLEDGEMENT, bytes as u32);
     let mut out = Vec::new();

@@ -1,11 +1,11 @@
-//! Becomes a reader.
+//! RTMP reader setup.
 
 use super::super::ProbeError;
 use super::super::clock::now_ns;
 use super::super::protocol::{MediaTransport, ReaderSession, Url};
 use super::client::{RtmpConnection, begin};
 
-/// Becomes a reader of `url`.
+/// Starts reading the RTMP stream at `url`.
 pub fn play(url: &Url) -> Result<ReaderSession, ProbeError> {
     let asked_ns = now_ns();
     let RtmpConnection { socket, parser, early, received, .. } = begin(url, false)?;

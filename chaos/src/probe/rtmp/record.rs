@@ -1,4 +1,4 @@
-//! Becomes a publisher, and then media.
+//! RTMP publisher: session setup and media sending.
 
 use std::io::{self, Read, Write};
 
@@ -22,7 +22,7 @@ pub struct RtmpSink {
     audio: bool,
 }
 
-/// Becomes the publisher of `url`.
+/// Starts publishing to `url` over RTMP.
 pub fn record(url: &Url, offer: StreamParams<'_>) -> Result<RtmpSink, ProbeError> {
     let RtmpConnection { mut socket, stream_id, .. } = begin(url, true)?;
     let copy = |set: &[u8]| vec![bytes::Bytes::copy_from_slice(set)];
@@ -38,7 +38,7 @@ pub fn record(url: &Url, offer: StreamParams<'_>) -> Result<RtmpSink, ProbeError
     Ok(RtmpSink { socket, stream_id, out: Vec::new(), audio: offer.audio })
 }
 
-/// `onMetaData` with the codecs, so that the server need not wait for a track that will not come.
+/// Builds `onMetaData` with the codec ids, so that the server does not wait for a track that will never arrive.
 fn metadata(audio: bool) -> Vec<u8> {
     use weft_proto::rtmp::amf0::{Object, Value, write_all};
     let number = |name: &str, value: f64| (name.to_owned(), Value::Number(value));
@@ -72,7 +72,7 @@ impl Sink for RtmpSink {
         self.socket.write_all(&self.out)
     }
 
-    /// Takes what the server said out of the socket, so that it never waits for us.
+    /// Drains the server's messages from the socket, so that its writes never block.
     fn maintain(&mut self, _: u64) -> io::Result<()> {
         let mut scratch = [0; 4096];
         self.socket.socket().set_nonblocking(true)?;

@@ -1,4 +1,4 @@
-//! The camera's end of one RTSP connection, with interleaved media only.
+//! The server side of an RTSP connection, emulating a camera. Only interleaved transport is supported.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::TcpStream;
@@ -13,20 +13,20 @@ use crate::probe::rtp::{Packer, PacketBuf};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Somebody who pulls.
+/// A session with a client that pulls from the camera.
 pub(crate) struct CameraSession {
     socket: TcpStream,
     reader: MessageReader,
     description: String,
     /// Video and audio, once they are set up.
     tracks: [Option<(Packer, PacketBuf)>; 2],
-    /// What was described.
+    /// The path from the client's DESCRIBE request.
     pub(crate) path: String,
     is_playing: bool,
 }
 
 impl CameraSession {
-    /// Answers requests until the client plays.
+    /// Handles requests until the client sends PLAY.
     pub(crate) fn accept(socket: TcpStream, offer: StreamParams<'_>) -> io::Result<Self> {
         socket.set_nodelay(true)?;
         socket.set_read_timeout(Some(TIMEOUT))?;
@@ -40,7 +40,7 @@ impl CameraSession {
         Ok(this)
     }
 
-    /// Reads once, and answers the requests that are complete then.
+    /// Reads from the socket once and responds to all complete requests.
     fn receive(&mut self) -> io::Result<()> {
         let mut chunk = [0; 4096];
         match self.socket.read(&mut chunk)? {
@@ -85,7 +85,7 @@ impl CameraSession {
 
 impl Sink for CameraSession {
     fn video(&mut self, unit: &Unit<'_>, pts: u64) -> io::Result<()> {
-        // With each frame, so that the end of a pull is timed well.
+        // Check the socket on every frame, so that the end of a pull is timed accurately.
         self.maintain(0)?;
         self.send(0, |packer, packets| packer.video(unit.nals(), pts as u32, packets))
     }

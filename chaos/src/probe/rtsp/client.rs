@@ -1,4 +1,4 @@
-//! Requests and answers on one connection.
+//! A blocking RTSP client connection.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, UdpSocket};
@@ -9,13 +9,13 @@ use super::super::protocol::{Keepalive, Url};
 use super::sdp;
 use crate::probe::stream::Stream;
 
-/// No answer of a healthy server takes longer; the largest waits for a publisher to appear.
+/// Response timeout. The slowest response from a healthy server is one that waits for a publisher.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
-/// Headers, body and interleaved packets before the answer. A group's burst may come first.
+/// Limit on a response plus the interleaved packets before it, which may be a burst of a whole GOP.
 const ANSWER_MAX: usize = 64 << 20;
-/// RFC 2326 section 12.37.
+/// The default session timeout (RFC 2326 section 12.37).
 const SESSION_TIMEOUT_S: u64 = 60;
-/// Datagrams of one group at once, with the kernel's overhead.
+/// Enough for a whole GOP of datagrams, including the kernel's overhead.
 const UDP_RECV_BUFFER: usize = 4 << 20;
 
 /// One connection to a server.
@@ -31,7 +31,7 @@ pub(super) struct Client {
     early: Vec<u8>,
 }
 
-/// An answer of the server.
+/// A response from the server.
 pub(super) struct RtspResponse {
     headers: Vec<(String, String)>,
     pub(super) body: String,
@@ -42,7 +42,7 @@ impl RtspResponse {
         self.headers.iter().find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
     }
 
-    /// A parameter of the Transport header.
+    /// Returns a port or channel pair from the Transport header.
     pub(super) fn transport(&self, name: &str) -> Option<(u16, u16)> {
         let fields = self.header("transport")?.split(';');
         let value = fields.filter_map(|field| field.split_once('=')).find(|(key, _)| key.trim() == name)?.1;
@@ -84,7 +84,8 @@ impl Client {
         ProbeError::Protocol { peer: self.peer, what }
     }
 
-    /// Sends a request and waits for its answer. `headers` end each with CRLF. Anything but 200 is an error.
+    /// Sends a request and waits for its response. Each line of `headers` must end with CRLF. Any status other than
+    /// 200 is an error.
     pub(super) fn request(
         &mut self,
         method: &'static str,
@@ -167,7 +168,8 @@ impl Client {
         }
     }
 
-    /// A socket pair on the connection's own address: even port for packets, the next for reports (RFC 3550 section 11).
+    /// Binds two UDP sockets on the connection's local address: an even port for RTP and the next one for RTCP
+    /// (RFC 3550 section 11).
     pub(super) fn udp_pair(&self) -> Result<(UdpSocket, UdpSocket), ProbeError> {
         let failed = ProbeError::io("bind a pair of UDP ports");
         let ip = match self.stream.socket().local_addr() {
@@ -181,7 +183,7 @@ impl Client {
                 continue;
             }
             if let Ok(second) = UdpSocket::bind((ip, port + 1)) {
-                // The kernel caps it at net.core.rmem_max; what it grants must do.
+                // Best effort: the kernel caps the size at net.core.rmem_max.
                 let _ = socket2::SockRef::from(&first).set_recv_buffer_size(UDP_RECV_BUFFER);
                 return Ok((first, second));
             }
@@ -189,7 +191,7 @@ impl Client {
         Err(failed(std::io::ErrorKind::AddrInUse.into()))
     }
 
-    /// Gives up the connection: what keeps the session open, and what has arrived beyond the last answer.
+    /// Splits the client into its connection, its keepalive request, and any bytes received but not yet processed.
     pub(super) fn into_parts(mut self) -> (Stream, Keepalive, Vec<u8>) {
         let session = self.session.as_deref().unwrap_or_default();
         let request =

@@ -1,4 +1,4 @@
-//! An RTSP 1.0 client and a camera (RFC 2326), as small as the probes need: they know our two tracks and nothing else.
+//! A minimal RTSP 1.0 client and camera (RFC 2326) that support only our two synthetic tracks.
 
 mod camera;
 mod client;

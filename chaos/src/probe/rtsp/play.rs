@@ -1,4 +1,4 @@
-//! OPTIONS, DESCRIBE, SETUP, PLAY.
+//! RTSP reader setup: OPTIONS, DESCRIBE, SETUP, PLAY.
 
 use std::net::UdpSocket;
 
@@ -8,10 +8,10 @@ use super::super::protocol::{MediaTransport, ReaderSession, Transport, Url};
 use super::client::{Client, RtspResponse};
 use super::sdp;
 
-/// An empty receiver report (RFC 3550 section 6.4.2): opens the way through address translation, as players do.
+/// An empty receiver report (RFC 3550 section 6.4.2), sent to open a NAT mapping as players do.
 pub(crate) const EMPTY_REPORT: [u8; 8] = [0x80, 201, 0, 1, 0, 0, 0, 0];
 
-/// Becomes a reader of `url`.
+/// Starts reading the RTSP stream at `url`.
 pub fn play(url: &Url, transport: Transport) -> Result<ReaderSession, ProbeError> {
     let mut client = Client::connect(url)?;
     let url = client.url().to_owned();
@@ -59,7 +59,7 @@ fn sockets(client: &mut Client, track: &str) -> Result<(UdpSocket, UdpSocket), P
     Ok(pair)
 }
 
-/// Ties both sockets to the ports the server named.
+/// Connects both sockets to the server ports from the SETUP response.
 pub(super) fn connect(
     client: &Client,
     answer: &RtspResponse,

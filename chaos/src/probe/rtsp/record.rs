@@ -1,4 +1,4 @@
-//! OPTIONS, ANNOUNCE, SETUP, RECORD, and then media.
+//! RTSP publisher: OPTIONS, ANNOUNCE, SETUP and RECORD, followed by media.
 
 use std::io::{self, Read, Write};
 use std::net::UdpSocket;
@@ -14,7 +14,7 @@ use super::client::Client;
 use super::{play, sdp};
 use crate::probe::stream::Stream;
 
-/// A server that takes nothing for so long has lost its publisher.
+/// The publisher fails if the server accepts no data for this long.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A publisher's connection.
@@ -34,7 +34,7 @@ struct RtspTrack {
     last_pts: u64,
 }
 
-/// Becomes the publisher of `url`.
+/// Starts publishing to `url` over RTSP.
 pub fn record(url: &Url, transport: Transport, offer: StreamParams<'_>) -> Result<RtspSink, ProbeError> {
     announce(url, transport, offer)?.record()
 }
@@ -46,7 +46,7 @@ pub(crate) struct AnnouncedStream {
     audio: Option<RtspTrack>,
 }
 
-/// All that comes before RECORD.
+/// Performs the setup requests that precede RECORD.
 pub(crate) fn announce(
     url: &Url,
     transport: Transport,
@@ -65,7 +65,7 @@ pub(crate) fn announce(
 }
 
 impl AnnouncedStream {
-    /// Claims the path.
+    /// Sends RECORD, which claims the path.
     pub(crate) fn record(self) -> Result<RtspSink, ProbeError> {
         let Self { mut client, video, audio } = self;
         let url = client.url().to_owned();
@@ -160,7 +160,7 @@ impl Sink for RtspSink {
 }
 
 impl RtspSink {
-    /// Takes what the server said out of the socket, so that it never waits for us.
+    /// Drains the server's messages from the socket, so that its writes never block.
     fn drain(&mut self) -> io::Result<()> {
         let mut scratch = [0; 4096];
         self.control.socket().set_nonblocking(true)?;

@@ -1,4 +1,4 @@
-//! Session descriptions (RFC 4566): ours in full, of a server's only what a reader needs.
+//! Writes our session descriptions (RFC 4566) and parses the parts of a server's description that a reader needs.
 
 use super::super::aac;
 use super::super::protocol::StreamParams;
@@ -36,7 +36,7 @@ pub(super) fn describe(offer: StreamParams<'_>) -> String {
     text
 }
 
-/// Finds the first H.264 and the first AAC track. `base` is what relative control attributes hang on.
+/// Finds the first H.264 track and the first AAC track. Relative control URLs are resolved against `base`.
 pub(super) fn tracks(text: &str, base: &str) -> Option<ControlUrls> {
     let (mut video, mut audio) = (None, None);
     for media in text.split("\nm=").skip(1) {
@@ -64,7 +64,7 @@ fn resolve(control: &str, base: &str) -> String {
     format!("{}/{control}", base.trim_end_matches('/'))
 }
 
-/// RFC 4648 section 4.
+/// Encodes `bytes` as Base64 (RFC 4648 section 4).
 pub(in crate::probe) fn base64(bytes: &[u8]) -> String {
     const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let mut out = String::new();
@@ -83,13 +83,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn base64_of_the_rfc() {
+    fn base64_rfc_test_vectors() {
         let coded: Vec<String> = ["", "f", "fo", "foo", "foob"].iter().map(|text| base64(text.as_bytes())).collect();
         assert_eq!(coded, ["", "Zg==", "Zm8=", "Zm9v", "Zm9vYg=="]);
     }
 
     #[test]
-    fn our_own_description_is_understood() {
+    fn description_round_trips() {
         let text = describe(StreamParams { sps: &[0x67, 66, 192, 31], pps: &[0x68], audio: true });
         let tracks = tracks(&text, "rtsp://a:1/b/").unwrap();
         assert_eq!(tracks.video, "rtsp://a:1/b/trackID=0");
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn other_tracks_are_passed_over() {
+    fn unknown_tracks_are_skipped() {
         let text = "v=0\r\nm=application 0 RTP/AVP 98\r\na=control:x\r\nm=video 0 RTP/AVP 96\r\na=rtpmap:96 H264/90000\r\n\
                     a=control:rtsp://a/b/1\r\n";
         assert_eq!(tracks(text, "rtsp://a/b"), Some(ControlUrls { video: "rtsp://a/b/1".into(), audio: None }));

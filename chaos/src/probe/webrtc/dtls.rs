@@ -1,4 +1,4 @@
-//! DTLS and the keys that come of it (RFC 5764). One certificate serves all sessions of a process, as one browser's would.
+//! DTLS-SRTP key exchange (RFC 5764). All sessions in a process share one certificate, as they could in a browser.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
@@ -17,22 +17,22 @@ use rtc::srtp::context::Context;
 use rtc::srtp::protection_profile::ProtectionProfile;
 use weft_proto::webrtc::description::Fingerprint;
 
-/// A lost flight is sent again after this.
+/// Retransmission interval for handshake flights.
 const FLIGHT_INTERVAL: Duration = Duration::from_millis(300);
 
 type DtlsResult<T> = Result<T, String>;
 
-/// The certificate, and what follows from it.
+/// The certificate and the handshake configurations derived from it.
 pub(super) struct DtlsIdentity {
     provider: Arc<dyn RTCCryptoProvider>,
     client: Arc<HandshakeConfig>,
     server: Arc<HandshakeConfig>,
-    /// Its hash, for descriptions.
+    /// The certificate's fingerprint, for session descriptions.
     pub(super) fingerprint: Fingerprint,
 }
 
 impl DtlsIdentity {
-    /// This process's.
+    /// Returns the process-wide identity, creating it on first use.
     pub(super) fn get() -> DtlsResult<&'static Self> {
         static IDENTITY: OnceLock<DtlsResult<DtlsIdentity>> = OnceLock::new();
         IDENTITY.get_or_init(Self::new).as_ref().map_err(Clone::clone)
@@ -47,13 +47,13 @@ impl DtlsIdentity {
             ConfigBuilder::default()
                 .with_crypto_provider(Arc::clone(&provider))
                 .with_certificates(vec![certificate.clone()])
-                // In the order of browsers.
+                // Same order of preference as browsers.
                 .with_srtp_protection_profiles(vec![
                     SrtpProtectionProfile::Srtp_Aead_Aes_128_Gcm,
                     SrtpProtectionProfile::Srtp_Aes128_Cm_Hmac_Sha1_80,
                 ])
                 .with_client_auth(ClientAuthType::RequireAnyClientCert)
-                // Nobody has signed it: it is recognised by its fingerprint.
+                // The peer's certificate is self-signed, so it is verified by its fingerprint instead.
                 .with_insecure_skip_verify(true)
                 .with_extended_master_secret(ExtendedMasterSecretType::Require)
                 .with_flight_interval(FLIGHT_INTERVAL)
@@ -72,26 +72,26 @@ fn hash(certificate: &[u8]) -> Fingerprint {
     Fingerprint(bytes)
 }
 
-/// What came of a datagram.
+/// The state of the handshake after processing a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum HandshakeProgress {
-    /// More is to come.
+    /// The handshake needs more datagrams.
     Waiting,
-    /// Keys are agreed on.
+    /// The handshake is complete and keys are available.
     Done,
-    /// The other end has gone.
+    /// The peer closed the association.
     Closed,
 }
 
-/// Keys of one direction each.
+/// One SRTP context per direction.
 pub(super) struct SrtpContexts {
-    /// For what comes.
+    /// Decrypts received packets.
     pub(super) inbound: Context,
-    /// For what is sent.
+    /// Encrypts outgoing packets.
     pub(super) outbound: Context,
 }
 
-/// One session's association.
+/// The DTLS association of one session.
 pub(super) struct DtlsAssociation {
     endpoint: Endpoint,
     identity: &'static DtlsIdentity,
@@ -99,7 +99,7 @@ pub(super) struct DtlsAssociation {
 }
 
 impl DtlsAssociation {
-    /// Begins, where it is on this end to begin.
+    /// Creates an association and, if `is_client`, starts the handshake.
     pub(super) fn new(local: SocketAddr, peer: SocketAddr, is_client: bool) -> DtlsResult<Self> {
         let identity = DtlsIdentity::get()?;
         let server = (!is_client).then(|| Arc::clone(&identity.server));
@@ -111,7 +111,7 @@ impl DtlsAssociation {
         Ok(Self { endpoint, identity, peer })
     }
 
-    /// A datagram has come.
+    /// Processes a received datagram.
     pub(super) fn read(&mut self, datagram: &[u8]) -> DtlsResult<HandshakeProgress> {
         let read = self.endpoint.read(Instant::now(), self.peer, None, BytesMut::from(datagram));
         let events = read.map_err(|error| error.to_string())?;
@@ -122,7 +122,7 @@ impl DtlsAssociation {
         }))
     }
 
-    /// Sends again what is due to be.
+    /// Retransmits the last flight if its timer has expired.
     pub(super) fn tick(&mut self) -> DtlsResult<()> {
         let now = Instant::now();
         match self.endpoint.poll_timeout(&self.peer) {
@@ -131,17 +131,17 @@ impl DtlsAssociation {
         }
     }
 
-    /// The next datagram that is to be sent.
+    /// Returns the next datagram to send.
     pub(super) fn next_out(&mut self) -> Option<BytesMut> {
         self.endpoint.poll_transmit().map(|transmit| transmit.message)
     }
 
-    /// The last words.
+    /// Queues a close_notify alert.
     pub(super) fn close(&mut self) {
         let _ = self.endpoint.close(Instant::now());
     }
 
-    /// The keys, if the other end is the one that it said.
+    /// Derives the SRTP keys after checking the peer's certificate against the `expected` fingerprint.
     pub(super) fn keys(&self, expected: Fingerprint) -> DtlsResult<SrtpContexts> {
         let state = self.endpoint.get_connection_state(self.peer).ok_or("no association")?;
         let certificate = state.peer_certificates.first().ok_or("the server presented no certificate")?;

@@ -1,8 +1,8 @@
-//! What a browser says beside reports, for a load that is to cost a server what browsers cost it: which packets came and when
-//! (transport-wide congestion control), and which it wants again. Pure.
+//! Generates the RTCP feedback that browsers send besides reports: transport-wide congestion control and NACKs. This
+//! makes a reader cost the server as much as a browser does. It performs no I/O.
 //!
-//! Its arithmetic is `weft_proto`'s, which serves publishers with it. A packet behind one that is missing waits for it here, as in
-//! a browser's jitter buffer.
+//! The algorithms come from `weft_proto`, which uses them for publishers. Packets that follow a missing one are held
+//! back, as in a browser's jitter buffer.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,46 +13,47 @@ use weft_proto::time::Now;
 use weft_proto::webrtc::nack::{NackGenerator, WAIT};
 use weft_proto::webrtc::twcc::TwccRecorder;
 
-/// Of feedback, as Chromium begins with; it has 50 to 250 ms, by the bitrate.
+/// Transport feedback interval. Chromium starts with this value and then uses 50 to 250 ms, depending on the bitrate.
 const INTERVAL_NS: u64 = 100_000_000;
 
-/// A time in the terms of `weft_proto`.
+/// Converts nanoseconds to `weft_proto`'s time type.
 const fn at(now_ns: u64) -> Now {
     Now::from_micros(now_ns / 1_000)
 }
 
-/// What the server's answer says of it.
+/// The feedback mechanisms negotiated in the server's answer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct FeedbackParams {
-    /// The extension with a packet's number among all of the transport.
+    /// Id of the transport-wide sequence number extension.
     pub(super) transport_sequence: Option<u8>,
-    /// Lost pictures are sent again.
+    /// Whether the server retransmits lost video packets.
     pub(super) nack: bool,
-    /// The payload types of repairs and of the pictures that they are for.
+    /// The RTX payload type and its associated video payload type.
     pub(super) repair: Option<(u8, u8)>,
 }
 
-/// One reader's.
+/// The feedback state of one reader.
 #[derive(Debug)]
 pub(super) struct FeedbackGenerator {
     params: FeedbackParams,
-    /// Who we are.
+    /// Our own SSRC.
     ssrc: u32,
-    /// Any source of the transport, and the one of pictures.
+    /// Any media SSRC on this transport, for transport feedback.
     media: u32,
+    /// The video SSRC, once it is known.
     video: Option<u32>,
-    /// What came; all of it may be told at any time.
+    /// Records packet arrivals. It has no interval of its own, so feedback can be generated at any time.
     twcc: TwccRecorder,
-    /// When to tell.
+    /// When the next transport feedback is due.
     tell_ns: u64,
     nacks: NackGenerator,
     reorder: ReorderBuffer,
-    /// Packets that were missing and came again.
+    /// Number of packets recovered by retransmission.
     pub(super) repaired: u64,
 }
 
 impl FeedbackGenerator {
-    /// For a reader that calls itself `ssrc` in reports.
+    /// Creates a generator for a reader that uses `ssrc` in its reports.
     pub(super) const fn new(params: FeedbackParams, ssrc: u32) -> Self {
         Self {
             params,
@@ -67,7 +68,7 @@ impl FeedbackGenerator {
         }
     }
 
-    /// A packet of media has come, of whichever track; its payload may be encrypted.
+    /// Records the arrival of a packet on any track. Its payload may still be encrypted.
     pub(super) fn on_packet(&mut self, packet: &[u8], ssrc: u32, now_ns: u64) {
         let Some(wanted) = self.params.transport_sequence else { return };
         let number = extensions(packet).find(|(id, _)| *id == wanted).and_then(|(_, value)| transport_sequence(value));
@@ -77,7 +78,7 @@ impl FeedbackGenerator {
         }
     }
 
-    /// It is one of pictures. Whether it is its turn; otherwise it is kept, see [`Self::next`].
+    /// Handles a video packet. Returns true if it can be processed now; otherwise it is buffered for [`Self::next`].
     pub(super) fn picture(&mut self, packet: &[u8], (ssrc, sequence): (u32, u16), now_ns: u64) -> bool {
         if !self.params.nack {
             return true;
@@ -87,15 +88,15 @@ impl FeedbackGenerator {
         self.reorder.take(sequence, false, packet, now_ns)
     }
 
-    /// Whether packets of this type are repairs.
+    /// Whether `payload_type` is the RTX payload type.
     pub(super) fn is_repair(&self, payload_type: u8) -> bool {
         self.params.repair.is_some_and(|(repair, _)| repair == payload_type)
     }
 
-    /// A repair has come, decrypted. The packet that it stands for, if it is its turn; otherwise it is kept.
+    /// Handles a decrypted RTX packet. Returns the original packet if it can be processed now, or else buffers it.
     pub(super) fn repair(&mut self, repair: &[u8], now_ns: u64) -> Option<Vec<u8>> {
         let (_, payload_type) = self.params.repair?;
-        // Probes are repairs without a packet.
+        // Bandwidth probes are RTX packets that contain no original packet.
         let packet = rtx::restore(repair.to_vec().into(), payload_type, self.video?)?;
         let sequence = u16::from_be_bytes([packet[2], packet[3]]);
         self.nacks.restored(sequence, at(now_ns));
@@ -103,18 +104,18 @@ impl FeedbackGenerator {
         self.reorder.take(sequence, true, &packet, now_ns).then(|| packet.to_vec())
     }
 
-    /// The next of the packets that were kept whose turn it is, and whether it is decrypted.
+    /// Returns the next buffered packet that is ready, and whether it is already decrypted.
     pub(super) fn next(&mut self, now_ns: u64) -> Option<(bool, Vec<u8>)> {
         self.reorder.next(now_ns)
     }
 
-    /// What is to be said now, each a packet of RTCP.
+    /// Returns the RTCP packets that are due to be sent.
     pub(super) fn due(&mut self, now_ns: u64) -> Vec<Vec<u8>> {
         let now = at(now_ns);
         let mut said = Vec::new();
         if now_ns >= self.tell_ns {
             said = self.twcc.feedback(now, self.media, self.ssrc);
-            // What is told late, because nothing came before, does not make the next ones later.
+            // Keep a fixed cadence when feedback is slightly late, but restart it after a silence.
             let was_silent = now_ns > self.tell_ns + INTERVAL_NS;
             self.tell_ns = if was_silent { now_ns } else { self.tell_ns } + INTERVAL_NS;
         }
@@ -133,18 +134,18 @@ impl FeedbackGenerator {
         said
     }
 
-    /// Whether it is to be asked again within some milliseconds, whatever comes.
+    /// Whether loss recovery is pending, in which case the caller must poll again within a few milliseconds.
     pub(super) fn is_waiting(&self) -> bool {
         !self.nacks.is_empty() || self.reorder.is_waiting()
     }
 }
 
-/// Packets in the order of their numbers.
+/// Releases packets in sequence number order.
 #[derive(Debug)]
 struct ReorderBuffer {
-    /// Whose turn it is, unwrapped.
+    /// The next expected sequence number, unwrapped.
     next: Option<i64>,
-    /// Those that wait for one before them, since when, and whether they are decrypted.
+    /// Packets waiting for an earlier one, each with its arrival time and whether it is decrypted.
     held: BTreeMap<i64, (u64, bool, Vec<u8>)>,
 }
 
@@ -153,7 +154,7 @@ impl ReorderBuffer {
         Self { next: None, held: BTreeMap::new() }
     }
 
-    /// Whether it is this packet's turn, or was; otherwise it is kept.
+    /// Returns true if the packet is the expected one or older. Otherwise buffers it.
     fn take(&mut self, sequence: u16, is_plain: bool, packet: &[u8], now_ns: u64) -> bool {
         let next = *self.next.get_or_insert(i64::from(sequence));
         let number = next + i64::from(sequence.wrapping_sub(next as u16).cast_signed());
@@ -168,7 +169,7 @@ impl ReorderBuffer {
     fn next(&mut self, now_ns: u64) -> Option<(bool, Vec<u8>)> {
         let entry = self.held.first_entry()?;
         let (number, since_ns) = (*entry.key(), entry.get().0);
-        // Those before it came meanwhile, or will not be waited for any more.
+        // Hold the packet until its predecessors have arrived or the wait has timed out.
         if Some(number) > self.next && since_ns + WAIT.as_nanos() as u64 > now_ns {
             return None;
         }
@@ -201,7 +202,7 @@ mod tests {
         [&head[..], block.finish(), b"media"].concat()
     }
 
-    /// A packet comes; those whose turn it is then, in order.
+    /// Feeds one packet and returns the sequence numbers that are released, in order.
     fn take(feedback: &mut FeedbackGenerator, sequence: u16, now_ns: u64) -> Vec<u16> {
         let packet = packet(sequence);
         feedback.on_packet(&packet, 7, now_ns);
@@ -218,10 +219,10 @@ mod tests {
     }
 
     #[test]
-    fn what_came_is_told_ten_times_a_second() {
+    fn sends_transport_feedback_every_100ms() {
         let mut feedback = FeedbackGenerator::new(PARAMS, 9);
         let mut told = Vec::new();
-        // Frames of two packets, thirty a second for three seconds, after the first second.
+        // Three seconds of two-packet frames at 30 fps, starting at 1 s.
         for n in 0..90_u16 {
             let now_ns = 1_000 * MILLI + u64::from(n) * 1_000 * MILLI / 30;
             let first = (2 * n).wrapping_sub(50);
@@ -238,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_asked_for_and_waited_for() {
+    fn nack_recovers_missing_packet() {
         let mut feedback = FeedbackGenerator::new(FeedbackParams { transport_sequence: None, ..PARAMS }, 9);
         assert_eq!(take(&mut feedback, 65_534, 0), [65_534]);
         for sequence in [0, 1, 2] {
@@ -254,11 +255,11 @@ mod tests {
         assert_eq!(rest(&mut feedback, 20 * MILLI), [0, 1, 2]);
         assert_eq!((feedback.repaired, feedback.is_waiting(), feedback.due(20 * MILLI).len()), (1, false, 0));
         assert_eq!(take(&mut feedback, 3, 30 * MILLI), [3]);
-        assert_eq!(take(&mut feedback, 1, 31 * MILLI), [1], "once more, which is counted elsewhere");
+        assert_eq!(take(&mut feedback, 1, 31 * MILLI), [1], "duplicates pass through and are counted elsewhere");
     }
 
     #[test]
-    fn what_never_comes_is_given_up_and_a_picture_is_asked_for() {
+    fn unrecovered_loss_triggers_pli() {
         let mut feedback = FeedbackGenerator::new(PARAMS, 9);
         take(&mut feedback, 1, 0);
         take(&mut feedback, 3, 0);
@@ -272,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn probes_and_what_was_not_agreed_change_nothing() {
+    fn ignores_probes_and_unnegotiated_feedback() {
         let mut feedback = FeedbackGenerator::new(FeedbackParams::default(), 9);
         for sequence in [1, 5, 3] {
             assert_eq!(take(&mut feedback, sequence, 0), [sequence]);

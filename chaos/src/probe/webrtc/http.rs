@@ -9,14 +9,14 @@ use super::super::http::{HttpResponse, exchange};
 use super::super::protocol::Url;
 use super::super::stream::Stream;
 
-/// A server may hold an answer until there is something to play.
+/// Response timeout. A server may delay its response until the stream is ready.
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// Nobody waits for the end of a session.
+/// Timeout for the DELETE request. It is short because nothing depends on the result.
 const LEAVE_TIMEOUT: Duration = Duration::from_millis(300);
-/// Largest answer.
+/// Maximum response size.
 const ANSWER_MAX: usize = 128 << 10;
 
-/// A session as the server knows it.
+/// The server's HTTP resource for a session.
 #[derive(Clone, Debug)]
 pub(super) struct SessionResource {
     peer: SocketAddr,
@@ -24,18 +24,18 @@ pub(super) struct SessionResource {
     path: String,
 }
 
-/// What the server said.
+/// The server's response to an offer.
 #[derive(Debug)]
 pub(super) struct OfferResponse {
-    /// Its description.
+    /// The SDP answer.
     pub(super) sdp: Vec<u8>,
-    /// What ends the session, where it has told that.
+    /// The session resource to delete when done, if the server sent a Location.
     pub(super) resource: Option<SessionResource>,
-    /// Where it is.
+    /// The server's HTTP address.
     pub(super) peer: SocketAddr,
 }
 
-/// A connection over which an offer is going to be sent: from it one learns by which address the server is reached.
+/// The HTTP connection for sending an offer. It is opened first to find the local address that reaches the server.
 pub(super) struct SignalingClient {
     stream: Stream,
     peer: SocketAddr,
@@ -53,7 +53,7 @@ impl SignalingClient {
         self.local
     }
 
-    /// Sends the offer to `endpoint`, `whep` or `whip`, of the URL's path, and waits for the answer.
+    /// Posts the offer to the path's `endpoint` (`whep` or `whip`) and waits for the answer.
     pub(super) fn post(mut self, url: &Url, endpoint: &str, offer: &str) -> Result<OfferResponse, ProbeError> {
         let request = format!(
             "POST /{}/{endpoint}{} HTTP/1.1\r\n{}Accept: application/sdp\r\n\
@@ -78,19 +78,20 @@ impl SignalingClient {
 }
 
 impl SessionResource {
-    /// Tells the server that the session is over, and does not wait for what it says.
+    /// Ends the session with a DELETE request, ignoring the result.
     pub(super) fn delete(&self) {
         let Self { peer, url, path } = self;
         let socket = TcpStream::connect_timeout(peer, LEAVE_TIMEOUT);
         let Ok(mut stream) = socket.and_then(|socket| Stream::over(socket, url, LEAVE_TIMEOUT)) else { return };
         let request = format!("DELETE {path} HTTP/1.1\r\n{}Connection: close\r\n\r\n", url.http_headers());
         let _ = stream.write_all(request.as_bytes());
-        // An answer that meets a closed socket may take the request with it.
+        // Wait briefly for the response: closing early may reset the connection before the request is handled.
         let _ = stream.read(&mut [0; 512]);
     }
 }
 
-/// The path of a `Location`: absolute, or of this server, or relative to the folder (RFC 9110 section 10.2.2).
+/// Resolves a `Location` to a path. It may be an absolute URL, an absolute path, or relative to `folder`
+/// (RFC 9110 section 10.2.2).
 fn path_of(location: &str, folder: &str) -> String {
     let rest = location.split_once("://").map_or(location, |(_, rest)| rest.find('/').map_or("/", |at| &rest[at..]));
     if rest.starts_with('/') { rest.to_owned() } else { format!("{folder}{rest}") }
@@ -101,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_session_is_found_where_the_server_says() {
+    fn resolves_location_header() {
         let found = |location| path_of(location, "/cam/front/");
         assert_eq!(found("/cam/front/whep/1234"), "/cam/front/whep/1234");
         assert_eq!(found("http://a:8889/cam/front/whep/1234"), "/cam/front/whep/1234");

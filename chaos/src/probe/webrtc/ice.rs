@@ -1,5 +1,5 @@
-//! ICE of the end that decides (RFC 8445): it checks the server's addresses, wants the first one that answers, and goes on checking
-//! that one for consent (RFC 7675). Pure but for chance.
+//! A controlling ICE agent (RFC 8445). It checks the server's candidates, nominates the first that responds, and keeps
+//! checking it for consent (RFC 7675). It performs no I/O, but uses random numbers.
 
 use std::net::SocketAddr;
 
@@ -7,34 +7,34 @@ use rand::RngExt;
 use weft_proto::webrtc::description::IceCredentials;
 use weft_proto::webrtc::stun::{Class, IceRole, StunMessage, StunWriter, TransactionId};
 
-/// Of an address that the other end finds by our check (RFC 8445 section 5.1.2.1): type preference 110, the only one.
+/// Priority of our only candidate, which is peer-reflexive: type preference 110 (RFC 8445 section 5.1.2.1).
 const PRIORITY: u32 = 110 << 24 | 0xffff << 8 | 255;
 
-/// What came of a datagram.
+/// The result of handling a datagram.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum IceEvent {
-    /// It is no message of this session.
+    /// The datagram is not a STUN message for this session.
     Nothing,
-    /// The other end checks us: this is to be sent back.
+    /// The peer sent a connectivity check; this response must be sent back.
     Check(Vec<u8>),
-    /// It has answered a check of ours.
+    /// One of our checks succeeded.
     Proof,
-    /// It has refused one, with this code.
+    /// One of our checks was rejected with this error code.
     Refusal(u16),
 }
 
-/// One session's end.
+/// The local ICE agent of one session.
 #[derive(Debug)]
 pub(super) struct IceAgent {
     local: IceCredentials,
     remote: IceCredentials,
     tie: u64,
-    /// The first bytes of each transaction; a count follows.
+    /// Prefix of our transaction ids, which end in a counter.
     mark: [u8; 4],
     checks: u64,
 }
 
-/// Credentials that nobody guesses (RFC 8445 section 5.3).
+/// Generates random ICE credentials (RFC 8445 section 5.3).
 pub(super) fn credentials() -> IceCredentials {
     let mut random = rand::rng();
     let mut text = |length: usize| -> String {
@@ -50,7 +50,7 @@ impl IceAgent {
         Self { local, remote, tie: random.random(), mark: random.random(), checks: 0 }
     }
 
-    /// A check that nominates this candidate pair. Browsers ask for that in each.
+    /// Builds a connectivity check. Like a browser's, every check nominates its candidate pair.
     pub(super) fn check(&mut self) -> Vec<u8> {
         let mut transaction: TransactionId = [0; 12];
         transaction[..4].copy_from_slice(&self.mark);
@@ -61,7 +61,7 @@ impl IceAgent {
         check.nominating().signed(&self.remote.password)
     }
 
-    /// A STUN message has come from `from`.
+    /// Handles a STUN message received from `from`.
     pub(super) fn handle_input(&self, datagram: &[u8], from: SocketAddr) -> IceEvent {
         let Some(message) = StunMessage::parse(datagram) else { return IceEvent::Nothing };
         let transaction = message.transaction();
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_answer_proves_the_pair() {
+    fn first_response_validates_pair() {
         let (mut agent, mut server) = pair();
         let check = agent.check();
         let pair = CandidatePair { from: LocalEndpoint::Udp(None), to: here() };
@@ -109,13 +109,13 @@ mod tests {
         assert_eq!(
             IceAgent::new(credentials(), credentials()).handle_input(&answer, here()),
             IceEvent::Nothing,
-            "of another session"
+            "response for another session"
         );
-        assert_eq!(agent.handle_input(&check, here()), IceEvent::Nothing, "our own check, come back");
+        assert_eq!(agent.handle_input(&check, here()), IceEvent::Nothing, "our own check, reflected");
     }
 
     #[test]
-    fn a_server_that_checks_is_answered() {
+    fn responds_to_server_checks() {
         let (ours, theirs) = (credentials(), credentials());
         let (agent, mut server) = (IceAgent::new(ours.clone(), theirs.clone()), IceAgent::new(theirs, ours));
         let IceEvent::Check(answer) = agent.handle_input(&server.check(), here()) else { panic!("not answered") };
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_is_told_with_its_code() {
+    fn reports_error_response_code() {
         let (mut agent, _) = pair();
         let transaction = StunMessage::parse(&agent.check()).unwrap().transaction();
         assert_eq!(

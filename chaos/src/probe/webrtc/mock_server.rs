@@ -1,4 +1,4 @@
-//! A server for tests, as small as one can be: one session, on the loopback, by the words of `weft_proto`.
+//! A minimal WHIP/WHEP server for tests. It serves one session on loopback and is built on `weft_proto`.
 
 use std::collections::VecDeque;
 use std::io::{Read, Write};
@@ -24,30 +24,30 @@ use super::DatagramKind;
 use super::dtls::{DtlsAssociation, DtlsIdentity, HandshakeProgress, SrtpContexts};
 use super::ice::credentials;
 
-/// So that numbers wrap within a test.
+/// Close to the maximum, so that sequence numbers wrap during a test.
 const FIRST_SEQ: u16 = 65_500;
 const SSRC: u32 = 7;
 
-/// What has come of the session so far.
+/// Everything that the server has observed in the session so far.
 #[derive(Debug, Default)]
 pub(super) struct MockObservations {
     /// Request lines.
     pub(super) requests: Vec<String>,
-    /// What a reader says of our packets.
+    /// Receiver report blocks from a reader.
     pub(super) reports: Vec<ReportBlock>,
-    /// Packets of a reader's feedback about all of ours, and how many packets it says have come.
+    /// Number of transport feedback packets from a reader, and the total number of arrivals that they report.
     pub(super) feedbacks: (u32, usize),
-    /// What a reader asks for again.
+    /// Sequence numbers that a reader has NACKed.
     pub(super) asked: Vec<u16>,
-    /// Sender reports of a publisher.
+    /// Number of sender reports from a publisher.
     pub(super) sender_reports: u32,
-    /// What a publisher sends, measured as a reader would.
+    /// Statistics of a publisher's video, measured as a reader would.
     pub(super) stats: ReaderStats,
-    /// Packets of sound that a publisher sends.
+    /// Number of audio packets from a publisher.
     pub(super) sounds: u32,
-    /// Whether a packet that was asked for again has come.
+    /// Whether the NACKed packet was retransmitted.
     pub(super) repeated: bool,
-    /// The other end has said goodbye.
+    /// Whether the peer has closed the DTLS association.
     pub(super) closed: bool,
 }
 
@@ -58,14 +58,14 @@ pub(super) struct MockServer {
     threads: Vec<JoinHandle<()>>,
 }
 
-/// What is done to the packets of each reader.
+/// Faults to apply to the packets sent to a reader.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Faults {
-    /// The second packet of this unit is not sent.
+    /// Drop the second packet of this unit.
     pub(super) lost: Option<u32>,
-    /// The first packet of this unit has a bit changed.
+    /// Flip a bit in the first packet of this unit.
     pub(super) forged: Option<u32>,
-    /// What is asked for again is sent again, as a repair.
+    /// Answer NACKs with RTX packets.
     pub(super) repairs: bool,
 }
 
@@ -86,7 +86,7 @@ impl MockServer {
     pub(super) fn wait(&self, what: &str, state: impl Fn(&MockObservations) -> bool) {
         let end_ns = now_ns() + 20_000_000_000;
         while !state(&self.seen.lock().unwrap()) {
-            assert!(now_ns() < end_ns, "never: {what}; {:?}", self.seen.lock().unwrap());
+            assert!(now_ns() < end_ns, "timed out waiting for {what}: {:?}", self.seen.lock().unwrap());
             thread::sleep(Duration::from_millis(5));
         }
     }
@@ -99,7 +99,7 @@ impl MockServer {
     }
 }
 
-/// POST, the session in a thread of its own, DELETE.
+/// Handles the POST request, runs the session on its own thread, and then handles the DELETE request.
 fn serve(listener: &TcpListener, seen: &Arc<Mutex<MockObservations>>, faults: Faults) {
     let mut session = None;
     for _ in 0..2 {
@@ -229,7 +229,7 @@ impl MockSession {
         }
     }
 
-    /// Takes note of what is said; what is asked for again.
+    /// Records an RTCP packet's contents and returns the sequence numbers that it NACKs.
     fn note_reports(&self, reports: &[u8]) -> Vec<u16> {
         let mut seen = self.seen.lock().unwrap();
         let before = seen.asked.len();
@@ -248,7 +248,7 @@ impl MockSession {
         seen.asked[before..].to_vec()
     }
 
-    /// A publisher's packet. Packet 1,010 counts as lost the first time, and with it a random access point is asked for.
+    /// Handles a publisher's packet. Sends a NACK for packet 1,010 as if it were lost, together with a PLI.
     fn take(&self, datagram: &[u8], from: SocketAddr, keys: &mut SrtpContexts) {
         let plain = keys.inbound.decrypt_rtp(datagram).unwrap();
         let (payload_type, seq) = (plain[1] & 0x7f, u16::from_be_bytes([plain[2], plain[3]]));
@@ -271,15 +271,16 @@ impl MockSession {
     }
 }
 
-/// Pictures at a hundred a second or so.
+/// Generates video at roughly 100 frames per second.
 struct MockSource {
     generator: H264Generator,
     packer: Packer,
     packets: PacketBuf,
     units: u32,
-    /// Packets so far, and the last ones before encryption.
+    /// Number of packets sent so far.
     sent: u16,
     repairs: u16,
+    /// The most recent packets, unencrypted, for retransmission.
     plain: VecDeque<Vec<u8>>,
 }
 
@@ -323,7 +324,7 @@ impl MockSource {
         }
     }
 
-    /// Sends a packet again as a repair of its own source.
+    /// Retransmits a packet on the RTX stream.
     fn repair(&mut self, seq: u16, socket: &UdpSocket, to: SocketAddr, keys: &mut SrtpContexts) {
         let packet = self.plain.iter().find(|packet| packet[2..4] == seq.to_be_bytes()).unwrap();
         let repair = rtx::repair(packet, super::offer::REPAIR_TYPE, SSRC + 1, self.repairs).unwrap();
@@ -332,7 +333,7 @@ impl MockSource {
     }
 }
 
-/// The packet with its number among all.
+/// Returns the packet with a transport-wide sequence number added.
 fn numbered(packet: &[u8], number: u16) -> Vec<u8> {
     let (head, payload) = packet.split_first_chunk::<HEADER_BYTES>().unwrap();
     let (mut head, mut block) = (*head, ExtensionBlock::new());

@@ -1,10 +1,10 @@
-//! WebRTC by WHEP and WHIP (RFC 9725), as much as the probes need: one video and one audio track, one candidate pair,
-//! no trickling.
+//! A minimal WebRTC client for WHEP and WHIP (RFC 9725): one video and one audio track, one candidate pair, and no
+//! trickle ICE.
 //!
-//! A [`session`] asks a server over HTTP, connects to it as the controlling end of ICE, and agrees on keys by DTLS; all
-//! that blocks, and is done before a reader enters its thread. From then on a [`WhepReader`] takes datagrams. RTP
-//! headers are not encrypted: losses are counted without decrypting anything, and decrypted are only the packets in
-//! which a unit's stamp can be.
+//! A [`session`] signals over HTTP, connects as the controlling ICE agent, and derives keys with DTLS. These steps
+//! block and finish before the reader is handed to its thread, where a [`WhepReader`] processes its datagrams. RTP
+//! headers are not encrypted, so loss is counted without decryption, and only packets that may contain a unit's stamp
+//! are decrypted.
 
 mod dtls;
 mod feedback;
@@ -19,13 +19,13 @@ mod session;
 pub use play::{WhepReader, play};
 pub use record::{WhipSink, record};
 
-/// Opus at 48 kHz, silence: one frame of 20 ms, for ever the same (RFC 6716 section 3.1: CELT, full band, stereo).
+/// A 20 ms frame of Opus silence at 48 kHz (RFC 6716 section 3.1: CELT, fullband, stereo).
 pub const OPUS_SILENCE: [u8; 3] = [0xfc, 0xff, 0xfe];
 
-/// Ticks of such a frame.
+/// Number of samples in an [`OPUS_SILENCE`] frame.
 pub const OPUS_SAMPLES: u32 = 960;
 
-/// What a datagram on the one socket of a session is, by its first bytes (RFC 7983 section 7, RFC 5761 section 4).
+/// The protocol of a datagram, determined from its first bytes (RFC 7983 section 7, RFC 5761 section 4).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum DatagramKind {
     Stun,

@@ -1,4 +1,4 @@
-//! What this end offers, and what it reads out of the answer.
+//! Writes our SDP offer and parses the server's answer.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -16,26 +16,26 @@ pub(super) const VIDEO_TYPE: u8 = 96;
 /// Payload type of Opus in our offers.
 pub(super) const AUDIO_TYPE: u8 = 111;
 
-/// Payload type of what is sent again of H.264.
+/// Payload type of RTX for H.264 in our offers.
 pub(super) const REPAIR_TYPE: u8 = 97;
-/// The extension with a packet's number among all.
+/// Id of the transport-wide sequence number extension.
 pub(super) const TRANSPORT_ID: u8 = 3;
 
-/// Which way media is to go.
+/// The direction of the media.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Direction {
-    /// To us: H.264, and Opus where there is some; and what we say of it.
+    /// Receive H.264 and, if available, Opus, with this feedback mode.
     Receive(RtcpMode),
-    /// From us: H.264 by this source, and Opus by that one.
+    /// Send H.264 and optionally Opus.
     Send {
-        /// Of the pictures.
+        /// The video SSRC.
         video: u32,
-        /// Of the sound.
+        /// The audio SSRC.
         audio: Option<u32>,
     },
 }
 
-/// Writes the offer. The server may choose who begins with DTLS, as browsers let it.
+/// Writes the offer. As in a browser's, the server may choose the DTLS roles.
 pub(super) fn write(
     direction: Direction,
     credentials: &IceCredentials,
@@ -56,7 +56,7 @@ pub(super) fn write(
     };
     let pictures = if speaks { vec![told(h264()), h264_again()] } else { vec![h264()] };
     let mut sections = vec![section("video", SectionKind::Video, pictures, video)];
-    // There are servers that refuse whoever does not take G.711, as every browser does (RFC 7874 section 3).
+    // Some servers reject clients that do not offer G.711, which every browser supports (RFC 7874 section 3).
     let sounds = match (sends, speaks) {
         (true, _) => vec![opus()],
         (false, true) => vec![told(opus()), pcmu()],
@@ -97,7 +97,7 @@ fn h264_again() -> PayloadParams {
     }
 }
 
-/// The same with feedback about all its packets.
+/// Adds transport-wide congestion control feedback to a payload type.
 fn told(mut payload: PayloadParams) -> PayloadParams {
     payload.feedback.push("transport-cc".into());
     payload
@@ -132,13 +132,13 @@ fn pcmu() -> PayloadParams {
 /// The server's answer.
 #[derive(Debug)]
 pub(super) struct SdpAnswer {
-    /// All of it.
+    /// The parsed session description.
     pub(super) description: RemoteDescription,
-    /// Where it is reached by UDP, the most promising first.
+    /// The server's UDP candidates, most promising first.
     pub(super) candidates: Vec<SocketAddr>,
 }
 
-/// Reads an answer. `peer` is where the server is over HTTP: the same machine, if it is among the candidates, is asked first.
+/// Parses an answer. `peer` is the server's HTTP address; candidates with the same IP address are tried first.
 pub(super) fn read(sdp: &[u8], peer: IpAddr) -> Result<SdpAnswer, String> {
     let description = description::parse(sdp).map_err(|error| error.to_string())?;
     let text = String::from_utf8_lossy(sdp);
@@ -154,7 +154,7 @@ pub(super) fn read(sdp: &[u8], peer: IpAddr) -> Result<SdpAnswer, String> {
     Ok(SdpAnswer { description, candidates })
 }
 
-/// `1 1 udp 2130706431 192.0.2.1 8189 typ host` (RFC 8839 section 5.1).
+/// Parses a candidate such as `1 1 udp 2130706431 192.0.2.1 8189 typ host` (RFC 8839 section 5.1).
 fn candidate(value: &str) -> Option<SocketAddr> {
     let mut words = value.split_ascii_whitespace().skip(1);
     let (component, transport) = (words.next()?, words.next()?);
@@ -163,7 +163,7 @@ fn candidate(value: &str) -> Option<SocketAddr> {
 }
 
 impl SdpAnswer {
-    /// Payload types of a kind that the server has taken, the most wanted first.
+    /// Returns the payload types of `kind` that the server accepted, in order of preference.
     pub(super) fn types(&self, kind: SectionKind) -> Vec<u8> {
         let media = self.live(kind).flat_map(|section| &section.payloads).filter(|payload| payload.repeats().is_none());
         media.map(|payload| payload.payload_type).collect()
@@ -175,7 +175,7 @@ impl SdpAnswer {
         sections.filter(|section| section.sends || section.receives)
     }
 
-    /// What the server wants to hear of its packets.
+    /// Returns the feedback mechanisms that the server negotiated.
     pub(super) fn feedback(&self) -> FeedbackParams {
         let all = || self.live(SectionKind::Video).chain(self.live(SectionKind::Audio));
         let transport_cc =
@@ -190,7 +190,7 @@ impl SdpAnswer {
         }
     }
 
-    /// Whether it is on us to begin with DTLS.
+    /// Whether we are the DTLS client.
     pub(super) fn is_client(&self) -> bool {
         self.description.transport.setup != DtlsSetup::Active
     }
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn our_own_offers_are_understood() {
+    fn offers_round_trip() {
         let read = description::parse(offer(Direction::Receive(RtcpMode::Plain)).as_bytes()).unwrap();
         assert_eq!(read.transport.fingerprint, Fingerprint([7; 32]));
         assert!(read.sections.len() == 2 && read.sections.iter().all(|section| section.receives && !section.sends));
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_server_takes_of_what_we_offer_to_say_is_agreed() {
+    fn negotiates_feedback_params() {
         let here = "192.0.2.9".parse().unwrap();
         let answered = |rtcp| read(offer(Direction::Receive(rtcp)).as_bytes(), here).unwrap();
         let all = FeedbackParams {
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn the_servers_own_machine_is_tried_first() {
+    fn prefers_candidate_at_http_address() {
         let answer = offer(Direction::Receive(RtcpMode::AsBrowsers)).replace(
             "a=end-of-candidates",
             "a=candidate:2 1 udp 1 127.0.0.1 8189 typ host\r\na=candidate:2 2 udp 1 127.0.0.1 8189 typ host\r\n\

@@ -1,4 +1,4 @@
-//! A reader by WHEP.
+//! A WHEP reader.
 
 use std::net::UdpSocket;
 
@@ -14,11 +14,11 @@ use super::feedback::FeedbackGenerator;
 use super::offer::{Direction, SdpAnswer};
 use super::session::{self, Session, SessionEvent};
 
-/// Packets at the beginning of a unit that are looked into for its stamp: parameter sets may come before it.
+/// Number of packets at the start of a unit that are searched for its stamp, since parameter sets may precede it.
 const LOOK: u8 = 3;
 const CNAME: &str = "weft-chaos";
 
-/// Becomes a reader of `url`: returns when the first packet is there.
+/// Starts reading `url` over WHEP. Returns once the first media packet has arrived.
 pub fn play(url: &Url, rtcp: RtcpMode) -> Result<ReaderSession, ProbeError> {
     let (mut session, answered, asked_ns) = session::open(url, Direction::Receive(rtcp))?;
     session.wait_for_media()?;
@@ -26,32 +26,33 @@ pub fn play(url: &Url, rtcp: RtcpMode) -> Result<ReaderSession, ProbeError> {
     Ok(ReaderSession { asked_ns, joined_ns: now_ns(), control: None, keepalive: None, media })
 }
 
-/// Takes the datagrams of one reader.
+/// Processes the datagrams of one WHEP session.
 #[derive(Debug)]
 pub struct WhepReader {
     session: Session,
-    /// Who we are in reports.
+    /// Our SSRC in RTCP reports.
     ssrc: u32,
     video: WhepTrack,
     audio: WhepTrack,
-    /// The timestamp of the unit under way, and how many of its packets are still looked into.
+    /// RTP timestamp of the current unit.
     unit: Option<u32>,
+    /// How many more packets of the current unit to search for the stamp.
     look: u8,
-    /// What it says as browsers do.
+    /// Browser-like feedback, if enabled.
     feedback: Option<FeedbackGenerator>,
 }
 
-/// What is known of one source.
+/// The receive state of one track.
 #[derive(Debug, Default)]
 struct WhepTrack {
     types: Vec<u8>,
     ssrc: Option<u32>,
     first: u32,
-    /// Expected and lost at the last report of ours.
+    /// Packets expected and lost as of our last report.
     told: (u32, u32),
-    /// Middle bits of the last sender report, and when it came.
+    /// The middle 32 bits of the last sender report's NTP timestamp, and its arrival time.
     heard: Option<(u32, u64)>,
-    /// Its packets as they came, repairs not counted.
+    /// Sequence numbers as received, excluding retransmissions.
     arrived: SequenceTracker,
 }
 
@@ -71,12 +72,12 @@ impl WhepReader {
         }
     }
 
-    /// The one socket.
+    /// Returns the session's UDP socket.
     pub const fn socket(&self) -> &UdpSocket {
         &self.session.socket
     }
 
-    /// A whole datagram has come. False when the server has ended the session.
+    /// Handles a complete datagram. Returns false if the server has ended the session.
     pub fn datagram(
         &mut self,
         datagram: &[u8],
@@ -117,7 +118,7 @@ impl WhepReader {
         }
     }
 
-    /// A picture's packet was sent again.
+    /// Handles an RTX packet.
     fn repair(&mut self, packet: &[u8], now_ns: u64, stats: &mut ReaderStats, meter: &mut EndpointMeter) {
         let Some(plain) = self.session.decrypt(packet) else {
             stats.corrupt += 1;
@@ -129,7 +130,7 @@ impl WhepReader {
         }
     }
 
-    /// A picture's packet, whose turn it is.
+    /// Handles a video packet, after reordering.
     fn picture(
         &mut self,
         packet: &[u8],
@@ -167,36 +168,36 @@ impl WhepReader {
         }
     }
 
-    /// After datagrams, and again in some milliseconds where it returns true: takes what has waited for its turn, and says what is
-    /// due.
+    /// Processes the buffered packets that are ready and sends any feedback that is due. Call it after receiving
+    /// datagrams, and again within a few milliseconds if it returns true.
     pub fn catch_up(&mut self, now_ns: u64, stats: &mut ReaderStats, meter: &mut EndpointMeter) -> bool {
         while let Some((is_plain, packet)) = self.feedback.as_mut().and_then(|feedback| feedback.next(now_ns)) {
             self.picture(&packet, is_plain, now_ns, stats, meter);
         }
         let Some(feedback) = &mut self.feedback else { return false };
         for said in feedback.due(now_ns) {
-            // As for reports.
+            // Ignore send errors, as in `maintain`.
             let _ = self.session.send_reports(&said);
         }
         stats.repaired = feedback.repaired;
         feedback.is_waiting()
     }
 
-    /// About once a second: reports what arrived. False when nobody is there any more.
+    /// Sends a receiver report; call it about once a second. Returns false if the server is gone.
     pub fn maintain(&mut self, now_ns: u64) -> bool {
         let blocks = [self.video.report(now_ns), self.audio.report(now_ns)];
         let blocks: Vec<ReportBlock> = blocks.into_iter().flatten().collect();
         let mut out = Vec::with_capacity(128);
         rtcp::write_receiver_report(&mut out, self.ssrc, &blocks, CNAME);
-        // What ICMP says of a server that is gone is believed when it does not answer checks either.
+        // Ignore ICMP errors: the server only counts as gone when consent checks fail.
         let _ = self.session.send_reports(&out);
         self.session.maintain(now_ns)
     }
 }
 
 impl WhepTrack {
-    /// Whether a packet is of this track. It has one source, the first: what others send under the same type is no stream of
-    /// ours.
+    /// Returns whether a packet belongs to this track, and records it if so. The track locks on to the first SSRC with
+    /// a matching payload type and ignores all others.
     fn takes(&mut self, payload_type: u8, ssrc: u32, seq: u16) -> bool {
         if self.ssrc.is_none() && self.types.contains(&payload_type) {
             (self.ssrc, self.first) = (Some(ssrc), u32::from(seq));
@@ -208,7 +209,7 @@ impl WhepTrack {
         is_own
     }
 
-    /// What has arrived since the last report (RFC 3550 section 6.4.1 and appendix A.3).
+    /// Builds a report block for the interval since the last report (RFC 3550 section 6.4.1 and appendix A.3).
     fn report(&mut self, now_ns: u64) -> Option<ReportBlock> {
         let (ssrc, highest_sequence) = (self.ssrc?, self.arrived.highest()?);
         let expected = highest_sequence.wrapping_sub(self.first).wrapping_add(1);
@@ -236,7 +237,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reports_say_what_is_missing_since_the_last() {
+    fn fraction_lost_covers_last_interval() {
         let mut track = WhepTrack { types: vec![96], ..WhepTrack::default() };
         assert!(track.takes(96, 7, 65_530) && !track.takes(96, 8, 1) && track.takes(96, 7, 65_531));
         track.heard = Some((9, 1_000_000_000));

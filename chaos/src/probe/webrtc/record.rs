@@ -1,4 +1,4 @@
-//! A publisher by WHIP.
+//! A WHIP publisher.
 
 use std::io;
 use std::time::SystemTime;
@@ -16,7 +16,7 @@ use super::retransmit::RetransmitBuffer;
 use super::session::{self, Session, SessionEvent};
 use super::{OPUS_SAMPLES, OPUS_SILENCE};
 
-/// As large as browsers make a packet: what fits the smallest path MTU of IPv6 with DTLS and TURN around it.
+/// The packet size that browsers use. It fits the minimum IPv6 MTU including DTLS and TURN overhead.
 const PACKET_MAX: usize = 1_200;
 const DATAGRAM_MAX: usize = 2_048;
 
@@ -35,12 +35,12 @@ struct WhipTrack {
     last_pts: u64,
 }
 
-/// Becomes the publisher of `url`.
+/// Starts publishing to `url` over WHIP.
 pub fn record(url: &Url, offer: StreamParams<'_>) -> Result<WhipSink, ProbeError> {
     let ssrc: u32 = rand::random::<u32>() & !1;
     let audio = offer.audio.then_some(ssrc | 1);
     let (session, answered, _) = session::open(url, Direction::Send { video: ssrc, audio })?;
-    // An answer keeps the types of an offer (RFC 8829 section 5.3.1), and refuses what it does not want.
+    // An answer reuses the offer's payload types (RFC 8829 section 5.3.1) and rejects unwanted sections.
     let takes = |payload_type: u8| {
         let mut sections = answered.description.sections.iter().filter(|section| !section.is_refused);
         sections.any(|section| section.payloads.iter().any(|payload| payload.payload_type == payload_type))
@@ -115,7 +115,7 @@ impl Sink for WhipSink {
 }
 
 impl WhipSink {
-    /// Hears what the server has to say: checks, and what its readers lack.
+    /// Processes pending datagrams from the server: ICE checks, NACKs and keyframe requests.
     fn listen(&mut self, now_ns: u64) -> io::Result<()> {
         let mut buffer = [0; DATAGRAM_MAX];
         while let Some(length) = self.session.try_receive(&mut buffer)? {

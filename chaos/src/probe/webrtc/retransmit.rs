@@ -1,11 +1,11 @@
-//! Packets that were sent, for as long as somebody may ask for them again (RFC 4585 section 6.2.1).
+//! Keeps recently sent packets for retransmission on NACK (RFC 4585 section 6.2.1).
 
 use bytes::BytesMut;
 
-/// More than a second of 4 Mbit/s.
+/// Buffer capacity: more than one second at 4 Mbit/s.
 const PACKETS: usize = 512;
 
-/// The last packets of one track, as they were sent: encrypted, so that they are the same packets when they are sent again.
+/// The most recent packets of one track. They are stored encrypted, so that a retransmission is identical.
 #[derive(Debug)]
 pub(super) struct RetransmitBuffer {
     packets: Vec<Option<(u16, BytesMut)>>,
@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_too_old_is_gone() {
+    fn old_packets_are_overwritten() {
         let mut history = RetransmitBuffer::new();
         for seq in 65_000..66_000_u32 {
             history.push(seq as u16, BytesMut::from(&seq.to_be_bytes()[..]));

@@ -1,4 +1,4 @@
-//! A session from the offer to the keys, and what goes on beside media: checks, reports under encryption, the end.
+//! WebRTC session setup and upkeep: signalling, ICE, DTLS, SRTCP, consent checks and teardown.
 
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
@@ -17,22 +17,22 @@ use super::ice::{IceAgent, IceEvent, credentials};
 use super::offer::{self, Direction, SdpAnswer};
 use crate::sys;
 
-/// From the answer to the keys, and from there to the first packet: a candidate pair is found at once or never, a
-/// publisher may be slow.
+/// Timeout for the ICE and DTLS handshakes, and again for the first media packet. Handshakes finish quickly or not at
+/// all, but a publisher may be slow.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
-/// Between two checks while nobody answers (RFC 8445 section 14.2: not below 5 ms).
+/// Interval between connectivity checks until one succeeds (RFC 8445 section 14.2 requires at least 5 ms).
 const PACE: Duration = Duration::from_millis(50);
-/// Between two checks once somebody has, and without an answer for how long the candidate pair is lost (RFC 7675
-/// section 5.1).
+/// Interval between consent checks (RFC 7675 section 5.1).
 const CONSENT_NS: u64 = 5_000_000_000;
+/// Consent expires after this long without a response (RFC 7675 section 5.1).
 const CONSENT_LOST_NS: u64 = 30_000_000_000;
-/// Datagrams of one group at once, with the kernel's overhead.
+/// Enough for a whole GOP of datagrams, including the kernel's overhead.
 const RECV_BUFFER: usize = 4 << 20;
 const DATAGRAM_MAX: usize = 2_048;
 
-/// A session with keys.
+/// An established session with its SRTP keys.
 pub(super) struct Session {
-    /// Tied to the server's address.
+    /// The UDP socket, connected to the server.
     pub(super) socket: UdpSocket,
     inbound: Context,
     outbound: Context,
@@ -45,16 +45,16 @@ pub(super) struct Session {
     ended: bool,
 }
 
-/// What a datagram was, beside what the session deals with by itself.
+/// The result of passing a datagram to the session.
 #[derive(Debug)]
 pub(super) enum SessionEvent {
-    /// Nothing more is to be done.
+    /// The datagram was handled internally or ignored.
     Done,
-    /// A packet of media, still encrypted.
+    /// An RTP packet, still encrypted.
     Media,
-    /// Reports, decrypted.
+    /// A decrypted RTCP packet.
     Reports(BytesMut),
-    /// The server has ended it.
+    /// The server has closed the session.
     End,
 }
 
@@ -64,13 +64,13 @@ impl std::fmt::Debug for Session {
     }
 }
 
-/// Asks for a session at `url`. Beside it: what the server has answered, and when it was asked.
+/// Opens a session at `url`. Also returns the server's answer and the time at which the offer was sent.
 pub(super) fn open(url: &Url, direction: Direction) -> Result<(Session, SdpAnswer, u64), ProbeError> {
     let signaling = SignalingClient::connect(url)?;
     let (local_http, ours) = (signaling.local(), credentials());
     let socket = UdpSocket::bind((local_http.ip(), 0)).map_err(ProbeError::io("bind UDP"))?;
     let local = socket.local_addr().map_err(ProbeError::io("bind UDP"))?;
-    // The kernel caps it at net.core.rmem_max; what it grants must do.
+    // Best effort: the kernel caps the size at net.core.rmem_max.
     let _ = socket2::SockRef::from(&socket).set_recv_buffer_size(RECV_BUFFER);
     let identity = DtlsIdentity::get().map_err(|what| ProbeError::Session { peer: local_http, what })?;
     let offer = offer::write(direction, &ours, identity.fingerprint, local);
@@ -107,7 +107,7 @@ pub(super) fn open(url: &Url, direction: Direction) -> Result<(Session, SdpAnswe
     Ok((session, answered, asked_ns))
 }
 
-/// The part that blocks.
+/// The blocking ICE and DTLS phase of session setup.
 struct Handshake {
     socket: UdpSocket,
     agent: IceAgent,
@@ -115,13 +115,13 @@ struct Handshake {
 }
 
 impl Handshake {
-    /// Checks all candidates until one answers, and ties the socket to that.
+    /// Checks all candidates until one responds, and connects the socket to it.
     fn connect_ice(&mut self, candidates: &[SocketAddr]) -> Result<SocketAddr, String> {
         let mut buffer = [0; DATAGRAM_MAX];
         let mut refusal = None;
         while Instant::now() < self.end {
             for candidate in candidates {
-                // Of another interface, or nobody's: the next one then.
+                // A candidate may be unreachable from this interface; just try the next one.
                 let _ = self.socket.send_to(&self.agent.check(), candidate);
             }
             let next = Instant::now() + PACE;
@@ -143,7 +143,7 @@ impl Handshake {
         })
     }
 
-    /// DTLS, up to the keys.
+    /// Performs the DTLS handshake and derives the SRTP keys.
     fn shake(&mut self, peer: SocketAddr, answered: &SdpAnswer) -> Result<(DtlsAssociation, SrtpContexts), String> {
         let local = self.socket.local_addr().map_err(|error| error.to_string())?;
         let mut dtls = DtlsAssociation::new(local, peer, answered.is_client())?;
@@ -161,7 +161,7 @@ impl Handshake {
                     }
                     continue;
                 }
-                // Media that has overtaken the last flight.
+                // Drop media that overtook the last handshake flight.
                 _ => continue,
             };
             flush(&mut dtls, &self.socket);
@@ -184,7 +184,7 @@ fn flush(dtls: &mut DtlsAssociation, socket: &UdpSocket) {
     }
 }
 
-/// The next datagram, if one comes in time.
+/// Receives the next datagram, or returns `None` if none arrives before `until`.
 fn receive(socket: &UdpSocket, buffer: &mut [u8], until: Instant) -> Result<Option<(usize, SocketAddr)>, String> {
     let left = until.saturating_duration_since(Instant::now());
     if left.is_zero() {
@@ -198,14 +198,14 @@ fn receive(socket: &UdpSocket, buffer: &mut [u8], until: Instant) -> Result<Opti
     }
 }
 
-/// Nothing is there, or ICMP says of an earlier datagram that nobody listened.
+/// Whether an error is transient: no data is available, or ICMP reported an earlier datagram as undeliverable.
 fn is_passing(error: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionRefused, Interrupted, TimedOut, WouldBlock};
     matches!(error.kind(), ConnectionRefused | Interrupted | TimedOut | WouldBlock)
 }
 
 impl Session {
-    /// Waits for the first packet of media, which stays where it is.
+    /// Waits for the first media packet, leaving it in the socket's queue.
     pub(super) fn wait_for_media(&mut self) -> Result<(), ProbeError> {
         let end = Instant::now() + JOIN_TIMEOUT;
         let mut buffer = [0; DATAGRAM_MAX];
@@ -228,7 +228,7 @@ impl Session {
         Err(ProbeError::Protocol { peer: self.peer, what })
     }
 
-    /// A datagram has come.
+    /// Handles a received datagram.
     pub(super) fn handle_input(&mut self, datagram: &[u8], now_ns: u64) -> SessionEvent {
         match DatagramKind::of(datagram) {
             DatagramKind::Rtp => return SessionEvent::Media,
@@ -253,17 +253,17 @@ impl Session {
         SessionEvent::Done
     }
 
-    /// What a packet of media holds, header and all; `None` if somebody else has written it.
+    /// Decrypts an RTP packet, keeping its header. Returns `None` if authentication fails.
     pub(super) fn decrypt(&mut self, packet: &[u8]) -> Option<BytesMut> {
         self.inbound.decrypt_rtp(packet).ok()
     }
 
-    /// Who is at the other end.
+    /// Returns the server's address.
     pub(super) const fn peer(&self) -> SocketAddr {
         self.peer
     }
 
-    /// The next datagram, if one is there.
+    /// Receives a datagram without blocking.
     pub(super) fn try_receive(&self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
         match sys::recv(&self.socket, buffer) {
             Ok(length) => Ok(Some(length)),
@@ -272,7 +272,7 @@ impl Session {
         }
     }
 
-    /// Sends a datagram. That nobody listens is seen by checks that are not answered.
+    /// Sends a datagram, ignoring transient errors. Consent checks detect a peer that is gone.
     pub(super) fn send(&self, datagram: &[u8]) -> io::Result<()> {
         match self.socket.send(datagram) {
             Err(error) if !is_passing(&error) => Err(error),
@@ -280,18 +280,18 @@ impl Session {
         }
     }
 
-    /// A packet of media as it goes out.
+    /// Encrypts an outgoing RTP packet.
     pub(super) fn encrypt(&mut self, packet: &[u8]) -> io::Result<BytesMut> {
         self.outbound.encrypt_rtp(packet).map_err(io::Error::other)
     }
 
-    /// Sends reports.
+    /// Encrypts and sends an RTCP packet.
     pub(super) fn send_reports(&mut self, reports: &[u8]) -> io::Result<()> {
         let encrypted = self.outbound.encrypt_rtcp(reports).map_err(io::Error::other)?;
         self.send(&encrypted)
     }
 
-    /// About once a second: keeps the candidate pair open. False when nobody is at its other end any more.
+    /// Sends consent checks; call it about once a second. Returns false once the session has ended or consent expired.
     pub(super) fn maintain(&mut self, now_ns: u64) -> bool {
         if now_ns >= self.checked_ns + CONSENT_NS {
             self.checked_ns = now_ns;
@@ -302,7 +302,7 @@ impl Session {
     }
 }
 
-/// Whoever goes says so, as a browser does whose page is closed, and ends what it has asked for.
+/// Closes the DTLS association and deletes the HTTP resource, as a browser does when its page is closed.
 impl Drop for Session {
     fn drop(&mut self) {
         if self.ended {

@@ -1,4 +1,4 @@
-//! Readers and publishers against a [`MockServer`], over sockets.
+//! Tests readers and publishers against a [`MockServer`] over real sockets.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::probe::protocol::{self, RtcpMode, StreamParams, Transport, Url};
 use crate::probe::reader::{ReaderId, ReaderStats, ReaderThread};
 
 #[test]
-fn one_socket_carries_four_protocols() {
+fn demultiplexes_datagrams() {
     let kinds = [&[0, 1][..], &[22, 254], &[0x80, 96], &[0x90, 0xe0], &[0x80, 200], &[0x81, 201], &[64], &[]];
     let found: Vec<DatagramKind> = kinds.iter().map(|bytes| DatagramKind::of(bytes)).collect();
     let (rtp, rtcp) = (DatagramKind::Rtp, DatagramKind::Rtcp);
@@ -24,7 +24,7 @@ fn url(server: &MockServer) -> Url {
     format!("whep://{}/load", server.authority).parse().unwrap()
 }
 
-/// Reads until `units` are there and a report has been sent, and leaves. `turn` 0 decrypts everything.
+/// Reads until `units` units have arrived and reports were sent, then disconnects. `turn` 0 decrypts every packet.
 fn read(server: &MockServer, turn: usize, units: u64) -> ReaderStats {
     read_as(server, turn, units, RtcpMode::AsBrowsers)
 }
@@ -39,25 +39,25 @@ fn read_as(server: &MockServer, turn: usize, units: u64, rtcp: RtcpMode) -> Read
 }
 
 #[test]
-fn a_reader_counts_all_units_whether_it_decrypts_all_or_few() {
+fn partial_decryption_counts_all_units() {
     for turn in [0, 1] {
         let server = MockServer::start(Faults::default());
         let stats = read(&server, turn, 90);
         assert_eq!((stats.units_lost(), stats.corrupt, stats.video.missing), (0, 0, 0), "turn {turn}");
-        assert!(stats.video.highest() > Some(65_536 + 100), "the count of wraps is right");
+        assert!(stats.video.highest() > Some(65_536 + 100), "sequence numbers are extended across the wrap");
         assert!(stats.first_frame_ns.is_some() && !stats.ended);
         let seen = server.finish();
         assert_eq!(seen.requests, ["POST /load/whep HTTP/1.1", "DELETE /load/whep/secret HTTP/1.1"]);
         let last = seen.reports.last().unwrap();
         assert_eq!((last.ssrc, last.lost, last.last_report), (7, 0, 5 << 16));
-        // A report says little more than a second later than the last feedback.
+        // The first reports take just over a second, so several feedback packets have been sent by now.
         assert!(seen.feedbacks.0 > 5 && seen.feedbacks.1 > 300, "{:?}", seen.feedbacks);
         assert_eq!(seen.asked.len(), 0);
     }
 }
 
 #[test]
-fn a_lost_packet_and_a_forged_one_are_counted() {
+fn counts_lost_and_forged_packets() {
     let server = MockServer::start(Faults { lost: Some(20), forged: Some(40), ..Faults::default() });
     let stats = read(&server, 1, 90);
     assert_eq!((stats.video.missing, stats.incomplete, stats.corrupt), (2, 1, 1));
@@ -66,7 +66,7 @@ fn a_lost_packet_and_a_forged_one_are_counted() {
 }
 
 #[test]
-fn a_lost_packet_is_asked_for_and_its_unit_is_whole_again() {
+fn retransmission_repairs_unit() {
     for turn in [0, 1] {
         let server = MockServer::start(Faults { lost: Some(20), repairs: true, ..Faults::default() });
         let stats = read(&server, turn, 90);
@@ -75,15 +75,15 @@ fn a_lost_packet_is_asked_for_and_its_unit_is_whole_again() {
             (1, 0, 0, 0),
             "turn {turn}"
         );
-        assert_eq!((stats.video.reordered, stats.units.reordered), (0, 0), "what came behind it has waited");
+        assert_eq!((stats.video.reordered, stats.units.reordered), (0, 0), "later packets waited for the repair");
         let seen = server.finish();
         assert_eq!(seen.asked.len(), 1);
-        assert_eq!(seen.reports.last().unwrap().lost, 1, "it was lost on the way");
+        assert_eq!(seen.reports.last().unwrap().lost, 1, "reports still count the original loss");
     }
 }
 
 #[test]
-fn a_plain_reader_only_reports() {
+fn plain_reader_sends_only_reports() {
     let server = MockServer::start(Faults { lost: Some(20), ..Faults::default() });
     let stats = read_as(&server, 1, 90, RtcpMode::Plain);
     assert_eq!((stats.repaired, stats.video.missing, stats.incomplete), (0, 1, 1));
@@ -92,7 +92,7 @@ fn a_plain_reader_only_reports() {
 }
 
 #[test]
-fn a_publisher_repeats_what_is_lost_and_makes_keys() {
+fn publisher_handles_nack_and_pli() {
     let server = MockServer::start(Faults::default());
     let mut generator = H264Generator::new(0, 2_000_000, 30, 30);
     let (sps, pps) = generator.parameter_sets();
@@ -108,14 +108,14 @@ fn a_publisher_repeats_what_is_lost_and_makes_keys() {
         frame += 1;
         frame
     };
-    // Each is taken before the next one is sent: the server's socket never overflows.
+    // Wait for each frame to be received before sending the next, so that the server's socket never overflows.
     loop {
         let sent = send(&mut sink);
         server.wait("the last frame", |seen| u64::from(seen.sounds) == sent);
         if server.seen.lock().unwrap().repeated {
             break;
         }
-        assert!(sent < 1_000, "the packet was never repeated");
+        assert!(sent < 1_000, "the packet was never retransmitted");
     }
     drop(sink);
     let seen = server.finish();
@@ -125,7 +125,7 @@ fn a_publisher_repeats_what_is_lost_and_makes_keys() {
 }
 
 #[test]
-fn who_has_no_stream_says_so() {
+fn missing_stream_returns_404() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let url: Url = format!("whep://{}/load", listener.local_addr().unwrap()).parse().unwrap();
     let server = std::thread::spawn(move || {
