@@ -1,4 +1,4 @@
-//! Lists the library of experiments, so that a new file needs no line of Rust.
+//! Generates the list of built-in experiments, so that adding one needs no Rust code.
 
 use std::path::Path;
 use std::{env, fs, io};

@@ -1,4 +1,4 @@
-//! The commands `run`, `suite`, `validate` and `list`.
+//! The `run`, `suite`, `validate` and `list` commands.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -21,32 +21,32 @@ const FAILED: u8 = 1;
 const USAGE: u8 = 2;
 const NOT_RUN: u8 = 3;
 
-/// What can be done with experiments.
+/// Subcommands for chaos experiments.
 #[derive(Debug, Subcommand)]
 pub enum ExperimentCommand {
     /// Run experiments once each, and write a journal and a report for each.
     ///
-    /// Exit codes: 0 passed, 1 failed or aborted, 2 usage or an invalid file, 3 not run or interrupted.
+    /// Exit codes: 0 passed, 1 failed or aborted, 2 usage error or invalid file, 3 not run or interrupted.
     #[command(mut_arg("files", |files| files.required(true)))]
     Run(Box<RunArgs>),
-    /// Run experiments many times, by default the library without the long ones, and write one table.
+    /// Run experiments repeatedly and write a summary table. Defaults to all built-in ones not labelled suite=long.
     ///
-    /// Started again with the same --out, it does only the runs that are missing. Exit codes are those of `run`.
+    /// When restarted with the same --out, only the missing runs are executed. Exit codes are the same as for `run`.
     Suite(Box<SuiteArgs>),
     /// Check experiment files without running them.
     #[command(mut_arg("files", |files| files.required(true)))]
     Validate(ExperimentChoice),
-    /// Show what experiments are for; by default those of the library.
+    /// List experiments with their descriptions. Defaults to the built-in library.
     List(ExperimentChoice),
-    /// Undo what the tool leaves behind. The tool starts this itself.
+    /// Clean up after the tool exits. Started automatically.
     #[command(hide = true)]
     Guardian,
 }
 
-/// Which experiments.
+/// Selects experiments by file, name or label.
 #[derive(Debug, Args)]
 pub struct ExperimentChoice {
-    /// YAML files, folders of them, or names from the library.
+    /// YAML files, folders of YAML files, or names of built-in experiments.
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
     /// Only experiments with this label, such as suite=short.
@@ -54,24 +54,24 @@ pub struct ExperimentChoice {
     label: Vec<String>,
 }
 
-/// `weft-chaos run`.
+/// Arguments of `weft-chaos run`.
 #[derive(Debug, Args)]
 pub struct RunArgs {
     #[command(flatten)]
     choice: ExperimentChoice,
-    /// Decides times, nodes and packets, instead of the file's seed.
+    /// Random seed for timing, node selection and packet faults. Overrides the seed in the file.
     #[arg(long)]
     seed: Option<u64>,
-    /// How long steps repeat, instead of their `until`.
+    /// How long repeating steps continue. Overrides their `until`.
     #[arg(long, value_name = "TIME", value_parser = |text: &str| Time::try_from(text.to_owned()).map(|time| time.0))]
     until: Option<Duration>,
-    /// Print the schedule, and touch nothing.
+    /// Print the schedule without running anything.
     #[arg(long)]
     dry_run: bool,
     /// The folder for journals and reports.
     #[arg(long, value_name = "FOLDER", default_value = "chaos-results")]
     out: PathBuf,
-    /// No progress lines.
+    /// Do not print progress.
     #[arg(long, short)]
     quiet: bool,
     #[command(flatten)]
@@ -80,13 +80,13 @@ pub struct RunArgs {
     access: AccessArgs,
 }
 
-/// `weft-chaos suite`.
+/// Arguments of `weft-chaos suite`.
 #[derive(Debug, Args)]
 pub struct SuiteArgs {
     /// Runs of each experiment [default: its `runs`, or 10]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     runs: Option<u32>,
-    /// Local clusters at the same time.
+    /// Number of local clusters to run in parallel.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=32), conflicts_with = "existing")]
     jobs: u8,
     #[command(flatten)]
@@ -96,28 +96,28 @@ pub struct SuiteArgs {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Target (by default, processes that the tool starts)")]
 struct TargetArgs {
-    /// The server to start [default: the weft beside this program, or in PATH]
+    /// The server binary to start [default: weft next to this program, or in PATH]
     #[arg(long, value_name = "PROGRAM", conflicts_with = "existing")]
     weft: Option<PathBuf>,
-    /// The server that a node comes back as after a kill or a restart.
+    /// The server binary that replaces it after a kill or restart.
     #[arg(long, value_name = "PROGRAM", conflicts_with = "existing")]
     upgrade_to: Option<PathBuf>,
-    /// A running Compose project. A suite shares its runs among several.
+    /// A running Compose project. Repeat to spread a suite's runs over several projects.
     #[arg(long, value_name = "PROJECT", group = "existing")]
     compose: Vec<String>,
     /// The pods in this namespace of kubectl's current context.
     #[arg(long, value_name = "NAMESPACE", group = "existing")]
     kubernetes: Option<String>,
-    /// The labels of those pods.
+    /// Label selector for the pods.
     #[arg(long, value_name = "LABELS", default_value = "app.kubernetes.io/name=weft", requires = "kubernetes")]
     pods: String,
-    /// Any cluster, by the API of one node or of each.
+    /// API URL of an existing cluster. Give one node, or repeat for every node.
     #[arg(long, value_name = "URL", group = "existing")]
     api: Vec<String>,
 }
 
 impl ExperimentCommand {
-    /// Does it, and prints what came of it.
+    /// Runs the command and prints its results.
     pub fn execute(&self) -> ExitCode {
         let code = match self {
             Self::Run(args) => args.run_each(),
@@ -153,7 +153,7 @@ fn has_label(experiment: &Experiment, label: &str) -> bool {
 }
 
 impl RunArgs {
-    /// The experiments as the flags change them.
+    /// Loads the experiments and applies the command-line overrides.
     fn load(&self) -> Result<Vec<Experiment>> {
         let mut experiments = self.choice.load()?;
         for experiment in &mut experiments {
@@ -169,7 +169,7 @@ impl RunArgs {
         Ok(experiments)
     }
 
-    /// Finds what would make a long run useless at its end.
+    /// Checks the credentials and the output folder up front, so that a long run is not wasted.
     fn prepare(&self) -> Result<()> {
         process::catch_interrupts();
         self.access.apply(std::iter::empty())?;
@@ -237,7 +237,7 @@ fn print_schedules(experiments: &[Experiment], target: &TargetSpec) -> Result<u8
     Ok(0)
 }
 
-/// A failure counts before a run that did not happen.
+/// A failed run takes precedence over one that did not run.
 fn exit_code<'a>(journals: impl Iterator<Item = &'a Journal>, is_good: fn(&Journal) -> bool) -> u8 {
     let (judged, not_run): (Vec<_>, Vec<_>) = journals.partition(|journal| journal.has_verdict());
     if !judged.iter().copied().all(is_good) {
@@ -247,7 +247,7 @@ fn exit_code<'a>(journals: impl Iterator<Item = &'a Journal>, is_good: fn(&Journ
 }
 
 impl TargetArgs {
-    /// At least one.
+    /// Returns one target per parallel job, and always at least one.
     fn specs(&self, jobs: u8) -> Vec<TargetSpec> {
         if let Some(namespace) = self.kubernetes.clone() {
             return vec![TargetSpec::Kubernetes { namespace, selector: self.pods.clone() }];
@@ -258,7 +258,7 @@ impl TargetArgs {
         if !self.compose.is_empty() {
             return self.compose.iter().map(|project| TargetSpec::Compose { project: project.clone() }).collect();
         }
-        // Nodes run in folders of their own.
+        // Each node has its own working directory, so the path must be absolute.
         let absolute = |program: &PathBuf| program.canonicalize().unwrap_or_else(|_| program.clone());
         let beside = std::env::current_exe().ok().map(|own| own.with_file_name("weft")).filter(|weft| weft.is_file());
         let weft = self.weft.as_ref().map(absolute).or(beside).unwrap_or_else(|| "weft".into());

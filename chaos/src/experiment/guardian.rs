@@ -1,7 +1,8 @@
-//! The guardian: a second process that undoes what the tool leaves behind, however the tool ends.
+//! The guardian: a second process that cleans up after the tool, however the tool exits.
 //!
-//! Before the tool does something that cannot end alone, it writes down a pipe how to undo it, and strikes that out once it
-//! has undone it itself. The kernel closes the pipe even after `kill -9`; the guardian then carries out what is left.
+//! Before making a change that would not revert by itself, the tool sends the guardian an undo action through a pipe,
+//! and cancels it after reverting the change. The kernel closes the pipe even after `kill -9`; the guardian then runs
+//! the remaining actions.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write as _};
@@ -20,16 +21,17 @@ use super::target::{ApiClient, execute};
 use crate::access::AccessArgs;
 use crate::sys::process::{self, Signal};
 
-/// A fault may still be on its way when the tool dies, and a paused node answers only once it is resumed.
+/// Attempts per undo action. A fault request may still be in flight when the tool dies, and a paused node does not
+/// respond until it is resumed.
 const ATTEMPTS: u32 = 4;
 const ATTEMPT_PAUSE: Duration = Duration::from_millis(200);
 
-/// How something is undone.
+/// A cleanup action.
 #[derive(Debug, Deserialize, Serialize)]
 pub(super) enum Undo {
-    /// A program and its arguments.
+    /// Runs a program with its arguments.
     Execute(Vec<String>),
-    /// A node's leases with this seed. Their numbers would not do: they begin again when the node restarts.
+    /// Ends a node's leases that have this seed. Lease ids are not used because they are reused after a node restart.
     Lift {
         api: String,
         seed: u64,
@@ -38,16 +40,16 @@ pub(super) enum Undo {
         api: String,
         route: String,
     },
-    /// The configured paths whose names contain this.
+    /// Removes the configured paths whose names contain `prefix`.
     RemovePaths {
         api: String,
         prefix: String,
     },
-    /// After those above, which may need the process.
+    /// Kills a process. Runs after the actions above, which may still need it.
     Kill(u32),
-    /// Last.
+    /// Removes a folder. Runs last.
     RemoveFolder(PathBuf),
-    /// Last too, if it is there.
+    /// Removes a file if it exists. Runs last.
     RemoveFile(PathBuf),
 }
 
@@ -58,7 +60,7 @@ enum GuardianMessage {
     Forget(u64),
 }
 
-/// The tool's end of the pipe. Clones are the same guardian; dropping the last waits until it has cleaned up.
+/// The tool's end of the pipe. Clones share one guardian; dropping the last clone waits for its cleanup to finish.
 #[derive(Clone)]
 pub(super) struct Guardian(Arc<Mutex<GuardianProcess>>);
 
@@ -67,7 +69,7 @@ struct GuardianProcess {
     last: u64,
 }
 
-/// Something that the guardian will undo, unless it is released.
+/// A pending undo action, which the guardian runs unless it is released.
 pub(super) struct Held(Guardian, u64);
 
 impl Guardian {
@@ -81,7 +83,7 @@ impl Guardian {
         Ok(Self(Arc::new(Mutex::new(process))))
     }
 
-    /// Fails if the guardian is gone: then nothing more may be broken.
+    /// Registers an undo action. Fails if the guardian has exited, in which case no further fault may be injected.
     pub(super) fn hold(&self, undo: Undo) -> Result<Held> {
         let mut process = self.0.lock();
         process.last += 1;
@@ -92,9 +94,9 @@ impl Guardian {
 }
 
 impl Held {
-    /// It has been undone.
+    /// Cancels the undo action, because the change has already been reverted.
     pub(super) fn release(self) {
-        // A guardian that is gone undoes nothing either.
+        // If the guardian has exited, it will not run the action anyway.
         let _ = self.0.0.lock().tell(&GuardianMessage::Forget(self.1));
     }
 }
@@ -114,9 +116,9 @@ impl Drop for GuardianProcess {
     }
 }
 
-/// The guardian's whole life.
+/// Entry point of the guardian process.
 pub(crate) fn main() {
-    // `pkill weft-chaos` means the tool.
+    // Survive `pkill weft-chaos`, which is aimed at the tool.
     process::catch_interrupts();
     let (mut access, mut held) = (AccessArgs::default(), BTreeMap::new());
     for message in io::stdin().lines().map_while(|line| serde_json::from_str(&line.ok()?).ok()) {

@@ -1,4 +1,4 @@
-//! From the record of a run to the figure of a probe. `None` where nothing was measured, which no tolerance allows.
+//! Computes a probe's value from the observations of a run. `None` means nothing was measured and fails any tolerance.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -15,7 +15,7 @@ pub(super) fn figure(probe: &Probe, seen: &Observations, now_ns: u64) -> Option<
     figure_of(&ReaderFigures(seen.readers(probe.readers, probe.protocol)), probe, seen, now_ns)
 }
 
-/// The readers that miss a probe's tolerance each by itself. None if the probe is not about readers.
+/// Returns the readers that individually violate the probe's tolerance. Empty if the probe does not measure readers.
 pub(super) fn offenders(probe: &Probe, seen: &Observations, now_ns: u64) -> BTreeSet<String> {
     let of = |readers| figure_of(&ReaderFigures(readers), probe, seen, now_ns);
     let mut readers = if of(Vec::new()).is_none() { seen.readers(probe.readers, probe.protocol) } else { Vec::new() };
@@ -88,7 +88,7 @@ impl ReaderFigures<'_> {
         (!all.is_empty()).then(|| millis(all.value_at_quantile(share)))
     }
 
-    /// Who never got a picture has waited for ever.
+    /// A reader that never received a keyframe counts as an infinite wait.
     fn first_frame(&self, share: f64) -> Option<f64> {
         let times = self.0.iter().map(|reader| reader.first_frame_ns.map_or(f64::INFINITY, millis));
         quantile(times, share).filter(|time| time.is_finite())
@@ -99,7 +99,7 @@ const fn count(count: usize) -> Option<f64> {
     Some(count as f64)
 }
 
-/// How often, since the method began, a name followed another.
+/// Counts how often the holder of a role changed since the method began.
 fn changes<'a, T: PartialEq + 'a>(seen: &Observations, holders: impl Iterator<Item = &'a (T, u64)> + Clone) -> usize {
     holders
         .clone()
@@ -117,7 +117,7 @@ fn standbys_missing(seen: &Observations) -> Option<f64> {
     )
 }
 
-/// The longest time in which a camera was pulled twice.
+/// Returns the longest time during which a camera had two concurrent pulls.
 fn pull_overlap(seen: &Observations) -> Option<u64> {
     let mut ends = BTreeMap::new();
     let overlaps = seen.publishers.iter().filter(|record| record.node.is_none()).map(|pull| {
@@ -132,20 +132,21 @@ fn granted(seen: &Observations) -> impl Iterator<Item = &Range<u64>> {
     seen.claims.iter().filter(|claim| claim.is_granted && claim.time.end > seen.began_ns()).map(|claim| &claim.time)
 }
 
-/// The longest time in which no node granted a claim.
+/// Returns the longest interval in which no node granted a claim.
 fn claim_gap(seen: &Observations, now_ns: u64) -> Option<u64> {
     let mut times: Vec<u64> = granted(seen).map(|time| time.end).chain([seen.began_ns().min(now_ns), now_ns]).collect();
     times.sort_unstable();
     times.windows(2).map(|pair| pair[1] - pair[0]).max()
 }
 
-/// When any node first called this one down, from a time on.
+/// Returns the first time at or after `from_ns` at which any node reported `name` as down.
 fn first_down(seen: &Observations, name: &str, from_ns: u64) -> Option<u64> {
     let views = seen.nodes.values().flat_map(|node| &node.views);
     views.filter(|(at_ns, view)| *at_ns >= from_ns && view.down.contains(name)).map(|(at_ns, _)| *at_ns).min()
 }
 
-/// Nodes that were declared down although no fault took them away. One that returns at once shows only in its own count.
+/// Counts nodes that were declared down although no fault took them out of service. Polling misses a node that recovers
+/// immediately, so its own counter is checked too.
 fn false_alarms(seen: &Observations) -> Option<f64> {
     let (hit, began_ns) = (seen.hit_nodes(), seen.began_ns());
     let of = |(name, node): (&String, &NodeRecord)| {
@@ -155,14 +156,14 @@ fn false_alarms(seen: &Observations) -> Option<f64> {
     seen.nodes.iter().filter(|(name, _)| !hit.contains(name)).map(of).reduce(|sum, one| sum + one)
 }
 
-/// From the last fault that took nodes away until all of these were declared down.
+/// Returns the time from the start of the last node outage until all affected nodes were declared down.
 fn down_time(seen: &Observations) -> Option<u64> {
     let fault = seen.faults.iter().rfind(|fault| fault.action.takes_node_away())?;
     let times: Option<Vec<u64>> = fault.nodes.iter().map(|name| first_down(seen, name, fault.time.start)).collect();
     Some(times?.into_iter().max()? - fault.time.start)
 }
 
-/// From the end of the last fault of a node, a link or a disk until all nodes saw a whole cluster at once.
+/// Returns the time from the end of the last node, link or disk fault until every node saw a healthy cluster.
 fn heal_time(seen: &Observations) -> Option<u64> {
     let faults = seen.faults.iter().filter(|fault| fault.action.takes_node_away() || fault.action.is_leased());
     let end_ns = faults.map(|fault| fault.time.end).max()?;
@@ -175,7 +176,7 @@ fn increase(seen: &Observations, series: &str) -> Option<f64> {
     has_it.map(|node| node.increases.get(series).copied().unwrap_or(0.0)).reduce(|sum, one| sum + one)
 }
 
-/// Among the processes that lived about as long as the oldest: young ones are still warming up.
+/// Returns the steepest slope among processes that ran about as long as the oldest. Newer ones are still warming up.
 fn steepest(seen: &Observations, series: &str) -> Option<f64> {
     let all = || seen.nodes.values().map(|node| node.longest_series(series));
     let longest = all().map(<[_]>::len).max()?;

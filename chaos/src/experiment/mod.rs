@@ -1,10 +1,11 @@
-//! Chaos experiments: a file says what to publish, what to break and what must hold; a run gives a verdict.
+//! Chaos experiments. A file defines the workload, the faults and the pass criteria; running it produces a verdict.
 //!
-//! [`schema`] reads the file and [`schedule`] turns it and a seed into times. A [`run`] starts the [`workload`] on a
-//! [`target`] and injects [`faults`], while [`observe`] records what clients and nodes see. [`verdict`] judges the record.
-//! The [`guardian`] undoes what is left if the tool dies.
+//! [`schema`] parses the file and [`schedule`] derives the fault times from it and a seed. A [`run`] starts the
+//! [`workload`] on a [`target`] and injects [`faults`], while [`observe`] records what clients and nodes see.
+//! [`verdict`] evaluates those observations. The [`guardian`] cleans up if the tool dies.
 //!
-//! Each client, watcher and fault is a thread that blocks. Times are nanoseconds of [`crate::probe::clock::now_ns`].
+//! Each client, watcher and fault runs on its own blocking thread. Times are in nanoseconds, as returned by
+//! [`crate::probe::clock::now_ns`].
 
 pub(crate) mod command;
 mod faults;
@@ -21,7 +22,7 @@ mod target;
 mod verdict;
 mod workload;
 
-/// Every error here ends as a sentence for the operator, on the terminal or in the journal.
+/// Errors are plain strings because they are only shown to the operator, on the terminal or in the journal.
 type Result<T> = std::result::Result<T, String>;
 
 const SECOND_NS: u64 = 1_000_000_000;

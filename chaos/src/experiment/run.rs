@@ -19,31 +19,31 @@ use crate::probe::clock::now_ns;
 use crate::report::journal::{Journal, RunStatus, SteadyStateResult};
 use crate::sys::process;
 
-/// After the last fault, so that the steady state is judged by what was seen since.
+/// Delay after the last fault, so that the steady state is evaluated on fresh observations.
 const SETTLE: Duration = Duration::from_secs(1);
-/// How soon an abort is noticed.
+/// Interval between checks for an abort.
 const ABORT_CHECK: Duration = Duration::from_millis(100);
 
-/// What all threads of a run share.
+/// State shared by all threads of a run.
 pub(super) struct Run {
     pub(super) experiment: Experiment,
     pub(super) target: Box<dyn Target>,
     pub(super) guardian: Guardian,
-    /// All paths of the workload lie below it, so that none is somebody else's.
+    /// Prefix of all workload paths, which keeps them from colliding with existing ones.
     pub(super) prefix: String,
     pub(super) seen: Arc<Mutex<Observations>>,
     pub(super) encoders: Mutex<Vec<Arc<Encoder>>>,
-    /// Nodes whose process a fault has stopped just now.
+    /// Nodes that are currently stopped by a fault.
     pub(super) stopped: Mutex<BTreeSet<String>>,
-    /// Ends the faults.
+    /// Set to end all faults early.
     pub(super) aborted: Latch,
-    /// Ends the clients and the watchers.
+    /// Set to stop the clients and watchers.
     pub(super) over: Latch,
     threads: Mutex<Vec<thread::JoinHandle<()>>>,
     progress: fn(&str),
 }
 
-/// Where and how to run.
+/// Options for a single run.
 pub(super) struct RunOptions<'a> {
     pub(super) target: &'a TargetSpec,
     pub(super) access: &'a AccessArgs,
@@ -51,7 +51,7 @@ pub(super) struct RunOptions<'a> {
     pub(super) progress: fn(&str),
 }
 
-/// Whatever goes wrong is in the journal.
+/// Runs the experiment. Errors are recorded in the returned journal.
 pub(super) fn run(experiment: &Experiment, options: &RunOptions<'_>) -> Journal {
     let mut journal = Journal::begin(experiment, options.seed, options.target.kind());
     if let Some(objection) = options.target.objection(experiment) {
@@ -128,7 +128,7 @@ impl Run {
         Ok(())
     }
 
-    /// Starts each fault at its time, and waits for the end of all. An error says why they were cut short.
+    /// Starts each fault on schedule and waits for all of them to end. An error gives the reason for an abort.
     fn inject_all(self: &Arc<Self>, schedule: &[Planned]) -> Result<()> {
         let (began_ns, mut waiting) = (self.seen.lock().began_ns(), schedule.iter().peekable());
         let until = |planned: &Planned| Duration::from_nanos((began_ns + nanos(planned.at)).saturating_sub(now_ns()));
@@ -137,7 +137,7 @@ impl Run {
             while waiting.peek().is_some() || !active.is_empty() {
                 self.check_abort().inspect_err(|_| self.aborted.set())?;
                 active.retain(|(_, fault)| !fault.is_finished());
-                // A node may take longer to return than planned. What was to follow it still does.
+                // A node may take longer than planned to come back, so a sequential step waits for its predecessor.
                 let may_begin = |planned: &Planned| {
                     let follows = self.experiment.method[planned.step].at.is_none();
                     until(planned).is_zero() && !(follows && active.iter().any(|(step, _)| step + 1 == planned.step))
@@ -171,7 +171,7 @@ impl Run {
         SteadyStateResult { steady_state_met: met.is_ok(), probes: last }
     }
 
-    /// Of local nodes, by their names.
+    /// Returns the name and log of each local node.
     fn logs(&self) -> Vec<(String, String)> {
         let log = |node: &Arc<Node>| Some((node.name.clone(), self.target.local()?.read(&node.name, "log").ok()?));
         self.target.nodes().iter().filter_map(log).collect()
@@ -182,13 +182,13 @@ impl Run {
         if let Some(local) = self.target.local() {
             local.stop();
         }
-        // Threads start others, so the list may grow meanwhile.
+        // Threads spawn other threads, so the list may grow while it is drained.
         for thread in std::iter::from_fn(|| self.threads.lock().pop()) {
             let _ = thread.join();
         }
     }
 
-    /// Starts a client or a watcher, which returns soon after [`Self::over`].
+    /// Spawns a client or watcher thread. `work` must return soon after [`Self::over`] is set.
     pub(super) fn spawn(self: &Arc<Self>, work: impl FnOnce(&Arc<Self>) + Send + 'static) {
         let (run, mut threads) = (self.clone(), self.threads.lock());
         threads.retain(|thread| !thread.is_finished());
@@ -204,19 +204,19 @@ impl Run {
         self.target.nodes().into_iter().filter(|node| !self.stopped.lock().contains(&node.name)).collect()
     }
 
-    /// The cluster's name of a stream of the workload. Any other name is the cluster's already.
+    /// Maps a workload stream's name to its path in the cluster. Other names are returned unchanged.
     pub(super) fn path(&self, name: &str) -> String {
         if self.experiment.stream(Some(name)).is_some() { format!("{}{name}", self.prefix) } else { name.into() }
     }
 
-    /// A line of progress.
+    /// Prints a progress line.
     pub(super) fn say(&self, words: &str) {
         let seconds = self.seen.lock().seconds(now_ns());
         (self.progress)(&format!("{seconds:7.1} s  {words}"));
     }
 }
 
-/// Is set once, and wakes those who sleep on it.
+/// A one-shot flag that wakes all waiting threads when it is set.
 #[derive(Default)]
 pub(super) struct Latch(Mutex<bool>, Condvar);
 
@@ -230,7 +230,7 @@ impl Latch {
         *self.0.lock()
     }
 
-    /// True after the whole time; false as soon as the latch is set.
+    /// Sleeps for `time`. Returns false as soon as the latch is set, and true otherwise.
     pub(super) fn sleep(&self, time: Duration) -> bool {
         let mut is_set = self.0.lock();
         self.1.wait_while_until(&mut is_set, |is_set| !*is_set, Instant::now() + time);

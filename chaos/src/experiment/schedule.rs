@@ -1,4 +1,4 @@
-//! From a method and a seed to the times of its faults. Pure: the same seed gives the same schedule.
+//! Computes the fault schedule from a method and a seed. The same seed always produces the same schedule.
 
 use std::time::Duration;
 
@@ -8,25 +8,25 @@ use rand::{Rng as _, SeedableRng as _};
 use super::Result;
 use super::schema::{Step, TimeRange};
 
-/// One a second for a day.
+/// Enough for one injection per second for a day.
 const INJECTIONS_MAX: usize = 100_000;
 
 /// One injection of a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Planned {
-    /// Its index in the method.
+    /// Index of the step in the method.
     pub(super) step: usize,
     pub(super) at: Duration,
     pub(super) duration: Duration,
-    /// Chooses among the nodes that match, and decides about packets.
+    /// Seeds the node selection and the packet faults.
     pub(super) seed: u64,
 }
 
-/// All injections, in the order of their times.
+/// Returns all injections, sorted by start time.
 pub(super) fn plan(method: &[Step], seed: u64) -> Result<Vec<Planned>> {
     let (mut seeds, mut planned, mut end) = (Seeded::new(seed), Vec::new(), Duration::ZERO);
     for (index, step) in method.iter().enumerate() {
-        // Each step draws by itself, so that a shorter soak is the beginning of a longer one.
+        // Each step has its own generator, so that a short soak is a prefix of a longer one.
         let mut random = Seeded::new(seeds.number());
         let mut at = if step.at.is_some() { random.time(step.at) } else { end + random.time(step.after) };
         while step.until.is_none_or(|until| at < until.0) {
@@ -46,7 +46,7 @@ pub(super) fn plan(method: &[Step], seed: u64) -> Result<Vec<Planned>> {
     if planned.is_empty() { Err("no step begins before its `until`".into()) } else { Ok(planned) }
 }
 
-/// Random numbers that stay the same from release to release: rand promises that for the generator, not for its ranges.
+/// Random numbers that are stable across releases. rand guarantees this for the generator, but not for range sampling.
 pub(super) struct Seeded(Xoshiro256PlusPlus);
 
 impl Seeded {
@@ -79,13 +79,13 @@ mod tests {
     }
 
     #[test]
-    fn a_step_follows_the_one_before_unless_it_has_a_time() {
+    fn steps_are_sequential_by_default() {
         let method = "{action: wait, duration: 2s}, {action: reset, after: 1s}, {action: reset, at: 500ms}";
         assert_eq!(times(method, 0).unwrap(), [0, 500, 3000]);
     }
 
     #[test]
-    fn the_seed_decides_and_a_short_soak_begins_like_a_long_one() {
+    fn seeded_schedule_is_reproducible() {
         let soak = |until, seed| {
             times(&format!("{{action: reset, at: 0s, every: 1s..9s, until: {until}}},").repeat(2), seed).unwrap()
         };
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn an_endless_schedule_is_refused() {
+    fn oversized_schedule_is_rejected() {
         assert!(times("{action: reset, every: 10ms, until: 720h}", 0).unwrap_err().contains("more than"));
     }
 }

@@ -1,4 +1,4 @@
-//! From a selector to nodes, at this moment.
+//! Resolves a selector to nodes, using the cluster's current state.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use super::schema::{Mode, Role, Selector};
 use super::target::{Node, PathStatus};
 
 impl Run {
-    /// The nodes that match, whether they run or not.
+    /// Returns the matching nodes, including stopped ones.
     pub(super) fn matching(&self, selector: &Selector) -> Result<Vec<Arc<Node>>> {
         let holders = selector.role.as_ref().map(|role| self.holders(role)).transpose()?;
         let excepted = selector.except.as_ref().map(|except| self.matching(except)).transpose()?.unwrap_or_default();
@@ -25,7 +25,7 @@ impl Run {
 
     fn holders(&self, role: &Role) -> Result<BTreeSet<String>> {
         let leader = self.seen.lock().leader().ok_or("no node knows a leader")?.to_owned();
-        // The leader knows best; others answer while it is away.
+        // Query the leader first, since it has the latest state. Fall back to other nodes if it is unavailable.
         let ask = |path: &str, query: &str| {
             let (mut nodes, route) = (self.running_nodes(), format!("/cluster/why/{}{query}", self.path(path)));
             nodes.sort_by_key(|node| node.name != leader);
@@ -60,7 +60,7 @@ fn describes(selector: &Selector, node: &Node) -> bool {
             || selector.pods.iter().any(|(namespace, pods)| is_here(namespace) && pods.contains(&node.name)))
 }
 
-/// The nodes between the owner and others; without any, those that get a copy.
+/// Returns the intermediate relay nodes or, if there are none, the nodes that receive the stream from the owner.
 fn relays(path: &PathStatus) -> BTreeSet<String> {
     let ends = |end: &str| -> BTreeSet<String> {
         let names = path.relays.iter().filter_map(|relay| relay[end].as_str());
@@ -69,7 +69,7 @@ fn relays(path: &PathStatus) -> BTreeSet<String> {
     Some(ends("from")).filter(|between| !between.is_empty()).unwrap_or_else(|| ends("to"))
 }
 
-/// As many of the candidates as the mode says, in a cluster of `size`.
+/// Picks as many candidates as `mode` requires in a cluster of `size` nodes.
 pub(super) fn choose<T>(
     mut candidates: Vec<T>,
     (mode, value): (Mode, Option<usize>),
@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_mode_takes_its_share_and_the_seed_says_which() {
+    fn selection_follows_mode_and_seed() {
         let chosen = |mode, seed| choose(vec![1, 2, 3, 4, 5], (mode, Some(30)), 5, &mut Seeded::new(seed)).unwrap();
         let modes = [Mode::One, Mode::All, Mode::Fixed, Mode::FixedPercent, Mode::Minority, Mode::Majority];
         assert_eq!(modes.map(|mode| chosen(mode, 1).len()), [1, 5, 5, 2, 2, 3]);

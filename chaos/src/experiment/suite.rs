@@ -1,4 +1,4 @@
-//! Many runs of many experiments. Each run's journal is a file, so a suite goes on where it was stopped.
+//! Runs a set of experiments repeatedly. Each run's journal is saved to a file, so an interrupted suite can resume.
 
 use std::path::{Path, PathBuf};
 use std::thread;
@@ -18,7 +18,7 @@ const RUNS: u32 = 10;
 
 pub(super) struct Suite<'a> {
     pub(super) experiments: &'a [Experiment],
-    /// One run at a time on each.
+    /// Each target executes one run at a time.
     pub(super) targets: &'a [TargetSpec],
     pub(super) access: &'a AccessArgs,
     pub(super) runs: Option<u32>,
@@ -27,12 +27,12 @@ pub(super) struct Suite<'a> {
 }
 
 impl Suite<'_> {
-    /// Does the runs that are missing. Gives the journals of each experiment that has any.
+    /// Executes the missing runs and returns the journals, grouped by experiment.
     pub(super) fn complete(&self) -> Result<Vec<Vec<Journal>>> {
         let all =
             self.experiments.iter().flat_map(|experiment| self.turns(experiment).map(move |turn| (turn, experiment)));
         let mut missing: Vec<_> = all.filter(|(turn, experiment)| self.earlier(experiment, *turn).is_none()).collect();
-        // The first run of each comes first, so that a table is of use early.
+        // Interleave the experiments, so that a partial table is already useful.
         missing.sort_by_key(|(turn, _)| *turn);
         let (total, queue) = (missing.len(), Mutex::new(missing.into_iter().zip(1..)));
         let work = |target| {
@@ -63,7 +63,7 @@ impl Suite<'_> {
         self.folder.join(&experiment.metadata.name).join(experiment.seed.wrapping_add(turn.into()).to_string())
     }
 
-    /// The journal of this very run, unless the experiment has been edited since.
+    /// Loads the saved journal of this run, unless the experiment has been edited since.
     fn saved(&self, experiment: &Experiment, turn: u32) -> Option<Journal> {
         let journal: Journal =
             serde_json::from_slice(&std::fs::read(self.stem(experiment, turn).with_added_extension("json")).ok()?)
@@ -72,7 +72,7 @@ impl Suite<'_> {
         (is_same && journal.status != RunStatus::Interrupted).then_some(journal)
     }
 
-    /// The same, if that run came to a verdict. One that never began is tried again.
+    /// Like `saved`, but only if the run reached a verdict. A run that never started is retried.
     fn earlier(&self, experiment: &Experiment, turn: u32) -> Option<Journal> {
         self.saved(experiment, turn).filter(Journal::has_verdict)
     }

@@ -1,4 +1,4 @@
-//! What every experiment must meet, whatever its file says, and the judgement of a run.
+//! The built-in rules that apply to every experiment, and the verdict of a run.
 
 use super::Result;
 use super::measure::{figure, offenders};
@@ -6,7 +6,7 @@ use super::observe::Observations;
 use super::schema::{Action, Experiment, Measure, Probe, Protocol, ReaderGroup, Step, Tolerance};
 use crate::report::journal::{Journal, ProbeResult, ProtocolFigures};
 
-/// The cluster serves its workload.
+/// Returns the probes that check that the cluster is serving its workload.
 pub(super) fn steady_state(experiment: &Experiment) -> Vec<Probe> {
     let has_standbys = experiment.workload.streams.iter().any(|stream| stream.standby_on.is_some());
     let mut probes = zeros(&[
@@ -18,7 +18,7 @@ pub(super) fn steady_state(experiment: &Experiment) -> Vec<Probe> {
     probes
 }
 
-/// No fault excuses breaking one of these.
+/// Returns the safety rules, which must hold under any fault.
 fn rules(experiment: &Experiment, has_metrics: bool) -> Vec<Probe> {
     let (workload, has_readers) = (&experiment.workload, has_readers(experiment));
     zeros(&[
@@ -55,7 +55,7 @@ pub(super) fn all_met(results: &[ProbeResult]) -> Result<()> {
     results.iter().find(|result| !result.tolerance_met).map_or(Ok(()), |result| Err(result.to_string()))
 }
 
-/// Writes what came of a run into its journal.
+/// Writes the results of a run to its journal.
 pub(super) fn conclude(experiment: &Experiment, seen: &Observations, now_ns: u64, journal: &mut Journal) {
     let has_metrics = figure(&Probe::zero(Measure::Panics, ""), seen, now_ns).is_some();
     journal.weft.rules = evaluate(&rules(experiment, has_metrics), seen, now_ns);
@@ -82,7 +82,8 @@ pub(super) fn conclude(experiment: &Experiment, seen: &Observations, now_ns: u64
     journal.record(experiment, seen, now_ns);
 }
 
-/// A step without evidence. Among overlapping faults some find their node gone, so one that repeats may miss half.
+/// Reports a step whose injections left no evidence. A repeating step may miss half of them, because an overlapping
+/// fault may have stopped its node.
 fn missed(seen: &Observations, index: usize, step: &Step) -> Option<ProbeResult> {
     let injections = || seen.faults.iter().filter(|fault| fault.step == index);
     let failures: Vec<&String> = injections().filter_map(|fault| fault.evidence.as_ref().err()).collect();

@@ -1,4 +1,4 @@
-//! The report of a run: one page that needs no script and no other file.
+//! The HTML report of a run: a self-contained page without scripts.
 
 use super::journal::{Journal, ProbeResult};
 use super::{escape, number, picture};
@@ -76,7 +76,7 @@ fn faults(journal: &Journal) -> String {
     table("wide", "Faults", &["Step", "Time", "Nodes", "Evidence"], rows)
 }
 
-/// Rows are a class and the text of their cells. Nothing without any.
+/// Renders a table from rows of a CSS class and cell texts. Returns an empty string if there are no rows.
 fn table(
     class: &str,
     title: &str,

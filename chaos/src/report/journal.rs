@@ -1,4 +1,4 @@
-//! The journal of a run, in Chaos Toolkit's shape. What that has no place for is under `weft`.
+//! The journal of a run, in Chaos Toolkit's format. Additional data goes under the `weft` key.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,7 +15,7 @@ use crate::experiment::schema::{Expectation, Experiment, Probe, Protocol, Reader
 use crate::sys::process;
 use crate::sys::sampler::stolen_time;
 
-/// From so much stolen time on, a run that fails mentions it: five frames at 25 fps.
+/// Minimum CPU steal time that a failed run reports: five frames at 25 fps.
 const STOLEN_MS_MIN: u64 = 200;
 
 #[derive(Debug, Default, Deserialize, Serialize)]
@@ -29,14 +29,14 @@ pub(crate) struct Journal {
     deviated: bool,
     pub(super) start: String,
     end: String,
-    /// Seconds.
+    /// Duration of the run in seconds.
     duration: f64,
     pub(crate) steady_states: SteadyStates,
     run: Vec<Value>,
     /// Always empty: each fault ends by itself.
     rollbacks: Vec<Value>,
     pub(crate) weft: Findings,
-    /// Of local nodes, by their names.
+    /// The name and log of each local node.
     #[serde(skip)]
     pub(crate) logs: Vec<(String, String)>,
     #[serde(skip)]
@@ -49,7 +49,7 @@ pub(crate) enum RunStatus {
     /// The whole method ran; `deviated` has the verdict.
     #[default]
     Completed,
-    /// By `abortOn`.
+    /// An `abortOn` probe ended the run.
     Aborted,
     /// The method never began.
     Failed,
@@ -77,27 +77,27 @@ pub(crate) struct Findings {
     pub(crate) seed: u64,
     pub(crate) target: String,
     pub(super) expect: Expectation,
-    /// Why the run was not completed.
+    /// The reason why the run did not complete.
     pub(super) reason: Option<String>,
-    /// Those of every experiment.
+    /// Results of the built-in rules.
     pub(crate) rules: Vec<ProbeResult>,
-    /// Its own.
+    /// Results of the experiment's own probes.
     pub(crate) probes: Vec<ProbeResult>,
     pub(crate) protocols: BTreeMap<Protocol, ProtocolFigures>,
     pub(super) timeline: Timeline,
-    /// How long the cores of the tool's virtual machine waited for its host during the run, all together.
+    /// CPU steal time on the tool's virtual machine during the run, summed over all cores.
     #[serde(default)]
     stolen_ms: u64,
 }
 
-/// What the readers of one protocol saw.
+/// Results for the readers of one protocol.
 #[derive(Debug, Deserialize, Serialize)]
 pub(crate) struct ProtocolFigures {
-    /// Those that were spared, if any were.
+    /// The readers measured: the spared ones if there are any, otherwise those that were hit.
     pub(crate) readers: ReaderGroup,
     pub(crate) gap_max_ms: f64,
     pub(crate) gap_p99_ms: f64,
-    /// By the reader that lost most.
+    /// Frames lost by the worst affected reader.
     pub(crate) frames_lost: f64,
     pub(crate) disconnects: f64,
     pub(crate) first_frame_ms: f64,
@@ -110,7 +110,7 @@ pub(crate) struct ProbeResult {
     status: String,
     pub(crate) output: Option<f64>,
     pub(crate) tolerance_met: bool,
-    /// Those that missed it.
+    /// The readers that violated the tolerance.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) readers: Vec<String>,
 }
@@ -143,7 +143,7 @@ impl Journal {
         (self.status, self.weft.reason) = (status, Some(reason));
     }
 
-    /// Takes the faults and the timeline from the record of the run.
+    /// Fills in the faults and the timeline from the run's observations.
     pub(crate) fn record(&mut self, experiment: &Experiment, seen: &Observations, now_ns: u64) {
         let now = Timestamp::now();
         let wall = |at_ns: u64| format!("{:.6}", now - Duration::from_nanos(now_ns - at_ns));
@@ -179,7 +179,7 @@ impl Journal {
         self.status == RunStatus::Completed && self.results().all(|result| result.tolerance_met)
     }
 
-    /// An experiment that is meant to fail must still keep the rules, and recover.
+    /// An experiment that is expected to fail must still satisfy the built-in rules and recover.
     pub(crate) fn is_as_expected(&self) -> bool {
         let is_sound = self.weft.rules.iter().chain(self.last_steady_state()).all(|result| result.tolerance_met);
         self.has_verdict() && is_sound && self.has_passed() == (self.weft.expect == Expectation::Pass)
@@ -197,7 +197,7 @@ impl Journal {
         }
     }
 
-    /// Why it has not passed, the gravest first.
+    /// Returns the reasons why the run did not pass, most severe first.
     pub(super) fn problems(&self) -> Vec<String> {
         let unmet = self.results().filter(|result| !result.tolerance_met).map(ToString::to_string);
         let stolen = (self.has_verdict() && !self.is_as_expected() && self.weft.stolen_ms >= STOLEN_MS_MIN)
@@ -229,7 +229,7 @@ impl ProbeResult {
         Self { activity, status: activity_status(output.is_some()).into(), output, tolerance_met, readers: Vec::new() }
     }
 
-    /// With its unit.
+    /// Formats the value with its unit.
     pub(super) fn value(&self) -> String {
         self.output
             .map_or("not measured".into(), |value| format!("{} {}", number(value), self.activity.unit).trim().into())
@@ -255,7 +255,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stolen_time_is_named_beside_a_failure_and_excuses_nothing() {
+    fn steal_time_reported_only_on_failure() {
         let mut journal = Journal::default();
         journal.weft.stolen_ms = 1450;
         assert_eq!((journal.verdict(), journal.problems().len()), ("passed", 0));

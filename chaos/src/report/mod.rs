@@ -1,4 +1,5 @@
-//! What a run leaves behind: a [`journal`] for programs, and made from it a page, a [`table`] and lines for the [`terminal`].
+//! The output of a run: a machine-readable [`journal`], from which the HTML page, the suite's [`table`] and the
+//! [`terminal`] output are derived.
 
 mod html;
 pub(crate) mod journal;
@@ -12,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use self::journal::Journal;
 
-/// Writes `STEM.json` and `STEM.html`, and the logs of local nodes as `STEM.NODE.log`. Gives the page.
+/// Writes `STEM.json`, `STEM.html` and a `STEM.NODE.log` for each local node. Returns the path of the HTML page.
 pub(crate) fn save(journal: &Journal, stem: &Path) -> Result<PathBuf, String> {
     for (node, log) in &journal.logs {
         write(&stem.with_added_extension(format!("{node}.log")), log)?;
@@ -31,19 +32,19 @@ pub(crate) fn write(file: &Path, text: &str) -> Result<(), String> {
     written.map_err(|error| format!("{}: {error}", file.display()))
 }
 
-/// By nearest rank: the least value that this share of all does not exceed.
+/// Returns the nearest-rank quantile: the smallest value that is at least as large as `share` of all values.
 pub(crate) fn quantile(values: impl Iterator<Item = f64>, share: f64) -> Option<f64> {
     let mut sorted: Vec<f64> = values.collect();
     sorted.sort_by(f64::total_cmp);
     sorted.get(((sorted.len() as f64 * share).ceil() as usize).saturating_sub(1)).copied()
 }
 
-/// With decimals only where they tell something.
+/// Formats a number, with decimals only for fractional values below 10.
 fn number(value: f64) -> String {
     if value.fract() == 0.0 || value.abs() >= 10.0 { format!("{value:.0}") } else { format!("{value:.2}") }
 }
 
-/// Text that stays text in HTML and SVG, attributes included.
+/// Escapes text for HTML and SVG, including attribute values.
 fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;").replace('\'', "&#39;")
 }
@@ -51,7 +52,7 @@ fn escape(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn the_99th_percentile_of_100_is_the_second_worst() {
+    fn quantile_uses_nearest_rank() {
         let of = |share| super::quantile((1..=100).rev().map(f64::from), share).unwrap();
         assert_eq!([0.5, 0.99, 1.0].map(of), [50.0, 99.0, 100.0]);
     }

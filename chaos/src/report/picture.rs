@@ -1,24 +1,24 @@
-//! The timeline as SVG: faults above, the gaps of readers below, leader and owners between.
+//! Renders the timeline as SVG: faults at the top, leader and owners in the middle, reader gaps at the bottom.
 
 use super::escape;
 use super::timeline::{Interval, Timeline, TimelineRow};
 
 const WIDTH: f64 = 1000.0;
-/// Where the names of the rows end, and where the time does.
+/// Left edge of the time axis, where the row labels end.
 const LEFT: f64 = 170.0;
 const RIGHT: f64 = WIDTH - 24.0;
 const ROW: f64 = 21.0;
-/// About the width of a letter.
+/// Approximate width of a character.
 const LETTER: f64 = 6.8;
-/// The style sheet has this many, as `node0` and so on.
+/// Number of node colours in the style sheet: `node0`, `node1` and so on.
 const NODE_COLOURS: usize = 7;
-/// In a shorter run, memory says nothing.
+/// Minimum run length for the heap chart to be meaningful.
 const HEAP_SECONDS_MIN: f64 = 60.0;
 
 struct Picture<'a> {
     timeline: &'a Timeline,
     shapes: String,
-    /// Where the next row begins.
+    /// Top edge of the next row.
     y: f64,
 }
 
@@ -54,7 +54,7 @@ impl Picture<'_> {
                 self.bar(class, interval, row.intervals.get(index + 1).map_or(RIGHT, |next| self.x(next.from)));
             }
             for at in &row.marks {
-                // On the lower edge of the gap, where it hides none of its label.
+                // Draw the mark on the gap's lower edge, so that it does not cover the label.
                 let (x, y) = (self.x(*at), self.y + ROW - 2.0);
                 self.shapes +=
                     &format!(r#"<circle cx="{x:.1}" cy="{y}" r="3"><title>disconnected at {at} s</title></circle>"#);
@@ -63,7 +63,7 @@ impl Picture<'_> {
         }
     }
 
-    /// Its label stands inside it, or beside it if there is room before `next_x`.
+    /// Draws a bar with its label inside or, if there is enough space before `next_x`, next to it.
     fn bar(&mut self, class: &str, Interval { from, to, label, detail, is_muted }: &Interval, next_x: f64) {
         let (x, y, height) = (self.x(*from), self.y + 2.0, ROW - 4.0);
         let width = (self.x(*to) - x).max(if class == "fault" { 2.0 } else { 0.5 });

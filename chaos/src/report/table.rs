@@ -1,16 +1,16 @@
-//! The one table of a suite, in Markdown.
+//! Renders a suite's summary table in Markdown.
 
 use super::journal::{Journal, RunStatus};
 use super::{number, quantile, terminal};
 use crate::experiment::schema::Protocol;
 
-/// From so many runs on, the 99th percentile stands for the worst.
+/// With at least this many runs, the table shows the 99th percentile instead of the maximum.
 const PERCENTILE_RUNS: usize = 100;
 
 const LEGEND: &str = "Figures are median / worst over the runs, or median / p99 from 100 runs on. Under each protocol: the longest \
     gap in ms,\nand in brackets the most frames that a reader lost. Readers on a node that was away count only if all nodes were.\n";
 
-/// A row for the journals of each experiment, and below it the runs that were skipped or went wrong.
+/// Renders one row per experiment, followed by a list of the runs that were skipped or had an unexpected result.
 pub(crate) fn markdown(experiments: &[Vec<Journal>]) -> String {
     let protocols = Protocol::ALL.map(Protocol::title).join(" | ");
     let mut text = format!("| Experiment | As expected | {protocols} | Against its aims |\n{}|\n", "|---".repeat(8));
@@ -43,7 +43,7 @@ fn aims(runs: &[Journal]) -> String {
     aims.collect::<Vec<_>>().join("; ")
 }
 
-/// As text, and the higher figure of it.
+/// Returns the formatted median and worst value, along with the worst value as a number.
 fn spread(values: &[f64]) -> Option<(String, f64)> {
     let of = |share| quantile(values.iter().copied(), share);
     let (median, worst) = (of(0.5)?, of(if values.len() < PERCENTILE_RUNS { 1.0 } else { 0.99 })?);

@@ -1,4 +1,4 @@
-//! Runs as the terminal shows them. Results go to stdout, progress and errors to stderr.
+//! Terminal output for runs. Results go to stdout, progress and errors to stderr.
 
 use std::io::{self, Write};
 
@@ -15,18 +15,19 @@ pub(crate) fn complain(text: &str) {
     write(io::stderr(), text);
 }
 
-/// Text from a file or a node never steers the terminal, and a closed pipe ends no experiment.
+/// Replaces control characters, so that text from a file or node cannot inject escape sequences. Write errors are
+/// ignored, so that a closed pipe does not end an experiment.
 fn write(mut to: impl Write, text: &str) {
     let _ = writeln!(to, "{}", text.replace(|letter: char| letter.is_control() && letter != '\n', "\u{fffd}"));
 }
 
-/// One line: the verdict, and its reasons.
+/// Formats the verdict and its reasons on one line.
 pub(crate) fn headline(journal: &Journal) -> String {
     let verdict = format!("{}, seed {}: {}", journal.weft.name, journal.weft.seed, journal.verdict());
     [vec![verdict], journal.problems()].concat().join("; ")
 }
 
-/// All probes, and the verdict.
+/// Formats all probe results, followed by the verdict.
 pub(crate) fn summary(journal: &Journal) -> String {
     let lines = journal
         .results()
@@ -35,7 +36,7 @@ pub(crate) fn summary(journal: &Journal) -> String {
     format!("{}{} {}{reason}", lines.collect::<String>(), journal.weft.name, journal.verdict())
 }
 
-/// An experiment's name and labels, and below them what it is for.
+/// Formats an experiment's name and labels, with its wrapped description below.
 pub(crate) fn listing(Metadata { name, description, labels }: &Metadata) -> String {
     let mut text = labels.iter().fold(name.clone(), |text, (key, value)| format!("{text}  {key}={value}"));
     let mut column = COLUMNS;

@@ -1,4 +1,4 @@
-//! What happened when, as rows of intervals. Times are seconds since the method began.
+//! The timeline of a run, as rows of intervals. Times are in seconds since the method began.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -9,24 +9,24 @@ use crate::experiment::observe::watch::HEAP;
 use crate::experiment::observe::{Observations, ReaderRecord, fencing};
 use crate::experiment::schema::{Action, Experiment, ReaderGroup};
 
-/// Points of a curve.
+/// Maximum number of points per curve.
 const POINTS_MAX: usize = 240;
 
 #[derive(Debug, Default, Deserialize, Serialize)]
 pub(super) struct Timeline {
     pub(super) seconds: f64,
-    /// A row for each step that did something.
+    /// One row for each step that ran, other than waits.
     pub(super) faults: Vec<TimelineRow>,
-    /// Who led, and who owned each stream.
+    /// The Raft leader and the owner of each stream.
     pub(super) roles: Vec<TimelineRow>,
     /// The gaps of each node's readers, by protocol.
     pub(super) readers: Vec<TimelineRow>,
-    /// When readers got frames that break the rule of fencing.
+    /// Intervals in which readers received frames that violate the fencing rule.
     pub(super) mixed: Vec<TimelineRow>,
-    /// When readers got a frame again.
+    /// Intervals in which readers received duplicate frames.
     #[serde(default)]
     pub(super) repeated: Vec<TimelineRow>,
-    /// Time and megabytes, in the longest life of each node.
+    /// Heap samples (seconds, megabytes) from each node's longest-running process.
     pub(super) heap: BTreeMap<String, Vec<[f64; 2]>>,
 }
 
@@ -34,7 +34,7 @@ pub(super) struct Timeline {
 pub(super) struct TimelineRow {
     pub(super) name: String,
     pub(super) intervals: Vec<Interval>,
-    /// When a reader lost its connection.
+    /// Times at which a reader lost its connection.
     pub(super) marks: Vec<f64>,
 }
 
@@ -44,7 +44,7 @@ pub(super) struct Interval {
     pub(super) to: f64,
     pub(super) label: String,
     pub(super) detail: String,
-    /// A fault that did not happen, or a gap on a node that was hit itself.
+    /// Set for a fault that had no effect, or a gap while the reader's own node was unavailable.
     pub(super) is_muted: bool,
 }
 
@@ -73,7 +73,7 @@ impl Timeline {
     }
 }
 
-/// Each holds the role until the next is seen.
+/// Builds the row for a role. Each holder's interval lasts until the next holder is first seen.
 fn holders<'a>(
     seen: &Observations,
     name: String,
@@ -139,7 +139,7 @@ fn interval(seen: &Observations, time: &Range<u64>, label: String, detail: Strin
     Interval { from: seen.seconds(time.start), to: seen.seconds(time.end), label, detail, is_muted: false }
 }
 
-/// Without the run's prefix.
+/// Strips the run's prefix from a path.
 fn stream_name(path: &str) -> &str {
     path.splitn(3, '/').last().unwrap_or(path)
 }

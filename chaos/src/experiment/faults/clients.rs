@@ -1,4 +1,4 @@
-//! Faults of clients: publishers that leave, stall, move or compete, and readers that are slow or many.
+//! Client faults: publishers that disconnect, stall, move or compete, slow readers, and reader storms.
 
 use std::sync::Arc;
 use std::thread;
@@ -16,7 +16,7 @@ pub(super) fn stream<'a>(run: &'a Run, step: &Step) -> Result<&'a StreamSpec> {
 }
 
 impl Injection<'_> {
-    /// Once for the whole time; or it flaps, and is away for half of each turn.
+    /// Disconnects the publisher for the whole duration or, when flapping, for half of each cycle.
     pub(super) fn drop_publisher(&self) -> Evidence {
         let (encoder, turns) = (self.active_encoder()?, self.step.count.unwrap_or(1));
         let turn = self.planned.duration / turns;
@@ -62,7 +62,7 @@ impl Injection<'_> {
         }
     }
 
-    /// A second publisher, who tries once.
+    /// Adds a competing publisher that makes a single connection attempt.
     pub(super) fn add_publisher(&self, node: &Node) -> Evidence {
         let stream = stream(self.run, self.step)?;
         let rival = Encoder::new(stream, &self.run.path(&stream.path), &node.name, false);
@@ -81,7 +81,7 @@ impl Injection<'_> {
         }
     }
 
-    /// It reads nothing for three quarters of the time, and then catches up.
+    /// Adds a reader that reads nothing for three quarters of the duration and then catches up.
     pub(super) fn slow_reader(&self, node: &Node) -> Evidence {
         let pause_ns = nanos(self.planned.duration) * 3 / 4;
         let viewer = self.viewer(node, Visit { reads_from_ns: now_ns() + pause_ns, leaves_ns: self.end_ns() })?;
@@ -96,7 +96,7 @@ impl Injection<'_> {
         }
     }
 
-    /// They come within the first quarter of the time, and leave together.
+    /// Adds readers that join during the first quarter of the duration and all leave at the end.
     pub(super) fn storm(&self, node: &Node) -> Evidence {
         let (count, visit) = (self.step.count.unwrap_or(1), Visit { reads_from_ns: 0, leaves_ns: self.end_ns() });
         let served = in_parallel(&Vec::from_iter(0..count), |turn| {
@@ -118,7 +118,7 @@ impl Injection<'_> {
         Ok(Viewer::new(self.run, &node.name, stream, &path, protocol, Some(visit)))
     }
 
-    /// Of a publisher and its standby, the one on the owner.
+    /// Returns the publisher connected to the owner, as opposed to its standby.
     fn active_encoder(&self) -> Result<Arc<Encoder>> {
         let path = self.run.path(&stream(self.run, self.step)?.path);
         let owner = self

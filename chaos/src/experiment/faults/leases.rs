@@ -1,4 +1,4 @@
-//! Network and disk faults. The node holds each as a lease (`/cluster/faults`), and counts what it affects.
+//! Network and disk faults. The node applies each as a lease (`/cluster/faults`) and counts the affected operations.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,15 +14,16 @@ use crate::experiment::schema::{Action, Mode, PacketDirection, Plane, Step, Time
 use crate::experiment::select::choose;
 use crate::experiment::target::Node;
 
-/// A lease outlasts its fault by this, so that its count can still be read. That is all that stays if tool and guardian die.
+/// How long a lease outlives its fault, so that its counter can still be read. If both the tool and the guardian die,
+/// the fault overruns by no more than this.
 const LEASE_MARGIN: Duration = Duration::from_millis(900);
-/// A reset takes no time, but its count needs a moment.
+/// Minimum lease duration. A reset is instantaneous, but its counter takes a moment to update.
 const HOLD_MIN: Duration = Duration::from_millis(200);
-/// How far a packet is overtaken at most, without a `delay`.
+/// Maximum delay of a reordered packet if the step has no `delay`.
 const REORDER_MS: f64 = 20.0;
 const QUEUE_BYTES: u64 = 64_000;
 
-/// A node, and the peers whose packets it disturbs.
+/// A node and the peers whose traffic the fault affects.
 type LeaseHolder = (Arc<Node>, Vec<String>);
 
 impl Injection<'_> {
@@ -33,7 +34,7 @@ impl Injection<'_> {
         self.lease(&self.nodes.iter().map(of).collect::<Vec<_>>(), &network_effects(self.step), things)
     }
 
-    /// The other nodes fall into two halves, which only the selected ones still reach both.
+    /// Splits the other nodes into two halves that cannot reach each other. The selected nodes can still reach both.
     pub(super) fn bridge(&self) -> Evidence {
         let others = self.others();
         let (left, right) = others.split_at(others.len() / 2);
@@ -62,7 +63,7 @@ impl Injection<'_> {
                 let mode = (target.mode.unwrap_or(Mode::All), target.value);
                 names(&choose(candidates, mode, all.len(), &mut Seeded::new(!self.planned.seed))?)
             }
-            // The selected nodes stay together.
+            // The selected nodes can still reach each other.
             None if self.step.action == Action::Partition && !others.is_empty() => names(&others),
             None => names(&all),
         })
@@ -87,7 +88,7 @@ impl Injection<'_> {
             if added.is_ok() {
                 self.hold_for(duration);
             }
-            // A node that another fault has stopped cannot tell, and its lease runs out.
+            // A node stopped by another fault cannot report a count; its lease simply expires.
             let affected = node.api.lift(seed).unwrap_or(0);
             if !self.run.aborted.is_set() {
                 held.release();
@@ -101,7 +102,7 @@ impl Injection<'_> {
     }
 }
 
-/// A step in the words of the node's API.
+/// Translates a step into the fault parameters of the node's API.
 fn network_effects(step: &Step) -> Value {
     let delay = step.delay.unwrap_or_default();
     let [duplicate, corrupt, reorder] = [step.duplicate, step.corrupt, step.reorder.or(delay.reorder)]
@@ -121,7 +122,7 @@ fn network_effects(step: &Step) -> Value {
         "bandwidth": step.bandwidth.map(|link| json!({"bitsPerSecond": link.rate.0, "queueBytes": link.limit.unwrap_or(QUEUE_BYTES)})),
     });
     match step.loss.map(|loss| (loss.loss.0, loss.correlation.0, loss.burst)) {
-        // Gilbert's model, with bad times of this length that take this share of all packets.
+        // Gilbert model: bursts of this mean length cover this fraction of all packets.
         Some((share, _, Some(length))) => {
             let end = 1.0 / f64::from(length.get());
             effects["bursts"] = json!({"begin": (end * share / (1.0 - share)).min(1.0), "end": end, "loss": 1});

@@ -1,4 +1,4 @@
-//! Faults of the machine under a node that the tool has started: its clock, its certificate, its processors.
+//! Host-level faults for local nodes: clock steps, certificate expiry and CPU stress.
 
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ use crate::probe::clock::{now_ns, thread_cpu};
 
 /// A node's certificate is valid for 90 days.
 const CERTIFICATE_AGE: SignedDuration = SignedDuration::from_hours(200 * 24);
-/// Of work and rest together.
+/// Length of one busy/idle cycle.
 const STRESS_PERIOD: Duration = Duration::from_millis(20);
 
 impl Injection<'_> {
@@ -22,7 +22,7 @@ impl Injection<'_> {
         self.run.target.local().ok_or_else(|| "it needs processes that the tool has started".into())
     }
 
-    /// libfaketime reads the offset from a file at each call.
+    /// Steps the node's wall clock through libfaketime, which rereads its offset file on every call.
     pub(super) fn step_clock(&self, node: &Node) -> Evidence {
         let (local, seconds) = (self.local()?, self.step.time_offset.map_or(0, |offset| offset.0));
         local.write(&node.name, "clock", &format!("{seconds:+}"))?;
@@ -35,7 +35,7 @@ impl Injection<'_> {
             .ok_or("the node saw no such offset to any peer".into())
     }
 
-    /// The node is off, and comes back as if that had lasted for months.
+    /// Restarts the node with an expired certificate, as if it had been offline for months.
     pub(super) fn expire_certificate(&self, node: &Node) -> Evidence {
         let (local, name) = (self.local()?, &node.name);
         let key = self.run.target.nodes().iter().find_map(|voter| local.read(&voter.name, "data/ca.key").ok());
@@ -47,7 +47,7 @@ impl Injection<'_> {
         self.restart(node, Interruption::Kill, || {
             local.write(name, "data/node.pem", &expired.certificate_pem())?;
             local.write(name, "data/node.key", &expired.key_pem())?;
-            // A voter would sign its own, without asking anybody.
+            // With the CA key, a voter would sign its own certificate instead of requesting one.
             let _ = std::fs::remove_file(local.file(name, "data/ca.key"));
             std::fs::remove_file(local.file(name, "data/node.pair")).map_err(|error| error.to_string())
         })?;

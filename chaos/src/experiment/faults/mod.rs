@@ -1,4 +1,4 @@
-//! Injects one fault, holds it for its time, ends it, and finds evidence that it happened.
+//! Injects one fault, holds it for its duration, ends it, and collects evidence that it took effect.
 
 mod clients;
 mod leases;
@@ -18,20 +18,20 @@ use super::target::{Interruption, Node, retry};
 use super::{Result, nanos, verdict};
 use crate::probe::clock::now_ns;
 
-/// What shows that a fault happened, or why it did not.
+/// Evidence that a fault took effect, or the reason why it did not.
 type Evidence = Result<String>;
 
-/// A fault under way.
+/// A fault in progress.
 struct Injection<'a> {
     run: &'a Arc<Run>,
     step: &'a Step,
     planned: &'a Planned,
     nodes: Vec<Arc<Node>>,
-    /// Of its record.
+    /// Index of its `FaultRecord`.
     index: usize,
 }
 
-/// Returns when the fault is over.
+/// Injects a fault and blocks until it is over.
 pub(super) fn inject(run: &Arc<Run>, planned: &Planned) {
     let step = &run.experiment.method[planned.step];
     let selected = select(run, step, planned.seed);
@@ -70,7 +70,7 @@ fn select(run: &Run, step: &Step, seed: u64) -> Result<Vec<Arc<Node>>> {
         let encoders = run.encoders_of(&run.path(&clients::stream(run, step)?.path));
         candidates.retain(|node| encoders.iter().all(|encoder| encoder.state.lock().node != node.name));
     }
-    // Under one lock, so that two faults never stop the same process.
+    // Select and mark under one lock, so that two faults never stop the same process.
     let mut stopped = run.stopped.lock();
     candidates.retain(|node| !stopped.contains(&node.name));
     let nodes = choose(candidates, (step.mode, step.value), run.target.nodes().len(), &mut Seeded::new(seed))?;
@@ -109,7 +109,7 @@ impl Injection<'_> {
         }
     }
 
-    /// On all selected nodes at once.
+    /// Applies `fault` to all selected nodes in parallel.
     fn on_each(&self, fault: impl Fn(&Node) -> Evidence + Sync) -> Evidence {
         let mut all = in_parallel(&self.nodes, |node| fault(node)).into_iter().collect::<Result<Vec<_>>>()?;
         all.dedup();
@@ -130,7 +130,7 @@ impl Injection<'_> {
         self.run.seen.lock().faults[self.index].time.end = now_ns();
     }
 
-    /// When a fault that begins now ends.
+    /// Returns the end time of the fault if it starts now.
     fn end_ns(&self) -> u64 {
         now_ns() + nanos(self.planned.duration)
     }

@@ -1,4 +1,4 @@
-//! Faults of a whole node: it dies, freezes, is drained, or leaves the cluster.
+//! Node faults: kill, restart, pause, drain and membership change.
 
 use std::time::Duration;
 
@@ -10,11 +10,11 @@ use crate::experiment::guardian::{Held, Undo};
 use crate::experiment::target::{Interruption, Node, retry};
 use crate::sys::process::Signal;
 
-/// A node that runs answers `/health` much sooner.
+/// A running node responds to `/health` well within this time.
 const SILENCE: Duration = Duration::from_millis(200);
 
 impl Injection<'_> {
-    /// Ends the process, and starts another after the fault's time.
+    /// Stops the process and starts a new one after the fault's duration.
     pub(super) fn restart(&self, node: &Node, how: Interruption, meanwhile: impl FnOnce() -> Result<()>) -> Evidence {
         let started = |node: &Node| node.api.get::<Value>("/v3/info").map(|info| info["started"].clone());
         let before = started(node)?;
@@ -54,7 +54,7 @@ impl Injection<'_> {
         }
     }
 
-    /// Removes the node from the cluster. After the fault's time its machine joins as a new one, with a token.
+    /// Removes the node from the cluster. After the fault's duration it rejoins with a token, as a new member.
     pub(super) fn replace_member(&self, node: &Node) -> Evidence {
         let (local, name) = (self.local()?, &node.name);
         let other = || self.run.running_nodes().into_iter().next().ok_or("no other node runs");
@@ -75,7 +75,7 @@ impl Injection<'_> {
         Ok("the member was removed, and a new one has joined".into())
     }
 
-    /// Stops the process for the fault's time. It runs again whatever `meanwhile` gives.
+    /// Interrupts the process for the fault's duration. It is restored even if `meanwhile` fails.
     fn interrupted<T>(&self, node: &Node, how: Interruption, meanwhile: impl FnOnce() -> Result<T>) -> Result<T> {
         let held = self.run.target.interrupt(&node.name, how)?;
         let (end_ns, outcome) = (self.end_ns(), meanwhile());
@@ -89,7 +89,7 @@ impl Injection<'_> {
         self.run.seen.lock().nodes.entry(node.name.clone()).or_default().kills += 1;
     }
 
-    /// Tries for as long as the cluster has to become steady.
+    /// Retries `attempt` until the steady-state timeout expires.
     pub(super) fn eventually<T>(&self, attempt: impl FnMut() -> Result<T>) -> Result<T> {
         retry(self.run.experiment.steady_state.within.0, attempt)
     }

@@ -1,4 +1,5 @@
-//! The fencing rule: no reader gets two owners interleaved, nor an old owner's frames from a node that knows a new one.
+//! The fencing rule: a reader must not receive interleaved frames from two owners, or frames from an old owner once its
+//! node knows the new one.
 
 use std::ops::Range;
 
@@ -6,18 +7,19 @@ use super::reader::FrameRun;
 use super::{Observations, ReaderRecord};
 use crate::experiment::SECOND_NS;
 
-/// A node has this long to act on what it knows.
+/// Time that a node has to act on an ownership change.
 const GRACE_NS: u64 = SECOND_NS;
-/// An ownership may have begun this long before any node told of it: one without a leader answers after a second.
+/// How long an ownership may exist before any node reports it. A node without a leader takes a second to respond.
 const NEWS_NS: u64 = 2 * SECOND_NS;
 
-/// Frames at this reader that break the rule.
+/// Counts the frames received by `reader` that violate the rule.
 pub(crate) fn mixed_frames(seen: &Observations, reader: &ReaderRecord) -> u64 {
     let stale_ns: u64 = stale_times(seen, reader).iter().map(|time| time.end - time.start).sum();
     reader.interleaved.len() as u64 + stale_ns.div_ceil(reader.frame_ns)
 }
 
-/// When the reader got frames of a publisher on another node than the owner that its own node named.
+/// Returns the intervals in which the reader received frames published on a node that its own node did not consider
+/// the owner.
 pub(crate) fn stale_times(seen: &Observations, reader: &ReaderRecord) -> Vec<Range<u64>> {
     let spans = seen.nodes.get(&reader.node).and_then(|node| node.owners.get(&reader.path));
     let (epochs, mut times) = (seen.owners().remove(&*reader.path).unwrap_or_default(), Vec::new());
@@ -25,10 +27,11 @@ pub(crate) fn stale_times(seen: &Observations, reader: &ReaderRecord) -> Vec<Ran
         let record = seen.publishers.get(usize::from(*publisher)).filter(|_| !reader.reads_copy);
         let Some(from) = record.and_then(|record| record.node.as_ref()) else { continue };
         for span in spans.into_iter().flatten().filter(|span| span.owner != *from) {
-            // Relays may bring a newer epoch than the node has learnt of through Raft.
+            // A relay may deliver a newer epoch before the node learns of it through Raft.
             let newer = epochs.range(span.epoch..).find(|(_, (owner, _))| owner == from);
             let owns_from = newer.map_or(u64::MAX, |(_, (_, told_ns))| told_ns.saturating_sub(NEWS_NS));
-            // Both sent and received meanwhile: HLS hands out old frames late, and a standby begins with stored ones.
+            // Only count frames both sent and received in the span: HLS delivers old frames late, and a standby starts
+            // with buffered ones.
             let time = (span.time.start + GRACE_NS).max(*arrived_ns)..sent.end.min(span.time.end).min(owns_from);
             times.extend((!time.is_empty()).then_some(time));
         }
@@ -43,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_old_owner_counts_from_when_the_readers_node_knows_better() {
+    fn stale_frames_count_after_grace_period() {
         let mut seen = Observations::default();
         for (node, epoch, seconds) in [("a", 1, 0..5), ("b", 2, 5..11)] {
             seen.publishers.push(PublisherRecord { path: "cam".into(), node: Some(node.into()), time: 0..0 });

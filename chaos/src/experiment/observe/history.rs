@@ -1,26 +1,26 @@
-//! Whether the recorded claims are linearizable.
+//! Checks that the recorded claims are linearizable.
 //!
-//! The model is one counter: each granted claim takes the next epoch. Epochs are unique, so they leave only one order that
-//! could explain a history, and no search is needed (Herlihy and Wing 1990, section 2.2): that order must keep each claim
-//! after all that had returned before it was made, and no epoch may have two owners. A claim that failed may or may not have
-//! taken effect, which either order allows.
+//! The model is a single counter: each granted claim takes the next epoch. Epochs are unique, so only one order can
+//! explain a history and no search is needed (Herlihy and Wing 1990, section 2.2). In that order, each claim must
+//! follow every claim that returned before it started, and no epoch may have two owners. A failed claim may or may not
+//! have taken effect; both are allowed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::Observations;
 
-/// One node's only claim of a path.
+/// A claim of a path by a node. Each node claims a path at most once.
 #[derive(Clone, Debug)]
 pub(crate) struct ClaimRecord {
     pub(crate) path: String,
     pub(crate) node: String,
-    /// From RECORD to its answer.
+    /// Interval from the RECORD request to its response.
     pub(crate) time: Range<u64>,
     pub(crate) is_granted: bool,
-    /// What the node said right after. A rival may have replaced it already.
+    /// The owner and epoch that the node reported right afterwards. A competing claim may already have won.
     pub(crate) ownership: Option<(String, u64)>,
-    /// When it had said that. The claim counts as returned only then, for a node may renew its epoch.
+    /// When `ownership` was read. The claim only counts as returned at this time, because a node may renew its epoch.
     pub(crate) read_ns: u64,
 }
 
@@ -30,7 +30,7 @@ impl ClaimRecord {
     }
 }
 
-/// Claims whose epoch is not above that of a claim that had returned before. `None` without any to compare.
+/// Counts claims whose epoch does not exceed that of a claim that returned earlier. `None` if too few to compare.
 pub(crate) fn out_of_order(claims: &[ClaimRecord]) -> Option<usize> {
     let granted = || claims.iter().filter_map(|claim| Some((claim.time.start..claim.read_ns, claim.epoch()?)));
     let mut highest: BTreeMap<u64, u64> = granted().map(|(time, epoch)| (time.end, epoch)).collect();
@@ -44,7 +44,7 @@ pub(crate) fn out_of_order(claims: &[ClaimRecord]) -> Option<usize> {
     (highest.len() > 1).then(|| granted().filter(is_late).count())
 }
 
-/// Epochs with two owners, and epochs that fell on a running node.
+/// Counts epochs with two owners, and epochs that decreased on a running node.
 pub(crate) fn owner_conflicts(seen: &Observations) -> usize {
     let watched = || seen.nodes.values().flat_map(|node| &node.owners);
     let of_streams = watched().flat_map(|(path, spans)| spans.iter().map(move |span| (path, span.epoch, &span.owner)));
@@ -60,7 +60,7 @@ pub(crate) fn owner_conflicts(seen: &Observations) -> usize {
     ownerships.len() - epochs.len() + fell.count()
 }
 
-/// How often, since the method began, a stream got a new epoch. Its node may be the same.
+/// Counts how often a stream got a new epoch since the method began, even on the same node.
 pub(crate) fn epoch_changes(seen: &Observations) -> usize {
     let owners = seen.owners();
     let successors = owners.values().flat_map(|epochs| epochs.values().skip(1));
@@ -83,14 +83,14 @@ mod tests {
     }
 
     #[test]
-    fn only_claims_that_overlap_may_swap_their_order() {
+    fn only_concurrent_claims_may_reorder() {
         assert_eq!(out_of_order(&[claim("a", 0..5, 8), claim("b", 1..6, 7), claim("c", 7..8, 9)]), Some(0));
         assert_eq!(out_of_order(&[claim("a", 0..5, 9), claim("b", 1..6, 7), claim("c", 7..8, 8)]), Some(1));
         assert_eq!(out_of_order(&[]), None);
     }
 
     #[test]
-    fn an_epoch_has_one_owner_and_never_falls() {
+    fn detects_shared_and_decreasing_epochs() {
         let mut seen = Observations { claims: vec![claim("a", 0..5, 8), claim("b", 1..6, 9)], ..Default::default() };
         assert_eq!(owner_conflicts(&seen), 0);
         seen.claims.push(claim("c", 1..6, 9));
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_claims_its_path_again_changes_the_epoch() {
+    fn reclaim_counts_as_epoch_change() {
         let mut seen = Observations::default();
         seen.begin(10);
         for (watcher, epoch, at_ns, changes) in [("a", 4, 1, 0), ("a", 5, 2, 0), ("b", 5, 11, 0), ("b", 6, 12, 1)] {

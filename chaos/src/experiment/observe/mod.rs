@@ -1,4 +1,5 @@
-//! The record of a run: what each client and each node has seen. Threads write it; figures and verdict are pure functions of it.
+//! Observations of a run, written by the client and watcher threads. Probe values and the verdict are pure functions of
+//! them.
 
 pub(crate) mod fencing;
 pub(super) mod history;
@@ -20,14 +21,14 @@ use super::{Result, SECOND_NS};
 
 #[derive(Default)]
 pub(crate) struct Observations {
-    /// When the method began. What came before counts only for the rules.
+    /// When the method began. Earlier observations count only for the built-in rules.
     began_ns: Option<u64>,
     pub(crate) faults: Vec<FaultRecord>,
     pub(crate) readers: Vec<ReaderRecord>,
-    /// By the number that their frames carry.
+    /// Indexed by the publisher number in each frame's stamp.
     pub(super) publishers: Vec<PublisherRecord>,
     pub(crate) nodes: BTreeMap<String, NodeRecord>,
-    /// By term: who, and when that was first seen.
+    /// The leader of each term, and when it was first seen.
     pub(crate) leaders: BTreeMap<u64, (String, u64)>,
     /// The paths that should have a standby.
     pub(super) with_standby: Vec<String>,
@@ -36,18 +37,18 @@ pub(crate) struct Observations {
     pub(super) changes: ChangeLedger,
     pub(super) traces: Traces,
     pub(super) logged_panics: usize,
-    /// Of any client, as a hint when there is no steady state.
+    /// The most recent client error, shown as a hint if no steady state is reached.
     pub(super) last_error: Option<String>,
 }
 
-/// One injection.
+/// A single fault injection.
 #[derive(Clone, Debug)]
 pub(crate) struct FaultRecord {
     pub(crate) step: usize,
     pub(crate) action: Action,
     pub(crate) nodes: Vec<String>,
     pub(crate) time: Range<u64>,
-    /// What shows that it happened, or why it did not.
+    /// Evidence that the fault took effect, or the reason why it did not.
     pub(crate) evidence: Result<String>,
 }
 
@@ -55,16 +56,16 @@ pub(crate) struct FaultRecord {
 #[derive(Debug)]
 pub(super) struct PublisherRecord {
     pub(super) path: String,
-    /// A camera does not know who pulls.
+    /// `None` for a camera, which cannot tell which node is pulling.
     pub(super) node: Option<String>,
     pub(super) time: Range<u64>,
 }
 
-/// Changes of the configuration.
+/// Tracks the configuration changes made by the workload.
 #[derive(Debug, Default)]
 pub(super) struct ChangeLedger {
     pub(super) acknowledged: usize,
-    /// Acknowledged, and not looked for yet.
+    /// Changes that were acknowledged but not yet verified.
     pub(super) unverified: std::collections::VecDeque<String>,
     pub(super) lost: usize,
     pub(super) is_closed: bool,
@@ -78,12 +79,12 @@ impl Observations {
         self.nodes.values_mut().for_each(|node| node.increases.clear());
     }
 
-    /// The end of time, until the method begins.
+    /// Returns when the method began, or `u64::MAX` if it has not begun yet.
     pub(crate) fn began_ns(&self) -> u64 {
         self.began_ns.unwrap_or(u64::MAX)
     }
 
-    /// Since the method began, to the millisecond.
+    /// Converts `at_ns` to seconds since the method began, with millisecond precision.
     pub(crate) fn seconds(&self, at_ns: u64) -> f64 {
         (at_ns.saturating_sub(self.began_ns()) / (SECOND_NS / 1000)) as f64 / 1e3
     }
@@ -116,7 +117,7 @@ impl Observations {
         self.readers.iter().filter(belongs).filter(|reader| protocol.is_none_or(|one| one == reader.protocol)).collect()
     }
 
-    /// For each watched path and epoch: the owner, and when that was first seen on any node.
+    /// Returns the owner for each watched path and epoch, and when any node first reported it.
     pub(crate) fn owners(&self) -> BTreeMap<&str, BTreeMap<u64, (&str, u64)>> {
         let mut paths = BTreeMap::<&str, BTreeMap<u64, (&str, u64)>>::new();
         for (path, spans) in self.nodes.values().flat_map(|node| &node.owners) {

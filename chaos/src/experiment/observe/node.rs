@@ -1,4 +1,4 @@
-//! What one node has said over time: of the cluster, of the owners of paths, and of itself.
+//! The history of one node's cluster status, path owners and metrics.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -9,38 +9,38 @@ const START: &str = "process_start_time_seconds";
 
 #[derive(Debug, Default)]
 pub(crate) struct NodeRecord {
-    /// Each from its time on.
+    /// Each view with the time at which it was first reported.
     pub(crate) views: Vec<(u64, ClusterView)>,
-    /// How often a fault has ended its process.
+    /// Number of times a fault has killed the process.
     pub(crate) kills: u32,
-    /// By path.
+    /// Ownership history, keyed by path.
     pub(crate) owners: BTreeMap<String, Vec<OwnerSpan>>,
     /// The paths that have a standby now.
     pub(crate) with_standby: BTreeSet<String>,
     /// The newest value of each watched series.
     pub(crate) values: BTreeMap<String, f64>,
-    /// How much each has grown, over all restarts.
+    /// Total increase of each series, across restarts.
     pub(crate) increases: BTreeMap<String, f64>,
-    /// All values of each, for each process that the node has been.
+    /// All samples of each series, with one entry per process lifetime.
     lives: Vec<BTreeMap<String, Vec<(u64, f64)>>>,
 }
 
-/// By default, that of a node that does not answer.
+/// A node's view of the cluster. The default represents an unresponsive node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ClusterView {
-    /// It has a quorum, and all members are up.
+    /// The node has a quorum and all members are up.
     pub(crate) is_whole: bool,
     pub(crate) lacks_quorum: bool,
     pub(crate) down: BTreeSet<String>,
 }
 
-/// A time in which each answer of the node named this ownership.
+/// An interval in which the node consistently reported the same owner and epoch.
 #[derive(Clone, Debug)]
 pub(crate) struct OwnerSpan {
     pub(crate) owner: String,
     pub(crate) epoch: u64,
     pub(crate) time: Range<u64>,
-    /// The answer before it belongs to the span before. A node that restarts may know less for a moment.
+    /// Whether the previous poll belongs to the previous span. If not, the node may have restarted and be briefly stale.
     pub(crate) follows_directly: bool,
 }
 
@@ -69,7 +69,7 @@ impl NodeRecord {
         }
     }
 
-    /// Takes these series from a page of Prometheus text.
+    /// Records the `watched` series from a page in the Prometheus text format.
     pub(super) fn note_metrics(&mut self, page: &str, watched: &[&str], now_ns: u64) {
         if self.lives.is_empty() || self.values.get(START).copied() != sum(page, START) {
             self.values.clear();
@@ -83,7 +83,7 @@ impl NodeRecord {
         }
     }
 
-    /// The values of a series in the node's longest life.
+    /// Returns the samples of a series from the node's longest-running process.
     pub(crate) fn longest_series(&self, series: &str) -> &[(u64, f64)] {
         self.lives
             .iter()
@@ -93,8 +93,8 @@ impl NodeRecord {
     }
 }
 
-/// Growth per hour, from the floor of the middle third to that of the last. Neither warming up counts, nor what is freed
-/// again, such as Raft's log between two snapshots.
+/// Returns the growth per hour from the minimum of the middle third to the minimum of the last third. This ignores
+/// warm-up and memory that is freed again, such as the Raft log between two snapshots.
 pub(in crate::experiment) fn slope(values: &[(u64, f64)]) -> Option<f64> {
     let floor = |part: &[(u64, f64)]| {
         let least = part.iter().map(|(_, value)| *value).reduce(f64::min)?;
@@ -105,7 +105,7 @@ pub(in crate::experiment) fn slope(values: &[(u64, f64)]) -> Option<f64> {
     Some((to - from) / (to_hours - from_hours))
 }
 
-/// Of all lines with the name, and with the labels if any, of `name{label="value",…}`.
+/// Sums all samples that match `series`, given as `name` or `name{label="value",…}`.
 fn sum(page: &str, series: &str) -> Option<f64> {
     let (name, labels) = series.split_once('{').unwrap_or((series, ""));
     let wanted: Vec<&str> =
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_counter_counts_on_over_a_restart() {
+    fn counter_accumulates_across_restarts() {
         let mut node = NodeRecord::default();
         for (start, value) in [(1, 2), (1, 3), (9, 4)] {
             node.note_metrics(&format!("{START} {start}\nn {value}\n"), &["n"], 0);
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leak_has_a_slope_and_a_cache_or_a_peak_has_none() {
+    fn slope_ignores_caches_and_peaks() {
         let of = |value: fn(u64) -> u64| {
             slope(&Vec::from_iter((0..60).map(|minute| (minute * 60 * SECOND_NS, value(minute) as f64))))
         };

@@ -1,7 +1,8 @@
-//! What one reader has seen, over all its connections.
+//! Observations of one reader across all its connections.
 //!
-//! All publishers of a stream number their frames by one clock, like encoders behind one camera. So a hole in the numbers is
-//! a loss whoever should have sent it, and a standby that repeats its newest group loses nothing.
+//! All publishers of a stream number their frames from a shared clock, like encoders fed by one camera. A missing
+//! number is therefore a loss regardless of which publisher should have sent it, and a standby that repeats its latest
+//! group causes none.
 
 use std::ops::Range;
 
@@ -12,7 +13,7 @@ use crate::experiment::schema::Protocol;
 use crate::probe::reader::ReceivedFrame;
 use crate::probe::stamp::Stamp;
 
-/// Gaps and changes of publisher that are kept of a reader.
+/// Maximum number of gaps and publisher changes recorded per reader.
 const EVENTS_MAX: usize = 10_000;
 
 #[derive(Debug)]
@@ -20,17 +21,17 @@ pub(crate) struct ReaderRecord {
     pub(crate) node: String,
     pub(crate) path: String,
     pub(crate) protocol: Protocol,
-    /// A step has added it, for a while.
+    /// Whether a step added this reader temporarily.
     pub(crate) is_added: bool,
-    /// Its frames bear the stamps of another path's publisher, whichever node has pulled them.
+    /// Whether it reads a pulled copy. Its frames carry the original publisher's stamps, whichever node pulled them.
     pub(crate) reads_copy: bool,
-    /// Between two frames of the stream.
+    /// The stream's nominal frame interval.
     pub(crate) frame_ns: u64,
-    /// Nanoseconds from frame to frame.
+    /// Frame inter-arrival times in nanoseconds.
     pub(crate) intervals: Histogram<u32>,
-    /// Nanoseconds from the publisher to here, without the stored frames that a connection starts with.
+    /// Publisher-to-reader latencies in nanoseconds, excluding the buffered frames at the start of a connection.
     pub(crate) latencies: Histogram<u32>,
-    /// The intervals that a viewer would notice.
+    /// Inter-arrival gaps long enough for a viewer to notice.
     gaps: Vec<Range<u64>>,
     pub(crate) disconnects: Vec<u64>,
     pub(crate) first_frame_ns: Option<u64>,
@@ -38,30 +39,30 @@ pub(crate) struct ReaderRecord {
     pub(crate) lost: u64,
     pub(crate) repeats: Vec<Repeat>,
     pub(crate) corrupt: u64,
-    /// When a frame of another publisher came in the middle of a group.
+    /// Arrival times of frames from a different publisher in the middle of a group.
     pub(crate) interleaved: Vec<u64>,
     pub(super) sources: Vec<FrameRun>,
     newest: Option<ReceivedFrame>,
     highest_seq: Option<u32>,
-    /// On this connection.
+    /// The previous frame on the current connection.
     previous: Option<Stamp>,
 }
 
-/// A publisher's numbers stood still or went back.
+/// A frame whose sequence number repeated or went backwards for the same publisher.
 #[derive(Debug)]
 pub(crate) struct Repeat {
     pub(crate) arrived_ns: u64,
     pub(crate) stamp: Stamp,
-    /// The number of the frame before.
+    /// Sequence number of the previous frame.
     pub(crate) after: u32,
 }
 
-/// Frames of one publisher, without a hole.
+/// A run of consecutive frames from one publisher.
 #[derive(Debug)]
 pub(super) struct FrameRun {
     pub(super) publisher: u16,
     pub(super) sent: Range<u64>,
-    /// When the first arrived.
+    /// Arrival time of the first frame.
     pub(super) arrived_ns: u64,
 }
 
@@ -95,12 +96,12 @@ impl ReaderRecord {
         format!("{} on {}", self.protocol.title(), self.node)
     }
 
-    /// From a microsecond to a day, within 1 %.
+    /// Creates a histogram that covers one microsecond to one day with 1 % precision.
     pub(crate) fn histogram() -> Histogram<u32> {
         Histogram::new_with_bounds(1000, 86_400 * SECOND_NS, 2).unwrap_or_else(|_| unreachable!("constants are valid"))
     }
 
-    /// Forgets the figures of the start. Broken rules stay.
+    /// Resets the statistics collected during startup. Rule violations are kept.
     pub(super) fn begin(&mut self) {
         self.intervals.reset();
         self.latencies.reset();
@@ -109,7 +110,7 @@ impl ReaderRecord {
         self.lost = 0;
     }
 
-    /// A frame came on the connection that was asked for and granted at these times.
+    /// Records a frame. `joining` spans from the connection's first request to its acceptance.
     pub(crate) fn frame(&mut self, frame: ReceivedFrame, joining: &Range<u64>) {
         let ReceivedFrame { stamp, arrived_ns, is_corrupt } = frame;
         self.corrupt += u64::from(is_corrupt);
@@ -138,7 +139,7 @@ impl ReaderRecord {
         let may_repeat = self.reads_copy && stamp.key;
         let later = same.filter(|previous| stamp.seq <= previous.seq && !may_repeat && self.repeats.len() < EVENTS_MAX);
         self.repeats.extend(later.map(|previous| Repeat { arrived_ns, stamp, after: previous.seq }));
-        // Datagrams may lose the keyframe that the new publisher began with.
+        // Over UDP, the new publisher's first keyframe may have been lost.
         let may_lose = matches!(self.protocol, Protocol::RtspUdp | Protocol::Webrtc);
         if previous.is_some() && same.is_none() && !stamp.key && !may_lose && self.interleaved.len() < EVENTS_MAX {
             self.interleaved.push(arrived_ns);
@@ -161,28 +162,28 @@ impl ReaderRecord {
         }
     }
 
-    /// Since the last frame. A reader that a step has added may have left on purpose.
+    /// Returns the time since the last frame, or 0 for an added reader, which may have left on purpose.
     pub(crate) fn silence_ns(&self, now_ns: u64) -> u64 {
         self.newest.filter(|_| !self.is_added).map_or(0, |newest| now_ns.saturating_sub(newest.arrived_ns))
     }
 
-    /// For its first picture, or between two frames.
+    /// Returns the longest wait for the first keyframe or between two frames.
     pub(crate) fn longest_wait_ns(&self) -> Option<u64> {
         self.first_frame_ns.map(|first_ns| first_ns.max(self.intervals.max()))
     }
 
-    /// With the one that still lasts.
+    /// Returns all gaps, including one that is still open.
     pub(crate) fn gaps(&self, now_ns: u64) -> impl Iterator<Item = Range<u64>> {
         let open = Some(self.silence_ns(now_ns)).filter(|silence| *silence > self.noticeable_ns());
         self.gaps.iter().cloned().chain(open.map(|silence| now_ns - silence..now_ns))
     }
 
-    /// Whether it has nothing that was sent within the last second.
+    /// Whether the reader has received no frame that was sent within the last second.
     pub(crate) fn is_stalled(&self, now_ns: u64) -> bool {
         !self.is_added && self.newest.is_none_or(|newest| newest.stamp.sent_ns + SECOND_NS < now_ns)
     }
 
-    /// Two missed frames; HLS comes in parts of 200 ms anyway.
+    /// Returns the gap threshold: two frame intervals, plus an allowance for the 200 ms parts of HLS.
     fn noticeable_ns(&self) -> u64 {
         2 * self.frame_ns + if self.protocol == Protocol::Hls { SECOND_NS / 4 } else { 0 }
     }
@@ -192,7 +193,7 @@ impl ReaderRecord {
 pub(super) mod tests {
     use super::*;
 
-    /// A reader on node a that gets these frames of these publishers at once; 10 a second, and each tenth is a keyframe.
+    /// Builds a reader on node a that received these frames without delay, at 10 fps with a keyframe every tenth frame.
     pub(in crate::experiment) fn reader_of(runs: &[(u16, Range<u32>)]) -> ReaderRecord {
         let mut reader = ReaderRecord::new("a", "cam", Protocol::Rtsp, 10, false);
         for (path, seq) in runs.iter().flat_map(|(path, seqs)| seqs.clone().map(|seq| (*path, seq))) {
@@ -203,7 +204,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn losses_copies_and_mixtures_are_told_apart() {
+    fn distinguishes_loss_repeats_and_interleaving() {
         let counts = |runs| {
             Some(reader_of(runs))
                 .map(|reader| [reader.lost, reader.repeats.len() as u64, reader.interleaved.len() as u64])
@@ -216,10 +217,10 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_pause_shows_although_only_the_start_waited_in_the_socket() {
+    fn pause_detected_despite_buffered_frames() {
         for first_read in [1, 5] {
             let mut reader = ReaderRecord::new("a", "cam", Protocol::Rtsp, 10, true);
-            // Two frames from before it joined at 1 s, and after the skip a live one.
+            // Two frames sent before the reader joined at 1 s, then a live frame after the skip.
             for (seq, sent, read) in [(0, 0, first_read), (1, 0, 5), (50, 5, 5)] {
                 let stamp = Stamp { path: 0, seq, key: seq % 10 == 0, sent_ns: sent * SECOND_NS, pad_len: 0 };
                 let frame = ReceivedFrame { stamp, arrived_ns: read * SECOND_NS, is_corrupt: false };
@@ -230,7 +231,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_gap_that_never_ends_is_a_gap() {
+    fn open_gap_is_reported() {
         let reader = reader_of(&[(0, 0..11), (0, 20..31)]);
         let gaps: Vec<_> = reader.gaps(9 * SECOND_NS).map(|gap| gap.start / SECOND_NS..gap.end / SECOND_NS).collect();
         assert_eq!(gaps, [1..2, 3..9]);

@@ -1,4 +1,4 @@
-//! An OTLP receiver for local nodes, and whether the trace of each stream is whole.
+//! An OTLP receiver for local nodes, and a check that each stream's trace is complete.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -14,10 +14,10 @@ use prost::Message as _;
 use super::Observations;
 use crate::experiment::Result;
 
-/// A batch of 512 spans is a tenth of this.
+/// Ten times the size of a batch of 512 spans.
 const REQUEST_BYTES_MAX: u64 = 2 << 20;
 
-/// Spans by the id of their trace, and by their own.
+/// Spans keyed by trace id, then by span id.
 #[derive(Debug, Default)]
 pub(crate) struct Traces(BTreeMap<Vec<u8>, BTreeMap<Vec<u8>, SpanRecord>>);
 
@@ -25,7 +25,7 @@ pub(crate) struct Traces(BTreeMap<Vec<u8>, BTreeMap<Vec<u8>, SpanRecord>>);
 struct SpanRecord {
     parent: Vec<u8>,
     node: String,
-    /// Of a span that succeeded and belongs into the trace of its path.
+    /// Set for successful spans that belong in their path's trace.
     path: Option<String>,
 }
 
@@ -34,7 +34,7 @@ impl Traces {
         self.0.values().filter(move |spans| spans.values().any(|span| span.path.as_deref() == Some(path)))
     }
 
-    /// Spans whose parent is missing, and traces beyond the one that a path should have. `None` without any.
+    /// Counts spans with a missing parent, plus extra traces: a path should have only one. `None` if it has no trace.
     pub(crate) fn breaks(&self, path: &str) -> Option<usize> {
         let orphans = self.of(path).flat_map(|spans| {
             spans.values().filter(|span| !span.parent.is_empty() && !spans.contains_key(&span.parent))
@@ -42,7 +42,7 @@ impl Traces {
         Some(self.of(path).count().checked_sub(1)? + orphans.count())
     }
 
-    /// How many nodes have added to it.
+    /// Counts the nodes that contributed spans to the path's trace.
     pub(crate) fn nodes(&self, path: &str) -> usize {
         self.of(path).flat_map(BTreeMap::values).map(|span| &span.node).collect::<BTreeSet<_>>().len()
     }
@@ -68,7 +68,7 @@ fn text(attributes: &[KeyValue], key: &str) -> Option<String> {
     }
 }
 
-/// Listens on the loopback until it is dropped.
+/// Receives spans on the loopback interface until dropped.
 pub(crate) struct TraceCollector(Arc<TcpListener>, SocketAddr);
 
 impl TraceCollector {
@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_missing_parent_and_a_second_trace_are_breaks() {
+    fn counts_orphans_and_extra_traces() {
         let mut traces = Traces::default();
         assert_eq!(traces.breaks("cam"), None);
         let breaks = [(1, 1, vec![]), (1, 2, vec![1]), (1, 3, vec![9]), (2, 4, vec![])].map(|(trace, span, parent)| {

@@ -1,4 +1,4 @@
-//! Threads that ask each node, over and over, what it knows.
+//! Threads that poll each node for its status, path owners and metrics.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ pub(crate) const DESCRIPTORS: &str = "process_open_fds";
 pub(crate) const PANICS: &str = "weft_panics_total";
 pub(crate) const DECLARED_DOWN: &str = "weft_false_alarms_total{stage=\"declared_down\"}";
 
-/// Times of the cluster, such as `down-time`, are too long by up to this.
+/// Status polling interval. Cluster timings such as `down-time` are overestimated by up to this much.
 const POLL: Duration = Duration::from_millis(50);
 const OWNER_POLL: Duration = Duration::from_millis(100);
 const POLLS_PER_SAMPLE: u64 = 20;
@@ -32,7 +32,7 @@ pub(in crate::experiment) fn start(run: &Arc<Run>) {
                 note_status(run, &node, node.api.status().ok().as_ref());
             }
         });
-        // Apart, because a node without a leader takes its time over these answers.
+        // Use a separate thread, because a node without a leader is slow to answer these requests.
         run.spawn(move |run| {
             polls(run, &node.name, OWNER_POLL)
                 .fold(BTreeSet::new(), |before, node| ask_for_owners(run, &node, &before));
@@ -40,7 +40,7 @@ pub(in crate::experiment) fn start(run: &Arc<Run>) {
     }
 }
 
-/// The node, wherever it is by then, after each pause until the run is over.
+/// Yields the node with its current address after every `pause`, until the run is over.
 fn polls(run: &Run, name: &str, pause: Duration) -> impl Iterator<Item = Arc<Node>> {
     std::iter::from_fn(move || run.over.sleep(pause).then(|| run.node(name).ok())?)
 }
@@ -52,7 +52,7 @@ pub(in crate::experiment) fn sample_all(run: &Run) {
 
 fn sample(run: &Run, node: &Node) {
     let asked: Vec<&str> = run.experiment.probes().filter_map(|probe| probe.metric.as_deref()).collect();
-    // The whole page of a busy node is large.
+    // Request only Weft's own series if possible: a busy node's full page is large.
     let route = if asked.iter().all(|series| series.starts_with("weft_")) { "/metrics?type=weft" } else { "/metrics" };
     let Some(Ok(page)) = node.metrics.as_ref().map(|metrics| metrics.text(route)) else { return };
     let watched = [&[MEMORY, HEAP, DESCRIPTORS, PANICS, DECLARED_DOWN][..], &asked].concat();
@@ -75,7 +75,7 @@ fn note_status(run: &Run, node: &Node, status: Option<&ClusterStatus>) {
     }
 }
 
-/// Gives the paths whose owner the node has named; `before` are those of the last time.
+/// Polls the owners and returns the paths for which the node reported one. `before` is the previous poll's result.
 fn ask_for_owners(run: &Run, node: &Node, before: &BTreeSet<String>) -> BTreeSet<String> {
     let mut answered = BTreeSet::new();
     for path in run.experiment.workload.streams.iter().map(|stream| run.path(&stream.path)) {

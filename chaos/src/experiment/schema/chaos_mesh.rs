@@ -1,4 +1,4 @@
-//! Plain Chaos Mesh documents: their `spec` is one step, under the default workload.
+//! Support for plain Chaos Mesh documents. Their `spec` becomes a single step with the default workload.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! From a file to its experiments.
+//! Reads and parses experiment files.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -9,10 +9,10 @@ use serde_json::Value;
 use super::Experiment;
 use crate::experiment::Result;
 
-/// The whole library is a twentieth of this.
+/// About twenty times the size of the whole built-in library.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// Reads UTF-8, or what a byte order mark says, or else Windows-1252.
+/// Reads a file as UTF-8, or in the encoding given by its byte order mark, falling back to Windows-1252.
 pub(crate) fn read(path: &Path) -> Result<Vec<Experiment>> {
     let mut bytes = Vec::new();
     let named = |error: String| format!("{}: {error}", path.display());
@@ -31,7 +31,7 @@ pub(crate) fn read(path: &Path) -> Result<Vec<Experiment>> {
 /// Each YAML document is one experiment.
 pub(crate) fn parse(text: &str) -> Result<Vec<Experiment>> {
     let sources: Vec<Value> = serde_saphyr::from_str_multiple(text).map_err(|error| error.to_string())?;
-    // First, because the fields of another kind would only confuse.
+    // Check the kind first: errors about the fields of an unsupported kind would be confusing.
     sources.iter().try_for_each(|source| super::chaos_mesh::check_kind(source["kind"].as_str()))?;
     let mut experiments: Vec<Experiment> = serde_saphyr::from_str_multiple(text).map_err(|error| error.to_string())?;
     for (experiment, source) in experiments.iter_mut().zip(sources) {

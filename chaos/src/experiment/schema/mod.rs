@@ -1,4 +1,5 @@
-//! The file format: Chaos Mesh's field names inside Chaos Toolkit's envelope. `docs/chaos-reference.md` describes each field.
+//! The experiment file format: Chaos Mesh's field names inside Chaos Toolkit's envelope. `docs/chaos-reference.md`
+//! describes each field.
 
 mod chaos_mesh;
 mod file;
@@ -22,7 +23,7 @@ pub(crate) use self::selector::{Mode, Role, Selector};
 pub(crate) use self::step::{Action, PacketDirection, Plane, Step};
 pub(crate) use self::units::{Bitrate, Time, TimeRange};
 
-/// One document of a file.
+/// An experiment, parsed from one YAML document.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub(crate) struct Experiment {
@@ -30,7 +31,7 @@ pub(crate) struct Experiment {
     kind: Option<String>,
     pub(crate) metadata: Metadata,
     pub(crate) seed: u64,
-    /// How often a suite runs it.
+    /// Number of runs in a suite.
     pub(crate) runs: Option<u32>,
     pub(crate) cluster: ClusterSpec,
     pub(crate) workload: Workload,
@@ -41,12 +42,12 @@ pub(crate) struct Experiment {
     pub(crate) verdict: VerdictSpec,
     /// The body of a Chaos Mesh document, which becomes the only step.
     spec: Option<Step>,
-    /// The document as it was written, for the journal.
+    /// The original document, kept for the journal.
     #[serde(skip)]
     pub(crate) source: Value,
 }
 
-/// Other keys, such as Kubernetes adds, are allowed here.
+/// Experiment metadata. Unknown keys are allowed, because Kubernetes adds its own.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Metadata {
@@ -55,16 +56,16 @@ pub(crate) struct Metadata {
     pub(crate) labels: BTreeMap<String, String>,
 }
 
-/// The cluster that the tool starts. Of another target it is what the experiment needs.
+/// The local cluster to start. For other targets, it states the experiment's requirements.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct ClusterSpec {
     nodes: Option<usize>,
-    /// Of the first node, the second and so on; the list repeats.
+    /// Zones, assigned to the nodes round-robin.
     pub(crate) zones: Vec<String>,
-    /// By node.
+    /// Labels, keyed by node name.
     pub(crate) labels: BTreeMap<String, BTreeMap<String, String>>,
-    /// Keys of `weft.yml`.
+    /// Settings for `weft.yml`.
     pub(crate) config: Map<String, Value>,
 }
 
@@ -74,16 +75,16 @@ impl ClusterSpec {
     }
 }
 
-/// What clients do from the start to the end.
+/// The client activity that runs throughout the experiment.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Workload {
     pub(crate) streams: Vec<StreamSpec>,
-    /// This often, all nodes race to claim a new path.
+    /// Interval at which all nodes race to claim a new path.
     pub(crate) claims: Option<Time>,
-    /// Without it they take turns, so that a claim's time is its own.
+    /// If false, the nodes take turns, so that claim latency is measured without contention.
     pub(crate) race: bool,
-    /// This often, the shared configuration is changed.
+    /// Interval between changes to the shared configuration.
     pub(crate) changes: Option<Time>,
 }
 
@@ -98,28 +99,28 @@ impl Default for Workload {
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub(crate) struct StreamSpec {
     pub(crate) path: String,
-    /// Copies of it: `PATH`, `PATH-1`, `PATH-2` and so on.
+    /// Number of copies, named `PATH`, `PATH-1`, `PATH-2` and so on.
     pub(crate) count: usize,
-    /// The tool is an RTSP camera that the cluster pulls.
+    /// Whether the tool acts as an RTSP camera that the cluster pulls from.
     pub(crate) pulled: bool,
-    /// The cluster pulls this earlier stream over HLS, from the node of its publisher.
+    /// An earlier stream that the cluster pulls over HLS from its publisher's node.
     pub(crate) copy_of: Option<String>,
     pub(crate) publish: Protocol,
     pub(crate) publish_on: Selector,
     pub(crate) standby_on: Option<Selector>,
-    /// By default, all that a node serves.
+    /// Protocols to read with. Defaults to all that the node serves.
     pub(crate) read: Option<Vec<Protocol>>,
     pub(crate) read_on: Selector,
     pub(crate) bitrate: Bitrate,
     pub(crate) fps: u32,
     pub(crate) gop: Time,
     pub(crate) audio: bool,
-    /// Keys of the path's configuration.
+    /// Settings for the path's configuration.
     pub(crate) config: Map<String, Value>,
 }
 
 impl StreamSpec {
-    /// Whether it has a publisher of its own.
+    /// Whether the stream has its own publisher instead of being pulled.
     pub(crate) const fn is_pushed(&self) -> bool {
         !self.pulled && self.copy_of.is_none()
     }
@@ -146,7 +147,7 @@ impl Default for StreamSpec {
     }
 }
 
-/// How a client talks to a node.
+/// The protocol that a client uses to connect to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Protocol {
@@ -171,12 +172,12 @@ impl Protocol {
     }
 }
 
-/// What must hold before the first fault, and again after the last.
+/// Conditions that must hold before the first fault and again after the last.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct SteadyState {
     title: Option<String>,
-    /// Beside those of every experiment.
+    /// Probes to check in addition to the built-in ones.
     pub(crate) probes: Vec<Probe>,
     pub(crate) within: Time,
 }
@@ -187,14 +188,14 @@ impl Default for SteadyState {
     }
 }
 
-/// If one of these leaves its tolerance, all faults end at once.
+/// Probes that end all faults immediately if one exceeds its tolerance.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct AbortOn {
     pub(crate) probes: Vec<Probe>,
 }
 
-/// What must hold at the end, beside the rules of every experiment.
+/// Conditions that must hold at the end, in addition to the built-in rules.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct VerdictSpec {
@@ -202,7 +203,7 @@ pub(crate) struct VerdictSpec {
     pub(crate) probes: Vec<Probe>,
 }
 
-/// What a suite expects of an experiment's own probes.
+/// The outcome that a suite expects from an experiment's own probes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Expectation {
@@ -212,7 +213,7 @@ pub(crate) enum Expectation {
 }
 
 impl Experiment {
-    /// Its own probes, wherever they stand.
+    /// Returns the probes from all sections of the file.
     pub(crate) fn probes(&self) -> impl Iterator<Item = &Probe> {
         let lists = [&self.steady_state.probes, &self.abort_on.probes, &self.verdict.probes];
         lists.into_iter().chain(self.method.iter().map(|step| &step.probes)).flatten()
@@ -222,13 +223,13 @@ impl Experiment {
         self.probes().any(|probe| matches!(probe.probe, Measure::TraceBreaks | Measure::TraceNodes))
     }
 
-    /// The stream of this name, or the first.
+    /// Returns the stream with this path, or the first stream if `path` is `None`.
     pub(crate) fn stream(&self, path: Option<&str>) -> Option<&StreamSpec> {
         self.workload.streams.iter().find(|stream| path.is_none_or(|path| path == stream.path))
     }
 }
 
-/// A variant of an enum as files spell it.
+/// Returns an enum variant's name as it is spelled in experiment files.
 pub(crate) fn keyword(variant: impl Serialize) -> String {
     serde_json::to_value(variant).ok().and_then(|value| value.as_str().map(str::to_owned)).unwrap_or_default()
 }

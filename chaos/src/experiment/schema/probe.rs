@@ -1,4 +1,4 @@
-//! A probe: a figure, and the values that it may have.
+//! Probes: a measurement and its allowed values.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,19 +9,19 @@ use super::{Protocol, keyword};
 pub(crate) struct Probe {
     name: Option<String>,
     pub(crate) probe: Measure,
-    /// Only readers of this protocol.
+    /// Restricts the probe to readers of this protocol.
     pub(crate) protocol: Option<Protocol>,
     #[serde(default)]
     pub(crate) readers: ReaderGroup,
     /// A series of `/metrics`: `name` or `name{label="value"}`.
     pub(crate) metric: Option<String>,
     pub(crate) tolerance: Tolerance,
-    /// What a suite compares the figure with. It has no part in the verdict.
+    /// Target value for the suite's table. It does not affect the verdict.
     pub(crate) aim: Option<f64>,
 }
 
 impl Probe {
-    /// The figure must be 0, for all readers.
+    /// Creates a probe that requires a value of 0 across all readers.
     pub(crate) fn zero(probe: Measure, name: &str) -> Self {
         let (name, tolerance) = (Some(name.into()), Tolerance::Exactly(0.0));
         Self { name, probe, protocol: None, readers: ReaderGroup::All, metric: None, tolerance, aim: None }
@@ -34,7 +34,7 @@ impl Probe {
     }
 }
 
-/// The figures; `experiment/measure.rs` computes them.
+/// The available measurements, computed in `experiment/measure.rs`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Measure {
@@ -80,7 +80,7 @@ pub(crate) enum Measure {
 }
 
 impl Measure {
-    /// Empty for counts.
+    /// Returns the unit, which is empty for counts.
     pub(crate) const fn unit(self) -> &'static str {
         use Measure::*;
         match self {
@@ -93,14 +93,14 @@ impl Measure {
     }
 }
 
-/// Whose figures count.
+/// Selects the readers that a probe measures.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum ReaderGroup {
     /// Readers of the workload on nodes that no fault has stopped, drained or partitioned.
     #[default]
     Spared,
-    /// Those on the other nodes.
+    /// Readers of the workload on all other nodes.
     Hit,
     /// Readers that a step has added.
     Added,

@@ -1,25 +1,25 @@
-//! Which nodes a step means.
+//! Node selectors for steps.
 
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-/// The nodes that meet all of its conditions. Without any, all nodes.
+/// Selects the nodes that meet all of its conditions. An empty selector matches every node.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub(crate) struct Selector {
     pub(crate) nodes: Vec<String>,
     pub(crate) zones: Vec<String>,
     pub(crate) label_selectors: BTreeMap<String, String>,
-    /// Counts only on Kubernetes.
+    /// Only applies on Kubernetes.
     pub(crate) namespaces: Vec<String>,
-    /// Names by namespace.
+    /// Pod names, keyed by namespace.
     pub(crate) pods: BTreeMap<String, Vec<String>>,
     pub(crate) role: Option<Role>,
     pub(crate) except: Option<Box<Selector>>,
 }
 
-/// What a node is at the moment of injection.
+/// A node's role at the time of injection.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) enum Role {
@@ -51,7 +51,7 @@ impl TryFrom<String> for Role {
     }
 }
 
-/// How many of the matching nodes are taken.
+/// How many of the matching nodes to select.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Mode {
@@ -61,9 +61,9 @@ pub(crate) enum Mode {
     Fixed,
     FixedPercent,
     RandomMaxPercent,
-    /// As many as can be lost without losing the majority of all nodes.
+    /// The most nodes that the cluster can lose while keeping a majority.
     Minority,
-    /// Just enough to lose it.
+    /// The fewest nodes that form a majority.
     Majority,
 }
 
@@ -72,7 +72,7 @@ pub(crate) enum Mode {
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct PeerSelector {
     pub(crate) selector: Selector,
-    /// All, by default.
+    /// Defaults to all matching nodes.
     pub(crate) mode: Option<Mode>,
     pub(crate) value: Option<usize>,
 }

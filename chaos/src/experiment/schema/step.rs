@@ -1,4 +1,4 @@
-//! A step of the method: a fault, whom it hits, and when.
+//! A step of the method: a fault with its targets and timing.
 
 use serde::{Deserialize, Serialize};
 
@@ -23,14 +23,14 @@ pub(crate) struct Step {
     #[serde(default)]
     pub(crate) plane: Plane,
 
-    /// From the beginning of the method.
+    /// Start time, relative to the start of the method.
     pub(crate) at: Option<TimeRange>,
-    /// From the end of the step before.
+    /// Delay after the end of the previous step.
     pub(crate) after: Option<TimeRange>,
     pub(crate) duration: Option<TimeRange>,
-    /// From one beginning to the next.
+    /// Interval between the starts of two repetitions.
     pub(crate) every: Option<TimeRange>,
-    /// No repetition begins later.
+    /// Time after which no repetition starts.
     pub(crate) until: Option<Time>,
 
     pub(crate) delay: Option<Delay>,
@@ -45,13 +45,13 @@ pub(crate) struct Step {
     /// A stream of the workload; the first by default.
     pub(crate) path: Option<String>,
     pub(crate) protocol: Option<Protocol>,
-    /// Readers of a storm on each node, or flaps of a publisher.
+    /// Number of readers per node for a storm, or number of flaps for a publisher.
     pub(crate) count: Option<u32>,
     #[serde(default)]
     pub(crate) probes: Vec<Probe>,
-    /// PodChaos: above 0, the process is asked to end.
+    /// PodChaos: a value above 0 terminates the process gracefully.
     pub(super) grace_period: Option<u64>,
-    /// PodChaos: a node has one container.
+    /// PodChaos: ignored, because a node has only one container.
     #[serde(default, rename = "containerNames")]
     _container_names: Vec<String>,
 }
@@ -81,7 +81,7 @@ pub(crate) enum Action {
     Corrupt,
     Reorder,
     Bandwidth,
-    /// Several of the six before at once.
+    /// Any combination of the six actions above.
     Netem,
     Reset,
     Partition,
@@ -96,19 +96,19 @@ pub(crate) enum Action {
     PublisherAdd,
     SlowReader,
     ReaderStorm,
-    /// No fault: its probes must hold within its duration.
+    /// Injects nothing; the step's probes must pass within its duration.
     Check,
-    /// No fault: time passes.
+    /// Injects nothing and waits for the duration.
     Wait,
 }
 
 impl Action {
-    /// Whether the process is stopped or gone meanwhile.
+    /// Whether the process is paused or not running during the fault.
     pub(crate) const fn stops_process(self) -> bool {
         matches!(self, Self::NodeKill | Self::NodePause | Self::NodeRestart | Self::MembershipChange | Self::CertExpire)
     }
 
-    /// Whether the node itself holds the fault, which needs `chaos: yes`.
+    /// Whether the node applies the fault itself, which requires `chaos: yes`.
     pub(crate) const fn is_leased(self) -> bool {
         self.is_on_network() || matches!(self, Self::DiskSlow | Self::DiskFull | Self::FsyncFail)
     }
@@ -123,7 +123,7 @@ impl Action {
         matches!(self, PublisherDrop | PublisherFlap | PublisherMove | PublisherStall | PublisherAdd)
     }
 
-    /// Whether the clients of its nodes cannot be served meanwhile.
+    /// Whether the affected nodes are unable to serve clients during the fault.
     pub(crate) const fn takes_node_away(self) -> bool {
         self.stops_process() || matches!(self, Self::NodeDrain | Self::Partition)
     }
@@ -163,11 +163,11 @@ pub(crate) struct PacketLoss {
     pub(crate) loss: Percent,
     #[serde(default)]
     pub(crate) correlation: Percent,
-    /// Packets that are lost in a row, on average.
+    /// Mean number of consecutive packets lost.
     pub(crate) burst: Option<std::num::NonZeroU16>,
 }
 
-/// How many packets are concerned. Each is drawn by itself, so netem's `correlation` and `gap` have no effect.
+/// The fraction of packets affected. Each is drawn independently, so netem's `correlation` and `gap` have no effect.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct PacketShare {
@@ -184,7 +184,7 @@ pub(crate) struct PacketShare {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Bandwidth {
     pub(crate) rate: Bitrate,
-    /// Bytes that may wait.
+    /// Queue size in bytes.
     pub(crate) limit: Option<u64>,
     #[serde(rename = "buffer")]
     _buffer: Option<u64>,

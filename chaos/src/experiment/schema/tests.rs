@@ -21,7 +21,7 @@ spec: {action: pod-kill, mode: one, gracePeriod: 5, duration: 1m30s, selector: {
 ";
 
 #[test]
-fn documents_of_chaos_mesh_are_experiments_of_one_step() {
+fn parses_chaos_mesh_documents() {
     let experiments = parse(CHAOS_MESH).unwrap();
     let [slow, kill] = [0, 1].map(|index| &experiments[index].method[0]);
     assert_eq!((slow.value, slow.bandwidth.unwrap().rate), (Some(2), Bitrate(8_000_000)));
@@ -30,7 +30,7 @@ fn documents_of_chaos_mesh_are_experiments_of_one_step() {
 }
 
 #[test]
-fn mistakes_are_named() {
+fn errors_describe_the_mistake() {
     for (step, expected) in [
         ("action: node-kil", "node-kill"),
         ("action: node-kill, selecter: {}", "line 2"),

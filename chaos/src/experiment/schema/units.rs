@@ -1,4 +1,4 @@
-//! Times, rates and percentages as files write them.
+//! Parsers for the durations, rates and percentages in experiment files.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use crate::cli;
 
-/// `500ms`, `1.5s`, `1h30m`.
+/// A duration such as `500ms`, `1.5s` or `1h30m`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct Time(pub(crate) Duration);
@@ -19,7 +19,7 @@ impl TryFrom<String> for Time {
     }
 }
 
-/// A time, or `1s..5s` for one that the seed draws.
+/// A duration, or a range such as `1s..5s` from which one is drawn at random.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct TimeRange(pub(crate) Duration, pub(crate) Duration);
@@ -34,7 +34,7 @@ impl TryFrom<String> for TimeRange {
     }
 }
 
-/// Seconds forward, or backward after a minus.
+/// A clock offset in seconds; negative values step backwards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct TimeOffset(pub(crate) i64);
@@ -54,7 +54,7 @@ fn time(text: &str) -> Result<Duration, String> {
     time.ok_or_else(|| format!("{text:?} is not a time like 500ms, 1.5s or 1h30m, of at most 720h"))
 }
 
-/// Bits a second: `500k`, `2M`, or tc's units as in Chaos Mesh, where `mbit` counts bits and `mbps` bytes.
+/// Bits per second: `500k`, `2M`, or tc's units as in Chaos Mesh, where `mbit` counts bits and `mbps` bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct Bitrate(pub(crate) u64);
@@ -71,7 +71,7 @@ impl TryFrom<String> for Bitrate {
     }
 }
 
-/// Written from 0 to 100, with or without quotes; kept from 0 to 1.
+/// A percentage from 0 to 100, quoted or not, stored as a fraction from 0 to 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct Percent(pub(crate) f64);
@@ -87,5 +87,5 @@ impl TryFrom<String> for Percent {
     }
 }
 
-/// Thirty days: sums of many still fit in nanoseconds.
+/// Thirty days, so that a sum of many durations still fits in a `u64` of nanoseconds.
 const TIME_MAX: Duration = Duration::from_secs(720 * 3600);

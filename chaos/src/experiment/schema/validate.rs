@@ -1,4 +1,4 @@
-//! What the types cannot say: fields that need each other, and limits.
+//! Checks that the types cannot express: dependencies between fields, and limits.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use weft_proto::id::PathName;
 use super::{Action, Experiment, Measure, Mode, Plane, Probe, Protocol, Step, StreamSpec, Tolerance};
 use crate::experiment::Result;
 
-/// Each is a thread of the tool.
+/// Each client needs its own thread.
 const CLIENTS_MAX: usize = 1000;
 const STEPS_MAX: usize = 1000;
 const INTERVAL_MIN: Duration = Duration::from_millis(10);
@@ -16,7 +16,7 @@ const INTERVAL_MIN: Duration = Duration::from_millis(10);
 impl Experiment {
     pub(super) fn validate(&self) -> Result<()> {
         let (name, streams) = (&self.metadata.name, &self.workload.streams);
-        // It names files.
+        // The name is used in file names.
         let is_plain = name.len() <= 100 && !name.contains('/') && PathName::new(name).is_ok();
         require(is_plain, "metadata.name needs 1 to 100 letters, digits, `-`, `_` or `.`")?;
         require((1..=STEPS_MAX).contains(&self.method.len()), "`method` needs 1 to 1000 steps")?;
@@ -71,7 +71,7 @@ impl Step {
 
     fn validate_parameters(&self, experiment: &Experiment) -> Result<()> {
         use Action::*;
-        // The field, whether it is there, the actions that need it, and those that may have it.
+        // Columns: field name, whether it is set, actions that require it, actions that allow it.
         let fields: [(&str, bool, &[Action], &[Action]); 11] = [
             ("delay", self.delay.is_some(), &[Delay, DiskSlow], &[Netem, Reorder]),
             ("loss", self.loss.is_some(), &[Loss], &[Netem]),

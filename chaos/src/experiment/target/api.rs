@@ -1,4 +1,4 @@
-//! A client of one node's API, or of its metrics.
+//! An HTTP client for one node's API or metrics endpoint.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -15,24 +15,24 @@ use crate::probe::http::{self, HttpResponse};
 use crate::probe::protocol::Url;
 use crate::probe::stream::Stream;
 
-/// A node that takes longer to say what it knows counts as silent.
+/// A node that takes longer than this to answer a read counts as unresponsive.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
-/// A change waits for a majority.
+/// Writes need longer because they wait for a quorum.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The metrics of 10,000 paths are 40 MB.
 const ANSWER_MAX: usize = 64 << 20;
 
 #[derive(Debug)]
 pub(crate) struct ApiClient {
-    /// As given, without a final slash.
+    /// The base URL as given, without a trailing slash.
     pub(crate) base: String,
     pub(crate) url: Url,
-    /// Only questions use a connection again: they can be repeated if it turns out to be closed.
+    /// Idle connections. Only GET requests reuse them, since those are safe to retry if the connection was closed.
     idle: Mutex<Vec<Stream>>,
     is_retired: AtomicBool,
 }
 
-/// `/cluster/status`.
+/// The response of `/cluster/status`.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct ClusterStatus {
     pub(crate) node: String,
@@ -50,7 +50,7 @@ pub(crate) struct MemberStatus {
     pub(crate) address: String,
 }
 
-/// `/cluster/why/PATH`.
+/// The response of `/cluster/why/PATH`.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct PathStatus {
     pub(crate) node: Option<String>,
@@ -75,7 +75,7 @@ impl ApiClient {
         Ok(Self { base, url, idle: Mutex::default(), is_retired: AtomicBool::new(false) })
     }
 
-    /// The node has given up its address, which another node may get.
+    /// Marks the address as no longer valid, since it may be reassigned to another node.
     pub(super) fn retire(&self) {
         self.is_retired.store(true, Ordering::Relaxed);
     }
@@ -88,12 +88,12 @@ impl ApiClient {
         self.get("/cluster/status")
     }
 
-    /// What this node knows of a path, without its relays.
+    /// Returns this node's local view of a path, without its relays.
     pub(crate) fn path(&self, path: &str) -> Result<PathStatus> {
         self.get(&format!("/cluster/why/{path}?local=1"))
     }
 
-    /// Ends the faults with this seed, and tells how many packets, connections or writes they have affected.
+    /// Ends the faults with this seed and returns how many packets, connections or writes they affected.
     pub(crate) fn lift(&self, seed: u64) -> Result<u64> {
         let mut faults: Vec<Value> = self.get("/cluster/faults")?;
         faults.retain(|fault| fault["seed"].as_str() == Some(&seed.to_string()));
@@ -113,7 +113,7 @@ impl ApiClient {
         self.text(&path_route("get", name)).map(drop)
     }
 
-    /// False if the path was not configured, as a majority has confirmed.
+    /// Removes a path. Returns false if a quorum confirmed that it was not configured.
     pub(crate) fn remove_path(&self, name: &str) -> Result<bool> {
         let route = path_route("delete", name);
         match self.request("DELETE", &route, &Value::Null, CHANGE_TIMEOUT)? {
@@ -141,13 +141,13 @@ impl ApiClient {
         self.body(route, &answer)
     }
 
-    /// Changes something, at most once.
+    /// Sends a mutating request, without retries.
     pub(crate) fn send(&self, method: &str, route: &str, body: &Value) -> Result<Value> {
         let answer = self.request(method, route, body, CHANGE_TIMEOUT)?;
         Ok(serde_json::from_str(&self.body(route, &answer)?).unwrap_or_default())
     }
 
-    /// One request on a new connection, whatever its status.
+    /// Sends one request on a new connection and returns the response regardless of its status.
     pub(crate) fn request(&self, method: &str, route: &str, body: &Value, timeout: Duration) -> Result<HttpResponse> {
         self.check_address()?;
         let (stream, _) = Stream::connect(&self.url, timeout).map_err(|error| error.to_string())?;

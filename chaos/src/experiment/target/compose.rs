@@ -1,4 +1,5 @@
-//! The containers of a Compose project, through `docker`. They are reached at their own addresses, so UDP works too.
+//! Controls the containers of a Compose project through `docker`. They are reached at their own IP addresses, so UDP
+//! works too.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,11 +14,11 @@ use crate::experiment::Result;
 use crate::experiment::guardian::{Guardian, Held, Undo};
 
 const API_PORT: u16 = 9997;
-/// The tool may be started right after `up`.
+/// Time to wait for the cluster to form, since the tool may be started right after `docker compose up`.
 const FORMATION_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) struct ComposeProject {
-    /// With the id of its container, by name.
+    /// Container id and node, keyed by node name.
     nodes: Mutex<BTreeMap<String, (String, Arc<Node>)>>,
     access: AccessArgs,
     guardian: Guardian,
@@ -66,7 +67,7 @@ impl Target for ComposeProject {
         let (container, (verb, undo)) = (self.container(node), verbs(how));
         let held = self.guardian.hold(Undo::Execute(["docker", undo, &container].map(Into::into).into()))?;
         if how != Interruption::Pause {
-            // Before: a connection that is begun now may still be tried when another container has the address.
+            // Retire the address first: a connection attempt could still be pending when another container gets it.
             self.nodes.lock()[node].1.api.retire();
         }
         execute(&["docker", verb, &container]).map(|_| Some(held))
@@ -75,7 +76,7 @@ impl Target for ComposeProject {
     fn restore(&self, node: &str, from: Interruption) -> Result<()> {
         let container = self.container(node);
         execute(&["docker", verbs(from).1, &container])?;
-        // It may have another address now.
+        // The container's address may have changed.
         inspect(&[&container])?.iter().try_for_each(|container| retry(START_TIMEOUT, || self.adopt(container)))
     }
 }

@@ -1,4 +1,4 @@
-//! The pods of a StatefulSet, through `kubectl`. They are reached by `port-forward`, which carries only TCP.
+//! Controls the pods of a StatefulSet through `kubectl`. They are reached by `port-forward`, which only carries TCP.
 
 use std::collections::BTreeMap;
 use std::process::{Child, Command, Stdio};
@@ -16,14 +16,14 @@ use crate::experiment::guardian::{Guardian, Held, Undo};
 use crate::experiment::schema::Protocol;
 use crate::sys::process;
 
-/// Until `kubectl port-forward` listens.
+/// Time to wait for `kubectl port-forward` to start listening.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(5);
-/// More than a node has.
+/// Upper bound on the number of ports of a node.
 const PORTS_MAX: u16 = 32;
 
 pub(super) struct Pods {
     namespace: String,
-    /// By the name of the node.
+    /// Keyed by node name.
     pods: Mutex<BTreeMap<String, Pod>>,
     access: AccessArgs,
     guardian: Guardian,
@@ -37,7 +37,7 @@ struct Pod {
     ports: Arc<PortBlock>,
 }
 
-/// The last one of each pod is left to the guardian, which needs it to undo faults.
+/// A `kubectl port-forward` process. Each pod's last one is left running for the guardian to undo faults through.
 struct Forwarder(Child, Held);
 
 impl Pods {
@@ -119,7 +119,7 @@ impl Target for Pods {
         self.pods.lock().values().map(|pod| pod.node.clone()).collect()
     }
 
-    /// Kubernetes brings the pod back by itself, and as soon as it can.
+    /// Deletes the pod. Kubernetes recreates it as soon as it can, regardless of the fault's duration.
     fn interrupt(&self, node: &str, how: Interruption) -> Result<Option<Held>> {
         let name = self.pods.lock()[node].name.clone();
         let force: &[&str] = if how == Interruption::Kill { &["--grace-period=0", "--force"] } else { &[] };
@@ -136,7 +136,7 @@ impl Target for Pods {
             if pod["metadata"]["uid"] == uid || pod["status"]["phase"] != "Running" {
                 return Err(format!("pod {name} has not come back"));
             }
-            // The new one listens on the same ports.
+            // The new forwarder listens on the same ports.
             process::signal(forwarder, process::Signal::Kill);
             self.adopt(&pod, &ports)
         })

@@ -1,4 +1,4 @@
-//! A cluster of processes that the tool starts itself, in a folder that goes with them.
+//! A cluster of local processes started by the tool, in a temporary folder that is removed afterwards.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -17,11 +17,11 @@ use crate::experiment::guardian::{Guardian, Held, Undo};
 use crate::experiment::schema::{Action, ClusterSpec, Experiment};
 use crate::sys::process::{self, Signal};
 
-/// The keys of a node's ports, in their order in its block. Before them come the two of the mesh.
+/// Configuration keys of a node's listeners, in port order. The first two ports of a block are reserved for the mesh.
 const LISTENERS: [&str; 9] = ["rtp", "rtcp", "api", "metrics", "rtsp", "rtmp", "hls", "webrtc", "webrtcLocalUDP"];
 
 pub(crate) struct LocalCluster {
-    /// What is started from now on.
+    /// The binary used for the next node start.
     program: PathBuf,
     folder: PathBuf,
     variables: Vec<(&'static str, String)>,
@@ -66,7 +66,7 @@ impl LocalCluster {
         Ok(this)
     }
 
-    /// A file in a node's folder: `weft.yml`, `log`, `clock`, or one in `data`.
+    /// Returns the path of a file in a node's folder: `weft.yml`, `log`, `clock`, or a file in `data`.
     pub(crate) fn file(&self, node: &str, name: &str) -> PathBuf {
         self.folder.join(node).join(name)
     }
@@ -75,14 +75,14 @@ impl LocalCluster {
         fs::read_to_string(self.file(node, name)).map_err(|error| format!("{name} of node {node}: {error}"))
     }
 
-    /// In one step, for the node may be reading it.
+    /// Replaces a file atomically, because the node may be reading it.
     pub(crate) fn write(&self, node: &str, name: &str, text: &str) -> Result<()> {
         let (file, draft) = (self.file(node, name), self.file(node, &format!("{name}.draft")));
         let written = fs::create_dir_all(self.folder.join(node)).and_then(|()| fs::write(&draft, text));
         written.and_then(|()| fs::rename(draft, &file)).map_err(|error| format!("{}: {error}", file.display()))
     }
 
-    /// Kills all nodes, which also frees the clients that wait for them.
+    /// Kills all nodes, which also unblocks any clients waiting on them.
     pub(crate) fn stop(&self) {
         self.ports.keys().for_each(|node| self.end(node, Signal::Kill));
     }
@@ -137,7 +137,7 @@ impl LocalCluster {
         Ok(())
     }
 
-    /// Gives up at once, with its last words, if any node ends.
+    /// Waits for the node at `address`. If any node exits, fails immediately with that node's log.
     fn await_node(&self, address: &str) -> Result<Node> {
         retry(START_TIMEOUT, || {
             for (name, (child, _)) in self.processes.lock().iter_mut() {
@@ -149,13 +149,13 @@ impl LocalCluster {
         })?
     }
 
-    /// Whether the process was there to take it.
+    /// Signals the node's process. Returns false if it is not running.
     fn signal(&self, node: &str, signal: Signal) -> bool {
         let running = |(child, _): &mut (Child, Held)| matches!(child.try_wait(), Ok(None)).then(|| child.id());
         self.processes.lock().get_mut(node).and_then(running).map(|pid| process::signal(pid, signal)).is_some()
     }
 
-    /// Ends a node's process, if there is one, and waits for it.
+    /// Stops the node's process, if any, and waits for it to exit.
     pub(crate) fn end(&self, node: &str, signal: Signal) {
         self.signal(node, signal);
         let process = self.processes.lock().remove(node);

@@ -1,4 +1,4 @@
-//! Where an experiment runs: processes of the tool's own, containers, pods, or any cluster by its API.
+//! Experiment targets: local processes, containers, pods, or any cluster reachable through its API.
 
 mod api;
 mod compose;
@@ -22,21 +22,21 @@ use super::schema::{Action, Experiment, keyword};
 use crate::access::AccessArgs;
 use crate::sys::process;
 
-/// A pod may have to be scheduled first.
+/// Time to wait for a node to start. It is generous because a pod may have to be scheduled first.
 const START_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// A running cluster.
 pub(super) trait Target: Send + Sync {
-    /// Sorted by name. Addresses may change when a node restarts.
+    /// Returns the nodes, sorted by name. Addresses may change when a node restarts.
     fn nodes(&self) -> Vec<Arc<Node>>;
 
-    /// Stops a node's process. What is returned brings it back if the tool dies.
+    /// Stops a node's process. The returned undo action restores it if the tool dies.
     fn interrupt(&self, node: &str, how: Interruption) -> Result<Option<Held>>;
 
-    /// Lets it run again.
+    /// Resumes or restarts an interrupted node.
     fn restore(&self, node: &str, from: Interruption) -> Result<()>;
 
-    /// For faults that need the node's files.
+    /// Returns the local cluster, for faults that need access to a node's files.
     fn local(&self) -> Option<&LocalCluster> {
         None
     }
@@ -49,7 +49,7 @@ pub(super) enum Interruption {
     Pause,
 }
 
-/// A target as the command line names it.
+/// A target as specified on the command line.
 #[derive(Clone, Debug)]
 pub(super) enum TargetSpec {
     Local { weft: PathBuf, upgrade_to: Option<PathBuf> },
@@ -68,12 +68,12 @@ impl TargetSpec {
         }
     }
 
-    /// Why this kind of target cannot run the experiment.
+    /// Returns the reason why this kind of target cannot run the experiment, if any.
     pub(super) fn objection(&self, experiment: &Experiment) -> Option<String> {
         use Action::*;
         let lacks = |action: &Action| match (self, action) {
             (_, MembershipChange | CertExpire | ClockStep | CpuStress) => true,
-            // The first process of a container takes no SIGSTOP from inside it.
+            // A container's init process ignores SIGSTOP sent from inside the container.
             (Self::Kubernetes { .. }, NodePause) => true,
             (Self::Api { .. }, action) => action.stops_process(),
             _ => false,
@@ -109,7 +109,7 @@ impl TargetSpec {
     }
 }
 
-/// Runs a program, without a shell, and gives what it prints.
+/// Runs a program without a shell and returns its standard output.
 pub(super) fn execute(words: &[impl AsRef<str>]) -> Result<String> {
     let words: Vec<&str> = words.iter().map(AsRef::as_ref).collect();
     let (program, arguments) = words.split_first().ok_or("an empty command")?;
@@ -123,7 +123,7 @@ pub(super) fn execute(words: &[impl AsRef<str>]) -> Result<String> {
     }
 }
 
-/// Tries until it works; the last error if the time is over first, or the operator has interrupted the tool.
+/// Retries until `attempt` succeeds. Returns the last error on timeout or if the operator interrupts the tool.
 pub(super) fn retry<T>(within: Duration, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
     let began = Instant::now();
     loop {

@@ -1,4 +1,4 @@
-//! A node as the tool reaches it. Its ports come from its own configuration.
+//! A node's identity and endpoints, discovered from its own configuration.
 
 use std::collections::BTreeMap;
 
@@ -15,17 +15,17 @@ pub(crate) struct Node {
     pub(crate) name: String,
     pub(crate) zone: String,
     pub(crate) labels: BTreeMap<String, String>,
-    /// Only on Kubernetes.
+    /// Only set on Kubernetes.
     pub(crate) namespace: Option<String>,
     pub(crate) api: ApiClient,
     pub(crate) metrics: Option<ApiClient>,
     pub(crate) allows_faults: bool,
-    /// What it serves; the paths are placeholders.
+    /// The base URL of each enabled protocol, with a placeholder path.
     pub(crate) urls: BTreeMap<Protocol, Url>,
 }
 
 impl Node {
-    /// Asks a node who it is. `forwarded` gives the port on the API's host for each of the node's own.
+    /// Queries a node's identity and ports. `forwarded` maps each of its ports to the port on the API's host.
     pub(super) fn discover(api: &str, access: &AccessArgs, forwarded: impl Fn(u16) -> Option<u16>) -> Result<Self> {
         let api = ApiClient::new(api, access)?;
         let (status, config) = (api.status()?, api.get::<Value>("/v3/config/global/get")?);
@@ -52,7 +52,7 @@ impl Node {
         Ok(Self {
             zone: member.ok_or_else(|| format!("node {} is not a member yet", status.node))?.zone,
             name: status.node,
-            // So that selectors written for the Helm chart work everywhere.
+            // Default labels, so that selectors written for the Helm chart work on every target.
             labels: ["app", "app.kubernetes.io/name"].map(|key| (key.into(), "weft".into())).into(),
             namespace: None,
             metrics: base("metrics", "http").map(|base| ApiClient::new(&base, access)).transpose()?,
@@ -62,7 +62,7 @@ impl Node {
         })
     }
 
-    /// Takes the labels of a container or a pod.
+    /// Adds the labels of a container or pod.
     pub(super) fn labelled(mut self, labels: &Value) -> Self {
         let pairs = labels.as_object().into_iter().flatten();
         self.labels.extend(pairs.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned()))));

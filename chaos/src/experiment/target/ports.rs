@@ -1,7 +1,7 @@
-//! Blocks of free ports on the loopback.
+//! Blocks of free loopback ports.
 //!
-//! They lie below those that the kernel gives out, so a node that was killed finds its ports free when it returns. A block is
-//! held by binding its first port, which keeps several runs apart and leaves no lock behind.
+//! The blocks are below the ephemeral range, so a killed node's ports are still free when it restarts. A block is
+//! reserved by binding its first port, which keeps concurrent runs apart and leaves no lock file behind.
 
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 

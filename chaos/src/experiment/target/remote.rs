@@ -1,4 +1,4 @@
-//! Any cluster, by its API alone.
+//! An existing cluster, controlled only through its API.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use crate::experiment::guardian::Held;
 pub(super) struct RemoteCluster(BTreeMap<String, Arc<Node>>);
 
 impl RemoteCluster {
-    /// A member that is not named is expected on its mesh host, at the first URL's port.
+    /// Discovers all members. Those missing from `urls` are expected at their mesh host, on the first URL's port.
     pub(super) fn find(urls: &[String], access: &AccessArgs) -> Result<Self> {
         let discover = |url: &String| Node::discover(url, access, Some).map(|node| (node.name.clone(), Arc::new(node)));
         let mut nodes: BTreeMap<_, _> = urls.iter().map(discover).collect::<Result<_>>()?;

@@ -1,4 +1,4 @@
-//! The tool as an RTSP camera with any number of streams, for the cluster to pull.
+//! Emulates an RTSP camera with any number of streams for the cluster to pull.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -11,10 +11,10 @@ use crate::experiment::run::Run;
 use crate::experiment::schema::StreamSpec;
 use crate::probe::rtsp::CameraSession;
 
-/// How soon the end of the run is noticed.
+/// Interval between checks for the end of the run.
 const ACCEPT_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// Gives the camera's address.
+/// Starts the camera and returns its address.
 pub(super) fn start(run: &Arc<Run>, stream: &StreamSpec) -> Result<SocketAddr> {
     let (listener, address) =
         listen(&run.target.nodes()[0].api.url.authority).map_err(|error| format!("start the camera: {error}"))?;
@@ -22,14 +22,14 @@ pub(super) fn start(run: &Arc<Run>, stream: &StreamSpec) -> Result<SocketAddr> {
     run.spawn(move |run| {
         for socket in listener.incoming().take_while(|_| !run.over.is_set()).flatten() {
             let stream = stream.clone();
-            // However a pull ends, readers tell what that meant.
+            // Ignore errors: the readers measure the effect of a failed pull.
             run.spawn(move |run| drop(serve(run, &stream, socket)));
         }
     });
     Ok(address)
 }
 
-/// On the address from which this machine reaches a node.
+/// Listens on the local address that this machine uses to reach `node`.
 fn listen(node: &str) -> io::Result<(TcpListener, SocketAddr)> {
     let listener = TcpListener::bind((TcpStream::connect(node)?.local_addr()?.ip(), 0))?;
     socket2::SockRef::from(&listener).set_read_timeout(Some(ACCEPT_TIMEOUT))?;

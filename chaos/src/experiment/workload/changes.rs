@@ -1,7 +1,7 @@
-//! Changes of the shared configuration, and whether each that was acknowledged is still there.
+//! Changes the shared configuration and verifies that every acknowledged change is durable.
 //!
-//! A change adds a path. It is looked for later by deleting it, which a majority confirms: a read could be stale. That also
-//! keeps the configuration small in a soak.
+//! Each change adds a path. It is verified later by deleting the path, because a deletion is confirmed by a quorum
+//! while a read could be stale. This also keeps the configuration small during a soak.
 
 use std::time::Duration;
 
@@ -11,10 +11,10 @@ use crate::experiment::Result;
 use crate::experiment::run::Run;
 use crate::experiment::target::{Node, retry};
 
-/// Changes that must outlive the faults of their time before they are looked for.
+/// Number of changes left unverified, so that each has to survive some faults before it is checked.
 const UNVERIFIED_MAX: usize = 50;
 
-/// Through each node in turn.
+/// Makes a change at every interval, rotating through the nodes.
 pub(super) fn keep_changing(run: &Run, every: Duration) {
     let mut in_doubt = Vec::new();
     for number in (0..).take_while(|_| run.over.sleep(every) && !run.seen.lock().changes.is_closed) {
@@ -35,12 +35,12 @@ pub(super) fn keep_changing(run: &Run, every: Duration) {
     }
 }
 
-/// Ends the changing, and looks for all that is left. What cannot be found counts as lost.
+/// Stops making changes and verifies the remaining ones. Any that cannot be found count as lost.
 pub(in crate::experiment) fn verify(run: &Run) {
     run.seen.lock().changes.is_closed = true;
     let (node, mut names) = (&run.target.nodes()[0], std::mem::take(&mut run.seen.lock().changes.unverified));
     while let Some(name) = names.pop_front() {
-        // A deletion without an answer may have worked, so only the first tells anything.
+        // A deletion that got no response may still have succeeded, so only the first attempt is conclusive.
         let settle = |_| retry(run.experiment.steady_state.within.0, || node.api.remove_path(&name)).map(drop);
         if look_for(run, node, &name).or_else(settle).is_err() {
             run.seen.lock().changes.lost += 1 + names.drain(..).len();

@@ -1,4 +1,4 @@
-//! Publishers that claim a new path in each round: one on every node if they race, else on one node after the other.
+//! Publishers that claim a new path in each round, either racing on all nodes or on one node at a time.
 
 use std::sync::Arc;
 use std::time::Duration;

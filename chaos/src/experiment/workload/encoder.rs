@@ -1,4 +1,5 @@
-//! A publisher that comes back: at the next node, or at its own as a standby if the stream has two publishers.
+//! A reconnecting publisher. It fails over to the next node or, if the stream has two publishers, reconnects to its own
+//! node as a standby.
 
 use std::sync::Arc;
 
@@ -18,16 +19,16 @@ pub(in crate::experiment) struct Encoder {
     pub(crate) state: Mutex<EncoderState>,
 }
 
-/// Faults change the first three.
+/// Mutable publisher state. Faults modify `node`, `drops` and `stalls`.
 #[derive(Debug, Default)]
 pub(crate) struct EncoderState {
-    /// Where it publishes, or tries next.
+    /// The node that it is publishing to or will try next.
     pub(crate) node: String,
-    /// Faults that keep it disconnected.
+    /// Number of active faults that keep it disconnected.
     pub(crate) drops: u32,
-    /// Faults that keep it silent.
+    /// Number of active faults that stall it.
     pub(crate) stalls: u32,
-    /// Frames that it has left out for those.
+    /// Number of frames skipped while stalled.
     pub(crate) skipped: u64,
     pub(crate) connections: u32,
     pub(crate) refusals: u32,
@@ -42,7 +43,7 @@ impl Encoder {
         Self { stream: stream.clone(), path: path.into(), state: Mutex::new(state) }
     }
 
-    /// The node that has accepted it.
+    /// Returns the node that the publisher is connected to.
     pub(crate) fn connection(&self) -> Result<String> {
         let state = self.state.lock();
         state.connected_to.clone().ok_or_else(|| format!("the publisher is not connected. {}", state.error))
@@ -63,7 +64,7 @@ impl Encoder {
         }
     }
 
-    /// One connection, to its end. An error unless it was told to leave.
+    /// Publishes over one connection until it ends. Returns an error unless the publisher was told to stop.
     pub(in crate::experiment) fn publish(&self, run: &Run) -> Result<()> {
         let published = self.connect_and_feed(run);
         let mut state = self.state.lock();
@@ -102,7 +103,7 @@ impl EncoderState {
 }
 
 impl Run {
-    /// The first publisher of a path, and then its standby.
+    /// Returns the path's primary publisher, followed by its standby.
     pub(in crate::experiment) fn encoders_of(&self, path: &str) -> Vec<Arc<Encoder>> {
         self.encoders.lock().iter().filter(|encoder| encoder.path == path).cloned().collect()
     }

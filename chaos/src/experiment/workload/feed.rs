@@ -1,4 +1,4 @@
-//! Sends a stream into one connection, in real time.
+//! Sends a stream over one connection in real time.
 
 use std::io;
 
@@ -11,7 +11,7 @@ use crate::probe::clock::now_ns;
 use crate::probe::h264::H264Generator;
 use crate::probe::protocol::{Sink, StreamParams};
 
-/// What to do with the next frame.
+/// The action to take for the next frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FeedOrder {
     Send,
@@ -19,14 +19,14 @@ pub(super) enum FeedOrder {
     Stop,
 }
 
-/// Calls `connect` with the description of a stream.
+/// Calls `connect` with the stream's codec parameters.
 pub(super) fn with_offer<T>(stream: &StreamSpec, connect: impl FnOnce(StreamParams<'_>) -> T) -> T {
     let generator = generator(stream, 0);
     let (sps, pps) = generator.parameter_sets();
     connect(StreamParams { sps, pps, audio: stream.audio })
 }
 
-/// Until `order` says to stop, the run is over, or the connection fails.
+/// Sends frames until `order` returns `Stop`, the run ends or the connection fails.
 pub(super) fn feed(
     run: &Run,
     stream: &StreamSpec,
@@ -47,7 +47,7 @@ pub(super) fn feed(
     let (mut frame, mut samples, mut sent) = (first, 0, None);
     while run.over.sleep_until(zero_ns + frame * SECOND_NS / fps) {
         let is_sent = match order() {
-            // A live encoder drops what it could not send for a second.
+            // Like a live encoder, drop frames that are more than a second late.
             FeedOrder::Send => current() < frame + fps,
             FeedOrder::Skip => false,
             FeedOrder::Stop => break,

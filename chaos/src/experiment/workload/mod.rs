@@ -1,4 +1,4 @@
-//! The clients of an experiment. They reconnect as real ones do, and write down what they see.
+//! The clients of an experiment. They reconnect like real clients and record their observations.
 
 mod camera;
 pub(super) mod changes;
@@ -22,14 +22,14 @@ use super::schema::{Mode, Protocol, Selector, StreamSpec};
 use super::select::choose;
 use super::target::retry;
 
-/// Between two attempts of a client. It is part of each gap that needs a new connection.
+/// Delay between a client's connection attempts. It is included in every gap that involves a reconnect.
 const RECONNECT: Duration = Duration::from_millis(50);
 
 pub(super) fn start(run: &Arc<Run>, seed: u64) -> Result<()> {
     crate::sys::raise_descriptor_limit();
     let (workload, mut random) = (&run.experiment.workload, Seeded::new(seed));
     if run.target.local().is_none() {
-        // Never released: the guardian tidies up after every run.
+        // Never released, so the guardian removes the paths after every run.
         run.guardian
             .hold(Undo::RemovePaths { api: run.target.nodes()[0].api.base.clone(), prefix: run.prefix.clone() })?;
     }
@@ -87,7 +87,7 @@ fn start_encoders(run: &Arc<Run>, stream: &StreamSpec, path: &str, random: &mut 
         run.encoders.lock().push(encoder.clone());
         let publishing = encoder.clone();
         run.spawn(move |run| publishing.keep_publishing(run));
-        // Or the standby might be the first.
+        // Wait for the connection, or the standby might connect first.
         retry(run.experiment.steady_state.within.0, || encoder.connection())?;
         Ok(node.name.clone())
     };
@@ -95,7 +95,7 @@ fn start_encoders(run: &Arc<Run>, stream: &StreamSpec, path: &str, random: &mut 
     stream.standby_on.iter().try_for_each(|selector| start(selector, Some(&first)).map(drop))
 }
 
-/// Has another node pull `origin` from the node of its publisher, so that a fault can hit either alone.
+/// Makes another node pull `origin` from its publisher's node, so that a fault can hit either node separately.
 fn start_copy(run: &Run, origin: &str, path: &str, mut keys: Value, random: &mut Seeded) -> Result<()> {
     let from = run.node(&run.encoders_of(origin)[0].connection()?)?;
     keys["source"] = format!("{}/index.m3u8", from.url(Protocol::Hls, origin)?).into();
@@ -111,7 +111,7 @@ fn start_copy(run: &Run, origin: &str, path: &str, mut keys: Value, random: &mut
     })
 }
 
-/// Adds a path, and waits until all nodes know it: a cluster in production may allow no others.
+/// Adds a path and waits until all nodes have applied it. A production cluster may reject unconfigured paths.
 fn configure(run: &Run, name: &str, keys: &Value) -> Result<()> {
     let nodes = run.target.nodes();
     retry(run.experiment.steady_state.within.0, || {

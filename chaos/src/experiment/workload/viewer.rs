@@ -1,4 +1,4 @@
-//! A reader that stays with its node, and connects again whenever it must.
+//! A reader that always reconnects to the same node.
 
 use super::RECONNECT;
 use crate::experiment::observe::ReaderRecord;
@@ -9,11 +9,12 @@ use crate::probe::clock::now_ns;
 use crate::probe::protocol::{self, RtcpMode, Transport};
 use crate::probe::reader::SingleReader;
 
-/// Longer than a node holds readers without a publisher (`readerHold`): by then the connection is dead.
+/// Silence after which a connection is considered dead. It exceeds `readerHold`, the time for which a node keeps
+/// readers without a publisher.
 const SILENCE_NS: u64 = 12 * SECOND_NS;
 
 pub(in crate::experiment) struct Viewer {
-    /// Of its record.
+    /// Index of its `ReaderRecord`.
     pub(crate) index: usize,
     node: String,
     path: String,
@@ -21,10 +22,10 @@ pub(in crate::experiment) struct Viewer {
     visit: Option<Visit>,
 }
 
-/// The times of a reader that a step adds.
+/// The schedule of a temporary reader added by a step.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Visit {
-    /// Until then it leaves everything in its socket.
+    /// The reader does not read from its socket before this time.
     pub(crate) reads_from_ns: u64,
     pub(crate) leaves_ns: u64,
 }
@@ -61,7 +62,7 @@ impl Viewer {
         !run.over.is_set() && self.visit.is_none_or(|visit| now_ns() < visit.leaves_ns && !run.aborted.is_set())
     }
 
-    /// One connection. An error unless the reader has left by itself.
+    /// Reads over one connection until it ends. Returns an error unless the reader left voluntarily.
     fn read(&self, run: &Run) -> Result<()> {
         let (url, kills) = (run.node(&self.node)?.url(self.protocol, &self.path)?, self.kills(run));
         let session = protocol::read(&url, Transport::Tcp, RtcpMode::AsBrowsers).map_err(|error| error.to_string())?;
@@ -83,7 +84,8 @@ impl Viewer {
         Ok(())
     }
 
-    /// Nothing tells a WebRTC reader that its node was killed. A browser finds out by its ICE checks; this one is told.
+    /// Returns how often the node was killed. A WebRTC reader has no connection that closes; a browser would notice
+    /// through its ICE checks, while this reader watches the count.
     fn kills(&self, run: &Run) -> u32 {
         run.seen.lock().nodes.get(&self.node).filter(|_| self.protocol == Protocol::Webrtc).map_or(0, |node| node.kills)
     }
