@@ -7,7 +7,8 @@ use clap::Args;
 use crate::probe::protocol::Url;
 use crate::probe::trust::Trust;
 
-/// The flags. clap does not read their variables: it would let one of them conflict with another flag, which should win.
+/// Credential and trust flags. Their environment variables are read here and not by clap, which would report a
+/// conflict between a variable and another flag instead of letting the flag win.
 #[derive(Clone, Debug, Default, Args, serde::Deserialize, serde::Serialize)]
 #[command(about = None, long_about = None)]
 pub struct AccessArgs {
@@ -32,7 +33,7 @@ pub struct AccessArgs {
 }
 
 impl AccessArgs {
-    /// Gives URLs their credentials and trust.
+    /// Applies the credentials and trust settings to `urls`.
     pub fn apply<'a>(&self, urls: impl Iterator<Item = &'a mut Url>) -> Result<(), String> {
         let (mut user, mut token) =
             (secret(self.user.clone(), self.user_file.clone())?, secret(self.token.clone(), self.token_file.clone())?);
@@ -53,7 +54,7 @@ impl AccessArgs {
         Ok(())
     }
 
-    /// The scheme of an API whose URL nobody has typed: whoever names a certificate expects TLS.
+    /// Returns the scheme for a discovered API address: `https` if a CA or fingerprint was given.
     pub(crate) fn scheme(&self) -> &'static str {
         if self.trust().is_ok_and(|trust| trust == Trust::default()) { "http" } else { "https" }
     }
@@ -85,7 +86,7 @@ fn secret(text: Option<String>, file: Option<PathBuf>) -> Result<Option<String>,
     Ok(Some(line.to_owned()))
 }
 
-/// UTF-8, or what a byte order mark says.
+/// Reads a text file as UTF-8, unless a byte order mark selects another encoding.
 fn read(file: &Path) -> Result<String, String> {
     let bytes = std::fs::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
     Ok(encoding_rs::UTF_8.decode(&bytes).0.into_owned())

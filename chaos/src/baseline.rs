@@ -1,5 +1,5 @@
-//! The machine's own limit: one thread that only writes frames to sockets. No server can do better with one core,
-//! for on loopback the sender also pays for the receiver's side of the network stack.
+//! Measures the machine's own limit with one thread that only writes frames to sockets. No server can do better on
+//! one core, because on loopback the sender also pays for the receiving side of the network stack.
 
 use std::io::{self, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
@@ -14,52 +14,52 @@ use crate::probe::rtp::{PACKET_MAX, Packer, PacketBuf};
 use crate::probe::stamp::Stamp;
 use crate::sys;
 
-/// The kernel takes at most 64 segments and 64 KiB in one send (UDP_MAX_SEGMENTS, IPv4's total length).
+/// The kernel accepts at most 64 segments and 64 KiB per send (UDP_MAX_SEGMENTS, IPv4's total length).
 const SEND_MAX: usize = 45 * PACKET_MAX;
-/// Frames under way to each socket. With more, datagrams are dropped, and a TCP write only queues: the sending is
-/// then done, and paid for, by whoever brings the acknowledgement, which is the receiver.
+/// Maximum frames in flight per socket. Beyond this, datagrams are dropped and TCP writes only queue data. Queued data
+/// is sent when an ACK arrives, so its CPU time would be charged to the receiver.
 const ROUNDS_UNDER_WAY: u64 = 2;
-/// Datagrams under way for longer are lost.
+/// Datagrams in flight for longer than this count as lost.
 const UNDER_WAY_NS: u64 = 50_000_000;
 const RECV_BUFFER: usize = 4 << 20;
 const WARMUP: Duration = Duration::from_millis(500);
 
-/// What to write.
+/// Parameters of a baseline measurement.
 #[derive(Clone, Copy, Debug)]
 pub struct BaselineConfig {
-    /// To which kind of socket.
+    /// The kind of socket to write to.
     pub transport: Transport,
-    /// To how many.
+    /// Number of sockets.
     pub sockets: u32,
-    /// Bytes of a frame without packet headers.
+    /// Frame size in bytes, excluding packet headers.
     pub frame_bytes: usize,
-    /// Rounds per second; without a pause if there is none. A thread that sleeps between rounds wakes to cold caches and
-    /// sleeping receivers, as a server under this load does: its limit is lower.
+    /// Rounds per second, or `None` to write continuously. Pacing lowers the limit: a thread that sleeps between rounds
+    /// wakes up to cold caches and idle receivers, as a server does under this load.
     pub fps: Option<u32>,
-    /// For how long.
+    /// Length of the measurement.
     pub duration: Duration,
-    /// Threads that drain the sockets.
+    /// Number of threads that drain the sockets.
     pub read_threads: u32,
 }
 
-/// What came of it.
+/// The result of a baseline measurement.
 #[derive(Clone, Copy, Debug, serde::Serialize)]
 pub struct Baseline {
-    /// As asked.
+    /// The configured transport.
     pub transport: Transport,
-    /// As asked.
+    /// The configured frame rate.
     pub fps: Option<u32>,
-    /// Received, with packet headers.
+    /// Gigabits received, including packet headers.
     pub gbit: f64,
-    /// Share of the bytes that the readers' sockets dropped.
+    /// Fraction of the bytes that the readers' sockets dropped.
     pub dropped: f64,
     /// CPU time of the writing thread.
     pub cpu_seconds: f64,
-    /// The limit.
+    /// Throughput per CPU-second: the machine's limit.
     pub gbit_per_cpu_second: f64,
 }
 
-/// Measures. Takes a little longer than `config.duration`.
+/// Runs the measurement, which takes slightly longer than `config.duration`.
 pub fn measure(config: &BaselineConfig) -> Result<Baseline, ProbeError> {
     let failed = ProbeError::io("measure bare writing");
     let readers = (0..config.read_threads).map(|_| ReaderThread::start(Duration::from_secs(1), 1));
@@ -136,7 +136,7 @@ fn reader_id(turn: usize) -> ReaderId {
     ReaderId { turn, ..ReaderId::default() }
 }
 
-/// Calls `write`, which puts a frame into each socket and says how many bytes that was, again and again.
+/// Repeatedly calls `write`, which sends one frame to every socket and returns the number of bytes written.
 struct WriteLoop<'a> {
     readers: &'a [ReaderThread],
     fps: Option<u32>,
@@ -177,7 +177,7 @@ impl WriteLoop<'_> {
         Ok(())
     }
 
-    /// Waits until at most `most` bytes are under way. Sleeping costs this thread next to nothing.
+    /// Waits until at most `most` bytes are in flight. Sleeping adds almost nothing to this thread's CPU time.
     fn keep_up(&mut self, most: u64) {
         let give_up_ns = now_ns() + UNDER_WAY_NS;
         while self.sent - self.lost > self.received() + most {
@@ -189,7 +189,7 @@ impl WriteLoop<'_> {
     }
 }
 
-/// A frame as our readers know it: one SEI in full packets, so that only the last segment is shorter.
+/// Builds a frame that our readers can parse: a single SEI in full-size packets, so only the last one is shorter.
 fn frame(bytes: usize, channel: Option<u8>) -> PacketBuf {
     let (mut sei, mut packets) = (Vec::new(), PacketBuf::new(channel));
     Stamp { path: 0, seq: 0, key: true, sent_ns: now_ns(), pad_len: Stamp::pad_for(bytes) }.write_sei(&mut sei);
@@ -206,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_transports_give_a_figure() {
+    fn measures_tcp_and_udp() {
         for (transport, fps) in [(Transport::Tcp, Some(100)), (Transport::Udp, None)] {
             let duration = Duration::from_millis(100);
             let config = BaselineConfig { transport, sockets: 3, frame_bytes: 8_333, fps, duration, read_threads: 1 };
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_is_as_large_as_asked_and_cuts_evenly() {
+    fn frame_splits_into_full_packets() {
         let packets = frame(8_333, None);
         let lens: Vec<usize> = packets.packets().map(<[u8]>::len).collect();
         assert!(lens[..lens.len() - 1].iter().all(|&len| len == PACKET_MAX));

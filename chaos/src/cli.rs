@@ -12,7 +12,7 @@ use crate::probe::protocol::{RtcpMode, Scheme, Transport, Url};
 #[derive(Debug, Parser)]
 #[command(name = "weft-chaos", version)]
 pub struct Cli {
-    /// What to do.
+    /// The subcommand to run.
     #[command(subcommand)]
     pub command: Command,
 }
@@ -20,28 +20,29 @@ pub struct Cli {
 /// The subcommands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Publish synthetic streams, read them many times, and measure what arrives and what it costs.
+    /// Publish synthetic streams, read them with many clients, and measure delivery and resource usage.
     ///
-    /// Exit codes: 0 all well, 1 more losses than --max-loss or another expectation failed, 2 usage, 3 cannot connect.
+    /// Exit codes: 0 passed, 1 loss above --max-loss or another check failed, 2 usage error, 3 cannot connect.
     Load(Box<LoadArgs>),
-    /// Those about experiments.
+    /// The experiment subcommands.
     #[command(flatten)]
     Experiment(ExperimentCommand),
 }
 
-/// `weft-chaos load`.
+/// Arguments of `weft-chaos load`.
 #[derive(Clone, Debug, Args)]
 pub struct LoadArgs {
-    /// Where to publish, by RTSP or RTMP, or whip://HOST:8889/PATH for WebRTC; with several publishers, paths are numbered:
-    /// PATH-0, PATH-1, ...
+    /// URL to publish to: RTSP, RTMP, or whip://HOST:8889/PATH for WebRTC. With several publishers, the paths are
+    /// numbered PATH-0, PATH-1, ...
     #[arg(long, value_name = "URL", default_value = "rtsp://127.0.0.1:8554/load")]
     pub publish: Url,
-    /// Number of publishers; 0 reads what somebody else publishes.
+    /// Number of publishers; use 0 to read an existing stream.
     #[arg(long, value_name = "P", default_value_t = 1)]
     pub publishers: u32,
-    /// Where to read [default: where we publish]; http://HOST:8888/PATH/index.m3u8 for HLS with parts, whep://HOST:8889/PATH for
-    /// WebRTC, rtspu:// and rtspt:// for RTSP over UDP and TCP whatever --read-transport says. Several: readers are spread evenly over them, each is
-    /// reported separately, with its added latency over the first URL of the same protocol: list the owner's first.
+    /// URL to read from [default: the --publish URL]. Use http://HOST:8888/PATH/index.m3u8 for low-latency HLS,
+    /// whep://HOST:8889/PATH for WebRTC, and rtspu:// or rtspt:// for RTSP over UDP or TCP regardless of
+    /// --read-transport. If repeated, readers are spread evenly over the URLs. Each URL is reported separately, with
+    /// its added latency over the first URL of the same protocol, so list the owner first.
     #[arg(long, value_name = "URL")]
     pub read: Vec<Url>,
     /// Number of readers, spread evenly over the URLs to read from, then over the paths.
@@ -57,7 +58,7 @@ pub struct LoadArgs {
     /// (transport-wide congestion control), and NACKs for lost packets.
     #[arg(long)]
     pub plain_rtcp: bool,
-    /// Video bits per second of each stream: 500k, 2M, 1.5M.
+    /// Video bitrate of each stream in bits per second, such as 500k, 2M or 1.5M.
     #[arg(long, value_parser = bitrate, default_value = "2M")]
     pub bitrate: u64,
     /// Frames per second.
@@ -66,52 +67,52 @@ pub struct LoadArgs {
     /// Time between keyframes.
     #[arg(long, value_parser = duration, default_value = "2s")]
     pub gop: Duration,
-    /// Publish a silent track too, AAC or over WebRTC Opus (the default).
+    /// Also publish a silent audio track: AAC, or Opus over WebRTC (on by default).
     #[arg(long, overrides_with = "no_audio")]
     pub audio: bool,
     /// Publish video only.
     #[arg(long)]
     pub no_audio: bool,
-    /// Length of the measured window.
+    /// Length of the measurement window.
     #[arg(long, value_parser = duration, default_value = "30s")]
     pub duration: Duration,
-    /// Time between the last reader's joining and the window.
+    /// Time to wait after the last reader has joined before measuring.
     #[arg(long, value_parser = duration, default_value = "3s")]
     pub warmup: Duration,
-    /// Process id of the server, to measure its CPU time and memory. Several: all of them together.
+    /// Process id of the server, to measure its CPU time and memory. Repeat to sum several processes.
     #[arg(long, value_name = "PID")]
     pub pid: Vec<u32>,
     /// How many readers join each second.
     #[arg(long, value_name = "N/s", value_parser = rate, default_value = "100/s")]
     pub join_rate: f64,
-    /// Threads that read; one is enough for some thousand readers.
+    /// Number of reader threads; one is enough for a few thousand readers.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
     pub read_threads: u32,
-    /// A live unit that takes longer counts as late.
+    /// Latency above which a live unit counts as late.
     #[arg(long, value_parser = duration, default_value = "1s")]
     pub late: Duration,
-    /// Fail if a larger share of the units is lost, in percent.
+    /// Fail if more than this percentage of units is lost.
     #[arg(long, value_name = "PERCENT", default_value_t = 0.0)]
     pub max_loss: f64,
-    /// Fail if the 99th percentile of latency is longer.
+    /// Fail if the 99th percentile of latency exceeds this.
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub max_latency: Option<Duration>,
-    /// Fail if a reader waits longer for its first decodable frame.
+    /// Fail if a reader waits longer than this for its first decodable frame.
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub max_first_frame: Option<Duration>,
-    /// Fail if a reader is further behind live two seconds after its first frame.
+    /// Fail if a reader is more than this behind live two seconds after its first frame.
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub max_behind: Option<Duration>,
-    /// Fail if the added latency over the first URL of the same protocol is longer, at the 99th percentile.
+    /// Fail if the added p99 latency over the first URL of the same protocol exceeds this.
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub max_hop: Option<Duration>,
-    /// Also measure what this machine can do at most: one thread that only writes frames to sockets.
+    /// Also measure this machine's baseline: one thread that only writes frames to sockets.
     #[arg(long)]
     pub bare: bool,
     /// Print the report as JSON.
     #[arg(long)]
     pub json: bool,
-    /// No progress lines.
+    /// Do not print progress.
     #[arg(long, short)]
     pub quiet: bool,
     /// Credentials and trusted certificates.
@@ -119,28 +120,28 @@ pub struct LoadArgs {
     pub access: AccessArgs,
 }
 
-/// What one reader reads.
+/// The endpoint and stream assigned to one reader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReaderTarget {
-    /// From which of the endpoints.
+    /// Index of the endpoint.
     pub endpoint: u16,
-    /// Which publisher's stream.
+    /// Index of the publisher whose stream is read.
     pub path: u16,
-    /// How many read from that endpoint before it.
+    /// Index of this reader among the endpoint's readers.
     pub turn: usize,
-    /// Where that is.
+    /// The URL to read.
     pub url: Url,
 }
 
 impl LoadArgs {
-    /// What WebRTC readers say of what they get.
+    /// Returns the RTCP feedback mode of WebRTC readers.
     pub const fn rtcp(&self) -> RtcpMode {
         if self.plain_rtcp { RtcpMode::Plain } else { RtcpMode::AsBrowsers }
     }
 
-    /// How readers get their media.
+    /// Returns the readers' media transport.
     pub fn read_transport(&self) -> Transport {
-        // Nothing else is there to be chosen.
+        // WebRTC only runs over UDP.
         let is_webrtc = self.endpoints().iter().all(|url| url.scheme == Scheme::Webrtc);
         if is_webrtc { Transport::Udp } else { self.read_transport.unwrap_or(self.transport) }
     }
@@ -150,17 +151,17 @@ impl LoadArgs {
         !self.no_audio
     }
 
-    /// Where publisher `index` publishes.
+    /// Returns the URL of publisher `index`.
     pub fn publish_url(&self, index: u32) -> Url {
         self.publish.numbered(index, self.publishers)
     }
 
-    /// Where readers read.
+    /// Returns the URLs to read from.
     pub fn endpoints(&self) -> &[Url] {
         if self.read.is_empty() { std::slice::from_ref(&self.publish) } else { &self.read }
     }
 
-    /// What reader `index` reads.
+    /// Returns the target of reader `index`.
     pub fn view(&self, index: u32) -> ReaderTarget {
         let endpoints = self.endpoints();
         let count = endpoints.len() as u32;
@@ -170,7 +171,7 @@ impl LoadArgs {
         ReaderTarget { endpoint: endpoint as u16, path: path as u16, turn: turn as usize, url }
     }
 
-    /// How many readers read from an endpoint.
+    /// Returns the number of readers assigned to `endpoint`.
     pub fn readers_of(&self, endpoint: usize) -> u32 {
         let (count, endpoint) = (self.endpoints().len() as u32, endpoint as u32);
         self.readers / count + u32::from(endpoint < self.readers % count)
@@ -253,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn readers_spread_over_several_places_first() {
+    fn readers_spread_over_endpoints_first() {
         let words = ["--publishers", "2", "--readers", "7", "--read", "rtsp://a:1/x", "--read", "rtmp://b:1/x"];
         let args = load(&words).unwrap();
         let views: Vec<String> = (0..7).map(|index| args.view(index).url.to_string()).collect();
@@ -264,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn audio_can_be_left_out() {
+    fn audio_can_be_disabled() {
         assert!(load(&[]).unwrap().with_audio());
         assert!(!load(&["--no-audio"]).unwrap().with_audio());
         assert!(load(&["--publish", "ftp://a/b"]).is_err());

@@ -1,4 +1,4 @@
-//! `weft-chaos`: the command line.
+//! Entry point of the `weft-chaos` binary.
 
 use std::process::ExitCode;
 

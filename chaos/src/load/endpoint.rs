@@ -1,4 +1,4 @@
-//! What came from each of several endpoints: of a cluster, from each node.
+//! Per-endpoint results. In a cluster, each endpoint is usually one node.
 
 use serde::Serialize;
 
@@ -8,46 +8,46 @@ use crate::cli::LoadArgs;
 use crate::probe::ProbeError;
 use crate::probe::protocol::Url;
 
-/// What readers of one endpoint saw.
+/// Results for the readers of one endpoint.
 #[derive(Debug, Serialize)]
 pub struct EndpointReport {
-    /// Where they read.
+    /// The URL that was read.
     pub url: String,
-    /// How many should have.
+    /// Number of readers assigned to the endpoint.
     pub readers: u32,
-    /// How many got in.
+    /// Number of readers that connected.
     pub joined: u64,
-    /// Out of their sockets in the window, packet headers included.
+    /// Gigabits received during the window, including packet headers.
     pub gbit: f64,
-    /// The same for each second.
+    /// Mean throughput during the window, in Gbit/s.
     pub gbit_per_second: f64,
-    /// Complete video units, over each reader's whole life.
+    /// Complete video units received over the readers' lifetimes.
     pub units: u64,
-    /// Units that should have come and did not.
+    /// Units that were expected but never arrived.
     pub units_lost: u64,
-    /// As a share of all, in percent.
+    /// Lost units as a percentage of all units.
     pub loss_percent: f64,
     /// Connections that ended early.
     pub ended: u64,
-    /// How long things took.
+    /// Timing percentiles.
     pub times_ms: Latency,
-    /// How much later units come than at the endpoint that this one is compared with.
+    /// Added latency over the first endpoint of the same protocol.
     pub hop: Option<HopLatency>,
 }
 
-/// The difference of two endpoints' latencies in one run, in milliseconds.
+/// The latency difference between two endpoints in one run, in milliseconds.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct HopLatency {
     /// The first endpoint of the same protocol, which should be the owner.
     pub after: String,
-    /// Of the medians.
+    /// Difference between the medians.
     pub p50_ms: f64,
-    /// Of the 99th percentiles.
+    /// Difference between the 99th percentiles.
     pub p99_ms: f64,
 }
 
 impl EndpointReport {
-    /// All endpoints, as asked for.
+    /// Builds a report for each endpoint, in command-line order.
     pub(super) fn all(
         args: &LoadArgs,
         totals: &[ReaderTotals],
@@ -77,7 +77,7 @@ impl EndpointReport {
     }
 }
 
-/// Against the first endpoint of the same protocol.
+/// Computes the added latency over the first endpoint of the same protocol.
 fn hop(urls: &[Url], totals: &[ReaderTotals], at: usize) -> Option<HopLatency> {
     let url = urls.get(at)?;
     let first = urls.iter().position(|other| (other.scheme, other.transport) == (url.scheme, url.transport))?;
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_hop_is_measured_against_the_first_place_of_the_same_protocol() {
+    fn hop_compares_with_same_protocol() {
         let urls: Vec<Url> =
             ["rtsp://a/x", "rtmp://a/x", "rtsp://b/x", "rtspu://b/x"].iter().map(|url| url.parse().unwrap()).collect();
         let total =

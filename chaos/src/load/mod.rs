@@ -23,19 +23,19 @@ use crate::probe::publisher::{self, Publishers};
 use crate::probe::reader::{Measurements, ReaderCounts, ReaderThread};
 use ramp::ReaderRamp;
 
-/// After the window, time for what is under way to arrive.
+/// Time for in-flight media to arrive after the window closes.
 const GRACE: Duration = Duration::from_secs(1);
-/// Before readers come, a group and this: a server's log is full of the stream then, and its memory at rest.
+/// Readers join after one GOP plus this delay, when the server's stream buffer is full and its memory use is stable.
 const SETTLE: Duration = Duration::from_millis(1_500);
 const BASELINE_DURATION: Duration = Duration::from_secs(4);
-/// Each has its own figures in each thread, of 200 KB.
+/// Each endpoint needs 200 KB of statistics per reader thread.
 const ENDPOINTS_MAX: usize = 64;
 
-/// Why there is no report.
+/// An error that prevents a load test from producing a report.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum LoadError {
-    /// The command line cannot be meant so.
+    /// The command-line arguments are invalid.
     #[error("{0}")]
     Usage(String),
     /// A publisher or all readers failed.
@@ -43,7 +43,7 @@ pub enum LoadError {
     Probe(#[from] ProbeError),
 }
 
-/// Runs the command and prints what it has to say.
+/// Runs the command and prints its report or error.
 pub fn main(args: &LoadArgs) -> ExitCode {
     let mut args = args.clone();
     let applied = args.access.apply(args.read.iter_mut().chain([&mut args.publish]));
@@ -59,7 +59,7 @@ pub fn main(args: &LoadArgs) -> ExitCode {
     }
 }
 
-/// One look at everything that counts.
+/// A sample of all counters at one point in time.
 #[derive(Clone, Copy, Debug)]
 struct Snapshot {
     at_ns: u64,
@@ -70,7 +70,7 @@ struct Snapshot {
     reader_cpu: Duration,
 }
 
-/// The running parts.
+/// The publishers, readers and sampler of a running load test.
 struct LoadRun {
     publishers: Option<Publishers>,
     readers: Vec<ReaderThread>,
@@ -90,7 +90,7 @@ impl LoadRun {
         }
     }
 
-    /// Waits until `done` or the time is over, with a line of progress each second. Looks at the publishers too.
+    /// Waits until `done` returns `None` or `time` has elapsed, printing a progress line every second.
     fn wait(&self, phase: &str, time: Duration, mut done: impl FnMut() -> Option<String>) {
         let end_ns = now_ns() + time.as_nanos() as u64;
         let mut before = self.snapshot();
@@ -114,7 +114,7 @@ impl LoadRun {
     }
 }
 
-/// Runs the load and measures.
+/// Runs the load test and returns its report.
 pub fn run(args: &LoadArgs) -> Result<Report, LoadError> {
     if args.endpoints().len() > ENDPOINTS_MAX {
         return Err(LoadError::Usage(format!("more than {ENDPOINTS_MAX} URLs to read from")));

@@ -1,22 +1,22 @@
-//! What all readers together have seen.
+//! Statistics aggregated over all readers.
 
 use serde::Serialize;
 
 use crate::probe::reader::{EndpointMeter, Measurements, ReaderStats, Stall};
 
-/// Middle and edges of a set of values, in milliseconds.
+/// The median, 99th percentile and maximum of a set of values, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Percentiles {
-    /// Half of the values are at most this.
+    /// The median.
     pub p50: f64,
-    /// 99 % of the values are at most this.
+    /// The 99th percentile.
     pub p99: f64,
-    /// The largest.
+    /// The maximum.
     pub max: f64,
 }
 
 impl Percentiles {
-    /// Of nanoseconds; none of no values.
+    /// Computes the percentiles of `values`, given in nanoseconds. Returns `None` if there are no values.
     pub fn of(mut values: Vec<u64>) -> Option<Self> {
         values.sort_unstable();
         let max = *values.last()?;
@@ -29,68 +29,68 @@ impl Percentiles {
 /// The sum of all readers' statistics.
 #[derive(Debug, Default)]
 pub struct ReaderTotals {
-    /// Readers.
+    /// Number of readers.
     pub readers: u64,
-    /// Bytes out of their sockets in the measured window.
+    /// Bytes received during the measurement window.
     pub window_bytes: u64,
     /// Complete video units.
     pub units: u64,
-    /// Units never seen, or that never came before the end.
+    /// Units that were skipped or had not arrived by the end.
     pub units_lost: u64,
-    /// Of these, units of which only a part came.
+    /// Lost units that arrived only partially.
     pub incomplete: u64,
-    /// Of these, units that a reader still lacked when all was over.
+    /// Lost units that were still outstanding when the test ended.
     pub tail: u64,
     /// Units seen more than once.
     pub duplicates: u64,
-    /// Units seen after a later one.
+    /// Units that arrived out of order.
     pub reordered: u64,
-    /// Live units beyond the allowed latency.
+    /// Live units that exceeded the latency limit.
     pub late: u64,
-    /// Units with wrong bytes, on the readers that compare.
+    /// Units with corrupt payloads. Only some readers verify them.
     pub corrupt: u64,
-    /// Parts of HLS segments.
+    /// HLS parts received.
     pub parts: u64,
-    /// AAC frames.
+    /// AAC frames received.
     pub audio_frames: u64,
     /// AAC frames lost.
     pub audio_lost: u64,
-    /// RTP sequence numbers missing, both tracks.
+    /// Missing RTP packets, across both tracks.
     pub packets_lost: u64,
-    /// RTP packets of pictures that were lost on the way and came when they were asked for.
+    /// Lost video RTP packets that were recovered by retransmission.
     pub packets_repaired: u64,
-    /// RTP packets out of order, both tracks.
+    /// Reordered RTP packets, across both tracks.
     pub packets_reordered: u64,
     /// Readers without a single decodable frame.
     pub blind: u64,
     /// Connections that ended early.
     pub ended: u64,
-    /// From request to being let in.
+    /// Time from the first request until the reader was accepted.
     pub joined: Option<Percentiles>,
-    /// Readers let in each second, from the first request to the last one's being let in.
+    /// Readers accepted per second, from the first request until the last reader was accepted.
     pub joins_per_second: Option<f64>,
-    /// From request to first decodable frame.
+    /// Time from the first request to the first decodable frame.
     pub first_frame: Option<Percentiles>,
-    /// Behind live two seconds after that.
+    /// Delay behind live, two seconds after the first frame.
     pub behind: Option<Percentiles>,
     /// Longest gap of each reader.
     pub gap: Option<Percentiles>,
-    /// Of live units in the measured window.
+    /// Latency of live units during the measurement window.
     pub latency: Option<Percentiles>,
-    /// Live units in that.
+    /// Number of units sampled for `latency`.
     pub latency_units: u64,
-    /// Where readers got nothing, with their path and endpoint.
+    /// Intervals in which a reader received nothing, each with its path and endpoint.
     pub stalls: Vec<((u16, u16), Stall)>,
 }
 
 impl ReaderTotals {
-    /// Adds up. `sent[path]` is how many units each publisher had sent some time before the readers were stopped; whoever lacks
-    /// one of these has lost it.
+    /// Sums the statistics of all readers. `sent[path]` is the number of units that the publisher had sent shortly
+    /// before the readers were stopped; any of those that a reader did not receive count as lost.
     pub fn of(measurements: &[Measurements], sent: &[u32]) -> Self {
         Self::over(measurements, sent, |_| true)
     }
 
-    /// Adds up what came from one endpoint.
+    /// Sums the statistics of one endpoint's readers.
     pub fn of_endpoint(measurements: &[Measurements], sent: &[u32], endpoint: usize) -> Self {
         Self::over(measurements, sent, |at| at == endpoint)
     }
@@ -114,7 +114,7 @@ impl ReaderTotals {
         let mut sum = EndpointMeter::new(0);
         let meters = measurements.iter().flat_map(|measured| measured.meters.iter().enumerate());
         for (_, meter) in meters.filter(|(endpoint, _)| counts(*endpoint)) {
-            // All have the same bounds, so adding cannot fail.
+            // All histograms have the same bounds, so adding cannot fail.
             let _ = sum.latency.add(&meter.latency);
             sum.units += meter.units;
             sum.bytes += meter.bytes;
@@ -127,7 +127,7 @@ impl ReaderTotals {
         total
     }
 
-    /// Lost units as a share of all, in percent.
+    /// Returns the lost units as a percentage of all units.
     pub fn loss_percent(&self) -> f64 {
         self.units_lost as f64 * 100.0 / (self.units + self.units_lost).max(1) as f64
     }
@@ -168,7 +168,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn joins_are_counted_from_the_first_request_to_the_last_ones_end() {
+    fn join_rate_spans_all_readers() {
         let reader_stats: Vec<ReaderStats> =
             (0..4).map(|n| ReaderStats::new(0, n * 100_000_000, n * 100_000_000 + 500_000, false)).collect();
         let measurements = [Measurements { reader_stats, meters: vec![EndpointMeter::new(1)] }];
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn spread_names_middle_and_edges() {
+    fn percentiles_use_nearest_rank() {
         let percentiles = Percentiles::of((1..=200).rev().map(|ms| ms * 1_000_000).collect()).unwrap();
         assert_eq!(percentiles, Percentiles { p50: 100.0, p99: 198.0, max: 200.0 });
         assert_eq!(Percentiles::of(vec![7_000_000]).unwrap().p50, 7.0);
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_fell_silent_has_lost_the_rest() {
+    fn missing_tail_counts_as_lost() {
         let mut stats = ReaderStats::new(1, 0, 0, false);
         for seq in 0..10 {
             stats.units.note(seq);

@@ -1,4 +1,4 @@
-//! The report as people read it, and the lines that go before it.
+//! Prints the report and the progress lines.
 
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a report is what this command is for")]
 
@@ -9,7 +9,7 @@ use super::endpoint::{EndpointReport, HopLatency};
 use super::outcome::Percentiles;
 use super::report::{BaselineComparison, Report};
 
-/// Prints to standard output.
+/// Prints the report to standard output.
 pub(super) fn print(report: &Report, json: bool) {
     if json {
         match serde_json::to_string_pretty(report) {
@@ -24,12 +24,12 @@ pub(super) fn print(report: &Report, json: bool) {
     }
 }
 
-/// One error on standard error.
+/// Prints an error to standard error.
 pub(super) fn complain(text: &str) {
     eprintln!("weft-chaos: {text}");
 }
 
-/// One line about the last second on standard error.
+/// Prints a progress line for the last second to standard error.
 pub(super) fn progress(phase: &str, before: &Snapshot, now: &Snapshot, note: &str) {
     let seconds = (now.at_ns - before.at_ns) as f64 / 1e9;
     let gbit = (now.counts.bytes - before.counts.bytes) as f64 * 8.0 / 1e9 / seconds;

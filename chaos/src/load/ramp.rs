@@ -1,4 +1,4 @@
-//! Readers coming in, so many a second.
+//! Connects readers at a fixed rate.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
@@ -10,10 +10,10 @@ use crate::probe::clock::{now_ns, sleep_until};
 use crate::probe::protocol;
 use crate::probe::reader::{ReaderId, ReaderThread, ReaderThreadHandle};
 
-/// Handshakes under way at once. They mostly wait for the server.
+/// Maximum number of concurrent handshakes. The threads spend most of their time waiting for the server.
 const JOIN_THREADS: u32 = 32;
 
-/// Threads that join readers.
+/// A pool of threads that connect the readers.
 pub(super) struct ReaderRamp {
     shared: Arc<RampState>,
     threads: Vec<JoinHandle<()>>,
@@ -24,7 +24,7 @@ struct RampState {
     start_ns: u64,
     next: AtomicU32,
     joined: AtomicU32,
-    /// Of which endpoint, and why.
+    /// The endpoint and error of each failed reader.
     failures: Mutex<Vec<(u16, ProbeError)>>,
     handles: Vec<ReaderThreadHandle>,
 }
@@ -44,7 +44,7 @@ impl ReaderRamp {
         Self { shared, threads }
     }
 
-    /// How it stands, in words. None when nobody is missing.
+    /// Returns a progress message, or `None` once every reader has connected or failed.
     pub(super) fn progress(&self) -> Option<String> {
         let joined = self.shared.joined.load(Ordering::Relaxed);
         let failed = self.shared.failures.lock().map_or(0, |failures| failures.len());
@@ -53,7 +53,7 @@ impl ReaderRamp {
         (!done).then(|| format!("joined {joined}/{wanted}, failed {failed}"))
     }
 
-    /// Waits for the rest and says who did not get in.
+    /// Waits for the remaining readers and returns the failures.
     pub(super) fn finish(self) -> Vec<(u16, ProbeError)> {
         for thread in self.threads {
             let _ = thread.join();

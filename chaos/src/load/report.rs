@@ -1,4 +1,4 @@
-//! The report as values: the shape of `--json`, and what was expected and is not so.
+//! The load report: the structure of the `--json` output, and the list of failed checks.
 
 use serde::Serialize;
 
@@ -10,49 +10,49 @@ use crate::cli::LoadArgs;
 use crate::probe::ProbeError;
 use crate::probe::reader::Stall;
 
-/// The moments between which things are measured.
+/// Counter snapshots taken at the phase boundaries of a run.
 pub(super) struct Snapshots {
-    /// Before the publishers.
+    /// Before the publishers start.
     pub(super) idle: Snapshot,
-    /// Publishers, but no readers.
+    /// With publishers, before any reader joins.
     pub(super) alone: Snapshot,
-    /// The window begins.
+    /// At the start of the measurement window.
     pub(super) begin: Snapshot,
-    /// The window ends.
+    /// At the end of the measurement window.
     pub(super) end: Snapshot,
 }
 
-/// Everything measured.
+/// The results of a load test.
 #[derive(Debug, Serialize)]
 pub struct Report {
-    /// What was asked for.
+    /// The requested load.
     pub asked: LoadParams,
-    /// Length of the measured window.
+    /// Length of the measurement window.
     pub window_seconds: f64,
-    /// Out of the readers' sockets in the window, packet headers included.
+    /// Data received during the window, including packet headers.
     pub delivered: Throughput,
-    /// Over each reader's whole life.
+    /// Loss counters over the readers' lifetimes.
     pub loss: Loss,
-    /// How long things took.
+    /// Timing percentiles.
     pub times_ms: Latency,
-    /// Where pictures or sound of a reader stood still in the window, the first beginning first.
+    /// Video and audio stalls during the window, sorted by start time.
     pub stalls: Vec<StallReport>,
-    /// Readers let in each second: at most what was asked for.
+    /// Readers accepted per second, at most the requested join rate.
     pub joins_per_second: Option<f64>,
-    /// From each endpoint that was read from.
+    /// Results for each endpoint.
     #[serde(rename = "places")]
     pub endpoints: Vec<EndpointReport>,
-    /// The server's process, if we know it.
+    /// The server's resource usage, if `--pid` was given.
     pub server: Option<ServerUsage>,
-    /// What all this cost on our side.
+    /// The load generator's own resource usage.
     pub generator: GeneratorUsage,
-    /// The machine's own limit: writing without a pause, and at the pace of this load.
+    /// The machine's baselines: writing continuously, and writing at this load's frame rate.
     pub bare: Vec<BaselineComparison>,
-    /// What is not as it should be; empty is good.
+    /// Failed checks; empty if the test passed.
     pub failures: Vec<String>,
 }
 
-/// The load.
+/// The parameters of a load test.
 #[derive(Debug, Serialize)]
 pub struct LoadParams {
     pub publish: String,
@@ -66,7 +66,7 @@ pub struct LoadParams {
     pub audio: bool,
 }
 
-/// What came through.
+/// Throughput during the measurement window.
 #[derive(Debug, Serialize)]
 pub struct Throughput {
     pub gbit: f64,
@@ -75,7 +75,7 @@ pub struct Throughput {
     pub published_units_per_second: f64,
 }
 
-/// What did not, or not as it should.
+/// Counters for lost, damaged and late media, and for failed readers.
 #[derive(Debug, Serialize)]
 pub struct Loss {
     pub units: u64,
@@ -88,11 +88,11 @@ pub struct Loss {
     pub late: u64,
     pub corrupt: u64,
     pub audio_frames: u64,
-    /// Parts of HLS segments that arrived.
+    /// HLS parts received.
     pub parts: u64,
     pub audio_lost: u64,
     pub packets_lost: u64,
-    /// Lost on the way, and here when they were asked for.
+    /// Lost packets that were recovered by retransmission.
     pub packets_repaired: u64,
     pub packets_reordered: u64,
     pub readers_refused: u64,
@@ -103,35 +103,35 @@ pub struct Loss {
 /// Times in milliseconds, each over all readers.
 #[derive(Debug, Serialize)]
 pub struct Latency {
-    /// From the first request to being let in; over WebRTC, to keys and the first packet.
+    /// Time from the first request until the reader is accepted; for WebRTC, until it has keys and the first packet.
     pub joined: Option<Percentiles>,
-    /// From the first request to the first decodable frame.
+    /// Time from the first request to the first decodable frame.
     pub first_frame: Option<Percentiles>,
-    /// How old the picture is two seconds after that.
+    /// Delay behind live, two seconds after the first frame.
     pub behind_live: Option<Percentiles>,
-    /// From a unit's first byte in to its last byte out, of live units in the window.
+    /// Time from sending a unit's first byte to receiving its last, for live units during the window.
     pub latency: Option<Percentiles>,
-    /// The longest time without a frame of each reader in the window.
+    /// Each reader's longest interval without a frame during the window.
     pub longest_gap: Option<Percentiles>,
 }
 
-/// A time in which a reader got nothing of a kind.
+/// An interval in which a reader received no video or no audio.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct StallReport {
-    /// Which publisher's stream.
+    /// Index of the publisher whose stream stalled.
     pub path: u16,
-    /// From which of the endpoints.
+    /// Index of the endpoint.
     #[serde(rename = "place")]
     pub endpoint: u16,
-    /// `pictures` or `sound`.
+    /// The stalled track: `pictures` for video or `sound` for audio.
     pub of: &'static str,
-    /// When it began, after the window's beginning.
+    /// Start of the stall, relative to the start of the window.
     pub begin_seconds: f64,
-    /// How long it lasted.
+    /// Duration of the stall.
     pub seconds: f64,
 }
 
-/// What the server used.
+/// The server's CPU and memory usage.
 #[derive(Debug, Serialize)]
 pub struct ServerUsage {
     pub cpu_seconds: f64,
@@ -147,17 +147,17 @@ pub struct ServerUsage {
     pub rss_bytes_per_reader: Option<f64>,
 }
 
-/// What one thread can do that only writes.
+/// Compares the server with a single thread that only writes to sockets.
 #[derive(Debug, Serialize)]
 pub struct BaselineComparison {
-    /// Measured in the same run.
+    /// The baseline, measured in the same run.
     #[serde(flatten)]
     pub bare: Baseline,
-    /// The server's Gbit per CPU-second as a share of it.
+    /// The server's Gbit per CPU-second as a fraction of the baseline's.
     pub server_share: Option<f64>,
 }
 
-/// What we used.
+/// The load generator's CPU usage.
 #[derive(Debug, Serialize)]
 pub struct GeneratorUsage {
     pub cpu_seconds: f64,
@@ -167,15 +167,15 @@ pub struct GeneratorUsage {
     pub share_of_server: Option<f64>,
 }
 
-/// What readers and publishers saw.
+/// The raw results from readers and publishers.
 pub(super) struct Outcome {
-    /// All readers together.
+    /// Totals over all readers.
     pub(super) total: ReaderTotals,
-    /// Those of each endpoint.
+    /// Totals for each endpoint.
     pub(super) endpoints: Vec<ReaderTotals>,
-    /// Who did not get in, at which endpoint.
+    /// The endpoint and error of each reader that failed to connect.
     pub(super) refused: Vec<(u16, ProbeError)>,
-    /// What went wrong with publishers.
+    /// Publisher errors.
     pub(super) publishers: Vec<String>,
 }
 
@@ -315,7 +315,7 @@ impl ServerUsage {
     }
 }
 
-/// Endpoints where units come later than they may.
+/// Returns a failure for each endpoint whose added latency exceeds `--max-hop`.
 fn slow_hops(args: &LoadArgs, endpoints: &[EndpointReport]) -> Vec<String> {
     let Some(limit) = args.max_hop.map(|limit| limit.as_secs_f64() * 1e3) else { return Vec::new() };
     let hops = endpoints.iter().filter_map(|endpoint| Some((&endpoint.url, endpoint.hop.as_ref()?)));
@@ -323,7 +323,7 @@ fn slow_hops(args: &LoadArgs, endpoints: &[EndpointReport]) -> Vec<String> {
     slow.map(|(url, hop)| format!("hop to {url}: p99 {:.2} ms, {limit:.2} ms allowed", hop.p99_ms)).collect()
 }
 
-/// What was expected and is not so.
+/// Returns a message for each failed check.
 fn failures(
     args: &LoadArgs,
     total: &ReaderTotals,

@@ -1,11 +1,11 @@
-//! The clocks of the probes. CLOCK_MONOTONIC is one clock for all processes of a machine, so a stamp written by one
-//! process means the same in another; durations of work are CPU time, never wall time.
+//! Clocks for the probes. All processes on a machine share CLOCK_MONOTONIC, so their timestamps are comparable. Work is
+//! always measured in CPU time, not wall time.
 
 use std::os::unix::thread::JoinHandleExt;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// Nanoseconds of CLOCK_MONOTONIC.
+/// Returns CLOCK_MONOTONIC in nanoseconds.
 pub fn now_ns() -> u64 {
     read(libc::CLOCK_MONOTONIC)
 }
@@ -20,7 +20,7 @@ pub fn process_cpu() -> Duration {
     Duration::from_nanos(read(libc::CLOCK_PROCESS_CPUTIME_ID))
 }
 
-/// CPU time that a running thread of ours has used so far; zero once it has ended.
+/// CPU time that `thread` has used so far, or zero if it has finished.
 pub fn cpu_of<T>(thread: &JoinHandle<T>) -> Duration {
     if thread.is_finished() {
         return Duration::ZERO;
@@ -31,7 +31,7 @@ pub fn cpu_of<T>(thread: &JoinHandle<T>) -> Duration {
     if failed == 0 { Duration::from_nanos(read(clock)) } else { Duration::ZERO }
 }
 
-/// Sleeps until `at_ns` of [`now_ns`]; returns at once if that is past.
+/// Sleeps until [`now_ns`] reaches `at_ns`. Returns immediately if it already has.
 pub fn sleep_until(at_ns: u64) {
     let wait = at_ns.saturating_sub(now_ns());
     if wait > 0 {

@@ -1,4 +1,4 @@
-//! Everything of this crate that differs by operating system: clocks, socket calls, what a process has used. Linux only.
+//! OS-specific code: clocks, socket calls and process statistics. Only Linux is supported.
 
 pub mod clock;
 pub(crate) mod process;

@@ -18,7 +18,7 @@ pub(crate) enum Signal {
     Continue = libc::SIGCONT,
 }
 
-/// A process that has ended already needs none.
+/// Sends a signal, ignoring the error if the process has already exited.
 pub(crate) fn signal(pid: u32, signal: Signal) {
     if let Ok(pid @ 2..) = i32::try_from(pid) {
         // SAFETY: kill takes no pointers.
@@ -26,17 +26,17 @@ pub(crate) fn signal(pid: u32, signal: Signal) {
     }
 }
 
-/// In a process group of its own, which neither Ctrl-C nor a kill of ours reaches.
+/// Spawns a child in its own process group, so that Ctrl-C and signals sent to our group do not reach it.
 pub(crate) fn spawn_apart(command: &mut Command) -> io::Result<Child> {
     command.process_group(0).spawn()
 }
 
-/// This program, even if its file was replaced since.
+/// Returns a path to this executable that stays valid even if its file has been replaced.
 pub(crate) fn own_program() -> PathBuf {
     "/proc/self/exe".into()
 }
 
-/// From now on the first Ctrl-C or SIGTERM only sets [`is_interrupted`].
+/// Installs handlers so that the first Ctrl-C or SIGTERM only sets [`is_interrupted`].
 pub(crate) fn catch_interrupts() {
     extern "C" fn note(number: libc::c_int) {
         IS_INTERRUPTED.store(true, Ordering::Relaxed);
@@ -44,7 +44,7 @@ pub(crate) fn catch_interrupts() {
         unsafe { libc::signal(number, libc::SIG_DFL) };
     }
     for number in [libc::SIGINT, libc::SIGTERM] {
-        // SAFETY: the handler does only what a handler may.
+        // SAFETY: the handler only performs async-signal-safe operations.
         unsafe { libc::signal(number, note as *const () as libc::sighandler_t) };
     }
 }
@@ -53,7 +53,7 @@ pub(crate) fn is_interrupted() -> bool {
     IS_INTERRUPTED.load(Ordering::Relaxed)
 }
 
-/// Fails if it exists.
+/// Creates a folder that only the current user can access. Fails if it already exists.
 pub(crate) fn create_private_folder(path: &Path) -> io::Result<()> {
     std::fs::DirBuilder::new().mode(0o700).create(path)
 }
@@ -62,14 +62,15 @@ pub(crate) fn host_name() -> String {
     std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned()
 }
 
-/// Where distributions put libfaketime.
+/// Searches the usual library folders for libfaketime.
 pub(crate) fn libfaketime() -> Option<PathBuf> {
     let multiarch = format!("/usr/lib/{}-linux-gnu", std::env::consts::ARCH);
     let folders = [multiarch.as_str(), "/usr/lib64", "/usr/lib", "/usr/local/lib"];
     folders.iter().map(|folder| Path::new(folder).join("faketime/libfaketimeMT.so.1")).find(|file| file.exists())
 }
 
-/// What libfaketime 0.9.10 leaves of a process that is killed. It does not know `FAKETIME_DISABLE_SHM` yet.
+/// Returns the files that libfaketime 0.9.10 leaves behind for a killed process. That version does not support
+/// `FAKETIME_DISABLE_SHM`.
 pub(crate) fn libfaketime_files(pid: u32) -> [PathBuf; 2] {
     ["faketime_shm", "sem.faketime_sem"].map(|name| format!("/dev/shm/{name}_{pid}").into())
 }

@@ -1,10 +1,10 @@
-//! The few system calls that std and socket2 do not offer, each behind a safe function.
+//! Safe wrappers for the few system calls that std and socket2 do not provide.
 
 use std::io;
 use std::net::UdpSocket;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 
-/// Readiness of many sockets.
+/// An epoll instance.
 pub(crate) struct Epoll(OwnedFd);
 
 impl Epoll {
@@ -15,7 +15,7 @@ impl Epoll {
         Ok(Self(unsafe { OwnedFd::from_raw_fd(fd) }))
     }
 
-    /// Watches `fd` for input, level-triggered. It leaves by being closed.
+    /// Watches `fd` for input, level-triggered. Closing the descriptor removes it from the set.
     pub(crate) fn add(&self, fd: &impl AsRawFd, token: u64) -> io::Result<()> {
         let mut event = libc::epoll_event { events: libc::EPOLLIN as u32, u64: token };
         // SAFETY: both descriptors are open and `event` outlives the call, which copies it.
@@ -23,7 +23,7 @@ impl Epoll {
         Ok(())
     }
 
-    /// Waits and fills `tokens` with what is ready.
+    /// Waits for events and fills `tokens` with the tokens of the ready descriptors.
     pub(crate) fn wait(&self, tokens: &mut Vec<u64>, timeout_ms: i32) -> io::Result<()> {
         const EVENTS: usize = 256;
         let mut events = [libc::epoll_event { events: 0, u64: 0 }; EVENTS];
@@ -39,10 +39,10 @@ impl Epoll {
     }
 }
 
-/// A descriptor by which one thread wakes another out of [`Epoll::wait`].
+/// An eventfd, used to wake a thread that is blocked in [`Epoll::wait`].
 pub(crate) type EventFd = OwnedFd;
 
-/// Creates one that is not ready.
+/// Creates a non-blocking eventfd that is initially not ready.
 pub(crate) fn event_fd() -> io::Result<EventFd> {
     // SAFETY: takes no pointers; the result is checked before it is owned.
     let fd = check(unsafe { libc::eventfd(0, libc::EFD_NONBLOCK | libc::EFD_CLOEXEC) })?;
@@ -53,25 +53,25 @@ pub(crate) fn event_fd() -> io::Result<EventFd> {
 /// Makes an [`event_fd`] ready.
 pub(crate) fn wake(fd: &EventFd) {
     let one = 1u64;
-    // SAFETY: an event descriptor takes eight bytes from a valid u64. A full counter is awake already.
+    // SAFETY: an eventfd write reads eight bytes from a valid u64. If the counter is full, it is already ready.
     unsafe { libc::write(fd.as_raw_fd(), (&raw const one).cast(), 8) };
 }
 
-/// Makes an [`event_fd`] unready.
+/// Resets an [`event_fd`] so that it is no longer ready.
 pub(crate) fn quiet(fd: &EventFd) {
     let mut count = 0u64;
-    // SAFETY: an event descriptor gives eight bytes into a valid u64.
+    // SAFETY: an eventfd read writes eight bytes into a valid u64.
     unsafe { libc::read(fd.as_raw_fd(), (&raw mut count).cast(), 8) };
 }
 
-/// Reads without waiting.
+/// Reads without blocking.
 pub(crate) fn recv(fd: &impl AsRawFd, into: &mut [u8]) -> io::Result<usize> {
     // SAFETY: `into` is valid for writes of its length.
     let got = unsafe { libc::recv(fd.as_raw_fd(), into.as_mut_ptr().cast(), into.len(), libc::MSG_DONTWAIT) };
     if got < 0 { Err(io::Error::last_os_error()) } else { Ok(got as usize) }
 }
 
-/// Writes without waiting and without SIGPIPE.
+/// Writes without blocking or raising SIGPIPE.
 pub(crate) fn send(fd: &impl AsRawFd, bytes: &[u8]) -> io::Result<usize> {
     let flags = libc::MSG_DONTWAIT | libc::MSG_NOSIGNAL;
     // SAFETY: `bytes` is valid for reads of its length.
@@ -79,7 +79,7 @@ pub(crate) fn send(fd: &impl AsRawFd, bytes: &[u8]) -> io::Result<usize> {
     if sent < 0 { Err(io::Error::last_os_error()) } else { Ok(sent as usize) }
 }
 
-/// Many datagrams in one call, of each only the first bytes: the kernel need not copy what nobody looks at.
+/// Receives many datagrams per call, truncating each so that the kernel does not copy bytes that are never read.
 pub(crate) struct RecvBatch {
     buffer: Vec<u8>,
     stride: usize,
@@ -88,7 +88,7 @@ pub(crate) struct RecvBatch {
 }
 
 impl RecvBatch {
-    /// Room for `count` datagrams of which `stride` bytes are kept.
+    /// Allocates space for the first `stride` bytes of `count` datagrams.
     pub(crate) fn new(count: usize, stride: usize) -> Self {
         let mut buffer = vec![0u8; count * stride];
         let mut iovecs: Vec<libc::iovec> = buffer
@@ -108,12 +108,12 @@ impl RecvBatch {
         Self { buffer, stride, iovecs, headers }
     }
 
-    /// Takes what is there and returns how many datagrams it was.
+    /// Receives the queued datagrams and returns their number.
     pub(crate) fn recv(&mut self, fd: &impl AsRawFd) -> io::Result<usize> {
         debug_assert_eq!(self.iovecs.len(), self.headers.len());
         let flags = libc::MSG_DONTWAIT | libc::MSG_TRUNC;
-        // SAFETY: headers point at the iovecs and these into the buffer, all heap memory that lives and stays in place as
-        // long as `self`; nothing else borrows the buffer during the call.
+        // SAFETY: the headers point to the iovecs, which point into the buffer. All are heap allocations that stay in
+        // place for as long as `self` lives, and nothing else borrows the buffer during the call.
         let got = unsafe {
             let headers = self.headers.as_mut_ptr();
             libc::recvmmsg(fd.as_raw_fd(), headers, self.headers.len() as u32, flags, std::ptr::null_mut())
@@ -121,20 +121,20 @@ impl RecvBatch {
         check(got).map(|count| count as usize)
     }
 
-    /// The kept beginning of datagram `index` of the last call, and its real length.
+    /// Returns the retained prefix and the original length of datagram `index` from the last call.
     pub(crate) fn datagram(&self, index: usize) -> (&[u8], usize) {
         let len = self.headers[index].msg_len as usize;
         let start = index * self.stride;
         (&self.buffer[start..start + len.min(self.stride)], len)
     }
 
-    /// How many datagrams fit.
+    /// Returns the maximum number of datagrams per call.
     pub(crate) fn capacity(&self) -> usize {
         self.headers.len()
     }
 }
 
-/// Lets the kernel cut what is sent into datagrams of `size` bytes (udp(7), UDP_SEGMENT).
+/// Makes the kernel split each send into datagrams of `size` bytes (udp(7), UDP_SEGMENT).
 pub(crate) fn set_udp_segment_size(socket: &UdpSocket, size: usize) -> io::Result<()> {
     let size = size as libc::c_int;
     // SAFETY: the option takes an int, which outlives the call.
@@ -145,7 +145,7 @@ pub(crate) fn set_udp_segment_size(socket: &UdpSocket, size: usize) -> io::Resul
     if failed == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-/// Lets this process open as many sockets as it may.
+/// Raises the soft limit on open descriptors to the hard limit.
 pub(crate) fn raise_descriptor_limit() {
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     // SAFETY: `limit` is valid for both calls; failure leaves the limit as it was.
@@ -166,7 +166,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn datagrams_come_with_their_real_length() {
+    fn truncated_datagrams_report_full_length() {
         let receiver = UdpSocket::bind("127.0.0.1:0").unwrap();
         let sender = UdpSocket::bind("127.0.0.1:0").unwrap();
         sender.connect(receiver.local_addr().unwrap()).unwrap();
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn waking_ends_a_wait() {
+    fn eventfd_wakes_epoll() {
         let (epoll, event, mut tokens) = (Epoll::new().unwrap(), event_fd().unwrap(), Vec::new());
         epoll.add(&event, 1).unwrap();
         wake(&event);
