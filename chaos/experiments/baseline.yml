@@ -2,7 +2,7 @@ kind: Experiment
 metadata:
   name: baseline
   description: >-
-    No fault: the latency across one hop, and the time of a claim while all nodes race for one path.
+    No fault: measures one-hop latency, and claim latency while all nodes race for one path.
 workload:
   streams:
     - {path: cam, readOn: {except: {role: owner-of(cam)}}}

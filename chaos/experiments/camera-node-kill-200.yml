@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: camera-node-kill-200
-  description: A node that pulls a third of 200 cameras is killed. All of them come back.
+  description: A node that pulls a third of 200 cameras is killed. All streams recover.
   labels: {rule: dead-node}
 workload:
   streams:

@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: camera-node-kill
-  description: The node that pulls a camera is killed. Another node pulls it.
+  description: The node that pulls a camera is killed. Another node takes over.
   labels: {rule: dead-node, suite: short}
 runs: 100
 workload:

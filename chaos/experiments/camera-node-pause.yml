@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: camera-node-pause
-  description: The node that pulls a camera falls silent. It is declared down, and another node pulls.
+  description: The node that pulls a camera freezes. It is declared down, and another node takes over.
   labels: {rule: detection}
 runs: 100
 workload:

@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: cert-expire
-  description: A node comes back with an expired certificate. It gets a new one and rejoins.
+  description: A node restarts with an expired certificate. It gets a new one and rejoins.
 method:
   - {action: cert-expire, selector: {except: {role: owner-of(cam)}}, at: 500ms..1500ms, duration: 1s}
 verdict:

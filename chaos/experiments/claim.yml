@@ -2,7 +2,7 @@ kind: Experiment
 metadata:
   name: claim
   description: >-
-    No fault: the time from RECORD to its answer, for one publisher after the other, on each node in turn.
+    No fault: measures the RECORD response time for one publisher at a time, on each node in turn.
 workload:
   claims: 31ms
   race: false

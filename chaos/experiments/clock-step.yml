@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: clock-step
-  description: The owner's clock leaps an hour ahead, and the leader's an hour back. No rule reads it.
+  description: The owner's clock jumps an hour forward, then the leader's an hour back. Nothing depends on it.
   labels: {rule: media-without-control}
 workload:
   claims: 200ms

@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: cold-join
-  description: The first reader on each node that has to fetch the stream from its owner.
+  description: Measures the first reader's start on each node that has to fetch the stream from its owner.
 workload:
   streams:
     - {path: cam, read: []}

@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: cpu-stress
-  description: Other work takes 90 % of all cores for an hour. No node is declared down.
+  description: Background load uses 90 % of all cores for an hour. No node is declared down.
   labels: {rule: detection, suite: long}
 runs: 1
 method:

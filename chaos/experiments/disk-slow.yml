@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: disk-slow
-  description: Each write of the leader takes 300 ms longer. Media does not wait for it.
+  description: Every disk write on the leader takes 300 ms longer. Media is not delayed.
   labels: {rule: disk}
 workload:
   claims: 200ms

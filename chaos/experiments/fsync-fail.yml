@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: fsync-fail
-  description: Every fsync of every node fails, and then all are killed. Nothing was acknowledged that is not on disk.
+  description: Every fsync fails on all nodes, which are then killed. No acknowledged change is lost.
   labels: {rule: disk}
 workload:
   claims: 200ms

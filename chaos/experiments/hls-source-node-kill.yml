@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: hls-source-node-kill
-  description: The node that pulls an HLS source is killed. Another node pulls it.
+  description: The node that pulls an HLS source is killed. Another node takes over.
   labels: {rule: dead-node}
 workload:
   streams:

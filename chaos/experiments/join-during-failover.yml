@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: join-during-failover
-  description: Readers keep joining on the other nodes while the owner dies. All get a picture.
+  description: Readers keep joining on the other nodes while the owner dies. All of them receive video.
   labels: {rule: standby}
 workload:
   streams:

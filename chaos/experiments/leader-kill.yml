@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: leader-kill
-  description: The Raft leader is killed while publishers race for paths. Claims go on, in one order.
+  description: The Raft leader is killed while publishers race for paths. Claims continue and stay linearizable.
   labels: {rule: one-owner}
 runs: 100
 workload:

@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: leader-partition
-  description: The leader is cut off. It acknowledges nothing more, and the others elect a new one.
+  description: The leader is partitioned. It stops acknowledging writes, and the others elect a new one.
   labels: {rule: one-owner}
 workload:
   streams:

@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: link-bandwidth
-  description: The links carry half of what the stream needs. Readers skip frames and stay connected.
+  description: The links have half the bandwidth that the stream needs. Readers skip frames and stay connected.
 workload:
   streams:
     - {path: cam, bitrate: 2M}

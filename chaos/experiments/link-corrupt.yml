@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: link-corrupt
-  description: A bit is turned in 5 % of all packets between nodes. No reader gets it.
+  description: A bit is flipped in 5 % of the packets between nodes. No reader receives corrupt data.
 method:
   - {action: corrupt, corrupt: {corrupt: 5}, mode: all, at: 500ms, duration: 3s}
 verdict:

@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: link-duplicate
-  description: A fifth of all packets between nodes come twice.
+  description: A fifth of the packets between nodes are duplicated.
 method:
   - {action: duplicate, duplicate: {duplicate: 20}, mode: all, at: 500ms, duration: 3s}
 verdict:

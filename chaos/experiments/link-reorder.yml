@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: link-reorder
-  description: A quarter of all packets between nodes are overtaken.
+  description: A quarter of the packets between nodes are reordered.
 method:
   - {action: reorder, reorder: {reorder: 25}, mode: all, at: 500ms, duration: 3s}
 verdict:

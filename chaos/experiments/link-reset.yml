@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: link-reset
-  description: All connections of the owner to other nodes break at once. Relays resume by position.
+  description: All of the owner's connections to other nodes are reset at once. Relays resume where they left off.
 method:
   - {action: reset, selector: {role: owner-of(cam)}, at: 500ms..1500ms}
 verdict:

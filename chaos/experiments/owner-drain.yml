@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: owner-drain
-  description: The owner and leader is drained. It hands over both before it sends its clients away.
+  description: A node that is both owner and leader is drained. It hands over both roles before closing sessions.
   labels: {rule: drain}
 workload:
   streams:

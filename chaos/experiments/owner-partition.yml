@@ -2,7 +2,7 @@ kind: Experiment
 metadata:
   name: owner-partition
   description: >-
-    The owner is cut off and goes on serving its own readers. When the network heals, the higher epoch wins there too.
+    The owner is partitioned and keeps serving its own readers. Once the network heals, it yields to the higher epoch.
   labels: {rule: fencing, suite: short}
 workload:
   streams:

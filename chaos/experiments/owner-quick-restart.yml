@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: owner-quick-restart
-  description: The owner is back before anybody has declared it down. Its new process owns nothing of the old one.
+  description: The owner restarts before it is declared down. The new process inherits no paths from the old one.
   labels: {rule: incarnation}
 workload:
   streams:
@@ -14,5 +14,5 @@ verdict:
   probes:
     - {probe: gap-max, protocol: rtsp, tolerance: [0, 5000], aim: 700}
     - {probe: disconnects, tolerance: 0}
-    # The publisher may be back on the restarted node before the standby has its turn.
+    # The publisher may reconnect to the restarted node before the standby takes over.
     - {probe: epoch-changes, tolerance: [1, 3]}

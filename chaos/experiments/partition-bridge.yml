@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: partition-bridge
-  description: Two nodes lose each other, and both still reach the third. No majority calls either down.
+  description: Two nodes cannot reach each other, but both still reach the third. Neither is declared down.
   labels: {rule: detection}
 workload:
   claims: 200ms

@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: partition-full
-  description: No node reaches any other. Readers are held, and go on when the network is back.
+  description: Every node is isolated. Readers stay connected and resume when the network recovers.
   labels: {rule: partition}
 workload:
   claims: 200ms

@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: partition-minority
-  description: Two nodes of five are cut off together, for a short or a long time, and rejoin.
+  description: Two of five nodes are partitioned from the rest, for a short or a long time, and then rejoin.
   labels: {rule: partition}
 cluster: {nodes: 5}
 workload:

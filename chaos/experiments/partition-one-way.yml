@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: partition-one-way
-  description: The owner hears the others, but they do not hear it.
+  description: The owner receives packets from the other nodes, but its own packets are dropped.
   labels: {rule: partition}
 workload:
   streams:

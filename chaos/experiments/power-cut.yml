@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: power-cut
-  description: All nodes are killed at once. No acknowledged change is lost, and epochs go on growing.
+  description: All nodes are killed at once. No acknowledged change is lost, and epochs keep increasing.
   labels: {rule: epochs, suite: short}
 workload:
   claims: 200ms

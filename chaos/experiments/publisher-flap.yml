@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: publisher-flap
-  description: The publisher leaves and returns ten times. The path stays with its node, and readers stay.
+  description: The publisher reconnects ten times. The path keeps its owner, and readers stay connected.
   labels: {rule: node-owns}
 workload:
   streams:

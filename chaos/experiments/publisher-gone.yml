@@ -2,7 +2,7 @@ kind: Experiment
 metadata:
   name: publisher-gone
   description: >-
-    Fails on purpose: a publisher without a standby stays away for longer than readers are held.
+    Expected to fail: a publisher without a standby is gone for longer than readers are held.
 workload:
   streams:
     - {path: cam, read: [rtsp, rtmp]}

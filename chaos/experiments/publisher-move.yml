@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: publisher-move
-  description: The publisher moves to another node, again and again.
+  description: The publisher repeatedly moves to another node.
   labels: {rule: epochs}
 method:
   - {action: publisher-move, at: 500ms, every: 700ms..1300ms, until: 4s}

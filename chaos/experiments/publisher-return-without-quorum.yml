@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: publisher-return-without-quorum
-  description: A publisher that returns to its owner needs no commit, so it gets in without a majority.
+  description: A publisher that reconnects to the owner needs no commit, so it is accepted without a quorum.
   labels: {rule: node-owns}
 method:
   - {action: node-kill, mode: majority, selector: {except: {role: owner-of(cam)}}, at: 500ms, duration: 4s}

@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: quorum-loss-10m
-  description: The majority is gone for ten minutes. The stream goes on at the owner, for new readers too.
+  description: The quorum is lost for ten minutes. The owner keeps serving the stream, even to new readers.
   labels: {rule: media-without-control, suite: long}
 runs: 1
 method:

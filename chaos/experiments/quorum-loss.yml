@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: quorum-loss
-  description: The majority is gone for 5 s. The stream goes on at the owner, for new readers too.
+  description: The quorum is lost for 5 s. The owner keeps serving the stream, even to new readers.
   labels: {rule: media-without-control}
 method:
   - {action: node-kill, mode: majority, selector: {except: {role: owner-of(cam)}}, at: 500ms, duration: 5s}

@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: reader-storm
-  description: 200 readers join within a second, on a node that has the stream.
+  description: 200 readers join within a second on a node that already has the stream.
 workload:
   streams:
     - {path: cam, bitrate: 200k, audio: false}

@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: relay-kill
-  description: The node that brings a stream into its zone is killed. Its children resume where they were.
+  description: The node that relays a stream into its zone is killed. Its children resume where they left off.
 cluster: {nodes: 4, zones: [east, west, west, west]}
 workload:
   streams:

@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: rolling-restart
-  description: The nodes restart one after the other. With --upgrade-to they come back as another release.
+  description: The nodes restart one at a time. With --upgrade-to they come back as another release.
   labels: {rule: upgrade}
 workload:
   streams:

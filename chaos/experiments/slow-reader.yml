@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: slow-reader
-  description: A reader stops reading. It loses its own frames, and nobody else loses any.
+  description: A reader stops reading. It loses frames, but no other reader does.
 workload:
   streams:
     - {path: cam, bitrate: 10M, read: [rtsp]}

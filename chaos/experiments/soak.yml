@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: soak
-  description: Two hours of random faults that overlap. Node a is never restarted, so that a leak has time to show.
+  description: Two hours of random, overlapping faults. Node a is never restarted, so that leaks have time to show.
   labels: {suite: long}
 runs: 1
 workload:
@@ -9,7 +9,7 @@ workload:
     - {path: cam, standbyOn: {}, bitrate: 200k}
     - {path: roaming, publish: rtmp, bitrate: 200k, read: [rtsp]}
     - {path: pulled, pulled: true, bitrate: 200k, read: [rtsp]}
-  # Often enough for a snapshot of Raft every few minutes: the heap's slope is taken from its lows after them.
+  # Frequent enough to trigger a Raft snapshot every few minutes. The heap slope uses the lows after snapshots.
   claims: 150ms
   changes: 5s
 method:

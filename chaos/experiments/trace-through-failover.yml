@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: trace-through-failover
-  description: The owner is killed. One trace still tells the stream's life on all nodes.
+  description: The owner is killed. A single trace still covers the stream's lifetime across all nodes.
 workload:
   streams:
     - {path: cam, publishOn: {role: raft-follower}, standbyOn: {}}

@@ -1,7 +1,7 @@
 kind: Experiment
 metadata:
   name: two-of-five-kill
-  description: The leader and another of five nodes are killed at once. Claims and streams go on.
+  description: In a cluster of five, the leader and a follower are killed at once. Claims and streams continue.
   labels: {rule: one-owner}
 cluster: {nodes: 5}
 workload:

@@ -1,6 +1,6 @@
 //! Weft's chaos tool: load, probes and experiments against any media server.
 //!
-//! This crate is the library behind the `weft-chaos` binary, so that tests can use the same publishers and readers.
+//! This crate is the library behind the `weft-chaos` binary.
 
 pub mod access;
 pub mod baseline;

@@ -94,7 +94,7 @@ pub struct SuiteArgs {
 }
 
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Target (by default, processes that the tool starts)")]
+#[command(next_help_heading = "Target (default: local processes started by the tool)")]
 struct TargetArgs {
     /// The server binary to start [default: weft next to this program, or in PATH]
     #[arg(long, value_name = "PROGRAM", conflicts_with = "existing")]

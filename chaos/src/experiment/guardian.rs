@@ -105,7 +105,7 @@ impl GuardianProcess {
     fn tell(&mut self, message: &GuardianMessage) -> Result<()> {
         let line = serde_json::to_string(message).map_err(|error| error.to_string())? + "\n";
         let written = self.child.stdin.as_mut().and_then(|pipe| pipe.write_all(line.as_bytes()).ok());
-        written.ok_or_else(|| "the guardian process has ended".into())
+        written.ok_or_else(|| "the guardian process has exited".into())
     }
 }
 

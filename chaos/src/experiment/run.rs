@@ -60,7 +60,7 @@ pub(super) fn run(experiment: &Experiment, options: &RunOptions<'_>) -> Journal 
         journal.stop(RunStatus::Failed, error);
     }
     if process::is_interrupted() {
-        journal.stop(RunStatus::Interrupted, "the operator has stopped it".into());
+        journal.stop(RunStatus::Interrupted, "stopped by the operator".into());
     }
     journal.finish()
 }
@@ -101,14 +101,17 @@ impl Run {
     fn conduct(self: &Arc<Self>, schedule: &[Planned], journal: &mut Journal) -> Result<()> {
         let needs_faults = self.experiment.method.iter().any(|step| step.action.is_leased());
         if let Some(node) = self.target.nodes().iter().find(|node| needs_faults && !node.allows_faults) {
-            return Err(format!("node {} takes no network or disk faults: start it with `chaos: yes`", node.name));
+            return Err(format!(
+                "node {} does not allow network or disk faults: start it with `chaos: yes`",
+                node.name
+            ));
         }
         watch::start(self);
         retry(self.experiment.steady_state.within.0, || self.seen.lock().whole_cluster())?;
         workload::start(self, journal.weft.seed)?;
         let before = journal.steady_states.before.insert(self.await_steady_state());
         if !before.steady_state_met {
-            let hint = self.seen.lock().last_error.take().map(|error| format!("; the last error of a client: {error}"));
+            let hint = self.seen.lock().last_error.take().map(|error| format!("; last client error: {error}"));
             return Err(format!("no steady state, so nothing was injected{}", hint.unwrap_or_default()));
         }
 

@@ -48,7 +48,7 @@ impl Suite<'_> {
         };
         thread::scope(|scope| {
             let jobs: Vec<_> = self.targets.iter().map(|target| scope.spawn(|| work(target))).collect();
-            jobs.into_iter().try_for_each(|job| job.join().unwrap_or_else(|_| Err("a run has panicked".to_owned())))
+            jobs.into_iter().try_for_each(|job| job.join().unwrap_or_else(|_| Err("a run panicked".to_owned())))
         })?;
         let journals = |experiment| self.turns(experiment).filter_map(|turn| self.saved(experiment, turn)).collect();
         Ok(self.experiments.iter().map(journals).filter(|journals: &Vec<_>| !journals.is_empty()).collect())

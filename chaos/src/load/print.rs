@@ -1,6 +1,6 @@
 //! Prints the report and the progress lines.
 
-#![expect(clippy::print_stdout, clippy::print_stderr, reason = "a report is what this command is for")]
+#![expect(clippy::print_stdout, clippy::print_stderr, reason = "printing the report is this command's purpose")]
 
 use comfy_table::{CellAlignment, Table, presets};
 
@@ -49,7 +49,7 @@ pub(super) fn progress(phase: &str, before: &Snapshot, now: &Snapshot, note: &st
 
 fn table(report: &Report) -> Table {
     let mut table = Table::new();
-    table.load_style(presets::UTF8_FULL_CONDENSED).set_header(["what", "value", "more"]);
+    table.load_style(presets::UTF8_FULL_CONDENSED).set_header(["metric", "value", "details"]);
     let mut row = |what: &str, value: String, more: String| {
         table.add_row([what.to_owned(), value, more]);
     };
@@ -58,13 +58,13 @@ fn table(report: &Report) -> Table {
         "load",
         format!("{} -> {}", asked.publishers, asked.readers),
         format!(
-            "publishers ({}) to readers ({}), {:.2} Mbit/s, {} fps, keyframe each {:.1} s, {}",
+            "publishers ({}) to readers ({}), {:.2} Mbit/s, {} fps, keyframe every {:.1} s, {}",
             asked.transport,
             asked.read_transport,
             asked.bitrate as f64 / 1e6,
             asked.fps,
             asked.gop_seconds,
-            if asked.audio { "with sound" } else { "video only" }
+            if asked.audio { "with audio" } else { "video only" }
         ),
     );
     row(
@@ -84,7 +84,7 @@ fn table(report: &Report) -> Table {
         "other faults",
         format!("{}", loss.duplicates + loss.reordered + loss.late + loss.corrupt),
         format!(
-            "{} duplicates, {} reordered, {} late, {} with wrong bytes",
+            "{} duplicates, {} reordered, {} late, {} corrupt",
             loss.duplicates, loss.reordered, loss.late, loss.corrupt
         ),
     );
@@ -103,7 +103,7 @@ fn table(report: &Report) -> Table {
         "readers",
         format!("{}", u64::from(asked.readers) - loss.readers_refused),
         format!(
-            "{} refused, {} disconnected, {} without picture",
+            "{} refused, {} disconnected, {} without video",
             loss.readers_refused, loss.readers_ended, loss.readers_without_picture
         ),
     );
@@ -123,13 +123,13 @@ fn table(report: &Report) -> Table {
             None => row(what, "-".into(), String::new()),
         }
     }
-    for of in ["pictures", "sound"] {
+    for (of, track) in [("pictures", "video"), ("sound", "audio")] {
         let stalls = || report.stalls.iter().filter(|stall| stall.of == of);
         if let Some(longest) = stalls().max_by(|one, other| one.seconds.total_cmp(&other.seconds)) {
             let until = stalls().map(|stall| stall.begin_seconds + stall.seconds).fold(0.0, f64::max);
             let more =
                 format!("longest {:.2} s, on path {}; the last ended at {until:.1} s", longest.seconds, longest.path);
-            row(&format!("{of} stalls"), stalls().count().to_string(), more);
+            row(&format!("{track} stalls"), stalls().count().to_string(), more);
         }
     }
     let figure = |value: Option<f64>| value.map_or_else(|| "-".to_owned(), |value| format!("{value:.3}"));
@@ -166,7 +166,7 @@ fn table(report: &Report) -> Table {
     }
     for BaselineComparison { bare, server_share } in &report.bare {
         let share = server_share.map_or(String::new(), |share| format!("; the server reaches {share:.3} of it"));
-        let pace = bare.fps.map_or("without a pause".to_owned(), |fps| format!("at {fps} frames/s"));
+        let pace = bare.fps.map_or("continuously".to_owned(), |fps| format!("at {fps} frames/s"));
         row(
             "bare",
             format!("{:.3} Gbit/CPU-s", bare.gbit_per_cpu_second),

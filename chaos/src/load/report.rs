@@ -339,7 +339,7 @@ fn failures(
         failures.push(format!("{:.4} % of the units lost, {} % allowed", total.loss_percent(), args.max_loss));
     }
     for (count, what) in [
-        (total.corrupt, "units with wrong bytes"),
+        (total.corrupt, "units were corrupt"),
         (total.ended, "readers were disconnected"),
         (total.blind, "readers received no video"),
     ] {

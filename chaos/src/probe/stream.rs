@@ -48,7 +48,7 @@ impl Stream {
         while tls.is_handshaking() {
             tls.complete_io(&mut socket).map_err(|error| {
                 io::Error::other(format!(
-                    "TLS: {error}; check the port, or name its certificate with --ca or --fingerprint"
+                    "TLS: {error}; check the port, or trust its certificate with --ca or --fingerprint"
                 ))
             })?;
         }

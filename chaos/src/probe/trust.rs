@@ -83,7 +83,7 @@ impl ServerCertVerifier for PinningVerifier {
         match &self.chains {
             _ if self.pinned.contains(&found) => Ok(ServerCertVerified::assertion()),
             Some(chains) => chains.verify_server_cert(certificate, intermediates, name, ocsp, now),
-            None => Err(Error::General(format!("the certificate has another fingerprint, {found}"))),
+            None => Err(Error::General(format!("the certificate has a different fingerprint, {found}"))),
         }
     }
 

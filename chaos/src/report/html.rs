@@ -25,7 +25,7 @@ pub(super) fn page(journal: &Journal) -> String {
     let sections = [
         results("This experiment", &weft.probes),
         readers(journal),
-        results("Rules of every experiment", &weft.rules),
+        results("Built-in rules", &weft.rules),
         results("Steady state at the end", journal.last_steady_state()),
         faults(journal),
     ];
@@ -56,8 +56,8 @@ fn readers(journal: &Journal) -> String {
         ("", vec![protocol.title().into(), max, p99, number(figures.frames_lost), number(figures.disconnects)])
     });
     let title = match protocols.values().all(|figures| figures.readers == ReaderGroup::Spared) {
-        true => "Readers on nodes that stayed",
-        false => "Readers (each node was away at some time)",
+        true => "Readers on unaffected nodes",
+        false => "Readers (every node was affected)",
     };
     table("", title, &["Protocol", "Longest gap", "Gap p99", "Frames lost", "Disconnects"], rows)
 }

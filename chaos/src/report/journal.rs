@@ -201,7 +201,7 @@ impl Journal {
     pub(super) fn problems(&self) -> Vec<String> {
         let unmet = self.results().filter(|result| !result.tolerance_met).map(ToString::to_string);
         let stolen = (self.has_verdict() && !self.is_as_expected() && self.weft.stolen_ms >= STOLEN_MS_MIN)
-            .then(|| format!("note that this machine's host took {} ms of its processor time", self.weft.stolen_ms));
+            .then(|| format!("note: the VM's host took {} ms of CPU time (steal time)", self.weft.stolen_ms));
         self.weft.reason.iter().cloned().chain(unmet).chain(stolen).collect()
     }
 

@@ -28,7 +28,7 @@ pub(super) fn svg(timeline: &Timeline) -> String {
     picture.section("Cluster", "role", &timeline.roles);
     picture.section("Gaps of readers", "gap", &timeline.readers);
     picture.section("Mixed frames", "gap", &timeline.mixed);
-    picture.section("Frames that came twice", "gap", &timeline.repeated);
+    picture.section("Duplicate frames", "gap", &timeline.repeated);
     if timeline.seconds >= HEAP_SECONDS_MIN {
         picture.heap();
     }

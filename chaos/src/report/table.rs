@@ -7,8 +7,9 @@ use crate::experiment::schema::Protocol;
 /// With at least this many runs, the table shows the 99th percentile instead of the maximum.
 const PERCENTILE_RUNS: usize = 100;
 
-const LEGEND: &str = "Figures are median / worst over the runs, or median / p99 from 100 runs on. Under each protocol: the longest \
-    gap in ms,\nand in brackets the most frames that a reader lost. Readers on a node that was away count only if all nodes were.\n";
+const LEGEND: &str = "Figures are median / worst over the runs, or median / p99 with 100 runs or more.\n\
+    Each protocol column shows the longest gap in ms and, in brackets, the most frames lost by one reader.\n\
+    Readers on a node that was taken out of service count only if all nodes were.\n";
 
 /// Renders one row per experiment, followed by a list of the runs that were skipped or had an unexpected result.
 pub(crate) fn markdown(experiments: &[Vec<Journal>]) -> String {

@@ -41,7 +41,7 @@ impl Injection<'_> {
         let mut state = encoder.state.lock();
         state.stalls -= 1;
         match state.skipped - before {
-            0 => Err("the publisher was not sending anyway".into()),
+            0 => Err("the publisher was not sending".into()),
             frames => Ok(format!("frames withheld: {frames}")),
         }
     }
@@ -53,12 +53,12 @@ impl Injection<'_> {
         self.hold();
         let to = self.eventually(|| {
             let is_new = encoder.state.lock().connections > before;
-            if is_new { encoder.connection() } else { Err("no node has taken the publisher".into()) }
+            if is_new { encoder.connection() } else { Err("no node accepted the publisher".into()) }
         })?;
         if to == from {
-            Err(format!("the publisher came back to {from}"))
+            Err(format!("the publisher reconnected to {from}"))
         } else {
-            Ok(format!("it went from {from} to {to}"))
+            Ok(format!("the publisher moved from {from} to {to}"))
         }
     }
 
@@ -75,9 +75,9 @@ impl Injection<'_> {
         });
         let state = rival.state.lock();
         match published {
-            Err(error) if state.refusals > 0 => Ok(format!("it was refused: {error}")),
+            Err(error) if state.refusals > 0 => Ok(format!("the second publisher was refused: {error}")),
             Err(error) if state.connections == 0 => Err(error),
-            _ => Ok("it was accepted".into()),
+            _ => Ok("the second publisher was accepted".into()),
         }
     }
 
@@ -90,9 +90,9 @@ impl Injection<'_> {
         let record = &self.run.seen.lock().readers[viewer.index];
         match record.longest_wait_ns().filter(|wait_ns| *wait_ns > pause_ns / 2) {
             Some(wait_ns) => {
-                Ok(format!("it read nothing for {:.0} ms; frames that it lost: {}", millis(wait_ns), record.lost))
+                Ok(format!("the reader paused for {:.0} ms; frames lost: {}", millis(wait_ns), record.lost))
             }
-            None => Err("the reader got no frame after its pause".into()),
+            None => Err("the reader received no frame after its pause".into()),
         }
     }
 
@@ -107,8 +107,8 @@ impl Injection<'_> {
         });
         self.hold_until(0);
         match served.into_iter().sum::<Result<u32>>()? {
-            0 => Err("no reader got a picture".into()),
-            served => Ok(format!("{served} of {count} readers got a picture")),
+            0 => Err("no reader received video".into()),
+            served => Ok(format!("{served} of {count} readers received video")),
         }
     }
 

@@ -19,7 +19,7 @@ const STRESS_PERIOD: Duration = Duration::from_millis(20);
 
 impl Injection<'_> {
     pub(super) fn local(&self) -> Result<&LocalCluster> {
-        self.run.target.local().ok_or_else(|| "it needs processes that the tool has started".into())
+        self.run.target.local().ok_or_else(|| "this fault requires local nodes started by the tool".into())
     }
 
     /// Steps the node's wall clock through libfaketime, which rereads its offset file on every call.
@@ -31,15 +31,15 @@ impl Injection<'_> {
         local.write(&node.name, "clock", "+0")?;
         let offsets = members?.into_iter().filter_map(|member| Some(-member["clockOffsetMs"].as_f64()? / 1e3));
         let seen = offsets.into_iter().find(|offset| (offset - seconds as f64).abs() < 0.5);
-        seen.map(|offset| format!("its clock was {offset:+.0} s from that of a peer"))
-            .ok_or("the node saw no such offset to any peer".into())
+        seen.map(|offset| format!("the node's clock was offset by {offset:+.0} s from a peer's"))
+            .ok_or("the node did not report this clock offset for any peer".into())
     }
 
     /// Restarts the node with an expired certificate, as if it had been offline for months.
     pub(super) fn expire_certificate(&self, node: &Node) -> Evidence {
         let (local, name) = (self.local()?, &node.name);
         let key = self.run.target.nodes().iter().find_map(|voter| local.read(&voter.name, "data/ca.key").ok());
-        let (key, pem) = (key.ok_or("no node has the authority's key")?, local.read(name, "data/node.pem")?);
+        let (key, pem) = (key.ok_or("no node has the CA key")?, local.read(name, "data/node.pem")?);
         let leaf = Leaf::from_pem(pem.as_bytes(), local.read(name, "data/node.key")?.as_bytes());
         let then = WallClock::from_unix_micros((Timestamp::now() - CERTIFICATE_AGE).as_microsecond());
         let expired = leaf.and_then(|leaf| Authority::from_key_pem(key.as_bytes())?.issue(leaf.node(), then));
@@ -53,7 +53,7 @@ impl Injection<'_> {
         })?;
         match local.read(name, "data/node.pem")? {
             renewed if renewed == pem || renewed == expired.certificate_pem() => {
-                Err("the node got no new certificate".into())
+                Err("the node did not get a new certificate".into())
             }
             _ => Ok("the node got a new certificate".into()),
         }
@@ -71,6 +71,6 @@ impl Injection<'_> {
         });
         self.hold_until(end_ns);
         let share = used.iter().sum::<Duration>().div_duration_f64(self.planned.duration) / cores as f64;
-        Ok(format!("it took {:.0} % of {cores} cores", share * 100.0))
+        Ok(format!("used {:.0} % of {cores} cores", share * 100.0))
     }
 }

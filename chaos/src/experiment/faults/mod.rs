@@ -39,7 +39,7 @@ pub(super) fn inject(run: &Arc<Run>, planned: &Planned) {
     let title = if names.is_empty() { step.name() } else { format!("{} on {}", step.name(), names.join(", ")) };
     run.say(&title);
     let index = {
-        let (faults, evidence) = (&mut run.seen.lock().faults, Err("it has not ended".into()));
+        let (faults, evidence) = (&mut run.seen.lock().faults, Err("still in progress".into()));
         faults.push(FaultRecord {
             step: planned.step,
             action: step.action,
@@ -104,7 +104,7 @@ impl Injection<'_> {
             Check => self.check(),
             Wait => {
                 self.hold();
-                Ok("time has passed".into())
+                Ok("wait completed".into())
             }
         }
     }

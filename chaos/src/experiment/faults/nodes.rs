@@ -23,7 +23,7 @@ impl Injection<'_> {
             meanwhile()
         })?;
         self.eventually(|| match started(&*self.run.node(&node.name)?)? == before {
-            true => Err("the same process still runs".into()),
+            true => Err("the old process is still running".into()),
             false => Ok("a new process runs".into()),
         })
     }
@@ -33,8 +33,8 @@ impl Injection<'_> {
             // A signal takes a moment to reach all threads.
             retry(SILENCE, || {
                 match node.api.request("GET", "/health", &Value::Null, SILENCE.min(self.planned.duration)) {
-                    Ok(_) => Err("the node went on answering".into()),
-                    Err(_) => Ok("the node was silent".into()),
+                    Ok(_) => Err("the node kept responding".into()),
+                    Err(_) => Ok("the node stopped responding".into()),
                 }
             })
         })
@@ -49,7 +49,7 @@ impl Injection<'_> {
         self.eventually(|| self.run.node(&node.name)?.api.send("POST", &undrain, &Value::Null))?;
         held.release();
         match progress? {
-            progress if progress["agreed"] == true => Ok(format!("publishers left on it: {}", progress["publishers"])),
+            progress if progress["agreed"] == true => Ok(format!("publishers remaining: {}", progress["publishers"])),
             _ => Err("the cluster did not agree on the drain".into()),
         }
     }
@@ -57,7 +57,7 @@ impl Injection<'_> {
     /// Removes the node from the cluster. After the fault's duration it rejoins with a token, as a new member.
     pub(super) fn replace_member(&self, node: &Node) -> Evidence {
         let (local, name) = (self.local()?, &node.name);
-        let other = || self.run.running_nodes().into_iter().next().ok_or("no other node runs");
+        let other = || self.run.running_nodes().into_iter().next().ok_or("no other node is running");
         other()?.api.send("DELETE", &format!("/cluster/nodes/{name}"), &Value::Null)?;
         local.end(name, Signal::Terminate);
         self.note_kill(node);
@@ -72,7 +72,7 @@ impl Injection<'_> {
         std::fs::remove_dir_all(local.file(name, "data")).map_err(|error| error.to_string())?;
         self.run.target.restore(name, Interruption::Kill)?;
         self.eventually(|| node.api.text("/ready"))?;
-        Ok("the member was removed, and a new one has joined".into())
+        Ok("the member was removed and a new one joined".into())
     }
 
     /// Interrupts the process for the fault's duration. It is restored even if `meanwhile` fails.

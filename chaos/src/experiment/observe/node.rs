@@ -40,7 +40,7 @@ pub(crate) struct OwnerSpan {
     pub(crate) owner: String,
     pub(crate) epoch: u64,
     pub(crate) time: Range<u64>,
-    /// Whether the previous poll belongs to the previous span. If not, the node may have restarted and be briefly stale.
+    /// Whether the previous poll belongs to the previous span. If not, a restart may have left the node stale.
     pub(crate) follows_directly: bool,
 }
 

@@ -210,7 +210,7 @@ pub(super) mod tests {
                 .map(|reader| [reader.lost, reader.repeats.len() as u64, reader.interleaved.len() as u64])
                 .unwrap()
         };
-        assert_eq!(counts(&[(0, 0..15), (1, 10..30)]), [0, 0, 0], "a standby begins with its newest group");
+        assert_eq!(counts(&[(0, 0..15), (1, 10..30)]), [0, 0, 0], "a standby starts with its latest group");
         assert_eq!(counts(&[(0, 0..15), (1, 20..30)]), [5, 0, 0]);
         assert_eq!(counts(&[(0, 0..15), (0, 14..30)]), [0, 1, 0]);
         assert_eq!(counts(&[(0, 0..10), (1, 10..12), (0, 12..13), (1, 12..20)]), [0, 0, 2]);

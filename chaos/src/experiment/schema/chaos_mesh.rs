@@ -26,7 +26,7 @@ impl Experiment {
             (Some("PodChaos"), Some(step)) if step.action == Action::NodeKill => self.method.push(step),
             _ => {
                 return Err(
-                    "NetworkChaos and PodChaos need a `spec` with one of their actions, an Experiment a `method`"
+                    "NetworkChaos and PodChaos need a `spec` with a matching action; Experiment needs a `method`"
                         .into(),
                 );
             }

@@ -18,12 +18,12 @@ pub(crate) fn read(path: &Path) -> Result<Vec<Experiment>> {
     let named = |error: String| format!("{}: {error}", path.display());
     let count = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
     if count.map_err(|error| named(error.to_string()))? as u64 > FILE_BYTES_MAX {
-        return Err(named("an experiment file has at most 1 MB".into()));
+        return Err(named("an experiment file must not exceed 1 MB".into()));
     }
     let guess = if str::from_utf8(&bytes).is_ok() { encoding_rs::UTF_8 } else { encoding_rs::WINDOWS_1252 };
     let text = guess.decode(&bytes).0;
     if text.contains('\0') {
-        return Err(named("this is not text, or UTF-16 without a byte order mark: save it as UTF-8".into()));
+        return Err(named("the file is binary, or UTF-16 without a byte order mark: save it as UTF-8".into()));
     }
     parse(&text).map_err(named)
 }
@@ -39,5 +39,5 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Experiment>> {
         experiment.adopt_spec()?;
         experiment.validate()?;
     }
-    if experiments.is_empty() { Err("there is no experiment in it".into()) } else { Ok(experiments) }
+    if experiments.is_empty() { Err("the file contains no experiment".into()) } else { Ok(experiments) }
 }

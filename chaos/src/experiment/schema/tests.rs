@@ -39,7 +39,7 @@ fn errors_describe_the_mistake() {
         ("action: node-kill, duration: 9999999h", "not a time"),
         ("action: node-kill, at: 2s..1s", "ends before"),
         ("action: node-kill, mode: fixed", "needs a `value`"),
-        ("action: node-kill, every: 1s", "need each other"),
+        ("action: node-kill, every: 1s", "must be used together"),
         ("action: node-kill, loss: {loss: 1}", "takes no `loss`"),
         ("action: node-pause", "needs a `duration`"),
         ("action: loss, duration: 1s", "needs `loss`"),

@@ -23,7 +23,7 @@ impl Experiment {
         require((2..=7).contains(&self.cluster.nodes()), "cluster.nodes must be from 2 to 7")?;
         require(self.runs.is_none_or(|runs| (1..=10_000).contains(&runs)), "`runs` must be from 1 to 10000")?;
         let mut intervals = [self.workload.claims, self.workload.changes].into_iter().flatten();
-        require(intervals.all(|every| every.0 >= INTERVAL_MIN), "claims and changes come at most every 10ms")?;
+        require(intervals.all(|every| every.0 >= INTERVAL_MIN), "`claims` and `changes` must be at least 10ms")?;
         for (index, stream) in streams.iter().enumerate() {
             stream.validate(&streams[..index]).map_err(|error| format!("stream {:?}: {error}", stream.path))?;
         }
@@ -40,7 +40,7 @@ impl Experiment {
 impl StreamSpec {
     fn validate(&self, earlier: &[Self]) -> Result<()> {
         let find = |path: &String| earlier.iter().find(|other| other.path == *path);
-        require(find(&self.path).is_none(), "it is there twice")?;
+        require(find(&self.path).is_none(), "the path is listed twice")?;
         if let Some(origin) = &self.copy_of {
             require(
                 find(origin).is_some_and(Self::is_pushed),
@@ -51,9 +51,9 @@ impl StreamSpec {
         PathName::new(&self.path).map_err(|error| error.to_string())?;
         require((1..=CLIENTS_MAX).contains(&self.count), "`count` must be from 1 to 1000")?;
         require((2..=240).contains(&self.fps), "`fps` must be from 2 to 240")?;
-        require(self.bitrate.0 <= 100_000_000, "`bitrate` is at most 100M")?;
-        require(self.publish != Protocol::Hls, "nobody can publish over HLS")?;
-        require(self.is_pushed() || self.standby_on.is_none(), "a pulled stream has no standby")
+        require(self.bitrate.0 <= 100_000_000, "`bitrate` must be at most 100M")?;
+        require(self.publish != Protocol::Hls, "publishing over HLS is not supported")?;
+        require(self.is_pushed() || self.standby_on.is_none(), "a pulled stream cannot have a standby")
     }
 }
 
@@ -61,12 +61,12 @@ impl Step {
     fn validate_times(&self) -> Result<()> {
         use Action::*;
         require(self.at.is_none() || self.after.is_none(), "give `at` or `after`, not both")?;
-        require(self.every.is_some() == self.until.is_some(), "`every` and `until` need each other")?;
-        require(self.every.is_none_or(|every| every.0 >= INTERVAL_MIN), "`every` is at least 10ms")?;
+        require(self.every.is_some() == self.until.is_some(), "`every` and `until` must be used together")?;
+        require(self.every.is_none_or(|every| every.0 >= INTERVAL_MIN), "`every` must be at least 10ms")?;
         let is_instant = matches!(self.action, NodeKill | NodeRestart | CertExpire | Reset | PublisherMove | Check);
         require(is_instant || self.duration.is_some(), "it needs a `duration`")?;
         let fits = !self.action.is_leased() || self.duration.is_none_or(|duration| duration.1 < FAULT_LEASE_MAX);
-        require(fits, "a network or disk fault lasts less than an hour; repeat it with `every`")
+        require(fits, "a network or disk fault must last less than an hour; repeat it with `every`")
     }
 
     fn validate_parameters(&self, experiment: &Experiment) -> Result<()> {
@@ -114,10 +114,10 @@ impl Step {
         let stream = experiment.stream(self.path.as_deref());
         require(
             !matches!(self.action, SlowReader | ReaderStorm) || stream.is_some(),
-            "`path` is no stream of the workload",
+            "`path` matches no stream in the workload",
         )?;
         let is_pushed = stream.is_some_and(StreamSpec::is_pushed);
-        require(!self.action.is_on_publisher() || is_pushed, "`path` is no stream that the workload publishes")
+        require(!self.action.is_on_publisher() || is_pushed, "`path` matches no stream that the workload publishes")
     }
 }
 
@@ -129,7 +129,7 @@ impl Probe {
         let is_metric = matches!(self.probe, Metric | MetricIncrease);
         require(
             is_metric == self.metric.is_some(),
-            "`metric` and the probes metric and metric-increase need each other",
+            "`metric` is required for the metric and metric-increase probes, and not allowed for others",
         )?;
         match self.probe {
             ClaimGap | ClaimP50 | ClaimP99 | ClaimsOutOfOrder => {

@@ -70,7 +70,7 @@ impl ApiClient {
     pub(crate) fn new(base: &str, access: &AccessArgs) -> Result<Self> {
         let base = base.trim_end_matches('/').to_owned();
         let url = format!("{base}/-").parse::<Url>().ok().filter(|url| base.starts_with("http") && url.path == "-");
-        let mut url = url.ok_or("an API's address is http://HOST:PORT or https://HOST:PORT")?;
+        let mut url = url.ok_or("the API URL must be http://HOST:PORT or https://HOST:PORT")?;
         access.apply(std::iter::once(&mut url))?;
         Ok(Self { base, url, idle: Mutex::default(), is_retired: AtomicBool::new(false) })
     }
@@ -169,7 +169,7 @@ impl ApiClient {
         let (text, authority) = (String::from_utf8_lossy(body), &self.url.authority);
         match status {
             200..300 => Ok(text.into_owned()),
-            401 => Err(format!("{authority}{route}: not allowed; name a user with --user or --token")),
+            401 => Err(format!("{authority}{route}: unauthorized; pass credentials with --user or --token")),
             _ => Err(format!("{authority}{route}: {status} {:.200}", text.trim())),
         }
     }

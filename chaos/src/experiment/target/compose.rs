@@ -36,7 +36,7 @@ impl ComposeProject {
             .try_for_each(|container| retry(FORMATION_TIMEOUT, || this.adopt(container)))?;
         if this.nodes.lock().is_empty() {
             return Err(format!(
-                "no node runs in the Compose project {project:?}; `docker compose ls` names the projects"
+                "no node is running in the Compose project {project:?}; `docker compose ls` lists the projects"
             ));
         }
         Ok(this)

@@ -126,8 +126,9 @@ impl LocalCluster {
         let is_setting = |name: &str| ["WEFT_", "MTX_", "RTSP_", "OTEL_"].iter().any(|prefix| name.starts_with(prefix));
         command.env_clear().envs(std::env::vars_os().filter(|(name, _)| !is_setting(&name.to_string_lossy())));
         command.envs(self.variables.clone()).stdin(Stdio::null()).stdout(log()?).stderr(log()?);
-        let child = process::spawn_apart(&mut command)
-            .map_err(|error| format!("cannot run {}: {error}; name the server with --weft", self.program.display()))?;
+        let child = process::spawn_apart(&mut command).map_err(|error| {
+            format!("cannot run {}: {error}; specify the server with --weft", self.program.display())
+        })?;
         let held = self.guardian.hold(Undo::Kill(child.id()))?;
         let leftovers = process::libfaketime_files(child.id());
         self.processes.lock().insert(node.into(), (child, held));
@@ -142,7 +143,7 @@ impl LocalCluster {
         retry(START_TIMEOUT, || {
             for (name, (child, _)) in self.processes.lock().iter_mut() {
                 if let Ok(Some(status)) = child.try_wait() {
-                    return Ok(Err(format!("node {name} has ended ({status}):\n{}", self.read(name, "log")?.trim())));
+                    return Ok(Err(format!("node {name} exited ({status}):\n{}", self.read(name, "log")?.trim())));
                 }
             }
             Node::discover(&format!("http://{address}"), &AccessArgs::default(), Some).map(Ok)
@@ -174,7 +175,7 @@ impl Target for LocalCluster {
     fn interrupt(&self, node: &str, how: Interruption) -> Result<Option<Held>> {
         // A restart must not hide a crash.
         if !self.signal(node, Signal::Continue) {
-            return Err(format!("node {node} has ended by itself"));
+            return Err(format!("node {node} exited unexpectedly"));
         }
         match how {
             Interruption::Kill => self.end(node, Signal::Kill),

@@ -112,7 +112,7 @@ impl TargetSpec {
 /// Runs a program without a shell and returns its standard output.
 pub(super) fn execute(words: &[impl AsRef<str>]) -> Result<String> {
     let words: Vec<&str> = words.iter().map(AsRef::as_ref).collect();
-    let (program, arguments) = words.split_first().ok_or("an empty command")?;
+    let (program, arguments) = words.split_first().ok_or("the command is empty")?;
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let output = process::spawn_apart(&mut command).and_then(|child| child.wait_with_output());

@@ -74,7 +74,7 @@ impl Node {
         let url = self
             .urls
             .get(&protocol)
-            .ok_or_else(|| format!("{} of node {} is off or out of reach", protocol.title(), self.name))?;
+            .ok_or_else(|| format!("{} is disabled or unreachable on node {}", protocol.title(), self.name))?;
         Ok(Url { path: path.into(), ..url.clone() })
     }
 }

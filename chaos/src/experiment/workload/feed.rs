@@ -37,7 +37,7 @@ pub(super) fn feed(
     let (number, zero_ns) = {
         let publishers = &mut run.seen.lock().publishers;
         let number = u16::try_from(publishers.len())
-            .map_err(|_| io::Error::other("a run has at most 65536 connections of publishers"))?;
+            .map_err(|_| io::Error::other("a run is limited to 65536 publisher connections"))?;
         publishers.push(PublisherRecord { path: path.into(), node: node.map(Into::into), time: now_ns()..now_ns() });
         (number, publishers[0].time.start)
     };

@@ -78,7 +78,7 @@ impl Viewer {
                 frames.into_iter().for_each(|frame| record.frame(frame, &joining));
                 record.behind_ns = record.behind_ns.or(reader.behind_ns());
             } else if now_ns() > heard_ns + SILENCE_NS || self.kills(run) != kills {
-                return Err("nothing comes any more".into());
+                return Err("no more media is arriving".into());
             }
         }
         Ok(())

@@ -112,10 +112,10 @@ impl HlsViewer {
         let mut parts: Vec<(Position, &str, bool)> = Vec::new();
         for line in text.lines() {
             if let Some(number) = line.strip_prefix("#EXT-X-MEDIA-SEQUENCE:") {
-                edge.0 = number.parse().map_err(|_| "a playlist with a bad number")?;
+                edge.0 = number.parse().map_err(|_| "invalid media sequence number")?;
             } else if let Some(part) = line.strip_prefix("#EXT-X-PART:") {
                 let uri = part.split_once("URI=\"").and_then(|(_, rest)| rest.split_once('"'));
-                parts.push((edge, uri.ok_or("a part without URI")?.0, part.contains("INDEPENDENT=YES")));
+                parts.push((edge, uri.ok_or("part has no URI")?.0, part.contains("INDEPENDENT=YES")));
                 edge.1 += 1;
             } else if !line.starts_with('#') && !line.is_empty() {
                 edge = (edge.0.saturating_add(1), 0);
@@ -123,7 +123,7 @@ impl HlsViewer {
         }
         let known = parts.iter().position(|(position, ..)| Some(*position) == self.last);
         let from = known.map_or_else(|| parts.iter().rposition(|(.., independent)| *independent), |at| Some(at + 1));
-        let new = &parts[from.ok_or("a playlist without parts")?..];
+        let new = &parts[from.ok_or("playlist has no parts")?..];
         // When a segment becomes a gap, its parts disappear and older ones end the list. Do not fetch those again.
         if new.first().is_some_and(|(position, ..)| Some(*position) > self.last) {
             self.queue.extend(new.iter().map(|(_, uri, _)| (*uri).to_owned()));
