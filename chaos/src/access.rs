@@ -12,7 +12,7 @@ use crate::probe::trust::Trust;
 #[derive(Clone, Debug, Default, Args, serde::Deserialize, serde::Serialize)]
 #[command(about = None, long_about = None)]
 pub struct AccessArgs {
-    /// The user for all URLs that name none [env: WEFT_CHAOS_USER]
+    /// Credentials for URLs that do not include their own [env: WEFT_CHAOS_USER]
     #[arg(long, value_name = "NAME:PASSWORD", group = "login")]
     user: Option<String>,
     /// Read NAME:PASSWORD from a file [env: WEFT_CHAOS_USER_FILE]
@@ -24,7 +24,7 @@ pub struct AccessArgs {
     /// Read the token from a file [env: WEFT_CHAOS_TOKEN_FILE]
     #[arg(long, value_name = "FILE", group = "login")]
     token_file: Option<PathBuf>,
-    /// For rtsps, rtmps, https, whips and wheps: trust this authority or self-signed certificate [env: WEFT_CHAOS_CA]
+    /// For rtsps, rtmps, https, whips and wheps: trust this CA or self-signed certificate [env: WEFT_CHAOS_CA]
     #[arg(long, value_name = "FILE", group = "trust")]
     ca: Option<PathBuf>,
     /// Trust the certificate with this fingerprint [env: WEFT_CHAOS_FINGERPRINT]

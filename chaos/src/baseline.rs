@@ -18,9 +18,9 @@ use crate::sys;
 const SEND_MAX: usize = 45 * PACKET_MAX;
 /// Maximum frames in flight per socket. Beyond this, datagrams are dropped and TCP writes only queue data. Queued data
 /// is sent when an ACK arrives, so its CPU time would be charged to the receiver.
-const ROUNDS_UNDER_WAY: u64 = 2;
+const ROUNDS_IN_FLIGHT: u64 = 2;
 /// Datagrams in flight for longer than this count as lost.
-const UNDER_WAY_NS: u64 = 50_000_000;
+const IN_FLIGHT_TIMEOUT_NS: u64 = 50_000_000;
 const RECV_BUFFER: usize = 4 << 20;
 const WARMUP: Duration = Duration::from_millis(500);
 
@@ -172,14 +172,14 @@ impl WriteLoop<'_> {
                 next_ns += 1_000_000_000 / u64::from(fps);
                 sleep_until(next_ns);
             }
-            self.keep_up(bytes * ROUNDS_UNDER_WAY);
+            self.wait_for_readers(bytes * ROUNDS_IN_FLIGHT);
         }
         Ok(())
     }
 
     /// Waits until at most `most` bytes are in flight. Sleeping adds almost nothing to this thread's CPU time.
-    fn keep_up(&mut self, most: u64) {
-        let give_up_ns = now_ns() + UNDER_WAY_NS;
+    fn wait_for_readers(&mut self, most: u64) {
+        let give_up_ns = now_ns() + IN_FLIGHT_TIMEOUT_NS;
         while self.sent - self.lost > self.received() + most {
             thread::sleep(Duration::from_micros(50));
             if now_ns() > give_up_ns {
@@ -198,7 +198,13 @@ fn frame(bytes: usize, channel: Option<u8>) -> PacketBuf {
 }
 
 fn session(control: Option<TcpStream>, media: MediaTransport) -> ReaderSession {
-    ReaderSession { asked_ns: now_ns(), joined_ns: now_ns(), control: control.map(Into::into), keepalive: None, media }
+    ReaderSession {
+        requested_ns: now_ns(),
+        joined_ns: now_ns(),
+        control: control.map(Into::into),
+        keepalive: None,
+        media,
+    }
 }
 
 #[cfg(test)]

@@ -136,7 +136,7 @@ pub struct ReaderTarget {
 impl LoadArgs {
     /// Returns the RTCP feedback mode of WebRTC readers.
     pub const fn rtcp(&self) -> RtcpMode {
-        if self.plain_rtcp { RtcpMode::Plain } else { RtcpMode::AsBrowsers }
+        if self.plain_rtcp { RtcpMode::Plain } else { RtcpMode::Browser }
     }
 
     /// Returns the readers' media transport.

@@ -13,7 +13,7 @@ use super::target::TargetSpec;
 use super::{Result, guardian, library, schedule};
 use crate::access::AccessArgs;
 use crate::report::journal::{Journal, RunStatus};
-use crate::report::terminal::{self, complain, print};
+use crate::report::terminal::{self, print, print_error};
 use crate::report::{self, table};
 use crate::sys::process;
 
@@ -132,7 +132,7 @@ impl ExperimentCommand {
                 Ok(0)
             }
         };
-        code.inspect_err(|error| complain(&format!("weft-chaos: {error}"))).unwrap_or(USAGE).into()
+        code.inspect_err(|error| print_error(&format!("weft-chaos: {error}"))).unwrap_or(USAGE).into()
     }
 }
 
@@ -177,7 +177,7 @@ impl RunArgs {
     }
 
     fn progress(&self) -> fn(&str) {
-        if self.quiet { |_| {} } else { complain }
+        if self.quiet { |_| {} } else { print_error }
     }
 
     fn run_each(&self) -> Result<u8> {
@@ -226,7 +226,7 @@ impl SuiteArgs {
 fn print_schedules(experiments: &[Experiment], target: &TargetSpec) -> Result<u8> {
     for experiment in experiments {
         print(&format!("{}, seed {}", experiment.metadata.name, experiment.seed));
-        target.objection(experiment).inspect(|objection| print(&format!("  would be skipped: {objection}")));
+        target.unsupported_reason(experiment).inspect(|reason| print(&format!("  would be skipped: {reason}")));
         for planned in schedule::plan(&experiment.method, experiment.seed)? {
             let (at, name) = (planned.at.as_secs_f64(), experiment.method[planned.step].name());
             let written = experiment.source.get("spec").unwrap_or(&experiment.source["method"][planned.step]);

@@ -77,9 +77,9 @@ impl Guardian {
         let mut command = Command::new(process::own_program());
         command.arg("guardian").stdin(Stdio::piped()).stdout(Stdio::null());
         let child =
-            process::spawn_apart(&mut command).map_err(|error| format!("cannot start the guardian: {error}"))?;
+            process::spawn_detached(&mut command).map_err(|error| format!("cannot start the guardian: {error}"))?;
         let mut process = GuardianProcess { child, last: 0 };
-        process.tell(&GuardianMessage::Access(access.clone()))?;
+        process.send_message(&GuardianMessage::Access(access.clone()))?;
         Ok(Self(Arc::new(Mutex::new(process))))
     }
 
@@ -88,7 +88,7 @@ impl Guardian {
         let mut process = self.0.lock();
         process.last += 1;
         let number = process.last;
-        process.tell(&GuardianMessage::Hold(number, undo))?;
+        process.send_message(&GuardianMessage::Hold(number, undo))?;
         Ok(Held(self.clone(), number))
     }
 }
@@ -97,12 +97,12 @@ impl Held {
     /// Cancels the undo action, because the change has already been reverted.
     pub(super) fn release(self) {
         // If the guardian has exited, it will not run the action anyway.
-        let _ = self.0.0.lock().tell(&GuardianMessage::Forget(self.1));
+        let _ = self.0.0.lock().send_message(&GuardianMessage::Forget(self.1));
     }
 }
 
 impl GuardianProcess {
-    fn tell(&mut self, message: &GuardianMessage) -> Result<()> {
+    fn send_message(&mut self, message: &GuardianMessage) -> Result<()> {
         let line = serde_json::to_string(message).map_err(|error| error.to_string())? + "\n";
         let written = self.child.stdin.as_mut().and_then(|pipe| pipe.write_all(line.as_bytes()).ok());
         written.ok_or_else(|| "the guardian process has exited".into())
@@ -131,7 +131,7 @@ pub(crate) fn main() {
     for phase in 0..=2 {
         thread::scope(|scope| {
             for undo in held.values().filter(|undo| undo.phase() == phase) {
-                scope.spawn(|| undo.insist(&access));
+                scope.spawn(|| undo.apply_with_retries(&access));
             }
         });
     }
@@ -146,9 +146,9 @@ impl Undo {
         }
     }
 
-    fn insist(&self, access: &AccessArgs) {
+    fn apply_with_retries(&self, access: &AccessArgs) {
         for attempt in 1..=ATTEMPTS {
-            match self.carry_out(access) {
+            match self.apply(access) {
                 Ok(()) => return,
                 Err(error) if attempt == ATTEMPTS => {
                     drop(writeln!(io::stderr(), "weft-chaos: cannot clean up: {error}"));
@@ -158,7 +158,7 @@ impl Undo {
         }
     }
 
-    fn carry_out(&self, access: &AccessArgs) -> Result<()> {
+    fn apply(&self, access: &AccessArgs) -> Result<()> {
         match self {
             Self::Execute(words) => execute(words).map(drop),
             Self::Lift { api, seed } => ApiClient::new(api, access)?.lift(*seed).map(drop),

@@ -54,9 +54,9 @@ pub(super) struct RunOptions<'a> {
 /// Runs the experiment. Errors are recorded in the returned journal.
 pub(super) fn run(experiment: &Experiment, options: &RunOptions<'_>) -> Journal {
     let mut journal = Journal::begin(experiment, options.seed, options.target.kind());
-    if let Some(objection) = options.target.objection(experiment) {
-        journal.stop(RunStatus::Skipped, objection);
-    } else if let Err(error) = open_and_conduct(experiment, options, &mut journal) {
+    if let Some(reason) = options.target.unsupported_reason(experiment) {
+        journal.stop(RunStatus::Skipped, reason);
+    } else if let Err(error) = open_and_execute(experiment, options, &mut journal) {
         journal.stop(RunStatus::Failed, error);
     }
     if process::is_interrupted() {
@@ -65,7 +65,7 @@ pub(super) fn run(experiment: &Experiment, options: &RunOptions<'_>) -> Journal 
     journal.finish()
 }
 
-fn open_and_conduct(experiment: &Experiment, options: &RunOptions<'_>, journal: &mut Journal) -> Result<()> {
+fn open_and_execute(experiment: &Experiment, options: &RunOptions<'_>, journal: &mut Journal) -> Result<()> {
     let schedule = schedule::plan(&experiment.method, options.seed)?;
     let (guardian, seen) = (Guardian::start(options.access)?, Arc::default());
     let collector = experiment.needs_traces().then(|| TraceCollector::start(&seen)).transpose()?;
@@ -91,14 +91,14 @@ fn open_and_conduct(experiment: &Experiment, options: &RunOptions<'_>, journal: 
         journal.stop(RunStatus::Skipped, format!("it needs {} nodes (cluster.nodes)", experiment.cluster.nodes()));
         return Ok(());
     }
-    let conducted = run.conduct(&schedule, journal);
+    let outcome = run.execute(&schedule, journal);
     journal.logs = run.logs();
     run.end();
-    conducted
+    outcome
 }
 
 impl Run {
-    fn conduct(self: &Arc<Self>, schedule: &[Planned], journal: &mut Journal) -> Result<()> {
+    fn execute(self: &Arc<Self>, schedule: &[Planned], journal: &mut Journal) -> Result<()> {
         let needs_faults = self.experiment.method.iter().any(|step| step.action.is_leased());
         if let Some(node) = self.target.nodes().iter().find(|node| needs_faults && !node.allows_faults) {
             return Err(format!(
@@ -116,7 +116,7 @@ impl Run {
         }
 
         self.seen.lock().begin(now_ns());
-        self.say("steady state reached");
+        self.log_progress("steady state reached");
         if let Err(reason) = self.inject_all(schedule) {
             journal.stop(RunStatus::Aborted, reason);
         }
@@ -213,7 +213,7 @@ impl Run {
     }
 
     /// Prints a progress line.
-    pub(super) fn say(&self, words: &str) {
+    pub(super) fn log_progress(&self, words: &str) {
         let seconds = self.seen.lock().seconds(now_ns());
         (self.progress)(&format!("{seconds:7.1} s  {words}"));
     }

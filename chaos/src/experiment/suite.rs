@@ -55,7 +55,7 @@ impl Suite<'_> {
     }
 
     fn turns(&self, experiment: &Experiment) -> std::ops::Range<u32> {
-        let is_possible = self.targets[0].objection(experiment).is_none();
+        let is_possible = self.targets[0].unsupported_reason(experiment).is_none();
         0..if is_possible { self.runs.or(experiment.runs).unwrap_or(RUNS) } else { 1 }
     }
 

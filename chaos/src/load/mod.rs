@@ -53,7 +53,7 @@ pub fn main(args: &LoadArgs) -> ExitCode {
             ExitCode::from(u8::from(!report.failures.is_empty()))
         }
         Err(error) => {
-            print::complain(&error.to_string());
+            print::print_error(&error.to_string());
             ExitCode::from(if matches!(error, LoadError::Usage(_)) { 2 } else { 3 })
         }
     }
@@ -84,7 +84,7 @@ impl LoadRun {
             at_ns: now_ns(),
             counts: self.readers.iter().map(ReaderThread::counts).fold(ReaderCounts::default(), |sum, one| sum + one),
             sent: self.publishers.as_ref().map_or(0, Publishers::sent_total),
-            server: self.sampler.as_ref().and_then(|sampler| sampler.look().ok()),
+            server: self.sampler.as_ref().and_then(|sampler| sampler.sample().ok()),
             own_cpu: process_cpu(),
             reader_cpu: self.readers.iter().map(ReaderThread::cpu).sum(),
         }

@@ -62,7 +62,7 @@ pub struct ReaderTotals {
     /// Reordered RTP packets, across both tracks.
     pub packets_reordered: u64,
     /// Readers without a single decodable frame.
-    pub blind: u64,
+    pub without_video: u64,
     /// Connections that ended early.
     pub ended: u64,
     /// Time from the first request until the reader was accepted.
@@ -106,9 +106,9 @@ impl ReaderTotals {
         let percentiles = |value: fn(&ReaderStats) -> Option<u64>| {
             Percentiles::of(reader_stats.iter().filter_map(|one| value(one)).collect())
         };
-        total.joined = percentiles(|stats| Some(stats.joined_ns.saturating_sub(stats.asked_ns)));
+        total.joined = percentiles(|stats| Some(stats.joined_ns.saturating_sub(stats.requested_ns)));
         total.joins_per_second = joins_per_second(&reader_stats);
-        total.first_frame = percentiles(|stats| Some(stats.first_frame_ns?.saturating_sub(stats.asked_ns)));
+        total.first_frame = percentiles(|stats| Some(stats.first_frame_ns?.saturating_sub(stats.requested_ns)));
         total.behind = percentiles(|stats| stats.behind_ns);
         total.gap = percentiles(|stats| (stats.gap_ns > 0).then_some(stats.gap_ns));
         let mut sum = EndpointMeter::new(0);
@@ -151,14 +151,14 @@ impl ReaderTotals {
         self.packets_lost += stats.video.missing + stats.audio.missing;
         self.packets_repaired += stats.repaired;
         self.packets_reordered += stats.video.reordered + stats.audio.reordered;
-        self.blind += u64::from(stats.first_frame_ns.is_none());
+        self.without_video += u64::from(stats.first_frame_ns.is_none());
         self.ended += u64::from(stats.ended);
         self.stalls.extend(stats.stalls.iter().map(|stall| ((stats.path, stats.endpoint), *stall)));
     }
 }
 
 fn joins_per_second(reader_stats: &[&ReaderStats]) -> Option<f64> {
-    let from = reader_stats.iter().map(|stats| stats.asked_ns).min()?;
+    let from = reader_stats.iter().map(|stats| stats.requested_ns).min()?;
     let to = reader_stats.iter().map(|stats| stats.joined_ns).max()?;
     (to > from).then(|| reader_stats.len() as f64 * 1e9 / (to - from) as f64)
 }
@@ -199,7 +199,7 @@ mod tests {
         (there.units, there.bytes) = (3, 30);
         let measurements = [Measurements { reader_stats: vec![stats, elsewhere], meters: vec![meter, there] }];
         let total = ReaderTotals::of_endpoint(&measurements, &[99, 15], 0);
-        assert_eq!((total.tail, total.units_lost, total.blind), (5, 5, 1));
+        assert_eq!((total.tail, total.units_lost, total.without_video), (5, 5, 1));
         let whole = ReaderTotals::of(&measurements, &[99, 15]);
         assert_eq!((whole.units, whole.readers, whole.window_bytes), (13, 2, 30));
         assert!((total.loss_percent() - 33.333).abs() < 0.01);

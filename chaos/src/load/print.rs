@@ -14,7 +14,7 @@ pub(super) fn print(report: &Report, json: bool) {
     if json {
         match serde_json::to_string_pretty(report) {
             Ok(text) => println!("{text}"),
-            Err(error) => complain(&error.to_string()),
+            Err(error) => print_error(&error.to_string()),
         }
         return;
     }
@@ -25,7 +25,7 @@ pub(super) fn print(report: &Report, json: bool) {
 }
 
 /// Prints an error to standard error.
-pub(super) fn complain(text: &str) {
+pub(super) fn print_error(text: &str) {
     eprintln!("weft-chaos: {text}");
 }
 

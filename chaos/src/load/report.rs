@@ -193,10 +193,10 @@ impl Latency {
 
 impl StallReport {
     fn all(stalls: &[((u16, u16), Stall)], begin_ns: u64) -> Vec<Self> {
-        let one = |&((path, endpoint), Stall { is_sound, from_ns, to_ns }): &((u16, u16), Stall)| Self {
+        let one = |&((path, endpoint), Stall { is_audio, from_ns, to_ns }): &((u16, u16), Stall)| Self {
             path,
             endpoint,
-            of: if is_sound { "sound" } else { "pictures" },
+            of: if is_audio { "sound" } else { "pictures" },
             begin_seconds: (from_ns as f64 - begin_ns as f64) / 1e9,
             seconds: (to_ns - from_ns) as f64 / 1e9,
         };
@@ -286,7 +286,7 @@ impl Loss {
             packets_reordered: total.packets_reordered,
             readers_refused,
             readers_ended: total.ended,
-            readers_without_picture: total.blind,
+            readers_without_picture: total.without_video,
         }
     }
 }
@@ -341,7 +341,7 @@ fn failures(
     for (count, what) in [
         (total.corrupt, "units were corrupt"),
         (total.ended, "readers were disconnected"),
-        (total.blind, "readers received no video"),
+        (total.without_video, "readers received no video"),
     ] {
         if count > 0 {
             failures.push(format!("{count} {what}"));

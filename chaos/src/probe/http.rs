@@ -104,11 +104,11 @@ mod tests {
 
     #[test]
     fn parses_chunked_response() {
-        let answer = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n2;x=y\r\nde\r\n0\r\n\r\n";
-        for end in 0..answer.len() {
-            let head = ResponseHead::parse(&answer[..end]);
-            assert_eq!(head.and_then(|head| head.body(&answer[..end]).map(|_| ())), None, "{end}");
+        let response = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n2;x=y\r\nde\r\n0\r\n\r\n";
+        for end in 0..response.len() {
+            let head = ResponseHead::parse(&response[..end]);
+            assert_eq!(head.and_then(|head| head.body(&response[..end]).map(|_| ())), None, "{end}");
         }
-        assert_eq!(ResponseHead::parse(answer).unwrap().body(answer).unwrap(), &b"abcde"[..]);
+        assert_eq!(ResponseHead::parse(response).unwrap().body(response).unwrap(), &b"abcde"[..]);
     }
 }

@@ -40,7 +40,7 @@ impl Transport {
 pub enum RtcpMode {
     /// Send receiver reports, transport-wide feedback and NACKs, as browsers do.
     #[default]
-    AsBrowsers,
+    Browser,
     /// Send receiver reports only.
     Plain,
 }
@@ -50,11 +50,11 @@ pub trait Sink: Send {
     /// Sends one video unit; `pts` counts 90 kHz ticks.
     fn video(&mut self, unit: &Unit<'_>, pts: u64) -> io::Result<()>;
 
-    /// Sends one frame of [`Self::sound`]; `pts` counts samples.
+    /// Sends one frame of [`Self::silence`]; `pts` counts samples.
     fn audio(&mut self, frame: &[u8], pts: u64) -> io::Result<()>;
 
     /// Returns the silent audio frame in the codec that this sink uses.
-    fn sound(&self) -> SilentAudio {
+    fn silence(&self) -> SilentAudio {
         SilentAudio { frame: &aac::SILENCE, samples: aac::FRAME_SAMPLES }
     }
 
@@ -91,7 +91,7 @@ pub struct StreamParams<'a> {
 #[derive(Debug)]
 pub struct ReaderSession {
     /// When the first request was written.
-    pub asked_ns: u64,
+    pub requested_ns: u64,
     /// When the server accepted the play request. Frames sent after this count as live.
     pub joined_ns: u64,
     /// The protocol's TCP connection, if it has one.
@@ -299,11 +299,12 @@ impl FromStr for Url {
         let tls = encrypted.map(|_| Trust::default());
         let url = encrypted.map_or_else(|| url.to_owned(), |(name, rest)| format!("{name}://{rest}"));
         // These schemes follow GStreamer's convention.
-        let told = [("rtspt://", Transport::Tcp), ("rtspu://", Transport::Udp)];
-        let told = told.into_iter().map(|(prefix, transport)| (prefix, Scheme::Rtsp, Some(transport)));
+        let explicit = [("rtspt://", Transport::Tcp), ("rtspu://", Transport::Udp)];
+        let explicit = explicit.into_iter().map(|(prefix, transport)| (prefix, Scheme::Rtsp, Some(transport)));
         // whip:// and whep:// are interchangeable: the operation determines the endpoint.
         let whip = std::iter::once(("whip://", Scheme::Webrtc, None));
-        let mut known = Scheme::ALL.into_iter().map(|scheme| (scheme.prefix(), scheme, None)).chain(told).chain(whip);
+        let mut known =
+            Scheme::ALL.into_iter().map(|scheme| (scheme.prefix(), scheme, None)).chain(explicit).chain(whip);
         let found = known.find_map(|(prefix, scheme, transport)| Some((scheme, transport, url.strip_prefix(prefix)?)));
         let (scheme, transport, rest) = found.ok_or_else(|| {
             wrong("the URL must start with rtsp(s)://, rtmp(s)://, whip(s)://, whep(s):// or http(s)://")

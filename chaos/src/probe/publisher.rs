@@ -112,13 +112,13 @@ fn connect(config: &PublisherConfig, first: usize, stop: &AtomicBool) -> Result<
         let generator = H264Generator::new(index as u16, config.bitrate, config.fps, frames);
         let (sps, pps) = generator.parameter_sets();
         let sink = protocol::publish(url, config.transport, StreamParams { sps, pps, audio: config.audio })?;
-        let sound = sink.sound();
+        let silence = sink.silence();
         streams.push(PublishedStream {
             index,
             url: url.to_string(),
             sink,
             generator,
-            sound,
+            silence,
             video: 0,
             audio: 0,
             start_ns: 0,
@@ -136,7 +136,7 @@ struct PublishedStream {
     url: String,
     sink: Box<dyn Sink>,
     generator: H264Generator,
-    sound: SilentAudio,
+    silence: SilentAudio,
     video: u64,
     audio: u64,
     start_ns: u64,
@@ -194,8 +194,8 @@ impl PublishedStream {
                 Ok(self.start_ns + self.video * SECOND_NS / u64::from(fps))
             }
             PublisherTask::Audio => {
-                let samples = u64::from(self.sound.samples);
-                self.sink.audio(self.sound.frame, self.audio * samples)?;
+                let samples = u64::from(self.silence.samples);
+                self.sink.audio(self.silence.frame, self.audio * samples)?;
                 self.audio += 1;
                 Ok(self.start_ns + self.audio * samples * SECOND_NS / u64::from(aac::RATE))
             }

@@ -11,7 +11,7 @@ pub(crate) fn print(text: &str) {
     write(io::stdout(), text);
 }
 
-pub(crate) fn complain(text: &str) {
+pub(crate) fn print_error(text: &str) {
     write(io::stderr(), text);
 }
 

@@ -6,5 +6,5 @@ pub(crate) mod sampler;
 mod socket;
 
 pub(crate) use socket::{
-    Epoll, EventFd, RecvBatch, event_fd, quiet, raise_descriptor_limit, recv, send, set_udp_segment_size, wake,
+    Epoll, EventFd, RecvBatch, clear_event, event_fd, raise_descriptor_limit, recv, send, set_udp_segment_size, wake,
 };

@@ -27,7 +27,7 @@ pub(crate) fn signal(pid: u32, signal: Signal) {
 }
 
 /// Spawns a child in its own process group, so that Ctrl-C and signals sent to our group do not reach it.
-pub(crate) fn spawn_apart(command: &mut Command) -> io::Result<Child> {
+pub(crate) fn spawn_detached(command: &mut Command) -> io::Result<Child> {
     command.process_group(0).spawn()
 }
 

@@ -27,11 +27,11 @@ impl ProcessSampler {
         // SAFETY: sysconf takes no pointers.
         let page = unsafe { libc::sysconf(libc::_SC_PAGESIZE) };
         let sampler = Self { pids: pids.to_vec(), tick: tick(), page: u64::try_from(page).unwrap_or(4_096) };
-        sampler.look().map(|_| sampler)
+        sampler.sample().map(|_| sampler)
     }
 
     /// Reads the current CPU time and resident memory.
-    pub fn look(&self) -> io::Result<ProcessSample> {
+    pub fn sample(&self) -> io::Result<ProcessSample> {
         let mut sum = ProcessSample::default();
         for pid in &self.pids {
             let text = fs::read_to_string(format!("/proc/{pid}/stat"))?;
@@ -89,9 +89,9 @@ mod tests {
     #[test]
     fn samples_own_process() {
         let own = std::process::id();
-        let sample = ProcessSampler::new(&[own]).unwrap().look().unwrap();
+        let sample = ProcessSampler::new(&[own]).unwrap().sample().unwrap();
         assert!(sample.rss > 100_000);
-        let twice = ProcessSampler::new(&[own, own]).unwrap().look().unwrap();
+        let twice = ProcessSampler::new(&[own, own]).unwrap().sample().unwrap();
         assert!(twice.rss > sample.rss * 3 / 2 && twice.cpu >= sample.cpu * 2);
         assert!(ProcessSampler::new(&[own, u32::MAX]).is_err());
     }

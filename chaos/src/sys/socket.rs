@@ -58,7 +58,7 @@ pub(crate) fn wake(fd: &EventFd) {
 }
 
 /// Resets an [`event_fd`] so that it is no longer ready.
-pub(crate) fn quiet(fd: &EventFd) {
+pub(crate) fn clear_event(fd: &EventFd) {
     let mut count = 0u64;
     // SAFETY: an eventfd read writes eight bytes into a valid u64.
     unsafe { libc::read(fd.as_raw_fd(), (&raw mut count).cast(), 8) };
@@ -189,7 +189,7 @@ mod tests {
         wake(&event);
         epoll.wait(&mut tokens, 1_000).unwrap();
         assert_eq!(tokens, [1]);
-        quiet(&event);
+        clear_event(&event);
         epoll.wait(&mut tokens, 0).unwrap();
         assert!(tokens.is_empty());
     }

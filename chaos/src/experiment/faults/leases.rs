@@ -30,8 +30,8 @@ impl Injection<'_> {
     pub(super) fn disturb_network(&self) -> Evidence {
         let peers = self.peers()?;
         let of = |node: &Arc<Node>| (node.clone(), peers.iter().filter(|peer| **peer != node.name).cloned().collect());
-        let things = if self.step.action == Action::Reset { "connections" } else { "packets" };
-        self.lease(&self.nodes.iter().map(of).collect::<Vec<_>>(), &network_effects(self.step), things)
+        let noun = if self.step.action == Action::Reset { "connections" } else { "packets" };
+        self.lease(&self.nodes.iter().map(of).collect::<Vec<_>>(), &network_effects(self.step), noun)
     }
 
     /// Splits the other nodes into two halves that cannot reach each other. The selected nodes can still reach both.
@@ -74,7 +74,7 @@ impl Injection<'_> {
         self.run.target.nodes().into_iter().filter(|node| !selected.contains(&node.name)).collect()
     }
 
-    fn lease(&self, holders: &[LeaseHolder], effects: &Value, things: &str) -> Evidence {
+    fn lease(&self, holders: &[LeaseHolder], effects: &Value, noun: &str) -> Evidence {
         let (seed, duration) = (self.planned.seed, self.planned.duration.max(HOLD_MIN));
         let request = |peer: &String| {
             let mut request = effects.clone();
@@ -96,8 +96,8 @@ impl Injection<'_> {
             added.map(|_| affected)
         });
         match counts.into_iter().sum::<Result<u64>>()? {
-            0 => Err(format!("it affected no {things}")),
-            count => Ok(format!("{things} affected: {count}")),
+            0 => Err(format!("it affected no {noun}")),
+            count => Ok(format!("{noun} affected: {count}")),
         }
     }
 }

@@ -37,7 +37,7 @@ pub(super) fn inject(run: &Arc<Run>, planned: &Planned) {
     let selected = select(run, step, planned.seed);
     let names: Vec<String> = selected.iter().flatten().map(|node| node.name.clone()).collect();
     let title = if names.is_empty() { step.name() } else { format!("{} on {}", step.name(), names.join(", ")) };
-    run.say(&title);
+    run.log_progress(&title);
     let index = {
         let (faults, evidence) = (&mut run.seen.lock().faults, Err("still in progress".into()));
         faults.push(FaultRecord {
@@ -49,13 +49,13 @@ pub(super) fn inject(run: &Arc<Run>, planned: &Planned) {
         });
         faults.len() - 1
     };
-    let evidence = selected.and_then(|nodes| Injection { run, step, planned, nodes, index }.carry_out());
+    let evidence = selected.and_then(|nodes| Injection { run, step, planned, nodes, index }.apply());
     if step.action.stops_process() {
         run.stopped.lock().retain(|name| !names.contains(name));
     }
     match &evidence {
-        Ok(evidence) => run.say(&format!("{title} is over: {evidence}")),
-        Err(why) => run.say(&format!("{title} failed: {why}")),
+        Ok(evidence) => run.log_progress(&format!("{title} is over: {evidence}")),
+        Err(why) => run.log_progress(&format!("{title} failed: {why}")),
     }
     run.seen.lock().faults[index].evidence = evidence;
 }
@@ -79,7 +79,7 @@ fn select(run: &Run, step: &Step, seed: u64) -> Result<Vec<Arc<Node>>> {
 }
 
 impl Injection<'_> {
-    fn carry_out(&self) -> Evidence {
+    fn apply(&self) -> Evidence {
         use Action::*;
         match self.step.action {
             NodeKill => self.on_each(|node| self.restart(node, Interruption::Kill, || Ok(()))),

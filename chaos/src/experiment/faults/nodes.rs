@@ -11,7 +11,7 @@ use crate::experiment::target::{Interruption, Node, retry};
 use crate::sys::process::Signal;
 
 /// A running node responds to `/health` well within this time.
-const SILENCE: Duration = Duration::from_millis(200);
+const HEALTH_TIMEOUT: Duration = Duration::from_millis(200);
 
 impl Injection<'_> {
     /// Stops the process and starts a new one after the fault's duration.
@@ -31,8 +31,8 @@ impl Injection<'_> {
     pub(super) fn pause(&self, node: &Node) -> Evidence {
         self.interrupted(node, Interruption::Pause, || {
             // A signal takes a moment to reach all threads.
-            retry(SILENCE, || {
-                match node.api.request("GET", "/health", &Value::Null, SILENCE.min(self.planned.duration)) {
+            retry(HEALTH_TIMEOUT, || {
+                match node.api.request("GET", "/health", &Value::Null, HEALTH_TIMEOUT.min(self.planned.duration)) {
                     Ok(_) => Err("the node kept responding".into()),
                     Err(_) => Ok("the node stopped responding".into()),
                 }

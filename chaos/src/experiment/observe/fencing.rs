@@ -10,7 +10,7 @@ use crate::experiment::SECOND_NS;
 /// Time that a node has to act on an ownership change.
 const GRACE_NS: u64 = SECOND_NS;
 /// How long an ownership may exist before any node reports it. A node without a leader takes a second to respond.
-const NEWS_NS: u64 = 2 * SECOND_NS;
+const REPORT_LAG_NS: u64 = 2 * SECOND_NS;
 
 /// Counts the frames received by `reader` that violate the rule.
 pub(crate) fn mixed_frames(seen: &Observations, reader: &ReaderRecord) -> u64 {
@@ -29,7 +29,7 @@ pub(crate) fn stale_times(seen: &Observations, reader: &ReaderRecord) -> Vec<Ran
         for span in spans.into_iter().flatten().filter(|span| span.owner != *from) {
             // A relay may deliver a newer epoch before the node learns of it through Raft.
             let newer = epochs.range(span.epoch..).find(|(_, (owner, _))| owner == from);
-            let owns_from = newer.map_or(u64::MAX, |(_, (_, told_ns))| told_ns.saturating_sub(NEWS_NS));
+            let owns_from = newer.map_or(u64::MAX, |(_, (_, reported_ns))| reported_ns.saturating_sub(REPORT_LAG_NS));
             // Only count frames both sent and received in the span: HLS delivers old frames late, and a standby starts
             // with buffered ones.
             let time = (span.time.start + GRACE_NS).max(*arrived_ns)..sent.end.min(span.time.end).min(owns_from);

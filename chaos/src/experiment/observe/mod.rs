@@ -94,8 +94,8 @@ impl Observations {
     }
 
     pub(super) fn whole_cluster(&self) -> Result<()> {
-        let doubter = self.nodes.iter().find(|(_, node)| !node.view_at(u64::MAX).is_whole);
-        doubter.map_or(Ok(()), |(name, _)| {
+        let unhealthy = self.nodes.iter().find(|(_, node)| !node.view_at(u64::MAX).is_whole);
+        unhealthy.map_or(Ok(()), |(name, _)| {
             Err(format!("node {name} does not see a healthy cluster: run `weft cluster status`"))
         })
     }

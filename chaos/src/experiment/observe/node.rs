@@ -22,7 +22,7 @@ pub(crate) struct NodeRecord {
     /// Total increase of each series, across restarts.
     pub(crate) increases: BTreeMap<String, f64>,
     /// All samples of each series, with one entry per process lifetime.
-    lives: Vec<BTreeMap<String, Vec<(u64, f64)>>>,
+    lifetimes: Vec<BTreeMap<String, Vec<(u64, f64)>>>,
 }
 
 /// A node's view of the cluster. The default represents an unresponsive node.
@@ -71,23 +71,23 @@ impl NodeRecord {
 
     /// Records the `watched` series from a page in the Prometheus text format.
     pub(super) fn note_metrics(&mut self, page: &str, watched: &[&str], now_ns: u64) {
-        if self.lives.is_empty() || self.values.get(START).copied() != sum(page, START) {
+        if self.lifetimes.is_empty() || self.values.get(START).copied() != sum(page, START) {
             self.values.clear();
-            self.lives.push(BTreeMap::new());
+            self.lifetimes.push(BTreeMap::new());
         }
-        let Some(life) = self.lives.last_mut() else { return };
+        let Some(lifetime) = self.lifetimes.last_mut() else { return };
         for (series, value) in watched.iter().chain([&START]).filter_map(|series| Some((*series, sum(page, series)?))) {
             let before = self.values.insert(series.into(), value).unwrap_or(0.0);
             *self.increases.entry(series.into()).or_default() += (value - before).max(0.0);
-            life.entry(series.into()).or_default().push((now_ns, value));
+            lifetime.entry(series.into()).or_default().push((now_ns, value));
         }
     }
 
     /// Returns the samples of a series from the node's longest-running process.
     pub(crate) fn longest_series(&self, series: &str) -> &[(u64, f64)] {
-        self.lives
+        self.lifetimes
             .iter()
-            .filter_map(|life| life.get(series))
+            .filter_map(|lifetime| lifetime.get(series))
             .max_by_key(|values| values.len())
             .map_or(&[], Vec::as_slice)
     }

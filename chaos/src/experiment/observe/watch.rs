@@ -34,8 +34,7 @@ pub(in crate::experiment) fn start(run: &Arc<Run>) {
         });
         // Use a separate thread, because a node without a leader is slow to answer these requests.
         run.spawn(move |run| {
-            polls(run, &node.name, OWNER_POLL)
-                .fold(BTreeSet::new(), |before, node| ask_for_owners(run, &node, &before));
+            polls(run, &node.name, OWNER_POLL).fold(BTreeSet::new(), |before, node| poll_owners(run, &node, &before));
         });
     }
 }
@@ -76,7 +75,7 @@ fn note_status(run: &Run, node: &Node, status: Option<&ClusterStatus>) {
 }
 
 /// Polls the owners and returns the paths for which the node reported one. `before` is the previous poll's result.
-fn ask_for_owners(run: &Run, node: &Node, before: &BTreeSet<String>) -> BTreeSet<String> {
+fn poll_owners(run: &Run, node: &Node, before: &BTreeSet<String>) -> BTreeSet<String> {
     let mut answered = BTreeSet::new();
     for path in run.experiment.workload.streams.iter().map(|stream| run.path(&stream.path)) {
         let Ok(status) = node.api.path(&path) else { continue };

@@ -20,7 +20,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// Writes need longer because they wait for a quorum.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The metrics of 10,000 paths are 40 MB.
-const ANSWER_MAX: usize = 64 << 20;
+const RESPONSE_MAX: usize = 64 << 20;
 
 #[derive(Debug)]
 pub(crate) struct ApiClient {
@@ -118,7 +118,7 @@ impl ApiClient {
         let route = path_route("delete", name);
         match self.request("DELETE", &route, &Value::Null, CHANGE_TIMEOUT)? {
             HttpResponse { status: 404, .. } => Ok(false),
-            answer => self.body(&route, &answer).map(|_| true),
+            response => self.body(&route, &response).map(|_| true),
         }
     }
 
@@ -134,17 +134,17 @@ impl ApiClient {
 
     pub(crate) fn text(&self, route: &str) -> Result<String> {
         let idle = self.idle.lock().pop();
-        let answer = match idle.and_then(|stream| self.exchange(stream, "GET", route, &Value::Null).ok()) {
-            Some(answer) => answer,
+        let response = match idle.and_then(|stream| self.exchange(stream, "GET", route, &Value::Null).ok()) {
+            Some(response) => response,
             None => self.request("GET", route, &Value::Null, READ_TIMEOUT)?,
         };
-        self.body(route, &answer)
+        self.body(route, &response)
     }
 
     /// Sends a mutating request, without retries.
     pub(crate) fn send(&self, method: &str, route: &str, body: &Value) -> Result<Value> {
-        let answer = self.request(method, route, body, CHANGE_TIMEOUT)?;
-        Ok(serde_json::from_str(&self.body(route, &answer)?).unwrap_or_default())
+        let response = self.request(method, route, body, CHANGE_TIMEOUT)?;
+        Ok(serde_json::from_str(&self.body(route, &response)?).unwrap_or_default())
     }
 
     /// Sends one request on a new connection and returns the response regardless of its status.
@@ -158,11 +158,11 @@ impl ApiClient {
         let body = if body.is_null() { String::new() } else { body.to_string() };
         let (headers, length) = (self.url.http_headers(), body.len());
         let request = format!("{method} {route} HTTP/1.1\r\n{headers}Content-Length: {length}\r\n\r\n{body}");
-        let answer = http::exchange(&mut stream, &request, ANSWER_MAX);
-        if answer.is_ok() && method == "GET" && stream.socket().set_read_timeout(Some(READ_TIMEOUT)).is_ok() {
+        let response = http::exchange(&mut stream, &request, RESPONSE_MAX);
+        if response.is_ok() && method == "GET" && stream.socket().set_read_timeout(Some(READ_TIMEOUT)).is_ok() {
             self.idle.lock().push(stream);
         }
-        answer.map_err(|error| format!("{}{route}: {error}", self.url.authority))
+        response.map_err(|error| format!("{}{route}: {error}", self.url.authority))
     }
 
     fn body(&self, route: &str, HttpResponse { status, body, .. }: &HttpResponse) -> Result<String> {

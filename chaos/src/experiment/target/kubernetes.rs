@@ -100,7 +100,7 @@ impl Pods {
         command.args(["--namespace", &self.namespace, "port-forward", "--address=127.0.0.1", &format!("pod/{pod}")]);
         command.args(ports.iter().map(|(own, local)| format!("{local}:{own}")));
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        let child = process::spawn_apart(&mut command).map_err(|error| format!("cannot run kubectl: {error}"))?;
+        let child = process::spawn_detached(&mut command).map_err(|error| format!("cannot run kubectl: {error}"))?;
         let held = self.guardian.hold(Undo::Kill(child.id()))?;
         Ok(Forwarder(child, held))
     }

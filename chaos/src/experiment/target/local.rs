@@ -126,7 +126,7 @@ impl LocalCluster {
         let is_setting = |name: &str| ["WEFT_", "MTX_", "RTSP_", "OTEL_"].iter().any(|prefix| name.starts_with(prefix));
         command.env_clear().envs(std::env::vars_os().filter(|(name, _)| !is_setting(&name.to_string_lossy())));
         command.envs(self.variables.clone()).stdin(Stdio::null()).stdout(log()?).stderr(log()?);
-        let child = process::spawn_apart(&mut command).map_err(|error| {
+        let child = process::spawn_detached(&mut command).map_err(|error| {
             format!("cannot run {}: {error}; specify the server with --weft", self.program.display())
         })?;
         let held = self.guardian.hold(Undo::Kill(child.id()))?;

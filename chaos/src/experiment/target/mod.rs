@@ -69,7 +69,7 @@ impl TargetSpec {
     }
 
     /// Returns the reason why this kind of target cannot run the experiment, if any.
-    pub(super) fn objection(&self, experiment: &Experiment) -> Option<String> {
+    pub(super) fn unsupported_reason(&self, experiment: &Experiment) -> Option<String> {
         use Action::*;
         let lacks = |action: &Action| match (self, action) {
             (_, MembershipChange | CertExpire | ClockStep | CpuStress) => true,
@@ -115,7 +115,7 @@ pub(super) fn execute(words: &[impl AsRef<str>]) -> Result<String> {
     let (program, arguments) = words.split_first().ok_or("the command is empty")?;
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let output = process::spawn_apart(&mut command).and_then(|child| child.wait_with_output());
+    let output = process::spawn_detached(&mut command).and_then(|child| child.wait_with_output());
     let output = output.map_err(|error| format!("cannot run {program}: {error}"))?;
     match output.status.success() {
         true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),

@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::feed::{FeedOrder, feed, with_offer};
+use super::feed::{FeedAction, feed, with_offer};
 use crate::experiment::Result;
 use crate::experiment::run::Run;
 use crate::experiment::schema::StreamSpec;
@@ -40,5 +40,5 @@ fn listen(node: &str) -> io::Result<(TcpListener, SocketAddr)> {
 fn serve(run: &Run, stream: &StreamSpec, socket: TcpStream) -> io::Result<()> {
     let mut session = with_offer(stream, |offer| CameraSession::accept(socket, offer))?;
     let path = session.path.clone();
-    feed(run, stream, (&path, None), &mut session, || FeedOrder::Send)
+    feed(run, stream, (&path, None), &mut session, || FeedAction::Send)
 }

@@ -31,7 +31,7 @@ pub(super) fn keep_changing(run: &Run, every: Duration) {
             (changes.unverified.len() > UNVERIFIED_MAX).then(|| changes.unverified.pop_front()).flatten()
         };
         in_doubt.pop_if(|name| node.api.remove_path(name).is_ok());
-        in_doubt.extend(oldest.filter(|name| look_for(run, node, name).is_err()));
+        in_doubt.extend(oldest.filter(|name| verify_change(run, node, name).is_err()));
     }
 }
 
@@ -42,13 +42,13 @@ pub(in crate::experiment) fn verify(run: &Run) {
     while let Some(name) = names.pop_front() {
         // A deletion that got no response may still have succeeded, so only the first attempt is conclusive.
         let settle = |_| retry(run.experiment.steady_state.within.0, || node.api.remove_path(&name)).map(drop);
-        if look_for(run, node, &name).or_else(settle).is_err() {
+        if verify_change(run, node, &name).or_else(settle).is_err() {
             run.seen.lock().changes.lost += 1 + names.drain(..).len();
         }
     }
 }
 
-fn look_for(run: &Run, node: &Node, name: &str) -> Result<()> {
+fn verify_change(run: &Run, node: &Node, name: &str) -> Result<()> {
     let was_there = node.api.remove_path(name)?;
     run.seen.lock().changes.lost += usize::from(!was_there);
     Ok(())

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::RECONNECT;
-use super::feed::{FeedOrder, feed, with_offer};
+use super::feed::{FeedAction, feed, with_offer};
 use crate::experiment::Result;
 use crate::experiment::run::Run;
 use crate::experiment::schema::StreamSpec;
@@ -93,12 +93,12 @@ impl Encoder {
 }
 
 impl EncoderState {
-    fn order(&mut self, connected_to: &str) -> FeedOrder {
+    fn order(&mut self, connected_to: &str) -> FeedAction {
         if self.drops > 0 || self.node != connected_to {
-            return FeedOrder::Stop;
+            return FeedAction::Stop;
         }
         self.skipped += u64::from(self.stalls > 0);
-        if self.stalls > 0 { FeedOrder::Skip } else { FeedOrder::Send }
+        if self.stalls > 0 { FeedAction::Skip } else { FeedAction::Send }
     }
 }
 

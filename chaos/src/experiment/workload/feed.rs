@@ -13,7 +13,7 @@ use crate::probe::protocol::{Sink, StreamParams};
 
 /// The action to take for the next frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum FeedOrder {
+pub(super) enum FeedAction {
     Send,
     Skip,
     Stop,
@@ -32,7 +32,7 @@ pub(super) fn feed(
     stream: &StreamSpec,
     (path, node): (&str, Option<&str>),
     sink: &mut dyn Sink,
-    order: impl Fn() -> FeedOrder,
+    order: impl Fn() -> FeedAction,
 ) -> io::Result<()> {
     let (number, zero_ns) = {
         let publishers = &mut run.seen.lock().publishers;
@@ -41,16 +41,16 @@ pub(super) fn feed(
         publishers.push(PublisherRecord { path: path.into(), node: node.map(Into::into), time: now_ns()..now_ns() });
         (number, publishers[0].time.start)
     };
-    let (fps, sound, mut generator) = (u64::from(stream.fps), sink.sound(), generator(stream, number));
+    let (fps, silence, mut generator) = (u64::from(stream.fps), sink.silence(), generator(stream, number));
     let current = || (now_ns() - zero_ns) * fps / SECOND_NS;
     let first = current() + 1;
     let (mut frame, mut samples, mut sent) = (first, 0, None);
     while run.over.sleep_until(zero_ns + frame * SECOND_NS / fps) {
         let is_sent = match order() {
             // Like a live encoder, drop frames that are more than a second late.
-            FeedOrder::Send => current() < frame + fps,
-            FeedOrder::Skip => false,
-            FeedOrder::Stop => break,
+            FeedAction::Send => current() < frame + fps,
+            FeedAction::Skip => false,
+            FeedAction::Stop => break,
         };
         if is_sent {
             if sent.replace(frame) != Some(frame - 1) || sink.wants_key() {
@@ -62,9 +62,9 @@ pub(super) fn feed(
         }
         while stream.audio && samples * fps <= (frame - first) * u64::from(aac::RATE) {
             if is_sent {
-                sink.audio(sound.frame, samples)?;
+                sink.audio(silence.frame, samples)?;
             }
-            samples += u64::from(sound.samples);
+            samples += u64::from(silence.samples);
         }
         if is_sent && (frame - first).is_multiple_of(fps) {
             sink.maintain(now_ns())?;

@@ -47,7 +47,7 @@ impl Viewer {
     }
 
     pub(in crate::experiment) fn watch(&self, run: &Run) {
-        while self.stays(run) {
+        while self.is_active(run) {
             if let Err(error) = self.read(run) {
                 let mut seen = run.seen.lock();
                 seen.readers[self.index].disconnected(now_ns());
@@ -58,26 +58,26 @@ impl Viewer {
         }
     }
 
-    fn stays(&self, run: &Run) -> bool {
+    fn is_active(&self, run: &Run) -> bool {
         !run.over.is_set() && self.visit.is_none_or(|visit| now_ns() < visit.leaves_ns && !run.aborted.is_set())
     }
 
     /// Reads over one connection until it ends. Returns an error unless the reader left voluntarily.
     fn read(&self, run: &Run) -> Result<()> {
         let (url, kills) = (run.node(&self.node)?.url(self.protocol, &self.path)?, self.kills(run));
-        let session = protocol::read(&url, Transport::Tcp, RtcpMode::AsBrowsers).map_err(|error| error.to_string())?;
-        let joining = session.asked_ns..session.joined_ns;
+        let session = protocol::read(&url, Transport::Tcp, RtcpMode::Browser).map_err(|error| error.to_string())?;
+        let joining = session.requested_ns..session.joined_ns;
         let mut reader = SingleReader::new(session).map_err(|error| error.to_string())?;
         run.aborted.sleep_until(self.visit.map_or(0, |visit| visit.reads_from_ns));
-        let mut heard_ns = now_ns();
-        while self.stays(run) {
+        let mut last_frame_ns = now_ns();
+        while self.is_active(run) {
             let frames = reader.read().ok_or("the connection has ended")?;
             if let Some(last) = frames.last() {
-                heard_ns = last.arrived_ns;
+                last_frame_ns = last.arrived_ns;
                 let record = &mut run.seen.lock().readers[self.index];
                 frames.into_iter().for_each(|frame| record.frame(frame, &joining));
                 record.behind_ns = record.behind_ns.or(reader.behind_ns());
-            } else if now_ns() > heard_ns + SILENCE_NS || self.kills(run) != kills {
+            } else if now_ns() > last_frame_ns + SILENCE_NS || self.kills(run) != kills {
                 return Err("no more media is arriving".into());
             }
         }

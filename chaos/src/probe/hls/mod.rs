@@ -16,29 +16,29 @@ use crate::probe::stream::Stream;
 
 /// Response timeout. A server may delay its response until the stream is ready.
 const TIMEOUT: Duration = Duration::from_secs(40);
-const HOPS_MAX: u32 = 5;
+const REDIRECTS_MAX: u32 = 5;
 /// Maximum response size while joining.
-const ANSWER_MAX: usize = 1 << 20;
+const RESPONSE_MAX: usize = 1 << 20;
 
 /// Starts reading the HLS stream at `url`.
 pub fn watch(url: &Url) -> Result<ReaderSession, ProbeError> {
     let (mut stream, peer) = Stream::connect(url, TIMEOUT)?;
     let wrong = |what| ProbeError::Protocol { peer, what };
     let headers = url.http_headers();
-    let asked_ns = now_ns();
+    let requested_ns = now_ns();
     let folder = format!("/{}/", url.path);
     let mut file = format!("index.m3u8{}", url.query);
-    for _ in 0..HOPS_MAX {
-        let answer = exchange(&mut stream, &viewer::request(&headers, &format!("{folder}{file}")), ANSWER_MAX)?;
-        match answer.status {
+    for _ in 0..REDIRECTS_MAX {
+        let response = exchange(&mut stream, &viewer::request(&headers, &format!("{folder}{file}")), RESPONSE_MAX)?;
+        match response.status {
             200 => {
-                let text = String::from_utf8_lossy(&answer.body);
+                let text = String::from_utf8_lossy(&response.body);
                 let playlist = text.lines().find(|line| !line.starts_with('#') && !line.is_empty());
                 let playlist = playlist.ok_or_else(|| wrong("no media playlist found"))?;
                 let viewer = HlsViewer::new(&headers, &folder, playlist);
                 let media = MediaTransport::Parts(Box::new(viewer));
                 return Ok(ReaderSession {
-                    asked_ns,
+                    requested_ns,
                     joined_ns: now_ns(),
                     control: Some(stream),
                     keepalive: None,
@@ -46,11 +46,11 @@ pub fn watch(url: &Url) -> Result<ReaderSession, ProbeError> {
                 });
             }
             301 | 302 | 307 | 308 => {
-                let to = answer.location.ok_or_else(|| wrong("redirect without a valid Location"))?;
+                let to = response.location.ok_or_else(|| wrong("redirect without a valid Location"))?;
                 file = to.rsplit_once('/').map_or(to.as_str(), |(_, file)| file).to_owned();
             }
             status => {
-                let reason = String::from_utf8_lossy(&answer.body).trim().to_owned();
+                let reason = String::from_utf8_lossy(&response.body).trim().to_owned();
                 return Err(ProbeError::Refused { method: "GET", url: url.to_string(), status, reason });
             }
         }

@@ -5,7 +5,7 @@ use crate::probe::http::ResponseHead;
 use crate::probe::reader::{EndpointMeter, ReaderStats};
 
 /// Maximum size of a playlist or part.
-const ANSWER_MAX: usize = 64 << 20;
+const RESPONSE_MAX: usize = 64 << 20;
 
 /// The state of one HLS viewer.
 #[derive(Debug)]
@@ -65,7 +65,7 @@ impl HlsViewer {
         meter: &mut EndpointMeter,
     ) -> Result<Option<String>, &'static str> {
         self.buffer.extend_from_slice(bytes);
-        if self.buffer.len() > ANSWER_MAX {
+        if self.buffer.len() > RESPONSE_MAX {
             return Err("response is too large");
         }
         let Some(head) = ResponseHead::parse(&self.buffer) else { return Ok(None) };
@@ -88,10 +88,10 @@ impl HlsViewer {
         // Reuse the buffer for the next response.
         self.buffer = buffer;
         self.buffer.clear();
-        Ok(Some(self.ask()))
+        Ok(Some(self.next_request()))
     }
 
-    fn ask(&mut self) -> String {
+    fn next_request(&mut self) -> String {
         if let Some(part) = (!self.queue.is_empty()).then(|| self.queue.remove(0)) {
             self.waiting = PendingRequest::Part;
             return self.request(&part);
@@ -141,7 +141,7 @@ mod tests {
     const FIRST: &str = "#EXTM3U\n#EXT-X-MEDIA-SEQUENCE:7\n#EXT-X-PART:DURATION=0.2,URI=\"p1\",INDEPENDENT=YES\n\
         #EXT-X-PART:DURATION=0.2,URI=\"p2\"\n#EXTINF:0.4,\ns7\n#EXT-X-PART:DURATION=0.2,URI=\"p3\",INDEPENDENT=YES\n";
 
-    fn answer(body: &str) -> Vec<u8> {
+    fn response(body: &str) -> Vec<u8> {
         format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len()).into_bytes()
     }
 
@@ -150,13 +150,13 @@ mod tests {
         let mut viewer = HlsViewer::new("Host: h\r\nUser-Agent: weft-chaos\r\n", "/cam/", "main.m3u8?s=1");
         let (mut stats, mut meter) = (ReaderStats::default(), EndpointMeter::new(1));
         let mut feed = |bytes: &[u8]| viewer.feed(bytes, 1, &mut stats, &mut meter).unwrap();
-        let first = answer(FIRST);
+        let first = response(FIRST);
         assert_eq!(feed(&first[..30]), None);
         assert!(feed(&first[30..]).unwrap().starts_with("GET /cam/p3 HTTP/1.1\r\n"));
-        let asked = feed(&answer("part")).unwrap();
+        let asked = feed(&response("part")).unwrap();
         assert!(asked.starts_with("GET /cam/main.m3u8?s=1&_HLS_msn=8&_HLS_part=1 "), "{asked}");
         let second = format!("{FIRST}#EXT-X-PART:DURATION=0.2,URI=\"p4\"\n");
-        assert!(feed(&answer(&second)).unwrap().starts_with("GET /cam/p4 "));
+        assert!(feed(&response(&second)).unwrap().starts_with("GET /cam/p4 "));
         assert_eq!(stats.parts, 1);
     }
 
@@ -164,7 +164,7 @@ mod tests {
     fn no_rewind_when_segment_becomes_gap() {
         let mut viewer = HlsViewer::new("", "/cam/", "main.m3u8");
         let (mut stats, mut meter) = (ReaderStats::default(), EndpointMeter::new(1));
-        let mut feed = |body: &str| viewer.feed(&answer(body), 1, &mut stats, &mut meter).unwrap().unwrap();
+        let mut feed = |body: &str| viewer.feed(&response(body), 1, &mut stats, &mut meter).unwrap().unwrap();
         assert!(feed(FIRST).starts_with("GET /cam/p3 "));
         feed("part");
         let gap = FIRST.replace("PART:DURATION=0.2,URI=\"p3\",INDEPENDENT=YES", "GAP\n#EXTINF:0.4,\ns8");

@@ -67,7 +67,8 @@ impl Connection {
         }
         Self {
             received: (received, 0),
-            stats: ReaderStats::new(reader_id.path, session.asked_ns, session.joined_ns, verify).at(reader_id.endpoint),
+            stats: ReaderStats::new(reader_id.path, session.requested_ns, session.joined_ns, verify)
+                .at(reader_id.endpoint),
             control: session.control,
             keepalive: session.keepalive,
             keepalive_ns: session.joined_ns,
@@ -77,7 +78,7 @@ impl Connection {
     }
 
     /// Registers the sockets under `index` and processes the data received while joining. Returns its size in bytes.
-    pub(super) fn enter(&mut self, epoll: &Epoll, index: u64, meter: &mut EndpointMeter) -> u64 {
+    pub(super) fn register(&mut self, epoll: &Epoll, index: u64, meter: &mut EndpointMeter) -> u64 {
         let token = index << LANE_BITS;
         let mut added =
             self.control.as_ref().map_or(Ok(()), |control| epoll.add(control.socket(), token | LANE_CONTROL));
@@ -100,7 +101,7 @@ impl Connection {
                 }
             }
         }
-        if added.is_err() || !self.walk(&early, meter) {
+        if added.is_err() || !self.parse(&early, meter) {
             self.end();
         }
         early.len() as u64
@@ -137,7 +138,7 @@ impl Connection {
         match control.recv(scratch) {
             Ok(0) => self.end(),
             Ok(count) => {
-                if !self.walk(&scratch[..count], meter) {
+                if !self.parse(&scratch[..count], meter) {
                     self.end();
                 }
                 return count as u64;
@@ -149,7 +150,7 @@ impl Connection {
     }
 
     /// Parses bytes from the control connection. Returns false if they are malformed.
-    fn walk(&mut self, bytes: &[u8], meter: &mut EndpointMeter) -> bool {
+    fn parse(&mut self, bytes: &[u8], meter: &mut EndpointMeter) -> bool {
         let now = now_ns();
         if let (MediaTransport::Parts(viewer), Some(control)) = (&mut self.media, &mut self.control) {
             // The request is small and the only one in flight, so it fits in the send buffer.
@@ -169,14 +170,14 @@ impl Connection {
             _ => (None, None),
         };
         let stats = &mut self.stats;
-        let walked = self.parser.feed(bytes, |channel, packet, _| {
+        let parsed = self.parser.feed(bytes, |channel, packet, _| {
             if Some(channel) == video {
                 stats.video_packet(packet, now, meter);
             } else if Some(channel) == audio {
                 stats.audio_packet(packet, now, meter);
             }
         });
-        walked.is_ok()
+        parsed.is_ok()
     }
 
     /// Runs pending WebRTC loss recovery. Returns true, which is rare, if it must run again soon even without input.

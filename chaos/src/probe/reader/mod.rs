@@ -173,7 +173,7 @@ fn run(shared: &ReaderThreadState, epoll: &Epoll, late_ns: u64, endpoints: usize
     let mut scratch = ReadBuffers::new();
     let mut meters: Vec<EndpointMeter> = (0..endpoints.max(1)).map(|_| EndpointMeter::new(late_ns)).collect();
     let mut was_measuring = false;
-    let (mut bytes, mut ended, mut tended_ns) = (0, 0, now_ns());
+    let (mut bytes, mut ended, mut maintained_ns) = (0, 0, now_ns());
     // Connections that must be polled again soon, even without input.
     let mut behind = BTreeSet::new();
     while !shared.stop.load(Ordering::Relaxed) {
@@ -188,11 +188,11 @@ fn run(shared: &ReaderThreadState, epoll: &Epoll, late_ns: u64, endpoints: usize
         meters.iter_mut().for_each(|meter| meter.measuring = measuring);
         for &token in &tokens {
             if token == WAKE {
-                sys::quiet(&shared.event);
+                sys::clear_event(&shared.event);
                 let arrived = shared.inbox.lock().map(|mut inbox| std::mem::take(&mut *inbox)).unwrap_or_default();
                 for mut connection in arrived {
                     let meter = &mut meters[usize::from(connection.stats.endpoint)];
-                    bytes += connection.enter(epoll, connections.len() as u64, meter);
+                    bytes += connection.register(epoll, connections.len() as u64, meter);
                     connections.push(connection);
                 }
                 continue;
@@ -215,8 +215,8 @@ fn run(shared: &ReaderThreadState, epoll: &Epoll, late_ns: u64, endpoints: usize
             let meter = &mut meters[usize::from(connection.stats.endpoint)];
             connection.catch_up(now, meter)
         });
-        if now > tended_ns + MAINTAIN_NS {
-            tended_ns = now;
+        if now > maintained_ns + MAINTAIN_NS {
+            maintained_ns = now;
             connections.iter_mut().for_each(|connection| connection.maintain(now));
         }
         shared.bytes.store(bytes, Ordering::Relaxed);

@@ -10,7 +10,7 @@ pub enum SequenceStatus {
     /// The number fills an earlier gap.
     Late,
     /// The number is a duplicate.
-    Again,
+    Duplicate,
 }
 
 /// Tracks the sequence numbers of one track's units or packets.
@@ -46,7 +46,7 @@ impl SequenceTracker {
         if bit == 0 || self.seen & bit != 0 {
             // Treat numbers older than the window as duplicates, so that the loss count is never wrongly reduced.
             self.duplicates += 1;
-            return SequenceStatus::Again;
+            return SequenceStatus::Duplicate;
         }
         self.seen |= bit;
         self.missing -= self.missing.min(1);
@@ -70,16 +70,16 @@ impl SequenceTracker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use SequenceStatus::{After, Again, InOrder, Late};
+    use SequenceStatus::{After, Duplicate, InOrder, Late};
 
     #[test]
     fn late_arrivals_fill_gaps() {
         let mut order = SequenceTracker::default();
         let arrivals = [10, 11, 14, 12, 12, 15, 13].map(|seq| order.note(seq));
-        assert_eq!(arrivals, [InOrder, InOrder, After(2), Late, Again, InOrder, Late]);
+        assert_eq!(arrivals, [InOrder, InOrder, After(2), Late, Duplicate, InOrder, Late]);
         assert_eq!((order.missing, order.reordered, order.duplicates), (0, 2, 1));
         assert_eq!(order.note(200), After(184));
-        assert_eq!(order.note(9), Again);
+        assert_eq!(order.note(9), Duplicate);
         assert_eq!(order.missing, 184);
     }
 
@@ -95,7 +95,7 @@ mod tests {
     fn no_loss_before_first_number() {
         let mut order = SequenceTracker::default();
         order.note(50);
-        assert_eq!(order.note(49), Again);
+        assert_eq!(order.note(49), Duplicate);
         assert_eq!(order.missing, 0);
     }
 }

@@ -31,7 +31,7 @@ impl SingleReader {
         let (epoll, mut meter) = (Epoll::new().map_err(ProbeError::io("create epoll"))?, EndpointMeter::new(u64::MAX));
         let mut connection = Connection::new(session, ReaderId::default(), true);
         connection.stats.frames = Some(Vec::new());
-        connection.enter(&epoll, 0, &mut meter);
+        connection.register(&epoll, 0, &mut meter);
         Ok(Self { connection, epoll, buffers: ReadBuffers::new(), meter, maintained_ns: now_ns() })
     }
 

@@ -53,7 +53,7 @@ pub struct ReaderStats {
     /// Index of the publisher whose stream it expects.
     pub path: u16,
     /// When it sent its first request.
-    pub asked_ns: u64,
+    pub requested_ns: u64,
     /// When the server accepted it.
     pub joined_ns: u64,
     /// When the first random access point was complete.
@@ -90,7 +90,7 @@ pub struct ReaderStats {
     pub(super) frames: Option<Vec<ReceivedFrame>>,
     first_timestamp: u32,
     last_frame_ns: u64,
-    last_sound_ns: u64,
+    last_audio_ns: u64,
     next_audio: Option<u32>,
     open: Option<PartialUnit>,
     check: Option<Box<PayloadCheck>>,
@@ -100,7 +100,7 @@ pub struct ReaderStats {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stall {
     /// True for an audio stall, false for video.
-    pub is_sound: bool,
+    pub is_audio: bool,
     /// Arrival time of the last frame before the stall.
     pub from_ns: u64,
     /// Arrival time of the next frame, or the end of the window.
@@ -117,7 +117,7 @@ struct PartialUnit {
     stamp: Stamp,
     timestamp: u32,
     broken: bool,
-    again: bool,
+    is_duplicate: bool,
 }
 
 /// A verifying reader's progress through the current SEI.
@@ -131,8 +131,8 @@ struct PayloadCheck {
 impl ReaderStats {
     /// Creates statistics for a reader of stream `path`. With `verify`, all padding is checked, which requires
     /// untruncated packets.
-    pub fn new(path: u16, asked_ns: u64, joined_ns: u64, verify: bool) -> Self {
-        Self { path, asked_ns, joined_ns, check: verify.then(Box::default), ..Self::default() }
+    pub fn new(path: u16, requested_ns: u64, joined_ns: u64, verify: bool) -> Self {
+        Self { path, requested_ns, joined_ns, check: verify.then(Box::default), ..Self::default() }
     }
 
     /// Sets the reader's endpoint.
@@ -156,7 +156,7 @@ impl ReaderStats {
     pub fn video_packet(&mut self, packet: &[u8], now_ns: u64, meter: &mut EndpointMeter) {
         let Some(header) = RtpHeader::parse(packet) else { return };
         let arrival = self.video.note_u16(header.seq);
-        if arrival == SequenceStatus::Again {
+        if arrival == SequenceStatus::Duplicate {
             return;
         }
         if let Some(open) = &mut self.open {
@@ -198,10 +198,10 @@ impl ReaderStats {
     /// Records an AAC packet.
     pub fn audio_packet(&mut self, packet: &[u8], now_ns: u64, meter: &EndpointMeter) {
         let Some(header) = RtpHeader::parse(packet) else { return };
-        if self.audio.note_u16(header.seq) == SequenceStatus::Again {
+        if self.audio.note_u16(header.seq) == SequenceStatus::Duplicate {
             return;
         }
-        self.note_sound(now_ns, meter);
+        self.note_audio(now_ns, meter);
         // RFC 3640 section 3.2.1: the total length of the AU headers in bits. Each has 16 bits in AAC-hbr.
         let Some([high, low, ..]) = packet.get(header.payload..) else { return };
         let frames = u32::from(u16::from_be_bytes([*high, *low])) / 16;
@@ -216,10 +216,10 @@ impl ReaderStats {
     /// Records an Opus packet, which may still be encrypted.
     pub fn opus_packet(&mut self, packet: &[u8], now_ns: u64, meter: &EndpointMeter) {
         let Some(header) = RtpHeader::parse(packet) else { return };
-        if self.audio.note_u16(header.seq) == SequenceStatus::Again {
+        if self.audio.note_u16(header.seq) == SequenceStatus::Duplicate {
             return;
         }
-        self.note_sound(now_ns, meter);
+        self.note_audio(now_ns, meter);
         self.audio_frames += 1;
     }
 
@@ -243,7 +243,7 @@ impl ReaderStats {
                 }
             }
             (kind::AUDIO, [first, 1, ..]) if first >> 4 == 10 => {
-                self.note_sound(now_ns, meter);
+                self.note_audio(now_ns, meter);
                 self.audio_message(message.timestamp, now_ns);
             }
             _ => {}
@@ -267,21 +267,21 @@ impl ReaderStats {
             self.gap_ns = self.gap_ns.max(now_ns.saturating_sub(self.last_frame_ns));
             self.note_stall(false, self.last_frame_ns, now_ns);
         }
-        if self.last_sound_ns > 0 {
-            self.note_stall(true, self.last_sound_ns, now_ns);
+        if self.last_audio_ns > 0 {
+            self.note_stall(true, self.last_audio_ns, now_ns);
         }
     }
 
-    fn note_sound(&mut self, now_ns: u64, meter: &EndpointMeter) {
-        if meter.measuring && self.last_sound_ns > 0 {
-            self.note_stall(true, self.last_sound_ns, now_ns);
+    fn note_audio(&mut self, now_ns: u64, meter: &EndpointMeter) {
+        if meter.measuring && self.last_audio_ns > 0 {
+            self.note_stall(true, self.last_audio_ns, now_ns);
         }
-        self.last_sound_ns = now_ns;
+        self.last_audio_ns = now_ns;
     }
 
-    fn note_stall(&mut self, is_sound: bool, from_ns: u64, to_ns: u64) {
+    fn note_stall(&mut self, is_audio: bool, from_ns: u64, to_ns: u64) {
         if to_ns.saturating_sub(from_ns) > STALL_NS && self.stalls.len() < STALLS_MAX {
-            self.stalls.push(Stall { is_sound, from_ns, to_ns });
+            self.stalls.push(Stall { is_audio, from_ns, to_ns });
         }
     }
 
@@ -307,8 +307,8 @@ impl ReaderStats {
         if let SequenceStatus::After(missing) = arrival {
             meter.lost += u64::from(missing);
         }
-        let again = arrival == SequenceStatus::Again;
-        self.open = Some(PartialUnit { stamp, timestamp, broken: false, again });
+        let is_duplicate = arrival == SequenceStatus::Duplicate;
+        self.open = Some(PartialUnit { stamp, timestamp, broken: false, is_duplicate });
         if stamp.path != self.path {
             self.corrupt += 1;
         }
@@ -337,12 +337,12 @@ impl ReaderStats {
 
     /// Completes the current unit, when its last packet or a packet of the next unit arrives.
     fn close(&mut self, now_ns: u64, meter: &mut EndpointMeter) {
-        let Some(PartialUnit { stamp, timestamp, broken, again }) = self.open.take() else { return };
+        let Some(PartialUnit { stamp, timestamp, broken, is_duplicate }) = self.open.take() else { return };
         let wrong = self.check.as_mut().is_some_and(|check| std::mem::take(&mut **check).wrong);
         if let Some(frames) = self.frames.as_mut().filter(|_| !broken) {
             frames.push(ReceivedFrame { stamp, arrived_ns: now_ns, is_corrupt: wrong });
         }
-        if again {
+        if is_duplicate {
             return;
         }
         if broken {

@@ -120,6 +120,6 @@ fn records_video_and_audio_stalls() {
         out.packets().for_each(|packet| stats.audio_packet(packet, now_ns, &meter));
     }
     stats.end_window(at(60));
-    let stall = |is_sound, from: usize, to: usize| Stall { is_sound, from_ns: at(from), to_ns: at(to) };
+    let stall = |is_audio, from: usize, to: usize| Stall { is_audio, from_ns: at(from), to_ns: at(to) };
     assert_eq!(stats.stalls, [stall(false, 29, 60), stall(true, 2, 20), stall(true, 20, 60)]);
 }

@@ -31,7 +31,7 @@ pub(super) struct RtmpConnection {
 /// Connects to `url` and starts publishing or playing.
 pub(super) fn begin(url: &Url, publish: bool) -> Result<RtmpConnection, ProbeError> {
     let (mut socket, _) = Stream::connect(url, TIMEOUT)?;
-    shake_hands(&mut socket).map_err(ProbeError::io("RTMP handshake"))?;
+    handshake(&mut socket).map_err(ProbeError::io("RTMP handshake"))?;
     let (app, key) = url.path.rsplit_once('/').unwrap_or(("", &url.path));
     let key = format!("{key}{}", url.query_with_credentials());
     let mut machine = ClientMachine::new(app, &format!("rtmp://{}/{app}", url.authority), &key, publish, true);
@@ -53,13 +53,13 @@ pub(super) fn begin(url: &Url, publish: bool) -> Result<RtmpConnection, ProbeErr
         for (at, byte) in chunk[..count].iter().enumerate() {
             let mut events = Vec::new();
             let mut failed = None;
-            let walked = parser.feed(std::slice::from_ref(byte), |message| {
+            let parsed = parser.feed(std::slice::from_ref(byte), |message| {
                 let body = bytes::Bytes::copy_from_slice(message.bytes).into();
                 let (kind, stream_id, timestamp) = (message.kind, message.stream_id, message.timestamp);
                 let message = rtmp::Message { kind, stream_id, timestamp, body };
                 failed = machine.message(message, &mut events).err();
             });
-            if walked.is_err() || failed.is_some() {
+            if parsed.is_err() || failed.is_some() {
                 return Err(refused(url, publish, "malformed response"));
             }
             let mut answers = Vec::new();
@@ -90,7 +90,7 @@ fn refused(url: &Url, publish: bool, reason: &str) -> ProbeError {
     ProbeError::Refused { method, url: url.to_string(), status: 0, reason: reason.to_owned() }
 }
 
-fn shake_hands(socket: &mut Stream) -> std::io::Result<()> {
+fn handshake(socket: &mut Stream) -> std::io::Result<()> {
     let mut hello = vec![0; 1 + HANDSHAKE_BYTES];
     hello[0] = 3;
     socket.write_all(&hello)?;

@@ -7,11 +7,11 @@ use super::client::{RtmpConnection, begin};
 
 /// Starts reading the RTMP stream at `url`.
 pub fn play(url: &Url) -> Result<ReaderSession, ProbeError> {
-    let asked_ns = now_ns();
+    let requested_ns = now_ns();
     let RtmpConnection { socket, parser, early, received, .. } = begin(url, false)?;
     let joined_ns = now_ns();
     socket.socket().set_nonblocking(true).map_err(ProbeError::io("set non-blocking"))?;
     let received = received - early.len() as u64;
     let media = MediaTransport::Messages { parser: Box::new(parser), early, received };
-    Ok(ReaderSession { asked_ns, joined_ns, control: Some(socket), keepalive: None, media })
+    Ok(ReaderSession { requested_ns, joined_ns, control: Some(socket), keepalive: None, media })
 }

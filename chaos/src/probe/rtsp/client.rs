@@ -10,9 +10,9 @@ use super::sdp;
 use crate::probe::stream::Stream;
 
 /// Response timeout. The slowest response from a healthy server is one that waits for a publisher.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Limit on a response plus the interleaved packets before it, which may be a burst of a whole GOP.
-const ANSWER_MAX: usize = 64 << 20;
+const RESPONSE_MAX: usize = 64 << 20;
 /// The default session timeout (RFC 2326 section 12.37).
 const SESSION_TIMEOUT_S: u64 = 60;
 /// Enough for a whole GOP of datagrams, including the kernel's overhead.
@@ -54,7 +54,7 @@ impl RtspResponse {
 
 impl Client {
     pub(super) fn connect(url: &Url) -> Result<Self, ProbeError> {
-        let (stream, peer) = Stream::connect(url, ANSWER_TIMEOUT)?;
+        let (stream, peer) = Stream::connect(url, RESPONSE_TIMEOUT)?;
         let authorization = match &url.user {
             Some(user) => format!("Authorization: Basic {}\r\n", sdp::base64(user.as_bytes())),
             None => String::new(),
@@ -80,7 +80,7 @@ impl Client {
         &self.url
     }
 
-    pub(super) const fn wrong(&self, what: &'static str) -> ProbeError {
+    pub(super) const fn protocol_error(&self, what: &'static str) -> ProbeError {
         ProbeError::Protocol { peer: self.peer, what }
     }
 
@@ -101,22 +101,22 @@ impl Client {
             self.cseq, self.authorization
         );
         self.stream.write_all(text.as_bytes()).map_err(ProbeError::io("write request"))?;
-        let (status, reason, answer) = self.answer()?;
+        let (status, reason, response) = self.response()?;
         if status != 200 {
             // The query may hold a token.
             let url = url.split('?').next().unwrap_or_default();
             return Err(ProbeError::Refused { method, url: url.to_owned(), status, reason });
         }
-        if let Some(session) = answer.header("session") {
+        if let Some(session) = response.header("session") {
             let (id, rest) = session.split_once(';').unwrap_or((session, ""));
             self.session = Some(id.trim().to_owned());
             let timeout = rest.split(';').find_map(|field| field.trim().strip_prefix("timeout="));
             self.timeout_s = timeout.and_then(|text| text.parse().ok()).unwrap_or(SESSION_TIMEOUT_S);
         }
-        Ok(answer)
+        Ok(response)
     }
 
-    fn answer(&mut self) -> Result<(u16, String, RtspResponse), ProbeError> {
+    fn response(&mut self) -> Result<(u16, String, RtspResponse), ProbeError> {
         loop {
             while let [b'$', _, high, low, ..] = self.buffer[..] {
                 let end = 4 + usize::from(u16::from_be_bytes([high, low]));
@@ -140,27 +140,27 @@ impl Client {
         let mut lines = text.split("\r\n");
         let mut first = lines.next().unwrap_or_default().splitn(3, ' ');
         let status = first.nth(1).and_then(|code| code.parse().ok());
-        let status = status.ok_or_else(|| self.wrong("no RTSP status line"))?;
+        let status = status.ok_or_else(|| self.protocol_error("no RTSP status line"))?;
         let reason = first.next().unwrap_or_default().to_owned();
         let headers = lines.filter_map(|line| line.split_once(':'));
         let headers = headers.map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned())).collect();
-        let mut answer = RtspResponse { headers, body: String::new() };
-        let length = answer.header("content-length").and_then(|text| text.parse().ok()).unwrap_or(0usize);
-        while self.buffer.len() < head + length.min(ANSWER_MAX) {
+        let mut response = RtspResponse { headers, body: String::new() };
+        let length = response.header("content-length").and_then(|text| text.parse().ok()).unwrap_or(0usize);
+        while self.buffer.len() < head + length.min(RESPONSE_MAX) {
             self.fill()?;
         }
-        answer.body = String::from_utf8_lossy(&self.buffer[head..head + length]).into_owned();
+        response.body = String::from_utf8_lossy(&self.buffer[head..head + length]).into_owned();
         self.buffer.drain(..head + length);
-        Ok((status, reason, answer))
+        Ok((status, reason, response))
     }
 
     fn fill(&mut self) -> Result<(), ProbeError> {
-        if self.buffer.len() + self.early.len() > ANSWER_MAX {
-            return Err(self.wrong("response is too large"));
+        if self.buffer.len() + self.early.len() > RESPONSE_MAX {
+            return Err(self.protocol_error("response is too large"));
         }
         let mut chunk = [0; 16 << 10];
         match self.stream.read(&mut chunk).map_err(ProbeError::io("read response"))? {
-            0 => Err(self.wrong("connection closed before the response")),
+            0 => Err(self.protocol_error("connection closed before the response")),
             count => {
                 self.buffer.extend_from_slice(&chunk[..count]);
                 Ok(())

@@ -88,8 +88,8 @@ fn setup(client: &mut Client, track: &str, transport: Transport, channel: u8) ->
             let pair = client.udp_pair()?;
             let port = pair.0.local_addr().map_err(ProbeError::io("bind"))?.port();
             let header = format!("Transport: RTP/AVP;unicast;client_port={port}-{};mode=record\r\n", port + 1);
-            let answer = client.request("SETUP", track, &header, "")?;
-            play::connect(client, &answer, &pair)?;
+            let response = client.request("SETUP", track, &header, "")?;
+            play::connect(client, &response, &pair)?;
             Some(pair)
         }
     };

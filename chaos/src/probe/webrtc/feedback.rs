@@ -45,7 +45,7 @@ pub(super) struct FeedbackGenerator {
     /// Records packet arrivals. It has no interval of its own, so feedback can be generated at any time.
     twcc: TwccRecorder,
     /// When the next transport feedback is due.
-    tell_ns: u64,
+    feedback_due_ns: u64,
     nacks: NackGenerator,
     reorder: ReorderBuffer,
     /// Number of packets recovered by retransmission.
@@ -61,7 +61,7 @@ impl FeedbackGenerator {
             media: 0,
             video: None,
             twcc: TwccRecorder::every(Duration::ZERO),
-            tell_ns: 0,
+            feedback_due_ns: 0,
             nacks: NackGenerator::new(WAIT),
             reorder: ReorderBuffer::new(),
             repaired: 0,
@@ -79,7 +79,7 @@ impl FeedbackGenerator {
     }
 
     /// Handles a video packet. Returns true if it can be processed now; otherwise it is buffered for [`Self::next`].
-    pub(super) fn picture(&mut self, packet: &[u8], (ssrc, sequence): (u32, u16), now_ns: u64) -> bool {
+    pub(super) fn on_video(&mut self, packet: &[u8], (ssrc, sequence): (u32, u16), now_ns: u64) -> bool {
         if !self.params.nack {
             return true;
         }
@@ -112,15 +112,15 @@ impl FeedbackGenerator {
     /// Returns the RTCP packets that are due to be sent.
     pub(super) fn due(&mut self, now_ns: u64) -> Vec<Vec<u8>> {
         let now = at(now_ns);
-        let mut said = Vec::new();
-        if now_ns >= self.tell_ns {
-            said = self.twcc.feedback(now, self.media, self.ssrc);
+        let mut outgoing = Vec::new();
+        if now_ns >= self.feedback_due_ns {
+            outgoing = self.twcc.feedback(now, self.media, self.ssrc);
             // Keep a fixed cadence when feedback is slightly late, but restart it after a silence.
-            let was_silent = now_ns > self.tell_ns + INTERVAL_NS;
-            self.tell_ns = if was_silent { now_ns } else { self.tell_ns } + INTERVAL_NS;
+            let was_silent = now_ns > self.feedback_due_ns + INTERVAL_NS;
+            self.feedback_due_ns = if was_silent { now_ns } else { self.feedback_due_ns } + INTERVAL_NS;
         }
         let Some(video) = self.video.filter(|_| !self.nacks.is_empty() || self.reorder.is_waiting()) else {
-            return said;
+            return outgoing;
         };
         let lost = self.nacks.due(now);
         let mut packet = Vec::new();
@@ -130,8 +130,8 @@ impl FeedbackGenerator {
         if self.nacks.take_given_up() > 0 {
             rtcp::write_picture_loss(&mut packet, self.ssrc, video);
         }
-        said.extend((!packet.is_empty()).then_some(packet));
-        said
+        outgoing.extend((!packet.is_empty()).then_some(packet));
+        outgoing
     }
 
     /// Whether loss recovery is pending, in which case the caller must poll again within a few milliseconds.
@@ -207,7 +207,7 @@ mod tests {
         let packet = packet(sequence);
         feedback.on_packet(&packet, 7, now_ns);
         let mut out: Vec<u16> =
-            feedback.picture(&packet, (7, sequence), now_ns).then_some(sequence).into_iter().collect();
+            feedback.on_video(&packet, (7, sequence), now_ns).then_some(sequence).into_iter().collect();
         out.extend(rest(feedback, now_ns));
         out
     }
@@ -221,20 +221,23 @@ mod tests {
     #[test]
     fn sends_transport_feedback_every_100ms() {
         let mut feedback = FeedbackGenerator::new(PARAMS, 9);
-        let mut told = Vec::new();
+        let mut counts = Vec::new();
         // Three seconds of two-packet frames at 30 fps, starting at 1 s.
         for n in 0..90_u16 {
             let now_ns = 1_000 * MILLI + u64::from(n) * 1_000 * MILLI / 30;
             let first = (2 * n).wrapping_sub(50);
             assert_eq!(take(&mut feedback, first, now_ns), [first]);
             assert_eq!(take(&mut feedback, first.wrapping_add(1), now_ns), [first.wrapping_add(1)]);
-            for said in feedback.due(now_ns) {
-                let Some(RtcpItem::TransportFeedback(said)) = rtcp::parse(&said).next() else { panic!("{said:?}") };
-                told.push(usize::from(said.count));
+            for sent in feedback.due(now_ns) {
+                let Some(RtcpItem::TransportFeedback(sent)) = rtcp::parse(&sent).next() else { panic!("{sent:?}") };
+                counts.push(usize::from(sent.count));
             }
         }
-        assert!((29..=31).contains(&told.len()), "{told:?}");
-        assert!((174..=180).contains(&told.iter().sum::<usize>()) && told.iter().all(|count| *count <= 8), "{told:?}");
+        assert!((29..=31).contains(&counts.len()), "{counts:?}");
+        assert!(
+            (174..=180).contains(&counts.iter().sum::<usize>()) && counts.iter().all(|count| *count <= 8),
+            "{counts:?}"
+        );
         assert!(!feedback.is_waiting());
     }
 
@@ -265,9 +268,9 @@ mod tests {
         take(&mut feedback, 3, 0);
         assert_eq!(rest(&mut feedback, 299 * MILLI), [0_u16; 0]);
         assert_eq!(rest(&mut feedback, 300 * MILLI), [3]);
-        let said: Vec<Vec<u8>> = (0..=300).step_by(5).flat_map(|millis| feedback.due(millis * MILLI)).collect();
-        let is_loss = |said: &Vec<u8>| matches!(rtcp::parse(said).next(), Some(RtcpItem::PictureLoss { media: 7, .. }));
-        assert_eq!(said.iter().filter(|said| is_loss(said)).count(), 1);
+        let sent: Vec<Vec<u8>> = (0..=300).step_by(5).flat_map(|millis| feedback.due(millis * MILLI)).collect();
+        let is_loss = |sent: &Vec<u8>| matches!(rtcp::parse(sent).next(), Some(RtcpItem::PictureLoss { media: 7, .. }));
+        assert_eq!(sent.iter().filter(|sent| is_loss(sent)).count(), 1);
         assert!(!feedback.is_waiting());
         assert_eq!(take(&mut feedback, 4, 301 * MILLI), [4]);
     }

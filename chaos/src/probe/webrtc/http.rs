@@ -14,7 +14,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 /// Timeout for the DELETE request. It is short because nothing depends on the result.
 const LEAVE_TIMEOUT: Duration = Duration::from_millis(300);
 /// Maximum response size.
-const ANSWER_MAX: usize = 128 << 10;
+const RESPONSE_MAX: usize = 128 << 10;
 
 /// The server's HTTP resource for a session.
 #[derive(Clone, Debug)]
@@ -63,7 +63,7 @@ impl SignalingClient {
             url.http_headers(),
             offer.len()
         );
-        let HttpResponse { status, location, body } = exchange(&mut self.stream, &request, ANSWER_MAX)?;
+        let HttpResponse { status, location, body } = exchange(&mut self.stream, &request, RESPONSE_MAX)?;
         if status != 201 {
             let reason = String::from_utf8_lossy(&body).trim().chars().take(200).collect();
             return Err(ProbeError::Refused { method: "POST", url: url.to_string(), status, reason });

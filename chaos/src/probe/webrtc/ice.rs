@@ -18,9 +18,9 @@ pub(super) enum IceEvent {
     /// The peer sent a connectivity check; this response must be sent back.
     Check(Vec<u8>),
     /// One of our checks succeeded.
-    Proof,
+    CheckSucceeded,
     /// One of our checks was rejected with this error code.
-    Refusal(u16),
+    CheckRejected(u16),
 }
 
 /// The local ICE agent of one session.
@@ -28,9 +28,9 @@ pub(super) enum IceEvent {
 pub(super) struct IceAgent {
     local: IceCredentials,
     remote: IceCredentials,
-    tie: u64,
+    tie_breaker: u64,
     /// Prefix of our transaction ids, which end in a counter.
-    mark: [u8; 4],
+    id_prefix: [u8; 4],
     checks: u64,
 }
 
@@ -47,17 +47,17 @@ pub(super) fn credentials() -> IceCredentials {
 impl IceAgent {
     pub(super) fn new(local: IceCredentials, remote: IceCredentials) -> Self {
         let mut random = rand::rng();
-        Self { local, remote, tie: random.random(), mark: random.random(), checks: 0 }
+        Self { local, remote, tie_breaker: random.random(), id_prefix: random.random(), checks: 0 }
     }
 
     /// Builds a connectivity check. Like a browser's, every check nominates its candidate pair.
     pub(super) fn check(&mut self) -> Vec<u8> {
         let mut transaction: TransactionId = [0; 12];
-        transaction[..4].copy_from_slice(&self.mark);
+        transaction[..4].copy_from_slice(&self.id_prefix);
         transaction[4..].copy_from_slice(&self.checks.to_be_bytes());
         self.checks += 1;
         let names = (self.remote.ufrag.as_str(), self.local.ufrag.as_str());
-        let check = StunWriter::request(&transaction, names, PRIORITY, IceRole::Controlling(self.tie));
+        let check = StunWriter::request(&transaction, names, PRIORITY, IceRole::Controlling(self.tie_breaker));
         check.nominating().signed(&self.remote.password)
     }
 
@@ -65,14 +65,14 @@ impl IceAgent {
     pub(super) fn handle_input(&self, datagram: &[u8], from: SocketAddr) -> IceEvent {
         let Some(message) = StunMessage::parse(datagram) else { return IceEvent::Nothing };
         let transaction = message.transaction();
-        let (mark, count) = transaction.split_at(4);
-        let is_own = mark == self.mark && count < &self.checks.to_be_bytes()[..];
+        let (id_prefix, count) = transaction.split_at(4);
+        let is_own = id_prefix == self.id_prefix && count < &self.checks.to_be_bytes()[..];
         match message.class() {
             Class::Request if self.is_for_us(&message) => {
                 IceEvent::Check(StunWriter::success(&transaction, from).signed(&self.local.password))
             }
-            Class::Success if is_own && message.is_authentic(&self.remote.password) => IceEvent::Proof,
-            Class::Error if is_own => IceEvent::Refusal(message.error().unwrap_or_default()),
+            Class::Success if is_own && message.is_authentic(&self.remote.password) => IceEvent::CheckSucceeded,
+            Class::Error if is_own => IceEvent::CheckRejected(message.error().unwrap_or_default()),
             _ => IceEvent::Nothing,
         }
     }
@@ -103,9 +103,9 @@ mod tests {
         let (mut agent, mut server) = pair();
         let check = agent.check();
         let pair = CandidatePair { from: LocalEndpoint::Udp(None), to: here() };
-        let heard = server.handle_input(&StunMessage::parse(&check).unwrap(), pair, Now::from_micros(1));
-        let StunOutcome::Selected(answer) = heard else { panic!("not nominated") };
-        assert_eq!(agent.handle_input(&answer, here()), IceEvent::Proof);
+        let outcome = server.handle_input(&StunMessage::parse(&check).unwrap(), pair, Now::from_micros(1));
+        let StunOutcome::Selected(answer) = outcome else { panic!("not nominated") };
+        assert_eq!(agent.handle_input(&answer, here()), IceEvent::CheckSucceeded);
         assert_eq!(
             IceAgent::new(credentials(), credentials()).handle_input(&answer, here()),
             IceEvent::Nothing,
@@ -119,7 +119,7 @@ mod tests {
         let (ours, theirs) = (credentials(), credentials());
         let (agent, mut server) = (IceAgent::new(ours.clone(), theirs.clone()), IceAgent::new(theirs, ours));
         let IceEvent::Check(answer) = agent.handle_input(&server.check(), here()) else { panic!("not answered") };
-        assert_eq!(server.handle_input(&answer, here()), IceEvent::Proof);
+        assert_eq!(server.handle_input(&answer, here()), IceEvent::CheckSucceeded);
         assert_eq!(agent.handle_input(&IceAgent::new(credentials(), credentials()).check(), here()), IceEvent::Nothing);
     }
 
@@ -129,7 +129,7 @@ mod tests {
         let transaction = StunMessage::parse(&agent.check()).unwrap().transaction();
         assert_eq!(
             agent.handle_input(&StunWriter::error(&transaction, 401, &[]).unsigned(), here()),
-            IceEvent::Refusal(401)
+            IceEvent::CheckRejected(401)
         );
         assert_eq!(
             agent.handle_input(&StunWriter::error(b"of another !", 401, &[]).unsigned(), here()),

@@ -38,13 +38,13 @@ pub(super) struct MockObservations {
     /// Number of transport feedback packets from a reader, and the total number of arrivals that they report.
     pub(super) feedbacks: (u32, usize),
     /// Sequence numbers that a reader has NACKed.
-    pub(super) asked: Vec<u16>,
+    pub(super) nacked: Vec<u16>,
     /// Number of sender reports from a publisher.
     pub(super) sender_reports: u32,
     /// Statistics of a publisher's video, measured as a reader would.
     pub(super) stats: ReaderStats,
     /// Number of audio packets from a publisher.
-    pub(super) sounds: u32,
+    pub(super) audio_packets: u32,
     /// Whether the NACKed packet was retransmitted.
     pub(super) repeated: bool,
     /// Whether the peer has closed the DTLS association.
@@ -205,9 +205,9 @@ impl MockSession {
                     }
                     (DatagramKind::Rtcp, Some(keys)) => {
                         let reports = keys.inbound.decrypt_rtcp(datagram).unwrap();
-                        let asked = self.note_reports(&reports);
+                        let nacked = self.note_reports(&reports);
                         if self.faults.repairs {
-                            asked.iter().for_each(|seq| source.repair(*seq, &self.socket, from, keys));
+                            nacked.iter().for_each(|seq| source.repair(*seq, &self.socket, from, keys));
                         }
                     }
                     (DatagramKind::Rtp, Some(keys)) => self.take(datagram, from, keys),
@@ -223,8 +223,8 @@ impl MockSession {
 
     fn check(&mut self, datagram: &[u8], from: SocketAddr) {
         let pair = CandidatePair { from: LocalEndpoint::Udp(None), to: from };
-        let heard = self.agent.handle_input(&StunMessage::parse(datagram).unwrap(), pair, Now::from_micros(1));
-        if let StunOutcome::Answer(answer) | StunOutcome::Selected(answer) = heard {
+        let outcome = self.agent.handle_input(&StunMessage::parse(datagram).unwrap(), pair, Now::from_micros(1));
+        if let StunOutcome::Answer(answer) | StunOutcome::Selected(answer) = outcome {
             self.socket.send_to(&answer, from).unwrap();
         }
     }
@@ -232,7 +232,7 @@ impl MockSession {
     /// Records an RTCP packet's contents and returns the sequence numbers that it NACKs.
     fn note_reports(&self, reports: &[u8]) -> Vec<u16> {
         let mut seen = self.seen.lock().unwrap();
-        let before = seen.asked.len();
+        let before = seen.nacked.len();
         for item in rtcp::parse(reports) {
             match item {
                 RtcpItem::ReceiverReport { reports, .. } => seen.reports.extend(reports.iter()),
@@ -241,11 +241,11 @@ impl MockSession {
                     seen.feedbacks.0 += 1;
                     seen.feedbacks.1 += feedback.arrivals().count();
                 }
-                RtcpItem::Nack { media: SSRC, lost } => seen.asked.extend(lost.iter()),
+                RtcpItem::Nack { media: SSRC, lost } => seen.nacked.extend(lost.iter()),
                 _ => {}
             }
         }
-        seen.asked[before..].to_vec()
+        seen.nacked[before..].to_vec()
     }
 
     /// Handles a publisher's packet. Sends a NACK for packet 1,010 as if it were lost, together with a PLI.
@@ -255,7 +255,7 @@ impl MockSession {
         let mut seen = self.seen.lock().unwrap();
         if payload_type == super::offer::AUDIO_TYPE {
             assert_eq!(plain[12..], super::OPUS_SILENCE);
-            seen.sounds += 1;
+            seen.audio_packets += 1;
             return;
         }
         seen.repeated |= seq == 1_010 && seen.stats.video.highest() > Some(1_010);

@@ -46,23 +46,23 @@ pub(super) fn write(
         Direction::Receive(_) => (false, None, Some(None)),
         Direction::Send { video, audio } => (true, Some(video), audio.map(Some)),
     };
-    let speaks = direction == Direction::Receive(RtcpMode::AsBrowsers);
+    let sends_feedback = direction == Direction::Receive(RtcpMode::Browser);
     let section = |mid: &str, kind, payloads, ssrc: Option<u32>| {
         let source =
             ssrc.map(|ssrc| SsrcAttributes { ssrc, repeat: None, cname: "weft-chaos".into(), track: mid.into() });
-        let extensions = if speaks { vec![transport_sequence()] } else { Vec::new() };
+        let extensions = if sends_feedback { vec![transport_sequence()] } else { Vec::new() };
         let media = LocalMedia { sends, receives: !sends, payloads, extensions, source, ..LocalMedia::default() };
         LocalSection { mid: mid.into(), kind, media: Some(media), offered: None }
     };
-    let pictures = if speaks { vec![told(h264()), h264_again()] } else { vec![h264()] };
-    let mut sections = vec![section("video", SectionKind::Video, pictures, video)];
+    let video_payloads = if sends_feedback { vec![with_transport_cc(h264()), h264_rtx()] } else { vec![h264()] };
+    let mut sections = vec![section("video", SectionKind::Video, video_payloads, video)];
     // Some servers reject clients that do not offer G.711, which every browser supports (RFC 7874 section 3).
-    let sounds = match (sends, speaks) {
+    let audio_payloads = match (sends, sends_feedback) {
         (true, _) => vec![opus()],
-        (false, true) => vec![told(opus()), pcmu()],
+        (false, true) => vec![with_transport_cc(opus()), pcmu()],
         (false, false) => vec![opus(), pcmu()],
     };
-    sections.extend(audio.map(|ssrc| section("audio", SectionKind::Audio, sounds, ssrc)));
+    sections.extend(audio.map(|ssrc| section("audio", SectionKind::Audio, audio_payloads, ssrc)));
     let written = LocalDescription {
         session: u64::from(rand::random::<u32>()),
         credentials,
@@ -86,7 +86,7 @@ fn h264() -> PayloadParams {
     }
 }
 
-fn h264_again() -> PayloadParams {
+fn h264_rtx() -> PayloadParams {
     PayloadParams {
         payload_type: REPAIR_TYPE,
         encoding: "rtx".into(),
@@ -98,7 +98,7 @@ fn h264_again() -> PayloadParams {
 }
 
 /// Adds transport-wide congestion control feedback to a payload type.
-fn told(mut payload: PayloadParams) -> PayloadParams {
+fn with_transport_cc(mut payload: PayloadParams) -> PayloadParams {
     payload.feedback.push("transport-cc".into());
     payload
 }
@@ -181,12 +181,12 @@ impl SdpAnswer {
         let transport_cc =
             all().flat_map(|section| &section.payloads).any(|payload| payload.has_feedback("transport-cc"));
         let number = all().flat_map(|section| &section.extensions).find(|one| one.uri == TRANSPORT_SEQUENCE);
-        let pictures = || self.live(SectionKind::Video).flat_map(|section| &section.payloads);
+        let video_payloads = || self.live(SectionKind::Video).flat_map(|section| &section.payloads);
         let repair = |payload: &PayloadParams| Some((payload.payload_type, payload.repeats()?));
         FeedbackParams {
             transport_sequence: number.map(|extension| extension.id).filter(|_| transport_cc),
-            nack: pictures().any(|payload| payload.has_feedback("nack")),
-            repair: pictures().find_map(repair),
+            nack: video_payloads().any(|payload| payload.has_feedback("nack")),
+            repair: video_payloads().find_map(repair),
         }
     }
 
@@ -224,17 +224,17 @@ mod tests {
             nack: true,
             repair: Some((REPAIR_TYPE, VIDEO_TYPE)),
         };
-        assert_eq!(answered(RtcpMode::AsBrowsers).feedback(), all);
+        assert_eq!(answered(RtcpMode::Browser).feedback(), all);
         let plain = answered(RtcpMode::Plain);
         assert_eq!(plain.feedback(), FeedbackParams { nack: true, ..FeedbackParams::default() });
         assert_eq!(plain.types(SectionKind::Video), [VIDEO_TYPE]);
-        let numbers_only = offer(Direction::Receive(RtcpMode::AsBrowsers)).replace("transport-cc", "x");
+        let numbers_only = offer(Direction::Receive(RtcpMode::Browser)).replace("transport-cc", "x");
         assert_eq!(read(numbers_only.as_bytes(), here).unwrap().feedback().transport_sequence, None);
     }
 
     #[test]
     fn prefers_candidate_at_http_address() {
-        let answer = offer(Direction::Receive(RtcpMode::AsBrowsers)).replace(
+        let answer = offer(Direction::Receive(RtcpMode::Browser)).replace(
             "a=end-of-candidates",
             "a=candidate:2 1 udp 1 127.0.0.1 8189 typ host\r\na=candidate:2 2 udp 1 127.0.0.1 8189 typ host\r\n\
              a=candidate:3 1 tcp 1 127.0.0.1 8190 typ host tcptype passive\r\na=candidate:4 1 UDP 1 ::1 8189 typ host",

@@ -15,15 +15,15 @@ use super::offer::{Direction, SdpAnswer};
 use super::session::{self, Session, SessionEvent};
 
 /// Number of packets at the start of a unit that are searched for its stamp, since parameter sets may precede it.
-const LOOK: u8 = 3;
+const STAMP_SEARCH_PACKETS: u8 = 3;
 const CNAME: &str = "weft-chaos";
 
 /// Starts reading `url` over WHEP. Returns once the first media packet has arrived.
 pub fn play(url: &Url, rtcp: RtcpMode) -> Result<ReaderSession, ProbeError> {
-    let (mut session, answered, asked_ns) = session::open(url, Direction::Receive(rtcp))?;
+    let (mut session, answered, requested_ns) = session::open(url, Direction::Receive(rtcp))?;
     session.wait_for_media()?;
     let media = MediaTransport::Srtp(Box::new(WhepReader::new(session, &answered, rtcp)));
-    Ok(ReaderSession { asked_ns, joined_ns: now_ns(), control: None, keepalive: None, media })
+    Ok(ReaderSession { requested_ns, joined_ns: now_ns(), control: None, keepalive: None, media })
 }
 
 /// Processes the datagrams of one WHEP session.
@@ -37,7 +37,7 @@ pub struct WhepReader {
     /// RTP timestamp of the current unit.
     unit: Option<u32>,
     /// How many more packets of the current unit to search for the stamp.
-    look: u8,
+    search_left: u8,
     /// Browser-like feedback, if enabled.
     feedback: Option<FeedbackGenerator>,
 }
@@ -49,9 +49,9 @@ struct WhepTrack {
     ssrc: Option<u32>,
     first: u32,
     /// Packets expected and lost as of our last report.
-    told: (u32, u32),
+    last_counts: (u32, u32),
     /// The middle 32 bits of the last sender report's NTP timestamp, and its arrival time.
-    heard: Option<(u32, u64)>,
+    last_sender_report: Option<(u32, u64)>,
     /// Sequence numbers as received, excluding retransmissions.
     arrived: SequenceTracker,
 }
@@ -60,14 +60,14 @@ impl WhepReader {
     fn new(session: Session, answered: &SdpAnswer, rtcp: RtcpMode) -> Self {
         let track = |kind| WhepTrack { types: answered.types(kind), ..WhepTrack::default() };
         let ssrc = rand::random();
-        let feedback = (rtcp == RtcpMode::AsBrowsers).then(|| FeedbackGenerator::new(answered.feedback(), ssrc));
+        let feedback = (rtcp == RtcpMode::Browser).then(|| FeedbackGenerator::new(answered.feedback(), ssrc));
         Self {
             session,
             ssrc,
             video: track(SectionKind::Video),
             audio: track(SectionKind::Audio),
             unit: None,
-            look: LOOK,
+            search_left: STAMP_SEARCH_PACKETS,
             feedback,
         }
     }
@@ -103,18 +103,18 @@ impl WhepReader {
                 return self.repair(packet, now_ns, stats, meter);
             }
         }
-        if self.audio.takes(payload_type, ssrc, header.seq) {
+        if self.audio.accepts(payload_type, ssrc, header.seq) {
             if stats.verifies() && self.session.decrypt(packet).is_none() {
                 stats.corrupt += 1;
             }
             return stats.opus_packet(packet, now_ns, meter);
         }
-        if !self.video.takes(payload_type, ssrc, header.seq) {
+        if !self.video.accepts(payload_type, ssrc, header.seq) {
             return;
         }
         let feedback = self.feedback.as_mut();
-        if feedback.is_none_or(|feedback| feedback.picture(packet, (ssrc, header.seq), now_ns)) {
-            self.picture(packet, false, now_ns, stats, meter);
+        if feedback.is_none_or(|feedback| feedback.on_video(packet, (ssrc, header.seq), now_ns)) {
+            self.on_video(packet, false, now_ns, stats, meter);
         }
     }
 
@@ -126,12 +126,12 @@ impl WhepReader {
         };
         let repaired = self.feedback.as_mut().and_then(|feedback| feedback.repair(&plain, now_ns));
         if let Some(packet) = repaired {
-            self.picture(&packet, true, now_ns, stats, meter);
+            self.on_video(&packet, true, now_ns, stats, meter);
         }
     }
 
     /// Handles a video packet, after reordering.
-    fn picture(
+    fn on_video(
         &mut self,
         packet: &[u8],
         is_plain: bool,
@@ -141,9 +141,9 @@ impl WhepReader {
     ) {
         let Some(header) = RtpHeader::parse(packet) else { return };
         if self.unit != Some(header.timestamp) {
-            (self.unit, self.look) = (Some(header.timestamp), LOOK);
+            (self.unit, self.search_left) = (Some(header.timestamp), STAMP_SEARCH_PACKETS);
         }
-        if self.look == 0 && !stats.verifies() {
+        if self.search_left == 0 && !stats.verifies() {
             return stats.video_packet(packet.get(..header.payload).unwrap_or(packet), now_ns, meter);
         }
         if is_plain {
@@ -154,7 +154,7 @@ impl WhepReader {
             stats.corrupt += 1;
             return;
         }
-        self.look = if stats.has_stamp() { 0 } else { self.look.saturating_sub(1) };
+        self.search_left = if stats.has_stamp() { 0 } else { self.search_left.saturating_sub(1) };
     }
 
     fn note_reports(&mut self, reports: &[u8], now_ns: u64) {
@@ -162,7 +162,7 @@ impl WhepReader {
             if let RtcpItem::SenderReport { info, .. } = item {
                 let tracks = [&mut self.video, &mut self.audio].into_iter();
                 for track in tracks.filter(|track| track.ssrc == Some(info.ssrc)) {
-                    track.heard = Some(((info.ntp.0 >> 16) as u32, now_ns));
+                    track.last_sender_report = Some(((info.ntp.0 >> 16) as u32, now_ns));
                 }
             }
         }
@@ -172,12 +172,12 @@ impl WhepReader {
     /// datagrams, and again within a few milliseconds if it returns true.
     pub fn catch_up(&mut self, now_ns: u64, stats: &mut ReaderStats, meter: &mut EndpointMeter) -> bool {
         while let Some((is_plain, packet)) = self.feedback.as_mut().and_then(|feedback| feedback.next(now_ns)) {
-            self.picture(&packet, is_plain, now_ns, stats, meter);
+            self.on_video(&packet, is_plain, now_ns, stats, meter);
         }
         let Some(feedback) = &mut self.feedback else { return false };
-        for said in feedback.due(now_ns) {
+        for feedback_packet in feedback.due(now_ns) {
             // Ignore send errors, as in `maintain`.
-            let _ = self.session.send_reports(&said);
+            let _ = self.session.send_reports(&feedback_packet);
         }
         stats.repaired = feedback.repaired;
         feedback.is_waiting()
@@ -198,7 +198,7 @@ impl WhepReader {
 impl WhepTrack {
     /// Returns whether a packet belongs to this track, and records it if so. The track locks on to the first SSRC with
     /// a matching payload type and ignores all others.
-    fn takes(&mut self, payload_type: u8, ssrc: u32, seq: u16) -> bool {
+    fn accepts(&mut self, payload_type: u8, ssrc: u32, seq: u16) -> bool {
         if self.ssrc.is_none() && self.types.contains(&payload_type) {
             (self.ssrc, self.first) = (Some(ssrc), u32::from(seq));
         }
@@ -214,10 +214,10 @@ impl WhepTrack {
         let (ssrc, highest_sequence) = (self.ssrc?, self.arrived.highest()?);
         let expected = highest_sequence.wrapping_sub(self.first).wrapping_add(1);
         let lost = self.arrived.missing as u32;
-        let (expected_before, lost_before) = std::mem::replace(&mut self.told, (expected, lost));
+        let (expected_before, lost_before) = std::mem::replace(&mut self.last_counts, (expected, lost));
         let new = expected.wrapping_sub(expected_before).max(1);
         let fraction = u64::from(lost.saturating_sub(lost_before)) * 256 / u64::from(new);
-        let (last_report, delay) = self.heard.map_or((0, 0), |(middle, at_ns)| {
+        let (last_report, delay) = self.last_sender_report.map_or((0, 0), |(middle, at_ns)| {
             (middle, (u128::from(now_ns.saturating_sub(at_ns)) * 65_536 / 1_000_000_000) as u32)
         });
         Some(ReportBlock {
@@ -239,11 +239,11 @@ mod tests {
     #[test]
     fn fraction_lost_covers_last_interval() {
         let mut track = WhepTrack { types: vec![96], ..WhepTrack::default() };
-        assert!(track.takes(96, 7, 65_530) && !track.takes(96, 8, 1) && track.takes(96, 7, 65_531));
-        track.heard = Some((9, 1_000_000_000));
+        assert!(track.accepts(96, 7, 65_530) && !track.accepts(96, 8, 1) && track.accepts(96, 7, 65_531));
+        track.last_sender_report = Some((9, 1_000_000_000));
         let mut note = |from: u32, to: u32, hole: u32| {
             for seq in (from..to).filter(|seq| *seq != hole) {
-                track.takes(96, 7, seq as u16);
+                track.accepts(96, 7, seq as u16);
             }
             track.report(1_500_000_000).unwrap()
         };

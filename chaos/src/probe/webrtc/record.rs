@@ -80,7 +80,7 @@ impl WhipTrack {
 
 impl Sink for WhipSink {
     fn video(&mut self, unit: &Unit<'_>, pts: u64) -> io::Result<()> {
-        self.listen(now_ns())?;
+        self.poll_input(now_ns())?;
         self.video.last_pts = pts;
         self.video.packer.video(unit.nals(), pts as u32, &mut self.video.packets);
         self.video.send(&mut self.session)
@@ -101,11 +101,11 @@ impl Sink for WhipSink {
             track.report(wall, &mut reports);
         }
         self.session.send_reports(&reports)?;
-        self.listen(now_ns)?;
+        self.poll_input(now_ns)?;
         if self.session.maintain(now_ns) { Ok(()) } else { Err(io::ErrorKind::TimedOut.into()) }
     }
 
-    fn sound(&self) -> SilentAudio {
+    fn silence(&self) -> SilentAudio {
         SilentAudio { frame: &OPUS_SILENCE, samples: OPUS_SAMPLES }
     }
 
@@ -116,7 +116,7 @@ impl Sink for WhipSink {
 
 impl WhipSink {
     /// Processes pending datagrams from the server: ICE checks, NACKs and keyframe requests.
-    fn listen(&mut self, now_ns: u64) -> io::Result<()> {
+    fn poll_input(&mut self, now_ns: u64) -> io::Result<()> {
         let mut buffer = [0; DATAGRAM_MAX];
         while let Some(length) = self.session.try_receive(&mut buffer)? {
             match self.session.handle_input(&buffer[..length], now_ns) {
@@ -135,9 +135,9 @@ impl WhipSink {
                 RtcpItem::PictureLoss { .. } | RtcpItem::FullIntraRequest { .. } => self.wants_key = true,
                 RtcpItem::Nack { media, lost } => {
                     let track = if media == video { Some(&self.video) } else { self.audio.as_ref() };
-                    let again =
+                    let retransmissions =
                         track.into_iter().flat_map(|track| lost.iter().filter_map(|seq| track.history.get(seq)));
-                    for packet in again {
+                    for packet in retransmissions {
                         self.session.send(packet)?;
                     }
                 }

@@ -21,7 +21,7 @@ use crate::sys;
 /// all, but a publisher may be slow.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval between connectivity checks until one succeeds (RFC 8445 section 14.2 requires at least 5 ms).
-const PACE: Duration = Duration::from_millis(50);
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// Interval between consent checks (RFC 7675 section 5.1).
 const CONSENT_NS: u64 = 5_000_000_000;
 /// Consent expires after this long without a response (RFC 7675 section 5.1).
@@ -41,7 +41,7 @@ pub(super) struct Session {
     resource: Option<SessionResource>,
     peer: SocketAddr,
     checked_ns: u64,
-    proven_ns: u64,
+    consent_ns: u64,
     ended: bool,
 }
 
@@ -75,14 +75,15 @@ pub(super) fn open(url: &Url, direction: Direction) -> Result<(Session, SdpAnswe
     let identity = DtlsIdentity::get().map_err(|what| ProbeError::Session { peer: local_http, what })?;
     let offer = offer::write(direction, &ours, identity.fingerprint, local);
     let endpoint = if matches!(direction, Direction::Receive(_)) { "whep" } else { "whip" };
-    let asked_ns = now_ns();
+    let requested_ns = now_ns();
     let answer = signaling.post(url, endpoint, &offer)?;
     let wrong = |what| ProbeError::Session { peer: answer.peer, what };
     let answered = offer::read(&answer.sdp, answer.peer.ip()).map_err(wrong)?;
     let agent = IceAgent::new(ours, answered.description.transport.credentials.clone());
     let mut handshake = Handshake { socket, agent, end: Instant::now() + JOIN_TIMEOUT };
-    let joined =
-        handshake.connect_ice(&answered.candidates).and_then(|peer| Ok((peer, handshake.shake(peer, &answered)?)));
+    let joined = handshake
+        .connect_ice(&answered.candidates)
+        .and_then(|peer| Ok((peer, handshake.connect_dtls(peer, &answered)?)));
     let (peer, (dtls, keys)) = match joined {
         Ok(joined) => joined,
         Err(what) => {
@@ -101,10 +102,10 @@ pub(super) fn open(url: &Url, direction: Direction) -> Result<(Session, SdpAnswe
         resource,
         peer,
         checked_ns: now,
-        proven_ns: now,
+        consent_ns: now,
         ended: false,
     };
-    Ok((session, answered, asked_ns))
+    Ok((session, answered, requested_ns))
 }
 
 /// The blocking ICE and DTLS phase of session setup.
@@ -124,15 +125,15 @@ impl Handshake {
                 // A candidate may be unreachable from this interface; just try the next one.
                 let _ = self.socket.send_to(&self.agent.check(), candidate);
             }
-            let next = Instant::now() + PACE;
+            let next = Instant::now() + CHECK_INTERVAL;
             while let Some((length, from)) = receive(&self.socket, &mut buffer, next)? {
                 match self.agent.handle_input(&buffer[..length], from) {
-                    IceEvent::Proof => {
+                    IceEvent::CheckSucceeded => {
                         self.socket.connect(from).map_err(|error| format!("connect UDP: {error}"))?;
                         return Ok(from);
                     }
                     IceEvent::Check(answer) => drop(self.socket.send_to(&answer, from)),
-                    IceEvent::Refusal(code) => refusal = Some(code),
+                    IceEvent::CheckRejected(code) => refusal = Some(code),
                     IceEvent::Nothing => {}
                 }
             }
@@ -144,14 +145,20 @@ impl Handshake {
     }
 
     /// Performs the DTLS handshake and derives the SRTP keys.
-    fn shake(&mut self, peer: SocketAddr, answered: &SdpAnswer) -> Result<(DtlsAssociation, SrtpContexts), String> {
+    fn connect_dtls(
+        &mut self,
+        peer: SocketAddr,
+        answered: &SdpAnswer,
+    ) -> Result<(DtlsAssociation, SrtpContexts), String> {
         let local = self.socket.local_addr().map_err(|error| error.to_string())?;
         let mut dtls = DtlsAssociation::new(local, peer, answered.is_client())?;
         let mut buffer = [0; DATAGRAM_MAX];
         while Instant::now() < self.end {
             dtls.tick()?;
             flush(&mut dtls, &self.socket);
-            let Some((length, from)) = receive(&self.socket, &mut buffer, Instant::now() + PACE)? else { continue };
+            let Some((length, from)) = receive(&self.socket, &mut buffer, Instant::now() + CHECK_INTERVAL)? else {
+                continue;
+            };
             let datagram = &buffer[..length];
             let progress = match DatagramKind::of(datagram) {
                 DatagramKind::Dtls => dtls.read(datagram)?,
@@ -193,13 +200,13 @@ fn receive(socket: &UdpSocket, buffer: &mut [u8], until: Instant) -> Result<Opti
     socket.set_read_timeout(Some(left)).map_err(|error| error.to_string())?;
     match socket.recv_from(buffer) {
         Ok(got) => Ok(Some(got)),
-        Err(error) if is_passing(&error) => Ok(None),
+        Err(error) if is_transient(&error) => Ok(None),
         Err(error) => Err(format!("receive: {error}")),
     }
 }
 
 /// Whether an error is transient: no data is available, or ICMP reported an earlier datagram as undeliverable.
-fn is_passing(error: &io::Error) -> bool {
+fn is_transient(error: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionRefused, Interrupted, TimedOut, WouldBlock};
     matches!(error.kind(), ConnectionRefused | Interrupted | TimedOut | WouldBlock)
 }
@@ -210,7 +217,7 @@ impl Session {
         let end = Instant::now() + JOIN_TIMEOUT;
         let mut buffer = [0; DATAGRAM_MAX];
         let failed = ProbeError::io("wait for media");
-        if let Err(error) = self.socket.set_read_timeout(Some(PACE)) {
+        if let Err(error) = self.socket.set_read_timeout(Some(CHECK_INTERVAL)) {
             return Err(failed(error));
         }
         while Instant::now() < end && !self.ended {
@@ -236,9 +243,9 @@ impl Session {
                 return self.inbound.decrypt_rtcp(datagram).map_or(SessionEvent::Done, SessionEvent::Reports);
             }
             DatagramKind::Stun => match self.agent.handle_input(datagram, self.peer) {
-                IceEvent::Proof => self.proven_ns = now_ns,
+                IceEvent::CheckSucceeded => self.consent_ns = now_ns,
                 IceEvent::Check(answer) => drop(self.socket.send(&answer)),
-                IceEvent::Refusal(_) | IceEvent::Nothing => {}
+                IceEvent::CheckRejected(_) | IceEvent::Nothing => {}
             },
             DatagramKind::Dtls => {
                 let progress = self.dtls.read(datagram);
@@ -267,7 +274,7 @@ impl Session {
     pub(super) fn try_receive(&self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
         match sys::recv(&self.socket, buffer) {
             Ok(length) => Ok(Some(length)),
-            Err(error) if is_passing(&error) => Ok(None),
+            Err(error) if is_transient(&error) => Ok(None),
             Err(error) => Err(error),
         }
     }
@@ -275,7 +282,7 @@ impl Session {
     /// Sends a datagram, ignoring transient errors. Consent checks detect a peer that is gone.
     pub(super) fn send(&self, datagram: &[u8]) -> io::Result<()> {
         match self.socket.send(datagram) {
-            Err(error) if !is_passing(&error) => Err(error),
+            Err(error) if !is_transient(&error) => Err(error),
             _ => Ok(()),
         }
     }
@@ -297,7 +304,7 @@ impl Session {
             self.checked_ns = now_ns;
             let _ = self.socket.send(&self.agent.check());
         }
-        self.ended |= now_ns > self.proven_ns + CONSENT_LOST_NS;
+        self.ended |= now_ns > self.consent_ns + CONSENT_LOST_NS;
         !self.ended
     }
 }

@@ -26,12 +26,12 @@ fn url(server: &MockServer) -> Url {
 
 /// Reads until `units` units have arrived and reports were sent, then disconnects. `turn` 0 decrypts every packet.
 fn read(server: &MockServer, turn: usize, units: u64) -> ReaderStats {
-    read_as(server, turn, units, RtcpMode::AsBrowsers)
+    read_as(server, turn, units, RtcpMode::Browser)
 }
 
 fn read_as(server: &MockServer, turn: usize, units: u64, rtcp: RtcpMode) -> ReaderStats {
     let session = protocol::read(&url(server), Transport::Tcp, rtcp).unwrap();
-    assert!(session.joined_ns > session.asked_ns);
+    assert!(session.joined_ns > session.requested_ns);
     let thread = ReaderThread::start(Duration::from_secs(9), 1).unwrap();
     thread.handle().add(session, ReaderId { turn, ..ReaderId::default() });
     server.wait("units and reports", |seen| thread.counts().units >= units && seen.reports.len() > 1);
@@ -52,7 +52,7 @@ fn partial_decryption_counts_all_units() {
         assert_eq!((last.ssrc, last.lost, last.last_report), (7, 0, 5 << 16));
         // The first reports take just over a second, so several feedback packets have been sent by now.
         assert!(seen.feedbacks.0 > 5 && seen.feedbacks.1 > 300, "{:?}", seen.feedbacks);
-        assert_eq!(seen.asked.len(), 0);
+        assert_eq!(seen.nacked.len(), 0);
     }
 }
 
@@ -77,7 +77,7 @@ fn retransmission_repairs_unit() {
         );
         assert_eq!((stats.video.reordered, stats.units.reordered), (0, 0), "later packets waited for the repair");
         let seen = server.finish();
-        assert_eq!(seen.asked.len(), 1);
+        assert_eq!(seen.nacked.len(), 1);
         assert_eq!(seen.reports.last().unwrap().lost, 1, "reports still count the original loss");
     }
 }
@@ -88,7 +88,7 @@ fn plain_reader_sends_only_reports() {
     let stats = read_as(&server, 1, 90, RtcpMode::Plain);
     assert_eq!((stats.repaired, stats.video.missing, stats.incomplete), (0, 1, 1));
     let seen = server.finish();
-    assert_eq!((seen.feedbacks, seen.asked.len()), ((0, 0), 0));
+    assert_eq!((seen.feedbacks, seen.nacked.len()), ((0, 0), 0));
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn publisher_handles_nack_and_pli() {
     let mut generator = H264Generator::new(0, 2_000_000, 30, 30);
     let (sps, pps) = generator.parameter_sets();
     let mut sink = protocol::publish(&url(&server), Transport::Tcp, StreamParams { sps, pps, audio: true }).unwrap();
-    assert_eq!((sink.sound().frame, sink.sound().samples), (&OPUS_SILENCE[..], OPUS_SAMPLES));
+    assert_eq!((sink.silence().frame, sink.silence().samples), (&OPUS_SILENCE[..], OPUS_SAMPLES));
     sink.maintain(1).unwrap();
     let mut was_wanted = false;
     let mut frame = 0;
@@ -111,7 +111,7 @@ fn publisher_handles_nack_and_pli() {
     // Wait for each frame to be received before sending the next, so that the server's socket never overflows.
     loop {
         let sent = send(&mut sink);
-        server.wait("the last frame", |seen| u64::from(seen.sounds) == sent);
+        server.wait("the last frame", |seen| u64::from(seen.audio_packets) == sent);
         if server.seen.lock().unwrap().repeated {
             break;
         }
@@ -134,7 +134,7 @@ fn missing_stream_returns_404() {
         let _ = stream.read(&mut [0; 8192]);
         stream.write_all(b"HTTP/1.1 404 Not Found\r\nContent-Length: 9\r\n\r\nno stream").unwrap();
     });
-    let refused = protocol::read(&url, Transport::Tcp, RtcpMode::AsBrowsers);
+    let refused = protocol::read(&url, Transport::Tcp, RtcpMode::Browser);
     assert!(matches!(refused, Err(ProbeError::Refused { status: 404, .. })));
     server.join().unwrap();
 }
