@@ -16,5 +16,6 @@ mod session;
 mod source;
 #[cfg(test)]
 mod tests;
+mod udp;
 
 pub use server::RtspServer;

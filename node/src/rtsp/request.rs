@@ -22,6 +22,7 @@ use super::play::{MediaTransport, Player, UdpTarget};
 use super::record::{Publisher, announced};
 use super::redirect::is_missing_stream;
 use super::session::{Activity, Session};
+use super::udp::PortKind;
 use crate::egress::reader_start::ClientLibrary;
 use crate::egress::rtp::{RtpEgress, RtpStream};
 use crate::egress::rtp_reader::{ReaderTrack, RtpReader};
@@ -31,7 +32,6 @@ use crate::session::permit::{Permit, Refusal, Role, standby_rank};
 use crate::session::reading::Reading;
 use crate::source::labels;
 use crate::worker::bind::MULTICAST_TTL;
-use crate::worker::udp::PortKind;
 
 /// Pace of a join burst over UDP. A default socket buffer holds about 90 packets; at 8 MB/s 24 packets come every 4 ms,
 /// which any player has read by then, and a group of 2 MB takes 250 ms.
@@ -240,7 +240,7 @@ impl Session {
             wanted.push((PortKind::Rtp, SocketAddr::new(self.record.peer.ip(), ports.rtp)));
         }
         for (port, address) in wanted {
-            if !self.local.server.routes.add(port, address, &self.inbox, track as u16) {
+            if !self.local.server.routers.of(port).try_insert(address, &self.inbox, (track, port)) {
                 return Err(Outcome::refused(StatusCode::BAD_REQUEST));
             }
             self.routes.push((port, address));

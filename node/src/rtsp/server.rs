@@ -12,6 +12,7 @@ use super::api::{self, Details};
 use super::config::{SECTION, Settings};
 use super::multicast::MulticastGroups;
 use super::session::Session;
+use super::udp::{PortKind, RtspRouters};
 use crate::config::Config;
 use crate::config::section::ProtocolSection;
 use crate::egress::rtp::{RtpEgresses, WARM_BYTES};
@@ -20,7 +21,7 @@ use crate::session::Services;
 use crate::session::record::{Collection, SessionTable};
 use crate::source::{PullContext, SourceEnd};
 use crate::worker::Worker;
-use crate::worker::udp::{PortKind, UdpPort, UdpRoutes};
+use crate::worker::udp::UdpPort;
 
 /// The RTSP server.
 pub struct RtspServer {
@@ -31,7 +32,7 @@ pub struct RtspServer {
     /// Packets shared by readers.
     pub(super) egresses: RtpEgresses,
     /// Which UDP sender belongs to which session.
-    pub(super) routes: UdpRoutes,
+    pub(super) routers: RtspRouters,
     /// Multicast groups in use.
     pub(super) groups: MulticastGroups,
 }
@@ -66,7 +67,7 @@ impl ProtocolServer for RtspServer {
             settings: ArcSwap::from_pointee(settings),
             sessions: Arc::default(),
             egresses: RtpEgresses::new(WARM_BYTES),
-            routes: UdpRoutes::default(),
+            routers: RtspRouters::default(),
             groups: MulticastGroups::default(),
         })
     }
@@ -78,7 +79,9 @@ impl ProtocolServer for RtspServer {
     fn listen(self: Arc<Self>, worker: Rc<Worker>, mut listeners: Listeners) {
         let [rtp, rtcp] = [("rtpAddress", PortKind::Rtp), ("rtcpAddress", PortKind::Rtcp)].map(|(key, port)| {
             let server = self.clone();
-            listeners.receive(key, UdpPort::new, async move |socket| socket.receive(port, &server.routes).await)
+            listeners.receive(key, UdpPort::new, async move |socket| {
+                socket.receive(|sender, _, bytes| server.routers.route(port, sender, bytes)).await;
+            })
         });
         let udp = rtp.zip(rtcp).map(|(rtp, rtcp)| Rc::new(UdpPair { rtp, rtcp }));
         let local = Rc::new(LocalServer { server: self.clone(), worker, udp });

@@ -22,6 +22,7 @@ use super::multicast::MulticastGroup;
 use super::play::{CNAME, Player};
 use super::record::Publisher;
 use super::server::LocalServer;
+use super::udp::{PortKind, TrackPort};
 use crate::limits::RTSP_SESSION_TIMEOUT;
 use crate::session::SessionEnd;
 use crate::session::attending::Attending;
@@ -29,7 +30,7 @@ use crate::session::permit::Role;
 use crate::session::reading::Reading;
 use crate::session::record::{Registration, SessionCounters, SessionRecord};
 use crate::session::stream_loop::{Accepted, Connection, StreamSession};
-use crate::worker::udp::{Datagram, PortKind, UdpInbox};
+use crate::worker::udp::{Datagram, UdpInbox};
 
 /// How often sender and receiver reports go out (RFC 3550 section 6.2: 5 s).
 pub(super) const REPORT_INTERVAL: Duration = Duration::from_secs(5);
@@ -51,7 +52,7 @@ pub(super) struct Session {
     pub(super) last_permit: Rc<RefCell<Option<ReaderPermit>>>,
     /// What a publisher has announced.
     pub(super) media: Vec<MediaDescription>,
-    pub(super) inbox: Arc<UdpInbox>,
+    pub(super) inbox: Arc<UdpInbox<TrackPort>>,
     /// The client's UDP ports that lead to `inbox`.
     pub(super) routes: Vec<(PortKind, SocketAddr)>,
     pub(super) group: Option<Arc<MulticastGroup>>,
@@ -284,11 +285,11 @@ impl StreamSession for Session {
         if self.connection.is_throttled() {
             datagrams.clear();
         }
-        for Datagram { tag, port, bytes } in datagrams {
+        for Datagram { tag: (track, port), bytes } in datagrams {
             SessionCounters::add(&self.record.counters.inbound_bytes, bytes.len());
             match &mut self.activity {
                 Activity::Recording(recording) => {
-                    recording.packet(usize::from(tag), port == PortKind::Rtcp, bytes, now);
+                    recording.packet(track, port == PortKind::Rtcp, bytes, now);
                 }
                 Activity::Playing(_) if port == PortKind::Rtcp => self.on_receiver_report(&bytes),
                 _ => {}
@@ -312,7 +313,7 @@ impl StreamSession for Session {
 impl Drop for Session {
     fn drop(&mut self) {
         for (port, address) in &self.routes {
-            self.local.server.routes.remove(*port, *address);
+            self.local.server.routers.of(*port).remove(*address, &self.inbox);
         }
     }
 }

@@ -22,6 +22,9 @@ pub enum SessionEnd {
     /// The client broke the protocol.
     #[error("protocol error: {0}")]
     Protocol(String),
+    /// The session cannot continue, for a reason that only its protocol knows.
+    #[error("{0}")]
+    Failed(String),
     /// Something took too long.
     #[error("timed out: {0}")]
     TimedOut(&'static str),

@@ -3,11 +3,13 @@
 //! - [`record`]: the session as the API lists it, and the one way to stop it;
 //! - [`permit`]: whether a client may publish or read;
 //! - [`reading`]: a cursor in a stream's log; or [`attending`]: a viewer of what is packed once for all;
-//! - [`stream_loop`]: the event loop of a connection over TCP or TLS.
+//! - [`stream_loop`]: the event loop of a connection over TCP or TLS; or [`datagram_loop`]: that of a session over UDP.
 //!
-//! Only the last one knows a transport, and none knows a protocol.
+//! Only the loops know a transport, and none knows a protocol.
 
 pub mod attending;
+pub mod datagram_loop;
+mod deferred;
 mod end;
 pub mod permit;
 pub mod reading;

@@ -123,8 +123,7 @@ impl TestNode {
 
     /// Publishes `cam` without a protocol.
     pub(crate) async fn publish(&self) -> Publication {
-        let track = weft_proto::sdp::parse(SDP.as_bytes()).unwrap().media.remove(0).track;
-        self.services.fabric.publish_source(cam(), session_info(), Tracks::new(vec![track]).unwrap()).await.unwrap()
+        self.services.fabric.publish_source(cam(), session_info(), tracks()).await.unwrap()
     }
 }
 
@@ -171,6 +170,11 @@ impl OwnershipClient for TestBackend {
     fn elsewhere(&self) -> Option<String> {
         Some("b.example".into())
     }
+}
+
+/// The tracks of [`SDP`].
+pub(crate) fn tracks() -> Tracks {
+    Tracks::new(vec![weft_proto::sdp::parse(SDP.as_bytes()).unwrap().media.remove(0).track]).unwrap()
 }
 
 pub(crate) fn cam() -> PathName {

@@ -1,28 +1,30 @@
-//! What a session does with media: it reads, is to publish, or publishes.
+//! The media state of a session: it reads, prepares to publish, or publishes.
 
-use tracing::info;
-use weft_cluster::path::EndReason;
+use bytes::Bytes;
 use weft_proto::media::{Track, Tracks};
 use weft_proto::rtp::header::is_rtcp;
 use weft_proto::time::Now;
 
 use super::dtls::DtlsTransport;
-use super::end::CloseReason;
 use super::offer::PendingPublish;
 use super::play::Player;
 use super::publish::Publisher;
-use super::server::WebrtcServer;
 use super::track_gatherer::TrackGatherer;
 use super::transmit::Transmitter;
-use crate::session::record::{SessionCounters, SessionRecord};
+use crate::session::SessionEnd;
+use crate::session::record::SessionCounters;
 
-/// See the module.
+/// Packets held until the claim is answered, including those from before it: four seconds of 8 Mbit/s. Later ones are dropped.
+const CLAIM_PACKETS_MAX: usize = 4096;
+
+/// A publisher goes through the last three states in order.
 pub(super) enum Activity {
-    /// Reads, once there is a candidate pair.
+    /// Reads, once DTLS is established.
     Playing(Box<Player>),
-    /// Will publish, once there is a candidate pair and something has come on it.
+    /// Waits for DTLS, then for media on each track.
     Waiting(Box<PendingPublish>, Option<TrackGatherer>),
-    /// Publishes.
+    /// Waits for the path's claim, and holds the decrypted packets with their arrival times.
+    Claiming(Vec<(Now, Bytes)>),
     Publishing(Box<Publisher>),
 }
 
@@ -43,6 +45,7 @@ impl Activity {
                     publishing.rtcp(&plain, now);
                 }
                 Self::Waiting(_, Some(gathering)) => gathering.take(plain, now),
+                Self::Claiming(held) => hold(held, plain, now),
                 Self::Waiting(_, None) => {}
             }
             SessionCounters::add(&counters.inbound_rtcp, 1);
@@ -55,52 +58,24 @@ impl Activity {
         match self {
             Self::Publishing(publishing) => publishing.rtp(plain, now, counters),
             Self::Waiting(_, Some(gathering)) => gathering.take(plain, now),
+            Self::Claiming(held) => hold(held, plain, now),
             Self::Playing(_) | Self::Waiting(_, None) => {}
         }
         true
     }
 
     /// Hands on what was heard.
-    pub(super) fn flush(&mut self, now: Now) -> Result<(), CloseReason> {
+    pub(super) fn flush(&mut self, now: Now) -> Result<(), SessionEnd> {
         match self {
-            Self::Publishing(publishing) => publishing.flush(now).map_err(|_| CloseReason::Fabric(EndReason::Replaced)),
-            Self::Playing(_) | Self::Waiting(..) => Ok(()),
+            Self::Publishing(publishing) => Ok(publishing.flush(now)?),
+            Self::Playing(_) | Self::Waiting(..) | Self::Claiming(_) => Ok(()),
         }
-    }
-
-    /// Publishes when something of all tracks has come, or of those that will come.
-    pub(super) async fn publish_gathered(
-        &mut self,
-        server: &WebrtcServer,
-        record: &SessionRecord,
-        now: Now,
-    ) -> Result<(), CloseReason> {
-        let Self::Waiting(pending, gathering) = self else { return Ok(()) };
-        let Some(gathering) = gathering.take_if(|gathering| gathering.is_over(now)) else { return Ok(()) };
-        let (heard, silent, held) = gathering.finish();
-        if !silent.is_empty() {
-            let tracks = labels(silent.iter().map(|mapping| &mapping.track));
-            info!(path = record.status().path, session = %record.id, peer = %record.peer, protocol = "WebRTC", tracks, "skipping tracks that sent no media");
-        }
-        pending.negotiated = heard;
-        let within = server.settings.load().handshake_timeout;
-        let published = tokio::time::timeout(within, pending.publish(&server.services.fabric, record)).await;
-        let published = published.map_err(|_| CloseReason::TimedOut("waiting to publish to the path"))?;
-        let publication = published.map_err(|error| CloseReason::Refused(error.to_string()))?;
-        let waits = !publication.is_active();
-        let negotiated = core::mem::take(&mut pending.negotiated);
-        let tracks = labels(negotiated.iter().map(|mapping| &mapping.track));
-        info!(path = record.status().path, session = %record.id, peer = %record.peer, protocol = "WebRTC", tracks, "{} joined", if waits { "standby" } else { "publisher" });
-        let mut publishing = Box::new(Publisher::new(publication, negotiated, now));
-        publishing.take_held(held, &record.counters).map_err(|_| CloseReason::Fabric(EndReason::Replaced))?;
-        *self = Self::Publishing(publishing);
-        Ok(())
     }
 
     /// When [`Self::handle_timeout`] is due.
     pub(super) fn next_timeout(&self) -> Option<Now> {
         match self {
-            Self::Playing(player) => player.reading.resume_at,
+            Self::Playing(_) | Self::Claiming(_) => None,
             Self::Publishing(publishing) => publishing.next_timeout(),
             Self::Waiting(_, gathering) => gathering.as_ref().and_then(TrackGatherer::until),
         }
@@ -112,13 +87,9 @@ impl Activity {
         (dtls, out): (&mut DtlsTransport, &mut Transmitter),
         counters: &SessionCounters,
         now: Now,
-    ) -> Result<(), CloseReason> {
-        match self {
-            Self::Publishing(publishing) => publishing
-                .handle_timeout(now, &mut |packet| out.push_rtcp(packet, dtls, counters))
-                .map_err(|_| CloseReason::Fabric(EndReason::Replaced))?,
-            Self::Playing(player) => player.reading.resume(now),
-            Self::Waiting(..) => {}
+    ) -> Result<(), SessionEnd> {
+        if let Self::Publishing(publishing) = self {
+            publishing.handle_timeout(now, &mut |packet| out.push_rtcp(packet, dtls, counters))?;
         }
         Ok(())
     }
@@ -136,15 +107,7 @@ impl Activity {
                 publishing.send_reports(now, &mut |packet| out.push_rtcp(packet, dtls, counters));
                 publishing.count(counters);
             }
-            Self::Waiting(..) => {}
-        }
-    }
-
-    /// Why a reader's stream is over, if it is.
-    pub(super) fn ended(&self) -> Option<EndReason> {
-        match self {
-            Self::Playing(player) => player.reading.subscription.ended(),
-            Self::Waiting(..) | Self::Publishing(_) => None,
+            Self::Waiting(..) | Self::Claiming(_) => {}
         }
     }
 
@@ -153,8 +116,14 @@ impl Activity {
         match self {
             Self::Publishing(publishing) => Some(publishing.last_media()),
             Self::Waiting(_, Some(gathering)) if gathering.until().is_none() => Some(gathering.began_at()),
-            Self::Playing(_) | Self::Waiting(..) => None,
+            Self::Playing(_) | Self::Waiting(..) | Self::Claiming(_) => None,
         }
+    }
+}
+
+fn hold(held: &mut Vec<(Now, Bytes)>, packet: Bytes, now: Now) {
+    if held.len() < CLAIM_PACKETS_MAX {
+        held.push((now, packet));
     }
 }
 

@@ -9,8 +9,7 @@ use weft_proto::webrtc::description::IceCredentials;
 use weft_proto::webrtc::ice::{CandidatePair, LiteAgent, LocalEndpoint, StunOutcome};
 use weft_proto::webrtc::stun::{self, TransactionId};
 
-use super::inbox::SessionInbox;
-use super::mux::Mux;
+use super::mux::{IceTarget, Mux};
 
 /// What a check came to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,7 +23,7 @@ pub(super) enum CheckOutcome {
 /// See the module.
 pub(super) struct CandidatePairs {
     mux: Arc<Mux>,
-    inbox: Arc<SessionInbox>,
+    target: IceTarget,
     ice: LiteAgent,
     /// Those under whose addresses the mux knows the session.
     proven: Vec<CandidatePair>,
@@ -32,9 +31,9 @@ pub(super) struct CandidatePairs {
 
 impl CandidatePairs {
     /// The mux finds the session from now on.
-    pub(super) fn new(mux: Arc<Mux>, inbox: Arc<SessionInbox>, ice: LiteAgent) -> Self {
-        mux.add_name(&ice.local().ufrag, &inbox);
-        Self { mux, inbox, ice, proven: Vec::new() }
+    pub(super) fn new(mux: Arc<Mux>, target: IceTarget, ice: LiteAgent) -> Self {
+        mux.add_name(&ice.local().ufrag, &target);
+        Self { mux, target, ice, proven: Vec::new() }
     }
 
     /// Takes a datagram of STUN, and gives what is to be said to `send`. `None`: it is none of this session's.
@@ -74,7 +73,7 @@ impl CandidatePairs {
 
     /// What comes on a proven candidate pair is this session's; on those that are proven no more it is not.
     fn tell_mux(&mut self, pair: CandidatePair) {
-        let Self { mux, inbox, ice, proven } = self;
+        let Self { mux, target: IceTarget { inbox, .. }, ice, proven } = self;
         if ice.is_proven(pair) {
             // Again with each check: another session may have had the address meanwhile.
             mux.add_pair(pair, inbox);
@@ -114,7 +113,7 @@ impl CandidatePairs {
     /// ICE begins anew under other names (RFC 8445 section 2.4).
     pub(super) fn restart(&mut self, local: IceCredentials, remote: IceCredentials) {
         self.mux.remove_name(&self.ice.local().ufrag);
-        self.mux.add_name(&local.ufrag, &self.inbox);
+        self.mux.add_name(&local.ufrag, &self.target);
         self.ice.restart(local, remote);
     }
 
@@ -133,8 +132,7 @@ impl CandidatePairs {
 impl Drop for CandidatePairs {
     fn drop(&mut self) {
         self.mux.remove_name(&self.ice.local().ufrag);
-        self.inbox.close();
-        self.proven.iter().for_each(|pair| self.mux.remove_pair(*pair, &self.inbox));
+        self.proven.iter().for_each(|pair| self.mux.remove_pair(*pair, &self.target.inbox));
     }
 }
 
@@ -168,7 +166,7 @@ mod tests {
         let (mux, [local, remote]) = (Arc::<Mux>::default(), [new_credentials(), new_credentials()]);
         let check = StunWriter::request(&[1; 12], (&local.ufrag, &remote.ufrag), 7, IceRole::Controlling(1));
         let check = check.signed(&local.password).into();
-        let mut pairs = CandidatePairs::new(mux.clone(), Arc::default(), LiteAgent::new(local, Some(remote)));
+        let mut pairs = CandidatePairs::new(mux.clone(), IceTarget::default(), LiteAgent::new(local, Some(remote)));
         let pair = CandidatePair { from: LocalEndpoint::Udp(None), to: ([192, 0, 2, 1], 9).into() };
         let (client_hello, mut is_found) = (Bytes::from_static(&[22]), false);
         pairs.handle_input(&check, pair, Now::default(), |_, _| {

@@ -3,7 +3,7 @@
 //! [`request`] says what an HTTP request comes to, and [`ice_session`] which ICE session it means; [`session`] is one
 //! browser from its offer to its end: [`dtls`] makes its packets its own, with [`srtp`] for what is sent,
 //! [`candidate_pairs`] knows where they go, [`play`] sends, each track over a [`outbound_track`], [`publish`] receives.
-//! [`mux`] finds a datagram's session, in whose [`inbox`] it waits. [`ice_servers`] asks others how this node is
+//! [`mux`] finds a datagram's session. [`ice_servers`] asks others how this node is
 //! reached, [`turn_relay`] is media through them. [`source`] is the other end: streams that this node pulls by WHEP.
 
 mod activity;
@@ -12,11 +12,9 @@ mod candidate_pairs;
 mod config;
 mod data_channels;
 mod dtls;
-mod end;
 mod host_candidates;
 mod ice_servers;
 mod ice_session;
-mod inbox;
 mod mux;
 mod offer;
 mod outbound_track;

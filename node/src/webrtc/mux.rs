@@ -1,13 +1,10 @@
-//! One UDP port for all sessions: a datagram's session is found by the name that a connectivity check has in it, or by the
-//! address that a check has proven.
-//!
-//! Whichever worker's socket the kernel prefers gets the datagram; the session lives where its offer came in. So datagrams are
-//! handed over, those of one session that came at once together.
+//! Finds the session of a datagram on any of WebRTC's transports: by the username fragment in a connectivity check, or else by an
+//! address that a check has validated.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::RwLock;
@@ -15,18 +12,28 @@ use tokio::sync::mpsc::Sender;
 use weft_proto::webrtc::ice::{CandidatePair, LocalEndpoint};
 use weft_proto::webrtc::stun::{self, Class};
 
-use super::inbox::{IceDatagram, SessionInbox};
 use super::tcp::IceTcpWrite;
 use super::turn_relay::{TurnCommand, TurnRelay};
-use crate::worker::udp::UdpPort;
+use crate::worker::udp::{UdpInbox, UdpPort, UdpRouter};
 
-/// Who gets which datagrams.
+/// A session's datagrams, tagged with the candidate pair on which they came.
+pub(super) type SessionInbox = UdpInbox<CandidatePair>;
+
+/// A session as its transports know it.
+#[derive(Clone, Debug, Default)]
+pub(super) struct IceTarget {
+    pub(super) inbox: Arc<SessionInbox>,
+    /// The DTLS handshake is done.
+    pub(super) is_established: Arc<AtomicBool>,
+}
+
+/// The sessions and transports of the node.
 #[derive(Debug, Default)]
 pub(crate) struct Mux {
     /// By the name fragment that this end has said.
-    names: RwLock<HashMap<Box<str>, Arc<SessionInbox>>>,
+    names: RwLock<HashMap<Box<str>, IceTarget>>,
     /// By addresses that are proven.
-    addresses: RwLock<HashMap<SocketAddr, Arc<SessionInbox>>>,
+    router: UdpRouter<CandidatePair>,
     /// What waits to be written to connections, by their numbers.
     connections: RwLock<HashMap<u64, Sender<IceTcpWrite>>>,
     connected: AtomicU64,
@@ -74,27 +81,14 @@ impl Mux {
         StunSubscription { mux: self, server, answers }
     }
 
-    /// Checks with this name are for `inbox`.
-    pub(super) fn add_name(&self, ufrag: &str, inbox: &Arc<SessionInbox>) {
-        self.names.write().insert(ufrag.into(), inbox.clone());
+    /// Checks with this name are for `session`.
+    pub(super) fn add_name(&self, ufrag: &str, session: &IceTarget) {
+        self.names.write().insert(ufrag.into(), session.clone());
     }
 
     /// Forgets a name.
     pub(super) fn remove_name(&self, ufrag: &str) {
         self.names.write().remove(ufrag);
-    }
-
-    /// What comes from this address is for `inbox`: an authentic check has just come from it.
-    pub(super) fn add_address(&self, address: SocketAddr, inbox: &Arc<SessionInbox>) {
-        self.addresses.write().insert(address, inbox.clone());
-    }
-
-    /// Forgets an address, unless another session has it now.
-    pub(super) fn remove_address(&self, address: SocketAddr, inbox: &Arc<SessionInbox>) {
-        let mut addresses = self.addresses.write();
-        if addresses.get(&address).is_some_and(|known| Arc::ptr_eq(known, inbox)) {
-            addresses.remove(&address);
-        }
     }
 
     /// A connection by TCP has come; its number.
@@ -135,11 +129,11 @@ impl Mux {
     /// What comes on this candidate pair is for `inbox`: an authentic check has just come on it.
     pub(super) fn add_pair(&self, pair: CandidatePair, inbox: &Arc<SessionInbox>) {
         match pair.from {
-            LocalEndpoint::Udp(_) => self.add_address(pair.to, inbox),
+            LocalEndpoint::Udp(_) => self.router.insert(pair.to, inbox, pair),
             // A connection is one session's.
             LocalEndpoint::Tcp(_) => {}
             LocalEndpoint::Relay(number) => {
-                self.relay(number).iter().for_each(|relay| relay.add_address(pair.to, inbox));
+                self.relay(number).iter().for_each(|relay| relay.router.insert(pair.to, inbox, pair));
             }
         }
     }
@@ -147,7 +141,7 @@ impl Mux {
     /// Forgets a candidate pair, unless another session has it now.
     pub(super) fn remove_pair(&self, pair: CandidatePair, inbox: &Arc<SessionInbox>) {
         match pair.from {
-            LocalEndpoint::Udp(_) => self.remove_address(pair.to, inbox),
+            LocalEndpoint::Udp(_) => drop(self.router.remove(pair.to, inbox)),
             LocalEndpoint::Tcp(_) => {}
             LocalEndpoint::Relay(number) => {
                 self.relay(number).iter().for_each(|relay| relay.remove_address(pair.to, inbox));
@@ -163,11 +157,11 @@ impl Mux {
     }
 
     /// The session that a connectivity check names.
-    pub(super) fn named(&self, check: &[u8]) -> Option<Arc<SessionInbox>> {
+    pub(super) fn named(&self, check: &[u8]) -> Option<IceTarget> {
         self.named_in(&stun::StunMessage::parse(check)?)
     }
 
-    fn named_in(&self, check: &stun::StunMessage<'_>) -> Option<Arc<SessionInbox>> {
+    fn named_in(&self, check: &stun::StunMessage<'_>) -> Option<IceTarget> {
         let (receiver, _) = check.username()?;
         self.names.read().get(receiver).cloned()
     }
@@ -186,78 +180,32 @@ impl Mux {
         if message.class() != Class::Request {
             return by_address();
         }
-        self.named_in(&message)
+        self.named_in(&message).map(|session| session.inbox)
     }
 
     /// Whose a datagram at the port is. A STUN server's answers are no session's.
-    pub(super) fn find_at_port(
-        &self,
-        from: SocketAddr,
-        to: Option<IpAddr>,
-        bytes: &Bytes,
-    ) -> Option<Arc<SessionInbox>> {
+    pub(super) fn find_at_port(&self, from: SocketAddr, to: Option<IpAddr>, bytes: &[u8]) -> Option<Arc<SessionInbox>> {
         self.find(bytes, || {
             if stun::is_stun(bytes)
                 && let Some(answers) = self.servers.read().get(&from)
             {
                 for asking in answers {
-                    let _ = asking.try_send(StunResponse { from, to, bytes: bytes.clone() });
+                    let _ = asking.try_send(StunResponse { from, to, bytes: Bytes::copy_from_slice(bytes) });
                 }
                 return None;
             }
-            self.addresses.read().get(&from).cloned()
+            self.router.find(from).map(|(inbox, _)| inbox)
         })
     }
 
     /// Gives what comes in at a socket to its sessions, for ever. What is nobody's is dropped: nobody is answered who is not known.
     pub(crate) async fn receive(&self, port: &UdpPort) {
-        let batch = std::cell::RefCell::new(DatagramBatch::default());
-        let take = |from, to, bytes: Bytes| {
-            let pair = CandidatePair { from: LocalEndpoint::Udp(to), to: from };
-            batch.borrow_mut().take(pair, bytes, |bytes| self.find_at_port(from, to, bytes));
+        let route = |from, to, bytes: &[u8]| {
+            if let Some(inbox) = self.find_at_port(from, to, bytes) {
+                inbox.deliver(CandidatePair { from: LocalEndpoint::Udp(to), to: from }, bytes);
+            }
         };
-        let turn = || batch.borrow_mut().end();
-        port.receive_all(take, turn).await;
-    }
-}
-
-/// Datagrams of one session that came at once.
-#[derive(Default)]
-pub(super) struct DatagramBatch {
-    from: Option<SocketAddr>,
-    inbox: Option<Arc<SessionInbox>>,
-    waiting: Vec<IceDatagram>,
-}
-
-impl DatagramBatch {
-    /// One more that came on this candidate pair; `find` says whose it is, where that is not known.
-    pub(super) fn take(
-        &mut self,
-        pair: CandidatePair,
-        bytes: Bytes,
-        find: impl FnOnce(&Bytes) -> Option<Arc<SessionInbox>>,
-    ) {
-        let is_next = self.from == Some(pair.to) && !stun::is_stun(&bytes);
-        if !is_next {
-            self.flush();
-            self.inbox = find(&bytes);
-            self.from = Some(pair.to).filter(|_| !stun::is_stun(&bytes));
-        }
-        self.waiting.push(IceDatagram { pair, bytes });
-    }
-
-    /// No more come at once.
-    pub(super) fn end(&mut self) {
-        self.flush();
-        // A session may end before the next turn, and another one have its address.
-        self.from = None;
-    }
-
-    fn flush(&mut self) {
-        match &self.inbox {
-            Some(inbox) if !self.waiting.is_empty() => inbox.deliver(&mut self.waiting),
-            _ => self.waiting.clear(),
-        }
+        port.receive(route).await;
     }
 }
 
@@ -274,14 +222,14 @@ mod tests {
 
     #[test]
     fn answers_find_who_has_asked() {
-        let (mux, inbox) = (Mux::default(), Arc::<SessionInbox>::default());
-        mux.add_name("here", &inbox);
-        let found = |port, bytes: Vec<u8>| mux.find_at_port(address(port), None, &bytes.into()).is_some();
+        let (mux, session) = (Mux::default(), IceTarget::default());
+        mux.add_name("here", &session);
+        let found = |port, bytes: Vec<u8>| mux.find_at_port(address(port), None, &bytes).is_some();
         let check = |name| StunWriter::request(&[1; 12], (name, "there"), 7, IceRole::Controlling(1)).signed("x");
         assert!(found(1, check("here")) && !found(1, check("elsewhere")));
         let answer = || StunWriter::success(&[1; 12], address(9)).signed("x");
         assert!(!found(1, answer()), "nothing was asked there");
-        mux.add_address(address(1), &inbox);
+        mux.add_pair(CandidatePair { from: LocalEndpoint::Udp(None), to: address(1) }, &session.inbox);
         assert!(found(1, answer()) && !found(2, answer()));
         let keep_alive = [&[0, 0x11, 0, 0, 0x21, 0x12, 0xa4, 0x42][..], &[1; 12]].concat();
         assert!(stun::is_indication(&keep_alive));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tracing::info;
 use uuid::Uuid;
-use weft_cluster::path::PublishError;
+use weft_cluster::path::{PublishError, SessionInfo};
 use weft_cluster::stream::{Join, Start, Times};
 use weft_cluster::{Fabric, Publication, Subscription};
 use weft_proto::id::PathName;
@@ -29,6 +29,7 @@ use super::respond::HttpError;
 use super::server::LocalServer;
 use super::session::{InitialActivity, Session, SessionParts};
 use crate::egress::rtp_reader::{ReaderTrack, RtpReader};
+use crate::session::datagram_loop::DatagramLoop;
 use crate::session::permit::{Permit, Refusal, Role, standby_rank};
 use crate::session::reading::Reading;
 use crate::session::record::SessionRecord;
@@ -47,11 +48,16 @@ pub(super) struct PendingPublish {
 }
 
 impl PendingPublish {
-    /// Publishes.
-    pub(super) async fn publish(&self, fabric: &Fabric, record: &SessionRecord) -> Result<Publication, PublishError> {
-        let tracks =
-            tracks_of(self.negotiated.iter().map(|mapping| &mapping.track)).ok_or(PublishError::Unavailable)?;
-        fabric.publish_as(self.path.clone(), record.info(), tracks, self.standby).await
+    /// Claims the path for these tracks.
+    pub(super) fn publish(
+        &self,
+        tracks: &[PublishTrack],
+        fabric: Fabric,
+        info: SessionInfo,
+    ) -> impl Future<Output = Result<Publication, PublishError>> + use<> {
+        let (path, standby) = (self.path.clone(), self.standby);
+        let tracks = tracks_of(tracks.iter().map(|mapping| &mapping.track));
+        async move { fabric.publish_as(path, info, tracks.ok_or(PublishError::Unavailable)?, standby).await }
     }
 }
 
@@ -238,7 +244,6 @@ fn open(
     // It was asked before the description was read; many may have been read at once.
     let registered = register(&server.sessions, record).ok_or_else(full)?;
     let record = registered.clone();
-    record.attach_hooks(&server.services.hooks);
     // Who names no address but that of its own network is seen as it is seen here.
     record.details.permits.lock().add([record.peer.ip()].iter().chain(&offer.transport.addresses));
     let session = Session::new(SessionParts {
@@ -249,7 +254,7 @@ fn open(
         ice: LiteAgent::new(local, Some(remote)),
         dtls: DtlsTransport::new(server.certificate.clone(), offer.transport.fingerprint, is_client),
     });
-    actix_rt::spawn(session.run());
+    actix_rt::spawn(DatagramLoop::new(session).run());
     Ok(OpenedSession { record, answer, entity_tag, left_out: String::new() })
 }
 

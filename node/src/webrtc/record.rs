@@ -1,15 +1,16 @@
 //! What requests and the API know of a WebRTC session, and how many sessions there may be.
 
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
+use tokio::sync::mpsc::UnboundedSender;
 use uuid::Uuid;
 
 use super::ice_servers::TurnPermissions;
 use super::ice_session::IceSession;
-use super::inbox::SessionInbox;
+use super::session::IceRestart;
 use crate::limits::{WEBRTC_PENDING_MAX, WEBRTC_SESSIONS_MAX};
 use crate::session::record::{Registration, SessionKind, SessionRecord, SessionTable};
 
@@ -23,13 +24,13 @@ pub(super) struct Details {
     /// The selected candidate pair, once there is one: the local and the remote candidate.
     pub(super) selected_pair: Mutex<Option<(String, String)>>,
     /// The DTLS handshake is done.
-    pub(super) established: AtomicBool,
+    pub(super) established: Arc<AtomicBool>,
     /// What both ends have said of ICE.
     pub(super) ice: Mutex<IceSession>,
     /// Whom TURN servers let through for it.
     pub(super) permits: Mutex<TurnPermissions>,
-    /// Where its task finds datagrams and ICE restarts.
-    pub(super) inbox: Arc<SessionInbox>,
+    /// Takes ICE restarts to the session's task. Each belongs to an HTTP request that waits for it, which bounds the queue.
+    pub(super) restarts: OnceLock<UnboundedSender<IceRestart>>,
 }
 
 impl Details {
@@ -37,10 +38,10 @@ impl Details {
         Self {
             secret: Uuid::new_v4(),
             selected_pair: Mutex::default(),
-            established: AtomicBool::default(),
+            established: Arc::default(),
             ice: Mutex::new(ice),
             permits: Mutex::new(permits),
-            inbox: Arc::default(),
+            restarts: OnceLock::new(),
         }
     }
 }

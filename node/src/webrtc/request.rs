@@ -317,7 +317,7 @@ impl RequestHead {
         }
         let IceUpdate::Restart(remote) = heard else { return Ok(nothing()) };
         let (answer, answered) = oneshot::channel();
-        if !record.details.inbox.restart(IceRestart { remote, answer }) {
+        if record.details.restarts.get().is_none_or(|restarts| restarts.send(IceRestart { remote, answer }).is_err()) {
             return Err(GONE);
         }
         let answered = tokio::time::timeout(WITHIN, answered).await;

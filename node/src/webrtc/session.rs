@@ -1,39 +1,46 @@
-//! One browser from its offer to its end: runs ICE, agrees on keys, and acts on what comes.
+//! One WebRTC client on the datagram loop: ICE, DTLS, then media.
 
-use std::convert::Infallible;
-use std::future::poll_fn;
+use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 use tracing::{debug, info};
-use weft_cluster::path::{EndReason, PublisherEvent};
+use weft_cluster::Publication;
 use weft_proto::media::TrackId;
 use weft_proto::time::Now;
 use weft_proto::webrtc::description::IceCredentials;
 use weft_proto::webrtc::ice::{CandidatePair, LiteAgent};
+use weft_proto::webrtc::negotiate::PublishTrack;
 use weft_proto::webrtc::stun;
 
-use super::activity::Activity;
+use super::activity::{Activity, labels};
 use super::candidate_pairs::{self, CandidatePairs, CheckOutcome, new_credentials};
 use super::data_channels::DataChannels;
-use super::dtls::{self, DtlsTransport};
-use super::end::CloseReason;
-use super::inbox::{IceDatagram, InboxEvent, SessionInbox};
+use super::dtls::{self, DtlsError, DtlsTransport};
+use super::mux::IceTarget;
 use super::offer::PendingPublish;
 use super::play::Player;
+use super::publish::Publisher;
 use super::record::Details;
 use super::server::LocalServer;
 use super::track_gatherer::TrackGatherer;
 use super::transmit::Transmitter;
-use crate::session::SessionTimer;
+use crate::session::SessionEnd;
+use crate::session::datagram_loop::{DatagramSession, Flow};
 use crate::session::permit::Role;
+use crate::session::reading::Reading;
 use crate::session::record::{Registration, SessionCounters};
-use crate::worker::udp::UdpPort;
+use crate::worker::udp::{Datagram, UdpPort};
+
+const ICE_FAILED: &str =
+    "ICE failed: the client did not reach the UDP port; check the firewall and `webrtcAdditionalHosts`";
+const DTLS_TIMED_OUT: &str = "ICE connected, but the DTLS handshake timed out";
+const HAS_B_FRAMES: &str = "the stream has B-frames, which browsers cannot play over WebRTC";
 
 /// How often sender and receiver reports go out. Browsers send theirs so often.
 pub(super) const REPORT_INTERVAL: Duration = Duration::from_secs(1);
@@ -58,15 +65,6 @@ pub(super) enum InitialActivity {
     Publishing(Box<PendingPublish>),
 }
 
-/// What a session woke for.
-enum Event {
-    Restart(IceRestart),
-    Pump,
-    Datagrams,
-    Publisher(PublisherEvent),
-    Timer,
-}
-
 /// One session.
 pub(super) struct Session {
     local_server: Rc<LocalServer>,
@@ -74,15 +72,13 @@ pub(super) struct Session {
     pairs: CandidatePairs,
     dtls: DtlsTransport,
     activity: Activity,
-    inbox: Arc<SessionInbox>,
-    datagrams: Vec<IceDatagram>,
+    flow: Flow<Self>,
+    restarts: mpsc::UnboundedReceiver<IceRestart>,
     /// Data channels, where there is something for them.
     channels: Option<Box<DataChannels>>,
     out: Transmitter,
-    timer: SessionTimer,
     report_at: Now,
     opened_at: Now,
-    blocked_since: Option<Now>,
 }
 
 /// What a session is made of.
@@ -100,11 +96,12 @@ impl Session {
     /// A session that the mux finds from now on.
     pub(super) fn new(parts: SessionParts) -> Self {
         let SessionParts { local_server, port, record, ice, dtls, begin } = parts;
-        let clock = local_server.server.services.fabric.clock();
-        let now = clock.now();
-        let inbox = record.details.inbox.clone();
+        let target = IceTarget { inbox: Arc::default(), is_established: record.details.established.clone() };
+        let flow = Flow::new(local_server.server.services.clone(), record.clone(), target.inbox.clone());
+        let (now, (restart_sender, restarts)) = (flow.now(), mpsc::unbounded_channel());
+        record.details.restarts.get_or_init(|| restart_sender);
         let mux = local_server.server.mux.clone();
-        let pairs = CandidatePairs::new(mux.clone(), inbox.clone(), ice);
+        let pairs = CandidatePairs::new(mux.clone(), target, ice);
         let (activity, data) = match begin {
             InitialActivity::Reading(player, data) => (Activity::Playing(player), data),
             InitialActivity::Publishing(pending) => (Activity::Waiting(pending, None), Vec::new()),
@@ -116,86 +113,13 @@ impl Session {
             pairs,
             dtls,
             activity,
-            inbox,
-            datagrams: Vec::new(),
+            flow,
+            restarts,
             channels,
             out: Transmitter::new(port, mux),
-            timer: SessionTimer::new(clock),
             report_at: now.after(REPORT_INTERVAL),
             opened_at: now,
-            blocked_since: None,
         }
-    }
-
-    /// Runs until the end, says why it ended, cleans up.
-    pub(super) async fn run(mut self) {
-        let end = match self.serve().await {
-            Ok(never) => match never {},
-            Err(end) => end,
-        };
-        self.say_goodbye(&end);
-    }
-
-    async fn serve(&mut self) -> Result<Infallible, CloseReason> {
-        loop {
-            self.arm();
-            match poll_fn(|cx| self.poll_wake(cx)).await? {
-                Event::Restart(restart) => self.on_restart(restart),
-                Event::Pump => self.on_pump()?,
-                Event::Datagrams => {
-                    self.on_datagrams()?;
-                    // Other sessions of the worker get their turn, however much there is for this one.
-                    tokio::task::yield_now().await;
-                }
-                Event::Publisher(event) => self.on_publisher(event)?,
-                Event::Timer => self.on_timer()?,
-            }
-            self.activity.publish_gathered(&self.local_server.server, &**self.record, self.now()).await?;
-            self.flush();
-        }
-    }
-
-    fn poll_wake(&mut self, cx: &mut Context<'_>) -> Poll<Result<Event, CloseReason>> {
-        let drained = self.poll_drained(cx)?;
-        match &mut self.activity {
-            Activity::Playing(player)
-                if drained && self.dtls.is_established() && player.may_read() && player.reading.poll_woken(cx) =>
-            {
-                return Poll::Ready(Ok(Event::Pump));
-            }
-            Activity::Publishing(publishing) => {
-                if let Poll::Ready(event) = publishing.publication().poll_event(cx) {
-                    return Poll::Ready(Ok(Event::Publisher(event)));
-                }
-            }
-            _ => {}
-        }
-        if let Poll::Ready(reason) = self.record.poll_stopped(cx) {
-            return Poll::Ready(Err(CloseReason::Stopped(reason)));
-        }
-        // First: whoever is flooded with datagrams must notice that time passes.
-        if self.timer.poll(cx).is_ready() {
-            return Poll::Ready(Ok(Event::Timer));
-        }
-        self.inbox.poll(cx, &mut self.datagrams).map(|came| {
-            Ok(match came {
-                InboxEvent::Restart(restart) => Event::Restart(restart),
-                InboxEvent::Datagrams => Event::Datagrams,
-            })
-        })
-    }
-
-    /// Sends what waits. Whether nothing is left, so that more may be taken from the log.
-    fn poll_drained(&mut self, cx: &mut Context<'_>) -> Result<bool, CloseReason> {
-        match self.out.poll_drain(cx) {
-            Poll::Ready(Ok(())) => self.blocked_since = None,
-            Poll::Ready(Err(error)) => return Err(CloseReason::Broken(error)),
-            Poll::Pending => {
-                self.blocked_since.get_or_insert(self.local_server.server.services.fabric.clock().now());
-                return Ok(false);
-            }
-        }
-        Ok(true)
     }
 
     fn on_restart(&mut self, IceRestart { remote, answer }: IceRestart) {
@@ -206,29 +130,8 @@ impl Session {
         let _ = answer.send(local);
     }
 
-    fn on_datagrams(&mut self) -> Result<(), CloseReason> {
-        let now = self.now();
-        let mut datagrams = core::mem::take(&mut self.datagrams);
-        for IceDatagram { pair, bytes } in datagrams.drain(..) {
-            SessionCounters::add(&self.counters().inbound_bytes, bytes.len());
-            match bytes.first() {
-                Some(0..=3) => self.on_check(&bytes, pair, now)?,
-                Some(20..=63) if self.pairs.is_proven(pair) => self.on_dtls(&bytes, now)?,
-                Some(128..=191) if self.dtls.is_established() => {
-                    let counters = &self.record.counters;
-                    if self.activity.handle_input(&bytes, (&mut self.dtls, &mut self.out), counters, now) {
-                        self.pairs.keep(pair, now);
-                    }
-                }
-                _ => {}
-            }
-        }
-        self.datagrams = datagrams;
-        self.activity.flush(now)
-    }
-
     /// A connectivity check.
-    fn on_check(&mut self, bytes: &Bytes, pair: CandidatePair, now: Now) -> Result<(), CloseReason> {
+    fn on_check(&mut self, bytes: &Bytes, pair: CandidatePair, now: Now) -> Result<(), SessionEnd> {
         // Nobody signs a keep-alive (RFC 8445 section 11), so anybody could have a stream sent on to a reader who is
         // gone: a reader's reports count instead. A publisher is sent no more than reports, and may have nothing to say
         // for longer than a candidate pair lasts.
@@ -253,7 +156,7 @@ impl Session {
         Ok(())
     }
 
-    fn on_dtls(&mut self, bytes: &[u8], now: Now) -> Result<(), CloseReason> {
+    fn on_dtls(&mut self, bytes: &[u8], now: Now) -> Result<(), SessionEnd> {
         let heard = self.dtls.handle_input(bytes, self.instant(now));
         self.send_dtls();
         for heard in heard? {
@@ -302,7 +205,6 @@ impl Session {
     fn on_established(&mut self, now: Now) {
         debug!(peer = %self.record.peer, "WebRTC session established");
         self.record.details.established.store(true, Ordering::Relaxed);
-        self.inbox.prove();
         match &mut self.activity {
             Activity::Playing(player) => {
                 player.begin(now);
@@ -314,23 +216,109 @@ impl Session {
                 let within = self.local_server.server.settings.load().track_timeout;
                 *gathering = Some(TrackGatherer::new(&pending.negotiated, now, within));
             }
-            Activity::Publishing(_) => {}
+            Activity::Claiming(_) | Activity::Publishing(_) => {}
         }
     }
 
-    fn on_pump(&mut self) -> Result<(), CloseReason> {
-        let now = self.now();
-        let counters = self.record.counters.clone();
-        let Activity::Playing(player) = &mut self.activity else { return Ok(()) };
-        let more = player.pump(&mut self.dtls, &mut self.out, &counters, now).ok_or(CloseReason::Reordered)?;
-        if let Some(reason) = player.reading.subscription.ended() {
-            return Err(CloseReason::Fabric(reason));
+    /// Claims the path once media has come on every track, or the wait for the silent ones is over.
+    fn claim_when_gathered(&mut self, now: Now) {
+        let Activity::Waiting(pending, gatherer) = &mut self.activity else { return };
+        let Some(gatherer) = gatherer.take_if(|gatherer| gatherer.is_over(now)) else { return };
+        let ((tracks, silent, held), record) = (gatherer.finish(), &self.record);
+        if !silent.is_empty() {
+            let tracks = labels(silent.iter().map(|mapping| &mapping.track));
+            info!(path = record.status().path, session = %record.id, peer = %record.peer, protocol = "WebRTC", tracks, "skipping tracks that sent no media");
         }
-        // There is no word for it: a browser that is sent away asks again, and is told where.
-        if player.reading.subscription.take_drain() {
-            return Err(CloseReason::Fabric(EndReason::Drained));
+        debug!(path = record.status().path, session = %record.id, "WebRTC publisher is claiming its path");
+        let claim = pending.publish(&tracks, self.flow.services.fabric.clone(), record.info());
+        let claim = tokio::time::timeout(self.local_server.server.settings.load().handshake_timeout, claim);
+        self.activity = Activity::Claiming(held);
+        self.flow.defer(claim, |session, result| match result {
+            Ok(Ok(publication)) => session.start_publishing(publication, tracks),
+            Ok(Err(error)) => Err(SessionEnd::Failed(format!("publisher refused: {error}"))),
+            Err(_) => Err(SessionEnd::TimedOut("waiting to publish to the path")),
+        });
+    }
+
+    fn start_publishing(&mut self, publication: Publication, negotiated: Vec<PublishTrack>) -> Result<(), SessionEnd> {
+        let (record, role) = (&self.record, if publication.is_active() { "publisher" } else { "standby" });
+        let tracks = labels(negotiated.iter().map(|mapping| &mapping.track));
+        info!(path = record.status().path, session = %record.id, peer = %record.peer, protocol = "WebRTC", tracks, "{role} joined");
+        let mut publisher = Box::new(Publisher::new(publication, negotiated, self.flow.now()));
+        if let Activity::Claiming(held) = &mut self.activity {
+            publisher.take_held(std::mem::take(held), &record.counters)?;
         }
-        if more {
+        self.activity = Activity::Publishing(publisher);
+        Ok(())
+    }
+
+    fn send_queued(&mut self) {
+        let Some(pair) = self.pairs.best() else { return };
+        let sent = self.out.flush(pair);
+        if sent > 0 {
+            SessionCounters::add(&self.record.counters.outbound_bytes, sent);
+        }
+    }
+
+    fn instant(&self, now: Now) -> Instant {
+        self.flow.services.fabric.clock().instant(now)
+    }
+}
+
+impl DatagramSession for Session {
+    type Tag = CandidatePair;
+
+    fn flow(&mut self) -> &mut Flow<Self> {
+        &mut self.flow
+    }
+
+    /// The first byte tells STUN, DTLS and SRTP apart (RFC 7983 section 7).
+    fn on_datagram(
+        &mut self,
+        Datagram { tag: pair, bytes }: Datagram<CandidatePair>,
+        now: Now,
+    ) -> Result<(), SessionEnd> {
+        match bytes.first() {
+            Some(0..=3) => self.on_check(&bytes, pair, now)?,
+            Some(20..=63) if self.pairs.is_proven(pair) => self.on_dtls(&bytes, now)?,
+            Some(128..=191) if self.dtls.is_established() => {
+                let counters = &self.record.counters;
+                if self.activity.handle_input(&bytes, (&mut self.dtls, &mut self.out), counters, now) {
+                    self.pairs.keep(pair, now);
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn flush(&mut self, now: Now) -> Result<(), SessionEnd> {
+        self.claim_when_gathered(now);
+        self.send_queued();
+        self.activity.flush(now)
+    }
+
+    fn poll_transmit(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.send_queued();
+        self.out.poll_drain(cx)
+    }
+
+    fn publication(&mut self) -> Option<&mut Publication> {
+        if let Activity::Publishing(publisher) = &mut self.activity { Some(publisher.publication()) } else { None }
+    }
+
+    fn reading(&mut self) -> Option<&mut Reading> {
+        if let Activity::Playing(player) = &mut self.activity { Some(&mut player.reading) } else { None }
+    }
+
+    fn poll_media(&mut self, cx: &Context<'_>) -> Poll<Result<(), SessionEnd>> {
+        let Activity::Playing(player) = &mut self.activity else { return Poll::Pending };
+        if !(self.dtls.is_established() && player.may_read() && player.reading.poll_woken(cx)) {
+            return Poll::Pending;
+        }
+        let now = self.flow.now();
+        let has_more = player.pump(&mut self.dtls, &mut self.out, &self.record.counters, now);
+        if has_more.ok_or_else(|| SessionEnd::Failed(HAS_B_FRAMES.into()))? {
             player.reading.wake();
         }
         let messages = player.take_messages();
@@ -339,19 +327,26 @@ impl Session {
                 messages.iter().try_for_each(|(track, message)| channels.send(*track, message, at))
             });
         }
-        Ok(())
+        Poll::Ready(Ok(()))
     }
 
-    fn on_publisher(&mut self, event: PublisherEvent) -> Result<(), CloseReason> {
-        match event {
-            PublisherEvent::Ended(reason) => Err(CloseReason::Fabric(reason)),
-            PublisherEvent::Drain => Err(CloseReason::Fabric(EndReason::Drained)),
-            PublisherEvent::KeyframeWanted | PublisherEvent::DemandGone => Ok(()),
-        }
+    fn poll_signaling(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        // The record holds the sender, so the channel never closes.
+        let Some(restart) = ready!(self.restarts.poll_recv(cx)) else { return Poll::Pending };
+        self.on_restart(restart);
+        Poll::Ready(())
     }
 
-    fn on_timer(&mut self) -> Result<(), CloseReason> {
-        let now = self.now();
+    fn next_timeout(&self) -> Option<Now> {
+        let channels = self.channels.as_ref().and_then(|channels| channels.next_timeout());
+        let transport = self.dtls.next_timeout().into_iter().chain(channels).map(|at| {
+            let now = self.flow.now();
+            now.after(at.saturating_duration_since(self.instant(now)))
+        });
+        self.activity.next_timeout().into_iter().chain(transport).chain([self.report_at]).min()
+    }
+
+    fn on_timeout(&mut self, now: Now) -> Result<(), SessionEnd> {
         let instant = self.instant(now);
         if self.dtls.next_timeout().is_some_and(|at| at <= instant) {
             self.dtls.handle_timeout(instant)?;
@@ -360,87 +355,48 @@ impl Session {
         if self.channels.as_ref().and_then(|channels| channels.next_timeout()).is_some_and(|at| at <= instant) {
             self.with_channels(now, DataChannels::handle_timeout);
         }
+        self.claim_when_gathered(now);
         let counters = &self.record.counters;
         self.activity.handle_timeout((&mut self.dtls, &mut self.out), counters, now)?;
         if self.report_at <= now {
             self.report_at = now.after(REPORT_INTERVAL);
-            // Nothing is added for who takes nothing.
-            if self.dtls.is_established() && self.blocked_since.is_none() {
-                let counters = &self.record.counters;
+            // Reports must not pile up behind a full socket.
+            if self.dtls.is_established() && !self.flow.is_blocked() {
                 self.activity.send_reports((&mut self.dtls, &mut self.out), counters, now);
             }
         }
-        if self.timer.take_tick(now) {
-            // A reader whose link is full is not asked for more, and must hear that it is over all the same.
-            if let Some(reason) = self.activity.ended() {
-                return Err(CloseReason::Fabric(reason));
-            }
-            if let Activity::Playing(player) = &mut self.activity {
-                player.reading.report_skips(&**self.record);
-            }
-            self.check_timeouts(now)?;
-        }
         Ok(())
     }
 
-    fn check_timeouts(&mut self, now: Now) -> Result<(), CloseReason> {
-        let (settings, config) =
-            (self.local_server.server.settings.load(), self.local_server.server.services.config.load());
-        if !self.dtls.is_established() && now.since(self.opened_at) > settings.handshake_timeout {
-            return Err(if self.pairs.is_empty() { CloseReason::IceTimeout } else { CloseReason::NoKeys });
+    fn check_idle(&mut self, now: Now) -> Result<(), SessionEnd> {
+        let handshake_timeout = self.local_server.server.settings.load().handshake_timeout;
+        if !self.dtls.is_established() && now.since(self.opened_at) > handshake_timeout {
+            return Err(SessionEnd::Failed(if self.pairs.is_empty() { ICE_FAILED } else { DTLS_TIMED_OUT }.into()));
         }
         if !self.pairs.expire(now) {
-            return Err(CloseReason::TimedOut("the client stopped responding"));
+            return Err(SessionEnd::TimedOut("the client stopped responding"));
         }
-        if self.blocked_since.is_some_and(|since| now.since(since) > config.write_timeout) {
-            return Err(CloseReason::TimedOut("nothing can be sent to the client"));
-        }
-        if self.activity.received_at().is_some_and(|received_at| now.since(received_at) > config.read_timeout) {
-            return Err(CloseReason::TimedOut("no data from the publisher"));
+        let read_timeout = self.flow.services.config.load().read_timeout;
+        if self.activity.received_at().is_some_and(|received_at| now.since(received_at) > read_timeout) {
+            return Err(SessionEnd::TimedOut("no data from the publisher"));
         }
         Ok(())
     }
 
-    /// Sets the timer to the next thing that is due.
-    fn arm(&mut self) {
-        let clock = self.local_server.server.services.fabric.clock();
-        let now = clock.now();
-        let channels = self.channels.as_ref().and_then(|channels| channels.next_timeout());
-        let handshake = self.dtls.next_timeout().into_iter().chain(channels).map(|at| {
-            let left = at.saturating_duration_since(clock.instant(now));
-            now.after(left)
-        });
-        self.timer.arm(self.activity.next_timeout().into_iter().chain(handshake).chain([self.report_at]));
-    }
-
-    fn flush(&mut self) {
-        let Some(pair) = self.pairs.best() else { return };
-        let sent = self.out.flush(pair);
-        SessionCounters::add(&self.counters().outbound_bytes, sent);
-    }
-
-    /// Tells the client, if it still listens.
-    fn say_goodbye(mut self, end: &CloseReason) {
-        self.record.log_end(end);
+    fn say_goodbye(&mut self) {
         if let Activity::Playing(player) = &self.activity
             && self.dtls.is_established()
         {
             player.send_byes(&mut self.dtls, &mut self.out);
         }
-        self.dtls.close(self.instant(self.now()));
-        self.flush();
+        self.dtls.close(self.instant(self.flow.now()));
+        self.send_queued();
         self.send_dtls();
     }
+}
 
-    fn counters(&self) -> &SessionCounters {
-        &self.record.counters
-    }
-
-    fn now(&self) -> Now {
-        self.local_server.server.services.fabric.clock().now()
-    }
-
-    fn instant(&self, now: Now) -> Instant {
-        self.local_server.server.services.fabric.clock().instant(now)
+impl From<DtlsError> for SessionEnd {
+    fn from(error: DtlsError) -> Self {
+        if matches!(error, DtlsError::Closed) { Self::Closed } else { Self::Failed(error.to_string()) }
     }
 }

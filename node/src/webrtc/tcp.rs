@@ -7,7 +7,7 @@
 use std::io;
 use std::net::{SocketAddr, TcpListener as StdListener};
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -21,7 +21,7 @@ use weft_cluster::metrics::LatencySample;
 use weft_proto::webrtc::ice::{CandidatePair, LocalEndpoint};
 use weft_proto::webrtc::stun;
 
-use super::inbox::{IceDatagram, SessionInbox};
+use super::mux::IceTarget;
 use super::server::LocalServer;
 use crate::worker::accept;
 use crate::worker::admission::AdmissionGuard;
@@ -63,7 +63,7 @@ async fn serve(local_server: Rc<LocalServer>, stream: TcpStream, peer: SocketAdd
     let mut incoming = IceTcpConnection {
         local_server: local_server.clone(),
         pair: CandidatePair { from: LocalEndpoint::Tcp(id), to: peer },
-        inbox: None,
+        session: None,
         admitted,
     };
     let (reading, writing) = stream.into_split();
@@ -101,7 +101,7 @@ struct IceTcpConnection {
     local_server: Rc<LocalServer>,
     pair: CandidatePair,
     /// The session that it belongs to, once a check has named it.
-    inbox: Option<Arc<SessionInbox>>,
+    session: Option<IceTarget>,
     admitted: AdmissionGuard,
 }
 
@@ -119,7 +119,6 @@ impl IceTcpConnection {
 
     /// Gives whole packets to their session. What is nobody's ends the connection.
     fn take(&mut self, buffer: &mut BytesMut) -> io::Result<()> {
-        let mut datagrams = Vec::new();
         while let Some(length) = buffer.first_chunk().map(|length| usize::from(u16::from_be_bytes(*length))) {
             if length > PACKET_BYTES_MAX {
                 return Err(io::ErrorKind::InvalidData.into());
@@ -127,22 +126,17 @@ impl IceTcpConnection {
             if buffer.len() < LENGTH_BYTES + length {
                 break;
             }
-            let mut frame = buffer.split_to(LENGTH_BYTES + length);
-            let bytes = frame.split_off(LENGTH_BYTES).freeze();
-            if self.inbox.is_none() && stun::is_stun(&bytes) {
-                self.inbox = self.local_server.server.mux.named(&bytes);
+            let frame = buffer.split_to(LENGTH_BYTES + length);
+            let packet = &frame[LENGTH_BYTES..];
+            if self.session.is_none() && stun::is_stun(packet) {
+                self.session = self.local_server.server.mux.named(packet);
             }
-            if self.inbox.as_ref().is_none_or(|inbox| inbox.is_closed()) {
-                return Err(io::ErrorKind::InvalidData.into());
-            }
-            datagrams.push(IceDatagram { pair: self.pair, bytes });
+            let session = self.session.as_ref().filter(|session| !session.inbox.is_closed());
+            session.ok_or(io::ErrorKind::InvalidData)?.inbox.deliver(self.pair, packet);
         }
-        if let Some(inbox) = &self.inbox {
-            inbox.deliver(&mut datagrams);
-            // Whoever has keys has shown that it may be here.
-            if inbox.is_proven() {
-                self.admitted.establish();
-            }
+        // A client that has completed DTLS no longer counts as half open.
+        if self.session.as_ref().is_some_and(|session| session.is_established.load(Ordering::Relaxed)) {
+            self.admitted.establish();
         }
         Ok(())
     }

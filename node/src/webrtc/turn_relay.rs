@@ -19,8 +19,8 @@ use weft_proto::webrtc::ice::{CandidatePair, LocalEndpoint};
 use weft_proto::webrtc::stun::TransactionId;
 use weft_proto::webrtc::turn::{self, TurnMessage};
 
-use super::inbox::SessionInbox;
-use super::mux::{DatagramBatch, Mux};
+use super::mux::{Mux, SessionInbox};
+use crate::worker::udp::UdpRouter;
 
 /// What carries bytes to the server.
 #[derive(Clone, Debug)]
@@ -78,7 +78,7 @@ pub(super) struct TurnRelay {
     transport: TurnTransport,
     channels: RwLock<ChannelBindings>,
     /// By addresses of peers that are proven.
-    addresses: RwLock<HashMap<SocketAddr, Arc<SessionInbox>>>,
+    pub(super) router: UdpRouter<CandidatePair>,
     commands: UnboundedSender<TurnCommand>,
     /// Names of indications, which nobody answers: they need not be random.
     names: AtomicU64,
@@ -96,8 +96,8 @@ impl TurnRelay {
         transport: TurnTransport,
         commands: UnboundedSender<TurnCommand>,
     ) -> Self {
-        let (channels, addresses, names) = Default::default();
-        Self { number, relayed, transport, channels, addresses, commands, names }
+        let (channels, router, names) = Default::default();
+        Self { number, relayed, transport, channels, router, commands, names }
     }
 
     /// Which of the node's it is.
@@ -126,16 +126,9 @@ impl TurnRelay {
         }
     }
 
-    /// What comes from this peer is for `inbox`.
-    pub(super) fn add_address(&self, peer: SocketAddr, inbox: &Arc<SessionInbox>) {
-        self.addresses.write().insert(peer, inbox.clone());
-    }
-
     /// Forgets a peer, unless another session has it now.
     pub(super) fn remove_address(&self, peer: SocketAddr, inbox: &Arc<SessionInbox>) {
-        let mut addresses = self.addresses.write();
-        if addresses.get(&peer).is_some_and(|known| Arc::ptr_eq(known, inbox)) {
-            addresses.remove(&peer);
+        if self.router.remove(peer, inbox) {
             self.command(TurnCommand::Unbind(peer));
         }
     }
@@ -161,15 +154,14 @@ impl TurnRelay {
     }
 
     /// Gives what the server has sent to its session; gives back what is not a session's but the allocation's own.
-    pub(super) fn take(&self, mux: &Mux, bytes: Bytes, batch: &mut DatagramBatch) -> Option<Bytes> {
+    pub(super) fn take(&self, mux: &Mux, bytes: Bytes) -> Option<Bytes> {
         let (peer, data) = match turn::read(&bytes)? {
             TurnMessage::Message(_) => return Some(bytes),
             TurnMessage::Data(peer, data) => (peer, data),
             TurnMessage::Channel(channel, data) => (*self.channels.read().peers.get(&channel)?, data),
         };
-        let data = bytes.slice_ref(data);
-        let pair = CandidatePair { from: LocalEndpoint::Relay(self.number), to: peer };
-        batch.take(pair, data, |data| mux.find(data, || self.addresses.read().get(&peer).cloned()));
+        let inbox = mux.find(data, || self.router.find(peer).map(|(inbox, _)| inbox))?;
+        inbox.deliver(CandidatePair { from: LocalEndpoint::Relay(self.number), to: peer }, data);
         None
     }
 }

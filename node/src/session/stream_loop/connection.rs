@@ -3,11 +3,10 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use futures_util::FutureExt as _;
-use futures_util::future::LocalBoxFuture;
 use weft_proto::time::Now;
 
 use crate::hooks::ActiveHook;
+use crate::session::deferred::Deferred;
 use crate::session::record::SessionRecord;
 use crate::session::{Services, SessionEnd};
 use crate::worker::tcp::WriteQueue;
@@ -23,9 +22,6 @@ pub struct Accepted {
     pub is_encrypted: bool,
 }
 
-/// What a session does with the result of deferred work.
-pub(super) type Continuation<S> = Box<dyn FnOnce(&mut S) -> Result<(), SessionEnd>>;
-
 /// The part of a session `S` that all protocols have.
 pub struct Connection<S> {
     /// The node.
@@ -35,7 +31,7 @@ pub struct Connection<S> {
     /// What waits to be written. Replies go in by [`WriteQueue::answer`], which bounds them.
     pub write_queue: WriteQueue,
     pub(in crate::session) record: Arc<SessionRecord>,
-    pub(super) deferred: Option<LocalBoxFuture<'static, Continuation<S>>>,
+    pub(super) deferred: Deferred<S>,
     pub(super) read_bytes: u64,
     pub(super) read_at: Now,
     /// The client has taken nothing since then.
@@ -57,7 +53,7 @@ impl<S: 'static> Connection<S> {
             accepted,
             write_queue,
             record,
-            deferred: None,
+            deferred: Deferred::idle(),
             read_bytes: 0,
             read_at,
             blocked_since: None,
@@ -73,14 +69,12 @@ impl<S: 'static> Connection<S> {
         work: impl Future<Output = T> + 'static,
         finish: impl FnOnce(&mut S, T) -> Result<(), SessionEnd> + 'static,
     ) {
-        debug_assert!(!self.is_waiting(), "one request waits at a time");
-        let bind = |result| Box::new(|session: &mut S| finish(session, result)) as Continuation<S>;
-        self.deferred = Some(work.map(bind).boxed_local());
+        self.deferred.start(work, finish);
     }
 
     /// Whether deferred work is under way.
     pub const fn is_waiting(&self) -> bool {
-        self.deferred.is_some()
+        self.deferred.is_running()
     }
 
     /// The client was granted something: it no longer counts as half open.

@@ -139,10 +139,9 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
 
     fn poll_deferred(&mut self, cx: &mut Context<'_>) -> StepPoll {
         let connection = self.session.connection();
-        let Some(work) = &mut connection.deferred else { return Poll::Pending };
-        let finish = ready!(work.as_mut().poll(cx));
+        let finish = ready!(connection.deferred.poll(cx));
         let now = connection.now();
-        (connection.deferred, connection.read_at) = (None, now);
+        connection.read_at = now;
         self.has_input = true;
         finish(&mut self.session)?;
         // Here as well, or a client that always has a request waiting would never meet the deadline.

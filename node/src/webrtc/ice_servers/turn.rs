@@ -22,7 +22,6 @@ use weft_proto::webrtc::turn::{self, AllocationError, Event, TurnClient, TurnMes
 use super::IceServerTarget;
 use crate::outbound::{Trust, tls};
 use crate::webrtc::candidate_pairs::new_transaction;
-use crate::webrtc::mux::DatagramBatch;
 use crate::webrtc::respond::credentials;
 use crate::webrtc::server::WebrtcServer;
 use crate::webrtc::turn_relay::{TurnCommand, TurnRelay, TurnTransport};
@@ -232,7 +231,7 @@ impl<'a> Allocation<'a> {
     }
 
     async fn run(mut self, source: TurnReadHalf) -> Result<std::convert::Infallible, AllocationEnd> {
-        let mut incoming = TurnReader { source, buffer: BytesMut::new(), batch: DatagramBatch::default() };
+        let mut incoming = TurnReader { source, buffer: BytesMut::new() };
         let mut peers = self.webrtc.ice_servers.peers();
         let mut messages = Vec::new();
         peers.mark_changed();
@@ -311,7 +310,6 @@ impl Drop for Allocation<'_> {
 struct TurnReader {
     source: TurnReadHalf,
     buffer: BytesMut,
-    batch: DatagramBatch,
 }
 
 impl TurnReader {
@@ -325,15 +323,13 @@ impl TurnReader {
                     break;
                 };
                 let message = match relay {
-                    Some(relay) => relay.take(&webrtc.mux, bytes, &mut self.batch),
+                    Some(relay) => relay.take(&webrtc.mux, bytes),
                     None => Some(bytes),
                 };
                 if let Some(message) = message {
-                    self.batch.end();
                     return Ok(message);
                 }
             }
-            self.batch.end();
             tokio::task::yield_now().await;
             if is_empty {
                 self.more().await?;

@@ -1,5 +1,6 @@
 //! WHIP and WHEP, with browsers and other clients.
 
+mod claims_do_not_stall_sessions;
 mod webrtc_clients_make_no_checks;
 mod webrtc_clients_publish_and_play;
 mod webrtc_holds_on_a_lossy_way;

@@ -1,146 +1,29 @@
-//! UDP ports that all sessions of a node share: packets in find their session by address, packets out go in GSO batches.
+//! UDP ports that all sessions of a node share. A [`UdpPort`] sends and receives in batches (GSO, GRO); a [`UdpRouter`] finds the session.
+
+mod router;
 
 use std::cell::RefCell;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::io::{self, IoSliceMut};
 use std::net::{IpAddr, SocketAddr};
 use std::ops::Range;
 use std::rc::Rc;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 
-use bytes::{Bytes, BytesMut};
-use futures_util::task::AtomicWaker;
-use parking_lot::{Mutex, RwLock};
+use bytes::Bytes;
 use quinn_udp::{RecvMeta, Transmit, UdpSockRef, UdpSocketState};
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
 use weft_cluster::Clock;
 use weft_cluster::mesh::faults::Faults;
 
+pub use self::router::{Datagram, UdpInbox, UdpRouter};
 use super::faults::UdpFaults;
 use super::send_errors::SendErrors;
 use crate::sys;
 
-/// Datagrams that wait for a session. A publisher of 50 Mbit/s sends 4,500 a second: 2,048 are half a second.
-const INBOX_MAX: usize = 2048;
-
-/// Largest datagram taken; RTP never exceeds the 1,500 of Ethernet, jumbo frames excepted.
-const DATAGRAM_BYTES_MAX: usize = 9216;
-
-/// Bytes allocated at once for the media of one sender, one datagram behind the other. Not of several: one that is kept for long would
-/// keep what the others have sent as well.
-const CHUNK_BYTES: usize = 64 << 10;
-
-/// Datagrams read before other tasks of the worker get their turn.
+/// Reads from the socket before the worker's other tasks get a turn.
 const READS_PER_TURN: usize = 64;
-
-/// Which of the two ports.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum PortKind {
-    /// RTP.
-    Rtp,
-    /// RTCP.
-    Rtcp,
-}
-
-/// Datagrams for one session, from whichever worker's socket they came.
-#[derive(Debug, Default)]
-pub struct UdpInbox {
-    queue: Mutex<DatagramQueue>,
-    waker: AtomicWaker,
-    /// Datagrams dropped because the session did not keep up.
-    pub dropped: AtomicU64,
-}
-
-#[derive(Debug, Default)]
-struct DatagramQueue {
-    datagrams: Vec<Datagram>,
-    /// Where the next ones are copied to.
-    room: BytesMut,
-}
-
-/// A datagram for a session.
-#[derive(Debug)]
-pub struct Datagram {
-    /// What the session registered the sender's address under.
-    pub tag: u16,
-    /// RTP or RTCP.
-    pub port: PortKind,
-    /// The payload.
-    pub bytes: Bytes,
-}
-
-impl UdpInbox {
-    /// Takes all that waits, or arranges to be woken.
-    pub fn poll(&self, cx: &Context<'_>, out: &mut Vec<Datagram>) -> Poll<()> {
-        self.waker.register(cx.waker());
-        let mut queue = self.queue.lock();
-        if queue.datagrams.is_empty() {
-            return Poll::Pending;
-        }
-        out.append(&mut queue.datagrams);
-        Poll::Ready(())
-    }
-
-    fn deliver(&self, tag: u16, port: PortKind, bytes: &[u8]) {
-        let mut queue = self.queue.lock();
-        if queue.datagrams.len() < INBOX_MAX {
-            let bytes = match port {
-                PortKind::Rtp => queue.copy(bytes),
-                // Reports are few and soon forgotten; readers send nothing else.
-                PortKind::Rtcp => Bytes::copy_from_slice(bytes),
-            };
-            queue.datagrams.push(Datagram { tag, port, bytes });
-            drop(queue);
-            self.waker.wake();
-        } else {
-            self.dropped.fetch_add(1, Ordering::Relaxed);
-        }
-    }
-}
-
-impl DatagramQueue {
-    fn copy(&mut self, bytes: &[u8]) -> Bytes {
-        if self.room.capacity() < bytes.len() {
-            self.room = BytesMut::with_capacity(CHUNK_BYTES);
-        }
-        self.room.extend_from_slice(bytes);
-        self.room.split().freeze()
-    }
-}
-
-/// Who gets the datagrams of which sender.
-#[derive(Debug, Default)]
-pub struct UdpRoutes {
-    routes: RwLock<HashMap<(PortKind, SocketAddr), UdpRoute>>,
-}
-
-/// A session's inbox and the tag it wants on what comes from this sender.
-type UdpRoute = (Arc<UdpInbox>, u16);
-
-impl UdpRoutes {
-    /// Routes a sender to a session; `false` when the address is taken by another one.
-    pub fn add(&self, port: PortKind, sender: SocketAddr, inbox: &Arc<UdpInbox>, tag: u16) -> bool {
-        let mut routes = self.routes.write();
-        let key = (port, canonical(sender));
-        if routes.get(&key).is_some_and(|(taken, _)| !Arc::ptr_eq(taken, inbox)) {
-            return false;
-        }
-        routes.insert(key, (inbox.clone(), tag));
-        true
-    }
-
-    /// Forgets a sender.
-    pub fn remove(&self, port: PortKind, sender: SocketAddr) {
-        self.routes.write().remove(&(port, canonical(sender)));
-    }
-
-    fn find(&self, port: PortKind, sender: SocketAddr) -> Option<UdpRoute> {
-        self.routes.read().get(&(port, canonical(sender))).cloned()
-    }
-}
 
 /// One worker's socket of a port.
 #[derive(Debug)]
@@ -280,78 +163,55 @@ impl UdpPort {
         self.own.socket.poll_send_ready(cx)
     }
 
-    /// Reads datagrams for ever and gives each to its session. Those of unknown senders are dropped: nobody is answered
-    /// who has not set up a session.
-    pub async fn receive(&self, port: PortKind, routes: &UdpRoutes) {
-        let mut buffer = vec![0; DATAGRAM_BYTES_MAX];
-        loop {
-            if self.own.socket.readable().await.is_err() {
-                return;
-            }
-            for _ in 0..READS_PER_TURN {
-                match self.own.socket.try_recv_from(&mut buffer) {
-                    Ok((length, sender)) => {
-                        if let Some((inbox, tag)) = routes.find(port, sender) {
-                            inbox.deliver(tag, port, &buffer[..length]);
-                        }
-                    }
-                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
-                    // An earlier datagram could not be delivered (ICMP): says nothing about the next.
-                    Err(_) => {}
-                }
-            }
-            tokio::task::yield_now().await;
-        }
-    }
-
-    /// Reads datagrams for ever, as many at once as the kernel has put together (GRO), and gives each to `take` with its
-    /// sender and the address of this machine that it was sent to. `turn` ends each turn.
-    pub async fn receive_all(&self, mut take: impl FnMut(SocketAddr, Option<IpAddr>, Bytes), mut turn: impl FnMut()) {
+    /// Receives until the socket fails. Passes each datagram to `route`, with its sender and the local address that it was sent to.
+    pub async fn receive(&self, mut route: impl FnMut(SocketAddr, Option<IpAddr>, &[u8])) {
         let mut buffer = vec![0; RECEIVE_BYTES];
         loop {
-            let arrival = async {
+            let delayed = async {
                 match &self.faulty {
                     Some(faulty) => faulty.clone().arrival().await,
                     None => std::future::pending().await,
                 }
             };
             tokio::select! {
-                readable = self.own.socket.readable() => if readable.is_err() {
-                    return;
+                readable = self.own.socket.readable() => match readable {
+                    Ok(()) => self.read_burst(&mut buffer, &mut route),
+                    Err(_) => return,
                 },
-                (from, to, bytes) = arrival => {
-                    take(from, to, bytes);
-                    turn();
+                (from, to, bytes) = delayed => {
+                    route(from, to, &bytes);
                     continue;
                 }
             }
-            let faulty = self.faulty.as_ref().filter(|faulty| faulty.is_any());
-            for _ in 0..READS_PER_TURN {
-                let mut meta = [RecvMeta::default()];
-                let received = self.own.socket.try_io(Interest::READABLE, || {
-                    let mut slices = [IoSliceMut::new(&mut buffer)];
-                    self.own.state.recv(UdpSockRef::from(&self.own.socket), &mut slices, &mut meta)
-                });
-                match received {
-                    Ok(_) => {
-                        let [RecvMeta { addr, len, stride, dst_ip, .. }] = meta;
-                        let whole = Bytes::copy_from_slice(&buffer[..len.min(RECEIVE_BYTES)]);
-                        let to = dst_ip.map(|to| to.to_canonical());
-                        (0..len).step_by(stride.max(1)).for_each(|at| {
-                            let bytes = whole.slice(at..(at + stride).min(whole.len()));
-                            match faulty {
-                                Some(faulty) => faulty.receive((canonical(addr), to, bytes), &mut take),
-                                None => take(canonical(addr), to, bytes),
-                            }
-                        });
-                    }
-                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
-                    // An earlier datagram could not be delivered (ICMP): says nothing about the next.
-                    Err(_) => {}
+            tokio::task::yield_now().await;
+        }
+    }
+
+    fn read_burst(&self, buffer: &mut [u8], route: &mut impl FnMut(SocketAddr, Option<IpAddr>, &[u8])) {
+        let faulty = self.faulty.as_ref().filter(|faulty| faulty.is_any());
+        for _ in 0..READS_PER_TURN {
+            let mut meta = [RecvMeta::default()];
+            let received = self.own.socket.try_io(Interest::READABLE, || {
+                self.own.state.recv(UdpSockRef::from(&self.own.socket), &mut [IoSliceMut::new(buffer)], &mut meta)
+            });
+            match received {
+                Ok(_) => {}
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
+                // An ICMP error for an earlier datagram says nothing about the next one.
+                Err(_) => continue,
+            }
+            let [RecvMeta { addr, len, stride, dst_ip, .. }] = meta;
+            let (from, to) = (canonical(addr), dst_ip.map(|to| to.to_canonical()));
+            // The kernel may have coalesced several datagrams of one sender (GRO).
+            for bytes in buffer[..len.min(RECEIVE_BYTES)].chunks(stride.max(1)) {
+                match faulty {
+                    Some(faulty) => faulty
+                        .receive((from, to, Bytes::copy_from_slice(bytes)), &mut |from, to, bytes| {
+                            route(from, to, &bytes);
+                        }),
+                    None => route(from, to, bytes),
                 }
             }
-            turn();
-            tokio::task::yield_now().await;
         }
     }
 }
@@ -419,16 +279,16 @@ mod tests {
         assert_eq!(port.own.state.max_gso_segments(), 1, "the system has refused it");
     }
 
-    #[test]
-    fn what_one_sender_sends_does_not_lie_between_that_of_another() {
-        let (kept, other) = (UdpInbox::default(), UdpInbox::default());
-        for _ in 0..100 {
-            kept.deliver(0, PortKind::Rtp, &[1; 1000]);
-            other.deliver(0, PortKind::Rtp, &[2; 1000]);
+    #[tokio::test]
+    async fn coalesced_datagrams_are_split() {
+        let [sender, receiver] = [(); 2].map(|()| UdpPort::new(std::net::UdpSocket::bind("127.0.0.1:0").unwrap()).unwrap());
+        sender.own.socket.writable().await.unwrap();
+        sender.try_send(receiver.local_addr().unwrap(), &[7; 240], Some(100)).unwrap();
+        let (sizes, mut received) = tokio::sync::mpsc::unbounded_channel();
+        tokio::select! {
+            () = receiver.receive(|_, _, bytes| sizes.send(bytes.len()).unwrap()) => panic!("the socket failed"),
+            () = async { for size in [100, 100, 40] { assert_eq!(received.recv().await, Some(size)) } } => {}
         }
-        let kept = kept.queue.lock();
-        let (first, last) = (&kept.datagrams[0].bytes, &kept.datagrams[50].bytes);
-        assert_eq!(last.as_ptr() as usize - first.as_ptr() as usize, 50 * 1000);
     }
 
     #[test]
