@@ -4,6 +4,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio_util::sync::CancellationToken;
 use weft_cluster::ownership::{ClaimFuture, OwnershipClient};
 use weft_cluster::{Clock, Fabric, FabricConfig};
 use weft_proto::id::{Epoch, PathName};
@@ -15,7 +16,7 @@ use crate::config::{Config, PathSource};
 use crate::hooks::Hooks;
 use crate::inspect::{self, StreamReport};
 use crate::session::Services;
-use crate::source::{CancelHandle, PullContext, SourceRegistry};
+use crate::source::{PullContext, SourceRegistry};
 
 /// Inspects the source that `config` has for `path`. The error says why it cannot be pulled.
 pub fn inspect_source(config: &Config, path: PathName, duration: Duration) -> Result<StreamReport, String> {
@@ -26,7 +27,7 @@ pub fn inspect_source(config: &Config, path: PathName, duration: Duration) -> Re
     actix_rt::System::new().block_on(async {
         let services = services(config);
         let client = PROTOCOLS.iter().find_map(|protocol| protocol.client_for(source.kind, &services)).ok_or(NO_CLIENT)?;
-        let ((stopper, stop), fabric) = (CancelHandle::new(), services.fabric.clone());
+        let (stop, fabric) = (CancellationToken::new(), services.fabric.clone());
         let (url, record) = (source.url.clone(), SourceRegistry::default().record(&path, &source.url));
         let pull = PullContext { path, url, config: *source, read_timeout: config.read_timeout, fabric, stop, record };
         let mut pulling = client.pull(&pull);
@@ -44,7 +45,7 @@ pub fn inspect_source(config: &Config, path: PathName, duration: Duration) -> Re
             }
             report = &mut watching => {
                 // A camera has few sessions, and frees one at once only when it is told.
-                stopper.stop();
+                pull.stop.cancel();
                 let _ = tokio::time::timeout(GOODBYE_WITHIN, pulling).await;
                 report.map_err(|error| error.to_string())
             }

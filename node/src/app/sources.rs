@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use actix_rt::ArbiterHandle;
 use tokio::sync::{oneshot, watch};
+use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::{debug, error};
 use weft_cluster::{Assignment, Fabric};
 use weft_proto::id::PathName;
@@ -15,7 +16,7 @@ use crate::filler::Fillers;
 use crate::hooks::Hooks;
 use crate::server::ProtocolClient;
 use crate::session::Services;
-use crate::source::{CancelHandle, CancelToken, PullContext, SourceRegistry, keep};
+use crate::source::{PullContext, SourceRegistry, keep};
 use crate::worker::WorkerPool;
 
 /// The clients, by the name of the kind of source that each pulls.
@@ -92,7 +93,8 @@ struct SourceSpec {
 struct SourceTask {
     spec: SourceSpec,
     worker: usize,
-    stopper: CancelHandle,
+    /// Dropping this stops the source.
+    stopper: DropGuard,
     ended: oneshot::Receiver<()>,
 }
 
@@ -147,7 +149,7 @@ impl SourceTasks {
         let mut ended: BTreeMap<PathName, oneshot::Receiver<()>> = BTreeMap::new();
         for path in over {
             if let Some(it) = self.running.remove(&path) {
-                it.stopper.stop();
+                drop(it.stopper);
                 self.workers[it.worker].1 -= 1;
                 ended.insert(path, it.ended);
             }
@@ -163,7 +165,8 @@ impl SourceTasks {
         let Some(client) = self.clients.get(spec.config.kind.name).cloned() else { return };
         let least = self.workers.iter().enumerate().min_by_key(|(_, (_, sources))| *sources);
         let Some(worker) = least.map(|(index, _)| index) else { return };
-        let (stopper, stop) = CancelHandle::new();
+        let stop = CancellationToken::new();
+        let stopper = stop.clone().drop_guard();
         let (tell, ended) = oneshot::channel();
         let pull = self.context(path.clone(), spec.clone(), stop);
         let (handle, sources) = &mut self.workers[worker];
@@ -187,7 +190,7 @@ impl SourceTasks {
         &self,
         path: PathName,
         spec: SourceSpec,
-        stop: CancelToken,
+        stop: CancellationToken,
     ) -> impl Future<Output = PullContext> + use<> {
         let (registry, fabric, hooks) = (self.registry.clone(), self.fabric.clone(), self.hooks.clone());
         async move {
@@ -202,9 +205,10 @@ impl SourceTasks {
 
     async fn end(self, tell: Option<oneshot::Sender<()>>) {
         drop(self.fillers);
-        self.running.values().for_each(|it| it.stopper.stop());
-        for (path, it) in self.running {
-            if it.ended.await.is_err() {
+        // Stop all sources first, so that they wind down in parallel.
+        let stopping: BTreeMap<_, _> = self.running.into_iter().map(|(path, task)| (path, task.ended)).collect();
+        for (path, ended) in stopping {
+            if ended.await.is_err() {
                 debug!(%path, "source task has stopped");
             }
         }

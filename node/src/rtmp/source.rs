@@ -224,7 +224,7 @@ impl Client {
             };
             tokio::select! {
                 biased;
-                () = pull.stop.stopped() => return SourceEnd::Stopped,
+                () = pull.stop.cancelled() => return SourceEnd::Stopped,
                 event = event => {
                     if let PublisherEvent::Ended(reason) = event {
                         return SourceEnd::Fabric(reason);

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use percent_encoding::percent_decode_str;
-use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 use url::Url;
 use weft_cluster::path::{EndReason, Identity, SessionInfo};
 use weft_cluster::{Fabric, PublishError};
@@ -37,8 +37,8 @@ pub struct PullContext {
     pub read_timeout: Duration,
     /// Where the media goes.
     pub fabric: Fabric,
-    /// Says when it is enough.
-    pub stop: CancelToken,
+    /// Cancelled when the source should stop.
+    pub stop: CancellationToken,
     /// What is known of it, and is to be known of it.
     pub record: Arc<SourceStatus>,
 }
@@ -77,35 +77,6 @@ pub enum SourceEnd {
     Server(String),
 }
 
-/// Told when a source is to end.
-#[derive(Clone, Debug)]
-pub struct CancelToken(watch::Receiver<bool>);
-
-/// Ends a source; so does dropping it.
-#[derive(Debug)]
-pub struct CancelHandle(watch::Sender<bool>);
-
-impl CancelHandle {
-    /// One, and what it stops.
-    pub fn new() -> (Self, CancelToken) {
-        let (sender, receiver) = watch::channel(false);
-        (Self(sender), CancelToken(receiver))
-    }
-
-    /// It is enough.
-    pub fn stop(&self) {
-        self.0.send_replace(true);
-    }
-}
-
-impl CancelToken {
-    /// Waits until it is enough.
-    pub async fn stopped(&self) {
-        // Whoever could have said so is gone: that says it too.
-        let _ = self.0.clone().wait_for(|stop| *stop).await;
-    }
-}
-
 impl PullContext {
     /// The source as the fabric describes it.
     pub fn info(&self) -> SessionInfo {
@@ -121,7 +92,7 @@ impl PullContext {
     ) -> Result<T, E> {
         tokio::select! {
             biased;
-            () = self.stop.stopped() => Err(SourceEnd::Stopped.into()),
+            () = self.stop.cancelled() => Err(SourceEnd::Stopped.into()),
             done = tokio::time::timeout(self.read_timeout, step) => {
                 done.unwrap_or_else(|_| Err(SourceEnd::TimedOut(what).into()))
             }

@@ -28,7 +28,7 @@ pub async fn keep(pull: PullContext, attempt: impl AsyncFn(&PullContext) -> Sour
         }
         tokio::select! {
             biased;
-            () = pull.stop.stopped() => {
+            () = pull.stop.cancelled() => {
                 pull.record.mend();
                 info!(%path, source = kind, "source stopped");
                 return;

@@ -87,7 +87,7 @@ async fn play(
         }
         tokio::select! {
             biased;
-            () = pull.stop.stopped() => return Err(SourceEnd::Stopped),
+            () = pull.stop.cancelled() => return Err(SourceEnd::Stopped),
             Some(ended) = renditions.next(), if reads => failed = ended.err(),
             waited = publisher.wait(due) => waited?,
         }

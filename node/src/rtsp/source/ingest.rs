@@ -95,7 +95,7 @@ async fn run(pull: &PullContext, recording: &mut Publisher, feed: &mut impl Pack
         }
         tokio::select! {
             biased;
-            () = pull.stop.stopped() => return SourceEnd::Stopped,
+            () = pull.stop.cancelled() => return SourceEnd::Stopped,
             event = recording.publication().event() => {
                 if let PublisherEvent::Ended(reason) = event {
                     return SourceEnd::Fabric(reason);

@@ -50,7 +50,7 @@ pub(super) async fn gather(
     while negotiated.len() < wanted && held.len() < HELD_MAX {
         tokio::select! {
             biased;
-            () = pull.stop.stopped() => return Err(SourceEnd::Stopped),
+            () = pull.stop.cancelled() => return Err(SourceEnd::Stopped),
             comes = peer.receive(&mut held) => if !comes { return Err(SourceEnd::Closed) },
             () = tokio::time::sleep_until(until) => break,
         }
@@ -125,7 +125,7 @@ impl WhepIngest {
             }
             tokio::select! {
                 biased;
-                () = pull.stop.stopped() => return Err(SourceEnd::Stopped),
+                () = pull.stop.cancelled() => return Err(SourceEnd::Stopped),
                 event = self.publishing.publication().event() => {
                     if let PublisherEvent::Ended(reason) = event {
                         return Err(SourceEnd::Fabric(reason));

@@ -39,7 +39,7 @@ async fn run(pull: &PullContext) -> Result<Infallible, SourceEnd> {
     let gather_timeout = pull.config.protocol_keys.duration("whepSTUNGatherTimeout");
     let offer = tokio::select! {
         biased;
-        () = pull.stop.stopped() => return Err(SourceEnd::Stopped),
+        () = pull.stop.cancelled() => return Err(SourceEnd::Stopped),
         offer = peer.offer(gather_timeout) => offer.map_err(failed)?,
     };
     let OfferResponse { sdp, resource } = server.offer(&url, &offer).await?;
@@ -59,7 +59,7 @@ async fn session(pull: &PullContext, peer: &mut WhepPeer, sdp: &[u8]) -> Result<
     peer.answer(text).await.map_err(|error| SourceEnd::Server(format!("the server's answer: {error}")))?;
     let connected = tokio::select! {
         biased;
-        () = pull.stop.stopped() => return Err(SourceEnd::Stopped),
+        () = pull.stop.cancelled() => return Err(SourceEnd::Stopped),
         connected = tokio::time::timeout(pull.config.protocol_keys.duration("whepHandshakeTimeout"), peer.connected()) => connected,
     };
     match connected {
