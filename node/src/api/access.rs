@@ -1,8 +1,9 @@
-//! Who may ask: credentials out of headers, where a request comes from, and what pages of other origins may do.
+//! Access control for the API: credentials, the client's address and cross-origin requests.
 //!
-//! Rights come from a user, or from an address. The latter is a weak sign: a browser asks for whatever page is open in it, and a proxy on
-//! this machine for everybody. So nobody is on this machine through a proxy; and a browser without a user must ask under a name of this
-//! machine, from no page of another origin that `apiAllowOrigins` does not name.
+//! Permissions are granted by user or by address. An address is weak evidence: a browser sends requests on behalf of
+//! any open page, and a local proxy on behalf of anyone. So a proxied request never counts as local. A browser
+//! without credentials must use one of this machine's names, and must not be acting for a cross-origin page that is
+//! missing from `apiAllowOrigins`.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -28,36 +29,37 @@ use crate::config::network::{IpRange, UNKNOWN_CLIENT};
 use crate::telemetry::refusals::RefusedClient;
 use crate::web::ProxyTrust;
 
-/// Who asks, where that is known.
+/// The authenticated user, if any.
 #[derive(Clone, Debug)]
 pub(super) struct User(pub(super) Option<Arc<str>>);
 
-/// The request comes from this machine through no proxy. Not even a trusted one counts: an address may change who is trusted.
+/// Marks a direct request from this machine. Even trusted proxies are excluded, because a caller admitted by address
+/// can change which proxies are trusted.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LocalCaller;
 
-/// A user has shown a token, which no browser adds by itself: the page that asks is meant to have the answer.
+/// Marks a response to a user who sent a token. Browsers never add tokens automatically, so the page may read it.
 #[derive(Clone, Copy, Debug)]
 struct TokenAuthenticated;
 
-/// What requests are judged by.
+/// The settings that requests are checked against.
 pub(super) struct AccessRules {
     pub(super) authenticator: Arc<dyn Authenticator>,
-    /// Origins that may use the API; `*` names none.
+    /// Origins that may use the API. `*` does not count as listing an origin.
     pub(super) allow_origins: Vec<String>,
-    /// Names by which this machine is asked, beside `localhost`.
+    /// Host names of this machine, besides `localhost`.
     pub(super) hosts: Vec<String>,
     pub(super) trusted_proxies: Vec<IpRange>,
     pub(super) client_address_header: Option<HeaderName>,
 }
 
-/// What browsers say of the page that asks (Fetch Metadata): `same-origin`, `same-site`, `cross-site`, or `none` for their user.
+/// The initiator of a request (Fetch Metadata): `same-origin`, `same-site`, `cross-site`, or `none` for the user.
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
-/// What it does with the answer: `navigate` shows it to the user.
+/// The mode of a request; `navigate` means that the response is shown to the user.
 const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 
-/// Lets a request pass if the authenticator agrees, and if it is not somebody else who makes the client ask.
+/// Admits a request if the authenticator accepts it and it is not a cross-site forgery.
 pub(super) async fn authenticate(State(rules): State<Arc<AccessRules>>, mut request: Request, next: Next) -> Response {
     let authorization = text(request.headers(), &AUTHORIZATION);
     let trust = ProxyTrust { proxies: &rules.trusted_proxies, header: rules.client_address_header.as_ref() };
@@ -75,7 +77,7 @@ pub(super) async fn authenticate(State(rules): State<Arc<AccessRules>>, mut requ
     let prompt = LoginPrompt::of(request.headers());
     let mut response = match rules.authenticator.check(&question).await {
         AuthDecision::Allow { user, lease, .. } => {
-            // A browser adds a password that it remembers by itself, and `Bearer` never.
+            // Browsers add saved passwords automatically, but never bearer tokens.
             let is_own_will =
                 user.is_some() && authorization.get(..6).is_some_and(|scheme| scheme.eq_ignore_ascii_case("bearer"));
             if !is_own_will && rules.is_foreign_page(request.headers()) {
@@ -104,7 +106,7 @@ pub(super) async fn authenticate(State(rules): State<Arc<AccessRules>>, mut requ
     response
 }
 
-/// MediaMTX's error, which clients compare, and beside it what to do.
+/// Returns MediaMTX's error string, which clients match on, plus a hint.
 fn refusal(error: AuthError) -> Response {
     let (status, header) = error.http_status();
     let body = ErrorBody { status: "error", error: "authentication error".into(), hint: Some(hint(error)) };
@@ -118,7 +120,8 @@ const fn hint(error: AuthError) -> &'static str {
     }
 }
 
-/// A backend on another host knows this node by any name, such as that of its Compose service. A page that writes sends `Origin`.
+/// Backends on other hosts are exempt from the host check: they may use any name, such as a Compose service's.
+/// Browsers send `Origin` with every write.
 fn may_be_browser(peer: SocketAddr, headers: &HeaderMap) -> bool {
     is_localhost(peer.ip()) || headers.contains_key(ORIGIN) || text(headers, &USER_AGENT).starts_with("Mozilla/")
 }
@@ -143,10 +146,10 @@ fn client(request: &Request, trust: ProxyTrust<'_>) -> SocketAddr {
 }
 
 impl AccessRules {
-    /// Whether a page asks that is not the API's own, and not of an origin that is named.
+    /// Whether the request comes from a cross-origin page whose origin is not listed.
     fn is_foreign_page(&self, headers: &HeaderMap) -> bool {
         let Some(origin) = headers.get(ORIGIN) else {
-            // Browsers leave the origin out of what changes nothing. Who follows a link reads the answer himself, and no page does.
+            // Browsers omit `Origin` on safe requests. Following a link is allowed: no page can read the response.
             let is_other = |site: &HeaderValue| site == "cross-site" || site == "same-site";
             return headers.get(SEC_FETCH_SITE).is_some_and(is_other)
                 && headers.get(SEC_FETCH_MODE).is_none_or(|mode| mode != "navigate");
@@ -156,8 +159,8 @@ impl AccessRules {
         !is_named(&self.allow_origins, origin) && (at.is_none() || at != host)
     }
 
-    /// Whether the request names this machine. A page can let its own name point to the loopback (DNS rebinding), and is of one origin
-    /// with the API then; an address it cannot take.
+    /// Whether `Host` names this machine. With DNS rebinding, a page can point its own name at the loopback address
+    /// and become same-origin with the API. That is impossible with a literal IP address.
     fn is_this_machine(&self, request: &Request) -> bool {
         let Some(host) = request.headers().get(HOST) else { return true };
         let Some(host) = host.to_str().ok().and_then(|host| host.parse::<Authority>().ok()) else { return false };
@@ -170,19 +173,19 @@ impl AccessRules {
             || self.allow_origins.iter().any(named)
     }
 
-    /// Whether a page of this origin may have an answer: its origin is named, or all are and it shows a token.
+    /// Whether this origin may read the response: it is listed, or `*` is listed and the request has a token.
     fn allows(&self, origin: &HeaderValue, shows_token: bool) -> bool {
         is_named(&self.allow_origins, origin) || shows_token && self.allow_origins.iter().any(|pattern| pattern == "*")
     }
 }
 
-/// Whether a browser that asks in advance is to send credentials that the page has.
+/// Whether a preflight request announces an `Authorization` header.
 fn will_show_credentials(headers: &HeaderMap) -> bool {
     let names = headers.get(ACCESS_CONTROL_REQUEST_HEADERS).and_then(|names| names.to_str().ok()).unwrap_or_default();
     names.split(',').any(|name| name.trim().eq_ignore_ascii_case("authorization"))
 }
 
-/// Tells browsers which origins may ask (CORS), and answers their question in advance.
+/// Adds CORS headers and answers preflight requests.
 pub(super) async fn cross_origin(State(rules): State<Arc<AccessRules>>, request: Request, next: Next) -> Response {
     let asks_first =
         request.method() == Method::OPTIONS && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD);

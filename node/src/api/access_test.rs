@@ -1,4 +1,4 @@
-//! Who may use the API: pages of other origins, proxies, and names that are not this machine's.
+//! Tests of access control: cross-origin pages, proxies and foreign host names.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::auth::{AuthDecision, AuthError, AuthRequest, Credentials};
 
 const HERE: &str = "127.0.0.1:1";
 
-/// Knows one user, by password and by token.
+/// Accepts one user, by password or by token.
 struct PasswordOrTokenUser;
 
 #[async_trait::async_trait]
@@ -35,7 +35,7 @@ fn named() -> RouterOptions {
 }
 
 #[tokio::test]
-async fn a_page_of_another_origin_neither_reads_nor_changes() {
+async fn cross_origin_requests_are_refused() {
     let kick = format!("/v3/rtmpconns/kick/{}", Uuid::from_u128(3));
     let foreign = ("origin", "https://a.example");
     let password = ("authorization", "Basic am9lOnNlY3JldA==");
@@ -48,12 +48,12 @@ async fn a_page_of_another_origin_neither_reads_nor_changes() {
         (RouterOptions::default(), &[("origin", "null")], 403, false),
         (RouterOptions::default(), &[("sec-fetch-site", "cross-site"), ("sec-fetch-mode", "no-cors")], 403, false),
         (RouterOptions::default(), &[("sec-fetch-site", "none"), ("sec-fetch-mode", "navigate")], 200, false),
-        // Made-up credentials make nobody a user.
+        // Invalid credentials do not authenticate the caller.
         (RouterOptions::default(), &[foreign, password], 403, false),
         (RouterOptions::default(), &[foreign, token], 403, false),
         (named(), &[foreign], 200, true),
         (named(), &[("origin", "https://b.example")], 403, false),
-        // Browsers show passwords that they remember, whoever asks, and tokens never.
+        // Browsers send saved passwords for any page, but never tokens.
         (joe(), &[foreign, password], 403, false),
         (joe(), &[password], 200, false),
         (joe(), &[foreign, token], 200, true),
@@ -68,7 +68,7 @@ async fn a_page_of_another_origin_neither_reads_nor_changes() {
 }
 
 #[tokio::test]
-async fn browsers_learn_in_advance_who_may_ask() {
+async fn preflight_reports_allowed_origins() {
     let asks = |access, origin, names| async move {
         let preflight =
             [("access-control-request-method", "PATCH"), ("origin", origin), ("access-control-request-headers", names)];
@@ -90,7 +90,7 @@ async fn browsers_learn_in_advance_who_may_ask() {
 }
 
 #[tokio::test]
-async fn a_name_that_points_here_is_not_this_machine() {
+async fn dns_rebinding_is_refused() {
     let access = RouterOptions { hosts: vec!["Box".into()], ..named() };
     for (host, status) in [
         ("127.0.0.1:9997", 200),
@@ -107,15 +107,15 @@ async fn a_name_that_points_here_is_not_this_machine() {
         let reply = ask(FAKE, access.clone(), HERE, "GET", "/v3/info", &headers).await;
         assert_eq!(reply.status, status, "{host}: {}", reply.body);
         let health = ask(FAKE, access.clone(), HERE, "GET", "/health", &headers).await;
-        assert_eq!(health.status, 200, "probes ask under any name");
+        assert_eq!(health.status, 200, "probes may use any host name");
     }
     let joe = RouterOptions { authenticator: Arc::new(PasswordOrTokenUser), ..RouterOptions::default() };
     let headers = [("host", "api.example"), ("authorization", "Basic am9lOnNlY3JldA==")];
-    assert_eq!(ask(FAKE, joe, HERE, "GET", "/v3/info", &headers).await.status, 200, "a user is one under any name");
+    assert_eq!(ask(FAKE, joe, HERE, "GET", "/v3/info", &headers).await.status, 200, "users may use any host name");
 }
 
 #[tokio::test]
-async fn whoever_comes_through_a_proxy_is_not_on_this_machine() {
+async fn proxied_requests_are_not_local() {
     let trusting =
         RouterOptions { trusted_proxies: vec![IpRange::parse("127.0.0.1").unwrap()], ..RouterOptions::default() };
     for access in [RouterOptions::default(), trusting] {
@@ -130,7 +130,7 @@ async fn whoever_comes_through_a_proxy_is_not_on_this_machine() {
             assert_eq!(reply.status, 401, "{header:?}");
         }
     }
-    // nginx without a word of its own.
+    // By default, nginx uses HTTP/1.0 and adds no forwarding header.
     let mut request = Request::builder().version(Version::HTTP_10).uri("/v3/info").body(Body::empty()).unwrap();
     request.extensions_mut().insert(ConnectInfo(HERE.parse::<SocketAddr>().unwrap()));
     let response = router(Arc::new(FAKE), RouterOptions::default()).oneshot(request).await.unwrap();

@@ -1,6 +1,6 @@
-//! What all nodes have together: this one's part and those of the others.
+//! Merges this node's data with that of its peers into cluster-wide responses.
 //!
-//! The others have 200 ms. Who does not answer by then is named, and what the rest say is the answer.
+//! Peers have 200 ms to respond. Those that miss the deadline are reported as missing.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,22 +17,22 @@ use super::rows::{self, LocalRow, PATHS, PeerRequest, Queries, Row, SortKey};
 use super::source::{ApiError, ApiSource};
 use crate::session::record::{CollectionKind, KickScope};
 
-/// The other nodes.
+/// Sends requests to the other nodes.
 pub trait PeerNodes: Send + Sync {
-    /// Asks all of them the same.
+    /// Sends the same request to every peer.
     fn ask_all(&self, question: Vec<u8>, within: Duration) -> BoxFuture<'_, QueryResponses>;
 
-    /// Asks some of them, each its own question.
+    /// Sends a separate request to each of the given peers.
     fn ask_each(&self, questions: Vec<(NodeId, Vec<u8>)>, within: Duration) -> BoxFuture<'_, QueryResponses>;
 
-    /// The label of a path's owner, as agreed.
+    /// Returns the label of a path's committed owner.
     fn owner(&self, path: &str) -> Option<String>;
 }
 
-/// How long the others have.
+/// How long peers have to respond.
 pub(super) const WITHIN: Duration = Duration::from_millis(200);
 
-/// This node and the others.
+/// Runs list, get and kick requests across the cluster.
 #[derive(Clone)]
 pub(super) struct Aggregator {
     pub(super) source: Arc<dyn ApiSource>,
@@ -40,10 +40,10 @@ pub(super) struct Aggregator {
     queries: Queries,
 }
 
-/// Who did not answer.
+/// Labels of the nodes that did not respond.
 pub(super) type MissingNodes = BTreeSet<String>;
 
-/// A page of a list, and who did not answer.
+/// One page of a merged list.
 #[derive(Debug, Default)]
 pub(super) struct MergedPage {
     pub(super) count: usize,
@@ -51,13 +51,13 @@ pub(super) struct MergedPage {
     pub(super) missing: MissingNodes,
 }
 
-/// Where one of a list is.
+/// The node that holds a row.
 pub(super) enum RowLocation {
     Here(LocalRow),
     There(NodeId, Option<Value>),
 }
 
-/// Of one place, what each node has of it, by the nodes' labels: a path may be on several.
+/// The rows that share a sort key, with their nodes' labels. A path can be on several nodes.
 pub(super) type MergedRow = (SortKey, Vec<(String, RowLocation)>);
 
 impl Aggregator {
@@ -70,7 +70,7 @@ impl Aggregator {
         Self { queries: if has_credentials(caller) { Queries::Verbatim } else { Queries::Redacted }, ..self }
     }
 
-    /// Some of what there is, in order.
+    /// Returns one page of a sorted list.
     pub(super) async fn list(
         &self,
         kind: CollectionKind,
@@ -81,7 +81,7 @@ impl Aggregator {
         let node = self.source.info().node;
         let mut own = rows::own(&*self.source, kind.name).await?;
         if kind == PATHS {
-            // All nodes are configured alike: it is enough that one adds them.
+            // All nodes share the configuration, so only this one adds the configured paths.
             own = rows::with_names(own, self.source.configured_paths());
         }
         let mut all: Vec<(SortKey, String, RowLocation)> =
@@ -114,7 +114,7 @@ impl Aggregator {
         Ok(together(kind, values))
     }
 
-    /// One by its name or id.
+    /// Returns one item by name or id.
     pub(super) async fn get(
         &self,
         kind: CollectionKind,
@@ -138,7 +138,7 @@ impl Aggregator {
             parts.extend(rows.rows.into_iter().filter_map(|Row(_, body)| Some((from.clone(), body?))));
         }
         parts.sort_by(|a, b| a.0.cmp(&b.0));
-        // A path that is only configured here may be alive where nobody answers.
+        // A path that is only configured here may be live on a node that did not respond.
         let is_found = |value: &Value| kind != PATHS || value["node"] != "";
         match together(kind, parts) {
             Some(value) if is_found(&value) => Ok((value, fan_out.missing)),
@@ -148,13 +148,13 @@ impl Aggregator {
         }
     }
 
-    /// Whether a node that did not answer may have it. Who owns a path is agreed.
+    /// Whether the item could be on a missing node. For a path, only its committed owner counts.
     fn may_be_missing(&self, kind: CollectionKind, name: &str, missing: &MissingNodes) -> bool {
         let owner = || self.others.as_ref().and_then(|others| others.owner(name));
         !missing.is_empty() && (kind != PATHS || owner().is_some_and(|owner| missing.contains(&owner)))
     }
 
-    /// Ends one, wherever it is.
+    /// Kicks a session on whichever node has it.
     pub(super) async fn kick(&self, kind: CollectionKind, name: &str, local: bool) -> Result<(), ApiError> {
         let was_here = rows::kick(&*self.source, kind.name, name);
         if was_here && kind.kick != Some(KickScope::AllNodes) {
@@ -187,11 +187,11 @@ fn perhaps(kind: CollectionKind, missing: &MissingNodes) -> ApiError {
 }
 
 pub(super) fn words(question: &PeerRequest) -> Vec<u8> {
-    // A question is made of numbers and texts, which can always be written.
+    // Requests contain only numbers and strings, so serialization cannot fail.
     serde_json::to_vec(question).unwrap_or_default()
 }
 
-/// In order, and what several nodes have of one path in one place.
+/// Sorts the rows and groups those that describe the same path.
 fn grouped(kind: CollectionKind, mut all: Vec<(SortKey, String, RowLocation)>) -> Vec<MergedRow> {
     all.sort_by(|a, b| (&a.0, &a.1).cmp(&(&b.0, &b.1)));
     let mut entries: Vec<MergedRow> = Vec::with_capacity(all.len());
@@ -204,8 +204,8 @@ fn grouped(kind: CollectionKind, mut all: Vec<(SortKey, String, RowLocation)>) -
     entries
 }
 
-/// What several nodes say of one thing as one: of a path, the owner's word, with the readers, the relays, the standbys and
-/// the bytes sent of all.
+/// Merges several nodes' views of one item. For a path, this is the owner's view plus the readers, relays, standbys
+/// and sent bytes of all nodes.
 fn together(kind: CollectionKind, mut parts: Vec<(String, Value)>) -> Option<Value> {
     if kind != PATHS || parts.len() < 2 {
         return parts.into_iter().next().map(|(_, value)| value);
@@ -218,7 +218,7 @@ fn together(kind: CollectionKind, mut parts: Vec<(String, Value)>) -> Option<Val
     let (sent, sent_as_before, omitted) = (sum("outboundBytes"), sum("bytesSent"), sum("readersOmitted"));
     let takeovers = sum("takeovers");
     let owner = parts.iter().position(|(node, value)| value["node"] == node.as_str());
-    // Whoever has it knows more than who has only heard of it in the configuration.
+    // Prefer a node where the path is active over one where it is only configured.
     let owner = owner.or_else(|| parts.iter().position(|(_, value)| value["node"] != "")).unwrap_or(0);
     let (_, mut path) = parts.swap_remove(owner);
     path["readers"] = readers.into();
@@ -246,7 +246,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_has_a_path_knows_more_than_who_has_read_of_it() {
+    fn active_path_wins_over_configured() {
         let part = |node: &str, of: &str| (node.to_owned(), json!({"node": of, "readers": [], "online": of == "c"}));
         let said = |parts| together(PATHS, parts).unwrap();
         assert_eq!(said(vec![part("a", ""), part("b", "c")])["online"], true);

@@ -1,4 +1,4 @@
-//! Answers for several nodes.
+//! Tests of responses merged from several nodes.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -13,7 +13,7 @@ use weft_cluster::query::{NodeResponse, QueryResponses};
 use super::tests::{FAKE, TestResponse, ask, error};
 use super::{PeerNodes, RouterOptions};
 
-/// Nodes that answer, by their ids: what they are asked, and a function from a question to an answer.
+/// Fake peers that record requests and respond through a function.
 #[derive(Default)]
 struct FakePeers {
     nodes: BTreeMap<u64, (&'static str, FakeResponder)>,
@@ -81,7 +81,7 @@ fn part_of_path(node: &str, owner: &str) -> Value {
 }
 
 #[tokio::test]
-async fn lists_hold_what_all_nodes_have_in_order_and_page_by_page() {
+async fn merged_lists_are_sorted_and_paged() {
     let list = |rows: Value| move |_: &Value| json!({"rows": rows, "more": false});
     let b = json!([[[0, "p00"], {"name": "p00", "node": "b"}], [[0, "p2"], {"name": "p2", "node": "b"}]]);
     let c = json!([[[0, "p2"], {"name": "p2", "node": "b", "readers": [{"id": "x"}], "outboundBytes": 3}]]);
@@ -102,14 +102,14 @@ async fn lists_hold_what_all_nodes_have_in_order_and_page_by_page() {
 }
 
 #[tokio::test]
-async fn what_does_not_fit_is_asked_for_again() {
+async fn truncated_responses_are_continued() {
     let answer = |question: &Value| match (&question["list"], &question["get"]["names"]) {
         (Value::Object(list), _) if list["after"].is_null() => json!({"rows": [[[0, "x1"], null]], "more": true}),
         (Value::Object(list), _) => {
             assert_eq!(list["after"], json!([0, "x1"]));
             json!({"rows": [[[0, "x2"], {"name": "x2"}], [[0, "x3"], null], [[0, "x4"], null]], "more": false})
         }
-        // One goes into an answer; the last one is gone meanwhile.
+        // Only one row fits per response, and the last row has disappeared in the meantime.
         (_, names) if names == &json!(["x1", "x3", "x4"]) => {
             json!({"rows": [[[0, "x1"], {"name": "x1"}]], "more": true})
         }
@@ -123,11 +123,11 @@ async fn what_does_not_fit_is_asked_for_again() {
         _ => json!({"rows": [], "more": true}),
     };
     let (reply, _) = request(FakePeers::default().with("b", endless), "GET", "/v3/paths/list").await;
-    assert_eq!(body(&reply)["missingNodes"], json!(["b"]), "a node that says nothing for ever is not heard for ever");
+    assert_eq!(body(&reply)["missingNodes"], json!(["b"]), "a node that makes no progress counts as missing");
 }
 
 #[tokio::test]
-async fn who_does_not_answer_is_named() {
+async fn unresponsive_nodes_are_reported() {
     let rest = FakePeers::default().missing("c").with("b", |_| json!("nonsense"));
     let (reply, _) = request(rest, "GET", "/v3/rtspsessions/list").await;
     assert_eq!((reply.status, reply.header("weft-missing-nodes")), (200, Some("b,c")));
@@ -135,7 +135,7 @@ async fn who_does_not_answer_is_named() {
 }
 
 #[tokio::test]
-async fn a_path_has_the_readers_of_all_nodes_and_its_owners_word() {
+async fn path_merges_readers_into_owner_view() {
     let named = |node: &'static str| move |_: &Value| json!({"rows": [[[0, "cam/front"], part_of_path(node, "a")]], "more": false});
     let rest = FakePeers::default().with("b", named("b")).with("c", named("c"));
     let (reply, questions) = request(rest, "GET", "/v3/paths/get/cam/front").await;
@@ -152,7 +152,7 @@ async fn a_path_has_the_readers_of_all_nodes_and_its_owners_word() {
 }
 
 #[tokio::test]
-async fn sessions_are_found_and_ended_wherever_they_are() {
+async fn remote_sessions_are_found_and_kicked() {
     let id = Uuid::from_u128(77).to_string();
     let wanted = id.clone();
     let answer = move |question: &Value| match question {
@@ -174,9 +174,9 @@ async fn sessions_are_found_and_ended_wherever_they_are() {
     assert_eq!((kicked.status, kicked.body.as_str()), (200, r#"{"status":"ok"}"#));
     assert_eq!(questions, [format!(r#"b: {{"kick":{{"kind":"rtmpconns","name":"{id}"}}}}"#)]);
     let (own, questions) = request(rest(), "POST", &format!("/v3/rtmpconns/kick/{}", Uuid::from_u128(3))).await;
-    assert_eq!((own.status, questions.len()), (200, 0), "what is here is ended here");
+    assert_eq!((own.status, questions.len()), (200, 0), "a local kick needs no peer");
     let (_, questions) = request(rest(), "POST", &format!("/v3/hlssessions/kick/{}", Uuid::from_u128(4))).await;
-    assert_eq!(questions.len(), 1, "a viewer may ask any node next");
+    assert_eq!(questions.len(), 1, "an HLS viewer may use any node next");
     let nobody = Uuid::from_u128(78);
     let (nowhere, _) = request(rest(), "POST", &format!("/v3/rtmpconns/kick/{nobody}")).await;
     assert_eq!((nowhere.status, nowhere.body), (404, error("connection not found")));
@@ -188,7 +188,7 @@ async fn sessions_are_found_and_ended_wherever_they_are() {
 }
 
 #[tokio::test]
-async fn questions_are_answered_within_their_bounds() {
+async fn peer_requests_are_answered() {
     let answer = async |question: Value| {
         let answer = super::answer(&FAKE, serde_json::from_value(question).ok()?).await;
         answer.map(|answer| serde_json::from_slice::<Value>(&answer).unwrap())
@@ -202,7 +202,7 @@ async fn questions_are_answered_within_their_bounds() {
     assert_eq!((got["rows"].as_array().unwrap().len(), &got["rows"][0][1]["node"]), (1, &json!("a")));
     assert_eq!(answer(json!({"kick": {"kind": "rtmpconns", "name": id}})).await, Some(json!(true)));
     assert_eq!(answer(json!({"kick": {"kind": "paths", "name": "p0"}})).await, Some(json!(false)));
-    assert_eq!(answer(json!({"list": {"kind": "moqsessions"}})).await, None, "a newer node's question");
+    assert_eq!(answer(json!({"list": {"kind": "moqsessions"}})).await, None, "a request from a newer node");
     let unknown = answer(json!({"list": {"kind": "moqsessions", "after": null, "whole": 1}})).await;
     assert_eq!(unknown, Some(json!({"rows": [], "more": false})), "a newer node's list is empty here");
     assert_eq!(answer(json!("?")).await, None);

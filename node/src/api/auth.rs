@@ -1,4 +1,4 @@
-//! Routes about authentication, for the whole cluster.
+//! Cluster-wide authentication routes.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use super::aggregate::{MissingNodes, PeerNodes, WITHIN};
 use super::openapi::{Routes, Schema, get, post};
 use crate::auth::{AuthCounters, AuthManager};
 
-/// Who answers these routes.
+/// State of the authentication routes.
 #[derive(Clone)]
 pub(super) struct AuthRoutes {
     pub(super) node: String,
@@ -20,11 +20,11 @@ pub(super) struct AuthRoutes {
     pub(super) others: Option<Arc<dyn PeerNodes>>,
 }
 
-/// What one node asks another. The answer is its [`AuthCounters`].
+/// A request to a peer, which responds with its [`AuthCounters`].
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum AuthPeerRequest {
-    /// Only count.
+    /// Only report the counters.
     AuthCounters,
     /// Fetch the keys again.
     RefreshJwks,
@@ -51,12 +51,12 @@ struct NodeAuthView {
 #[serde(rename_all = "camelCase")]
 struct RefreshBody {
     status: &'static str,
-    /// These keep their keys.
+    /// Nodes that did not respond and may still use their old keys.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     missing_nodes: Vec<String>,
 }
 
-/// Answers another node.
+/// Handles a peer's request.
 pub fn answer_auth(manager: &AuthManager, request: AuthPeerRequest) -> Option<Vec<u8>> {
     serde_json::to_vec(&handle(manager, request)).ok()
 }

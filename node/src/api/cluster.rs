@@ -1,4 +1,4 @@
-//! `/cluster`: who belongs, who leads, who owns what and why, tokens, removal, backup. The same from any node.
+//! `/cluster`: members, the leader, path ownership, tokens, removal and backup. Any node can serve these routes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,75 +28,75 @@ use super::source::ApiSource;
 use super::v3::ScopeQuery;
 use super::{RouterOptions, failure, move_path};
 
-/// An answer of the cluster.
+/// The pending result of a cluster operation.
 pub type ClusterFuture<'a, T> = BoxFuture<'a, Result<T, ClusterError>>;
 
-/// Why the cluster does not answer.
+/// Why a cluster operation failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ClusterError {
-    /// There is no such thing (404).
+    /// The node or path does not exist (404).
     #[error("{0}")]
     NotFound(String),
-    /// It cannot be done as things are (409).
+    /// The operation conflicts with the current state (409).
     #[error("{0}")]
     Conflict(String),
-    /// The cluster cannot agree now (503).
+    /// The cluster cannot reach consensus right now (503).
     #[error("{0}")]
     Unavailable(String),
 }
 
-/// Answers for the cluster.
+/// The backend of the `/cluster` routes.
 pub trait ClusterSource: Send + Sync {
-    /// How the cluster is.
+    /// Returns the cluster's status.
     fn status(&self) -> ClusterFuture<'_, StatusView>;
 
-    /// Who owns what.
+    /// Lists the paths and their owners.
     fn paths(&self) -> ClusterFuture<'_, Vec<PathView>>;
 
-    /// Who owns a path, since when, and what happened before.
+    /// Explains a path's current and previous ownership.
     fn why(&self, path: PathName) -> ClusterFuture<'_, WhyView>;
 
-    /// Whom a path that is pulled can be moved to by this name, an id or a label.
+    /// Resolves a node's id or label and checks that the path's source can move there.
     fn mover(&self, path: PathName, node: String) -> ClusterFuture<'_, MoveTarget>;
 
-    /// Waits until the path is that node's.
+    /// Waits until that node owns the path.
     fn moved(&self, path: PathName, node: String) -> ClusterFuture<'_, PathView>;
 
-    /// A token that lets one node in.
+    /// Creates a single-use join token.
     fn invite(&self, valid_for: Duration) -> ClusterFuture<'_, TokenView>;
 
-    /// Removes a node, named by its id or its label. Unless `force`, only if the others can still agree without it.
+    /// Removes a node by id or label. Without `force`, the remaining nodes must still have a quorum.
     fn remove(&self, node: String, force: bool) -> ClusterFuture<'_, NodeView>;
 
-    /// The node with this id or label.
+    /// Looks up a node by id or label.
     fn named(&self, node: String) -> ClusterFuture<'_, NamedNode>;
 
-    /// Gives the cluster other keys; the number of its nodes.
+    /// Rotates the cluster's keys and returns the number of nodes.
     fn rekey(&self) -> ClusterFuture<'_, usize>;
 
-    /// What is agreed, for [`weft cluster restore`](crate::cli). Without secrets.
+    /// Exports the replicated state for [`weft cluster restore`](crate::cli), without keys and join tokens.
     fn backup(&self) -> ClusterFuture<'_, Vec<u8>>;
 }
 
-/// How the cluster is.
+/// The cluster's status, as seen by one node.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 pub struct StatusView {
-    /// The label of the node that leads, if this one knows.
+    /// The leader's label, if known.
     pub leader: Option<String>,
     /// Whether this node reaches a majority of the voters.
     pub quorum: bool,
-    /// The level that the cluster speaks.
+    /// The cluster's active protocol level.
     pub level: u32,
-    /// The node that answers.
+    /// The responding node.
     pub node: String,
     /// Raft's term.
     pub term: u64,
-    /// The last entry of this node's log, and the last that it has applied.
+    /// The indexes of this node's last log entry and last applied entry.
     pub log: [Option<u64>; 2],
     /// The members.
     pub nodes: Vec<NodeView>,
-    /// What is wrong though all nodes are up, in sentences.
+    /// Descriptions of problems that the members' states do not show.
     pub troubles: Vec<String>,
 }
 
@@ -110,49 +110,49 @@ pub struct NodeView {
     pub name: String,
     /// Rack, site or region.
     pub zone: String,
-    /// `up`, `suspect`, `down`, `draining` or `joined`, when it has never come up.
+    /// `up`, `suspect`, `down`, `draining`, or `joined` if it has never come up.
     pub state: &'static str,
     /// `voter`, `learner` or `witness`.
     pub role: &'static str,
-    /// Of its program.
+    /// The Weft version that it runs.
     pub version: String,
-    /// What other nodes dial.
+    /// The address that other nodes connect to.
     pub address: String,
-    /// Counts its starts.
+    /// Increases when the node restarts or rejoins.
     pub incarnation: u64,
-    /// Paths that it owns.
+    /// The number of paths that it owns.
     pub paths: usize,
-    /// There and back from the node that answers, in milliseconds.
+    /// Round-trip time from the responding node, in milliseconds.
     pub round_trip_ms: Option<f64>,
-    /// How far its clock is ahead of that of the node that answers, in milliseconds.
+    /// How far its clock is ahead of the responding node's, in milliseconds.
     pub clock_offset_ms: Option<f64>,
-    /// The connections between it and the node that answers over which paths go, as they were in the last second.
+    /// Its relay connections with the responding node, measured over the last second.
     pub relay_links: Vec<RelayLinkView>,
 }
 
-/// A connection over which paths go between two nodes, seen by the one that answers.
+/// A relay connection, as seen by the responding node.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RelayLinkView {
-    /// `from`, when paths come from that node, or `to`.
+    /// `from` if media comes from that node, otherwise `to`.
     pub way: &'static str,
-    /// Which worker's it is.
+    /// The worker that runs the connection.
     pub worker: usize,
-    /// There and back, in milliseconds.
+    /// Round-trip time in milliseconds.
     pub round_trip_ms: f64,
-    /// Of UDP payload.
+    /// Bitrate of the UDP payload sent.
     pub sent_bits_per_second: u64,
-    /// Of UDP payload.
+    /// Bitrate of the UDP payload received.
     pub received_bits_per_second: u64,
-    /// Of the packets that the node that answers has sent.
+    /// Loss among the packets that the responding node sent.
     pub loss_percent: f64,
-    /// What may be on its way at a time.
+    /// The congestion window.
     pub window_bytes: u64,
-    /// The largest packet that the way is known to carry that far; known where much is sent, as by a parent.
+    /// The path MTU discovered so far. Discovery needs traffic, so it is most accurate on the sending side.
     pub packet_bytes: u16,
-    /// Tracks whose next unit waits for a place in the connection.
+    /// Tracks whose next unit is waiting for capacity on the connection.
     pub waiting_tracks: usize,
-    /// How long the one that has waited longest has done so, in milliseconds.
+    /// The longest current wait, in milliseconds.
     pub longest_wait_ms: f64,
 }
 
@@ -161,43 +161,43 @@ pub struct RelayLinkView {
 pub struct PathView {
     /// The path.
     pub name: String,
-    /// The label of the owner; none while it waits for one.
+    /// The owner's label, if the path has an owner.
     pub node: Option<String>,
-    /// The epoch. A text, for it is larger than what all readers of JSON can count.
+    /// The epoch, as a string because some JSON parsers cannot represent such large integers.
     pub epoch: String,
     /// `pushed` or `pulled`, while it has an owner.
     pub kind: Option<&'static str>,
-    /// The labels of nodes whose publishers wait, the next one first.
+    /// Labels of the nodes with standby publishers, in takeover order.
     pub standbys: Vec<String>,
-    /// When the path was born.
+    /// When the path was created.
     pub born: Timestamp,
 }
 
-/// Why a path is where it is.
+/// An explanation of a path's ownership.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 pub struct WhyView {
     /// The path as the cluster sees it.
     #[serde(flatten)]
     pub path: PathView,
-    /// In a sentence or two.
+    /// The explanation, in a few sentences.
     pub why: String,
-    /// On which ways it goes from node to node, as `from` and `to`.
+    /// The path's relays, each with `from` and `to`.
     pub relays: Vec<Value>,
 }
 
-/// A token.
+/// A join token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TokenView {
-    /// The text. It is shown once.
+    /// The token itself. It is shown only once.
     pub token: String,
-    /// Until when it lets a node in.
+    /// When the token expires.
     pub expires: Timestamp,
 }
 
 type ClusterState = State<Arc<dyn ClusterSource>>;
 
-/// The routes, with their own sources.
+/// Builds the `/cluster` routes.
 pub(super) fn routes(
     source: Arc<dyn ClusterSource>,
     node: Arc<dyn ApiSource>,
@@ -220,7 +220,7 @@ pub(super) fn routes(
         .merge(move_path::routes(aggregator.clone()))
         .route(
             get("/cluster/why/{*path}", "Explain a path's owner")
-                .query("local", "boolean", "Ask no other node for its relays")
+                .query("local", "boolean", "Do not query other nodes for their relays")
                 .returns(Schema::of::<WhyView>()),
             move |source, path, scope| why(aggregator, source, path, scope),
         )
@@ -252,7 +252,7 @@ async fn status(
 
 #[derive(Serialize, ToSchema)]
 struct RekeyBody {
-    /// How many have new keys.
+    /// The number of nodes that have new keys.
     nodes: usize,
 }
 
@@ -276,7 +276,7 @@ async fn why(
 ) -> Result<Json<WhyView>, Response> {
     let path = PathName::new(&path).map_err(|error| failure(StatusCode::BAD_REQUEST, &error.to_string()))?;
     let mut view = source.why(path.clone()).await.map_err(IntoResponse::into_response)?;
-    // The nodes that carry it know how it comes to them. Who does not answer leaves a hole in the tree.
+    // Relays are known only to the nodes involved, so a missing node leaves a gap in the tree.
     if let Ok((mut path, missing)) = aggregator.get(PATHS, path.as_str(), scope.is_local()).await {
         if let Some(error) = path["sourceError"].as_str() {
             view.why += &format!(" Its source is failing: {error}.");
@@ -292,8 +292,8 @@ async fn why(
     Ok(Json(view))
 }
 
-/// ` If it fails, rtspSession 1 on node b takes over.` The owner's own standbys come first, then the nodes as they are agreed
-/// on; of each the best that is ready.
+/// Describes which standby would take over. The owner's standbys come first, then other nodes in committed order.
+/// On each node, the best ready standby is chosen.
 fn who_is_next(path: &Value, owner: Option<&str>, registered: &[String]) -> String {
     let standbys = path["standbys"].as_array().map_or(&[][..], Vec::as_slice);
     let best_of = |node: &str| standbys.iter().find(|standby| standby["node"] == node && standby["ready"] == true);
@@ -307,7 +307,7 @@ fn who_is_next(path: &Value, owner: Option<&str>, registered: &[String]) -> Stri
     }
 }
 
-/// ` Relayed from a to b, c; from b to d.`
+/// Describes the relay tree: ` Relayed from a to b, c; from b to d.`
 fn tree(relays: &[Value]) -> String {
     let mut ways = BTreeMap::<&str, Vec<&str>>::new();
     for relay in relays {
@@ -325,7 +325,7 @@ struct TokenRequest {
     valid_for_seconds: u64,
 }
 
-/// A token is for a day at most; by default for an hour.
+/// A token is valid for an hour by default, and for a day at most.
 const TOKEN_SECONDS: std::ops::RangeInclusive<u64> = 1..=86_400;
 const TOKEN_SECONDS_DEFAULT: u64 = 3600;
 
@@ -378,7 +378,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_would_take_over_in_words() {
+    fn next_standby_is_described() {
         let standby = |id: &str, node: &str, ready: bool| json!({"type": "t", "id": id, "node": node, "ready": ready});
         let path = json!({"standbys": [standby("1", "b", true), standby("2", "a", false), standby("3", "c", true)]});
         let registered = ["c".to_owned(), "b".to_owned()];
@@ -390,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn the_tree_of_relays_in_words() {
+    fn relay_tree_is_described() {
         let relays = [("a", "b"), ("b", "d"), ("a", "c")].map(|(from, to)| json!({"from": from, "to": to}));
         assert_eq!(tree(&relays), " Relayed from a to b, c; from b to d.");
         assert_eq!(tree(&[]), "");

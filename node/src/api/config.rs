@@ -1,8 +1,8 @@
-//! `/v3/config/…` as MediaMTX has it, from any node; only keys of the top level that are a node's own are those of the node
-//! that is asked.
+//! MediaMTX's `/v3/config/…` routes. Changes apply to the whole cluster, except for node-local global keys, which
+//! apply to the node that receives the request.
 //!
-//! Answers carry the revision as `ETag`. A change with `If-Match` is made only if that is still the newest one (412
-//! otherwise), and one with an `Idempotency-Key` once, however often it is sent.
+//! Responses carry the revision as `ETag`. A change with `If-Match` is applied only if that revision is still the
+//! latest (412 otherwise). A change with an `Idempotency-Key` is applied once, however often it is sent.
 
 use std::sync::Arc;
 
@@ -29,14 +29,14 @@ use crate::config::{
 };
 use crate::limits::HTTP_BODY_BYTES_MAX;
 
-/// An answer about the configuration.
+/// The pending result of a configuration operation.
 pub type ConfigFuture<'a, T> = BoxFuture<'a, Result<T, ConfigError>>;
 
-/// Why the configuration is not changed.
+/// Why a configuration request failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigError {
-    /// The change makes no sense (400), or its path is not there (404).
+    /// The change is invalid (400), or its path does not exist (404).
     #[error(transparent)]
     Edit(#[from] EditError),
     /// The caller has no credentials, and this key needs them (401).
@@ -48,95 +48,95 @@ pub enum ConfigError {
     /// Callers without credentials may be guessing secrets (429).
     #[error("too many requests without credentials have touched secrets or protected keys: wait, or send credentials")]
     Throttled,
-    /// It is not kept any more, or never was (404).
+    /// The revision has been discarded or never existed (404).
     #[error("revision {0} is not in the history")]
     NoRevision(u64),
-    /// Somebody has changed the configuration meanwhile (412): it has this revision.
+    /// The configuration has changed in the meantime and is now at this revision (412).
     #[error("the configuration has changed: it is now at revision {0}")]
     OtherRevision(u64),
     /// Another change was made under the same `Idempotency-Key` (422).
     #[error("another change was made under this Idempotency-Key")]
     OtherChange,
-    /// The nodes cannot agree now (503).
+    /// The cluster cannot reach consensus right now (503).
     #[error("{0}")]
     Unavailable(String),
-    /// Our fault (500); it is logged.
+    /// An internal error, which is logged (500).
     #[error("{0}")]
     Internal(String),
 }
 
-/// Who asks for a change, and how.
+/// The caller and preconditions of a change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WriteRequest {
-    /// Only if this is the newest revision.
+    /// Apply the change only if this is the latest revision.
     pub expected: Option<u64>,
-    /// Once under this id.
+    /// The idempotency key.
     pub id: Option<String>,
-    /// Who it is, if that is known.
+    /// The authenticated user, if any.
     pub user: Option<String>,
-    /// It may change [protected keys](crate::config::protected).
+    /// Whether the caller may change [protected keys](crate::config::protected).
     pub is_privileged: bool,
 }
 
 /// A change that was made.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WriteResponse {
-    /// The newest revision: that of the change, or the one before when there was nothing to change.
+    /// The new revision, or the current one if nothing changed.
     pub revision: u64,
-    /// What the user should know.
+    /// Warnings for the user.
     pub warnings: Vec<String>,
 }
 
-/// What a change would do.
+/// The result of a dry run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DryRunResponse {
-    /// The revision that it was tried on.
+    /// The revision that the change was checked against.
     pub revision: u64,
-    /// What it would change.
+    /// The keys that would change.
     pub differences: Vec<Difference>,
-    /// What the user should know.
+    /// Warnings for the user.
     pub warnings: Vec<String>,
 }
 
-/// A revision that is kept.
+/// A stored revision.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Revision {
     /// Its number.
     pub number: u64,
-    /// What it says.
+    /// Its contents.
     pub document: Document,
 }
 
-/// Knows the configuration.
+/// The backend of the configuration routes.
 pub trait ConfigSource: Send + Sync {
-    /// What is in force on this node.
+    /// Returns the configuration in effect on this node.
     fn in_force(&self) -> Arc<EffectiveConfig>;
 
-    /// Changes what is shared; done when it is agreed and in force here.
+    /// Changes the shared configuration. Completes once the change is committed and applied on this node.
     fn write(&self, edit: Edit, write_request: WriteRequest) -> ConfigFuture<'_, WriteResponse>;
 
-    /// Sets and takes back keys that are this node's own.
+    /// Sets and unsets node-local keys.
     fn write_own(&self, set: KeyValues, unset: Vec<String>) -> ConfigFuture<'_, ()>;
 
-    /// What a change would do, and whether it is right. `is_privileged` as in [`WriteRequest`].
+    /// Validates a change and reports its effects without applying it. See [`WriteRequest`] for `is_privileged`.
     fn try_out(&self, edit: Edit, is_privileged: bool) -> ConfigFuture<'_, DryRunResponse>;
 
-    /// The revisions that are kept, the oldest first.
+    /// Returns the stored revisions, oldest first.
     fn revisions(&self) -> ConfigFuture<'_, Vec<Revision>>;
 }
 
-/// Letters of an `Idempotency-Key`: they are kept with the configuration.
+/// Maximum length of an `Idempotency-Key`. Keys are stored with the configuration.
 const KEY_MAX: usize = 64;
 
-/// Names its request, so that it is done once.
+/// Identifies a request so that retries are applied only once.
 const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 
 pub(super) type ConfigState = State<Arc<dyn ConfigSource>>;
 pub(super) type ConfigResult = Result<Response, ConfigError>;
-/// Who is asking, as far as the server knows.
+/// The caller's identity, if known.
 pub(super) type Caller = Option<Extension<User>>;
 
-/// The routes, with their own source.
+/// Builds the `/v3/config` and `/cluster/config` routes.
 pub(super) fn routes(source: Arc<dyn ConfigSource>) -> Routes<Arc<dyn ApiSource>> {
     let (global_keys, path_keys) =
         (|| Schema::Keys(KeyLevelSchema::GlobalConf), || Schema::Keys(KeyLevelSchema::PathConf));
@@ -225,7 +225,7 @@ fn with_source(mut keys: EditFields, in_force: &EffectiveConfig, with_password: 
     Value::Object(keys)
 }
 
-/// Whether the caller has proved to be a user, instead of being admitted by its address.
+/// Whether the caller authenticated as a user, rather than being admitted by address.
 pub(super) fn has_credentials(caller: &Caller) -> bool {
     caller.as_ref().is_some_and(|Extension(User(user))| user.is_some())
 }
@@ -233,7 +233,7 @@ pub(super) fn has_credentials(caller: &Caller) -> bool {
 async fn patch_global(State(source): ConfigState, caller: Caller, headers: HeaderMap, body: Bytes) -> ConfigResult {
     let in_force = source.in_force();
     let mut fields = patch_fields(&in_force, &keys::GLOBAL, &body)?;
-    // Clients send back what they got. These keys would be refused even so.
+    // Clients send back what they read. Drop these keys if unchanged, or the request would be refused.
     let shown = in_force.shown_global();
     let is_guarded = |key: &str| is_protected(key) || matches!(key, "cluster" | "mode");
     fields.retain(|key, value| !is_guarded(key) || shown.get(key) != Some(value));
@@ -241,7 +241,7 @@ async fn patch_global(State(source): ConfigState, caller: Caller, headers: Heade
     let write_request = write_request(&headers, caller)?;
     let before = in_force.local.own();
     let (set, unset) = check_own(&own, &before)?;
-    // Taking an edit back uncovers the file's value, whatever that is.
+    // Unsetting an edit exposes the file's value, which may be anything.
     let mut touched = set.keys().chain(unset.iter().filter(|key| before.contains_key(*key)));
     if let Some(key) = touched.find(|key| is_protected(key) && !write_request.is_privileged) {
         return Err(ConfigError::Protected(key.clone()));
@@ -335,7 +335,7 @@ fn patch_fields(in_force: &EffectiveConfig, table: &keys::KeyTable, body: &[u8])
     fields(body).map(|fields| if in_force.config.patch_ignores_null { without_nulls(table, fields) } else { fields })
 }
 
-/// The fields of a request. Nothing is no fields.
+/// Parses the fields of a request. An empty body has none.
 fn fields(body: &[u8]) -> Result<EditFields, ConfigError> {
     if body.is_empty() {
         return Ok(EditFields::new());
@@ -364,7 +364,7 @@ pub(super) fn write_request(headers: &HeaderMap, caller: Caller) -> Result<Write
     Ok(WriteRequest { expected, id, is_privileged: user.is_some(), user })
 }
 
-/// An answer with its revision.
+/// Builds a JSON response with the revision as its `ETag`.
 pub(super) fn tagged(revision: u64, body: impl Serialize) -> Response {
     let mut response = Json(body).into_response();
     if let Ok(tag) = HeaderValue::from_str(&format!("\"{revision}\"")) {

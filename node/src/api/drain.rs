@@ -1,4 +1,4 @@
-//! Emptying a node before it is stopped: `/cluster/nodes/{node}/drain`, the same from any node.
+//! `/cluster/nodes/{node}/drain`: drains a node before it is stopped. Any node can serve these routes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,48 +18,48 @@ use super::failure;
 use super::openapi::{Routes, Schema, get, post};
 use super::rows::PeerRequest;
 
-/// What a node is asked about its drain.
+/// A drain command for one node.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum DrainCommand {
-    /// Empty yourself; who is still there after this time is sent away.
+    /// Start draining, and disconnect the remaining clients at the deadline.
     #[serde(rename_all = "camelCase")]
     Begin {
-        /// Seconds; without it nobody is sent away.
+        /// The deadline in seconds. Without one, no client is disconnected.
         deadline_seconds: Option<f64>,
     },
-    /// Take everything again.
+    /// Return to service.
     End,
-    /// How far are you?
+    /// Report progress.
     Look,
 }
 
-/// How far a node is with its drain.
+/// The progress of a node's drain.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DrainView {
-    /// Its label.
+    /// The node's label.
     pub node: String,
-    /// Whether it takes nothing new.
+    /// Whether the node refuses new clients.
     pub draining: bool,
-    /// Whether the others have agreed to that: they give it nothing then.
+    /// Whether the drain is committed, after which the cluster assigns the node no work.
     pub agreed: bool,
-    /// Publishers that are still there.
+    /// The number of remaining publishers.
     pub publishers: usize,
-    /// Readers that are still there.
+    /// The number of remaining readers.
     pub readers: usize,
-    /// Until they are sent away.
+    /// Time until the remaining clients are disconnected.
     pub seconds_left: Option<f64>,
 }
 
-/// A node that was named.
+/// A node that was looked up by id or label.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamedNode {
-    /// Which it is.
+    /// Its id.
     pub id: weft_cluster::ownership::NodeId,
     /// Its label.
     pub name: String,
-    /// It is the one that is asked.
+    /// Whether it is the local node.
     pub here: bool,
 }
 
@@ -69,7 +69,7 @@ struct DrainRequest {
     deadline_seconds: Option<f64>,
 }
 
-/// A day: nobody waits longer for viewers to go.
+/// The longest deadline: one day.
 const DEADLINE_MAX: Duration = Duration::from_secs(86_400);
 
 type DrainState = State<Arc<dyn ClusterSource>>;
@@ -98,7 +98,7 @@ async fn begin(
     let may = |seconds: f64| (0.0..=DEADLINE_MAX.as_secs_f64()).contains(&seconds);
     let request =
         request.filter(|request: &DrainRequest| request.deadline_seconds.is_none_or(may)).ok_or_else(|| {
-            failure(StatusCode::BAD_REQUEST, "expected nothing, or {\"deadlineSeconds\": n} with n up to 86400")
+            failure(StatusCode::BAD_REQUEST, "expected an empty body, or {\"deadlineSeconds\": n} with n up to 86400")
         })?;
     let request = DrainCommand::Begin { deadline_seconds: request.deadline_seconds };
     ask(&aggregator, &source, node, request).await.map_err(IntoResponse::into_response)

@@ -1,4 +1,4 @@
-//! Asking the other nodes until all is said or time is up.
+//! Collects rows from peers until all have arrived or the deadline passes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -11,13 +11,13 @@ use super::aggregate::{MergedRow, MissingNodes, PeerNodes, RowLocation, WITHIN, 
 use super::rows::{PeerRequest, Queries, Row, Rows, SortKey};
 use crate::session::record::CollectionKind;
 
-/// Bytes of names in one question, which may have 64 KB.
+/// Byte limit for the names in one request, which is itself limited to 64 KB.
 const NAMES_BYTES_MAX: usize = 48 << 10;
 
-/// Places that are held of all nodes together. A node that tells of more counts as missing.
+/// Limit for the rows held from all nodes together. A node that exceeds it counts as missing.
 const ROWS_MAX: usize = 1 << 20;
 
-/// One answer's time, and who is missing from it.
+/// The deadline and the missing nodes of one API request.
 pub(super) struct FanOut {
     deadline: Instant,
     queries: Queries,
@@ -33,7 +33,7 @@ impl FanOut {
         self.deadline.saturating_duration_since(Instant::now())
     }
 
-    /// What the answers hold. Who did not answer, or with something else, is missing.
+    /// Parses the responses. A node with no response or an invalid one counts as missing.
     pub(super) fn rows(&mut self, QueryResponses { parts, missing }: QueryResponses) -> Vec<(NodeId, String, Rows)> {
         self.missing.extend(missing);
         let mut understood = Vec::with_capacity(parts.len());
@@ -46,7 +46,7 @@ impl FanOut {
         understood
     }
 
-    /// All places of the others, and the first so many in full.
+    /// Fetches the sort keys of all the peers' rows, and the bodies of each peer's first `whole` rows.
     pub(super) async fn list(
         &mut self,
         others: &dyn PeerNodes,
@@ -78,9 +78,9 @@ impl FanOut {
         }
     }
 
-    /// Asks for what is on a page and was not said in full.
+    /// Fetches the bodies that are still missing from a page.
     pub(super) async fn fill(&mut self, others: &dyn PeerNodes, kind: CollectionKind, page: &mut [MergedRow]) {
-        // What a node does not have any more, or does not say.
+        // Rows that a node no longer has or did not return.
         let mut gone = BTreeSet::new();
         loop {
             let wanted = wanted(page, &gone);
@@ -109,7 +109,7 @@ impl FanOut {
     }
 }
 
-/// What is to be asked for, of each node as much as goes into one question.
+/// Returns the names to fetch from each node, limited to what fits into one request.
 fn wanted(page: &[MergedRow], gone: &BTreeSet<(NodeId, String)>) -> BTreeMap<NodeId, Vec<String>> {
     let mut wanted: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
     let mut bytes: BTreeMap<NodeId, usize> = BTreeMap::new();

@@ -14,59 +14,59 @@ use super::failure;
 use super::openapi::{Routes, Schema, delete, get, post};
 use super::source::ApiSource;
 
-/// Why a fault is not put in force, or not ended.
+/// Why a fault could not be added or removed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum FaultError {
-    /// It cannot be (400).
+    /// The request is invalid (400).
     #[error("{0}")]
     BadRequest(String),
     /// There is no such fault, or no such node (404).
     #[error("{0}")]
     NotFound(String),
-    /// There is no place for it, or a name means several nodes (409).
+    /// There are too many faults, or a name matches several nodes (409).
     #[error("{0}")]
     Conflict(String),
 }
 
-/// Keeps the faults of a node.
+/// Manages a node's injected faults.
 pub trait FaultSource: Send + Sync {
-    /// Those in force.
+    /// Lists the active faults.
     fn list(&self) -> Vec<FaultView>;
 
-    /// Puts all of them in force, or none.
+    /// Activates all of the faults, or none.
     fn add(&self, requests: Vec<FaultRequest>) -> Result<Vec<FaultView>, FaultError>;
 
-    /// Ends one.
+    /// Removes one fault.
     fn remove(&self, id: u64) -> Result<(), FaultError>;
 
-    /// Ends all.
+    /// Removes all faults.
     fn clear(&self);
 }
 
-/// A fault, and whom it concerns.
+/// A fault to inject, and its target.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct FaultRequest {
-    /// The label or id of a node, `IP`, `IP:PORT`, or `*` for everybody.
+    /// The label or id of a node, `IP`, `IP:PORT`, or `*` for all peers.
     pub peer: String,
-    /// Which packets, as this node sees them.
+    /// The direction of the affected packets, relative to this node.
     #[serde(default)]
     pub direction: Direction,
-    /// Which connections.
+    /// The kind of traffic affected.
     #[serde(default)]
     pub plane: Plane,
-    /// What happens to packets.
+    /// The effects of the fault.
     #[serde(flatten)]
     pub kind: FaultKind,
-    /// Decides about each packet; drawn, when it is not given.
+    /// Seeds the per-packet decisions. Random by default.
     #[serde(default)]
     pub seed: Option<u64>,
-    /// When the fault ends by itself: an hour at most.
+    /// How long the fault lasts; an hour at most.
     pub duration_seconds: f64,
 }
 
-/// Which way packets go.
+/// The direction of packets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Direction {
@@ -79,54 +79,54 @@ pub enum Direction {
     Both,
 }
 
-/// Which connections.
+/// The kind of traffic that a fault affects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Plane {
-    /// All between nodes: heartbeats, Raft, calls, lifelines and relays.
+    /// All traffic between nodes: heartbeats, Raft, calls, lifelines and relays.
     #[default]
     Control,
-    /// Media of WebRTC, from and to its clients.
+    /// WebRTC media to and from clients.
     #[serde(rename = "webrtc")]
     Clients,
     /// Durable writes to the data folder: `delayMs`, `diskFull` and `syncFails`, with the peer `*`.
     Disk,
 }
 
-/// What happens to packets. All of it may be combined.
+/// The effects of a fault. They can be combined.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct FaultKind {
-    /// Nothing passes.
+    /// Drops all packets.
     pub partition: bool,
-    /// The connections to other nodes that exist now are broken.
+    /// Resets the existing connections to other nodes.
     pub reset: bool,
-    /// Writes find no space.
+    /// Writes fail as if the disk were full.
     pub disk_full: bool,
     /// Writes reach the file, but their fsync fails.
     pub sync_fails: bool,
-    /// Each packet is late by this.
+    /// Delay added to each packet.
     pub delay_ms: f64,
-    /// And by up to this more or less, in order.
+    /// Maximum variation of the delay, in either direction. Packets stay in order.
     pub jitter_ms: f64,
-    /// How much a packet's jitter is that of the one before: 0 to 1.
+    /// Correlation between the jitter of consecutive packets, from 0 to 1.
     pub jitter_correlation: f64,
-    /// The part of packets that is lost: 0 to 1.
+    /// The fraction of packets lost, from 0 to 1.
     pub loss: f64,
-    /// How much a packet's luck is that of the one before: 0 to 1.
+    /// Correlation between the loss of consecutive packets, from 0 to 1.
     pub loss_correlation: f64,
     /// Loss in bursts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bursts: Option<FaultBursts>,
-    /// The part of packets that comes twice.
+    /// The fraction of packets duplicated.
     pub duplicate: f64,
-    /// The part of packets that others overtake.
+    /// The fraction of packets reordered.
     pub reorder: f64,
-    /// By how much at most.
+    /// Maximum extra delay of a reordered packet.
     pub reorder_by_ms: f64,
-    /// The part of packets in which a bit is turned.
+    /// The fraction of packets with a flipped bit.
     pub corrupt: f64,
-    /// How much passes.
+    /// A bandwidth limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bandwidth: Option<FaultBandwidth>,
 }
@@ -135,11 +135,11 @@ pub struct FaultKind {
 #[derive(Clone, Copy, Debug, PartialEq, Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FaultBursts {
-    /// The chance, at each packet, that a bad time begins.
+    /// The per-packet probability that a burst begins.
     pub begin: f64,
-    /// The chance, at each packet, that it ends.
+    /// The per-packet probability that a burst ends.
     pub end: f64,
-    /// The part of packets that is lost in it.
+    /// The fraction of packets lost during a burst.
     pub loss: f64,
 }
 
@@ -147,13 +147,13 @@ pub struct FaultBursts {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct FaultBandwidth {
-    /// Bits of UDP payload a second.
+    /// The link's rate, counting UDP payload.
     pub bits_per_second: u64,
-    /// Bytes that wait before it.
+    /// The size of the link's queue.
     pub queue_bytes: u64,
 }
 
-/// A fault in force.
+/// An active fault.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FaultView {
@@ -161,24 +161,24 @@ pub struct FaultView {
     pub id: u64,
     /// The id of a node, `IP`, `IP:PORT` or `*`.
     pub peer: String,
-    /// Which packets.
+    /// The direction of the affected packets.
     pub direction: Direction,
-    /// Which connections.
+    /// The kind of traffic affected.
     pub plane: Plane,
-    /// What happens to packets.
+    /// The effects of the fault.
     #[serde(flatten)]
     pub kind: FaultKind,
-    /// The seed, as a text, for it is larger than what all readers of JSON can count.
+    /// The seed, as a string because some JSON parsers cannot represent such large integers.
     pub seed: String,
-    /// When it ends by itself.
+    /// Time until the fault expires.
     pub remaining_seconds: f64,
-    /// Packets, connections or writes that it has done something to.
+    /// The number of packets, connections or writes affected so far.
     pub affected: u64,
 }
 
 type FaultState = State<Arc<dyn FaultSource>>;
 
-/// The routes, with their own source.
+/// Builds the `/cluster/faults` routes.
 pub(super) fn routes(source: Arc<dyn FaultSource>) -> Routes<Arc<dyn ApiSource>> {
     let (request, faults) = (Schema::OneOrList(Box::new(Schema::of::<FaultRequest>())), Schema::list_of::<FaultView>);
     Routes::default()
@@ -234,7 +234,7 @@ mod tests {
     use super::{Direction, Plane, parse};
 
     #[test]
-    fn one_request_or_several_are_read() {
+    fn parses_single_fault_or_list() {
         let one = r#"{"peer":"b","partition":true,"durationSeconds":5}"#;
         let [request] = parse(one.as_bytes()).unwrap().try_into().unwrap();
         assert_eq!((request.direction, request.plane), (Direction::Both, Plane::Control));
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_unknown_is_not_overlooked() {
+    fn invalid_faults_are_rejected() {
         for bad in [
             r#"{"peer":"b","partition":true}"#,
             r#"{"peer":"b","los":0.1,"durationSeconds":5}"#,

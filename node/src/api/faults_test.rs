@@ -1,4 +1,4 @@
-//! Faults through the API.
+//! Tests of the fault routes.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use super::tests::{FAKE, ask, error, get};
 use super::{FaultError, FaultRequest, FaultSource, FaultView, RouterOptions};
 
 #[tokio::test]
-async fn faults_are_there_only_where_they_are_enabled_and_only_for_those_who_may() {
+async fn fault_routes_need_chaos_and_permission() {
     assert_eq!(get("/cluster/faults").await, (404, error("not found")));
     let access = RouterOptions { faults: Some(Arc::new(NoFaults)), ..RouterOptions::default() };
     let ask = async |peer: &str, method, uri| ask(FAKE, access.clone(), peer, method, uri, &[]).await;

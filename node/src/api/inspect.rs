@@ -1,4 +1,4 @@
-//! `/cluster/inspect/PATH`: reads a stream for some seconds and reports on it.
+//! `/cluster/inspect/PATH`: reads a stream for a few seconds and reports on it.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ struct InspectQuery {
 }
 
 pub(super) fn routes<S>(fabric: Fabric) -> Routes<S> {
-    let operation = get("/cluster/inspect/{*path}", "Measure a stream, and say who cannot play it")
+    let operation = get("/cluster/inspect/{*path}", "Measure a stream and list the players that cannot play it")
         .query("seconds", "integer", "How long to read it, from 1 to 60")
         .returns(Schema::of::<StreamReport>());
     Routes::default().route(operation, inspect).with_state(fabric)
@@ -30,7 +30,7 @@ async fn inspect(
     Path(path): Path<String>,
     Query(query): Query<InspectQuery>,
 ) -> Result<Json<StreamReport>, ApiError> {
-    /// They share the control thread.
+    /// Limits concurrent inspections, which share the control thread.
     static RUNNING: Semaphore = Semaphore::const_new(8);
     let path = PathName::new(&path).map_err(|error| ApiError::BadRequest(error.to_string()))?;
     let seconds @ 1..=SECONDS_MAX = query.seconds.unwrap_or(SECONDS_DEFAULT) else {

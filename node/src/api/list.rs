@@ -1,4 +1,4 @@
-//! Pages of a list: `?page=0&itemsPerPage=100`.
+//! Pagination: `?page=0&itemsPerPage=100`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::aggregate::{MergedPage, MissingNodes};
 use super::source::ApiError;
 
-/// Which page is wanted, as it stands in the query.
+/// The unparsed pagination parameters.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct PageQuery {
@@ -15,7 +15,7 @@ pub(super) struct PageQuery {
     local: Option<String>,
 }
 
-/// One page, how much there is, and who did not say what they have.
+/// One page of a list, with the totals and the nodes that did not respond.
 #[derive(Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Page {
@@ -26,7 +26,7 @@ pub(super) struct Page {
     missing_nodes: MissingNodes,
 }
 
-/// Which part of a list is wanted.
+/// The requested page and page size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct PageRange {
     page: usize,
@@ -34,7 +34,7 @@ pub(super) struct PageRange {
 }
 
 impl PageQuery {
-    /// What is wanted, if that makes sense.
+    /// Parses and validates the parameters.
     pub(super) fn window(&self) -> Result<PageRange, ApiError> {
         let per_page = number(self.items_per_page.as_deref())?.unwrap_or(ITEMS_PER_PAGE);
         if per_page == 0 {
@@ -43,19 +43,19 @@ impl PageQuery {
         Ok(PageRange { page: number(self.page.as_deref())?.unwrap_or(0), per_page })
     }
 
-    /// Whether only this node is asked.
+    /// Whether the request is limited to this node.
     pub(super) fn is_local(&self) -> bool {
         is_set(self.local.as_deref())
     }
 }
 
 impl PageRange {
-    /// How many to leave out, and how many to take. A page beyond the last is empty.
+    /// Returns how many items to skip and to take. A page beyond the last is empty.
     pub(super) const fn range(self) -> (usize, usize) {
         (self.page.saturating_mul(self.per_page), self.per_page)
     }
 
-    /// The page.
+    /// Builds the response body.
     pub(super) fn page(self, MergedPage { count, items, missing }: MergedPage) -> Page {
         Page { item_count: count, page_count: count.div_ceil(self.per_page), items, missing_nodes: missing }
     }
@@ -66,7 +66,7 @@ pub(super) fn is_set(value: Option<&str>) -> bool {
     matches!(value, Some("1" | "true" | "yes"))
 }
 
-/// Nothing counts as absent. Numbers have 31 bits, as in MediaMTX.
+/// Parses a number; an empty string counts as absent. Numbers are limited to 31 bits, as in MediaMTX.
 fn number(text: Option<&str>) -> Result<Option<usize>, ApiError> {
     let Some(text) = text.filter(|text| !text.is_empty()) else { return Ok(None) };
     let digits = text.bytes().all(|byte| byte.is_ascii_digit());
@@ -74,7 +74,7 @@ fn number(text: Option<&str>) -> Result<Option<usize>, ApiError> {
     number.map(Some).ok_or_else(|| ApiError::BadRequest(format!("invalid number {text:?}")))
 }
 
-/// Items of a page when the query does not say.
+/// The default page size.
 pub(super) const ITEMS_PER_PAGE: usize = 100;
 
 #[cfg(test)]

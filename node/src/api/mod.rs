@@ -1,8 +1,8 @@
-//! The HTTP API: MediaMTX's `/v3` with the same shapes, beside it `/cluster`, `/health`, `/ready` and the console.
+//! The HTTP API: MediaMTX's `/v3` with the same shapes, plus `/cluster`, `/health`, `/ready` and the console.
 //!
-//! [`router`] asks an [`ApiSource`] and turns answers into JSON; it holds no state and knows sessions as rows, and names no protocol.
-//! Whoever serves it must use `into_make_service_with_connect_info::<SocketAddr>()`: a request whose peer is not known is
-//! treated as a stranger's.
+//! [`router`] queries an [`ApiSource`] and renders the results as JSON. It is stateless, sees sessions only as rows
+//! and names no protocol. Serve it with `into_make_service_with_connect_info::<SocketAddr>()`: a request without a
+//! peer address is treated as remote.
 
 mod access;
 #[cfg(test)]
@@ -72,42 +72,42 @@ pub use shapes::{CodecProps, PathInfo, PeerRef, ReaderRef, RelayRef, StandbyRef,
 pub use source::{ApiError, ApiFuture, ApiSource, NodeInfo, Readiness};
 pub use startup::{WaitReason, waiting};
 
-/// Who may use the API, and which parts of it there are.
+/// Access rules and optional backends of the API.
 #[derive(Clone)]
 pub struct RouterOptions {
-    /// Asked for every request except those for `/health`, `/ready` and the console's files.
+    /// Checks every request except those for `/health`, `/ready` and the console's files.
     pub authenticator: Arc<dyn Authenticator>,
-    /// Counts logins and holds the keys of JWTs; without it, their routes are not there.
+    /// Enables the routes for login counters and JWKS refresh.
     pub auth: Option<Arc<AuthManager>>,
-    /// Web origins whose pages may ask. `*` stands for all that show a token.
+    /// Web origins that may use the API. `*` allows any origin that sends a token.
     pub allow_origins: Vec<String>,
-    /// Names of this machine, beside `localhost`: who shows no user must ask under one of these, or an address.
+    /// This machine's names, besides `localhost`. Browsers without credentials must use one of them or an IP address.
     pub hosts: Vec<String>,
-    /// Proxies whose word on the client's address is taken.
+    /// Proxies that are trusted to report the client's address.
     pub trusted_proxies: Vec<IpRange>,
     /// The only header in which they report it, if one is configured.
     pub client_address_header: Option<axum::http::HeaderName>,
-    /// Answers for the cluster; without it, `/cluster` is not there.
+    /// Enables `/cluster`.
     pub cluster: Option<Arc<dyn ClusterSource>>,
-    /// Knows the configuration; without it, `/v3/config` and `/cluster/config` are not there.
+    /// Enables `/v3/config` and `/cluster/config`.
     pub config: Option<Arc<dyn ConfigSource>>,
-    /// Gathers live data; without it, the page and `/cluster/live` are not there.
+    /// Enables the console and `/cluster/live`.
     pub console: Option<Arc<Console>>,
-    /// The other nodes, whose part belongs into each answer; without them the node is alone.
+    /// The peers whose data is merged into responses. Without them, responses cover only this node.
     pub others: Option<Arc<dyn PeerNodes>>,
-    /// Has the streams; without it, `/cluster/inspect` is not there.
+    /// Enables `/cluster/inspect`.
     pub fabric: Option<weft_cluster::Fabric>,
-    /// Knows the recorded files of all nodes; without it, `/v3/recordings` is not there.
+    /// Enables `/v3/recordings`.
     pub recordings: Option<Archive>,
-    /// Keeps injected faults; without it, `/cluster/faults` is not there.
+    /// Enables `/cluster/faults`.
     pub faults: Option<Arc<dyn FaultSource>>,
-    /// The keys of the listeners that are open: a server's lists have routes only while it listens.
+    /// The keys of the open listeners. A server's lists have routes only while it listens.
     pub listeners: Vec<&'static str>,
 }
 
 #[cfg(test)]
 impl Default for RouterOptions {
-    /// Without users only this machine may ask.
+    /// Has no users, so only local clients are admitted.
     fn default() -> Self {
         Self {
             authenticator: Arc::new(AuthManager::new(
@@ -132,7 +132,7 @@ impl Default for RouterOptions {
     }
 }
 
-/// The routes of the API.
+/// Builds the API's router.
 pub fn router(source: Arc<dyn ApiSource>, access: RouterOptions) -> Router {
     let cluster = access.cluster.clone().map(|cluster| cluster::routes(cluster, source.clone(), &access));
     let (node, others) = (source.info().node, access.others.clone());
@@ -175,7 +175,10 @@ fn probes() -> Routes<Arc<dyn ApiSource>> {
     let readiness = Schema::of::<ReadyBody>;
     Routes::default()
         .route(get("/health", "The process is alive").public().returns(Schema::of::<HealthBody>()), health)
-        .route(get("/ready", "The node takes clients").public().returns(readiness()).or_unavailable(readiness()), ready)
+        .route(
+            get("/ready", "The node accepts clients").public().returns(readiness()).or_unavailable(readiness()),
+            ready,
+        )
 }
 
 #[derive(Serialize, ToSchema)]
@@ -205,7 +208,7 @@ const OK: OkBody = OkBody { status: "ok" };
 struct ErrorBody {
     status: &'static str,
     error: String,
-    /// What to do, where `error` is a fixed text.
+    /// Advice for the caller, where `error` is a fixed string.
     #[serde(skip_serializing_if = "Option::is_none")]
     hint: Option<&'static str>,
 }
@@ -232,8 +235,8 @@ async fn wrong_method() -> Response {
     failure(StatusCode::METHOD_NOT_ALLOWED, "method not allowed")
 }
 
-/// Takes the body before anybody answers: one that never ends is not to hold a handler. How long it may be for what it is sent to is
-/// the route's own to say.
+/// Buffers the body before the handler runs, so that an endless body cannot tie up a handler. Routes may apply
+/// their own, lower size limits.
 async fn whole_soon(request: Request, next: Next) -> Response {
     static LARGE: Semaphore = Semaphore::const_new(HTTP_LARGE_BODIES_MAX);
     let (parts, body) = request.into_parts();
@@ -249,7 +252,7 @@ async fn whole_soon(request: Request, next: Next) -> Response {
     }
 }
 
-/// Answers hold texts that clients chose; no browser shall take one for a page.
+/// Responses contain client-supplied strings, so browsers must not interpret them as HTML.
 async fn no_sniffing(mut response: Response) -> Response {
     let value = axum::http::HeaderValue::from_static("nosniff");
     response.headers_mut().insert(axum::http::header::X_CONTENT_TYPE_OPTIONS, value);
@@ -261,7 +264,7 @@ fn failure(status: StatusCode, error: &str) -> Response {
     (status, Json(ErrorBody { status: "error", error: error.to_owned(), hint: None })).into_response()
 }
 
-/// Refuses a caller who was let in without credentials. Some clients send theirs only after this challenge.
+/// Refuses a caller who was admitted without credentials. Some clients send theirs only after this challenge.
 fn needs_credentials(what: &str) -> Response {
     let error = format!(
         "{what}: send those of a user with the `api` permission, or the file api.token of the node's data folder as a \

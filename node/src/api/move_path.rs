@@ -1,5 +1,5 @@
-//! `/cluster/paths/move`: another node pulls a path's source from now on. It connects first; then the path becomes its own,
-//! and the node that had it lets go.
+//! `/cluster/paths/move`: moves a path's source to another node. The new node connects first and then takes
+//! ownership, after which the old node disconnects.
 
 use std::sync::Arc;
 
@@ -25,16 +25,16 @@ struct MoveRequest {
     node: String,
 }
 
-/// Whom a source is to move to.
+/// The destination of a move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MoveTarget {
-    /// The node that was asked.
+    /// The local node.
     This,
-    /// Another one.
+    /// Another node.
     Other(NodeId),
 }
 
-/// The question to a node that it pull a path's source; its answer is `true` when it is about to.
+/// Encodes a request that a node take over a path's source. The response is `true` if it accepts.
 pub fn take_source(path: &PathName) -> Vec<u8> {
     words(&PeerRequest::Take { path: path.to_string() })
 }
@@ -46,7 +46,7 @@ pub(super) fn routes(aggregator: Aggregator) -> Routes<Arc<dyn ClusterSource>> {
     Routes::default().route(operation, move |source, body| move_source(aggregator, source, body))
 }
 
-/// Moves, and answers when it is done.
+/// Moves the source and responds when the move is complete.
 async fn move_source(
     aggregator: Aggregator,
     State(source): State<Arc<dyn ClusterSource>>,

@@ -32,7 +32,7 @@ pub(super) fn routes(archive: Archive) -> Routes<Arc<dyn ApiSource>> {
             .required_query("start", "date-time")
             .returns(Schema::of::<OkBody>()),
     ]
-    .map(|operation: Operation| operation.query("local", "boolean", "Ask only this node"));
+    .map(|operation: Operation| operation.query("local", "boolean", "Query only this node"));
     Routes::default().route(lists, list).route(gets, one).route(deletes, delete_segment).with_state(archive)
 }
 

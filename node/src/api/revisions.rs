@@ -1,5 +1,4 @@
-//! `/cluster/config/…`: the revisions of what nodes share, what differs between them, import and rollback. The same from any
-//! node.
+//! `/cluster/config/…`: history, diff, import and rollback of the shared configuration. Any node can serve these.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -21,12 +20,12 @@ use super::openapi::{Routes, Schema, get, post};
 use super::shapes::Timestamp;
 use crate::config::{Difference, Edit, EditError, EffectiveConfig, KeyValues, SharedConfig, import};
 
-/// The routes.
+/// Builds the `/cluster/config` routes.
 pub(super) fn routes() -> Routes<Arc<dyn ConfigSource>> {
     let change = |path, summary| conditional(post(path, summary)).returns(Schema::of::<ChangeResponse>());
     let comparison = get("/cluster/config/diff", "Compare two revisions")
-        .query("from", "integer", "Without it, the current one is compared with this node's file")
-        .query("to", "integer", "By default the current one");
+        .query("from", "integer", "If omitted, the current revision is compared with this node's file")
+        .query("to", "integer", "Defaults to the current revision");
     let one = Schema::of::<RevisionView>;
     Routes::default()
         .route(get("/cluster/config", "The current revision").returns(one()), document)
@@ -40,7 +39,7 @@ pub(super) fn routes() -> Routes<Arc<dyn ConfigSource>> {
         )
 }
 
-/// Who has changed what, and when.
+/// The author, time and changes of a revision.
 #[derive(Default, Serialize, ToSchema)]
 struct RevisionView {
     revision: u64,
@@ -51,21 +50,21 @@ struct RevisionView {
     changed: Vec<String>,
     /// How many more keys have changed.
     more: usize,
-    /// It replaces the file, instead of lying over it.
+    /// Whether the revision replaces the file instead of overlaying it.
     whole: bool,
-    /// Of the current revision: `global`, `pathDefaults`, and the number of `paths`.
+    /// Only for the current revision: `global`, `pathDefaults`, and the number of `paths`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Object>)]
     shared: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     file: Option<FileView>,
-    /// Of a revision that is asked for by number: its values, by dotted key.
+    /// Only for a revision requested by number: its values, by dotted key.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Object>)]
     says: Option<Value>,
 }
 
-/// This node's file, and in what it differs from what the nodes agree on.
+/// This node's file, and the keys in which it differs from the cluster's configuration.
 #[derive(Serialize, ToSchema)]
 struct FileView {
     name: Option<String>,
@@ -73,7 +72,7 @@ struct FileView {
     differs: Vec<String>,
 }
 
-/// The configuration of the node that answers.
+/// The configuration of the responding node.
 #[derive(Serialize, ToSchema)]
 pub(super) struct ConfigStatus {
     revision: u64,
@@ -94,7 +93,7 @@ struct DiffView {
     differences: Vec<Difference>,
 }
 
-/// The newest revision as this node knows it.
+/// Returns the latest revision known to this node.
 async fn document(State(source): ConfigState) -> ConfigResult {
     let in_force = source.in_force();
     let revision = Revision { number: in_force.revision, document: in_force.document.clone() };
@@ -126,7 +125,7 @@ async fn history(State(source): ConfigState) -> ConfigResult {
     Ok(Json(items).into_response())
 }
 
-/// A revision without what it says.
+/// Returns a revision's metadata, without its values.
 fn described(revision: &Revision) -> RevisionView {
     let write = revision.document.write.clone();
     let at = SystemTime::UNIX_EPOCH + Duration::from_micros(u64::try_from(write.at_micros).unwrap_or(0));
@@ -157,7 +156,7 @@ fn find(revisions: &[Revision], number: u64) -> Result<Revision, ConfigError> {
     found.cloned().ok_or(ConfigError::NoRevision(number))
 }
 
-/// Between which revisions; without one, between what is in force and this node's file.
+/// The revisions to compare. Without `from`, the effective configuration is compared with this node's file.
 #[derive(Debug, Deserialize)]
 struct DiffQuery {
     from: Option<u64>,
@@ -188,21 +187,21 @@ async fn diff(State(source): ConfigState, Query(DiffQuery { from, to }): Query<D
 struct ImportRequest {
     /// Its name, for messages and the history.
     name: String,
-    /// What it says.
+    /// Its contents.
     text: String,
-    /// Only say what would change.
+    /// Only report what would change.
     #[serde(default)]
     dry_run: bool,
 }
 
-/// What an import or a rollback has done, or would do.
+/// The result of an import or a rollback, or of its dry run.
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct ChangeResponse {
     revision: u64,
     dry_run: bool,
     differences: Vec<Difference>,
-    /// Keys of the file that stay with each node, and were not taken.
+    /// Node-local keys in the file, which were not imported.
     own: Vec<String>,
     warnings: Vec<String>,
 }
@@ -222,7 +221,7 @@ async fn import_file(State(source): ConfigState, caller: Caller, headers: Header
     .await
 }
 
-/// A revision to go back to.
+/// A revision to roll back to.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct RollbackRequest {

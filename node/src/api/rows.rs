@@ -1,6 +1,6 @@
-//! One node's part of what the API lists, and the words in which nodes ask each other for theirs.
+//! One node's rows of the API's lists, and the messages that nodes use to fetch them from each other.
 //!
-//! Questions and answers are JSON inside the frames of the mesh. An answer is bounded: what does not fit is asked for again.
+//! Requests and responses are JSON inside mesh frames. Responses are bounded, so long lists take several requests.
 
 use std::collections::BTreeSet;
 
@@ -15,15 +15,15 @@ use super::source::{ApiError, ApiSource};
 use crate::session::record::{Collection, CollectionKind};
 use crate::text::redact_query;
 
-/// The one list that is the API's own.
+/// The only list that the API defines itself.
 pub(super) const PATHS: CollectionKind = CollectionKind::by_path("paths", "path");
 
-/// What one node asks another. A `kind` is the name of a list.
+/// A request to a peer. `kind` is the name of a list.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[expect(missing_docs, reason = "the variants describe their fields")]
 pub enum PeerRequest {
-    /// All that there are, in order, and the first so many in full.
+    /// List all sort keys in order, with the bodies of the first `whole` rows.
     List {
         kind: String,
         after: Option<SortKey>,
@@ -31,18 +31,18 @@ pub enum PeerRequest {
         #[serde(default)]
         queries: Queries,
     },
-    /// These in full, if they are there.
+    /// Return the bodies of these rows, if they exist.
     Get {
         kind: String,
         names: Vec<String>,
         #[serde(default)]
         queries: Queries,
     },
-    /// End it.
+    /// Kick a session.
     Kick { kind: String, name: String },
-    /// Empty yourself, or do not, or say how far you are.
+    /// Start or end a drain, or report its progress.
     Drain(DrainCommand),
-    /// Pull the source of this path in place of the node that does.
+    /// Take over this path's source from its current owner.
     Take { path: String },
 }
 
@@ -57,39 +57,39 @@ pub enum Queries {
     Verbatim,
 }
 
-/// Where something stands in its list: when it was made, in nanoseconds since 1970 (0 where that does not count), and its
-/// name or id.
+/// A row's position in its list: its creation time in Unix nanoseconds (0 for lists sorted by name), then its name
+/// or id.
 pub(super) type SortKey = (u64, String);
 
-/// One of a list, in full where it was asked for and fits.
+/// A sort key, and the row's body if it was requested and fits.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Row(pub(super) SortKey, pub(super) Option<Value>);
 
-/// The answer to [`PeerRequest::List`] and [`PeerRequest::Get`].
+/// The response to [`PeerRequest::List`] and [`PeerRequest::Get`].
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Rows {
     pub(super) rows: Vec<Row>,
-    /// There are more than fit.
+    /// Whether the response was truncated.
     pub(super) more: bool,
 }
 
-/// One of this node.
+/// A row on this node.
 pub(super) struct LocalRow {
     pub(super) sort_key: SortKey,
-    /// Nothing for a path, which is described when it is wanted: there may be very many.
+    /// `None` for paths, which are described on demand because there may be very many.
     body: Option<Box<dyn Fn() -> Value + Send + Sync>>,
 }
 
-/// Bytes of an answer up to which items are in full; the rest is for places.
+/// Rows include their bodies until a response reaches this size. The remainder is reserved for sort keys.
 const WHOLE_BYTES_MAX: usize = QUERY_RESPONSE_BYTES_MAX / 2;
 
-/// Bytes of one item. Only a path with more than 10,000 readers has more, and names as many as fit.
+/// Size limit for one item. Only a path with over 10,000 readers exceeds it, and its reader list is truncated.
 const ITEM_BYTES_MAX: usize = 1 << 20;
 
-/// Bytes from which on an answer takes nothing more: the last item still fits.
+/// A response of this size accepts no more rows. The margin leaves space for the last item.
 const ROWS_BYTES_MAX: usize = QUERY_RESPONSE_BYTES_MAX - ITEM_BYTES_MAX - (64 << 10);
 
-/// All of this node, in order.
+/// Returns this node's rows, sorted.
 pub(super) async fn own(source: &dyn ApiSource, kind: &str) -> Result<Vec<LocalRow>, ApiError> {
     let mut all: Vec<LocalRow> = if kind == PATHS.name {
         source.path_names().await?.into_iter().map(|name| LocalRow { sort_key: (0, name), body: None }).collect()
@@ -101,7 +101,7 @@ pub(super) async fn own(source: &dyn ApiSource, kind: &str) -> Result<Vec<LocalR
     Ok(all)
 }
 
-/// These and paths of these names, each once and in order.
+/// Adds rows for the named paths, then sorts and removes duplicates.
 pub(super) fn with_names(own: Vec<LocalRow>, names: Vec<String>) -> Vec<LocalRow> {
     let named = names.into_iter().map(|name| LocalRow { sort_key: (0, name), body: None });
     let mut all: Vec<LocalRow> = own.into_iter().chain(named).collect();
@@ -110,13 +110,13 @@ pub(super) fn with_names(own: Vec<LocalRow>, names: Vec<String>) -> Vec<LocalRow
     all
 }
 
-/// `None` for a list that only newer nodes have: this one has nothing in it.
+/// Returns `None` for a list that only newer nodes have, which counts as empty here.
 fn collection<'a>(source: &'a dyn ApiSource, kind: &str) -> Option<&'a Collection> {
     source.collections().iter().find(|collection| collection.kind.name == kind)
 }
 
 impl LocalRow {
-    /// In full, with the node's label; none when it is gone.
+    /// Renders the row with the node's label. Returns `None` if it no longer exists.
     pub(super) async fn whole(
         &self,
         source: &dyn ApiSource,
@@ -136,12 +136,12 @@ impl LocalRow {
 }
 
 async fn path(source: &dyn ApiSource, name: &str) -> Result<Option<Value>, ApiError> {
-    // A name that no path can have belongs to no path.
+    // An invalid name matches no path.
     let Ok(name) = PathName::new(name) else { return Ok(None) };
     Ok(source.path(name).await?.and_then(|path| serde_json::to_value(path).ok()))
 }
 
-/// One of this node in full.
+/// Renders one of this node's rows by name or id.
 pub(super) async fn get(
     source: &dyn ApiSource,
     kind: &str,
@@ -158,12 +158,12 @@ pub(super) async fn get(
     }
 }
 
-/// Ends one of this node; false if there is none.
+/// Kicks a session on this node. Returns `false` if it does not exist.
 pub(super) fn kick(source: &dyn ApiSource, kind: &str, name: &str) -> bool {
     collection(source, kind).zip(Uuid::try_parse(name).ok()).is_some_and(|(collection, id)| (collection.kick)(id))
 }
 
-/// Answers another node; `None` when this one cannot say.
+/// Handles a peer's request. Returns `None` on failure.
 pub async fn answer(source: &dyn ApiSource, request: PeerRequest) -> Option<Vec<u8>> {
     let answered = match request {
         PeerRequest::List { kind, after, whole, queries } => {
@@ -228,7 +228,7 @@ async fn named(source: &dyn ApiSource, kind: &str, names: &[String], queries: Qu
     Ok(answer.rows)
 }
 
-/// An answer that grows until it is full.
+/// Builds a response up to the size limit.
 #[derive(Default)]
 struct RowsWriter {
     rows: Rows,
@@ -236,7 +236,7 @@ struct RowsWriter {
 }
 
 impl RowsWriter {
-    /// False when it is full.
+    /// Appends a row. Returns `false` if the response is full.
     fn takes(&mut self, sort_key: &SortKey, body: Option<Value>) -> bool {
         if self.bytes >= ROWS_BYTES_MAX {
             self.rows.more = true;
@@ -250,13 +250,13 @@ impl RowsWriter {
     }
 }
 
-/// A path without the last of its readers, when these are too many.
+/// Truncates a path's reader list if the item is too large.
 fn shortened(mut item: Value) -> Value {
     let bytes = size(&item);
     if bytes > ITEM_BYTES_MAX
         && let Some(readers) = item["readers"].as_array_mut()
     {
-        // They are all of about one size.
+        // All readers have about the same size.
         let kept = readers.len() * (ITEM_BYTES_MAX / 2) / bytes;
         let omitted = readers.len() - kept;
         readers.truncate(kept);
@@ -265,7 +265,7 @@ fn shortened(mut item: Value) -> Value {
     item
 }
 
-/// Bytes of a value as JSON.
+/// Returns the size of a value's JSON encoding.
 pub(super) fn size(value: &impl Serialize) -> usize {
     struct ByteCounter(usize);
     impl std::io::Write for ByteCounter {
@@ -288,7 +288,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn queries_are_shown_without_their_secrets() {
+    fn query_secrets_are_redacted() {
         assert_eq!(
             redact_query("user=joe&pass=a%26b&Token=x&standby=1"),
             "user=joe&pass=<redacted>&Token=<redacted>&standby=1"

@@ -1,4 +1,5 @@
-//! Who gets a backup or a join token. A backup holds every password; a node that joins gets them too, and can set commands.
+//! Restricts backups and join tokens. A backup contains every password; a node that joins receives them too, and
+//! can set commands.
 
 use std::sync::Arc;
 
@@ -10,7 +11,7 @@ use super::config::{Caller, ConfigSource, has_credentials};
 use super::needs_credentials;
 use crate::config::protected::has_users;
 
-/// Answers a user. While there are none it also answers this machine, whose scripts have always asked without credentials.
+/// Requires credentials. While no users are configured, local callers are exempt so that existing scripts still work.
 pub(super) async fn guard_secrets(
     config: Option<Arc<dyn ConfigSource>>,
     caller: Caller,

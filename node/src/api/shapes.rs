@@ -1,7 +1,7 @@
-//! Paths as the API shows them.
+//! The API's representation of paths.
 //!
-//! The structs hold each fact once. Their JSON has it under today's name and under the older ones that MediaMTX still
-//! sends; names and order are MediaMTX's.
+//! The structs store each value once. The JSON repeats some under the older names that MediaMTX still sends. Field
+//! names and order follow MediaMTX.
 
 use std::fmt;
 use std::time::SystemTime;
@@ -11,7 +11,7 @@ use utoipa::ToSchema;
 
 use crate::clock::rfc3339;
 
-/// A time of day, RFC 3339 in JSON.
+/// A wall-clock time, serialized as RFC 3339.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ToSchema)]
 #[schema(value_type = String, format = DateTime)]
 pub struct Timestamp(pub SystemTime);
@@ -31,17 +31,17 @@ impl Serialize for Timestamp {
 /// A publisher of a path.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct PeerRef {
-    /// What it is: `rtspSession`, `webRTCSession`, …
+    /// The session type: `rtspSession`, `webRTCSession`, …
     #[serde(rename = "type")]
     pub kind: &'static str,
-    /// Its id, empty for those that have none.
+    /// Its id, or empty if it has none.
     pub id: String,
 }
 
 /// A reader of a path.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct ReaderRef {
-    /// What it is.
+    /// The session type.
     #[serde(rename = "type")]
     pub kind: &'static str,
     /// Its id.
@@ -50,28 +50,28 @@ pub struct ReaderRef {
     pub node: String,
 }
 
-/// A publisher that waits for its turn.
+/// A publisher that is waiting to take over.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct StandbyRef {
-    /// What it is.
+    /// The session type.
     #[serde(rename = "type")]
     pub kind: &'static str,
     /// Its id.
     pub id: String,
     /// The name of the node that it is on.
     pub node: String,
-    /// The lower the sooner its turn comes; 0 for one that came to be the active publisher.
+    /// Lower ranks take over first. 0 means that it connected as a regular publisher.
     pub rank: u8,
-    /// It could take over now.
+    /// Whether it could take over now.
     pub ready: bool,
 }
 
-/// A path on its way from one node to another.
+/// A relay of a path between two nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct RelayRef {
-    /// The name of the node that sends.
+    /// The name of the sending node.
     pub from: String,
-    /// The name of the node that takes it.
+    /// The name of the receiving node.
     pub to: String,
 }
 
@@ -81,7 +81,7 @@ pub struct RelayRef {
 pub struct TrackInfo {
     /// The codec's label, see `weft_proto::media::Codec::label`.
     pub codec: &'static str,
-    /// What is known of it: `width`, `height`, `profile` and `level`, or `sampleRate` and `channelCount`, and a few more.
+    /// Known properties, such as `width`, `height`, `profile` and `level`, or `sampleRate` and `channelCount`.
     #[schema(value_type = Option<Object>)]
     pub codec_props: Option<CodecProps>,
 }
@@ -89,13 +89,13 @@ pub struct TrackInfo {
 /// Properties of a codec.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged, rename_all_fields = "camelCase")]
-#[expect(missing_docs, reason = "the fields are the words of the codecs' standards")]
+#[expect(missing_docs, reason = "the fields are named after the codecs' standards")]
 pub enum CodecProps {
     /// AV1.
     Av1 { width: u32, height: u32, profile: u8, level: u8, tier: u8 },
     /// VP9.
     Vp9 { profile: u8 },
-    /// H.264 and H.265; profile and level as people write them: `High`, `4.1`.
+    /// H.264 and H.265, with human-readable profile and level: `High`, `4.1`.
     H26x { width: u32, height: u32, profile: String, level: String },
     /// Opus.
     Opus { channel_count: u8 },
@@ -116,19 +116,19 @@ pub struct PathInfo {
     pub conf_name: String,
     /// Whether its configuration says `disabled: yes`.
     pub is_disabled: bool,
-    /// Since when it can be read, if it can.
+    /// When it became readable, if it is.
     pub available: Option<Timestamp>,
-    /// Since when its publisher or source is there, if it is.
+    /// When its publisher or source connected, if one is connected.
     pub online: Option<Timestamp>,
-    /// Who feeds it.
+    /// Its publisher or source.
     pub source: Option<PeerRef>,
     /// Its tracks.
     pub tracks: Vec<TrackInfo>,
-    /// Who reads it on this node.
+    /// Its readers on this node.
     pub readers: Vec<ReaderRef>,
-    /// To which nodes this one passes it on.
+    /// Its relays from this node to others.
     pub relays: Vec<RelayRef>,
-    /// Who waits on this node to publish it.
+    /// Its standby publishers on this node.
     pub standbys: Vec<StandbyRef>,
     /// How often a standby has taken over on this node.
     pub takeovers: u64,
@@ -136,9 +136,9 @@ pub struct PathInfo {
     pub inbound_bytes: u64,
     /// Bytes sent to readers by this node.
     pub outbound_bytes: u64,
-    /// Frames that came damaged.
+    /// Frames that arrived damaged.
     pub inbound_frames_in_error: u64,
-    /// What is wrong with its source now, in words, and since when.
+    /// The source's current error, and when it began.
     pub trouble: Option<(String, Timestamp)>,
     /// The name of the node that owns it.
     pub node: String,
@@ -180,7 +180,7 @@ pub(super) struct PathBody<'a> {
     source_error_time: Option<Timestamp>,
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde gives it so")]
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
 const fn is_zero(count: &u64) -> bool {
     *count == 0
 }

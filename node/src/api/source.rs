@@ -1,4 +1,4 @@
-//! What the API asks, and of whom: the node implements [`ApiSource`] over its fabric and its servers.
+//! The API's backend interface. The node implements [`ApiSource`] on top of its fabric and servers.
 
 use std::time::Duration;
 
@@ -9,83 +9,83 @@ use super::drain::{DrainCommand, DrainView};
 use super::shapes::{PathInfo, Timestamp};
 use crate::session::record::{Collection, CollectionKind};
 
-/// An answer that may come from another thread.
+/// A pending result, which may come from another thread.
 pub type ApiFuture<'a, T> = BoxFuture<'a, Result<T, ApiError>>;
 
-/// Why there is no answer.
+/// Why an API request failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ApiError {
-    /// The question makes no sense (400).
+    /// The request is invalid (400).
     #[error("{0}")]
     BadRequest(String),
-    /// There is no such thing (404).
+    /// The item does not exist (404).
     #[error("{0}")]
     NotFound(String),
-    /// Who could know does not answer (503).
+    /// A required node or resource is unavailable (503).
     #[error("{0}")]
     Unavailable(String),
-    /// Our fault (500); it is logged.
+    /// An internal error, which is logged (500).
     #[error("{0}")]
     Internal(String),
 }
 
 impl ApiError {
-    /// A list has no such item.
+    /// The error for an item that is missing from a list.
     pub(super) fn not_found(kind: CollectionKind) -> Self {
         Self::NotFound(format!("{} not found", kind.noun))
     }
 }
 
-/// About the node itself.
+/// Basic information about the node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeInfo {
     /// The node's label.
     pub node: String,
-    /// Of the program.
+    /// The Weft version.
     pub version: String,
     /// When it started.
     pub started: Timestamp,
-    /// How long ago that was, by a clock that nobody sets.
+    /// Time since the start, by the monotonic clock.
     pub uptime: Duration,
 }
 
 /// Whether clients should be sent to this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Readiness {
-    /// Yes.
+    /// The node accepts clients.
     Ready,
-    /// No, and why.
+    /// The node is not ready, for this reason.
     NotReady(String),
 }
 
-/// Answers the API's questions, for this node alone. Lists may come in any order.
+/// Provides this node's data to the API. Lists may be in any order.
 pub trait ApiSource: Send + Sync {
-    /// About the node itself.
+    /// Returns basic information about the node.
     fn info(&self) -> NodeInfo;
 
     /// Whether clients should be sent here.
     fn readiness(&self) -> BoxFuture<'_, Readiness>;
 
-    /// The names of all paths that are there.
+    /// Returns the names of all active paths.
     fn path_names(&self) -> ApiFuture<'_, Vec<String>>;
 
-    /// The names of the paths that are configured, whether anybody publishes or reads them or not.
+    /// Returns the names of the configured paths, whether or not they are in use.
     fn configured_paths(&self) -> Vec<String> {
         Vec::new()
     }
 
-    /// One path, if it is there or configured; one that is only configured has no node.
+    /// Describes an active or configured path. A path that is only configured has no node.
     fn path(&self, name: PathName) -> ApiFuture<'_, Option<PathInfo>>;
 
-    /// Pulls the path's source here, and takes the path over once it gives something; false where nothing says what to pull.
+    /// Starts pulling the path's source and takes ownership once media arrives. Returns `false` if there is no source.
     fn take_source(&self, _path: &PathName) -> bool {
         false
     }
 
-    /// The lists of all servers, those that are switched off included.
+    /// Returns the lists of all servers, including disabled ones.
     fn collections(&self) -> &[Collection];
 
-    /// Empties the node, or does not, or says how far it is.
+    /// Starts or ends a drain, or reports its progress.
     fn drain(&self, request: DrainCommand) -> ApiFuture<'_, DrainView>;
 }

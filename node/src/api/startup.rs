@@ -1,4 +1,4 @@
-//! The API of a node that is in no cluster yet: it lives, and says what it waits for.
+//! The API of a node that has not joined a cluster yet. It reports that the node is alive and what it is waiting for.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -13,10 +13,10 @@ use serde_json::json;
 
 use super::{failure, no_sniffing};
 
-/// What a node waits for, in words.
+/// Describes what the node is waiting for.
 pub type WaitReason = Arc<dyn Fn() -> String + Send + Sync>;
 
-/// Answers `/health` and `/ready`, and all else with what the node waits for.
+/// Serves `/health`, and answers `/ready` and all other routes with 503 and the reason.
 pub fn waiting(version: &'static str, since: Instant, reason: WaitReason) -> Router {
     let health = move || async move {
         Json(json!({"status": "up", "version": version, "uptime": since.elapsed().as_secs()})).into_response()
@@ -34,7 +34,7 @@ pub fn waiting(version: &'static str, since: Instant, reason: WaitReason) -> Rou
         .layer(map_response(last))
 }
 
-/// The next request may find the node in its cluster: it comes on another connection.
+/// Closes the connection, so that the next request reaches the full API once the node has joined.
 async fn last(mut response: Response) -> Response {
     response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     response
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_node_that_waits_lives_and_says_for_what() {
+    async fn waiting_node_is_healthy_but_not_ready() {
         let router = waiting("1", Instant::now(), Arc::new(|| "waits for b".into()));
         for (path, status, key, said) in [
             ("/health", StatusCode::OK, "status", "up"),

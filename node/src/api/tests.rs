@@ -1,4 +1,4 @@
-//! Requests in, whole JSON out.
+//! Tests that send requests to the router and compare whole JSON responses.
 
 use std::net::SocketAddr;
 use std::sync::LazyLock;
@@ -67,7 +67,7 @@ fn an_idle_path(name: &str) -> PathInfo {
     PathInfo { name, available: None, online: None, source: None, tracks: vec![], readers: vec![], ..a_path() }
 }
 
-/// Lists whose rows have these ids, and were made at these seconds.
+/// Lists whose rows are given as an id and a creation time in seconds.
 static COLLECTIONS: LazyLock<[Collection; 5]> = LazyLock::new(|| {
     let list = |kind, listener, items: &'static [(u128, u64)]| {
         let row = |&(id, created): &(u128, u64)| {
@@ -187,7 +187,7 @@ async fn info_and_health() {
 }
 
 #[tokio::test]
-async fn a_path_has_the_known_shape() {
+async fn path_has_expected_shape() {
     let expected = concat!(
         r#"{"name":"cam/front","confName":"all_others","ready":true,"readyTime":"2026-11-23T22:30:00.123456789Z","#,
         r#""available":true,"availableTime":"2026-11-23T22:30:00.123456789Z","#,
@@ -207,7 +207,7 @@ async fn a_path_has_the_known_shape() {
 }
 
 #[tokio::test]
-async fn lists_are_sorted_and_come_in_pages() {
+async fn lists_are_sorted_and_paged() {
     let (status, body) = get("/v3/paths/list").await;
     let list: Value = serde_json::from_str(&body).unwrap();
     assert_eq!((status, &list["itemCount"], &list["pageCount"]), (200, &2.into(), &1.into()));
@@ -231,7 +231,7 @@ async fn lists_are_sorted_and_come_in_pages() {
 }
 
 #[tokio::test]
-async fn rows_are_listed_oldest_first_with_their_node_and_without_secrets() {
+async fn rows_are_sorted_labelled_and_redacted() {
     let [first, second] =
         [1, 2].map(|id| json!({"id": Uuid::from_u128(id), "query": "pass=<redacted>", "node": "a"}).to_string());
     let list = format!(r#"{{"itemCount":2,"pageCount":1,"items":[{second},{first}]}}"#);
@@ -258,7 +258,7 @@ async fn sessions_are_kicked() {
 }
 
 #[tokio::test]
-async fn routes_of_a_server_are_there_while_it_runs() {
+async fn server_routes_need_open_listener() {
     assert_eq!(get("/v3/rtspsconns/list").await, (404, error("not found")));
     let access = RouterOptions { listeners: vec!["closed"], ..RouterOptions::default() };
     let secure = ask(FAKE, access.clone(), "127.0.0.1:1", "GET", "/v3/rtspsconns/list", &[]).await;
@@ -267,7 +267,7 @@ async fn routes_of_a_server_are_there_while_it_runs() {
 }
 
 #[tokio::test]
-async fn strangers_are_asked_who_they_are() {
+async fn remote_clients_must_authenticate() {
     for (peer, uri, status) in [
         ("192.0.2.1:1", "/v3/info", 401),
         ("192.0.2.1:1", "/v3/nonsense", 401),

@@ -1,4 +1,4 @@
-//! The handlers of `/v3`: lists, one out of them, and an end to it, each for all nodes.
+//! The cluster-wide list, get and kick handlers of `/v3`.
 
 use std::sync::Arc;
 
@@ -24,10 +24,10 @@ use crate::session::record::CollectionKind;
 type AggregatorState = State<Aggregator>;
 type ApiResult = Result<Response, ApiError>;
 
-/// Names the nodes that did not answer, where what is said would else be taken for all there is.
+/// Names the nodes that did not respond, so that a partial response is not mistaken for a complete one.
 const MISSING_NODES: HeaderName = HeaderName::from_static("weft-missing-nodes");
 
-/// The routes; those of a server only if it runs.
+/// Builds the routes. A server's routes exist only while it runs.
 pub(super) fn routes(source: Arc<dyn ApiSource>, access: &RouterOptions) -> Routes<Arc<dyn ApiSource>> {
     let served = source.collections().iter().filter(|collection| access.listeners.contains(&collection.listener));
     let mut first = Routes::default()
@@ -46,7 +46,7 @@ fn with(routes: Routes<Aggregator>, kind: CollectionKind) -> Routes<Aggregator> 
         get(&format!("/v3/{word}/get/{name}"), &format!("One {noun}")).returns(item),
         post(&format!("/v3/{word}/kick/{name}"), &format!("End a {noun}")).returns(Schema::of::<OkBody>()),
     ]
-    .map(|operation: Operation| operation.query("local", "boolean", "Ask only this node"));
+    .map(|operation: Operation| operation.query("local", "boolean", "Query only this node"));
     let routes = routes
         .route(lists, move |source, caller, query| list(kind, source, caller, query))
         .route(gets, move |source, caller, name, query| one(kind, source, caller, name, query));
@@ -83,7 +83,7 @@ async fn list(
     Ok(naming(&missing, Json(window.page(listed)).into_response()))
 }
 
-/// `?local=1`: only what this node has itself.
+/// `?local=1` limits a request to this node.
 #[derive(Debug, Default, Deserialize)]
 pub(super) struct ScopeQuery {
     local: Option<String>,
@@ -117,10 +117,10 @@ async fn kick(
     Ok(Json(OK).into_response())
 }
 
-/// A name or id out of a URL, as it stands in lists.
+/// Validates a name or id from a URL and converts it to the form used in lists.
 fn named(kind: CollectionKind, text: String) -> Result<String, ApiError> {
     if kind.is_named {
-        // A name that no path can have belongs to no path.
+        // An invalid name matches no path.
         return PathName::new(&text).map(|_| text).map_err(|_| ApiError::not_found(kind));
     }
     let id = Uuid::try_parse(&text).map_err(|error| ApiError::BadRequest(format!("invalid UUID: {error}")))?;
@@ -130,7 +130,7 @@ fn named(kind: CollectionKind, text: String) -> Result<String, ApiError> {
 /// Adds the header that names the nodes that did not answer.
 pub(super) fn naming(missing: &MissingNodes, mut response: Response) -> Response {
     let names = missing.iter().map(String::as_str).collect::<Vec<_>>().join(",");
-    // A label with a line break in it cannot stand in a header; lists have it in their body.
+    // A label with a line break is not a valid header value. Lists also report it in their body.
     if !missing.is_empty()
         && let Ok(names) = HeaderValue::from_str(&names)
     {

@@ -1,4 +1,4 @@
-//! The console's files. They hold no data, so everybody may have them.
+//! The console's static files. They contain no data, so they need no authentication.
 
 use std::sync::Arc;
 
@@ -50,7 +50,7 @@ impl PlayerPort {
 }
 
 pub(in crate::api) fn router<S>(console: Arc<Console>) -> Router<S> {
-    // Relative, because a proxy may serve the API below a path of its own.
+    // Relative, because a proxy may serve the API under a path prefix.
     let redirect = get(async || Redirect::temporary("console/"));
     let mut router = Router::new().route("/", redirect.clone()).route("/console", redirect);
     for (name, text) in FILES {

@@ -1,4 +1,5 @@
-//! What one viewer gets: the cluster, and one page of each list. Its size does not grow with the number of paths or sessions.
+//! The data sent to one viewer: the cluster's status and one page of each list. Its size does not grow with the
+//! number of paths or sessions.
 
 use std::cmp::Reverse;
 use std::time::SystemTime;
@@ -16,11 +17,11 @@ use crate::api::{StatusView, Timestamp};
 use crate::config::EffectiveConfig;
 use crate::limits::CONSOLE_ROWS_MAX;
 
-/// What a viewer looks at. Empty texts filter nothing.
+/// A viewer's filters and paging. An empty string matches everything.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(super) struct LiveQuery {
-    /// How many rows of this list are wanted, as of the next two.
+    /// The number of rows to return; likewise for `sessions` and `events`.
     pub(super) paths: usize,
     pub(super) sessions: usize,
     pub(super) events: usize,
@@ -39,13 +40,13 @@ pub(super) struct LiveFrame<'a> {
     /// The viewer, if credentials were verified.
     user: Option<&'a str>,
     status: &'a StatusView,
-    /// Of the configuration.
+    /// The configuration's revision.
     revision: u64,
     players: Vec<PlayerPort>,
-    /// Of each node that reports.
+    /// The load of each reporting node.
     #[schema(value_type = std::collections::BTreeMap<String, MediaLoad>)]
     loads: &'a NodeLoads,
-    /// Of the cluster, or of the node asked for: a point every 5 seconds, oldest first.
+    /// The load of the cluster or the selected node: a point every 5 seconds, oldest first.
     history: Vec<MediaLoad>,
     links: &'a [LinkSummary],
     paths: Vec<&'a PathSummary>,
@@ -55,14 +56,14 @@ pub(super) struct LiveFrame<'a> {
     /// Newest first.
     events: Vec<&'a ClusterEvent>,
     event_count: usize,
-    /// Paths in the whole cluster whose source fails.
+    /// The number of paths in the cluster whose source is failing.
     failing: usize,
     /// Paths and sessions that did not fit into their node's report.
     omitted: usize,
 }
 
 impl<'a> LiveFrame<'a> {
-    /// `None` until what the viewer asks for has been gathered.
+    /// Returns `None` until the requested data has been collected.
     pub(super) fn of(
         live: &'a LiveState,
         query: &LiveQuery,
@@ -97,7 +98,7 @@ impl<'a> LiveFrame<'a> {
 }
 
 impl LiveQuery {
-    /// The wanted rows of a list, and its length.
+    /// Returns the requested rows of a list, and its total length.
     pub(super) fn page<T>(&self, rows: usize, find: impl FnOnce() -> Vec<T>) -> (Vec<T>, usize) {
         let all = if rows == 0 { Vec::new() } else { find() };
         let count = all.len();
@@ -141,7 +142,7 @@ impl LiveQuery {
     }
 }
 
-/// Whether each word of a search is part of some field, in either case.
+/// Whether each search word occurs in some field, ignoring case.
 pub(super) fn matches<'a>(search: &str, fields: &(impl Iterator<Item = &'a String> + Clone)) -> bool {
     search.split_whitespace().map(str::as_bytes).all(|word| {
         fields.clone().any(|field| field.as_bytes().windows(word.len()).any(|part| part.eq_ignore_ascii_case(word)))

@@ -1,4 +1,4 @@
-//! Merges the nodes' reports into one picture of the cluster.
+//! Merges the nodes' reports into one view of the cluster.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,22 +9,22 @@ use super::meter::{HISTORY_POINTS, HISTORY_STEP, MediaLoad};
 use super::report::{LinkSummary, NodeReport, PathSummary, SessionSummary};
 use crate::api::StatusView;
 
-/// Loads by the labels of nodes.
+/// Loads by node label.
 pub(super) type NodeLoads = BTreeMap<String, MediaLoad>;
 
-/// All that the cluster has.
+/// The cluster's loads, links, paths and sessions.
 #[derive(Default)]
 pub(super) struct Inventory {
-    /// Of the nodes that report.
+    /// The load of each reporting node.
     pub(super) loads: NodeLoads,
     /// Oldest first.
     pub(super) history: Vec<NodeLoads>,
     pub(super) links: Vec<LinkSummary>,
-    /// By name.
+    /// Sorted by name.
     pub(super) paths: Vec<PathSummary>,
-    /// Oldest first, so that a new one moves no row under the pointer.
+    /// Oldest first, so that a new session does not move the row under the pointer.
     pub(super) sessions: Vec<Arc<SessionSummary>>,
-    /// Sessions were asked for.
+    /// Whether sessions were requested.
     pub(super) has_sessions: bool,
     pub(super) omitted: usize,
 }
@@ -33,14 +33,14 @@ pub(super) struct Inventory {
 #[derive(Default)]
 pub(super) struct ReportCache {
     reports: BTreeMap<String, (Duration, NodeReport)>,
-    /// By the number of the step. A node's points stay when it dies.
+    /// Keyed by step number. A node's points are kept after it dies.
     history: BTreeMap<i64, NodeLoads>,
 }
 
-/// A report stands in for later ones this long, so that one late answer does not empty the lists.
+/// How long a report stays valid, so that one late response does not empty the lists.
 const REPORT_LIFETIME: Duration = Duration::from_secs(4);
 
-/// In a larger cluster only links that relay something are shown: all pairs would be thousands.
+/// Larger clusters show only links with active relays, because there would be thousands of pairs.
 const FULL_MESH_NODES_MAX: usize = 12;
 
 impl ReportCache {
@@ -66,12 +66,12 @@ impl ReportCache {
         self.reports.retain(|node, (at, _)| *at == now || is_up(node) && now < *at + REPORT_LIFETIME);
     }
 
-    /// Frees all but the history.
+    /// Frees everything except the history.
     pub(super) fn forget_reports(&mut self) {
         self.reports.clear();
     }
 
-    /// The agreed `owners` and the `configured` names add the paths that no report has.
+    /// Merges the reports. Paths that no report mentions are added from `owners` and `configured`.
     pub(super) fn merge(&self, owners: &PathOwners, configured: Vec<String>) -> Inventory {
         let mut all = Inventory { history: self.history.values().cloned().collect(), ..Inventory::default() };
         let mut paths = BTreeMap::<String, PathSummary>::new();
@@ -111,7 +111,7 @@ impl ReportCache {
     }
 }
 
-/// Averages loss over about five reports. A thin stream loses nothing in most seconds, so its link would flicker.
+/// Averages loss over about five reports. A low-bitrate stream has no loss in most seconds, so its link would flicker.
 fn smooth_loss(links: &mut [LinkSummary], before: &[LinkSummary]) {
     for link in links {
         let old = before.iter().find(|old| old.to == link.to).and_then(|old| old.loss_percent);
@@ -119,7 +119,7 @@ fn smooth_loss(links: &mut [LinkSummary], before: &[LinkSummary]) {
     }
 }
 
-/// Adds another node's part of a path. The part that knows most about the publisher describes it.
+/// Merges another node's view of a path. The view with the most information about the publisher takes precedence.
 fn add(path: &mut PathSummary, mut part: PathSummary) {
     let rank = |path: &PathSummary| ["waiting", "failing", "live"].iter().position(|state| *state == path.state);
     if rank(&part) > rank(path) {

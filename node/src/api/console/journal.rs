@@ -1,4 +1,4 @@
-//! What has happened in the cluster, in words: the differences between successive views of this node. It is kept in memory only.
+//! The console's event log, derived by comparing successive views of the cluster. It is kept in memory only.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,25 +12,25 @@ use super::{ConsoleSource, PathOwners};
 use crate::api::{NodeView, StatusView, Timestamp};
 use crate::config::EffectiveConfig;
 
-/// Something that has happened.
+/// An entry of the event log.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 pub(super) struct ClusterEvent {
-    /// Counts from this node's start.
+    /// A sequence number that restarts with this node.
     id: u64,
     time: Timestamp,
     level: EventLevel,
     pub(super) text: String,
     /// Its cause or consequence; may be empty.
     pub(super) detail: String,
-    /// The nodes that it is about.
+    /// The nodes involved.
     #[serde(skip)]
     pub(super) nodes: Vec<String>,
-    /// The paths that it is about, up to [`EVENT_PATHS_MAX`].
+    /// The paths involved, up to [`EVENT_PATHS_MAX`].
     #[serde(skip)]
     pub(super) paths: Arc<[String]>,
 }
 
-/// `info` is for paths that come and go.
+/// The severity of an event. `info` is for paths that start and stop.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 enum EventLevel {
@@ -40,21 +40,21 @@ enum EventLevel {
     Error,
 }
 
-/// The last events, and the view that the next one is compared with.
+/// Recent events, and the previous view of the cluster to compare against.
 #[derive(Default)]
 pub(super) struct Journal {
     events: Vec<ClusterEvent>,
     status: Option<Arc<StatusView>>,
     owners: Arc<PathOwners>,
     revision: Option<u64>,
-    /// The last leader, also during an election.
+    /// The last known leader; kept during an election.
     leader: Option<String>,
 }
 
-/// Events of level `info` that are kept, and as many others: publishers that come and go do not displace a failure.
+/// How many `info` events are kept, and separately how many others, so that publisher churn cannot evict a failure.
 pub(super) const EVENTS_MAX: usize = 100;
 
-/// Paths by which one event can be found.
+/// Maximum number of paths that an event is indexed by.
 const EVENT_PATHS_MAX: usize = 256;
 
 impl Journal {
@@ -70,7 +70,7 @@ impl Journal {
     pub(super) fn observe_cluster(&mut self, status: &Arc<StatusView>, source: &dyn ConsoleSource, now: SystemTime) {
         let Some(before) = self.status.replace(status.clone()) else {
             (self.owners, self.leader) = (Arc::new(source.owners()), status.leader.clone());
-            return self.add_for_node(now, Notice, &status.node, "started", "Its list of events begins here.");
+            return self.add_for_node(now, Notice, &status.node, "started", "Its event log begins here.");
         };
         for node in &status.nodes {
             if let Some((level, what, detail)) = member_change(before.nodes.iter().find(|old| old.id == node.id), node)
@@ -87,13 +87,13 @@ impl Journal {
                 Error,
                 &status.node,
                 "lost the quorum",
-                "It reaches no leader with a majority of the voters.",
+                "It cannot reach a leader backed by a majority of the voters.",
             ),
             (false, true) => self.add_for_node(now, Notice, &status.node, "has a quorum", "It accepts new publishers."),
             _ => {}
         }
         self.observe_leader(status, now);
-        // Owners change only by entries of the log.
+        // Ownership changes only through log entries.
         if before.log != status.log {
             self.observe_owners(status, source, now);
         }
@@ -118,7 +118,7 @@ impl Journal {
         self.add_for_node(now, Notice, leader, "is the leader", &detail);
     }
 
-    /// Paths that changed alike make one event.
+    /// Records ownership changes. Paths with the same change share one event.
     fn observe_owners(&mut self, status: &StatusView, source: &dyn ConsoleSource, now: SystemTime) {
         let after = Arc::new(source.owners());
         let before = std::mem::replace(&mut self.owners, after.clone());
@@ -177,7 +177,7 @@ impl Journal {
     }
 }
 
-/// What has happened to a member, and why.
+/// Describes a member's state change and its cause.
 fn member_change(old: Option<&NodeView>, new: &NodeView) -> Option<(EventLevel, &'static str, &'static str)> {
     let Some(old) = old else { return Some((Notice, "joined the cluster", "")) };
     Some(match (old.state, new.state) {
@@ -186,8 +186,8 @@ fn member_change(old: Option<&NodeView>, new: &NodeView) -> Option<(EventLevel, 
         (old, new) if old == new => return None,
         (_, "down") => (Error, "is down", "It stopped, or a majority of the voters lost contact with it."),
         (_, "suspect") => (Warning, "is suspected", "Its heartbeats are late, or its connection has closed."),
-        (_, "draining") => (Warning, "is draining", "It was told to drain or to stop, and takes no new clients."),
-        ("draining", _) => (Notice, "is in service again", "Its drain was ended."),
-        _ => (Notice, "answers again", ""),
+        (_, "draining") => (Warning, "is draining", "It was asked to drain or stop, and refuses new clients."),
+        ("draining", _) => (Notice, "is back in service", "Its drain was cancelled."),
+        _ => (Notice, "is responding again", ""),
     })
 }

@@ -1,4 +1,4 @@
-//! Turns this node's byte counters into bitrates, and keeps its load of the last minutes.
+//! Converts this node's byte counters into bitrates, and keeps a few minutes of load history.
 
 use std::collections::{HashMap, VecDeque};
 use std::iter::Sum;
@@ -11,13 +11,13 @@ use weft_proto::id::PathName;
 
 use super::ConsoleSource;
 
-/// Between two points of a chart.
+/// Interval between two points of a chart.
 pub(super) const HISTORY_STEP: Duration = Duration::from_secs(5);
 
-/// Points of a chart: five minutes.
+/// Number of points in a chart, covering five minutes.
 pub(super) const HISTORY_POINTS: usize = 61;
 
-/// Over a shorter time, a bitrate only tells whether there was a keyframe.
+/// Over a shorter window, a bitrate mostly reflects whether there was a keyframe.
 const RATE_WINDOW_MIN: Duration = Duration::from_millis(1900);
 
 /// A live path's counters on this node.
@@ -25,13 +25,13 @@ const RATE_WINDOW_MIN: Duration = Duration::from_millis(1900);
 pub struct PathTraffic {
     /// The path.
     pub name: PathName,
-    /// This node owns it. Otherwise its inbound bytes come from a relay, and the owner has counted them already.
+    /// Whether this node owns the path. If not, its inbound bytes come from a relay and the owner has counted them.
     pub is_owned: bool,
-    /// Its readers here.
+    /// The number of readers on this node.
     pub readers: u64,
-    /// Received.
+    /// Bytes received.
     pub inbound_bytes: u64,
-    /// Sent to readers.
+    /// Bytes sent to readers.
     pub outbound_bytes: u64,
 }
 
@@ -73,13 +73,13 @@ impl Meter {
         Self { measured: now, counters: HashMap::new(), loads: Arc::default(), history: VecDeque::new() }
     }
 
-    /// The load of each path; measured anew unless that was just done.
+    /// Returns the load of each path, reusing the previous measurement if it is recent.
     pub(super) fn measure(&mut self, source: &dyn ConsoleSource, now: Instant) -> Arc<HashMap<PathName, MediaLoad>> {
         let elapsed = now.saturating_duration_since(self.measured);
         if elapsed < RATE_WINDOW_MIN {
             return self.loads.clone();
         }
-        // A counter that has fallen belongs to a new stream of the same name.
+        // If a counter has decreased, it belongs to a new stream of the same name.
         let rate = |bytes: u64, before| {
             (bytes.checked_sub(before).unwrap_or(bytes) as f64 * 8.0 / elapsed.as_secs_f64()) as u64
         };

@@ -1,8 +1,9 @@
-//! The console: a page, and the live data that it shows. What it changes goes through the API's other routes.
+//! The web console and its live data. The console makes changes through the API's other routes.
 //!
-//! Two things run all the time, so that a page that was just opened has a past: the `journal` of events and the `meter` of this node's
-//! load. Only while somebody watches, each node's `report` is fetched once a second and merged into an `inventory`. Each viewer's `stream`
-//! cuts a `frame` from that. Whatever grows with the number of paths or sessions runs on the blocking pool, not on the control thread.
+//! The event `journal` and the load `meter` always run, so that a newly opened page can show history. While a viewer
+//! is connected, each node's `report` is fetched once a second and merged into an `inventory`, from which each
+//! viewer's `stream` builds a `frame`. Work that grows with the number of paths or sessions runs on the blocking
+//! pool, not on the control thread.
 
 mod assets;
 mod frame;
@@ -35,7 +36,7 @@ pub use self::report::ReportRequest;
 pub(super) use self::stream::routes;
 use super::{ApiSource, ClusterSource, ConfigSource, PeerNodes, StatusView};
 
-/// What the console needs beyond the API's other sources. Called on the blocking pool.
+/// Provides the data that the API's other backends lack. Called on the blocking pool.
 pub trait ConsoleSource: Send + Sync {
     /// The counters of this node's live paths.
     fn traffic(&self) -> Vec<PathTraffic>;
@@ -50,16 +51,16 @@ pub trait ConsoleSource: Send + Sync {
 /// Owners by path.
 pub type PathOwners = BTreeMap<PathName, PathOwnerView>;
 
-/// Who owns a path.
+/// The owner of a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PathOwnerView {
     /// The node's label.
     pub node: Arc<str>,
-    /// It pulls a source, so the path can be moved.
+    /// Whether the owner pulls a source, in which case the path can be moved.
     pub is_pulled: bool,
 }
 
-/// Whom the console asks.
+/// The console's data sources.
 pub struct ConsoleBackends {
     /// This node's paths and sessions.
     pub node: Arc<dyn ApiSource>,
@@ -80,34 +81,34 @@ pub struct Console {
     journal: Mutex<Journal>,
     reports: Mutex<ReportCache>,
     live: watch::Sender<LiveState>,
-    /// What each open stream asks for.
+    /// The query of each open stream.
     viewers: Mutex<Vec<Weak<LiveQuery>>>,
     viewer_joined: Notify,
-    /// Held while a report is made: however many nodes ask, reports take one thread.
+    /// Held while a report is built, so that reports use one thread however many nodes request them.
     reporting: tokio::sync::Mutex<()>,
 }
 
-/// The newest of all that viewers see.
+/// The latest data for all viewers.
 #[derive(Clone, Default)]
 struct LiveState {
     status: Option<Arc<StatusView>>,
     /// Oldest first.
     events: Arc<[ClusterEvent]>,
-    /// None while nobody watches.
+    /// `None` while there are no viewers.
     inventory: Option<Arc<Inventory>>,
 }
 
 /// How often the cluster is checked for events. An event reaches viewers at once, without waiting for reports.
 const JOURNAL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How often reports are gathered, and how long other nodes have for theirs.
+/// How often reports are collected, which is also the timeout for peers.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The least pause between two rounds of reports, however many viewers join.
+/// Minimum pause between two rounds of reports, however many viewers join.
 const REPORT_PAUSE: Duration = Duration::from_millis(200);
 
 impl Console {
-    /// Starts its tasks on this thread, for as long as the node lives.
+    /// Spawns the console's tasks on this thread. They run until the node stops.
     pub fn start(backends: ConsoleBackends) -> Arc<Self> {
         let console = Arc::new(Self {
             backends,
@@ -125,7 +126,7 @@ impl Console {
         console
     }
 
-    /// This node's report for another one; nothing if it is too busy.
+    /// Builds this node's report for a peer. Returns `None` if the node is too busy.
     pub async fn answer(self: Arc<Self>, request: ReportRequest) -> Option<Vec<u8>> {
         let report = self.report(request).await?;
         spawn_blocking(move || serde_json::to_vec(&report).ok()).await.ok()?

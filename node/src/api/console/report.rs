@@ -1,6 +1,6 @@
-//! What one node tells the console of itself: load, links, paths and sessions.
+//! One node's report to the console: load, links, paths and sessions.
 //!
-//! Reports go between nodes as JSON. Every field has a default, so that releases can add fields.
+//! Reports are exchanged as JSON. Every field has a default, so that releases can add fields.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,20 +17,20 @@ use super::meter::MediaLoad;
 use crate::api::{ApiSource, CodecProps, NodeView, PathInfo, TrackInfo, rows};
 use crate::limits::CONSOLE_LIST_BYTES_MAX;
 
-/// What one node asks another.
+/// A request for a peer's report.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ReportRequest {
-    /// The searches of the viewers who look at paths, and at sessions. If a list is too long, what they find goes first.
+    /// Carries the viewers' searches. If a list has to be truncated, matching items are kept first.
     ConsoleReport {
-        /// In paths.
+        /// Searches in the list of paths.
         paths: Vec<String>,
-        /// In sessions.
+        /// Searches in the list of sessions.
         sessions: Vec<String>,
     },
 }
 
-/// One node's part.
+/// One node's contribution to the inventory.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct NodeReport {
@@ -51,14 +51,14 @@ pub(super) struct LinkSummary {
     pub(super) from: String,
     pub(super) to: String,
     round_trip_ms: Option<f64>,
-    /// Of the worst relay connection; unknown without one.
+    /// Loss on the worst relay connection, if there is any connection.
     pub(super) loss_percent: Option<f64>,
     bits_per_second: u64,
-    /// How many are relayed.
+    /// The number of relayed paths.
     pub(super) paths: usize,
 }
 
-/// A path: in a report one node's part, in a frame the sum of all.
+/// A path. A report holds one node's view of it, and a frame the merged view.
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub(super) struct PathSummary {
@@ -70,21 +70,21 @@ pub(super) struct PathSummary {
     /// The kind of its publisher.
     pub(super) source: String,
     pub(super) pulled: bool,
-    /// Since when it is live.
+    /// When it went live.
     pub(super) since: Option<String>,
-    /// What is wrong with its source.
+    /// The source's current error.
     pub(super) error: Option<String>,
     pub(super) tracks: Vec<String>,
     pub(super) load: MediaLoad,
-    /// By node.
+    /// Reader counts by node.
     pub(super) readers: BTreeMap<String, usize>,
     /// Pairs of sending and receiving node.
     pub(super) relays: Vec<[String; 2]>,
-    /// The nodes that have one.
+    /// The nodes that have a standby publisher.
     pub(super) standbys: Vec<String>,
 }
 
-/// The fields that sessions of all protocols have in their lists.
+/// The fields common to sessions of all protocols.
 #[derive(Default, Serialize, Deserialize, ToSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct SessionSummary {
@@ -103,11 +103,11 @@ pub(super) struct SessionSummary {
     pub(super) outbound_bytes: u64,
 }
 
-/// Of a session's query and user. Without a bound, a few clients could crowd all others out of a report.
+/// Length limit for a session's query and user. Without it, a few clients could crowd all others out of a report.
 const TEXT_BYTES_MAX: usize = 256;
 
 impl ReportRequest {
-    /// `None` if nobody watches.
+    /// Returns `None` if there are no viewers.
     pub(super) fn for_viewers(viewers: Vec<Arc<LiveQuery>>) -> Option<Self> {
         let (mut paths, mut sessions) = (Vec::new(), Vec::new());
         for viewer in viewers {
@@ -125,7 +125,7 @@ impl ReportRequest {
 }
 
 impl NodeReport {
-    /// This node's. It takes time in proportion to the paths and sessions, and never yields.
+    /// Builds this node's report. Takes time proportional to the number of paths and sessions, and never yields.
     pub(super) async fn of(console: &Console, request: &ReportRequest) -> Self {
         let source = &*console.backends.node;
         let here = source.info().node;
@@ -137,7 +137,7 @@ impl NodeReport {
         let mut paths = Vec::new();
         for name in names.iter().filter_map(|name| PathName::new(name).ok()) {
             let load = loads.get(&name).copied().unwrap_or_default();
-            // The node that asks knows the idle paths from its own configuration.
+            // The requesting node knows the idle paths from its own configuration.
             let path =
                 source.path(name).await.ok().flatten().filter(|path| !path.node.is_empty() || path.trouble.is_some());
             paths.extend(path.map(|path| PathSummary::of(path, load, &here)));
@@ -206,7 +206,7 @@ impl PathSummary {
         matches(search, &[&self.name, &self.node, &self.state, &self.source].into_iter().chain(&self.tracks))
     }
 
-    /// Whether the node owns it, or gets it by a relay.
+    /// Whether the node owns the path or receives it through a relay.
     pub(super) fn is_on(&self, node: &str) -> bool {
         self.node == node || self.relays.iter().any(|[_, to]| to == node)
     }
@@ -220,7 +220,7 @@ impl SessionSummary {
     }
 }
 
-/// All that can be kicked.
+/// Lists all sessions that can be kicked.
 async fn sessions(source: &dyn ApiSource, here: &str) -> Vec<Arc<SessionSummary>> {
     let mut all = Vec::new();
     for kind in source.collections().iter().map(|collection| collection.kind).filter(|kind| kind.kick.is_some()) {
@@ -241,7 +241,7 @@ async fn sessions(source: &dyn ApiSource, here: &str) -> Vec<Arc<SessionSummary>
     all
 }
 
-/// Shortens a list to what a report holds, keeping first what somebody searches for. Returns how many were dropped.
+/// Truncates a list to fit into a report, keeping search matches first. Returns how many items were dropped.
 pub(super) fn fit<T: Serialize>(items: &mut Vec<T>, searches: &[String], is_found: impl Fn(&T, &str) -> bool) -> usize {
     let fitting = |items: &[T]| {
         let left = |left: &mut usize, item| left.checked_sub(rows::size(item) + 1).map(|rest| *left = rest);

@@ -1,6 +1,6 @@
 //! `/cluster/live`: frames as server-sent events.
 //!
-//! A frame is made when the connection can take one. A slow viewer therefore skips frames, and nothing queues for it.
+//! A frame is built only when the connection can accept one, so a slow viewer skips frames and nothing is queued.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ pub(in crate::api) fn routes<S>(console: Arc<Console>) -> Routes<S> {
     Routes::default().route(operation, live).with_state(console)
 }
 
-/// One open stream. Dropping it frees its place.
+/// One open stream. Dropping it frees its slot.
 struct ConsoleViewer {
     console: Arc<Console>,
     query: Arc<LiveQuery>,
@@ -61,7 +61,7 @@ async fn live(
     let frames = stream::unfold(ConsoleViewer::join(console, query, user)?, |mut viewer| async {
         Some((Ok::<_, Infallible>(viewer.next_event().await?), viewer))
     });
-    // The last one keeps nginx from holding events back.
+    // `x-accel-buffering` stops nginx from buffering the events.
     let headers = [("content-type", "text/event-stream"), ("cache-control", "no-store"), ("x-accel-buffering", "no")];
     Ok((headers, Body::from_stream(frames.take_until(revoked))).into_response())
 }

@@ -1,4 +1,4 @@
-//! Rates, events and merged reports, from values.
+//! Tests of bitrates, events and merged reports.
 
 use serde_json::{Value, json};
 
@@ -6,7 +6,7 @@ use super::*;
 use crate::api::NodeView;
 use crate::limits::{CONSOLE_LIST_BYTES_MAX, CONSOLE_ROWS_MAX};
 
-/// So many paths of this node, each with so many bytes in and out. The node that is asked is `a`.
+/// The number of paths, their owner, and each path's byte count in both directions. The local node is `a`.
 struct FakePaths(usize, &'static str, u64);
 
 impl ConsoleSource for FakePaths {
@@ -70,7 +70,7 @@ fn bitrates_survive_new_streams_and_count_relays_once() {
 }
 
 #[test]
-fn a_failover_is_told_with_its_cause_and_outlasts_routine_events() {
+fn failover_event_outlasts_routine_events() {
     let (mut journal, now) = (Journal::default(), SystemTime::UNIX_EPOCH);
     journal.observe_cluster(&status("up", "b", 1), &FakePaths(1000, "b", 0), now);
     for applied in 2..300 {
@@ -84,7 +84,7 @@ fn a_failover_is_told_with_its_cause_and_outlasts_routine_events() {
 }
 
 #[test]
-fn paths_and_history_of_a_node_that_does_not_report_stay_listed() {
+fn silent_node_keeps_paths_and_history() {
     let mut cache = ReportCache::default();
     let mut merge = |reports: Vec<_>, seconds| {
         cache.update(reports.into_iter(), &status("up", "a", 1), Duration::from_secs(seconds));
@@ -112,7 +112,7 @@ fn lists_are_searched_and_bounded() {
 }
 
 #[test]
-fn a_full_report_keeps_what_is_searched_for() {
+fn truncated_report_keeps_search_matches() {
     let mut items = ["a", "b", "c", "d"].map(|letter| letter.repeat(CONSOLE_LIST_BYTES_MAX / 3)).to_vec();
     assert_eq!(report::fit(&mut items, &[String::new(), "d".into()], |item, search| item.starts_with(search)), 2);
     assert!(items[0].starts_with('d'));

@@ -1,16 +1,16 @@
-//! The table of keys as JSON Schema.
+//! JSON Schemas for the configuration keys.
 
 use serde_json::{Map, Value, json};
 
 use crate::config::keys::{GLOBAL, Key, Kind, PATH};
 use crate::config::protected::is_protected;
 
-/// Which keys. The variants name the schemas.
+/// A set of keys. The variant's name is also the schema's name.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::api) enum KeyLevelSchema {
-    /// Those of the top level.
+    /// The top-level keys.
     GlobalConf,
-    /// Those of a path and of `pathDefaults`.
+    /// The keys of a path and of `pathDefaults`.
     PathConf,
 }
 
@@ -65,7 +65,7 @@ fn property(key: &Key) -> Option<Value> {
         | Kind::Budget => json!({"type": "string"}),
     };
     if !key.kind.is_list() {
-        // In a request, `null` takes back what was set.
+        // In a request, `null` unsets the key.
         schema["type"] = json!([schema["type"], "null"]);
         schema.get_mut("enum").and_then(Value::as_array_mut).into_iter().for_each(|words| words.push(Value::Null));
     }

@@ -1,7 +1,7 @@
-//! `/openapi.json` (OpenAPI 3.1), made from the routes themselves.
+//! `/openapi.json` (OpenAPI 3.1), generated from the routes.
 //!
-//! [`Routes::route`] takes a handler together with its [`Operation`], so no route lacks a description. Bodies are described by the
-//! types that are serialized, by the table of keys, and by the fields that a server declares for its lists.
+//! [`Routes::route`] takes a handler together with its [`Operation`], so every route has a description. Body schemas
+//! come from the serialized types, the table of keys, and the fields that a server declares for its lists.
 
 mod keys;
 mod schema;
@@ -16,7 +16,7 @@ pub(super) use self::keys::KeyLevelSchema;
 pub(super) use self::schema::Schema;
 use super::ErrorBody;
 
-/// A router that knows what it serves.
+/// A router with a description of each route.
 pub(super) struct Routes<S> {
     pub(super) router: Router<S>,
     pub(super) operations: Vec<Operation>,
@@ -31,9 +31,9 @@ pub(super) struct Operation {
     parameters: Vec<Value>,
     /// The request's body, and whether it is required.
     body: Option<(Schema, bool)>,
-    /// Without it the status is 204.
+    /// The success body. If `None`, the status is 204.
     response: Option<Schema>,
-    /// The body of 503, where that is no error message.
+    /// The body of a 503, if it is not an error message.
     unavailable: Option<Schema>,
     is_public: bool,
 }
@@ -104,7 +104,7 @@ impl Operation {
         Self { unavailable: Some(response), ..self }
     }
 
-    /// It needs no credentials from anywhere.
+    /// Marks the operation as needing no credentials.
     pub(super) fn public(self) -> Self {
         Self { is_public: true, ..self }
     }
@@ -118,7 +118,7 @@ impl Operation {
         self.parameter(json!({"in": "query", "name": name, "schema": schema::scalar(kind), "required": true}))
     }
 
-    /// It answers with a page of such items.
+    /// Declares a paginated response with items of this schema.
     pub(super) fn lists(self, item: Schema) -> Self {
         let number = |name, minimum, default| {
             let schema = json!({"type": "integer", "minimum": minimum, "maximum": i32::MAX, "default": default});
@@ -129,7 +129,7 @@ impl Operation {
             .returns(Schema::Page(Box::new(item)))
     }
 
-    /// Any Parameter Object. Those in the path need none.
+    /// Adds a Parameter Object. Path parameters are added automatically.
     pub(super) fn parameter(mut self, parameter: Value) -> Self {
         self.parameters.push(parameter);
         self
@@ -148,9 +148,10 @@ impl Operation {
             None => json!({"204": {"description": "Success"}}),
         };
         let error = Schema::of::<ErrorBody>();
-        responses["4XX"] = response("The request is malformed, not allowed, or names nothing that exists", &error);
+        responses["4XX"] =
+            response("The request is malformed, not allowed, or refers to something that does not exist", &error);
         responses["503"] = response(
-            "The node is not ready, has no quorum, or misses another node",
+            "The node is not ready, has no quorum, or cannot reach another node",
             self.unavailable.as_ref().unwrap_or(&error),
         );
         let mut described = json!({
@@ -170,7 +171,7 @@ impl Operation {
     }
 }
 
-/// The name of a variable tells its type.
+/// Describes a path parameter, inferring its type from its name.
 fn path_parameter(name: &str) -> Value {
     let kind = match name {
         "id" => "uuid",
@@ -180,7 +181,7 @@ fn path_parameter(name: &str) -> Value {
     json!({"in": "path", "name": name, "required": true, "schema": schema::scalar(kind)})
 }
 
-/// The whole document.
+/// Builds the OpenAPI document.
 pub(super) fn document(operations: &[Operation]) -> Value {
     let (mut paths, mut schemas) = (json!({}), Map::new());
     for operation in operations {
@@ -192,7 +193,7 @@ pub(super) fn document(operations: &[Operation]) -> Value {
         "info": {
             "title": "Weft API",
             "version": env!("CARGO_PKG_VERSION"),
-            "description": "The routes that this node serves now. A server that is switched off has none.",
+            "description": "The routes that this node currently serves. Disabled servers have none.",
         },
         "security": [{"basic": []}, {"bearer": []}, {}],
         "paths": paths,

@@ -1,4 +1,4 @@
-//! JSON Schemas of bodies. They are made only when the document is asked for.
+//! JSON Schemas of request and response bodies, built only when the document is requested.
 
 use serde_json::{Map, Value, json};
 use utoipa::ToSchema;
@@ -9,10 +9,10 @@ use crate::session::record::{CollectionKind, FieldType};
 
 type NamedSchemas = Vec<(String, RefOr<schema::Schema>)>;
 
-/// What a body is.
+/// The schema of a body.
 #[derive(Clone)]
 pub(in crate::api) enum Schema {
-    /// A Rust type: the function lists the types inside it, and then itself.
+    /// A Rust type. The function lists the types that it contains, followed by the type itself.
     Type(fn(&mut NamedSchemas)),
     /// An item of a server's list.
     Row(CollectionKind),
@@ -28,7 +28,7 @@ pub(in crate::api) enum Schema {
     Page(Box<Self>),
     /// Bytes that are not JSON.
     Binary,
-    /// Server-sent events, each with such data.
+    /// Server-sent events whose data has this schema.
     Events(Box<Self>),
 }
 
@@ -44,7 +44,7 @@ impl Schema {
         Self::List(Box::new(Self::of::<T>()))
     }
 
-    /// The body by its media type.
+    /// Returns the `content` object, keyed by media type.
     pub(super) fn content(&self, components: &mut Map<String, Value>) -> Value {
         let media_type = match self {
             Self::Binary => "application/octet-stream",
@@ -54,7 +54,7 @@ impl Schema {
         json!({media_type: {"schema": self.render(components)}})
     }
 
-    /// Adds what it refers to to `components`.
+    /// Renders the schema and adds the schemas that it references to `components`.
     fn render(&self, components: &mut Map<String, Value>) -> Value {
         let mut named = |name: String, schema: Value| {
             let reference = json!({"$ref": format!("#/components/schemas/{name}")});

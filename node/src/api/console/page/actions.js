@@ -1,20 +1,20 @@
 // @ts-check
-// What changes the cluster. Each action asks first, and says what it will do.
+// Actions that change the cluster. Each one describes its effect and asks for confirmation.
 
 /** @import { Child, Member, Path, Session } from './types.js' */
 import { explain, post } from './api.js';
 import { byId, h } from './dom.js';
 import { protocol } from './format.js';
 
-/** Milliseconds for which a result is shown. */
+/** How long a toast is shown, in milliseconds. */
 const TOAST = 5000;
 
 /**
  * Opens a dialog with the focus on Cancel. An error stays in the dialog.
  * @param {string} title
- * @param {string} verb on the button
+ * @param {string} verb the button's label
  * @param {Child} content
- * @param {(form: FormData) => Promise<string>} act returns what it has done
+ * @param {(form: FormData) => Promise<string>} act returns the success message
  */
 export function confirmAction(title, verb, content, act) {
   const [problem, submit] = [h('p.problem', { role: 'alert' }), h('button.primary', {}, verb)];
@@ -70,7 +70,7 @@ export function drain({ id, name }, members) {
 }
 
 export function undrain(/** @type {Member} */ { id, name }) {
-  confirmAction(`End the drain of node ${name}?`, 'End drain', h('p', {}, 'It takes clients and sources again.'), async () => {
+  confirmAction(`End the drain of node ${name}?`, 'End drain', h('p', {}, 'It will accept clients and sources again.'), async () => {
     await post(`cluster/nodes/${id}/undrain`);
     return `Node ${name} is in service.`;
   });
@@ -79,7 +79,7 @@ export function undrain(/** @type {Member} */ { id, name }) {
 /** @type {(path: Path, members: Member[]) => void} */
 export function move(path, members) {
   const content = [
-    h('p', {}, `The new node connects to the source before ${path.node} lets go. Readers stay connected.`),
+    h('p', {}, `The new node connects to the source before ${path.node} disconnects. Readers stay connected.`),
     choice('To node', 'node', alternatives(path.node, members).map(({ id, name, zone }) => [id, zone ? `${name} (${zone})` : name])),
   ];
   confirmAction(`Move ${path.name}?`, 'Move', content, async (form) => {

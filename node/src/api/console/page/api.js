@@ -1,5 +1,5 @@
 // @ts-check
-// Requests to the node, with the viewer's credentials. They are sent as a header, never in an address, and last as long as the tab.
+// Requests to the node. The viewer's credentials are sent in a header, never in a URL, and are kept until the tab closes.
 
 /** @import { Frame } from './types.js' */
 import { sentence } from './format.js';
@@ -12,7 +12,7 @@ const SILENCE = 6000;
 /** Milliseconds for any other request; moving a source takes up to ten seconds. */
 const REQUEST_TIMEOUT = 20000;
 
-/** An answer that is no success. */
+/** An error response from the API. */
 export class ApiError extends Error {
   constructor(/** @type {number} */ status, /** @type {string} */ message) {
     super(sentence(message));
@@ -20,10 +20,10 @@ export class ApiError extends Error {
   }
 }
 
-export const explain = (/** @type {unknown} */ error) => (error instanceof ApiError ? error.message : 'The node does not answer.');
+export const explain = (/** @type {unknown} */ error) => (error instanceof ApiError ? error.message : 'The node is not responding.');
 
 /**
- * Reads a stored text, after writing it if one is given. A browser may forbid storage; then nothing is remembered.
+ * Reads a stored value, writing `text` first if it is given. If the browser forbids storage, nothing is saved.
  * @param {'sessionStorage' | 'localStorage'} place
  * @param {string} key
  * @param {string} [text]
@@ -41,7 +41,7 @@ let authorization = stored('sessionStorage', CREDENTIALS);
 
 export const hasCredentials = () => authorization !== '';
 
-/** Without a user the secret is a token; without both, the viewer is logged out. */
+/** Without a user, the secret is a token. Without either, the viewer is logged out. */
 export function setCredentials(user = '', secret = '') {
   const utf8 = (/** @type {string} */ text) => String.fromCharCode(...new TextEncoder().encode(text));
   const header = user ? `Basic ${btoa(utf8(`${user}:${secret}`))}` : secret && `Bearer ${utf8(secret.trim())}`;
@@ -90,11 +90,11 @@ export async function* frames(query, signal) {
 
 /** @type {(path: string, options: RequestInit) => Promise<Response>} */
 async function request(path, options) {
-  // `login=form` keeps the browser's own dialog away.
+  // `login=form` suppresses the browser's own login dialog.
   const headers = { Accept: '*/*; login=form', ...(authorization && { Authorization: authorization }), ...options.headers };
   const url = new URL(`../${path}`, location.origin + location.pathname);
   const response = await fetch(url, { cache: 'no-store', signal: AbortSignal.timeout(REQUEST_TIMEOUT), ...options, headers });
   if (response.ok) return response;
   const { hint, error } = await response.json().catch(() => ({}));
-  throw new ApiError(response.status, hint || error || `the answer has status ${response.status}`);
+  throw new ApiError(response.status, hint || error || `the response has status ${response.status}`);
 }

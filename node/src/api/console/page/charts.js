@@ -1,5 +1,5 @@
 // @ts-check
-// Figures with a chart of their last minutes. Pointing at one chart shows that moment in all of them.
+// Figures with a chart of the last few minutes. Hovering over one chart shows that moment in all of them.
 
 /** @import { Load } from './types.js' */
 import { h, redraw } from './dom.js';
@@ -8,7 +8,7 @@ import { bitrate, number, time } from './format.js';
 /** Milliseconds between two points, and the number of points, as the node keeps them. */
 export const [STEP, POINTS] = [5000, 61];
 
-/** A short history is spread over the chart, but this many steps are the least. */
+/** A short history is stretched to fill the chart, which spans at least this many steps. */
 const STEPS_MIN = 12;
 
 /** @type {Record<keyof Load, [string, (value: number) => string]>} */
@@ -19,7 +19,7 @@ let pointed = 0;
 
 /**
  * @param {Load[]} history oldest first
- * @param {Load[]} parts their sum is the present load
+ * @param {Load[]} parts their sum is the current load
  * @param {(keyof Load)[]} keys
  */
 export function charts(history, parts, keys = ['paths', 'readers', 'inbound', 'outbound']) {

@@ -1,5 +1,5 @@
 // @ts-check
-// The shared configuration: its revisions, what each has changed, and the way back. The node hides secrets.
+// The shared configuration: its revisions, their changes, and rollback. The node redacts secrets.
 
 /** @import { Child, Difference, Frame, Revision, View } from './types.js' */
 import { confirmAction, toast } from './actions.js';
@@ -11,7 +11,7 @@ import { refine, route } from './route.js';
 
 /** @typedef {{ history: Revision[], shown: number, settings: string[][], inForce: string[][], changes: Difference[] | null }} Loaded */
 
-/** The revisions that were asked for, and the last answer. */
+/** The requested revisions and the last response. */
 let state = { key: '', error: '', loaded: /** @type {Loaded | null} */ (null) };
 
 /** @type {View} */
@@ -71,7 +71,7 @@ function content({ history, shown, settings, inForce, changes }, frame) {
   const found = (all ? inForce : settings).filter((setting) => setting.join(' ').toLowerCase().includes(search.trim().toLowerCase()));
   const rows = found.slice(Number(offset), Number(offset) + PAGE_ROWS).map(([key, value]) => h('div', {}, h('dt', {}, key), h('dd', {}, value)));
   const action = shown === frame.revision ? badge('current') : h('button', { onclick: () => restore(shown) }, 'Restore…');
-  const scopes = [['', `Set in revision ${shown}`], ['yes', `In force on ${frame.status.node}`]].map(([value, title]) => (
+  const scopes = [['', `Set in revision ${shown}`], ['yes', `In effect on ${frame.status.node}`]].map(([value, title]) => (
     h('button', { 'aria-pressed': String(all === value), onclick: () => refine({ all: value }) }, title)));
   const entry = (/** @type {Revision} */ { revision, what, user, node, time: at }) => (
     h('button.revision', { 'data-key': revision, 'aria-current': revision === shown, onclick: () => refine({ revision: String(revision), all: '' }) },
@@ -94,7 +94,7 @@ function differences(/** @type {Difference[]} */ all) {
   return h('div.diff', {}, lines, all.length > PAGE_ROWS && h('small.caption', {}, `and ${number(all.length - PAGE_ROWS)} more`));
 }
 
-/** Shows what would change, and changes nothing if somebody else was quicker. */
+/** Previews a rollback. It is refused if the configuration changes before the user confirms. */
 async function restore(/** @type {number} */ revision) {
   try {
     const trial = await post('cluster/config/rollback', { revision, dryRun: true });

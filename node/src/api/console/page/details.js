@@ -1,5 +1,5 @@
 // @ts-check
-// The page of one path, and that of one node.
+// The detail pages for a path and for a node.
 
 /** @import { Child, Frame, Load, Member, Path, View } from './types.js' */
 import { alternatives, drain, move, undrain } from './actions.js';
@@ -25,11 +25,11 @@ export const pathView = {
   render(frame) {
     const [name, { nodes }] = [route().parameters.path, frame.status];
     const path = frame.paths.find((path) => path.name === name);
-    if (!path) return absent(name, 'Nobody publishes or reads this path.', frame);
+    if (!path) return absent(name, 'This path has no publisher or readers.', frame);
     const canMove = path.pulled && alternatives(path.node, nodes).length > 0;
     return [
       h('div.title', {}, h('h1', {}, name), badge(path.state), canMove && h('button.end', { onclick: () => move(path, nodes) }, 'Move…')),
-      path.error && h('p.alert', { 'data-state': 'error' }, h('strong', {}, 'The source fails. '), sentence(path.error)),
+      path.error && h('p.alert', { 'data-state': 'error' }, h('strong', {}, 'The source is failing. '), sentence(path.error)),
       h('div.columns', {}, panel('Route through the cluster', null, topology(frame, path)), panel('Stream', null, pathFacts(path, frame))),
       h('div.columns', {}, player(frame, path), events(frame)),
       charts(record(path.load, frame), [path.load], ['readers', 'inbound', 'outbound']),
@@ -44,11 +44,11 @@ export const nodeView = {
   wants: { paths: 10, sessions: 10, events: 6 },
   render(frame) {
     const [{ node }, { nodes, leader }] = [route().parameters, frame.status];
-    // A machine that was set up anew has the name of a dead member.
+    // A reinstalled machine can have the same name as a dead member.
     const named = nodes.filter(({ name }) => name === node);
     const [member, load] = [named.find(({ state }) => state !== 'down') || named[0], frame.loads[node]];
-    if (!member) return absent(node, 'The cluster has no node of this name.', frame);
-    const note = member.state === 'down' ? '' : !load ? 'This node sends no figures: it is unreachable, busy, or runs an older release.'
+    if (!member) return absent(node, 'The cluster has no node with this name.', frame);
+    const note = member.state === 'down' ? '' : !load ? 'This node reports no statistics: it is unreachable, busy, or running an older release.'
       : member.state === 'draining' && `Draining: ${count(member.paths, 'path')} and ${count(load.readers, 'reader')} are left.`;
     return [
       h('div.title', {}, h('h1', {}, `Node ${node}`), badge(member.state), leader === node && badge('leader'),
@@ -103,7 +103,7 @@ function linkTable(node, frame) {
 }
 
 /**
- * Adds to the path's history. After a gap, as when the tab was hidden, it begins anew.
+ * Adds to the path's history. The history restarts after a gap, such as when the tab was hidden.
  * @type {(load: Load, frame: Frame) => Load[]}
  */
 function record(load, frame) {

@@ -7,7 +7,7 @@ const SVG_TAGS = new Set(['svg', 'g', 'path']);
 const HANDLERS = ['onclick', 'oninput', 'onsubmit', 'onclose', 'onpointermove', 'onpointerleave'];
 
 /**
- * An element. `data-key` gives it an identity among its siblings; attributes that are `false` are left out.
+ * Creates an element. `data-key` identifies it among its siblings; attributes that are `false` are omitted.
  * @param {string} selector a tag and its classes: `p.soft`
  * @param {Record<string, string | number | boolean | ((event: any) => unknown)>} attributes
  * @param {Child[]} children
@@ -26,11 +26,11 @@ export function h(selector, attributes = {}, ...children) {
 
 export const byId = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id));
 
-/** Has the page drawn again, after a change that did not come with a frame. */
+/** Requests a redraw after a change that did not come from a frame. */
 export const redraw = () => window.dispatchEvent(new Event('redraw'));
 
 /**
- * Gives an element these children. What is unchanged stays, and with it focus, selection and a playing video.
+ * Updates an element's children in place. Unchanged nodes are kept, which preserves focus, selection and video playback.
  * @param {Element} parent
  * @param {Child} children
  */
@@ -50,12 +50,12 @@ export function patch(parent, children) {
 /**
  * A box with a heading.
  * @param {string} title
- * @param {Child} aside stands beside the heading
+ * @param {Child} aside shown next to the heading
  * @param {Child[]} content
  */
 export const panel = (title, aside, ...content) => h('section.panel', { 'data-key': title }, h('div.heading', {}, h('h2', {}, title), aside), content);
 
-/** A state as a word in its colour. */
+/** A coloured label for a state. */
 export const badge = (/** @type {string} */ state) => h('span.badge', { 'data-state': state }, state);
 
 export const empty = (/** @type {string} */ text) => h('p.empty', {}, text);
@@ -66,7 +66,7 @@ function nodes(child) {
   return child ? [typeof child === 'string' ? new Text(child) : child] : [];
 }
 
-/** Siblings by tag, class and key; those that are alike in these, by their order. */
+/** Keys siblings by tag, class and `data-key`. Duplicates are distinguished by their order. */
 function identify(/** @type {Node[]} */ siblings) {
   const seen = new Map();
   return new Map(siblings.map((node) => {

@@ -1,5 +1,5 @@
 // @ts-check
-// Numbers, times and names for people.
+// Human-readable numbers, times and names.
 
 const NUMBERS = new Intl.NumberFormat('en');
 const TIMES = new Intl.DateTimeFormat(undefined, { timeStyle: 'medium', hourCycle: 'h23' });
@@ -37,8 +37,8 @@ export function age(since, now) {
   return `${Math.floor(seconds / length)}\u00a0${unit}`;
 }
 
-/** `RTSP` of `rtspSession`, `rtspSource` or `rtspsessions`. */
+/** Turns `rtspSession`, `rtspSource` or `rtspsessions` into `RTSP`. */
 export const protocol = (/** @type {string} */ kind) => kind.replace(/(session|conn|source)s?$/i, '').toUpperCase().replace('WEB', 'Web');
 
-/** A message of the API as a sentence. */
+/** Formats an API message as a sentence. */
 export const sentence = (/** @type {string} */ text) => text.replace(/^./, (first) => first.toUpperCase()).replace(/([^.])$/, '$1.');

@@ -1,5 +1,5 @@
 // @ts-check
-// Paths, sessions and events as lists. The node searches, sorts and cuts the pages, so the browser holds only the rows that it shows.
+// The lists of paths, sessions and events. The node searches, sorts and paginates, so the browser holds only the visible rows.
 
 /** @import { Child, ClusterEvent, Frame, Path, View } from './types.js' */
 import { kick } from './actions.js';
@@ -9,7 +9,7 @@ import { nodeLink, pathLink, refine, route } from './route.js';
 
 export const PAGE_ROWS = 50;
 
-/** Milliseconds after the last key until a search is sent. */
+/** Debounce time for searches, in milliseconds. */
 const TYPING = 150;
 
 let typing = 0;
@@ -56,7 +56,7 @@ export function sourceOf(/** @type {Path} */ { source, pulled, state }) {
 }
 
 export function sessionTable(/** @type {Frame} */ { sessions, time: now }) {
-  if (!sessions.length) return nothing('Nobody is connected.');
+  if (!sessions.length) return nothing('No clients are connected.');
   return table(sessions, ({ id, node }) => id + node, [
     { title: 'Client', kind: 'wide', cell: (one) => [one.user && `${one.user} · `, one.remoteAddr, clipped(one.userAgent)] },
     { title: 'Path', kind: 'wide', cell: ({ path, query }) => [pathLink(path), clipped(query && `?${query}`)] },
@@ -116,7 +116,7 @@ function listView(section, placeholder, list) {
 function gaps(/** @type {Frame} */ { status, loads, omitted }) {
   const silent = status.nodes.filter(({ name, state }) => state !== 'down' && !loads[name]).map(({ name }) => name);
   return [
-    silent.length > 0 && `Sessions and figures of ${silent.join(', ')} are missing: unreachable, busy, or an older release.`,
-    omitted > 0 && `Details of ${number(omitted)} paths and sessions are left out. A search finds them.`,
+    silent.length > 0 && `Sessions and statistics from ${silent.join(', ')} are missing: unreachable, busy, or an older release.`,
+    omitted > 0 && `Details of ${number(omitted)} paths and sessions are omitted. Use the search to find them.`,
   ];
 }

@@ -1,5 +1,5 @@
 // @ts-check
-// The console's shell: the connection, the log-in, the menu and the alerts. Each frame from the node draws the current view.
+// The console's shell: connection, login, menu and alerts. Each frame from the node redraws the current view.
 
 /** @import { Frame, View } from './types.js' */
 import { toast } from './actions.js';
@@ -26,7 +26,7 @@ let frame = null;
 let view = overviewView;
 /** The page, with its path or node. */
 let subject = '';
-/** The frame was made for another subject. */
+/** Whether the current frame belongs to a previous subject. */
 let isLoading = true;
 /** Why there are no new frames. */
 let failure = '';
@@ -67,10 +67,10 @@ async function connect() {
   }
 }
 
-/** Forgets the credentials and all that they have shown. */
+/** Clears the credentials and all data loaded with them, then shows the login form. */
 function askForLogin(refusal = '') {
   connection.abort();
-  // A viewer who was let in by address can go back.
+  // A viewer who was admitted by address can cancel.
   login.cancel.hidden = frame?.user !== null;
   setCredentials();
   view.leave?.();
@@ -90,7 +90,7 @@ function draw() {
   patch(byId('alerts'), alerts());
   patch(main, frame && !isLoading ? view.render(frame) : !failure && empty('Loading…'));
   if (frame && measureTopology()) patch(main, view.render(frame));
-  // A row that changes its place loses the focus.
+  // A row loses focus when it moves.
   if (focused instanceof HTMLElement && focused !== document.activeElement) focused.focus({ preventScroll: true });
 }
 
@@ -107,7 +107,7 @@ function header() {
   ];
 }
 
-/** What makes the rest of the page doubtful. */
+/** Alerts that the rest of the page may be out of date. */
 function alerts() {
   /** @type {(title: string, text: string) => HTMLElement} */
   const alert = (title, text) => h('p.alert', { 'data-state': 'error' }, h('strong', {}, title), ' ', text);
@@ -117,7 +117,7 @@ function alerts() {
   return !quorum && alert(`Node ${node} has no quorum.`, 'Running streams continue; new publishers and changes wait. Owners may be out of date.');
 }
 
-/** Switching back follows the system again. */
+/** Toggles the theme. Toggling back returns to the system setting. */
 function switchTheme() {
   const { style } = document.documentElement;
   const other = matchMedia('(prefers-color-scheme: dark)').matches ? 'light' : 'dark';

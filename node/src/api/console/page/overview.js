@@ -1,5 +1,5 @@
 // @ts-check
-// The first page: whether all is well, and if not, where and why.
+// The start page: the cluster's health and any problems.
 
 /** @import { Frame, View } from './types.js' */
 import { charts } from './charts.js';
@@ -12,7 +12,7 @@ import { legend, topology } from './topology.js';
 /** @type {View} */
 export const overviewView = {
   section: 'Overview',
-  // The drawing takes names from more paths than the table shows.
+  // The diagram needs the names of more paths than the table shows.
   wants: { paths: 30, events: 12, sort: 'readers' },
   render: (frame) => [
     summary(frame),
@@ -24,10 +24,10 @@ export const overviewView = {
   ],
 };
 
-/** What needs attention, each with the page that says more. */
+/** Lists the problems that need attention, each with a link to its details. */
 export function problems(/** @type {Frame} */ { status, loads, failing }) {
   const found = status.nodes.filter(({ name, state }) => state !== 'up' || !loads[name]).map(({ name, state }) => {
-    const words = { up: 'sends no figures', suspect: 'is suspected', joined: 'has not come up yet' }[state] || `is ${state}`;
+    const words = { up: 'reports no statistics', suspect: 'is suspected', joined: 'has not come up yet' }[state] || `is ${state}`;
     return { text: `Node ${name} ${words}`, state: state === 'down' ? 'error' : 'warning', link: href('node', { node: name }) };
   });
   if (failing) found.push({ text: `${count(failing, 'source')} failing`, state: 'error', link: href('paths', { search: 'failing' }) });

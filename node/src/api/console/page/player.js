@@ -1,6 +1,6 @@
 // @ts-check
-// Plays a path in a frame with the node's own player page: WebRTC, and HLS if that does not play. The frame has another origin, so it
-// cannot see the console's credentials; where reading needs a log-in, it asks.
+// Plays a path by embedding the node's player page: WebRTC first, then HLS as a fallback. The iframe has a different origin, so it
+// cannot see the console's credentials and asks for its own if reading requires a login.
 
 /** @import { Frame, Path } from './types.js' */
 import { h, panel, redraw } from './dom.js';
@@ -8,7 +8,7 @@ import { h, panel, redraw } from './dom.js';
 /** Milliseconds that a live path may take to play before the next protocol is tried. */
 const FALL_BACK_AFTER = 8000;
 
-/** What a player page reports when its protocol will never do, and when it plays or waits for a password. */
+/** Player states in which the protocol can never work, and states in which it is playing or waiting for a password. */
 const [HOPELESS, FINE] = [['unplayable', 'incapable', 'undecodable'], ['', 'refused', 'wrong']];
 
 const stopped = () => ({ index: -1, isChosen: false, cause: 'connecting', fineAt: performance.now() });
@@ -20,7 +20,7 @@ export function resetPlayer() {
 }
 
 /**
- * It starts only when asked: a reader opens a relay and starts an on-demand source, which changes what the page is there to show.
+ * Playback starts only on request, because a reader opens relays and starts on-demand sources, which alters the state being shown.
  * @type {(frame: Frame, path: Path) => HTMLElement}
  */
 export function player({ players, status }, path) {

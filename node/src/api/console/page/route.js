@@ -1,5 +1,5 @@
 // @ts-check
-// What the console shows is in its address, as in `#paths?search=cam`, so every page can be bookmarked and sent to a colleague.
+// The console keeps its state in the URL, as in `#paths?search=cam`, so every page can be bookmarked and shared.
 
 /** @import { Parameters } from './types.js' */
 import { h } from './dom.js';
@@ -9,7 +9,7 @@ export function route() {
   return { page: page || 'overview', parameters: Object.fromEntries(new URLSearchParams(query)) };
 }
 
-/** A query without the parameters that are empty. */
+/** Builds a query string, omitting empty parameters. */
 export function toQuery(/** @type {Parameters} */ parameters) {
   const pairs = Object.entries(parameters).filter(([, value]) => value).map(([name, value]) => [name, String(value)]);
   return pairs.length ? `?${new URLSearchParams(pairs)}` : '';
@@ -18,7 +18,7 @@ export function toQuery(/** @type {Parameters} */ parameters) {
 /** @type {(page: string, parameters?: Parameters) => string} */
 export const href = (page, parameters = {}) => `#${page}${toQuery(parameters)}`;
 
-/** Changes parameters of this page, without a step in the browser's history. Lists go back to their first rows. */
+/** Changes this page's parameters without adding a history entry. Lists return to their first page. */
 export function refine(/** @type {Parameters} */ changes) {
   const { page, parameters } = route();
   location.replace(href(page, { ...parameters, offset: 0, ...changes }));

@@ -1,6 +1,6 @@
 // @ts-check
-// The drawing of the cluster. Zones stand in two facing columns and all links run in the space between them, so no link crosses a node,
-// whatever the number of nodes and the width of the screen. With a path, only that path's relays are drawn.
+// The cluster diagram. Zones are laid out in two facing columns and all links run between them, so no link crosses a node,
+// whatever the number of nodes and the screen width. If a path is given, only its relays are drawn.
 
 /** @import { Frame, Link, Member, Path } from './types.js' */
 import { badge, h, redraw } from './dom.js';
@@ -18,7 +18,7 @@ const [NARROW_BELOW, ZONE_TITLE, ZONE_GAP, ARROW] = [680, 30, 16, 9];
 
 const LABELS_MAX = 10;
 
-/** From this percentage a link is drawn as lossy. */
+/** The loss percentage at which a link is drawn as lossy. */
 export const LOSSY = 1;
 
 let width = 800;
@@ -26,7 +26,7 @@ let width = 800;
 /** The node under the pointer. Only its links are drawn. */
 let pointed = '';
 
-/** Returns whether the drawing has another width than it was made for. */
+/** Returns whether the diagram's width has changed since it was laid out. */
 export function measureTopology() {
   const before = width;
   if (!document.querySelector('.node:hover')) pointed = '';
@@ -47,7 +47,7 @@ export function topology(frame, path) {
     const { from, to, paths } = edge.link;
     const isProminent = paths > 0 || cards.length <= 3 || pointed !== '';
     if (pointed ? ![from, to].includes(pointed) : !isProminent && sizes === NARROW) return [];
-    // Many labels hide what they describe.
+    // Too many labels would hide the links.
     const hasLabel = isProminent && taken.length < cards.length + LABELS_MAX;
     const place = hasLabel && placeLabel(curves[at], paths && !path ? sizes.label : NARROW.label, taken, wires.toSpliced(at, 1).flat());
     return { line: line(edge, curves[at]), label: place && label(edge.link, place, !path && sizes === WIDE && frame.paths) };
@@ -90,7 +90,7 @@ function layOut(members, { column, card, padding }) {
 }
 
 /**
- * An edge for each pair of nodes. Those that most deserve a label come first.
+ * Returns an edge for each pair of nodes, sorted by label priority.
  * @type {(links: Link[], cards: Card[], path?: Path) => Edge[]}
  */
 function findEdges(links, cards, path) {
@@ -110,13 +110,13 @@ function findEdges(links, cards, path) {
       back.link.lossPercent = Math.max(back.link.lossPercent || 0, link.lossPercent || 0);
     }
   }
-  // An arc within a column has fewer places for its label.
+  // An arc within a column has fewer possible label positions.
   const priority = (/** @type {Edge} */ { link, from, to }) => link.paths && 1 + 2 * Number(isLossy(link)) + Number(from.facing === to.facing);
   return [...pairs.values()].sort((a, b) => priority(b) - priority(a));
 }
 
 /**
- * The four points of a Bézier curve. A card's edges are spread along its side in an order in which they do not cross there.
+ * Returns the four points of a Bézier curve. A card's edges are spread along its side, ordered so that they do not cross there.
  * @type {(edge: Edge, edges: Edge[], gap: number) => number[][]}
  */
 function curve(edge, edges, gap) {
@@ -142,7 +142,7 @@ function pointOn(points, t) {
 }
 
 /**
- * The free place on a curve that covers the fewest points of `others`, if there is one. It is added to `taken`.
+ * Finds the free position on a curve that covers the fewest points of `others`, if there is one, and adds it to `taken`.
  * @type {(points: number[][], size: typeof WIDE.label, taken: Box[], others: number[][]) => Box | undefined}
  */
 function placeLabel(points, size, taken, others) {
@@ -170,7 +170,7 @@ function line({ link, from, to, isTwoWay }, [start, ...rest]) {
 }
 
 /**
- * With `paths`, it also says what the link carries.
+ * Creates a link's label. With `paths`, it also names the paths that the link carries.
  * @type {(link: Link, box: Box, paths: Path[] | false) => HTMLElement}
  */
 function label(link, box, paths) {
@@ -183,7 +183,7 @@ function label(link, box, paths) {
 }
 
 /**
- * A few paths by the name of the first, many by their number.
+ * Names the first path if there are only a few; otherwise gives their number.
  * @type {(total: number, first?: Path) => string}
  */
 const named = (total, first) => (first && total > 0 && total < 4 ? first.name + (total > 1 ? ` +${total - 1}` : '') : count(total, 'path'));
@@ -216,7 +216,7 @@ function workload({ name, state, paths }, { loads, links, paths: known }) {
   return [
     isNarrow ? count(paths, 'path') : `Owns ${named(paths, known.find(({ node }) => node === name))}`,
     relayed && !isNarrow ? `Relays ${named(relayed, known.find(({ relays }) => relays.some(([, to]) => to === name)))}` : '',
-    load ? count(load.readers, 'reader') + (isNarrow ? '' : ` · ${bitrate(load.outbound)}`) : 'No figures',
+    load ? count(load.readers, 'reader') + (isNarrow ? '' : ` · ${bitrate(load.outbound)}`) : 'No statistics',
   ];
 }
 

@@ -1,4 +1,4 @@
-// What the node sends, for checking the scripts. It is not served; `/openapi.json` explains the fields.
+// Types of the node's responses, for type-checking the scripts. This file is not served; `/openapi.json` explains the fields.
 
 export interface Load { paths: number; readers: number; inbound: number; outbound: number }
 
@@ -39,11 +39,11 @@ export type Parameters = Record<string, string | number>;
 
 /** A page of the console. */
 export interface View {
-  /** The entry of the menu that it belongs to. */
+  /** The menu entry that it belongs to. */
   section: string;
-  /** What it asks of `/cluster/live`, beside the parameters of its address. */
+  /** Parameters for `/cluster/live`, in addition to those in the URL. */
   wants: Parameters;
   render(frame: Frame): Child;
-  /** Forgets what it has kept. */
+  /** Clears the view's state. */
   leave?(): void;
 }
