@@ -1,4 +1,4 @@
-//! Starts the authenticator, and tells the operator who may do what.
+//! Starts the authenticator and logs a summary of the access rules.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -11,15 +11,15 @@ use crate::config::auth::AuthMethod;
 use crate::config::network::is_public;
 use crate::worker::admission::Admission;
 
-/// The node's authenticator.
+/// Creates the node's authenticator.
 pub(super) fn start(config: &Config, admission: Arc<Admission>) -> Arc<AuthManager> {
-    // A data folder that cannot be written has been warned of.
+    // Startup already warns about an unwritable data folder.
     let token = local_token::load_or_create(&config.data_dir)
         .inspect_err(|error| debug!("cannot write {}: {error}", local_token::FILE));
     Arc::new(AuthManager::new(config.auth.clone(), admission, token.ok()))
 }
 
-/// Who may do what, in one line.
+/// Summarizes the access rules in one line.
 pub(super) fn summary(config: &Config) -> String {
     let auth = &config.auth;
     let (others, has_api_users) = match &auth.method {

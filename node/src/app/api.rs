@@ -1,4 +1,4 @@
-//! The API's answers, from the fabric and the servers.
+//! Implements the API's backend on top of the fabric and the servers.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -24,7 +24,7 @@ use crate::config::PathSource;
 use crate::session::record::Collection;
 use crate::source::SourceRegistry;
 
-/// Answers for this node.
+/// This node's [`ApiSource`].
 pub(super) struct NodeApi {
     pub(super) fabric: Fabric,
     cluster: Cluster,
@@ -34,11 +34,11 @@ pub(super) struct NodeApi {
     collections: Vec<Collection>,
     started: SystemTime,
     since: Instant,
-    /// It was ready once.
+    /// Whether the node has ever been ready.
     settled: AtomicBool,
 }
 
-/// How long a node that has just come says that it is not ready because votes are being given out. They may stay as they are for good.
+/// How long a new node reports "not ready" while the voters are being reassigned. The reassignment may never happen.
 const SETTLES_WITHIN: Duration = Duration::from_secs(30);
 
 impl NodeApi {
@@ -63,7 +63,7 @@ impl NodeApi {
         }
     }
 
-    /// What people call a node.
+    /// Returns a node's label.
     fn label(&self, node: NodeId) -> String {
         let state = self.cluster.state().read();
         state.members().get(node).map_or_else(|| node.to_string(), |member| member.facts.name.clone())
@@ -120,7 +120,7 @@ impl NodeApi {
         path.online_since.filter(|_| self.fabric.is_available(&path.name))
     }
 
-    /// What is to be pulled for a path, as MediaMTX shows it: whether it is there or not.
+    /// Returns the path's configured source, whether or not it is connected, as MediaMTX does.
     fn pulled(&self, path: &PathName) -> Option<PeerRef> {
         if self.policy.config.load().path(path)?.1.source == PathSource::Redirect {
             return Some(PeerRef { kind: "redirect", id: String::new() });
@@ -129,7 +129,7 @@ impl NodeApi {
         Some(PeerRef { kind: source.kind, id: String::new() })
     }
 
-    /// A path that is configured and that nobody publishes or reads; no node owns it.
+    /// Describes a configured path that has no publisher, readers or owner.
     fn idle(&self, name: &PathName) -> Option<PathInfo> {
         self.policy.named().binary_search(name).ok()?;
         Some(PathInfo {
@@ -175,7 +175,7 @@ impl ApiSource for NodeApi {
             }
             match self.cluster.status().await {
                 Some(status) if status.quorum => {
-                    // Asked before another node is stopped: later changes of votes are the cluster's own.
+                    // Rolling restarts check this before stopping the next node. Later voter changes are ignored.
                     let is_new = !self.settled.load(Ordering::Relaxed) && self.since.elapsed() < SETTLES_WITHIN;
                     if is_new && status.is_settling(self.cluster.id()) {
                         return Readiness::NotReady("waiting to become a voter or to replace a dead node".into());

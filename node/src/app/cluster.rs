@@ -1,4 +1,4 @@
-//! Forms or joins the node's cluster, as the configuration says.
+//! Forms or joins the node's cluster, according to the configuration.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -74,14 +74,15 @@ pub(super) async fn start(
     let (tell, ended) = oneshot::channel();
     let cluster = Cluster::start(ClusterConfig { bootstrap, member }, tell).await;
     let cluster = cluster.map_err(|error| StartError::Cluster(error.to_string()))?;
-    // A node that is alone is up after a few writes to its disk; others may have to wait for a quorum, and serve meanwhile.
+    // A standalone node is up after a few disk writes. Cluster members may have to wait for a quorum, and serve
+    // clients in the meantime.
     if alone && !cluster.is_up(UP_WITHIN).await {
         return Err(StartError::Cluster("timed out starting the node: check the disk of its data folder".into()));
     }
     Ok((cluster, ended))
 }
 
-/// Opens the node's relays on all workers; there are none for a node that is alone.
+/// Opens the node's relay endpoints on all workers. A standalone node has none.
 pub(super) fn open_relays(
     config: &Config,
     cluster: &Cluster,
@@ -117,7 +118,7 @@ pub(super) fn open_relays(
     Ok(Some(relays))
 }
 
-/// How long a node that is alone may take.
+/// How long a standalone node may take to come up.
 const UP_WITHIN: Duration = Duration::from_secs(10);
 
 fn timings(said: &ClusterTimings) -> MemberTimings {
@@ -131,7 +132,7 @@ fn timings(said: &ClusterTimings) -> MemberTimings {
     }
 }
 
-/// Nobody has to hear from a node that is alone, and nobody else can lead.
+/// Slow timings for a standalone node, which needs neither heartbeats nor fast elections.
 fn at_rest() -> MemberTimings {
     let secs = Duration::from_secs;
     MemberTimings {
@@ -141,7 +142,7 @@ fn at_rest() -> MemberTimings {
     }
 }
 
-/// How the node comes to its cluster; reads the secret of one that is to be formed.
+/// Determines how the node forms or joins its cluster, and reads the bootstrap secret if there is one.
 pub(super) fn mode(config: &Config) -> Result<BootstrapMode, StartError> {
     if config.mode == Mode::Standalone {
         return Ok(BootstrapMode::Alone);
@@ -155,7 +156,7 @@ pub(super) fn mode(config: &Config) -> Result<BootstrapMode, StartError> {
     Ok(BootstrapMode::Bootstrap { expect: bootstrap.expect, peers: bootstrap.peers.clone(), secret })
 }
 
-/// The secret that the nodes of a formation share.
+/// Reads the secret shared by the nodes that bootstrap a cluster.
 pub(crate) fn secret(bootstrap: &BootstrapConfig) -> Result<Vec<u8>, String> {
     let file = bootstrap.secret_file.display();
     let secret = std::fs::read(&bootstrap.secret_file);

@@ -1,4 +1,4 @@
-//! What the API says of the cluster.
+//! Implements the backend of the `/cluster` routes.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -18,22 +18,22 @@ use crate::api::{
     Timestamp, TokenView, WhyView,
 };
 
-/// Answers for the cluster, from this node's view of it.
+/// Serves this node's view of the cluster.
 pub(super) struct ClusterApi {
     pub(super) cluster: Cluster,
     pub(super) history: Arc<OwnershipHistory>,
     node: String,
-    /// None on a node that is alone.
+    /// `None` on a standalone node.
     relays: Option<Relays>,
 }
 
-/// How long somebody who asks waits for the newest word; after that this node's own is given.
+/// How long a read waits to catch up with the leader before it falls back to local state.
 const FRESH_WITHIN: Duration = Duration::from_millis(200);
 
-/// How long a source may take to move; its new node gives up a little later.
+/// How long a source may take to move. The new node gives up slightly later.
 const MOVE_WITHIN: Duration = Duration::from_secs(10);
 
-/// How often it is looked whether it has.
+/// How often to check whether a move is complete.
 const LOOK: Duration = Duration::from_millis(20);
 
 /// How long a change may take.
@@ -48,7 +48,7 @@ impl ClusterApi {
         self.relays.as_ref().map(Relays::links).unwrap_or_default()
     }
 
-    /// What is wrong though all nodes are up, in sentences.
+    /// Describes problems that the members' states do not show.
     fn troubles(&self) -> Vec<String> {
         let unreachable = self.relays.as_ref().map(Relays::unreachable).unwrap_or_default();
         let state = self.cluster.state().read();
@@ -64,7 +64,7 @@ impl ClusterApi {
         self.cluster.status().await.ok_or_else(gone)
     }
 
-    /// The newest word, if it can be had soon.
+    /// Catches up with the leader, if that is possible quickly.
     async fn refresh(&self) {
         let _ = self.cluster.catch_up(FRESH_WITHIN).await;
     }
@@ -83,7 +83,7 @@ impl ClusterApi {
         }
     }
 
-    /// The path, if it is the node's with this id or label.
+    /// Returns the path if the node with this id or label owns it.
     fn owned_by(&self, path: &PathName, node: &str) -> Option<PathView> {
         let state = self.cluster.state().read();
         let ownership = state.paths().get(path)?;
@@ -125,7 +125,7 @@ fn before(state: &State, path_history: &PathHistory) -> Option<String> {
     Some(format!(" Node {} owned it before and lost it because {}.", label(state, node), reason.as_str()))
 }
 
-/// What people call a node; its id, where it is not a member any more.
+/// Returns a node's label, or its id if it is no longer a member.
 pub(super) fn label(state: &State, node: NodeId) -> String {
     state.members().get(node).map_or_else(|| node.to_string(), |member| member.facts.name.clone())
 }
@@ -220,8 +220,7 @@ impl ClusterSource for ClusterApi {
         async move {
             self.refresh().await;
             let state = self.cluster.state().read();
-            let nobody =
-                || ClusterError::NotFound(format!("{path}: nobody owns it, and nobody did in the last minute"));
+            let nobody = || ClusterError::NotFound(format!("{path}: it has no owner, and had none in the last minute"));
             let ownership = state.paths().get(&path).ok_or_else(nobody)?;
             let why = self.sentence(&state, &path, ownership);
             Ok(WhyView { path: Self::path_view(&state, &path, ownership), why, relays: Vec::new() })
@@ -244,7 +243,7 @@ impl ClusterSource for ClusterApi {
             let owner = owner.filter(|owner| owner.kind == PublisherKind::Pulled);
             let owner = owner.ok_or_else(|| ClusterError::NotFound(format!("{path}: no node pulls it")))?;
             if owner.claim.node == known.id {
-                return Err(ClusterError::Conflict(format!("{path}: node {node} pulls it already")));
+                return Err(ClusterError::Conflict(format!("{path}: node {node} already pulls it")));
             }
             Ok(if known.id == self.cluster.id() { MoveTarget::This } else { MoveTarget::Other(known.id) })
         }
@@ -293,7 +292,7 @@ impl ClusterSource for ClusterApi {
             let (_, answer) =
                 self.cluster.propose(Entry::Remove { node: known.id }, CHANGE_WITHIN).await.map_err(unavailable)?;
             match answer {
-                // A leader that is removed may be gone before it has answered. Then its successor was asked again.
+                // A leader that removes itself may stop before it responds. The request is then retried at its successor.
                 EntryResponse::Refused(EntryRefusal::NotAMember) => Ok(view),
                 EntryResponse::Refused(refusal) => Err(ClusterError::Conflict(refusal.to_string())),
                 _ => Ok(view),
@@ -324,7 +323,7 @@ impl ClusterSource for ClusterApi {
     }
 }
 
-/// The one node with this id or label.
+/// Finds the single node with this id or label.
 fn named<'a>(status: &'a MemberStatus, node: &str) -> Result<&'a NodeStatus, ClusterError> {
     let named: Vec<&NodeStatus> =
         status.nodes.iter().filter(|known| known.id.to_string() == node || known.facts.name == node).collect();
@@ -339,7 +338,7 @@ fn named<'a>(status: &'a MemberStatus, node: &str) -> Result<&'a NodeStatus, Clu
     }
 }
 
-/// Whether a majority of the voters that remain is up.
+/// Whether a majority of the remaining voters is up.
 fn can_spare(status: &MemberStatus, node: &NodeStatus) -> bool {
     let others: Vec<&NodeStatus> = status.nodes.iter().filter(|other| other.voter && other.id != node.id).collect();
     let up = others.iter().filter(|other| other.state == MemberState::Up && !other.suspect).count();

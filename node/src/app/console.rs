@@ -1,4 +1,4 @@
-//! The console, put together, and what it reads from the fabric and the cluster.
+//! Connects the console to the fabric and the cluster.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -43,7 +43,7 @@ impl ConsoleSource for ConsolePaths {
     }
 
     fn owners(&self) -> PathOwners {
-        // Commits wait for this lock, so under it the owners are only copied.
+        // Commits wait for this lock, so only copy the owners while holding it.
         let state = self.cluster.state().read();
         let labels: BTreeMap<NodeId, Arc<str>> =
             state.members().iter().map(|(id, member)| (id, member.facts.name.as_str().into())).collect();

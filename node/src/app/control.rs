@@ -1,4 +1,4 @@
-//! The API server, put together.
+//! Assembles and runs the API server.
 
 use std::future::Future;
 use std::io::Write as _;
@@ -27,10 +27,10 @@ use crate::sys::{self, machine};
 use crate::web::{self, HttpHandler, HttpOptions};
 use crate::worker::admission::Admission;
 
-/// In the data folder: where the API listens. The admin commands send the folder's token to no other address.
+/// The file in the data folder that holds the API's address. Admin commands send the folder's token only there.
 pub(crate) const API_ADDRESS_FILE: &str = "api.address";
 
-/// Who answers, and who says who may ask.
+/// The API's backends and its authenticator.
 #[derive(Clone)]
 pub(super) struct ApiBackends {
     pub(super) node: Arc<api::NodeApi>,
@@ -48,12 +48,12 @@ pub(super) struct ApiServer {
     console: Arc<Console>,
     sockets: Sockets,
     address_file: PathBuf,
-    /// Its own, so that whoever takes all places of media does not keep the operator out.
+    /// Separate from the media servers' limits, so that media clients cannot lock the operator out.
     admission: Arc<Admission>,
     _generation: Generation,
 }
 
-/// The API as it is served over HTTP.
+/// Adapts the router to the HTTP server.
 struct ApiHandler {
     router: Router,
 }
@@ -75,13 +75,13 @@ impl HttpHandler for ApiHandler {
     }
 }
 
-/// The API's sockets under a configuration; keeps those of `old` that fit.
+/// Binds the API's sockets, reusing those in `old` that still match the configuration.
 pub(super) fn bind(config: &Config, old: &Sockets) -> Result<Sockets, ServerError> {
     old.reopen(config.api.declaration(), config, 1)
 }
 
 impl ApiServer {
-    /// Serves.
+    /// Starts serving.
     pub(super) fn start(config: &Config, answers: ApiBackends, console: Arc<Console>, mut sockets: Sockets) -> Self {
         let admission = Arc::default();
         let generation = serve(config, &answers, &console, &mut sockets, &admission);
@@ -90,12 +90,12 @@ impl ApiServer {
         Self { answers, console, sockets, address_file, admission, _generation: generation }
     }
 
-    /// What is listened on now.
+    /// Returns the current listening sockets.
     pub(super) const fn sockets(&self) -> &Sockets {
         &self.sockets
     }
 
-    /// Goes on with other settings and sockets.
+    /// Switches to new settings and sockets.
     pub(super) fn change(&mut self, config: &Config, mut sockets: Sockets) {
         self._generation = serve(config, &self.answers, &self.console, &mut sockets, &self.admission);
         if sockets.local_addr("apiAddress") != self.sockets.local_addr("apiAddress") {
@@ -105,7 +105,7 @@ impl ApiServer {
     }
 }
 
-/// Serves the API of a node that is in no cluster yet, on the sockets that the API will have, until the result is dropped.
+/// Serves probes on the API's sockets while the node is joining its cluster, until the result is dropped.
 pub(super) fn serve_probes(
     config: &Config,
     sockets: &Sockets,
@@ -116,7 +116,7 @@ pub(super) fn serve_probes(
     Ok(accept(router, Arc::default(), config, &mut bind(config, sockets)?))
 }
 
-/// The names under which this machine may be asked.
+/// Returns this machine's host names.
 fn hosts(config: &Config) -> Vec<String> {
     let without_port =
         |address: &String| address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host).to_owned();
@@ -164,7 +164,7 @@ fn accept(router: Router, admission: Arc<Admission>, config: &Config, sockets: &
 fn record_address(file: &Path, sockets: &Sockets) {
     let address = sockets.local_addr("apiAddress").map(|address| format!("{address}\n")).unwrap_or_default();
     let opened = sys::fs::private_file().create(true).truncate(true).open(file);
-    // The start has warned of a data folder that cannot be written.
+    // Startup already warns about an unwritable data folder.
     if let Err(error) = opened.and_then(|mut opened| opened.write_all(address.as_bytes())) {
         debug!("cannot write {}: {error}", file.display());
     }

@@ -1,5 +1,5 @@
-//! Emptying this node: leadership first, then what can go on elsewhere by itself, then everybody else, and after a deadline
-//! whoever is still there.
+//! Drains this node. It gives up leadership, hands over the paths that can move, asks clients to leave, and
+//! disconnects the remaining ones at the deadline.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,7 +14,7 @@ use weft_cluster::{Fabric, Occupants};
 
 use crate::api::{DrainCommand, DrainView, take_source};
 
-/// The drain of this node, if there is one. Cheap to clone.
+/// Controls this node's drain. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct Drain {
     shared: Arc<DrainContext>,
@@ -24,34 +24,34 @@ pub(super) struct Drain {
 struct DrainContext {
     fabric: Fabric,
     cluster: Cluster,
-    /// Held by the request that is being agreed on.
+    /// Held while a drain state is being committed.
     agreeing: Arc<Mutex<()>>,
 }
 
-/// What was asked for last.
+/// The most recently requested state.
 #[derive(Clone, Copy, Debug)]
 enum DrainTarget {
-    /// Nothing yet.
+    /// No request so far.
     Nothing,
     Empty {
-        /// Then whoever stays is sent away.
+        /// When the remaining clients are disconnected.
         until: Option<Instant>,
         trace: Trace<'static>,
     },
     Full(Trace<'static>),
 }
 
-/// How long an agreement may take before it is tried again.
+/// Timeout for one commit attempt.
 const AGREE: Duration = Duration::from_secs(3);
 
-/// A source that is still pulled here after this time has not moved: somebody is asked again.
+/// If a source is still pulled here after this time, its move is requested again.
 const ASK_AGAIN: Duration = Duration::from_secs(3);
 
-/// How often it is looked who is still there.
+/// How often to check for remaining clients.
 const LOOK: Duration = Duration::from_millis(100);
 
 impl Drain {
-    /// On the control thread, which does what it takes.
+    /// Must be called on the control thread, where the drain task runs.
     pub(super) fn new(fabric: Fabric, cluster: Cluster) -> Self {
         let shared = Arc::new(DrainContext { fabric, cluster, agreeing: Arc::default() });
         let (wanted, requests) = watch::channel(DrainTarget::Nothing);
@@ -59,7 +59,7 @@ impl Drain {
         Self { shared, wanted: Arc::new(wanted) }
     }
 
-    /// Begins, or ends, or says how far it is. A drain that is asked for again gets the new deadline.
+    /// Starts or ends a drain, or reports its progress. Starting it again replaces the deadline.
     pub(super) fn handle(&self, request: DrainCommand) -> DrainView {
         let (fabric, trace) = (&self.shared.fabric, Trace::Local(SpanKey::random()));
         match request {
@@ -107,7 +107,7 @@ impl DrainContext {
         loop {
             let wanted = *requests.borrow_and_update();
             tokio::select! {
-                // Another request ends what is done for this one.
+                // A new request cancels the work for the current one.
                 next = requests.changed() => if next.is_err() {
                     return;
                 },
@@ -127,12 +127,12 @@ impl DrainContext {
         std::future::pending::<()>().await;
     }
 
-    /// Until the others have agreed: without a majority that may take long, and people are asked to go meanwhile.
+    /// Retries until the state is committed. Without a quorum that can take long; clients are asked to leave meanwhile.
     async fn agree(&self, drained: bool, trace: Trace<'_>) {
         let _span = trace.span("commit");
         loop {
             let (cluster, agreeing) = (self.cluster.clone(), self.agreeing.clone());
-            // On its own, and one after the other: what was given up half-way would be agreed on after what was asked for next.
+            // Spawned and serialized, because a cancelled attempt could otherwise commit after the next request.
             let attempt = actix_rt::spawn(async move {
                 let _turn = agreeing.lock().await;
                 cluster.set_drained(drained, AGREE).await
@@ -145,7 +145,7 @@ impl DrainContext {
         }
     }
 
-    /// What goes on elsewhere without anybody who publishes or reads doing anything.
+    /// Hands over everything that can move without help from clients: leadership, standby paths and sources.
     async fn hand_over(&self, trace: Trace<'_>) {
         self.agree(true, trace).await;
         let span = trace.span("resign");
@@ -173,7 +173,7 @@ impl DrainContext {
         }
     }
 
-    /// Other nodes connect to the sources first, then the paths become theirs.
+    /// Asks other nodes to take over the sources. They connect first and then take ownership.
     async fn move_sources(&self, trace: Trace<'_>) {
         let mut questions: Vec<_> = self.cluster.sources_elsewhere();
         questions.retain(|(path, _)| self.fabric.is_movable(path));
@@ -181,12 +181,12 @@ impl DrainContext {
             info!(sources = questions.len(), "moving sources to other nodes");
             let _span = trace.span("move sources").set_number("weft.count", questions.len() as u64);
             let questions = questions.iter().map(|(path, to)| (*to, take_source(path))).collect();
-            // Who does not answer, or is not willing, is asked again.
+            // Moves that time out or are refused are retried in the next round.
             let _ = self.cluster.query_client().ask_each(questions, AGREE).await;
         }
     }
 
-    /// Whoever stays is sent away when the time is over.
+    /// Disconnects the remaining clients at the deadline.
     async fn send_away(&self, until: Option<Instant>, trace: Trace<'_>) {
         let (begun, mut said) = (Instant::now(), false);
         loop {

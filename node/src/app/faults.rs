@@ -1,4 +1,4 @@
-//! Faults for the API: who is meant, and what.
+//! Translates between the API's faults and the fault injectors.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
@@ -16,9 +16,9 @@ use crate::api::{
 
 /// The faults of this node.
 pub(super) struct NodeFaults {
-    /// Between nodes.
+    /// Faults between nodes.
     faults: Faults,
-    /// Between WebRTC's clients and this node.
+    /// Faults between this node and its WebRTC clients.
     clients: Faults,
     disk: DiskFaults,
     cluster: Cluster,
@@ -90,7 +90,7 @@ impl FaultSource for NodeFaults {
             match self.put(request) {
                 Ok(id) => added.push(id),
                 Err(error) => {
-                    // All or none. One that has ended by itself meanwhile is as gone as it should be.
+                    // Roll back the others. Removal fails only if a fault has already expired, which is fine.
                     for id in added {
                         let _ = self.remove(id);
                     }
@@ -117,17 +117,17 @@ impl FaultSource for NodeFaults {
     }
 }
 
-/// A fault that could do nothing on its plane is refused, so that nobody believes that it happened.
+/// Refuses a fault that would have no effect on its plane, so that the caller does not assume it was injected.
 fn check_plane(FaultRequest { peer, plane, kind, .. }: &FaultRequest) -> Result<(), FaultError> {
     let others = FaultKind { delay_ms: 0.0, disk_full: false, sync_fails: false, ..*kind };
     let problem = match plane {
         Plane::Disk if peer != "*" || others != FaultKind::default() => {
-            "the plane disk takes only delayMs, diskFull and syncFails, with the peer *"
+            "the disk plane takes only delayMs, diskFull and syncFails, with the peer *"
         }
         Plane::Control | Plane::Clients if kind.disk_full || kind.sync_fails => {
-            "diskFull and syncFails need the plane disk"
+            "diskFull and syncFails need the disk plane"
         }
-        Plane::Clients if kind.reset => "reset needs the plane control",
+        Plane::Clients if kind.reset => "reset needs the control plane",
         _ => return Ok(()),
     };
     Err(FaultError::BadRequest(problem.into()))
@@ -147,7 +147,7 @@ fn disk_view(id: u64, lease: &DiskFaultLease) -> FaultView {
     }
 }
 
-/// The id of a plane's first fault, less one: so that ids of all planes differ.
+/// The offset added to a plane's fault ids, which makes them unique across planes.
 const fn first(plane: Plane) -> u64 {
     match plane {
         Plane::Control => 0,
@@ -245,7 +245,7 @@ mod tests {
     use crate::api::{FaultError, FaultKind};
 
     #[test]
-    fn what_is_asked_for_is_what_is_shown() {
+    fn fault_conversion_round_trips() {
         let all = Fault {
             partition: true,
             reset: true,
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn times_that_are_none_are_refused() {
+    fn invalid_durations_are_rejected() {
         for delay_ms in [-1.0, f64::NAN, f64::INFINITY] {
             let refused = fault(&FaultKind { delay_ms, ..FaultKind::default() });
             assert!(matches!(refused, Err(FaultError::BadRequest(error)) if error.starts_with("delayMs")));

@@ -56,7 +56,7 @@ pub(super) fn collections(hooks: &Arc<Hooks>) -> [Collection; 2] {
     ]
 }
 
-/// The answer to another node's question.
+/// Handles a peer's request for a reader's query.
 pub(super) fn answer(hooks: &Hooks, request: &ReaderQueryRequest) -> Option<Vec<u8>> {
     serde_json::to_vec(&hooks.local_query(&PathName::new(&request.reader_query_of).ok()?)).ok()
 }

@@ -44,7 +44,7 @@ pub fn inspect_source(config: &Config, path: PathName, duration: Duration) -> Re
                 watching.await.ok().filter(|report| report.seconds > 0.0).map(|report| report.ended_early(&why)).ok_or(why)
             }
             report = &mut watching => {
-                // A camera has few sessions, and frees one at once only when it is told.
+                // Cameras allow few sessions, and free one promptly only after a clean teardown.
                 pull.stop.cancel();
                 let _ = tokio::time::timeout(GOODBYE_WITHIN, pulling).await;
                 report.map_err(|error| error.to_string())

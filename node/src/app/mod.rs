@@ -1,4 +1,5 @@
-//! The one place that knows every part: `start` wires a node, `reload` changes it, this file runs and stops it.
+//! Ties the node's components together: `start` wires them, `reload` reconfigures them, and this file runs and
+//! stops them.
 
 mod access;
 mod api;
@@ -55,7 +56,7 @@ use crate::telemetry::traces::Traces;
 use crate::worker::WorkerPool;
 use crate::worker::bind::BindError;
 
-/// Serves until a signal asks to stop. `source`: where to load the configuration from again when it changes.
+/// Runs a node until a termination signal arrives. The configuration is reloaded from `source` when it changes.
 pub fn serve(loaded: LoadedConfig, source: LoadSource, levels: LogLevels) -> Exit {
     if rustls::crypto::aws_lc_rs::default_provider().install_default().is_err() {
         warn!("a TLS crypto provider is already installed");
@@ -73,7 +74,7 @@ pub fn serve(loaded: LoadedConfig, source: LoadSource, levels: LogLevels) -> Exi
     })
 }
 
-/// Why a node does not start.
+/// Why a node failed to start.
 #[derive(Debug, thiserror::Error)]
 enum StartError {
     #[error(transparent)]
@@ -95,18 +96,18 @@ impl StartError {
     }
 }
 
-/// A node that serves.
+/// A running node.
 struct Node {
-    /// The configuration in force.
+    /// The applied configuration.
     effective: EffectiveConfig,
     configuration: Arc<ConfigManager>,
-    /// The revision of the configuration that is agreed.
+    /// The latest committed revision of the configuration.
     agreed: channel::Receiver<u64>,
-    /// Changes of this node's own keys, by the API.
+    /// Changes to node-local keys from the API.
     edit_requests: mpsc::Receiver<LocalEditRequest>,
     host: Arc<DeferredOwnershipEvents>,
     source: LoadSource,
-    /// A reload that relaxes access, and waits to see whether the file is complete.
+    /// A reload that relaxes access, delayed in case the file is incomplete.
     delayed_reload: Option<reload::DelayedReload>,
     levels: LogLevels,
     fabric: Fabric,
@@ -124,7 +125,7 @@ struct Node {
     sources: sources::SourceManager,
     hooks: Arc<Hooks>,
     cluster: Cluster,
-    /// Told when the node takes no part in its cluster any more.
+    /// Fires when the node stops being a member of its cluster.
     ended: tokio::sync::oneshot::Receiver<MemberExit>,
 }
 
@@ -164,7 +165,8 @@ impl Node {
 
     async fn stop(self) -> Exit {
         info!("stopping");
-        // Who leads next tells the others of what follows, and standbys go on before those go for whom they wait.
+        // Resign first, so that the new leader replicates the remaining changes. Then promote standbys before their
+        // publishers are disconnected.
         let hand_over = async {
             self.cluster.resign().await;
             self.cluster.hand_to_standbys(HAND_OVER_WITHIN).await
@@ -176,7 +178,7 @@ impl Node {
         self.sources.stop().await;
         self.fabric.shut_down();
         let deadline = tokio::time::Instant::now() + SHUTDOWN_TIMEOUT;
-        // Relays are not waited for: they reopen for as long as anything reads them.
+        // Do not wait for relays: they reopen as long as they have readers.
         while self
             .fabric
             .list()

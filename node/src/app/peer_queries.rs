@@ -1,4 +1,4 @@
-//! What the nodes of a cluster ask each other for their APIs and certificates.
+//! Queries between nodes, for the API, the console, hooks and certificates.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::acme::{AcmeQuery, AcmeState};
 use crate::api::{self, AuthPeerRequest, Console, PeerNodes, PeerRequest, ReportRequest};
 use crate::hooks::Hooks;
 
-/// Every question. Only the inner value is on the wire, so the inner names must differ.
+/// Any query. Only the inner value is on the wire, so the inner names must be unique.
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum PeerQuery {
@@ -55,8 +55,8 @@ impl PeerNodes for MeshPeers {
     }
 }
 
-/// Answers the others, on this thread, for as long as the node lives. One question after the other: each is answered
-/// without waiting for anything. Only the console's reports take longer, and are made aside.
+/// Spawns a task on this thread that serves peers' queries. They are handled in sequence because none of them has
+/// to wait. The console's reports take longer and get their own task.
 pub(super) fn answer(
     backends: &ApiBackends,
     console: Arc<Console>,
@@ -68,7 +68,7 @@ pub(super) fn answer(
     let mut queries = cluster.queries();
     actix_rt::spawn(async move {
         while let Some(inquiry) = queries.recv().await {
-            // Who has given up waiting would not read the answer.
+            // Skip queries whose sender has given up.
             if !inquiry.is_wanted() {
                 continue;
             }
@@ -82,7 +82,7 @@ pub(super) fn answer(
                 Ok(PeerQuery::Acme(query)) => acme.answer(query),
                 Ok(PeerQuery::Hooks(request)) => super::hooks::answer(&hooks, &request),
                 Ok(PeerQuery::Auth(request)) => api::answer_auth(&auth, request),
-                // A newer node's question.
+                // A query from a newer node.
                 Err(_) => None,
             };
             if let Some(answer) = answer {

@@ -1,4 +1,4 @@
-//! The configuration as the fabric asks it.
+//! Adapts the configuration to the fabric's `Policy` interface.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,16 +13,16 @@ use crate::config::hooks::HookKind;
 use crate::config::{Config, PathConfig, PathSource};
 use crate::metrics::ConfiguredPaths;
 
-/// The least `readerHold` of a path that is always available: its readers wait until some node plays the filler.
+/// Minimum `readerHold` for an always-available path, whose readers must wait until some node plays the filler.
 const FILLER_HOLD: Duration = Duration::from_secs(10);
 
-/// Answers from the configuration in force.
+/// Derives path policies from the current configuration.
 pub(crate) struct ConfigPolicy {
-    /// Sessions read it too.
+    /// Shared with the sessions.
     pub(crate) config: Arc<ArcSwap<Config>>,
     /// The paths that always have an owner.
     always: ArcSwap<Arc<[PathName]>>,
-    /// The paths that somebody named, in order.
+    /// The paths configured by name, sorted.
     named: ArcSwap<Arc<[PathName]>>,
 }
 
@@ -33,25 +33,25 @@ impl ConfigPolicy {
         Self { config: Arc::new(ArcSwap::from_pointee(config)), always, named }
     }
 
-    /// Answers from another configuration from now on.
+    /// Replaces the configuration.
     pub(super) fn set(&self, config: Config) {
         self.always.store(Arc::new(always_placed(&config)));
         self.named.store(Arc::new(named(&config, |_| true)));
         self.config.store(Arc::new(config));
     }
 
-    /// The paths that somebody named, in order. They are there for operators before anybody comes.
+    /// Returns the paths configured by name, sorted. Operators see them even before any client connects.
     pub(super) fn named(&self) -> Arc<[PathName]> {
         self.named.load_full().as_ref().clone()
     }
 }
 
-/// What expressions stand for is pulled on demand.
+/// Paths that match a regular expression are excluded, because they are pulled on demand.
 fn always_placed(config: &Config) -> Arc<[PathName]> {
     named(config, PathConfig::is_always_placed)
 }
 
-/// Paths by their configured names; expressions are no names.
+/// Returns the matching paths that are configured by name rather than by pattern.
 fn named(config: &Config, is_wanted: impl Fn(&PathConfig) -> bool) -> Arc<[PathName]> {
     let names = config.paths.iter().filter(|(_, path)| is_wanted(path)).map(|(name, _)| name);
     let names = names.filter(|name| !matches!(*name, "all" | "all_others"));
@@ -60,7 +60,7 @@ fn named(config: &Config, is_wanted: impl Fn(&PathConfig) -> bool) -> Arc<[PathN
     names.into()
 }
 
-/// Why a path that clients publish to is placed on a node, if it is.
+/// Returns the pseudo-source that places a pushed path on a node, if the path has a command or a filler.
 fn hosted(path: &PathConfig) -> Option<PulledSource> {
     let has_command = path.hooks.get(HookKind::Init).is_some() || path.hooks.on_demand.is_some();
     if has_command { Some(PulledSource::COMMAND) } else { path.filler.is_some().then_some(PulledSource::FILLER) }

@@ -1,7 +1,7 @@
-//! What a start would fail for on this machine, as far as that shows without a start: `weft config check` says it before.
+//! Finds problems that would keep a node from starting on this machine, for `weft config check`.
 //!
-//! Ports are not tried: on the machine where somebody checks a changed file, the node itself has them. The exception is
-//! the port for ACME challenges, which needs privileges and often belongs to a web server.
+//! Ports are not tested, because the running node usually holds them while a changed file is checked. The exception
+//! is the port for ACME challenges, which needs privileges and often belongs to a web server.
 
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
@@ -14,15 +14,15 @@ use crate::config::{LoadedConfig, Problem, pem};
 use crate::server::{check_certificate, resolve};
 use crate::sys::ports::{self, IpProtocol};
 
-/// All that is missing, each with the key that asks for it.
+/// Lists the missing prerequisites, each with the key that requires it.
 pub fn missing(loaded: &LoadedConfig) -> Vec<Problem> {
-    // TLS configurations need it. Whoever was first has installed the same.
+    // TLS configurations need a provider. If one is already installed, it is the same one.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let config = &loaded.config;
     let problem = |key: &str, message: String| Problem::new(&loaded.place(key), message);
     let mut missing = Vec::new();
     for CertificateFiles { switch, keys, files } in config.declarations().filter_map(|declared| declared.certificate) {
-        // A service may have another folder to work in: who reads the message sees where was looked.
+        // A service may have a different working directory, so report absolute paths.
         let [certificate, key] = files.map(|file| absolute(&file).unwrap_or(file));
         if let Err(error) = check_certificate(&certificate, &key) {
             let [certificate_key, key_key] = keys;
@@ -30,7 +30,7 @@ pub fn missing(loaded: &LoadedConfig) -> Vec<Problem> {
                 "cannot load the TLS certificate: {error}; set `{certificate_key}` and `{key_key}`, or write \
                  `{switch}: no`"
             );
-            // The switch is what somebody has written for sure.
+            // Point at the switch, which is the one key that is certainly set.
             missing.push(problem(switch, message));
         }
     }
@@ -62,7 +62,7 @@ pub fn missing(loaded: &LoadedConfig) -> Vec<Problem> {
     missing
 }
 
-/// What may make a start fail, though this user cannot tell.
+/// Returns a possible startup problem that cannot be confirmed with this user's privileges.
 pub fn doubtful(loaded: &LoadedConfig) -> Option<Problem> {
     challenge_port(loaded).and_then(|(problem, is_certain)| (!is_certain).then_some(problem))
 }
@@ -86,7 +86,7 @@ fn challenge_port(loaded: &LoadedConfig) -> Option<(Problem, bool)> {
     Some((Problem::new(&loaded.place("acme"), message), is_certain))
 }
 
-/// Any port of the address does, so that nobody is in the way.
+/// Binds an ephemeral port, so that ports in use do not affect the result.
 fn is_of_this_machine(address: SocketAddr) -> bool {
     let bound = TcpListener::bind((address.ip(), 0));
     address.ip().is_unspecified() || !bound.is_err_and(|error| error.kind() == ErrorKind::AddrNotAvailable)
@@ -102,7 +102,7 @@ mod tests {
     use crate::config::{Config, LoadSource};
 
     #[test]
-    fn what_a_start_would_miss_is_said_before() {
+    fn missing_prerequisites_are_reported() {
         let folder = tempfile::tempdir().unwrap();
         let at = |name: &str| folder.path().join(name);
         let made = rcgen::generate_simple_self_signed(vec!["a.example".into()]).unwrap();

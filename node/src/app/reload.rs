@@ -1,8 +1,8 @@
-//! Takes a changed configuration: as a whole or not at all, and touching only what has changed.
+//! Applies a changed configuration atomically, touching only what has changed.
 //!
-//! First all that can fail: reading the file, binding new ports, reading certificates. Then all that cannot: the
-//! fabric's policy, the servers' settings, the accepting tasks. Sessions that are there stay, unless their path is not
-//! allowed any more.
+//! The fallible steps come first: reading the file, binding new ports and loading certificates. The infallible ones
+//! follow: updating the fabric's policy, the servers' settings and the accept tasks. Existing sessions continue
+//! unless their path is no longer allowed.
 
 use std::path::PathBuf;
 
@@ -16,7 +16,7 @@ use super::{Node, access, control};
 use crate::config::{ChangedKey, Config, EffectiveConfig, SharedConfig, keys::Reload};
 use crate::server::{PreparedServer, ServerError, Sockets};
 
-/// What all servers need for the next configuration.
+/// The resources that the servers need for the next configuration.
 pub(super) struct PreparedReload {
     servers: Vec<PreparedServer>,
     api: Sockets,
@@ -25,7 +25,7 @@ pub(super) struct PreparedReload {
     playback: Sockets,
 }
 
-/// A reload that is applied at `due` if the file still says the same.
+/// A reload that is applied at `due` if the file is still unchanged.
 pub(super) struct DelayedReload {
     pub(super) due: Instant,
     shared: SharedConfig,
@@ -37,12 +37,12 @@ impl Node {
         let certificates = self.effective.config.declarations().filter_map(|declared| declared.certificate);
         let file = &self.effective.local.file;
         let named = file.iter().cloned().chain(certificates.flat_map(|certificate| certificate.files));
-        // A file that was looked for in vain may appear.
+        // Without a file, watch the search locations in case one appears.
         let searched = file.is_none().then(|| self.source.search.clone()).into_iter().flatten();
         named.chain(searched).collect()
     }
 
-    /// Loads the configuration again and goes on with it, or says why not.
+    /// Reloads and applies the configuration, or logs why it cannot.
     pub(super) async fn reload(&mut self) {
         let span = Trace::Local(SpanKey::random()).root("reload configuration").fail("not reloaded: see the log");
         let (source, delayed) = (self.source.clone(), self.delayed_reload.take());
@@ -85,7 +85,7 @@ impl Node {
         }
     }
 
-    /// Names what has changed in the file and has no effect, because an edit lies over it.
+    /// Warns about keys that changed in the file but are overridden by an API edit.
     fn report_shadowed(&self, effective: &EffectiveConfig) {
         let own = effective.local.own_shadowed(&self.effective.local);
         for key in effective.shadowed(&self.effective.local.shared).into_iter().chain(own) {
@@ -93,7 +93,7 @@ impl Node {
         }
     }
 
-    /// Does all that can fail for all servers. If something does, nothing has changed.
+    /// Runs the fallible steps for all servers. On error, nothing has changed.
     pub(super) fn prepare(&self, config: &Config) -> Result<PreparedReload, ServerError> {
         let servers = self.servers.iter().map(|server| server.prepare(config, self.pool.len()));
         Ok(PreparedReload {
@@ -105,7 +105,7 @@ impl Node {
         })
     }
 
-    /// Nothing in here can fail.
+    /// Applies a prepared configuration. This cannot fail.
     pub(super) fn take(&mut self, effective: EffectiveConfig, prepared: PreparedReload, why: &str) {
         let changed = effective.settings.changed(&self.effective.settings);
         self.commit(&effective.config, prepared);
@@ -113,7 +113,7 @@ impl Node {
         report(&changed, why);
     }
 
-    /// Lets the servers go on with other settings and sockets.
+    /// Switches the servers to their new settings and sockets.
     pub(super) fn commit(&mut self, config: &Config, prepared: PreparedReload) {
         self.acme.commit(config, prepared.acme, &self.cluster);
         for (server, prepared) in self.servers.iter_mut().zip(prepared.servers) {
@@ -125,7 +125,7 @@ impl Node {
         self.levels.set(config.log.level);
     }
 
-    /// What the fabric and the sources ask is answered from this from now on.
+    /// Passes the new configuration to the authenticator, fabric, hooks, recorders and sources.
     pub(super) fn put_in_force(&mut self, effective: EffectiveConfig) {
         self.auth.reconfigure(&effective.config.auth);
         access::report_change(&self.effective.config, &effective.config);

@@ -1,9 +1,10 @@
-//! The one list of protocols. A new protocol is a folder and a line here.
+//! The only place that imports the protocols. A new protocol needs a line here; port flags and metric groups name
+//! the protocols separately.
 
 use crate::config::section;
 use crate::server::Protocol;
 
-/// In the order in which the documentation lists their keys.
+/// The protocols, in the order in which the documentation lists their keys.
 pub(super) static PROTOCOLS: &[Protocol] = &[
     Protocol::of::<crate::rtsp::RtspServer>(),
     Protocol::of::<crate::rtmp::RtmpServer>(),
@@ -11,7 +12,7 @@ pub(super) static PROTOCOLS: &[Protocol] = &[
     Protocol::of::<crate::webrtc::WebrtcServer>(),
 ];
 
-/// Makes the protocols' keys known to the configuration. Call it before one is loaded.
+/// Registers the protocols' configuration keys. Must be called before a configuration is loaded.
 pub fn register_protocols() {
     section::register(PROTOCOLS.iter().map(|protocol| protocol.section));
 }

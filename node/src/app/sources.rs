@@ -1,4 +1,4 @@
-//! The sources that this node pulls and the fillers that it plays: one task each, on the workers, as the fabric's assignments and the configuration say.
+//! Runs the sources and fillers assigned to this node, as one task each on the workers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,26 +19,26 @@ use crate::session::Services;
 use crate::source::{PullContext, SourceRegistry, keep};
 use crate::worker::WorkerPool;
 
-/// The clients, by the name of the kind of source that each pulls.
+/// The protocol clients, by source kind.
 type ProtocolClients = BTreeMap<&'static str, Arc<dyn ProtocolClient>>;
 
-/// A source that follows another one for the same path waits so long for its connection to be closed.
+/// How long a source waits for its predecessor on the same path to close its connection.
 const FOLLOW_AFTER: Duration = Duration::from_millis(500);
 
-/// How often it is looked whether a task is gone.
+/// How often to check for finished tasks.
 const ROUND: Duration = Duration::from_secs(1);
 
-/// How long the sources may take to say goodbye when the node ends.
+/// How long the sources have to disconnect cleanly at shutdown.
 const END_WITHIN: Duration = Duration::from_millis(500);
 
-/// Starts and ends the tasks, on the control thread.
+/// Starts and stops the source tasks. Runs on the control thread.
 pub(super) struct SourceManager {
     config: watch::Sender<Arc<Config>>,
     stop: oneshot::Sender<oneshot::Sender<()>>,
 }
 
 impl SourceManager {
-    /// Pulls what is assigned from now on.
+    /// Starts following the fabric's assignments.
     pub(super) fn start(
         config: &Config,
         services: &Services,
@@ -56,16 +56,16 @@ impl SourceManager {
         Self { config, stop }
     }
 
-    /// Another configuration: only the sources that differ begin anew.
+    /// Applies a new configuration. Only sources whose settings changed are restarted.
     pub(super) fn change(&self, config: &Config) {
         self.config.send_replace(Arc::new(config.clone()));
     }
 
-    /// Ends all, and waits until they have said goodbye.
+    /// Stops all sources and waits for them to disconnect.
     pub(super) async fn stop(self) {
         let (ended, end) = oneshot::channel();
         if self.stop.send(ended).is_ok() {
-            // Who takes longer is cut off.
+            // Sources that take longer are abandoned.
             let _ = tokio::time::timeout(END_WITHIN, end).await;
         }
     }
@@ -82,7 +82,7 @@ struct SourceTasks {
     running: BTreeMap<PathName, SourceTask>,
 }
 
-/// What a task was started with: another one means another task.
+/// The settings that a task was started with. If they change, the task is restarted.
 #[derive(Clone, PartialEq)]
 struct SourceSpec {
     url: String,
@@ -121,7 +121,7 @@ impl SourceTasks {
         }
     }
 
-    /// Forgets tasks that have ended by themselves, be it by a panic: what is still assigned begins anew.
+    /// Removes tasks that have exited or panicked, so that sources that are still assigned get restarted.
     fn bury(&mut self) {
         let workers = &mut self.workers;
         self.running.retain(|path, it| match it.ended.try_recv() {
@@ -136,7 +136,7 @@ impl SourceTasks {
         });
     }
 
-    /// Makes what runs what is to run.
+    /// Starts and stops tasks to match the assignments.
     fn follow(&mut self, assignments: &[Assignment], config: &Config) {
         let spec = |assignment: &Assignment| Some((assignment.path.clone(), spec(assignment, config)?));
         let mut all: BTreeMap<PathName, SourceSpec> = assignments.iter().filter_map(spec).collect();
@@ -174,18 +174,18 @@ impl SourceTasks {
         handle.spawn_fn(move || {
             actix_rt::spawn(async move {
                 if let Some(before) = before {
-                    // Two connections at once are more than some cameras allow.
+                    // Some cameras allow only one connection at a time.
                     let _ = tokio::time::timeout(FOLLOW_AFTER, before).await;
                 }
                 keep(pull.await, async |pull: &PullContext| client.pull(pull).await).await;
-                // Nobody may want to know.
+                // The receiver may have been dropped.
                 let _ = tell.send(());
             });
         });
         self.running.insert(path, SourceTask { spec, worker, stopper, ended });
     }
 
-    /// What a task pulls. It may have to ask other nodes for `$MTX_QUERY` first.
+    /// Builds a task's context. This may require fetching `$MTX_QUERY` from other nodes.
     fn context(
         &self,
         path: PathName,
@@ -212,17 +212,17 @@ impl SourceTasks {
                 debug!(%path, "source task has stopped");
             }
         }
-        // Nobody may want to know.
+        // The receiver may have been dropped.
         let _ = tell.map(|tell| tell.send(()));
     }
 }
 
-/// What the configuration says of an assigned source.
+/// Returns the configured settings of an assigned source.
 fn spec(assignment: &Assignment, config: &Config) -> Option<SourceSpec> {
-    // Just after a reload the assignment may still be that of a path without a source.
+    // Just after a reload, the assignment may refer to a path that no longer has a source.
     let (_, found) = config.path(&assignment.path).filter(|_| !assignment.source.is_hosted())?;
     let PathSource::Pulled(source) = &found.source else { return None };
-    // When it is pulled is not this task's: it need not begin anew for that.
+    // These settings only decide when the source is pulled, so changing them must not restart the task.
     let settings = SourceConfig { on_demand: None, exclusive: false, ..source.as_ref().clone() };
     Some(SourceSpec { url: assignment.source.url.clone(), config: settings, read_timeout: config.read_timeout })
 }

@@ -156,7 +156,7 @@ fn log_start(config: &Config, state: &NodeState) {
     }
 }
 
-/// Waits until the node has joined its cluster. If that takes long, `/health` and `/ready` are answered meanwhile.
+/// Waits until the node has joined its cluster. If that is slow, serves `/health` and `/ready` in the meantime.
 async fn answering_probes<T>(
     joining: impl Future<Output = Result<T, StartError>>,
     config: &Config,
@@ -172,7 +172,7 @@ async fn answering_probes<T>(
     joining.await
 }
 
-/// Starts the fabric, and gathers what the protocol servers need beside it.
+/// Starts the fabric and the other services that the protocol servers share.
 fn start_services(
     config: &Config,
     policy: &Arc<ConfigPolicy>,
@@ -201,18 +201,18 @@ fn start_services(
     (Arc::new(services), auth)
 }
 
-/// Users may have been removed while the node was away, and a new node's file may have none. Clients wait this long for it to learn the
-/// cluster's configuration; without a quorum it then serves with what it has.
+/// How long startup waits for the cluster's configuration. Users may have been removed while the node was down, and
+/// a new node's file may have none. Without a quorum, the node then serves with the configuration that it has.
 const CATCH_UP_WITHIN: Duration = Duration::from_secs(2);
 
-/// A node that is alone, or comes back to its cluster, is a member sooner.
+/// Delay before probes are served. A standalone or rejoining node becomes a member sooner than this.
 const WAITS_AFTER: Duration = Duration::from_millis(500);
 
-/// Counts this start on disk. Where the folder cannot be written the node runs without memory of itself.
+/// Records this start on disk. If the folder is read-only, the node runs without persistent state.
 async fn node_state(config: &Config, clock: Clock) -> Result<(NodeState, Option<Storage>), StartError> {
     let folder = &config.data_dir;
     let wall_micros = u64::try_from(clock.wall().unix_micros()).unwrap_or(0);
-    // Half of a random UUID has 61 random bits, and nobody needs more to tell 64 nodes apart.
+    // Half of a random UUID has 61 random bits, which is plenty to distinguish 64 nodes.
     let new_id = NodeId(uuid::Uuid::new_v4().as_u64_pair().1);
     let begun = match Storage::start(folder) {
         Ok(storage) => storage.begin(new_id, wall_micros).await.map(|state| (state, storage)),

@@ -1,4 +1,4 @@
-//! The first lines of the log: what was read, and who may do what.
+//! The first lines of the log: the version, the configuration file and the access rules.
 
 use std::path::absolute;
 
@@ -6,7 +6,7 @@ use tracing::{info, warn};
 
 use crate::config::LoadedConfig;
 
-/// Says them, and the configuration's warnings, before anything can fail.
+/// Logs these lines and the configuration's warnings, before anything can fail.
 pub fn greet(loaded: &LoadedConfig) {
     let version = env!("CARGO_PKG_VERSION");
     match &loaded.file {

@@ -1,7 +1,8 @@
-//! Notices that the configuration may have changed: its file, a certificate, or a `SIGHUP`.
+//! Detects possible configuration changes: a modified file or certificate, or a `SIGHUP`.
 //!
-//! Folders tell of files that are replaced, files of those that are written into: who mounts one file into a container writes
-//! to it through another folder. Some disks (networks, Docker Desktop) tell of nothing: there a look now and then finds it.
+//! Folders are watched for replaced files. The files are watched too, because a file that is bind-mounted into a
+//! container is written through a different folder. Some file systems (network mounts, Docker Desktop) send no
+//! events, so the files are also polled.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -19,18 +20,18 @@ use tracing::warn;
 use crate::sys;
 use crate::sys::signal::ReloadSignal;
 
-/// Editors write a file in several steps; it is read when nothing has happened for so long.
+/// Debounce time, because editors write a file in several steps.
 const QUIET: Duration = Duration::from_millis(200);
 
-/// Where something always happens, as in a busy folder, this is long enough to wait.
+/// Maximum debounce time, for busy folders that never become quiet.
 const QUIET_MAX: Duration = Duration::from_secs(1);
 
-/// How often files are looked at although nothing is told of them.
+/// How often the files are polled when no events arrive.
 const LOOK: Duration = Duration::from_secs(5);
 
-/// Watches files.
+/// Watches the files that the configuration depends on.
 pub(super) struct ConfigWatcher {
-    /// Something happened to one of the files or in one of the folders.
+    /// Signals an event on a watched file or folder.
     stirred: mpsc::Receiver<()>,
     /// Stops watching when dropped.
     watcher: Option<RecommendedWatcher>,
@@ -42,21 +43,21 @@ pub(super) struct ConfigWatcher {
     hang_up: ReloadSignal,
 }
 
-/// What tells one state of a file from another.
+/// The metadata used to detect that a file has changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct FileFingerprint {
-    /// Where it really is.
+    /// The canonical path.
     place: PathBuf,
     bytes: u64,
     written: SystemTime,
-    /// No folder has it any more. That it can be read all the same is so where it is mounted into a container alone.
+    /// Whether the file is unlinked. It stays readable if it is bind-mounted into a container.
     is_lost: bool,
 }
 
 impl ConfigWatcher {
-    /// Watches nothing yet but for `SIGHUP`.
+    /// Starts listening for `SIGHUP`. No files are watched yet.
     pub(super) fn start() -> Self {
-        // One message is enough to say that something has happened.
+        // One pending message is enough to trigger a check.
         let (sender, stirred) = mpsc::channel(1);
         let names = Arc::<Mutex<BTreeSet<OsString>>>::default();
         let watched = names.clone();
@@ -67,15 +68,15 @@ impl ConfigWatcher {
         };
         let watcher = notify::recommended_watcher(handler)
             .inspect_err(|error| {
-                warn!("cannot watch files ({error}): changes are found within seconds, or after a SIGHUP");
+                warn!("cannot watch files ({error}): changes are detected within seconds, or after a SIGHUP");
             })
             .ok();
         let hang_up = ReloadSignal::listen();
         Self { stirred, watcher, folders: BTreeSet::new(), files: Vec::new(), names, stamps: Vec::new(), hang_up }
     }
 
-    /// Watches these files from now on, and no others. Their folders are watched as well, for editors and tools replace files,
-    /// or the folders that they link to, rather than write into them.
+    /// Replaces the set of watched files. Their folders are watched too, because editors and tools often replace a
+    /// file, or the folder that it links to, instead of writing to it.
     pub(super) fn set(&mut self, files: Vec<PathBuf>) {
         *self.names.lock() = files.iter().filter_map(|file| file.file_name()).map(OsString::from).collect();
         let folders: BTreeSet<PathBuf> = files.iter().flat_map(|file| folders(file)).collect();
@@ -91,23 +92,23 @@ impl ConfigWatcher {
         }
         self.folders = folders;
         if let Some(watcher) = &mut self.watcher {
-            // Anew each time: there may be another file of the same name.
+            // Always watch again, because the name may now refer to a different file.
             self.files.iter().for_each(|file| drop(watcher.unwatch(file)));
-            // Those that do not exist come with their folders.
+            // Missing files are covered by their folders.
             files.iter().for_each(|file| drop(watcher.watch(file, RecursiveMode::NonRecursive)));
         }
-        // What was watched before keeps its stamp: it may have changed again while it was read.
+        // Keep the old fingerprints, because a file may have changed again while it was being read.
         let known =
             |file: &PathBuf| self.files.iter().position(|watched| watched == file).map(|at| self.stamps[at].clone());
         self.stamps = files.iter().map(|file| known(file).unwrap_or_else(|| stamp(file))).collect();
         self.files = files;
     }
 
-    /// Waits until one of the files is another than it was, or somebody asks by `SIGHUP`. Who stops waiting misses nothing.
+    /// Waits until a file changes or a `SIGHUP` arrives. Cancel-safe.
     pub(super) async fn changed(&mut self) {
         loop {
             if self.look().await != self.stamps {
-                // Something happened while nobody waited; it may go on.
+                // The file may still be being written.
                 self.settle().await;
                 let now = self.look().await;
                 let is_lost = |stamps: &[Option<FileFingerprint>], at: usize| {
@@ -140,7 +141,7 @@ impl ConfigWatcher {
         self.files.iter().map(|file| stamp(file)).collect()
     }
 
-    /// The same from another thread: a disk behind a network may keep who asks.
+    /// Takes the fingerprints on the blocking pool, because a network file system can block.
     async fn look(&self) -> Vec<Option<FileFingerprint>> {
         let files = self.files.clone();
         let looked = tokio::task::spawn_blocking(move || files.iter().map(|file| stamp(file)).collect());
@@ -154,7 +155,7 @@ impl ConfigWatcher {
     }
 }
 
-/// Whether an event may have changed a file of these names. Each line of a log in the same folder is an event, too.
+/// Whether an event may affect one of these files. Filters out writes to other files, such as a log in the same folder.
 fn may_concern(event: &Event, names: &BTreeSet<OsString>) -> bool {
     match event.kind {
         EventKind::Access(_) => false,
@@ -165,7 +166,7 @@ fn may_concern(event: &Event, names: &BTreeSet<OsString>) -> bool {
     }
 }
 
-/// The folder that the file is in, and the one that it really is in.
+/// Returns the file's folder and the folder of its symlink target.
 fn folders(file: &Path) -> impl Iterator<Item = PathBuf> {
     let own = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let real = file.canonicalize().ok().and_then(|real| real.parent().map(Path::to_owned));
@@ -203,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_beside_the_file_stirs_nothing() {
+    fn adjacent_log_writes_are_ignored() {
         let names = BTreeSet::from(["weft.yml".into()]);
         let written = EventKind::Modify(ModifyKind::Data(notify::event::DataChange::Any));
         let concerns = |kind, path: &str| may_concern(&Event::new(kind).add_path(path.into()), &names);
@@ -212,13 +213,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_change_while_nobody_waits_is_noticed() {
+    async fn change_between_waits_is_noticed() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("weft.yml");
         std::fs::write(&file, "old").unwrap();
         let mut watch = ConfigWatcher::start();
         watch.set(vec![file.clone()]);
-        // Somebody reads it for the change before, and then says again what is to be watched.
+        // The file changes again during a reload, before the watched files are set again.
         std::fs::write(&file, "newer").unwrap();
         watch.set(vec![file.clone()]);
         assert!(timeout(Duration::from_secs(10), watch.changed()).await.is_ok());
@@ -236,7 +237,7 @@ mod tests {
 
     #[tokio::test]
     async fn writing_through_another_folder_is_noticed() {
-        // As with a file that is mounted alone: the folder that is watched is not the one in which it is written.
+        // As with a bind-mounted file, the write goes through a folder that is not watched.
         let elsewhere = tempfile::tempdir().unwrap();
         let other = elsewhere.path().join("host.yml");
         let write = |file: &Path| {
@@ -247,7 +248,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_nobody_tells_of_is_found_all_the_same() {
+    async fn polling_works_without_events() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("weft.yml");
         std::fs::write(&file, "old").unwrap();
@@ -263,8 +264,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_folder_behind_a_link_is_noticed() {
-        // As Kubernetes mounts its ConfigMaps: the file is a link into a folder that is a link.
+    async fn symlinked_folder_swap_is_noticed() {
+        // Kubernetes mounts ConfigMaps this way: the file is a symlink into a symlinked folder.
         let folder = tempfile::tempdir().unwrap();
         let at = |name: &str| folder.path().join(name);
         for (version, text) in [("1", "old"), ("2", "newer")] {
@@ -281,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn reading_leaves_a_file_as_it_is() {
+    fn reading_does_not_change_fingerprint() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("weft.yml");
         std::fs::write(&file, "old").unwrap();

@@ -1,4 +1,4 @@
-//! Who serves what the node owns, for the cluster thread.
+//! Forwards ownership events from the cluster thread to the fabric.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
@@ -10,10 +10,10 @@ use weft_cluster::ownership::NodeId;
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::wire::relay::PathProgress;
 
-/// Who serves what the node owns. The fabric is there a moment later than the cluster, and nothing is owned before.
+/// Forwards ownership events to the fabric. The fabric starts just after the cluster, before any path is owned.
 ///
-/// A path may be given to the node by an entry that comes right behind the one that configures it, before that is in force
-/// here. Such a path is taken, and looked at again when it is.
+/// A path can be assigned to this node right after the entry that configures it, before that revision is applied
+/// here. Such an assignment is accepted and deferred until the revision is applied.
 pub(in crate::app) struct DeferredOwnershipEvents {
     host: OnceLock<Arc<dyn OwnershipEvents>>,
     agreed: watch::Receiver<u64>,
@@ -22,7 +22,7 @@ pub(in crate::app) struct DeferredOwnershipEvents {
 }
 
 impl DeferredOwnershipEvents {
-    /// With the revision that is agreed, and the one that is in force.
+    /// Takes receivers for the committed revision and the applied one.
     pub(in crate::app) fn new(agreed: watch::Receiver<u64>, in_force: watch::Receiver<u64>) -> Self {
         Self { host: OnceLock::new(), agreed, in_force, deferred: Mutex::default() }
     }
@@ -32,9 +32,9 @@ impl DeferredOwnershipEvents {
         let _ = self.host.set(host);
     }
 
-    /// Another revision is in force: paths that waited for it are served now. Those that still cannot be are returned.
+    /// Retries the deferred assignments after a revision was applied. Returns the paths that still cannot be served.
     pub(in crate::app) fn look_again(&self) -> Vec<PathName> {
-        // Locked throughout: a path that is lost meanwhile must not be given to the node afterwards.
+        // Hold the lock throughout, so that a path lost in the meantime is not assigned afterwards.
         let mut deferred = self.deferred.lock();
         let is_unserved = |(path, epoch): &(PathName, Epoch)| !self.assign(path, *epoch);
         deferred.drain(..).filter(is_unserved).map(|(path, _)| path).collect()
@@ -72,7 +72,7 @@ impl OwnershipEvents for DeferredOwnershipEvents {
 
     fn assigned(&self, path: &PathName, epoch: Epoch) -> bool {
         {
-            // Locked while it is looked: what is deferred is seen by whoever looks again after this.
+            // Check under the lock, so that the next retry is certain to see this assignment.
             let mut deferred = self.deferred.lock();
             if *self.in_force.borrow() < *self.agreed.borrow() {
                 deferred.push((path.clone(), epoch));
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_waits_for_the_configuration_that_it_is_in() {
+    fn assignment_waits_for_its_revision() {
         let [(agreed, agrees), (in_force, is_in_force)] = [watch::channel(4), watch::channel(3)];
         let [new, gone, lost] = ["new", "gone", "lost"].map(|name| PathName::new(name).unwrap());
         let serves = Arc::new(SinglePathEvents(new.clone(), Mutex::default()));
@@ -136,11 +136,11 @@ mod tests {
         host.set(serves.clone());
         assert!([&new, &gone, &lost].into_iter().all(|path| host.assigned(path, Epoch(9))));
         host.lost(&lost, Epoch(10), None);
-        assert_eq!(*serves.1.lock(), [], "nobody is asked before");
+        assert_eq!(*serves.1.lock(), [], "assignments are deferred");
         in_force.send_replace(4);
         assert_eq!(host.look_again(), std::slice::from_ref(&gone));
-        assert_eq!(*serves.1.lock(), [new, gone.clone()], "in their order");
-        assert!(!host.assigned(&gone, Epoch(11)), "nothing is waited for any more");
+        assert_eq!(*serves.1.lock(), [new, gone.clone()], "the order is preserved");
+        assert!(!host.assigned(&gone, Epoch(11)), "assignments are no longer deferred");
         drop(agreed);
     }
 }

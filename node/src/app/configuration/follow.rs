@@ -1,4 +1,4 @@
-//! The node's loop takes what is agreed: as a whole, and touching only what has changed.
+//! Applies committed revisions in the node's main loop: atomically, and touching only what has changed.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,17 +12,17 @@ use super::agreed;
 use crate::app::Node;
 use crate::config::{Document, EffectiveConfig, LoadedConfig, LocalConfig, Problem};
 
-/// What is in force when the node starts: the newest revision that it knows, over what was loaded.
+/// Returns the configuration at startup: the latest known revision on top of the loaded file.
 pub(in crate::app) fn begin(loaded: &LoadedConfig, cluster: &Cluster, agrees: &watch::Sender<u64>) -> EffectiveConfig {
     let agreed = agreed(&cluster.state().read());
     let newest = agreed.as_ref().map_or(0, |(revision, _)| *revision);
-    // What came with a snapshot was not seen.
+    // The observer has not seen a revision that was loaded from a snapshot.
     agrees.send_if_modified(|known| std::mem::replace(known, (*known).max(newest)) < newest);
     let read = agreed.map(|(revision, text)| (revision, Document::parse(&text)));
     let (revision, document) = match read {
         Some((revision, Some(document))) => (revision, document),
         Some((revision, None)) => {
-            // Not in force, so that nobody builds a change upon it.
+            // Use revision 0, so that no change is based on the unreadable revision.
             error!(revision, "cannot read the stored configuration, so no client is admitted: upgrade this node");
             (0, Document::closed())
         }
@@ -38,13 +38,13 @@ pub(in crate::app) fn begin(loaded: &LoadedConfig, cluster: &Cluster, agrees: &w
 }
 
 impl Node {
-    /// What is in force with what was loaded.
+    /// Combines the current revision with a newly loaded file.
     pub(in crate::app) fn over(&self, loaded: &LoadedConfig) -> EffectiveConfig {
         let EffectiveConfig { revision, document, .. } = &self.effective;
         EffectiveConfig::of(Arc::new(LocalConfig::of(loaded)), *revision, document.clone())
     }
 
-    /// Goes on with the newest revision, if that is not in force.
+    /// Applies the latest revision, unless it is already in effect.
     pub(in crate::app) async fn follow(&mut self) {
         let agreed = agreed(&self.cluster.state().read());
         let Some((revision, text)) = agreed.filter(|(revision, _)| *revision > self.effective.revision) else { return };
@@ -88,7 +88,7 @@ impl Node {
         }
     }
 
-    /// Says in what the node's file differs from what the nodes agree on: it is not applied by itself.
+    /// Logs how the node's file differs from the cluster's configuration, since the file is not applied automatically.
     pub(in crate::app) fn report_file(&self) {
         let differs = self.effective.file_differs();
         if differs.is_empty() {
@@ -123,5 +123,5 @@ impl Node {
     }
 }
 
-/// Keys that are named in a line of the log.
+/// Maximum number of keys in one log line.
 const LOGGED_MAX: usize = 20;

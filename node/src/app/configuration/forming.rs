@@ -1,4 +1,4 @@
-//! The first revision of a cluster: one node's file, once.
+//! Creates a cluster's first revision by importing one node's file.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,11 +11,11 @@ use super::ConfigManager;
 use crate::api::{ConfigSource, WriteRequest};
 use crate::config::Edit;
 
-/// How often it is looked who is to do it, until somebody has.
+/// How often to check which node should import, until one has.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// Brings what this node's file says of what is shared into the log of a cluster that has no configuration yet, if this node
-/// is the one to do so. To be run until it ends, which it does when there is one.
+/// Imports the shared keys of this node's file if the cluster has no configuration yet and this node is the
+/// importer. Returns once the cluster has a configuration.
 pub(in crate::app) async fn import(configuration: Arc<ConfigManager>) {
     if !configuration.is_whole() {
         return;
@@ -42,7 +42,7 @@ pub(in crate::app) async fn import(configuration: Arc<ConfigManager>) {
     }
 }
 
-/// The leader; when that is a witness, whose file has no media in it, the node with the lowest id that is none.
+/// Picks the leader. If that is a witness, whose file has no media settings, picks the non-witness with the lowest id.
 fn importer(status: &MemberStatus) -> Option<NodeId> {
     let can = |node: &&weft_cluster::membership::NodeStatus| node.state == MemberState::Up && !node.facts.witness;
     let mut able = status.nodes.iter().filter(can);

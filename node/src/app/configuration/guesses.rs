@@ -1,8 +1,8 @@
 //! Slows down the guessing of secrets through the configuration.
 //!
-//! A dry run lists a secret that differs, and a protected key is refused only if it differs: both tell a caller without credentials
-//! whether a guess was right. Wrong ones fill a leaky bucket, and while it is full such callers learn nothing. They share it, since
-//! any of them can already undo the others' changes.
+//! A dry run lists a secret only if it differs, and a protected key is refused only if it differs. Both reveal to an
+//! unauthenticated caller whether a guess was right. Wrong guesses fill a leaky bucket, and while it is full such
+//! callers learn nothing. They share one bucket, since any of them can already undo the others' changes.
 
 use std::time::Duration;
 
@@ -10,14 +10,14 @@ use weft_proto::time::Now;
 
 use crate::api::ConfigError;
 
-/// The wrong guesses that a node remembers.
+/// A leaky bucket of wrong guesses.
 #[derive(Default)]
 pub(super) struct GuessThrottle {
     empty_at: Option<Now>,
 }
 
 impl GuessThrottle {
-    /// Whether the outcome of a request may be told or take effect.
+    /// Checks whether a request's outcome may be revealed or applied.
     pub(super) fn admit(&mut self, is_wrong: bool, now: Now) -> Result<(), ConfigError> {
         let empty_at = self.empty_at.map_or(now, |at| at.max(now));
         if empty_at.since(now) > INTERVAL * (BURST - 1) {
@@ -30,7 +30,7 @@ impl GuessThrottle {
     }
 }
 
-/// More mistakes than a script makes in one go.
+/// More wrong guesses than a legitimate script makes in one run.
 const BURST: u32 = 50;
 
 /// As for logins: a thousand guesses take 16 minutes.
@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_bucket_hides_right_guesses_too_and_leaks() {
+    fn full_bucket_throttles_until_it_drains() {
         let (mut throttle, now) = (GuessThrottle::default(), Now::from_micros(0));
         assert!((0..1000).all(|_| throttle.admit(false, now).is_ok()));
         assert_eq!((0..1000).filter(|_| throttle.admit(true, now).is_ok()).count(), 50);

@@ -1,7 +1,8 @@
-//! The configuration of a running node: what is in force, and the way of a change into what the nodes agree on.
+//! The configuration of a running node, and how changes to it are committed.
 //!
-//! A change goes to the leader as a claim does, and counts when it is committed. The node's own loop then takes it
-//! (`follow`), and only after that is whoever asked told. On a node that is alone the same log holds the edits over its file.
+//! Like a claim, a change is sent to the leader and is valid once committed. The node's main loop then applies it
+//! (`follow`), and only then does the caller get a response. On a standalone node, the same log stores the edits that
+//! overlay its file.
 
 mod deferred;
 mod follow;
@@ -34,43 +35,43 @@ pub(super) use follow::begin;
 pub(super) use forming::import;
 pub(super) use own::read;
 
-/// The way of the API to the configuration.
+/// The API's access to the configuration.
 pub(super) struct ConfigManager {
     cluster: Cluster,
     clock: Clock,
     /// This node's label.
     node: String,
     in_force: ArcSwap<EffectiveConfig>,
-    /// The revision of that, for those who wait for one.
+    /// Publishes the applied revision to waiting writers.
     revision: watch::Sender<u64>,
-    /// To the node's loop.
+    /// Sends node-local edits to the main loop.
     edit_requests: mpsc::Sender<LocalEditRequest>,
-    /// One change at a time: those of one node need not be made twice because of each other.
+    /// Serializes this node's changes, so that they do not force each other to retry.
     writing: Mutex<()>,
     guesses: parking_lot::Mutex<GuessThrottle>,
 }
 
-/// Other values for this node's own keys.
+/// A request to change node-local keys.
 pub(super) struct LocalEditRequest {
     set: KeyValues,
     unset: Vec<String>,
     reply: oneshot::Sender<Result<(), ConfigError>>,
 }
 
-/// Changes of this node's own keys that wait. Each is answered in some milliseconds.
+/// Queue length for node-local edits. Each takes a few milliseconds.
 const EDIT_REQUESTS_MAX: usize = 16;
 
-/// How long it may take until what is agreed is in force here: a large configuration takes tens of milliseconds.
+/// Timeout for applying a committed revision on this node. A large configuration takes tens of milliseconds.
 const IN_FORCE_WITHIN: Duration = Duration::from_secs(5);
 
-/// How often it is looked whether there is a configuration, while there is none.
+/// How often to check for the cluster's first configuration.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
-/// How long who reads waits for the newest word; after that this node's own is given.
+/// How long a read waits to catch up with the leader before it falls back to local state.
 const FRESH_WITHIN: Duration = Duration::from_millis(200);
 
 impl ConfigManager {
-    /// The way, and its end in the node's loop.
+    /// Returns the manager, and the receiver of edits for the main loop.
     pub(super) fn new(
         (cluster, clock): (Cluster, Clock),
         node: String,
@@ -84,19 +85,19 @@ impl ConfigManager {
         (Arc::new(Self { cluster, clock, node, in_force, revision, edit_requests, writing, guesses }), edit_rx)
     }
 
-    /// This is in force from now on.
+    /// Publishes a newly applied configuration.
     pub(super) fn set(&self, effective: EffectiveConfig) {
         let revision = effective.revision;
         self.in_force.store(Arc::new(effective));
         self.revision.send_replace(revision);
     }
 
-    /// Whether the document alone says what is shared.
+    /// Whether the document holds the whole shared configuration, rather than edits to the file.
     fn is_whole(&self) -> bool {
         self.cluster.identity().is_some()
     }
 
-    /// What is agreed, over what this node says: newer than what is in force, if the node's loop has not come to it.
+    /// Returns the latest committed configuration, which the main loop may not have applied yet.
     async fn newest(&self) -> Result<EffectiveConfig, ConfigError> {
         let in_force = self.in_force.load_full();
         let agreed = agreed(&self.cluster.state().read()).filter(|(revision, _)| *revision != in_force.revision);
@@ -104,7 +105,7 @@ impl ConfigManager {
         let local = in_force.local.clone();
         let newest = move || Document::parse(&text).map(|document| EffectiveConfig::of(local, revision, document));
         let made = tokio::task::spawn_blocking(newest).await;
-        // What cannot be read is not nothing: a change of it would do away with all the rest.
+        // An unreadable revision must not count as empty, or the next change would discard all of it.
         made.map_err(|error| ConfigError::Internal(error.to_string()))?.ok_or_else(|| {
             ConfigError::Unavailable(format!(
                 "this node cannot read revision {revision}: it may need a newer version of Weft"
@@ -112,7 +113,7 @@ impl ConfigManager {
         })
     }
 
-    /// Tries until it is agreed, or refused, or the time is over.
+    /// Retries until the change is committed or refused, or the deadline passes.
     async fn agree(
         &self,
         edit: Edit,
@@ -126,7 +127,7 @@ impl ConfigManager {
             self.cluster.catch_up(left()).await.map_err(|error| unavailable(error, false))?;
             let now = self.newest().await?;
             if self.is_whole() && now.document.whole.is_none() && !matches!(*edit, Edit::Import(..)) {
-                // The cluster has just been formed, and the file of one node is about to become everybody's.
+                // The cluster has just formed, and one node's file is about to be imported.
                 if left().is_zero() {
                     return Err(ConfigError::Unavailable("the cluster has no configuration yet: try again".into()));
                 }
@@ -171,7 +172,7 @@ impl ConfigManager {
                     span.set_number("weft.revision", revision).took(begun.elapsed());
                     return Ok(WriteResponse { revision, warnings });
                 }
-                // Somebody else was first, or this was agreed already and the answer lost: the next round tells.
+                // Either another change won, or this one was committed and the response lost. The retry finds out.
                 Ok((_, EntryResponse::Refused(EntryRefusal::OtherRevision(_)))) => {}
                 Ok((_, answer)) => {
                     return Err(ConfigError::Internal(format!("the configuration change was not committed: {answer}")));
@@ -209,7 +210,7 @@ impl ConfigManager {
     }
 }
 
-/// Runs before the rules between keys, whose messages might tell of files.
+/// Runs before cross-key validation, whose messages could reveal information about files.
 fn refuse_protected(now: &EffectiveConfig, edit: &Edit) -> Result<(), ConfigError> {
     let wanted = edit.apply(&now.shared, now.document.whole.is_none().then_some(&now.local.shared))?;
     protected::shared_changes(&now.shared, &wanted)
@@ -218,14 +219,14 @@ fn refuse_protected(now: &EffectiveConfig, edit: &Edit) -> Result<(), ConfigErro
         .map_or(Ok(()), |key| Err(ConfigError::Protected(key)))
 }
 
-/// Whether this change is in the document already, under this id; another one under the same id is refused.
+/// Whether this change was already applied under this id. A different change with the same id is refused.
 fn is_made(document: &Document, id: &String, edit: &Edit) -> Result<bool, ConfigError> {
     if !document.recent.contains(id) {
         return Ok(false);
     }
     match document.fingerprints.get(id) {
         Some(made) if *made != edit.fingerprint() => Err(ConfigError::OtherChange),
-        // Without one an older program has made it.
+        // Older releases store no fingerprint.
         _ => Ok(true),
     }
 }
@@ -273,7 +274,7 @@ impl ConfigSource for ConfigManager {
 
     fn try_out(&self, edit: Edit, is_privileged: bool) -> ConfigFuture<'_, DryRunResponse> {
         async move {
-            // What is agreed may be old where there is no quorum; it is the best that is known.
+            // Without a quorum the local state may be stale, but it is the best available.
             let _ = self.cluster.catch_up(FRESH_WITHIN).await;
             let now = self.newest().await?;
             let (whole, write) = (self.is_whole(), RevisionInfo::default());
@@ -301,7 +302,7 @@ impl ConfigSource for ConfigManager {
     fn revisions(&self) -> ConfigFuture<'_, Vec<Revision>> {
         async {
             let _ = self.cluster.catch_up(FRESH_WITHIN).await;
-            // Copied first: whoever applies an entry waits for the state, and reading them takes a while.
+            // Copy first: parsing is slow, and holding the lock would block the state machine.
             let texts: Vec<(u64, String)> =
                 self.cluster.state().read().revisions().map(|(number, text)| (number, text.to_owned())).collect();
             let revision = |(number, text): (u64, String)| match Document::parse(&text) {
@@ -314,7 +315,7 @@ impl ConfigSource for ConfigManager {
             let parsed = tokio::task::spawn_blocking(move || texts.into_iter().filter_map(revision).collect()).await;
             let mut revisions: Vec<Revision> = parsed.map_err(|error| ConfigError::Internal(error.to_string()))?;
             if !self.is_whole() && self.in_force.load().document.whole.is_none() {
-                // Before the first change the file alone counts, and one can always go back to that.
+                // Revision 0 is the file without any edits, and is always available for a rollback.
                 let write =
                     RevisionInfo { node: self.node.clone(), what: "the file alone".into(), ..RevisionInfo::default() };
                 revisions.insert(0, Revision { number: 0, document: Document { write, ..Document::default() } });
@@ -325,7 +326,7 @@ impl ConfigSource for ConfigManager {
     }
 }
 
-/// Sees what is agreed on the cluster thread: for the history of paths, and that the configuration has changed.
+/// Observes commits on the cluster thread, to record path history and announce new revisions.
 pub(super) struct CommitObserver {
     pub(super) history: Arc<OwnershipHistory>,
     pub(super) revision: watch::Sender<u64>,
@@ -352,7 +353,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_is_made_once_under_its_id_and_no_other_one_is() {
+    fn idempotency_key_matches_one_change() {
         let add = |name: &str| Edit::AddPath(name.into(), crate::config::EditFields::default());
         let document = Document {
             recent: ["a".to_owned(), "old".to_owned()].into(),
@@ -363,6 +364,6 @@ mod tests {
         assert_eq!(is_made("a", &add("cam")), Ok(true));
         assert_eq!(is_made("a", &add("other")), Err(ConfigError::OtherChange));
         assert_eq!(is_made("b", &add("cam")), Ok(false));
-        assert_eq!(is_made("old", &add("cam")), Ok(true), "as older programs write it");
+        assert_eq!(is_made("old", &add("cam")), Ok(true), "older releases store no fingerprint");
     }
 }

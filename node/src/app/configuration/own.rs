@@ -1,4 +1,4 @@
-//! A node's own keys that the API has set: kept in its data folder, over its file.
+//! Node-local keys set through the API. They are stored in the data folder and override the file.
 
 use std::io;
 use std::io::Write as _;
@@ -13,22 +13,22 @@ use crate::app::reload_guard::ReloadRisk;
 use crate::config::{Config, ConfigErrors, EditError, KeyValues, LoadSource, LoadedConfig};
 use crate::sys;
 
-/// The file, in the data folder.
+/// The file's name in the data folder.
 const FILE: &str = "edits.json";
 
-/// Where edits are kept.
+/// Stores node-local edits on disk.
 #[derive(Clone, Debug)]
 pub(in crate::app) struct LocalEditStore {
     folder: PathBuf,
 }
 
 impl LocalEditStore {
-    /// In a data folder.
+    /// Creates a store in a data folder.
     pub(in crate::app) fn in_folder(folder: &Path) -> Self {
         Self { folder: folder.to_owned() }
     }
 
-    /// What is kept; nothing when nothing ever was.
+    /// Reads the stored edits. A missing file means that there are none.
     fn read(&self) -> io::Result<KeyValues> {
         match std::fs::read(self.folder.join(FILE)) {
             Ok(bytes) => Ok(serde_json::from_slice(&bytes)?),
@@ -37,7 +37,7 @@ impl LocalEditStore {
         }
     }
 
-    /// Puts aside what cannot be used, for the next edit makes the file anew.
+    /// Renames an unusable file, because the next edit would overwrite it.
     fn put_aside(&self) {
         let (file, aside) = (self.folder.join(FILE), self.folder.join(format!("{FILE}.unused")));
         match std::fs::rename(&file, &aside) {
@@ -46,7 +46,7 @@ impl LocalEditStore {
         }
     }
 
-    /// Keeps this, as a whole or not at all.
+    /// Stores the edits atomically.
     fn keep(&self, edits: &KeyValues) -> io::Result<()> {
         let (file, new) = (self.folder.join(FILE), self.folder.join(format!("{FILE}.new")));
         let mut out = sys::fs::private_file().create(true).truncate(true).open(&new)?;
@@ -57,8 +57,8 @@ impl LocalEditStore {
     }
 }
 
-/// Loads again with the edits that are kept, if there are any. Edits that cannot be used, because the file is another one by
-/// now, are put aside: the node starts without them and says so.
+/// Reloads the configuration with the stored edits, if there are any. Edits that conflict with a changed file are
+/// set aside, and the node logs an error and starts without them.
 pub(in crate::app) fn read(loaded: LoadedConfig, source: &mut LoadSource) -> LoadedConfig {
     let kept = LocalEditStore::in_folder(&loaded.config.data_dir);
     let edits = match kept.read() {
@@ -86,14 +86,14 @@ pub(in crate::app) fn read(loaded: LoadedConfig, source: &mut LoadSource) -> Loa
 }
 
 impl Node {
-    /// Takes other values for this node's own keys.
+    /// Applies a change of node-local keys.
     pub(in crate::app) async fn take_edit_request(&mut self, request: LocalEditRequest) {
         let LocalEditRequest { set, unset, reply } = request;
         let mut edits = self.source.edits.clone();
         edits.extend(set);
         unset.iter().for_each(|key| drop(edits.remove(key)));
         let done = self.edit_own(edits).await;
-        // Who asked may have gone.
+        // The caller may have disconnected.
         let _ = reply.send(done);
     }
 
@@ -106,7 +106,7 @@ impl Node {
         let effective = self.over(&loaded);
         // The file was read again, and may be half written.
         if let Some(risk) = ReloadRisk::of(&self.effective, &effective).filter(|risk| {
-            // `api: yes` opens the API by intent, without any change of the file.
+            // `api: yes` opens the API on purpose, without any change to the file.
             *risk != ReloadRisk::Opens || effective.local.shared != self.effective.local.shared
         }) {
             return Err(ConfigError::Unavailable(format!("{risk}: try again when it has been reloaded")));
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn edits_lie_over_the_file_after_a_restart() {
+    fn edits_override_file_after_restart() {
         let folder = tempfile::tempdir().unwrap();
         let edits = LocalEditStore::in_folder(folder.path());
         assert_eq!(edits.read().unwrap(), KeyValues::new());
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn edits_that_do_not_fit_the_file_stop_no_node() {
+    fn conflicting_edits_are_ignored() {
         let folder = tempfile::tempdir().unwrap();
         LocalEditStore::in_folder(folder.path())
             .keep(&KeyValues::from([("rtpAddress".to_owned(), json!(":9001"))]))
