@@ -1,4 +1,4 @@
-//! The command line as `clap` sees it, and its flags as overrides of keys.
+//! The `clap` definition of the command line, and the mapping from flags to configuration keys.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -25,7 +25,7 @@ pub(super) struct Cli {
     pub(super) serve: ServeArgs,
 }
 
-/// What to do instead of serving.
+/// Subcommands. Without one, `weft` runs a node.
 #[derive(Debug, Subcommand)]
 pub(super) enum CliCommand {
     /// Check, import, compare and roll back the configuration
@@ -55,14 +55,14 @@ pub(super) enum CliCommand {
         #[command(flatten)]
         ask: ApiArgs,
     },
-    /// Measure a stream, and say who cannot play it and what to set in the encoder
+    /// Measure a stream, list the players that cannot play it, and suggest encoder settings
     Inspect {
         #[command(flatten)]
         args: InspectArgs,
         #[command(flatten)]
         ask: ApiArgs,
     },
-    /// Check this machine for what keeps a node from starting or working well
+    /// Check this machine for problems that keep a node from starting or working well
     Doctor(ApiArgs),
     /// Print the completion script for a shell
     Completions {
@@ -71,7 +71,7 @@ pub(super) enum CliCommand {
     },
     /// Write the man pages
     Man {
-        /// Where to, such as /usr/local/share/man/man1
+        /// The output folder, such as /usr/local/share/man/man1
         folder: PathBuf,
     },
     /// Check whether a node is up: exit code 0 or 1, for health checks
@@ -84,7 +84,7 @@ pub(super) enum CliCommand {
     },
 }
 
-/// What to do with the cluster.
+/// Subcommands of `weft cluster`.
 #[derive(Debug, Subcommand)]
 pub(super) enum ClusterCommand {
     /// Show the members, the leader and whether there is a quorum
@@ -133,7 +133,7 @@ pub(super) enum ClusterCommand {
     Drain {
         /// Its name or its id [default: the node at --api]
         node: Option<String>,
-        /// Wait until nobody publishes or reads there
+        /// Wait until the node has no publishers or readers
         #[arg(long)]
         wait: bool,
         /// Disconnect the remaining clients after this time
@@ -169,7 +169,7 @@ pub(super) enum ClusterCommand {
     },
 }
 
-/// How to ask a node.
+/// Options for connecting to a node's API.
 #[derive(Debug, Args)]
 pub(super) struct ApiArgs {
     /// The API of any node
@@ -195,15 +195,15 @@ fn port_number(text: &str) -> Result<u16, String> {
 }
 
 fn number(text: &str) -> Result<u64, String> {
-    text.parse().map_err(|_| "a whole number is expected".to_owned())
+    text.parse().map_err(|_| "expected a whole number".to_owned())
 }
 
-/// What to do with the configuration.
+/// Subcommands of `weft config`.
 #[derive(Debug, Subcommand)]
 pub(super) enum ConfigCommand {
     /// Check a configuration file and list all its errors
     Check {
-        /// The file; without it, the one that `weft` would use
+        /// The file [default: the one that `weft` would use]
         file: Option<PathBuf>,
     },
     /// Import paths, users and the other cluster-wide settings from a file
@@ -259,10 +259,12 @@ pub(super) struct ChangeArgs {
 /// Flags of a node.
 #[derive(Debug, Args)]
 pub(super) struct ServeArgs {
-    /// Configuration file [default: weft.yml or mediamtx.yml, if there is one]
+    /// Configuration file [default: the first that exists of weft.yml, mediamtx.yml, /etc/weft/weft.yml,
+    /// /etc/mediamtx/mediamtx.yml, /usr/local/etc/weft.yml, /usr/local/etc/mediamtx.yml, /usr/etc/mediamtx.yml,
+    /// /weft.yml, /mediamtx.yml]
     #[arg(long, value_name = "FILE", global = true)]
     pub(super) config: Option<PathBuf>,
-    /// The same without the flag, as MediaMTX takes it
+    /// The configuration file as a positional argument, as in MediaMTX
     #[arg(value_name = "FILE", hide = true, conflicts_with = "config")]
     pub(super) file: Option<PathBuf>,
     /// Where the node keeps its state [default: weft-data]
@@ -283,7 +285,7 @@ const AFTER_HELP: &str = "Without a file or flags, weft serves on MediaMTX's por
 
 Exit codes: 0 ok; 1 runtime failure; 2 wrong usage or configuration; 3 a port is in use; 4 the data folder cannot be used; 5 differences found.";
 
-/// Flags that replace a listener's port, and the keys whose address they change. Several: each takes the next port.
+/// Port flags and the keys whose port they replace. A flag with several keys assigns consecutive ports.
 const PORTS: [(&str, &[&str]); 13] = [
     ("rtsp-port", &["rtspAddress"]),
     ("rtsps-port", &["rtspsAddress"]),
@@ -300,7 +302,7 @@ const PORTS: [(&str, &[&str]); 13] = [
     ("playback-port", &["playbackAddress"]),
 ];
 
-/// The command with its flags, those of the listeners from the table above.
+/// Builds the command, including the port flags.
 pub(super) fn command() -> Command {
     let port = |(flag, keys): &(&'static str, &[&str])| {
         let help = format!("Port of `{}`; 0 picks a free port", keys.join("`, then `"));
@@ -312,11 +314,11 @@ pub(super) fn command() -> Command {
         .term_width(HELP_WIDTH)
 }
 
-/// Help is read on terminals of any width, and in tickets.
+/// A fixed width, because help is read on narrow terminals and pasted into tickets.
 const HELP_WIDTH: usize = 80;
 
-/// What to say to a first word that is no command and no file, such as `weft pahts`. Other names of files that are not there
-/// are for the loader to refuse.
+/// Returns an error with a suggestion if the first argument is neither a command nor a file, as in `weft pahts`.
+/// Arguments that look like file names are left to the loader.
 pub(super) fn no_command(first: &OsStr) -> Option<String> {
     let word = first.to_str().filter(|word| !word.is_empty() && !word.starts_with('-'))?;
     let mut command = command();
@@ -339,7 +341,7 @@ pub(super) fn no_command(first: &OsStr) -> Option<String> {
     Some(format!("no such command or file `{word}`: {hint}"))
 }
 
-/// The parsed flags and where to load the configuration from.
+/// Returns the parsed flags and the configuration's source.
 pub(super) fn understand(matches: &ArgMatches) -> Result<(Cli, LoadSource), clap::Error> {
     let cli = Cli::from_arg_matches(matches)?;
     let mut source = LoadSource::standard();
@@ -360,7 +362,7 @@ fn overrides(serve: &ServeArgs, matches: &ArgMatches) -> Vec<Override> {
     for (flag, keys) in &PORTS {
         let Some(first) = matches.get_one::<u16>(flag) else { continue };
         for (key, above) in keys.iter().zip(0u16..) {
-            // 0 is any free port, for all of them.
+            // 0 picks a free port for every key.
             let port = if *first == 0 { 0 } else { first.saturating_add(above) };
             overrides.push(Override { flag: format!("--{flag}"), change: OverrideValue::Port(key, port) });
         }

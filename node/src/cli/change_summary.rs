@@ -1,4 +1,4 @@
-//! Says in one sentence what an import or a rollback adds, changes and removes.
+//! Summarizes in one sentence what an import or a rollback adds, changes and removes.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::table::some;
 
-/// The API's list of differences, counted.
+/// Counts derived from the API's list of differences.
 #[derive(Default)]
 pub(super) struct ChangeSummary {
     added_paths: Vec<String>,

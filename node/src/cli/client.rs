@@ -1,4 +1,4 @@
-//! Asks a node's API, over HTTP or HTTPS.
+//! The API client of the admin commands, over HTTP or HTTPS.
 
 use std::cell::OnceCell;
 use std::time::Duration;
@@ -14,46 +14,46 @@ use super::local_node;
 use crate::config::LoadSource;
 use crate::outbound::{HttpClient, HttpClientError, Trust};
 
-/// Why there is no answer.
+/// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ApiClientError {
-    /// The address is none.
+    /// The address is invalid.
     #[error("{0:?} is not the address of an API: write http://host:port or https://host:port")]
     Address(String),
-    /// Nobody is there.
-    #[error("cannot reach a node at {0}: {1}; name another one with --api or WEFT_API")]
+    /// The node cannot be reached.
+    #[error("cannot reach a node at {0}: {1}; specify another one with --api or WEFT_API")]
     Unreachable(String, String),
-    /// The node says no.
+    /// The node refused the request.
     #[error("{0}")]
     Refused(String),
-    /// What was asked for makes no sense.
+    /// The request is invalid.
     #[error("{0}")]
     Wrong(String),
-    /// The answer cannot be read.
+    /// The response cannot be parsed.
     #[error("invalid API response: {0}")]
     BadAnswer(String),
 }
 
-/// Only an inspection takes longer.
+/// The default timeout. Only inspections take longer.
 const ANSWER_WITHIN: Duration = Duration::from_secs(15);
 
-/// The longest answer: a backup of the largest cluster.
+/// Size limit for a response, enough for a backup of the largest cluster.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
 
 /// The client of one command.
 pub(super) struct ApiClient {
-    /// The command prints JSON.
+    /// Whether the command prints JSON.
     pub(super) json: bool,
     args: ApiArgs,
     source: LoadSource,
-    /// Read once, for a file may be a pipe.
+    /// Read only once, because a file may be a pipe.
     given: OnceCell<Result<GivenAccess, String>>,
 }
 
-/// What flags and variables say.
+/// Credentials and trust settings from flags and environment variables.
 struct GivenAccess {
     authorization: Option<HeaderValue>,
-    /// To be tried in this order; empty if nothing was said.
+    /// Tried in order. Empty if none were given.
     trust: Vec<Trust>,
 }
 
@@ -62,7 +62,7 @@ impl ApiClient {
         Self { json: args.json, args, source: source.clone(), given: OnceCell::new() }
     }
 
-    /// Asks with the given credentials, or else with the token of a node on this machine, and waits for the whole answer.
+    /// Sends a request and returns the response body. Uses the given credentials, or else a local node's token.
     pub(super) fn ask(&self, method: Method, path: &str, body: Option<Value>) -> Result<Vec<u8>, ApiClientError> {
         self.ask_within(&json_request(method, body), path, ANSWER_WITHIN)
     }
@@ -74,12 +74,12 @@ impl ApiClient {
         self.ask_within(&request, path, ANSWER_WITHIN)
     }
 
-    /// Asks for JSON.
+    /// Fetches and parses JSON.
     pub(super) fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ApiClientError> {
         self.get_within(path, ANSWER_WITHIN)
     }
 
-    /// The same for a route that takes its time.
+    /// Like `get`, with a custom timeout for slow routes.
     pub(super) fn get_within<T: DeserializeOwned>(&self, path: &str, within: Duration) -> Result<T, ApiClientError> {
         let body = self.ask_within(&json_request(Method::GET, None), path, within)?;
         serde_json::from_slice(&body).map_err(|error| ApiClientError::BadAnswer(error.to_string()))
@@ -97,7 +97,7 @@ impl ApiClient {
         }
         for token in local_node::tokens(&url, &self.source) {
             let response = send(Some(token))?;
-            // Otherwise the folder is left over from another node that had this port.
+            // A 401 means that the folder is left over from another node that used this port.
             if response.status() != StatusCode::UNAUTHORIZED {
                 return body_of(&response, HOW_TO_LOG_IN);
             }
@@ -105,7 +105,7 @@ impl ApiClient {
         body_of(&send(None)?, HOW_TO_LOG_IN)
     }
 
-    /// Asks a route for which the node needs no credentials. A proxy before it may, so given ones are sent.
+    /// Requests a public route. Explicit credentials are still sent, because a reverse proxy may require them.
     pub(super) fn probe(&self, path: &str, within: Duration) -> Result<Vec<u8>, ApiClientError> {
         let mut request = Request::<Bytes>::default();
         request.headers_mut().extend(self.given()?.authorization.clone().map(|value| (header::AUTHORIZATION, value)));
@@ -114,7 +114,7 @@ impl ApiClient {
 
     fn url(&self) -> Result<Url, ApiClientError> {
         let url = Url::parse(&self.args.api).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-        // What stands before an `@` may be a password.
+        // Anything before an `@` may be a password.
         url.ok_or_else(|| ApiClientError::Address(self.args.api.rsplit('@').next().unwrap_or_default().to_owned()))
     }
 
@@ -150,7 +150,7 @@ impl ApiClient {
             if !trust.is_empty() {
                 return exchange(&encrypted, path, request, trust).await;
             }
-            // The user asked for plain HTTP within this machine, and TLS with any certificate is no less than that.
+            // The user asked for plain HTTP on this machine, and unverified TLS is no less secure than that.
             let presented = Trust::presented_at(address).await.map_err(|error| unreachable(url, &error))?;
             exchange(&encrypted, path, request, &[presented]).await
         };
@@ -169,7 +169,7 @@ fn json_request(method: Method, body: Option<Value>) -> Request<Bytes> {
 }
 
 const HOW_TO_LOG_IN: &str = "log in with --user or --token; or, on the node's machine, run this as a user who may read \
-     its data folder, and name that with --data";
+     its data folder, and specify that folder with --data";
 
 async fn exchange(
     url: &Url,
@@ -179,7 +179,7 @@ async fn exchange(
 ) -> Result<Response<Bytes>, ApiClientError> {
     let mut request = request.clone();
     let uri = format!("{}{path}", &url[..Position::BeforePath]).parse();
-    *request.uri_mut() = uri.map_err(|_| ApiClientError::Wrong(format!("{path:?} has characters that no name has")))?;
+    *request.uri_mut() = uri.map_err(|_| ApiClientError::Wrong(format!("{path:?} contains invalid characters")))?;
     let mut refusal = None;
     for trust in if trust.is_empty() { &[Trust::System] } else { trust } {
         match HttpClient::new(trust.clone()).send(request.clone(), ANSWER_BYTES_MAX).await {
@@ -191,7 +191,7 @@ async fn exchange(
         }
     }
     Err(ApiClientError::Refused(format!(
-        "{}: {}; name its certificate with --ca or --fingerprint, or use http:// if `apiEncryption` is off",
+        "{}: {}; specify its certificate with --ca or --fingerprint, or use http:// if `apiEncryption` is off",
         url.origin().ascii_serialization(),
         refusal.unwrap_or_default()
     )))
@@ -209,7 +209,7 @@ fn unreachable(url: &Url, cause: &dyn ToString) -> ApiClientError {
     ApiClientError::Unreachable(url.origin().ascii_serialization(), cause.to_string())
 }
 
-/// The body of a success. `advice` is added to a 401.
+/// Returns the body of a successful response, or the error. `advice` is appended to a 401.
 fn body_of(response: &Response<Bytes>, advice: &str) -> Result<Vec<u8>, ApiClientError> {
     let status = response.status();
     if status.is_success() {

@@ -18,7 +18,7 @@ use super::{complain, drain, refuse, say};
 use crate::config::{Config, LoadSource};
 use crate::exit::Exit;
 
-/// Does it.
+/// Runs a `weft cluster` subcommand.
 pub(super) fn run(task: ClusterCommand, source: &LoadSource) -> Exit {
     let api = |args| ApiClient::new(args, source);
     match task {
@@ -41,7 +41,6 @@ pub(super) fn run(task: ClusterCommand, source: &LoadSource) -> Exit {
             let said = |done: &Value| {
                 format!("{} nodes have new keys; earlier join tokens and the old secret are now invalid", done["nodes"])
             };
-            // Each step takes each node a moment.
             change(&api(how), Method::POST, "/cluster/rekey", None, said)
         }
         ClusterCommand::Remove { node, force, ask: how } => {
@@ -102,7 +101,7 @@ fn status(status: &Value) -> String {
     format!("leader: {leader}\nquorum: {quorum}\nlevel: {level}\n{configuration}{troubles}\n{nodes}")
 }
 
-/// Which revision is in force on the node that was asked, and whether its file says something else.
+/// Describes the node's current revision, and whether its file differs.
 fn configuration(configuration: &Value) -> String {
     let Some(revision) = configuration["revision"].as_u64() else { return String::new() };
     let file = &configuration["file"];
@@ -114,7 +113,7 @@ fn configuration(configuration: &Value) -> String {
     format!("configuration: revision {revision}{differs}\n")
 }
 
-/// Who they are, and below that the ways to them from the node that was asked.
+/// Formats a table of the members, followed by a table of the responding node's links to them.
 fn table_of_nodes(nodes: &Value) -> String {
     let millis = |value: &Value| value.as_f64().map_or_else(|| "-".to_owned(), |ms| format!("{ms:.1} ms"));
     let nodes = || nodes.as_array().into_iter().flatten();
@@ -130,7 +129,7 @@ fn table_of_nodes(nodes: &Value) -> String {
     format!("{who}\n\n{ways}")
 }
 
-/// What goes one way over all connections to a node.
+/// Formats the total bitrate in one direction over all connections to a node.
 fn relayed(links: &Value, way: &str) -> String {
     let key = if way == "from" { "receivedBitsPerSecond" } else { "sentBitsPerSecond" };
     let links = links.as_array().into_iter().flatten().filter(|link| link["way"] == way);
@@ -151,7 +150,7 @@ fn fetch_backup(how: &ApiClient) -> Result<Vec<u8>, String> {
     how.ask(Method::GET, "/cluster/backup", None).map_err(|error| error.to_string())
 }
 
-/// For a container, whose files are out of reach.
+/// Writes the backup to standard output, which is useful when the command runs in a container.
 fn backup_to_stdout(how: &ApiClient) -> Result<(), String> {
     let mut out = io::stdout().lock();
     if out.is_terminal() {
@@ -172,7 +171,7 @@ fn backup(how: &ApiClient, file: &Path) -> Result<String, String> {
     Ok(format!("{} bytes written to {}", bytes.len(), file.display()))
 }
 
-/// On the data folder itself; the node must not run.
+/// Runs a command directly on the data folder. The node must be stopped.
 fn offline(source: &LoadSource, work: impl FnOnce(&Config) -> Result<String, String>) -> Exit {
     match Config::load(source) {
         Ok(loaded) => finish(work(&loaded.config)),
@@ -185,7 +184,7 @@ fn open(config: &Config) -> Result<Storage, String> {
     Storage::start(&config.data_dir).map_err(|error| format!("data folder {folder}: {error}; stop the node first"))
 }
 
-/// The present, above which epochs go on.
+/// Returns the current time in microseconds, as the base for new epochs.
 fn base() -> u64 {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
     u64::try_from(now.as_micros()).unwrap_or(u64::MAX)
@@ -211,17 +210,17 @@ fn recover(config: &Config) -> Result<String, String> {
     let others = state.members().iter().filter(|(node, _)| *node != known.id).count();
     let (node, was_clustered) = (known.id, known.cluster.is_some());
     if was_clustered {
-        // First: when it fails, nothing has changed.
+        // Do this first, so that a failure leaves the data unchanged.
         authorize(config, storage.clone(), node)?;
     }
     begin(&storage, &state, node, (term, last), Some(known))?;
     Ok(format!(
-        "recovered: this node is now the only member, without {others} others. They must not come back with their \
+        "recovered: this node is now the only member, without {others} others. They must not rejoin with their \
          data: wipe it, then invite them with `weft cluster token`"
     ))
 }
 
-/// A node that did not vote has no authority's key: without one it could let nobody in.
+/// Ensures that the node has a CA key. Non-voters have none, and could not admit new members without it.
 fn authorize(config: &Config, storage: Storage, node: NodeId) -> Result<(), String> {
     let secret = config.cluster.bootstrap.as_ref().map(crate::app::secret).transpose()?;
     let runtime = tokio::runtime::Builder::new_current_thread().build().map_err(|error| error.to_string())?;
@@ -241,7 +240,7 @@ fn begin(
     let facts = MemberInfo { level: levels().1, ..MemberInfo::default() };
     begin_alone(storage, state, (node, &facts), at, base()).map_err(failed)?;
     let fresh = NodeState { id: node, incarnation: 0, epoch_base: base(), cluster: None, founder: false };
-    // Another cluster from here on: those that come back with the old data are refused.
+    // Use a new cluster id, so that nodes that return with old data are refused.
     let cluster = known.as_ref().and_then(|known| known.cluster).map(|_| weft_cluster::draw_cluster_id());
     let next = NodeState { cluster, founder: false, ..known.unwrap_or(fresh) };
     storage.remember_now(&next).map_err(failed)

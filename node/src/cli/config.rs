@@ -7,7 +7,7 @@ use crate::app;
 use crate::config::{Config, ConfigErrors, LoadSource, docs, sample};
 use crate::exit::Exit;
 
-/// Checks a file as the node would load it, with the environment and flags of this call, and what it needs of this machine.
+/// Validates a file with the current environment and flags, and checks its prerequisites on this machine.
 pub(super) fn check(file: Option<PathBuf>, mut source: LoadSource) -> Exit {
     source.file = file.or(source.file);
     let loaded = Config::load(&source).and_then(|loaded| match app::missing(&loaded) {

@@ -1,4 +1,4 @@
-//! `weft config import|diff|history|rollback`: what the nodes share, through any of them.
+//! `weft config import|diff|history|rollback`: manages the shared configuration through any node.
 
 use std::io::{IsTerminal as _, stderr, stdin};
 use std::path::Path;
@@ -14,7 +14,7 @@ use super::{complain, say};
 use crate::config::encoding;
 use crate::exit::Exit;
 
-/// Lets the cluster take what a file says of what is shared.
+/// Imports a file's shared keys into the cluster.
 pub(super) fn import(how: &ApiClient, file: &Path, args: ChangeArgs) -> Exit {
     let said = match encoding::read(file) {
         Ok(saved) => saved.text,
@@ -27,12 +27,12 @@ pub(super) fn import(how: &ApiClient, file: &Path, args: ChangeArgs) -> Exit {
     change(how, "/cluster/config/import", request, args)
 }
 
-/// Goes back to what a revision said.
+/// Rolls back to an earlier revision.
 pub(super) fn rollback(how: &ApiClient, revision: u64, args: ChangeArgs) -> Exit {
     change(how, "/cluster/config/rollback", json!({"revision": revision}), args)
 }
 
-/// Says what differs: between two revisions, one and what is in force, or that and the file of the node that is asked.
+/// Compares two revisions. `to` defaults to the current one; without `from`, that is compared with the node's file.
 pub(super) fn diff(how: &ApiClient, from: Option<u64>, to: Option<u64>) -> Exit {
     let query = match (from, to) {
         (None, _) => String::new(),
@@ -53,7 +53,7 @@ pub(super) fn diff(how: &ApiClient, from: Option<u64>, to: Option<u64>) -> Exit 
     }
 }
 
-/// Who has changed what, and when.
+/// Prints the list of revisions.
 pub(super) fn history(how: &ApiClient) -> Exit {
     match get(how, Method::GET, "/cluster/config/history", None) {
         Ok(answer) => {
@@ -117,7 +117,7 @@ fn change(how: &ApiClient, path: &str, request: Value, args: ChangeArgs) -> Exit
     let lines = if is_same { "nothing changes".to_owned() } else { differences(&answer["differences"]) };
     let end = if is_dry { "nothing was changed".to_owned() } else { format!("revision {}", answer["revision"]) };
     show(how, &answer, &format!("{lines}\n{end}"));
-    // On standard error, so that scripts see the same output as ever.
+    // Use standard error, so that the output that scripts parse stays the same.
     if !how.json && !is_same {
         complain(&format!("this {}", ChangeSummary::of(&answer["differences"])));
     }
@@ -148,7 +148,7 @@ fn show(how: &ApiClient, answer: &Value, people: &str) {
     if how.json { say(&answer.to_string()) } else { say(people) }
 }
 
-/// A request that makes no sense is another failure than a cluster that cannot agree.
+/// Prints the error. An invalid request has a different exit code from a cluster failure.
 fn failed(error: &ApiClientError) -> Exit {
     complain(&error.to_string());
     if matches!(error, ApiClientError::Wrong(_)) { Exit::Configuration } else { Exit::Failure }
@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn differences_are_lines() {
+    fn differences_print_one_per_line() {
         let all = json!([
             {"key": "paths.a", "from": null, "to": {}},
             {"key": "paths.b.source", "from": "rtsp://a/b", "to": null},

@@ -28,7 +28,7 @@ pub(super) struct CredentialArgs {
 }
 
 impl CredentialArgs {
-    /// The `Authorization` header. Variables count only without a flag.
+    /// Builds the `Authorization` header. Environment variables are used only if no flag is given.
     pub(super) fn authorization(
         &self,
         variable: impl Fn(&str) -> Option<String>,
@@ -49,7 +49,7 @@ impl CredentialArgs {
     }
 }
 
-/// The one line of a file, without its line ending.
+/// Reads a single-line file, without its line ending.
 pub(super) fn only_line(file: &Path) -> Result<String, String> {
     let text = encoding::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?.text;
     match text.trim_matches(['\r', '\n']) {

@@ -1,4 +1,4 @@
-//! `weft cluster drain`: empties a node, and waits for it.
+//! `weft cluster drain` and `weft cluster undrain`.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -12,13 +12,13 @@ use super::say;
 use super::table::text;
 use crate::exit::Exit;
 
-/// How often a node is asked how far it is.
+/// How often the drain's progress is polled.
 const LOOK: Duration = Duration::from_millis(250);
 
-/// How much longer than its deadline a node may take until nobody is there.
+/// How long after the deadline a node may take to become empty.
 const GRACE: Duration = Duration::from_secs(10);
 
-/// Begins to drain; `wait` until nobody publishes or reads there.
+/// Starts a drain. With `wait`, blocks until the node has no publishers or readers.
 pub(super) fn begin(how: &ApiClient, node: Option<String>, deadline: Option<Duration>, wait: bool) -> Exit {
     finish(named(how, node).and_then(|node| {
         let path = format!("/cluster/nodes/{node}/drain");
@@ -37,7 +37,7 @@ pub(super) fn end(how: &ApiClient, node: Option<String>) -> Exit {
     }))
 }
 
-/// Without a name, the node that is asked.
+/// Returns the given name, or else that of the node at `--api`.
 fn named(how: &ApiClient, node: Option<String>) -> Result<String, String> {
     match node {
         Some(node) => Ok(node),

@@ -1,4 +1,4 @@
-//! What `paths`, `sessions` and `top` narrow their lists by.
+//! The filter shared by `paths`, `sessions` and `top`.
 
 use clap::Args;
 use regex::Regex;
@@ -6,16 +6,16 @@ use serde_json::Value;
 
 #[derive(Debug, Default, Args)]
 pub(super) struct ListFilter {
-    /// Only this path; `*` stands for any text, and `~` begins a regular expression
+    /// Only this path; `*` matches any text, and `~` starts a regular expression
     #[arg(value_name = "PATH", value_parser = pattern)]
     path: Option<Regex>,
-    /// Only those of this node
+    /// Only items on this node
     #[arg(long)]
     node: Option<String>,
 }
 
 impl ListFilter {
-    /// Whether an item of the API passes; `path_field` has its path.
+    /// Whether an API item matches. `path_field` names the field that holds its path.
     pub(super) fn matches(&self, item: &Value, path_field: &str) -> bool {
         self.path.as_ref().is_none_or(|pattern| pattern.is_match(item[path_field].as_str().unwrap_or_default()))
             && self.node.as_ref().is_none_or(|node| item["node"] == **node)

@@ -1,4 +1,4 @@
-//! Shell completions and man pages, made from the command line's definition.
+//! Shell completions and man pages, generated from the command line's definition.
 
 use std::path::Path;
 
@@ -14,7 +14,7 @@ pub(super) fn completions(shell: Shell) -> Exit {
     Exit::Ok
 }
 
-/// One page for each command.
+/// Writes one page per command.
 pub(super) fn man_pages(folder: &Path) -> Exit {
     match std::fs::create_dir_all(folder).and_then(|()| clap_mangen::generate_to(args::command(), folder)) {
         Ok(()) => Exit::Ok,

@@ -1,5 +1,5 @@
-//! `weft health`: whether a node lives, in an exit code. For health checks where there is no other HTTP client, as in the
-//! container image.
+//! `weft health`: reports a node's health as an exit code. It is meant for health checks where no other HTTP client
+//! is available, as in the container image.
 
 use std::time::Duration;
 
@@ -10,11 +10,11 @@ use super::table::text;
 use super::{complain, say};
 use crate::exit::Exit;
 
-/// Whoever asks often wants to know soon that there is no answer. A node that lives answers within milliseconds; `/ready`
-/// may wait for the others for a moment.
+/// Health checks run often and should fail fast. A healthy node responds within milliseconds, although `/ready` may
+/// briefly wait for other nodes.
 const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 
-/// Asks `/health`, or `/ready`. Fails when the answer is no, or none.
+/// Requests `/health` or `/ready`. Fails on an error response or a timeout.
 pub(super) fn run(how: &ApiClient, ready: bool) -> Exit {
     let path = if ready { "/ready" } else { "/health" };
     let answer = how.probe(path, ANSWER_WITHIN).and_then(|bytes| {

@@ -30,11 +30,11 @@ pub(super) fn run(args: &InspectArgs, api: &ApiClient, source: &LoadSource) -> E
 
 fn of_path(args: &InspectArgs, api: &ApiClient) -> Result<StreamReport, ApiClientError> {
     let route = format!("/cluster/inspect/{}?seconds={}", path_name(args.stream.trim_matches('/'))?, args.seconds);
-    // A source on demand has to start first.
+    // Allow time for an on-demand source to start.
     api.get_within(&route, Duration::from_secs(args.seconds + 60))
 }
 
-/// Of the configuration only `--set` counts.
+/// Inspects a URL directly. The configuration file is ignored; only `--set` applies.
 fn of_url(args: &InspectArgs, source: &LoadSource) -> Result<StreamReport, ApiClientError> {
     let url =
         Override { flag: "URL".into(), change: OverrideValue::Set("paths.url.source".into(), args.stream.clone()) };

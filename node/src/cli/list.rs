@@ -1,4 +1,4 @@
-//! Whole lists of the API, read page by page.
+//! Fetches complete lists from the API, page by page.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::client::{ApiClient, ApiClientError};
 use super::{complain, say};
 
-/// Items of one answer. The nodes have 200 ms for each.
+/// Items per page. The nodes have 200 ms to produce each page.
 const PAGE: usize = 1000;
 
 #[derive(Default, Deserialize)]
@@ -20,7 +20,7 @@ pub(super) struct ItemList {
 }
 
 impl ItemList {
-    /// All pages of `/v3/KIND/list`.
+    /// Fetches all pages of `/v3/KIND/list`.
     pub(super) fn fetch(api: &ApiClient, kind: &str) -> Result<Self, ApiClientError> {
         let mut all = Self::default();
         for number in 0.. {

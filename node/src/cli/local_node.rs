@@ -11,7 +11,7 @@ use crate::app::API_ADDRESS_FILE;
 use crate::config::{Config, LoadSource};
 use crate::sys::fs::DATA_SEARCH;
 
-/// The address of a URL that certainly leads to this machine. Names are not resolved: the next look-up might differ.
+/// Returns a URL's address if it is certainly local. Names are not resolved, because a later lookup might differ.
 pub(super) fn address(url: &Url) -> Option<SocketAddr> {
     let ip: IpAddr = match url.host()? {
         Host::Ipv4(ip) => ip.into(),
@@ -23,7 +23,8 @@ pub(super) fn address(url: &Url) -> Option<SocketAddr> {
     (ip.is_loopback() || is_own()).then_some(SocketAddr::new(ip, url.port_or_known_default()?))
 }
 
-/// The tokens of the data folders whose node listens at this URL. Another local port may be a tunnel, or another user's.
+/// Returns the tokens of the data folders whose node listens at this URL. Any other local port could be a tunnel or
+/// belong to another user.
 pub(super) fn tokens(url: &Url, source: &LoadSource) -> Vec<HeaderValue> {
     let Some(asked) = address(url) else { return Vec::new() };
     let token = |folder: PathBuf| {
@@ -36,13 +37,13 @@ pub(super) fn tokens(url: &Url, source: &LoadSource) -> Vec<HeaderValue> {
     tokens
 }
 
-/// Where a node with these flags, variables and file has its data; then where the service and the image have it.
+/// Returns the candidate data folders: the configured one, then the defaults of the service and the container image.
 pub(super) fn folders(source: &LoadSource) -> Vec<PathBuf> {
     // The file may be in the middle of an edit, or not readable by this user.
     let without_file = |_| Config::load(&LoadSource { file: None, search: Vec::new(), ..source.clone() });
     let mut folders = Vec::new();
     if let Ok(loaded) = Config::load(source).or_else(without_file) {
-        // A relative folder depends on where the node was started, which is often beside its file.
+        // A relative folder depends on the node's working directory, which is often that of its file.
         let beside_file = loaded.file.and_then(|file| Some(file.parent()?.join(&loaded.config.data_dir)));
         folders.extend([loaded.config.data_dir].into_iter().chain(beside_file));
     }
@@ -55,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_goes_only_to_its_own_node() {
+    fn token_is_sent_only_to_its_node() {
         let folder = tempfile::tempdir().unwrap();
         for (name, text) in [("weft.yml", "dataDir: ."), (API_ADDRESS_FILE, "[::]:7\n"), ("api.token", "x\n")] {
             std::fs::write(folder.path().join(name), text).unwrap();

@@ -1,4 +1,4 @@
-//! The `weft` command: flags, tasks and exit codes. Serving itself is handed in by whoever calls [`run`].
+//! The `weft` command: flags, subcommands and exit codes. The caller of [`run`] supplies the function that serves.
 
 mod args;
 mod change_summary;
@@ -33,10 +33,11 @@ use crate::exit::Exit;
 use args::{CliCommand, ConfigCommand};
 use client::{ApiClient, ApiClientError};
 
-/// Runs a command line, the program's name first. Without a task, loads the configuration and serves with it.
+/// Runs a command line that starts with the program's name. Without a subcommand, loads the configuration and calls
+/// `serve`.
 ///
-/// Warnings are not shown here: `serve` has them in [`LoadedConfig`] and logs them once it has set up logging. The
-/// second argument of `serve` is where to load from again, for a reload.
+/// Warnings are not printed here: `serve` receives them in [`LoadedConfig`] and logs them once logging is set up. Its
+/// second argument is the source for reloads.
 pub fn run<T>(arguments: T, serve: impl FnOnce(LoadedConfig, LoadSource) -> Exit) -> Exit
 where
     T: IntoIterator<Item: Into<OsString> + Clone>,
@@ -81,7 +82,7 @@ where
     }
 }
 
-/// Help and version are what was asked for; anything else is a mistake.
+/// Prints clap's message. Help and version requests succeed; anything else is a usage error.
 fn usage(error: &clap::Error) -> Exit {
     let _ = error.print();
     match error.kind() {
@@ -90,7 +91,7 @@ fn usage(error: &clap::Error) -> Exit {
     }
 }
 
-/// The end of a command that only looks. Its error may quote a camera.
+/// Converts a read-only command's result to an exit code. The error is escaped because it may quote a camera.
 fn finish(result: Result<(), ApiClientError>) -> Exit {
     let Err(error) = result else { return Exit::Ok };
     error.to_string().lines().for_each(|line| complain(&crate::text::harmless(line)));
@@ -102,12 +103,12 @@ fn refuse(errors: &ConfigErrors) -> Exit {
     Exit::Configuration
 }
 
-/// Writes to standard output. A reader that went away is no error.
+/// Writes to standard output, ignoring a closed pipe.
 fn say(text: &str) {
     let _ = writeln!(std::io::stdout().lock(), "{text}");
 }
 
-/// Writes to standard error, for what cannot be logged.
+/// Writes to standard error, for messages that cannot be logged.
 pub fn complain(text: &str) {
     let _ = writeln!(std::io::stderr().lock(), "{text}");
 }

@@ -1,4 +1,4 @@
-//! `weft paths`: what is published and read, in the whole cluster.
+//! `weft paths`: lists the paths of the whole cluster.
 
 use clap::Args;
 use serde_json::Value;
@@ -33,7 +33,7 @@ fn people(paths: &[Value]) -> String {
     let row = |path: &Value| {
         let tracks: Vec<String> = path["tracks"].as_array().into_iter().flatten().map(codec).collect();
         let (received, sent) = (bytes(&path["inboundBytes"]), bytes(&path["outboundBytes"]));
-        // One that is only configured has none.
+        // A path that is only configured has no node.
         let node = Some(text(&path["node"])).filter(|node| !node.is_empty()).unwrap_or_else(|| "-".to_owned());
         let (name, tracks) = (text(&path["name"]), tracks.join(", "));
         vec![name, node, state(path), source(path), tracks, reader_count(path).to_string(), received, sent]
@@ -43,7 +43,7 @@ fn people(paths: &[Value]) -> String {
     [vec![table(&heads, paths.iter().map(row))], troubles].concat().join("\n")
 }
 
-/// What a path does, and for how long.
+/// Formats a path's state and its duration.
 pub(super) fn state(path: &Value) -> String {
     let (state, since) = if path["disabled"] == true {
         ("disabled", &Value::Null)
@@ -66,7 +66,7 @@ pub(super) fn source(path: &Value) -> String {
     ends.iter().find_map(|end| kind.strip_suffix(end)).map_or(kind.clone(), str::to_owned)
 }
 
-/// A codec by its short name.
+/// Returns a codec's short name.
 fn codec(label: &Value) -> String {
     match text(label).as_str() {
         "MPEG-4 Audio" => "AAC".to_owned(),
@@ -74,7 +74,7 @@ fn codec(label: &Value) -> String {
     }
 }
 
-/// What is wrong with a path's source, for whoever owns the camera.
+/// Formats the error of a path's source, if it has one.
 fn trouble(path: &Value) -> Option<String> {
     Some(format!(
         "{}: {} (since {})",
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_source_that_fails_has_its_reason_below() {
+    fn source_error_is_shown_below_table() {
         let path = |online: bool| {
             json!({"name": "cam", "node": "b", "online": online, "sourceError": "closed by the server",
                 "sourceErrorTime": "2026-12-01T08:00:00.123456Z"})
@@ -99,11 +99,11 @@ mod tests {
         let shown = people(&[path(false)]);
         assert!(shown.lines().any(|line| line.contains(" failing ")), "{shown}");
         assert_eq!(shown.lines().last(), Some("cam: closed by the server (since 2026-12-01T08:00:00Z)"));
-        assert!(!people(&[path(true)]).contains("closed"), "it is over");
+        assert!(!people(&[path(true)]).contains("closed"), "the error is hidden once the path is online");
     }
 
     #[test]
-    fn a_line_says_what_a_path_is_and_fits() {
+    fn path_rows_fit_80_columns() {
         let path = |node: &str| {
             json!({"name": "front-door", "node": node, "online": true, "source": {"type": "webRTCSession"},
                 "tracks": ["H264", "MPEG-4 Audio"], "readers": [{}, {}], "inboundBytes": 123_400_000_000_u64,

@@ -31,10 +31,10 @@ pub(super) struct SessionFilter {
 }
 
 pub(super) fn run(filter: &SessionFilter, api: &ApiClient) -> Result<(), ApiClientError> {
-    // Sessions are what can be kicked, whichever protocols the node serves.
+    // Every list with a kick route holds sessions, whichever protocols the node serves.
     let routes: Value = api.get("/openapi.json").map_err(|error| match error {
         ApiClientError::Wrong(_) => {
-            ApiClientError::Refused("this node is too old: name an upgraded one with --api".into())
+            ApiClientError::Refused("this node is too old: specify an upgraded one with --api".into())
         }
         other => other,
     })?;
@@ -53,9 +53,9 @@ pub(super) fn run(filter: &SessionFilter, api: &ApiClient) -> Result<(), ApiClie
         let mut list = ItemList::fetch(api, kind)?;
         for session in list.items.iter_mut().filter_map(Value::as_object_mut) {
             session.insert("protocol".into(), protocol(kind).into());
-            // A protocol that can only read lists no state.
+            // Read-only protocols report no state.
             session.entry("state").or_insert_with(|| "read".into());
-            // The command sends credentials by itself, and its output ends up in terminals and tickets.
+            // The command authenticates automatically, and its output ends up in terminals and tickets.
             if let Some(Value::String(query)) = session.get_mut("query") {
                 *query = redact_query(query);
             }

@@ -1,5 +1,5 @@
-//! Tables for people: what is common stays within 80 columns. On a terminal, cells that do not fit go on below; elsewhere each
-//! row is one line, for `grep`.
+//! Human-readable tables, which typically fit in 80 columns. On a terminal, long cells wrap. Otherwise each row stays
+//! on one line, for `grep`.
 
 use std::io::IsTerminal as _;
 use std::time::{Duration, SystemTime};
@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::clock;
 use crate::text::harmless;
 
-/// A value as it stands in a table.
+/// Formats a JSON value for a table cell.
 pub(super) fn text(value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
@@ -19,7 +19,7 @@ pub(super) fn text(value: &Value) -> String {
     }
 }
 
-/// Columns with their heads.
+/// Formats rows under the given column headers.
 pub(super) fn table(heads: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
     let mut table = Table::new();
     table.load_style(presets::NOTHING).set_header(heads);
@@ -33,7 +33,7 @@ pub(super) fn table(heads: &[&str], rows: impl IntoIterator<Item = Vec<String>>)
     for column in table.column_iter_mut() {
         column.set_padding((0, 2));
     }
-    // What the row is about is one word, to be copied.
+    // Never wrap the first column, so that names can be copied.
     if let Some(first) = table.column_mut(0) {
         first.set_constraint(ColumnConstraint::ContentWidth);
     }
@@ -50,7 +50,7 @@ pub(super) fn bit_rate(bits: f64) -> String {
     scaled(bits, &["bit/s", "kbit/s", "Mbit/s", "Gbit/s"])
 }
 
-/// A text behind a prefix, broken at 80 columns and indented as far.
+/// Wraps a text at 80 columns, with a prefix and a matching hanging indent.
 pub(super) fn wrapped(prefix: &str, text: &str) -> String {
     let mut lines = vec![String::new()];
     for word in text.split_whitespace().map(harmless) {
@@ -73,7 +73,7 @@ fn scaled(mut amount: f64, units: &[&str]) -> String {
     format!("{amount:.digits$} {}", units[unit])
 }
 
-/// How long ago a time of the API was.
+/// Formats the time elapsed since an API timestamp.
 pub(super) fn age(value: &Value) -> String {
     let since = value.as_str().and_then(clock::parse_seconds);
     let Some(since) = since else { return text(value) };
@@ -81,7 +81,7 @@ pub(super) fn age(value: &Value) -> String {
     length(now.saturating_sub(Duration::from_secs(since)))
 }
 
-/// In the largest unit, and while there are few of it in the next one as well.
+/// Formats a duration in its largest unit, adding the next unit if the amount is below 10.
 fn length(time: Duration) -> String {
     let seconds = time.as_secs();
     let units = [(86_400, "d"), (3_600, "h"), (60, "m"), (1, "s")];
@@ -94,13 +94,13 @@ fn length(time: Duration) -> String {
     }
 }
 
-/// A time of the API without parts of seconds.
+/// Formats an API timestamp without fractional seconds.
 pub(super) fn time(value: &Value) -> String {
     let text = text(value);
     text.split_once('.').map_or(text.clone(), |(seconds, _)| format!("{seconds}Z"))
 }
 
-/// As many of some words as fit into a column; the rest is counted.
+/// Joins as many words as fit into `width`, followed by the number omitted.
 pub(super) fn some(words: &[String], width: usize) -> String {
     let mut shown = String::new();
     for (at, word) in words.iter().enumerate() {
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn long_lists_are_counted() {
+    fn long_lists_are_truncated() {
         let words = ["one", "two", "three"].map(str::to_owned);
         assert_eq!([some(&words, 20), some(&words, 9), some(&[], 9)], ["one, two, three", "one, two, +1", ""]);
     }

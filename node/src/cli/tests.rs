@@ -1,11 +1,11 @@
-//! Command lines in, exit codes and configurations out.
+//! Tests that run command lines and check the resulting exit codes and configurations.
 
 use super::*;
 use crate::config::value::Address;
 
 fn config_of(arguments: &[&str]) -> Result<Config, Exit> {
     let mut found = None;
-    // A file that exists keeps whatever lies in the working directory out of the test.
+    // Naming a file keeps any configuration in the working directory out of the test.
     let exit = run([&["weft", "--config", "/dev/null"], arguments].concat(), |loaded, _| {
         found = Some(loaded.config);
         Exit::Ok
@@ -49,7 +49,7 @@ fn flags_set_keys() {
 }
 
 #[test]
-fn mistakes_have_their_exit_code() {
+fn usage_errors_set_exit_code() {
     for arguments in [
         &["--rtsp-port", "x"][..],
         &["--set", "logLevel"],
@@ -68,7 +68,7 @@ fn mistakes_have_their_exit_code() {
 }
 
 #[test]
-fn a_word_that_is_no_command_is_no_file_either() {
+fn unknown_command_gets_suggestion() {
     let said = |word: &str| args::no_command(std::ffi::OsStr::new(word));
     let hint = |word: &str| said(word).unwrap().split_once(": ").unwrap().1.to_owned();
     assert_eq!(hint("pahts"), "did you mean `weft paths`?");
@@ -92,7 +92,7 @@ fn help_fits_a_terminal() {
 }
 
 #[test]
-fn a_file_may_be_named_as_in_mediamtx() {
+fn positional_config_file_is_accepted() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("my.yml");
     std::fs::write(&file, "logLevel: error\n").unwrap();

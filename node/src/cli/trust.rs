@@ -1,4 +1,4 @@
-//! Which certificate an admin command expects of a node.
+//! Options for verifying a node's certificate in admin commands.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub(super) struct TrustArgs {
 }
 
 impl TrustArgs {
-    /// What to try, in order; nothing if neither a flag nor a variable is set.
+    /// Returns the trust settings to try, in order. Empty if neither a flag nor a variable is set.
     pub(super) fn candidates(&self, variable: impl Fn(&str) -> Option<String>) -> Result<Vec<Trust>, String> {
         let variables =
             Self { ca: variable("WEFT_API_CA").map(PathBuf::from), fingerprint: variable("WEFT_API_FINGERPRINT") };
@@ -33,7 +33,7 @@ impl TrustArgs {
             }
             Self { ca: Some(file), .. } => {
                 let (certificates, mut roots) = (pem::certificates(file)?, RootCertStore::empty());
-                // `openssl req -x509` marks its certificate as an authority, and rustls lets no server use such a one.
+                // `openssl req -x509` marks its certificate as a CA, which rustls rejects as a server certificate.
                 let itself = certificates.first().map(|certificate| Trust::only(certificate));
                 roots.add_parsable_certificates(certificates);
                 Ok([Trust::Roots(Arc::new(roots))].into_iter().chain(itself).collect())

@@ -1,4 +1,4 @@
-//! Addresses that browsers or other nodes cannot reach, as far as that shows from this machine.
+//! Checks for addresses that browsers or other nodes cannot reach, as far as this machine can tell.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr, TcpStream, ToSocketAddrs};
@@ -10,7 +10,7 @@ use crate::config::value::Address;
 use crate::config::{Config, Mode};
 use crate::sys::machine;
 
-/// Where this configuration's API answers on this machine.
+/// Returns the local URL of the configured API.
 pub(super) fn own_api(config: &Config) -> String {
     let address = &config.api.listener.address;
     format!("http://{}", SocketAddr::new(bound_ip(address).unwrap_or([127, 0, 0, 1].into()), address.port))
@@ -59,7 +59,7 @@ pub(super) fn for_browsers(config: &Config) -> Vec<Diagnosis> {
     found
 }
 
-/// Connects to the configured peers by TCP. Whether UDP passes shows only in a running cluster.
+/// Connects to the configured peers over TCP. UDP can only be checked in a running cluster.
 pub(super) fn for_nodes(config: &Config) -> Vec<Diagnosis> {
     if config.mode == Mode::Standalone {
         return Vec::new();
@@ -87,12 +87,12 @@ pub(super) fn for_nodes(config: &Config) -> Vec<Diagnosis> {
         let way_out = "set `cluster.address` and `cluster.advertise` to addresses on their network";
         found.push((CheckStatus::Warning, format!("other machines cannot reach this node at {ip}: {way_out}")));
     }
-    or_ok(found, "no configured peer is out of reach".into())
+    or_ok(found, "all configured peers are reachable".into())
 }
 
 pub(super) const OPEN_PORTS: &str = "start it, or open that port for TCP and UDP, and the next one for UDP";
 
-/// None where it listens on all addresses.
+/// Returns `None` for a wildcard address.
 fn bound_ip(address: &Address) -> Option<IpAddr> {
     address.resolve().ok().map(|address| address.ip()).filter(|ip| !ip.is_unspecified())
 }

@@ -1,4 +1,4 @@
-//! The dates of the configured certificates, and of those in the data folder: the cluster's and ACME's.
+//! Checks the validity periods of the configured certificates, and of the cluster and ACME ones in the data folder.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use super::{CheckStatus, Diagnosis, data_folder, or_ok};
 use crate::acme;
 use crate::config::{Config, pem};
 
-/// A configured file that cannot be read is an error of the configuration.
+/// Skips unreadable files, which the configuration check reports.
 pub(super) fn check(config: &Config, folder: &Path) -> Vec<Diagnosis> {
     let configured = config.declarations().filter_map(|declared| Some(declared.certificate?.files[0].clone()));
     let stored = data_folder::files(folder).into_iter().filter(|file| file.extension().is_some_and(|end| end == "pem"));
@@ -29,7 +29,7 @@ pub(super) fn check(config: &Config, folder: &Path) -> Vec<Diagnosis> {
     or_ok(found.collect(), "none are in use".into())
 }
 
-/// By the seconds since its beginning and until its end.
+/// Rates a certificate by its age and remaining lifetime, both in seconds.
 fn judge(age: i64, left: i64) -> Diagnosis {
     let days = left.abs() / DAY;
     if left <= 0 {
@@ -37,7 +37,7 @@ fn judge(age: i64, left: i64) -> Diagnosis {
     } else if age < 0 {
         (CheckStatus::Error, "is not valid yet: check this machine's clock".into())
     } else if left < (14 * DAY).min((age + left) / 4) {
-        // One that is renewed automatically never gets into its last quarter.
+        // An automatically renewed certificate never reaches the last quarter of its lifetime.
         (CheckStatus::Warning, format!("expires in {days} days: renew it"))
     } else if days > 2 * 365 {
         (CheckStatus::Ok, format!("is valid for {} more years", days / 365))
@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_short_life_alone_is_no_warning() {
+    fn short_lifetime_alone_is_ok() {
         use CheckStatus::*;
         for (age, left, status) in [(60, 30, Ok), (3, 3, Ok), (80, 10, Warning), (91, -1, Error), (-1, 91, Error)] {
             assert_eq!(judge(age * DAY, left * DAY).0, status, "{age} {left}");

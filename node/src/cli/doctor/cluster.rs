@@ -1,4 +1,4 @@
-//! What a running node knows of the others: whom it reaches, and how their clocks differ.
+//! Checks a running node's view of its peers: reachability and clock offsets.
 
 use serde_json::Value;
 
@@ -35,7 +35,7 @@ fn judge(status: &Value) -> Vec<Diagnosis> {
         }
     }
     let good = match list("nodes").count() {
-        1 => "the node runs alone".to_owned(),
+        1 => "this is the only node".to_owned(),
         count => format!("all {count} nodes answer; their clocks are within {offset_max:.0} ms"),
     };
     or_ok(found, good)
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_that_is_off_is_named() {
+    fn clock_offset_is_reported() {
         let with = |offset| {
             judge(
                 &serde_json::json!({"quorum": true, "nodes": [{"name": "a"}, {"name": "b", "clockOffsetMs": offset}]}),

@@ -1,4 +1,4 @@
-//! Whether the data folder can be written, lasts, and is private.
+//! Checks that the data folder is writable, persistent and private.
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -12,7 +12,7 @@ use crate::sys::{machine, resources};
 
 pub(super) fn check(folder: &Path) -> Vec<Diagnosis> {
     let folder = absolute(folder).unwrap_or_else(|_| folder.to_owned());
-    // The node will make a folder that is not there.
+    // The node creates a missing folder, so check its closest existing ancestor.
     let (name, existing) = (folder.display(), folder.ancestors().find(|folder| folder.exists()).unwrap_or(&folder));
     let (sync, volume) = match time_a_sync(existing).and_then(|sync| Ok((sync, resources::volume(existing)?))) {
         Ok(found) => found,
@@ -37,13 +37,13 @@ pub(super) fn check(folder: &Path) -> Vec<Diagnosis> {
     or_ok(found.collect(), format!("{name} has {free} free; a sync takes {milliseconds:.1} ms"))
 }
 
-/// The files in the folder and in those directly below it.
+/// Lists the files in the folder and in its direct subfolders.
 pub(super) fn files(folder: &Path) -> Vec<PathBuf> {
     let entries = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
     entries(folder).flat_map(|entry| entries(&entry).chain([entry])).filter(|entry| entry.is_file()).collect()
 }
 
-/// The best of three, in a file that leaves no trace.
+/// Returns the fastest of three syncs, using a temporary file.
 fn time_a_sync(folder: &Path) -> io::Result<Duration> {
     let path = folder.join(format!(".weft-doctor-{}", std::process::id()));
     let mut file = private_file().create_new(true).open(&path)?;
@@ -54,7 +54,7 @@ fn time_a_sync(folder: &Path) -> io::Result<Duration> {
     })
 }
 
-/// Raft's log can have 60 MB, and is written anew beside the old one after a failure.
+/// The Raft log can reach 60 MB, and after a failure it is rewritten next to the old one.
 const FREE_BYTES_MIN: u64 = 200_000_000;
 
 /// A spinning disk takes a third of this.

@@ -1,4 +1,4 @@
-//! Ports, and the kernel's limits.
+//! Checks ports and kernel limits.
 
 use std::io::ErrorKind;
 use std::net::{SocketAddr, UdpSocket};
@@ -12,7 +12,7 @@ use crate::sys::ports::{self, IpProtocol};
 use crate::sys::resources::{descriptor_limit, has_file_open_in, sysctl};
 use crate::worker::bind::{BACKLOG, UDP_BUFFER_BYTES};
 
-/// The process that has one of the ports and this data folder.
+/// Finds the process that holds one of the ports and uses this data folder.
 pub(super) fn running_node(config: &Config, folder: &Path) -> Option<u32> {
     let holders = sockets(config).filter_map(|(_, address, protocol)| ports::who_holds(address, protocol));
     holders.map(|holder| holder.pid).find(|pid| has_file_open_in(*pid, folder))
@@ -49,7 +49,7 @@ pub(super) fn descriptors(node: Option<u32>) -> Diagnosis {
 pub(super) fn udp_buffers(config: &Config) -> Vec<Diagnosis> {
     let receive = config.udp_read_buffer_size.unwrap_or(UDP_BUFFER_BYTES);
     vec![
-        at_least("net.core.rmem_max", receive as u64, "keyframes that come over UDP can lose packets"),
+        at_least("net.core.rmem_max", receive as u64, "keyframes received over UDP can lose packets"),
         at_least("net.core.wmem_max", UDP_BUFFER_BYTES as u64, "many readers over UDP delay each other"),
     ]
 }
@@ -66,7 +66,7 @@ fn at_least(name: &str, wanted: u64, harm: &str) -> Diagnosis {
     }
 }
 
-/// An address that cannot be resolved is an error of the configuration.
+/// Skips unresolvable addresses, which the configuration check reports.
 fn sockets(config: &Config) -> impl Iterator<Item = (Listener, SocketAddr, IpProtocol)> {
     config.listeners().into_iter().filter_map(|listener| {
         let address = resolve(listener.name, &listener.address).ok().filter(|address| address.port() != 0)?;
@@ -75,5 +75,5 @@ fn sockets(config: &Config) -> impl Iterator<Item = (Listener, SocketAddr, IpPro
     })
 }
 
-/// Connections that are not authenticated yet may take 6,000 by themselves.
+/// Unauthenticated connections alone can use 6,000 descriptors.
 const DESCRIPTORS_MIN: u64 = 16_384;

@@ -1,4 +1,5 @@
-//! `weft doctor`: what on this machine keeps a node from starting or from working well. The node may be running or not.
+//! `weft doctor`: finds problems on this machine that keep a node from starting or working well. The node does not
+//! have to be running.
 
 mod addresses;
 mod certificates;
@@ -20,13 +21,13 @@ use crate::exit::Exit;
 #[serde(rename_all = "camelCase")]
 enum CheckStatus {
     Ok,
-    /// It may be meant so, or could not be checked.
+    /// May be intentional, or could not be checked.
     Note,
     Warning,
     Error,
 }
 
-/// What was found, and the way out if it is not good.
+/// A finding, including the fix if it is a problem.
 type Diagnosis = (CheckStatus, String);
 
 #[derive(Serialize)]

@@ -1,4 +1,4 @@
-//! `weft top`: nodes and paths with their rates, live. This file has the terminal; `view` has the figures.
+//! `weft top`: a live view of nodes, paths and bitrates. This file handles the terminal; `view` computes the figures.
 
 mod view;
 
@@ -30,7 +30,7 @@ pub(super) struct TopArgs {
     /// Time between updates
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = super::args::duration)]
     interval: Duration,
-    /// Print once and exit, as without a terminal
+    /// Print once and exit; this is the default without a terminal
     #[arg(long)]
     once: bool,
 }
@@ -73,7 +73,7 @@ fn interact(mut view: TopView, api: ApiClient, interval: Duration) -> io::Result
     }
 }
 
-/// A thread each, so that keys work while a node does not answer. They end with the process.
+/// Spawns a thread per input, so that keys work while a node is unresponsive. The threads end with the process.
 fn spawn_inputs(api: ApiClient, interval: Duration, events: &Sender<TopEvent>) -> io::Result<()> {
     let [samples, keys, signals] = [(); 3].map(|()| events.clone());
     thread::spawn(move || {
@@ -101,12 +101,12 @@ fn draw(text: &str, footer: &str) -> io::Result<()> {
     io::stdout().write_all(&frame).and_then(|()| io::stdout().flush())
 }
 
-/// Gives the terminal back when it is dropped.
+/// Restores the terminal when dropped.
 struct FullScreen;
 
 impl FullScreen {
     fn enter() -> io::Result<Self> {
-        // In raw mode Ctrl-C is a key, which is not seen if the input comes from elsewhere.
+        // Raw mode turns Ctrl-C into a key press, which would be missed if standard input is redirected.
         if io::stdin().is_terminal() {
             terminal::enable_raw_mode()?;
         }
@@ -125,5 +125,5 @@ const KEYS: &str = " q quit    sort by: o out  i in  r readers  n name";
 
 const CONTROL_C: u8 = 3;
 
-/// Each update asks every node.
+/// Each update queries every node.
 const INTERVAL_MIN: Duration = Duration::from_millis(200);

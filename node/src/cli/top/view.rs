@@ -1,4 +1,4 @@
-//! Rates out of two samples of the API, as tables or JSON.
+//! Computes rates from two API samples and renders them as tables or JSON.
 
 use std::collections::HashMap;
 use std::time::Instant;
@@ -90,7 +90,7 @@ impl TopView {
         format!("{}\n\n{nodes}\n\n{paths}", harmless(&head))
     }
 
-    /// Paths of equal weight stay in the order of their names.
+    /// Returns the filtered, sorted paths. Ties stay in name order.
     fn paths(&self) -> Vec<&Value> {
         let mut paths: Vec<&Value> =
             self.sample.paths.items.iter().filter(|path| self.filter.matches(path, "name")).collect();
@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rates_come_from_two_samples_and_order_the_paths() {
+    fn rates_are_computed_and_sorted() {
         let began = Instant::now();
         let sample = |seconds, sent: [u64; 3]| {
             let mut paths = ItemList::default();
@@ -144,7 +144,7 @@ mod tests {
         let mut view = TopView::new(sample(0, [900, 0, 0]), ListFilter::default(), SortColumn::Out);
         view.update(sample(2, [5, 1000, 500_000]));
         let rates = |view: &TopView| view.paths().iter().map(|path| path[OUT].as_u64()).collect::<Vec<_>>();
-        assert_eq!(rates(&view), [Some(2_000_000), Some(4000), None], "a counter that began anew has no rate");
+        assert_eq!(rates(&view), [Some(2_000_000), Some(4000), None], "a counter that was reset has no rate");
         assert!(view.text().starts_with("NO QUORUM") && view.text().contains("out 2.0 Mbit/s"));
         view.sort_by_key(b'n');
         assert_eq!(rates(&view), [None, Some(4000), Some(2_000_000)]);
