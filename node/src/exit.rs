@@ -1,20 +1,20 @@
-//! How a process ends, for scripts and service managers.
+//! Process exit codes, for scripts and service managers.
 
 /// Exit codes of the `weft` binary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Exit {
-    /// Done, or ended because it was asked to.
+    /// Success, or a requested shutdown.
     Ok = 0,
-    /// Failed while running; the log says why. Starting again may help.
+    /// A runtime failure; the log has the cause. A restart may help.
     Failure = 1,
-    /// Wrong usage or configuration. Starting again does not help before somebody changes it.
+    /// Invalid usage or configuration. A restart will not help until it is fixed.
     Configuration = 2,
     /// A port is taken by another process.
     PortTaken = 3,
     /// The data folder cannot be used: no permission, no space, or another node uses it.
     DataFolder = 4,
-    /// What was compared differs, or would be changed.
+    /// A comparison or dry run found differences.
     Differs = 5,
 }
 

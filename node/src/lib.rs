@@ -1,12 +1,12 @@
 //! A Weft node: protocol servers, HTTP API, configuration and command line.
 //!
-//! A module uses only those on lower floors, and those before it on its own:
+//! A module may use only modules in lower layers, and those listed before it in its own layer:
 //!
 //! 0. [`limits`], [`clock`], [`text`], [`exit`]
 //! 1. [`sys`], [`config`], [`telemetry`], [`worker`], [`outbound`], [`auth`], [`egress`], [`ingress`], [`inspect`], [`web`]
 //! 2. [`filler`], [`hooks`], [`record`], [`source`], [`session`], [`server`]
 //! 3. [`api`], [`acme`], [`metrics`], [`playback`] and the protocols, none of which uses another
-//! 4. [`app`], whose `servers.rs` is the one list of protocols
+//! 4. [`app`], whose `servers.rs` is the only place that imports the protocols
 //! 5. [`cli`]
 
 pub mod acme;

@@ -1,70 +1,75 @@
-//! Bounds of what clients may ask of a node's servers, in one place, with their sum.
+//! Limits on the resources that clients can use on a node, and their totals.
 //!
-//! Not yet authenticated: [`HALF_OPEN_NODE_MAX`] connections of at most 16 KB buffered head each are 64 MB. Established:
-//! each connection buffers one incomplete message or frame (64 KB at most) and one batch of units, which it shares. A publisher has
-//! [`BEGUN_BYTES`] of an incomplete unit as well, and all together [`BEGUN_SHARED_BYTES_MAX`] beyond that.
+//! Before authentication, [`HALF_OPEN_NODE_MAX`] connections with up to 16 KB of buffered head each take 64 MB. An
+//! established connection buffers one incomplete message or frame (64 KB at most) and one shared batch of units. A
+//! publisher also holds up to [`BEGUN_BYTES`] of an incomplete unit, and all publishers share another
+//! [`BEGUN_SHARED_BYTES_MAX`].
 
 use std::time::Duration;
 
-/// Connections from one address that have not got past handshake and authentication.
+/// Connections from one address that have not completed their handshake and authentication.
 pub const HALF_OPEN_ADDRESS_MAX: u32 = 256;
 
-/// The same for the whole node.
+/// Half-open connections on the whole node.
 pub const HALF_OPEN_NODE_MAX: u32 = 4096;
 
-/// Connections of the whole node. Each established one costs about 10 KB beside its share of media.
+/// Connections on the whole node. Each established one costs about 10 KB, plus its share of media.
 pub const CONNECTIONS_MAX: u32 = 65_536;
 
-/// A connection must get past TLS handshake and first accepted request in this time.
+/// Time limit for a connection's TLS handshake and first accepted request.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The authenticator must decide in this time.
 pub const PERMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// An endpoint or the server of a JWKS must answer in this time, which leaves time to tell the client.
+/// Timeout for an authentication endpoint or JWKS server. It leaves time to respond to the client.
 pub const AUTH_SERVER_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// Bytes of its response: a JWKS with certificates has some tens of kilobytes.
+/// Size of such a server's response. A JWKS with certificates takes tens of kilobytes.
 pub const AUTH_RESPONSE_BYTES_MAX: usize = 128 << 10;
 
-/// Clients that wait for an endpoint, a JWKS or argon2, beside the half-open ones. With its connection to the endpoint each holds 40 KB.
+/// Clients waiting for an endpoint, a JWKS or argon2, in addition to the half-open ones. Each holds 40 KB, including
+/// its connection to the endpoint.
 pub const AUTH_WAITING_NODE_MAX: u32 = 1024;
 
-/// The same from one address.
+/// Clients from one address that are waiting for authentication.
 pub const AUTH_WAITING_ADDRESS_MAX: u32 = 256;
 
-/// Sessions about which the endpoint is being asked again at one time; others wait their turn.
+/// Sessions being rechecked with the endpoint at once. More wait.
 pub const AUTH_RECHECKS_MAX: usize = 64;
 
-/// Entries that each table of answers, failures and nonces keeps at least. Fills a hash table of 2^14; all tables together take 8 MB at most.
+/// Minimum capacity of each cache of decisions, failures and nonces. It fills a hash table of 2^14 slots; all caches
+/// together take 8 MB at most.
 pub const AUTH_RECENT_MAX: usize = 14_336;
 
 /// Memory of one argon2 hash, in KiB; each core may compute one.
 pub const ARGON2_KIB_MAX: u32 = 256 << 10;
 
-/// Its passes.
+/// Passes of one argon2 hash.
 pub const ARGON2_PASSES_MAX: u32 = 64;
 
-/// Unparsed bytes up to which a connection is read while one of its requests waits, so that a hang-up is noticed: a few requests.
+/// Unparsed bytes read ahead while a request is pending, so that a disconnect is noticed. Enough for a few requests.
 pub const READ_AHEAD_BYTES_MAX: usize = 4 << 10;
 
 /// How long an RTSP session over UDP lives without a request or a receiver report (RFC 2326 section 12.37).
 pub const RTSP_SESSION_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Units held back while the tracks of a publisher are being aligned: 3.5 s of 60 fps video and audio are 400.
+/// Units buffered while a publisher's tracks are being aligned. 3.5 s of 60 fps video with audio is 400 units.
 pub const ALIGN_UNITS_MAX: usize = 512;
 
-/// Bytes of messages and units that a publisher has begun and not ended: a keyframe of 2 Mbit/s. Beyond that it needs room of what all share.
+/// Bytes of incomplete messages and units per publisher: one keyframe at 2 Mbit/s. Any excess comes from the shared
+/// budget.
 pub const BEGUN_BYTES: usize = 64 << 10;
 
-/// That room: one unit of the largest size, or twenty keyframes of 4K on their way at once. Who finds none is not read from until another
-/// one is complete. With the chunks that these bytes lie in it is twice as much.
+/// The shared budget for incomplete units: one unit of the maximum size, or twenty 4K keyframes in flight. When it is
+/// exhausted, reading from a publisher pauses until another unit completes. The chunks that hold these bytes can take
+/// twice as much memory.
 pub const BEGUN_SHARED_BYTES_MAX: usize = 16 << 20;
 
-/// How soon a publisher that found no room there is read from again.
+/// Delay before reading resumes from a publisher that found the shared budget exhausted.
 pub const ROOM_AGAIN: Duration = Duration::from_millis(20);
 
-/// A publisher that holds some of it for so long ends nothing at all: 16 MB take 20 s over 6 Mbit/s.
+/// How long a publisher may hold part of the shared budget without completing a unit. 16 MB takes 20 s at 6 Mbit/s.
 pub const BEGUN_WITHIN: Duration = Duration::from_secs(20);
 
 /// Bytes of one chunk that a publisher's packets are read into.
@@ -73,44 +78,44 @@ pub const PUBLISHER_CHUNK_BYTES: usize = 64 << 10;
 /// Bytes of the chunk that requests are read into.
 pub const REQUEST_CHUNK_BYTES: usize = 1024;
 
-/// Bytes that a proxy may say of a connection beside its addresses: certificates' names and the like.
+/// Bytes of a PROXY header beyond the addresses, such as certificate names.
 pub const PROXY_HEADER_BYTES_MAX: usize = 2048;
 
-/// How long a node that ends may take to let another one lead, and standbys of others go on: some round trips and an election.
+/// Time for a stopping node to hand over leadership and promote remote standbys: a few round trips and an election.
 pub const HAND_OVER_WITHIN: Duration = Duration::from_millis(700);
 
-/// Time all sessions have to end at shutdown before the process goes without them.
+/// How long shutdown waits for sessions to end.
 pub const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// HLS requests that wait for a part of one path. Each is a task of about 2 KB beside its connection.
 pub const HLS_WAITING_MAX: usize = 20_000;
 
-/// An HLS request waits at least so long for what it asks for: the first segment of a stream with a keyframe every 10 s.
+/// Minimum timeout of a waiting HLS request. It covers the first segment of a stream with a keyframe every 10 s.
 pub const HLS_WAIT_MIN: Duration = Duration::from_secs(12);
 
-/// How long a request waits at most for what a playlist does not have yet.
+/// Maximum wait of a blocking playlist reload.
 pub const HLS_RELOAD_WAIT_MAX: Duration = Duration::from_secs(8);
 
-/// Viewers of HLS on this node; each is a record of about 500 bytes.
+/// HLS viewers on this node. Each takes about 500 bytes.
 pub const HLS_SESSIONS_MAX: usize = 100_000;
 
-/// Viewers of HLS from one address that have fetched no media yet: the people behind one NAT who come at once, and not one machine that
-/// takes all places.
+/// HLS viewers from one address that have not fetched media yet. It allows for a crowd behind one NAT, but keeps one
+/// machine from taking every slot.
 pub const HLS_NEW_VIEWERS_MAX: u32 = 1000;
 
-/// Commands of `runOnConnect` and `runOnDisconnect` that run at once. Anybody can cause them, without credentials.
+/// Concurrent `runOnConnect` and `runOnDisconnect` commands. Unauthenticated clients can trigger them.
 pub const CONNECTION_COMMANDS_MAX: usize = 256;
 
-/// Commands of `runOnRead` and `runOnUnread` that run at once.
+/// Concurrent `runOnRead` and `runOnUnread` commands.
 pub const READER_COMMANDS_MAX: usize = 1024;
 
-/// Commands of all other hooks that run at once.
+/// Concurrent commands of all other hooks.
 pub const PATH_COMMANDS_MAX: usize = 2048;
 
 /// Commands that wait behind each of these three limits. More are dropped and counted.
 pub const COMMANDS_WAITING_MAX: usize = 4096;
 
-/// Bytes of an `alwaysAvailableFile`, which is held in memory: two minutes of 4 Mbit/s.
+/// Size of an `alwaysAvailableFile`, which is held in memory: two minutes at 4 Mbit/s.
 pub const FILLER_FILE_BYTES_MAX: u64 = 64 << 20;
 
 /// Entries of `webhooks`.
@@ -122,46 +127,47 @@ pub const WEBHOOK_QUEUE_MAX: usize = 4096;
 /// Bytes of a webhook's response, which is read only to keep the connection.
 pub const WEBHOOK_RESPONSE_BYTES_MAX: usize = 1 << 20;
 
-/// Characters that are kept of a client's own name.
+/// Characters kept of a client's user agent.
 pub const USER_AGENT_CHARS_MAX: usize = 128;
 
-/// Characters that are kept of the query of a URL.
+/// Characters kept of a URL's query.
 pub const QUERY_CHARS_MAX: usize = 1024;
 
-/// A viewer of HLS that asks for nothing for so long is no longer listed.
+/// An HLS viewer that sends no request for this long is no longer listed.
 pub const HLS_SESSION_IDLE: Duration = Duration::from_secs(30);
 
-/// Bytes of another server's playlist: a day of segments of 2 s with long names has 6 MB.
+/// Size of an HLS source's playlist. A day of 2 s segments with long names takes 6 MB.
 pub const HLS_PLAYLIST_BYTES_MAX: usize = 8 << 20;
 
-/// Bytes of an initialisation segment: some kilobytes of headers.
+/// Size of an initialization segment, which normally holds a few kilobytes of headers.
 pub const HLS_MAP_BYTES_MAX: usize = 1 << 20;
 
-/// Bytes of a part that is held until its playlist lists it: a second of 64 Mbit/s.
+/// Size of a part that is buffered until its playlist lists it: one second at 64 Mbit/s.
 pub const HLS_PART_BYTES_MAX: usize = 8 << 20;
 
-/// Media of an HLS source that is read ahead of its time: three segments of 10 s, with which a live stream begins.
+/// How far an HLS source is read ahead: three 10 s segments, which is how a live stream starts.
 pub const HLS_AHEAD_MAX: Duration = Duration::from_secs(30);
 
-/// Bytes of that, of all renditions together: 30 s of 8 Mbit/s. What is faster is read less far ahead.
+/// Bytes read ahead across all renditions: 30 s at 8 Mbit/s. Higher bitrates get a shorter read-ahead.
 pub const HLS_AHEAD_BYTES_MAX: usize = 32 << 20;
 
 /// Bytes of an HTTP request's head.
 pub const HTTP_HEAD_BYTES_MAX: usize = 16 << 10;
 
-/// A connection over which no request comes for so long is closed.
+/// An HTTP connection is closed after this long without a request.
 pub const HTTP_IDLE: Duration = Duration::from_secs(30);
 
-/// Bytes of a request's body to the API: a configuration file that is imported. What is shared of it has 4 MB at most.
+/// Size of an API request's body, enough to import a configuration file. Its shared part is limited to 4 MB.
 pub const HTTP_BODY_BYTES_MAX: usize = 10 << 20;
 
-/// Bodies up to this size come as many at a time as there are connections.
+/// Bodies up to this size are limited only by the number of connections.
 pub const HTTP_BODY_SMALL_BYTES: u64 = 64 << 10;
 
-/// Larger ones at a time; others wait.
+/// Larger bodies being read at once. More wait.
 pub const HTTP_LARGE_BODIES_MAX: usize = 3;
 
-/// Pages of metrics that are written at once; each holds a copy of the figures of all paths and sessions. Further scrapes wait, and are then refused.
+/// Metrics pages being written at once. Each holds a copy of the figures of all paths and sessions. Further scrapes
+/// wait, and are then refused.
 pub const METRICS_PAGES_MAX: usize = 4;
 
 /// Searches and reads of recordings that run at once, each on a thread. More wait.
@@ -170,19 +176,20 @@ pub const RECORDING_READS_MAX: usize = 16;
 /// Bytes of one read of a recording, and of the fragment headers that are fetched together.
 pub const RECORDING_READ_BYTES_MAX: u64 = 1 << 20;
 
-/// Bytes of another node's answer about its recordings: the starts of 1.8 million segments.
+/// Size of a peer's response about its recordings: the start times of 1.8 million segments.
 pub const RECORDING_ANSWER_BYTES_MAX: usize = 16 << 20;
 
-/// Entries of folders that one search for recordings looks at. It ends a search whose `recordPath` begins at the top of a file system.
+/// Folder entries visited by one search for recordings. It stops a search whose `recordPath` starts at the root of a
+/// file system.
 pub const RECORDING_SEARCH_ENTRIES_MAX: usize = 10_000_000;
 
 /// Downloads from the playback server at once; more get 503. Each holds three reads, and a plain MP4 its header of up to 20 MB.
 pub const PLAYBACK_DOWNLOADS_MAX: usize = 64;
 
-/// Samples of a plain MP4 download: 3.6 hours of 30 pictures a second with AAC. They take 56 MB until its header is made.
+/// Samples in a plain MP4 download: 3.6 hours at 30 fps with AAC. They take 56 MB until the header is built.
 pub const PLAYBACK_MP4_SAMPLES_MAX: usize = 1_000_000;
 
-/// Such headers that are made at once. More wait.
+/// Plain MP4 headers being built at once. More wait.
 pub const PLAYBACK_MP4_HEADERS_MAX: usize = 2;
 
 /// Open event streams of the console on one node; more get 503. Each holds one frame.
@@ -191,20 +198,21 @@ pub const CONSOLE_VIEWERS_MAX: usize = 32;
 /// Rows of one list in a frame of the console.
 pub const CONSOLE_ROWS_MAX: usize = 200;
 
-/// A console's search and path as JSON. Those of all viewers, twice, fit into a query to other nodes, which has 64 KB.
+/// Size of a console viewer's search and path as JSON. Two copies for every viewer fit into a 64 KB peer query.
 pub const CONSOLE_SEARCH_BYTES_MAX: usize = 900;
 
-/// The paths, and likewise the sessions, in a node's report to the console: about 6,000. Both fit into a query's response.
+/// Size of the path list, and of the session list, in a node's report to the console: about 6,000 items each. Both
+/// fit into one query response.
 pub const CONSOLE_LIST_BYTES_MAX: usize = 1900 << 10;
 
-/// A request's body must have come in this time.
+/// Time limit for receiving a request's body.
 pub const HTTP_BODY_WITHIN: Duration = Duration::from_secs(10);
 
-/// Requests at a time of one HTTP/2 connection.
+/// Concurrent requests on one HTTP/2 connection.
 pub const HTTP2_STREAMS_MAX: u32 = 64;
 
 /// WebRTC sessions of this node.
 pub const WEBRTC_SESSIONS_MAX: usize = 20_000;
 
-/// WebRTC sessions from one address that have found no candidate pair yet. Each holds some kilobytes for ten seconds.
+/// WebRTC sessions from one address that have no candidate pair yet. Each holds a few kilobytes for ten seconds.
 pub const WEBRTC_PENDING_MAX: usize = 256;

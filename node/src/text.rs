@@ -1,13 +1,13 @@
-//! Texts of others, made harmless for terminals and logs. Letters of all languages stay as they are.
+//! Sanitizes untrusted text for terminals and logs. Letters of all languages are preserved.
 
-/// Without what could move a cursor, colour a terminal, begin another line or turn the direction of writing.
+/// Escapes characters that could move the cursor, change colours, start a new line or change the text direction.
 pub fn harmless(text: &str) -> String {
     let mut harmless = String::with_capacity(text.len());
     escape(&mut harmless, text);
     harmless
 }
 
-/// Appends a text in the same way.
+/// Appends a text, escaped as by [`harmless`].
 pub fn escape(into: &mut String, text: &str) {
     for c in text.chars() {
         if is_dangerous(c) {
@@ -18,7 +18,7 @@ pub fn escape(into: &mut String, text: &str) {
     }
 }
 
-/// A URL's query without the values of passwords, tokens and signatures.
+/// Redacts passwords, tokens and signatures in a URL's query.
 pub fn redact_query(query: &str) -> String {
     const SECRETS: [&str; 12] = [
         "pass",
@@ -45,7 +45,7 @@ pub fn redact_query(query: &str) -> String {
     shown.collect::<Vec<_>>().join("&")
 }
 
-/// Control characters, line and paragraph separators, and what turns the direction of writing.
+/// Matches control characters, line and paragraph separators, and bidirectional controls.
 fn is_dangerous(c: char) -> bool {
     c.is_control() || matches!(c, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn letters_stay_and_orders_to_terminals_do_not() {
+    fn escapes_controls_and_keeps_letters() {
         assert_eq!(harmless("Büro 東京 \u{1b}[31m\n\u{202e}"), r"Büro 東京 \u{1b}[31m\n\u{202e}");
     }
 }
