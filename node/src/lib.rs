@@ -3,7 +3,8 @@
 //! A module may use only modules in lower layers, and those listed before it in its own layer:
 //!
 //! 0. [`limits`], [`clock`], [`text`], [`exit`]
-//! 1. [`sys`], [`config`], [`telemetry`], [`worker`], [`outbound`], [`auth`], [`egress`], [`ingress`], [`inspect`], [`web`]
+//! 1. [`sys`], [`config`], [`telemetry`], [`worker`], [`outbound`], [`auth`], [`egress`], [`ingress`], [`inspect`],
+//!    [`web`]
 //! 2. [`filler`], [`hooks`], [`record`], [`source`], [`session`], [`server`]
 //! 3. [`api`], [`acme`], [`metrics`], [`playback`] and the protocols, none of which uses another
 //! 4. [`app`], whose `servers.rs` is the only place that imports the protocols

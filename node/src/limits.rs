@@ -183,7 +183,8 @@ pub const RECORDING_ANSWER_BYTES_MAX: usize = 16 << 20;
 /// file system.
 pub const RECORDING_SEARCH_ENTRIES_MAX: usize = 10_000_000;
 
-/// Downloads from the playback server at once; more get 503. Each holds three reads, and a plain MP4 its header of up to 20 MB.
+/// Concurrent downloads from the playback server; more get 503. Each holds three reads, and a plain MP4 also holds
+/// its header of up to 20 MB.
 pub const PLAYBACK_DOWNLOADS_MAX: usize = 64;
 
 /// Samples in a plain MP4 download: 3.6 hours at 30 fps with AAC. They take 56 MB until the header is built.

@@ -63,24 +63,24 @@ const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 pub(super) async fn authenticate(State(rules): State<Arc<AccessRules>>, mut request: Request, next: Next) -> Response {
     let authorization = text(request.headers(), &AUTHORIZATION);
     let trust = ProxyTrust { proxies: &rules.trusted_proxies, header: rules.client_address_header.as_ref() };
-    let (shown, peer) = (ClientCredentials::from_header(authorization), client(&request, trust));
-    let question = AuthRequest {
+    let (credentials, peer) = (ClientCredentials::from_header(authorization), client(&request, trust));
+    let auth_request = AuthRequest {
         action: Action::Api,
         path: None,
         query: request.uri().query().unwrap_or_default(),
         protocol: "",
         peer,
-        credentials: shown.as_ref().map(Credentials::from),
+        credentials: credentials.as_ref().map(Credentials::from),
         id: None,
         user_agent: text(request.headers(), &USER_AGENT),
     };
     let prompt = LoginPrompt::of(request.headers());
-    let mut response = match rules.authenticator.check(&question).await {
+    let mut response = match rules.authenticator.check(&auth_request).await {
         AuthDecision::Allow { user, lease, .. } => {
             // Browsers add saved passwords automatically, but never bearer tokens.
-            let is_own_will =
+            let has_bearer_token =
                 user.is_some() && authorization.get(..6).is_some_and(|scheme| scheme.eq_ignore_ascii_case("bearer"));
-            if !is_own_will && rules.is_foreign_page(request.headers()) {
+            if !has_bearer_token && rules.is_foreign_page(request.headers()) {
                 return failure(StatusCode::FORBIDDEN, FOREIGN_PAGE);
             }
             if user.is_none() && may_be_browser(peer, request.headers()) && !rules.is_this_machine(&request) {
@@ -92,7 +92,7 @@ pub(super) async fn authenticate(State(rules): State<Arc<AccessRules>>, mut requ
             request.extensions_mut().insert(User(user));
             request.extensions_mut().insert(lease);
             let mut response = next.run(request).await;
-            if is_own_will {
+            if has_bearer_token {
                 response.extensions_mut().insert(TokenAuthenticated);
             }
             response
@@ -174,29 +174,29 @@ impl AccessRules {
     }
 
     /// Whether this origin may read the response: it is listed, or `*` is listed and the request has a token.
-    fn allows(&self, origin: &HeaderValue, shows_token: bool) -> bool {
-        is_named(&self.allow_origins, origin) || shows_token && self.allow_origins.iter().any(|pattern| pattern == "*")
+    fn allows(&self, origin: &HeaderValue, has_token: bool) -> bool {
+        is_named(&self.allow_origins, origin) || has_token && self.allow_origins.iter().any(|pattern| pattern == "*")
     }
 }
 
 /// Whether a preflight request announces an `Authorization` header.
-fn will_show_credentials(headers: &HeaderMap) -> bool {
+fn announces_credentials(headers: &HeaderMap) -> bool {
     let names = headers.get(ACCESS_CONTROL_REQUEST_HEADERS).and_then(|names| names.to_str().ok()).unwrap_or_default();
     names.split(',').any(|name| name.trim().eq_ignore_ascii_case("authorization"))
 }
 
 /// Adds CORS headers and answers preflight requests.
 pub(super) async fn cross_origin(State(rules): State<Arc<AccessRules>>, request: Request, next: Next) -> Response {
-    let asks_first =
+    let is_preflight =
         request.method() == Method::OPTIONS && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD);
     let origin = request.headers().get(ORIGIN).cloned();
-    let will_show = asks_first && will_show_credentials(request.headers());
-    let mut response = if asks_first { preflight() } else { next.run(request).await };
-    let shows_token = will_show || response.extensions().get::<TokenAuthenticated>().is_some();
+    let announces_token = is_preflight && announces_credentials(request.headers());
+    let mut response = if is_preflight { preflight() } else { next.run(request).await };
+    let has_token = announces_token || response.extensions().get::<TokenAuthenticated>().is_some();
     let headers = response.headers_mut();
     headers.insert(VARY, HeaderValue::from_static("Origin"));
     headers.insert("cross-origin-resource-policy", HeaderValue::from_static("same-origin"));
-    if let Some(origin) = origin.filter(|origin| rules.allows(origin, shows_token)) {
+    if let Some(origin) = origin.filter(|origin| rules.allows(origin, has_token)) {
         headers.insert("cross-origin-resource-policy", HeaderValue::from_static("cross-origin"));
         headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
         headers.insert(ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true"));

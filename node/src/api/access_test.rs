@@ -69,12 +69,12 @@ async fn cross_origin_requests_are_refused() {
 
 #[tokio::test]
 async fn preflight_reports_allowed_origins() {
-    let asks = |access, origin, names| async move {
+    let send_preflight = |access, origin, names| async move {
         let preflight =
             [("access-control-request-method", "PATCH"), ("origin", origin), ("access-control-request-headers", names)];
         ask(FAKE, access, "192.0.2.1:1", "OPTIONS", "/v3/info", &preflight).await
     };
-    let reply = asks(named(), "https://a.example", "").await;
+    let reply = send_preflight(named(), "https://a.example", "").await;
     assert_eq!((reply.status, reply.body.as_str()), (204, ""));
     assert_eq!(reply.header("access-control-allow-origin"), Some("https://a.example"));
     assert_eq!(reply.header("access-control-allow-methods"), Some("OPTIONS, GET, POST, PATCH, DELETE"));
@@ -83,9 +83,9 @@ async fn preflight_reports_allowed_origins() {
         Some("Authorization, Content-Type, If-Match, Idempotency-Key")
     );
     let allowed = |reply: TestResponse| reply.header("access-control-allow-origin").map(str::to_owned);
-    assert_eq!(allowed(asks(named(), "https://b.example", "authorization").await), None);
-    assert_eq!(allowed(asks(RouterOptions::default(), "https://b.example", "content-type").await), None);
-    let by_token = asks(RouterOptions::default(), "https://b.example", "content-type, authorization").await;
+    assert_eq!(allowed(send_preflight(named(), "https://b.example", "authorization").await), None);
+    assert_eq!(allowed(send_preflight(RouterOptions::default(), "https://b.example", "content-type").await), None);
+    let by_token = send_preflight(RouterOptions::default(), "https://b.example", "content-type, authorization").await;
     assert_eq!(allowed(by_token), Some("https://b.example".into()));
 }
 

@@ -20,7 +20,7 @@ use crate::session::record::{CollectionKind, KickScope};
 /// Sends requests to the other nodes.
 pub trait PeerNodes: Send + Sync {
     /// Sends the same request to every peer.
-    fn ask_all(&self, question: Vec<u8>, within: Duration) -> BoxFuture<'_, QueryResponses>;
+    fn ask_all(&self, request: Vec<u8>, within: Duration) -> BoxFuture<'_, QueryResponses>;
 
     /// Sends a separate request to each of the given peers.
     fn ask_each(&self, questions: Vec<(NodeId, Vec<u8>)>, within: Duration) -> BoxFuture<'_, QueryResponses>;
@@ -30,7 +30,7 @@ pub trait PeerNodes: Send + Sync {
 }
 
 /// How long peers have to respond.
-pub(super) const WITHIN: Duration = Duration::from_millis(200);
+pub(super) const PEER_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Runs list, get and kick requests across the cluster.
 #[derive(Clone)]
@@ -111,7 +111,7 @@ impl Aggregator {
             };
             values.extend(value.map(|value| (node, value)));
         }
-        Ok(together(kind, values))
+        Ok(merge_views(kind, values))
     }
 
     /// Returns one item by name or id.
@@ -131,18 +131,20 @@ impl Aggregator {
             (Some(own), None) => return Ok((own, MissingNodes::new())),
             (None, None) => return Err(ApiError::not_found(kind)),
         };
-        let question =
+        let request =
             PeerRequest::Get { kind: kind.name.to_owned(), names: vec![name.to_owned()], queries: self.queries };
         let mut parts: Vec<(String, Value)> = own.map(|own| (self.source.info().node, own)).into_iter().collect();
-        for (_, from, rows) in fan_out.rows(others.ask_all(words(&question), WITHIN).await) {
+        for (_, from, rows) in fan_out.rows(others.ask_all(encode_request(&request), PEER_TIMEOUT).await) {
             parts.extend(rows.rows.into_iter().filter_map(|Row(_, body)| Some((from.clone(), body?))));
         }
         parts.sort_by(|a, b| a.0.cmp(&b.0));
         // A path that is only configured here may be live on a node that did not respond.
         let is_found = |value: &Value| kind != PATHS || value["node"] != "";
-        match together(kind, parts) {
+        match merge_views(kind, parts) {
             Some(value) if is_found(&value) => Ok((value, fan_out.missing)),
-            _ if self.may_be_missing(kind, name, &fan_out.missing) => Err(perhaps(kind, &fan_out.missing)),
+            _ if self.may_be_missing(kind, name, &fan_out.missing) => {
+                Err(maybe_on_missing_node(kind, &fan_out.missing))
+            }
             Some(value) => Ok((value, fan_out.missing)),
             None => Err(ApiError::not_found(kind)),
         }
@@ -163,8 +165,8 @@ impl Aggregator {
         let Some(others) = self.others.as_ref().filter(|_| !local) else {
             return if was_here { Ok(()) } else { Err(ApiError::not_found(kind)) };
         };
-        let question = PeerRequest::Kick { kind: kind.name.to_owned(), name: name.to_owned() };
-        let QueryResponses { parts, missing } = others.ask_all(words(&question), WITHIN).await;
+        let request = PeerRequest::Kick { kind: kind.name.to_owned(), name: name.to_owned() };
+        let QueryResponses { parts, missing } = others.ask_all(encode_request(&request), PEER_TIMEOUT).await;
         let mut missing: MissingNodes = missing.into_iter().collect();
         let mut was_anywhere = was_here;
         for NodeResponse { name, answer, .. } in parts {
@@ -176,19 +178,19 @@ impl Aggregator {
         if was_anywhere {
             return Ok(());
         }
-        if missing.is_empty() { Err(ApiError::not_found(kind)) } else { Err(perhaps(kind, &missing)) }
+        if missing.is_empty() { Err(ApiError::not_found(kind)) } else { Err(maybe_on_missing_node(kind, &missing)) }
     }
 }
 
-fn perhaps(kind: CollectionKind, missing: &MissingNodes) -> ApiError {
+fn maybe_on_missing_node(kind: CollectionKind, missing: &MissingNodes) -> ApiError {
     let names: Vec<&str> = missing.iter().map(String::as_str).collect();
     let (one, names) = (kind.noun, names.join(", "));
     ApiError::Unavailable(format!("{one} not found, but it may be on a node that does not answer: {names}"))
 }
 
-pub(super) fn words(question: &PeerRequest) -> Vec<u8> {
+pub(super) fn encode_request(request: &PeerRequest) -> Vec<u8> {
     // Requests contain only numbers and strings, so serialization cannot fail.
-    serde_json::to_vec(question).unwrap_or_default()
+    serde_json::to_vec(request).unwrap_or_default()
 }
 
 /// Sorts the rows and groups those that describe the same path.
@@ -206,7 +208,7 @@ fn grouped(kind: CollectionKind, mut all: Vec<(SortKey, String, RowLocation)>) -
 
 /// Merges several nodes' views of one item. For a path, this is the owner's view plus the readers, relays, standbys
 /// and sent bytes of all nodes.
-fn together(kind: CollectionKind, mut parts: Vec<(String, Value)>) -> Option<Value> {
+fn merge_views(kind: CollectionKind, mut parts: Vec<(String, Value)>) -> Option<Value> {
     if kind != PATHS || parts.len() < 2 {
         return parts.into_iter().next().map(|(_, value)| value);
     }
@@ -215,7 +217,7 @@ fn together(kind: CollectionKind, mut parts: Vec<(String, Value)>) -> Option<Val
     };
     let (readers, relays, standbys) = (all("readers"), all("relays"), all("standbys"));
     let sum = |key: &str| parts.iter().filter_map(|(_, value)| value[key].as_u64()).sum::<u64>();
-    let (sent, sent_as_before, omitted) = (sum("outboundBytes"), sum("bytesSent"), sum("readersOmitted"));
+    let (sent, legacy_sent, omitted) = (sum("outboundBytes"), sum("bytesSent"), sum("readersOmitted"));
     let takeovers = sum("takeovers");
     let owner = parts.iter().position(|(node, value)| value["node"] == node.as_str());
     // Prefer a node where the path is active over one where it is only configured.
@@ -223,7 +225,7 @@ fn together(kind: CollectionKind, mut parts: Vec<(String, Value)>) -> Option<Val
     let (_, mut path) = parts.swap_remove(owner);
     path["readers"] = readers.into();
     path["outboundBytes"] = sent.into();
-    path["bytesSent"] = sent_as_before.into();
+    path["bytesSent"] = legacy_sent.into();
     if !relays.is_empty() {
         path["relays"] = relays.into();
     }
@@ -248,8 +250,8 @@ mod tests {
     #[test]
     fn active_path_wins_over_configured() {
         let part = |node: &str, of: &str| (node.to_owned(), json!({"node": of, "readers": [], "online": of == "c"}));
-        let said = |parts| together(PATHS, parts).unwrap();
-        assert_eq!(said(vec![part("a", ""), part("b", "c")])["online"], true);
-        assert_eq!(said(vec![part("a", ""), part("b", "")])["node"], "");
+        let merged = |parts| merge_views(PATHS, parts).unwrap();
+        assert_eq!(merged(vec![part("a", ""), part("b", "c")])["online"], true);
+        assert_eq!(merged(vec![part("a", ""), part("b", "")])["node"], "");
     }
 }

@@ -34,7 +34,7 @@ impl FakePeers {
         self
     }
 
-    fn say(&self, id: u64, question: &[u8]) -> NodeResponse {
+    fn respond(&self, id: u64, question: &[u8]) -> NodeResponse {
         let question: Value = serde_json::from_slice(question).unwrap();
         let (name, answer) = &self.nodes[&id];
         self.reply.lock().unwrap().push(format!("{name}: {question}"));
@@ -44,13 +44,13 @@ impl FakePeers {
 
 impl PeerNodes for FakePeers {
     fn ask_all(&self, question: Vec<u8>, _: Duration) -> BoxFuture<'_, QueryResponses> {
-        let parts = self.nodes.keys().map(|id| self.say(*id, &question)).collect();
+        let parts = self.nodes.keys().map(|id| self.respond(*id, &question)).collect();
         let missing = self.missing.iter().map(|&name| name.into()).collect();
         Box::pin(std::future::ready(QueryResponses { parts, missing }))
     }
 
     fn ask_each(&self, questions: Vec<(NodeId, Vec<u8>)>, _: Duration) -> BoxFuture<'_, QueryResponses> {
-        let parts = questions.iter().map(|(id, question)| self.say(id.0, question)).collect();
+        let parts = questions.iter().map(|(id, question)| self.respond(id.0, question)).collect();
         Box::pin(std::future::ready(QueryResponses { parts, missing: Vec::new() }))
     }
 
@@ -181,9 +181,9 @@ async fn remote_sessions_are_found_and_kicked() {
     let (nowhere, _) = request(rest(), "POST", &format!("/v3/rtmpconns/kick/{nobody}")).await;
     assert_eq!((nowhere.status, nowhere.body), (404, error("connection not found")));
     for (method, what) in [("POST", "kick"), ("GET", "get")] {
-        let (perhaps, _) = request(rest().missing("c"), method, &format!("/v3/rtmpconns/{what}/{nobody}")).await;
-        let said = "connection not found, but it may be on a node that does not answer: c";
-        assert_eq!((perhaps.status, perhaps.body), (503, error(said)));
+        let (uncertain, _) = request(rest().missing("c"), method, &format!("/v3/rtmpconns/{what}/{nobody}")).await;
+        let message = "connection not found, but it may be on a node that does not answer: c";
+        assert_eq!((uncertain.status, uncertain.body), (503, error(message)));
     }
 }
 

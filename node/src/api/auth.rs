@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use utoipa::ToSchema;
 
-use super::aggregate::{MissingNodes, PeerNodes, WITHIN};
+use super::aggregate::{MissingNodes, PEER_TIMEOUT, PeerNodes};
 use super::openapi::{Routes, Schema, get, post};
 use crate::auth::{AuthCounters, AuthManager};
 
@@ -74,7 +74,7 @@ impl AuthRoutes {
         let mut items = vec![NodeAuthView { node: self.node, counters: handle(&self.manager, request) }];
         let mut missing_nodes = MissingNodes::new();
         if let Some(others) = self.others {
-            let responses = others.ask_all(json!(request).to_string().into(), WITHIN).await;
+            let responses = others.ask_all(json!(request).to_string().into(), PEER_TIMEOUT).await;
             missing_nodes.extend(responses.missing);
             for part in responses.parts {
                 match serde_json::from_slice(&part.answer) {

@@ -281,7 +281,7 @@ async fn why(
         if let Some(error) = path["sourceError"].as_str() {
             view.why += &format!(" Its source is failing: {error}.");
         }
-        view.why += &who_is_next(&path, view.path.node.as_deref(), &view.path.standbys);
+        view.why += &describe_next_standby(&path, view.path.node.as_deref(), &view.path.standbys);
         view.relays = path["relays"].as_array_mut().map(std::mem::take).unwrap_or_default();
         view.why += &tree(&view.relays);
         if !missing.is_empty() {
@@ -294,7 +294,7 @@ async fn why(
 
 /// Describes which standby would take over. The owner's standbys come first, then other nodes in committed order.
 /// On each node, the best ready standby is chosen.
-fn who_is_next(path: &Value, owner: Option<&str>, registered: &[String]) -> String {
+fn describe_next_standby(path: &Value, owner: Option<&str>, registered: &[String]) -> String {
     let standbys = path["standbys"].as_array().map_or(&[][..], Vec::as_slice);
     let best_of = |node: &str| standbys.iter().find(|standby| standby["node"] == node && standby["ready"] == true);
     let next = owner.into_iter().chain(registered.iter().map(String::as_str)).find_map(best_of);
@@ -309,14 +309,14 @@ fn who_is_next(path: &Value, owner: Option<&str>, registered: &[String]) -> Stri
 
 /// Describes the relay tree: ` Relayed from a to b, c; from b to d.`
 fn tree(relays: &[Value]) -> String {
-    let mut ways = BTreeMap::<&str, Vec<&str>>::new();
+    let mut children = BTreeMap::<&str, Vec<&str>>::new();
     for relay in relays {
         if let (Some(from), Some(to)) = (relay["from"].as_str(), relay["to"].as_str()) {
-            ways.entry(from).or_default().push(to);
+            children.entry(from).or_default().push(to);
         }
     }
-    let ways: Vec<String> = ways.iter().map(|(from, to)| format!("from {from} to {}", to.join(", "))).collect();
-    if ways.is_empty() { String::new() } else { format!(" Relayed {}.", ways.join("; ")) }
+    let parts: Vec<String> = children.iter().map(|(from, to)| format!("from {from} to {}", to.join(", "))).collect();
+    if parts.is_empty() { String::new() } else { format!(" Relayed {}.", parts.join("; ")) }
 }
 
 #[derive(Deserialize, ToSchema)]
@@ -382,11 +382,11 @@ mod tests {
         let standby = |id: &str, node: &str, ready: bool| json!({"type": "t", "id": id, "node": node, "ready": ready});
         let path = json!({"standbys": [standby("1", "b", true), standby("2", "a", false), standby("3", "c", true)]});
         let registered = ["c".to_owned(), "b".to_owned()];
-        let next = |owner| who_is_next(&path, Some(owner), &registered);
+        let next = |owner| describe_next_standby(&path, Some(owner), &registered);
         assert_eq!(next("a"), " If its publisher fails, t 3 on node c takes over.");
         assert_eq!(next("b"), " If its publisher fails, t 1 on node b takes over.");
-        assert_eq!(who_is_next(&path, Some("a"), &[]), " No standby can take over now.");
-        assert_eq!(who_is_next(&json!({}), Some("a"), &[]), "");
+        assert_eq!(describe_next_standby(&path, Some("a"), &[]), " No standby can take over now.");
+        assert_eq!(describe_next_standby(&json!({}), Some("a"), &[]), "");
     }
 
     #[test]

@@ -119,7 +119,7 @@ pub trait ConfigSource: Send + Sync {
     fn write_own(&self, set: KeyValues, unset: Vec<String>) -> ConfigFuture<'_, ()>;
 
     /// Validates a change and reports its effects without applying it. See [`WriteRequest`] for `is_privileged`.
-    fn try_out(&self, edit: Edit, is_privileged: bool) -> ConfigFuture<'_, DryRunResponse>;
+    fn dry_run(&self, edit: Edit, is_privileged: bool) -> ConfigFuture<'_, DryRunResponse>;
 
     /// Returns the stored revisions, oldest first.
     fn revisions(&self) -> ConfigFuture<'_, Vec<Revision>>;

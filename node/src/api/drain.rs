@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use weft_cluster::query::QueryResponses;
 
-use super::aggregate::{Aggregator, WITHIN, words};
+use super::aggregate::{Aggregator, PEER_TIMEOUT, encode_request};
 use super::cluster::{ClusterError, ClusterSource};
 use super::failure;
 use super::openapi::{Routes, Schema, get, post};
@@ -75,7 +75,7 @@ const DEADLINE_MAX: Duration = Duration::from_secs(86_400);
 type DrainState = State<Arc<dyn ClusterSource>>;
 
 pub(super) fn routes(aggregator: &Aggregator) -> Routes<Arc<dyn ClusterSource>> {
-    let [begins, looks, ends] = [(); 3].map(|()| aggregator.clone());
+    let [for_begin, for_progress, for_end] = [(); 3].map(|()| aggregator.clone());
     let [drain, progress, undrain] = [
         post("/cluster/nodes/{node}/drain", "Drain a node").may_take(Schema::of::<DrainRequest>()),
         get("/cluster/nodes/{node}/drain", "Progress of a drain"),
@@ -83,9 +83,9 @@ pub(super) fn routes(aggregator: &Aggregator) -> Routes<Arc<dyn ClusterSource>> 
     ]
     .map(|operation| operation.returns(Schema::of::<DrainView>()));
     Routes::default()
-        .route(drain, move |source, node, body| begin(begins, source, node, body))
-        .route(progress, move |source, node| look(looks, source, node))
-        .route(undrain, move |source, node| end(ends, source, node))
+        .route(drain, move |source, node, body| begin(for_begin, source, node, body))
+        .route(progress, move |source, node| report_progress(for_progress, source, node))
+        .route(undrain, move |source, node| end(for_end, source, node))
 }
 
 async fn begin(
@@ -95,9 +95,9 @@ async fn begin(
     body: Bytes,
 ) -> Result<Json<DrainView>, Response> {
     let request = if body.is_empty() { Some(DrainRequest::default()) } else { serde_json::from_slice(&body).ok() };
-    let may = |seconds: f64| (0.0..=DEADLINE_MAX.as_secs_f64()).contains(&seconds);
+    let is_valid = |seconds: f64| (0.0..=DEADLINE_MAX.as_secs_f64()).contains(&seconds);
     let request =
-        request.filter(|request: &DrainRequest| request.deadline_seconds.is_none_or(may)).ok_or_else(|| {
+        request.filter(|request: &DrainRequest| request.deadline_seconds.is_none_or(is_valid)).ok_or_else(|| {
             failure(StatusCode::BAD_REQUEST, "expected an empty body, or {\"deadlineSeconds\": n} with n up to 86400")
         })?;
     let request = DrainCommand::Begin { deadline_seconds: request.deadline_seconds };
@@ -112,7 +112,7 @@ async fn end(
     ask(&aggregator, &source, node, DrainCommand::End).await
 }
 
-async fn look(
+async fn report_progress(
     aggregator: Aggregator,
     State(source): DrainState,
     Path(node): Path<String>,
@@ -127,7 +127,7 @@ async fn ask(
     request: DrainCommand,
 ) -> Result<Json<DrainView>, ClusterError> {
     let NamedNode { id, name, here } = source.named(node).await?;
-    let silent = || ClusterError::Unavailable(format!("node {name} does not answer"));
+    let no_response = || ClusterError::Unavailable(format!("node {name} does not answer"));
     if here {
         return aggregator
             .source
@@ -136,8 +136,9 @@ async fn ask(
             .map(Json)
             .map_err(|error| ClusterError::Unavailable(error.to_string()));
     }
-    let others = aggregator.others.as_ref().ok_or_else(silent)?;
-    let QueryResponses { parts, .. } = others.ask_each(vec![(id, words(&PeerRequest::Drain(request)))], WITHIN).await;
+    let others = aggregator.others.as_ref().ok_or_else(no_response)?;
+    let QueryResponses { parts, .. } =
+        others.ask_each(vec![(id, encode_request(&PeerRequest::Drain(request)))], PEER_TIMEOUT).await;
     let view = parts.first().and_then(|part| serde_json::from_slice(&part.answer).ok());
-    view.map(Json).ok_or_else(silent)
+    view.map(Json).ok_or_else(no_response)
 }

@@ -7,7 +7,7 @@ use serde_json::Value;
 use weft_cluster::ownership::NodeId;
 use weft_cluster::query::{NodeResponse, QueryResponses};
 
-use super::aggregate::{MergedRow, MissingNodes, PeerNodes, RowLocation, WITHIN, words};
+use super::aggregate::{MergedRow, MissingNodes, PEER_TIMEOUT, PeerNodes, RowLocation, encode_request};
 use super::rows::{PeerRequest, Queries, Row, Rows, SortKey};
 use crate::session::record::CollectionKind;
 
@@ -26,7 +26,7 @@ pub(super) struct FanOut {
 
 impl FanOut {
     pub(super) fn begin(queries: Queries) -> Self {
-        Self { deadline: Instant::now() + WITHIN, queries, missing: MissingNodes::new() }
+        Self { deadline: Instant::now() + PEER_TIMEOUT, queries, missing: MissingNodes::new() }
     }
 
     fn left(&self) -> Duration {
@@ -36,14 +36,14 @@ impl FanOut {
     /// Parses the responses. A node with no response or an invalid one counts as missing.
     pub(super) fn rows(&mut self, QueryResponses { parts, missing }: QueryResponses) -> Vec<(NodeId, String, Rows)> {
         self.missing.extend(missing);
-        let mut understood = Vec::with_capacity(parts.len());
+        let mut parsed = Vec::with_capacity(parts.len());
         for NodeResponse { node, name, answer } in parts {
             match serde_json::from_slice::<Rows>(&answer) {
-                Ok(rows) => understood.push((node, name, rows)),
+                Ok(rows) => parsed.push((node, name, rows)),
                 Err(_) => drop(self.missing.insert(name)),
             }
         }
-        understood
+        parsed
     }
 
     /// Fetches the sort keys of all the peers' rows, and the bodies of each peer's first `whole` rows.
@@ -54,15 +54,15 @@ impl FanOut {
         whole: usize,
     ) -> Vec<(SortKey, String, RowLocation)> {
         let queries = self.queries;
-        let question = |after| words(&PeerRequest::List { kind: kind.name.to_owned(), after, whole, queries });
+        let request = |after| encode_request(&PeerRequest::List { kind: kind.name.to_owned(), after, whole, queries });
         let mut all = Vec::new();
-        let mut answers = others.ask_all(question(None), self.left()).await;
+        let mut responses = others.ask_all(request(None), self.left()).await;
         loop {
             let mut next = Vec::new();
-            for (node, name, Rows { rows, more }) in self.rows(answers) {
+            for (node, name, Rows { rows, more }) in self.rows(responses) {
                 let last = rows.last().map(|Row(sort_key, _)| sort_key.clone());
                 match last.filter(|_| more) {
-                    Some(last) if all.len() + rows.len() < ROWS_MAX => next.push((node, question(Some(last)))),
+                    Some(last) if all.len() + rows.len() < ROWS_MAX => next.push((node, request(Some(last)))),
                     _ if more => drop(self.missing.insert(name.clone())),
                     _ => {}
                 }
@@ -74,7 +74,7 @@ impl FanOut {
             if next.is_empty() {
                 return all;
             }
-            answers = others.ask_each(next, self.left()).await;
+            responses = others.ask_each(next, self.left()).await;
         }
     }
 
@@ -87,24 +87,28 @@ impl FanOut {
             if wanted.is_empty() {
                 return;
             }
-            let question = |names: &Vec<String>| {
-                words(&PeerRequest::Get { kind: kind.name.to_owned(), names: names.clone(), queries: self.queries })
+            let request = |names: &Vec<String>| {
+                encode_request(&PeerRequest::Get {
+                    kind: kind.name.to_owned(),
+                    names: names.clone(),
+                    queries: self.queries,
+                })
             };
-            let questions = wanted.iter().map(|(node, names)| (*node, question(names))).collect();
-            let answers = others.ask_each(questions, self.left()).await;
-            let answers: BTreeMap<NodeId, Rows> =
-                self.rows(answers).into_iter().map(|(node, _, rows)| (node, rows)).collect();
-            let mut said: BTreeMap<(NodeId, String), Value> = BTreeMap::new();
-            let mut goes_on = BTreeSet::new();
-            for (node, Rows { rows, more }) in answers {
+            let requests = wanted.iter().map(|(node, names)| (*node, request(names))).collect();
+            let responses = others.ask_each(requests, self.left()).await;
+            let responses: BTreeMap<NodeId, Rows> =
+                self.rows(responses).into_iter().map(|(node, _, rows)| (node, rows)).collect();
+            let mut bodies: BTreeMap<(NodeId, String), Value> = BTreeMap::new();
+            let mut truncated = BTreeSet::new();
+            for (node, Rows { rows, more }) in responses {
                 if more && !rows.is_empty() {
-                    goes_on.insert(node);
+                    truncated.insert(node);
                 }
-                said.extend(rows.into_iter().filter_map(|Row((_, name), body)| Some(((node, name), body?))));
+                bodies.extend(rows.into_iter().filter_map(|Row((_, name), body)| Some(((node, name), body?))));
             }
-            let asked = wanted.into_iter().filter(|(node, _)| !goes_on.contains(node));
+            let asked = wanted.into_iter().filter(|(node, _)| !truncated.contains(node));
             gone.extend(asked.flat_map(|(node, names)| names.into_iter().map(move |name| (node, name))));
-            put(page, said);
+            put(page, bodies);
         }
     }
 }
@@ -127,11 +131,11 @@ fn wanted(page: &[MergedRow], gone: &BTreeSet<(NodeId, String)>) -> BTreeMap<Nod
     wanted
 }
 
-fn put(page: &mut [MergedRow], mut said: BTreeMap<(NodeId, String), Value>) {
+fn put(page: &mut [MergedRow], mut bodies: BTreeMap<(NodeId, String), Value>) {
     for ((_, name), parts) in page {
         for (_, found) in parts {
             if let RowLocation::There(node, body @ None) = found {
-                *body = said.remove(&(*node, name.clone()));
+                *body = bodies.remove(&(*node, name.clone()));
             }
         }
     }

@@ -160,7 +160,7 @@ pub fn router(source: Arc<dyn ApiSource>, access: RouterOptions) -> Router {
         .fallback(unknown_route)
         .method_not_allowed_fallback(wrong_method)
         .layer(map_response(rejection_as_json))
-        .layer(from_fn(whole_soon))
+        .layer(from_fn(buffer_body))
         .layer(from_fn_with_state(rules.clone(), access::authenticate));
     probes
         .router
@@ -237,12 +237,12 @@ async fn wrong_method() -> Response {
 
 /// Buffers the body before the handler runs, so that an endless body cannot tie up a handler. Routes may apply
 /// their own, lower size limits.
-async fn whole_soon(request: Request, next: Next) -> Response {
+async fn buffer_body(request: Request, next: Next) -> Response {
     static LARGE: Semaphore = Semaphore::const_new(HTTP_LARGE_BODIES_MAX);
     let (parts, body) = request.into_parts();
     let is_large = body.size_hint().upper().is_none_or(|bytes| bytes > HTTP_BODY_SMALL_BYTES);
     let whole = async {
-        let _place = if is_large { LARGE.acquire().await.ok() } else { None };
+        let _permit = if is_large { LARGE.acquire().await.ok() } else { None };
         to_bytes(body, HTTP_BODY_BYTES_MAX).await
     };
     match tokio::time::timeout(HTTP_BODY_WITHIN, whole).await {

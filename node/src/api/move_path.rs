@@ -13,7 +13,7 @@ use utoipa::ToSchema;
 use weft_cluster::ownership::NodeId;
 use weft_proto::id::PathName;
 
-use super::aggregate::{Aggregator, WITHIN, words};
+use super::aggregate::{Aggregator, PEER_TIMEOUT, encode_request};
 use super::cluster::{ClusterError, ClusterSource, PathView};
 use super::failure;
 use super::openapi::{Routes, Schema, post};
@@ -36,7 +36,7 @@ pub enum MoveTarget {
 
 /// Encodes a request that a node take over a path's source. The response is `true` if it accepts.
 pub fn take_source(path: &PathName) -> Vec<u8> {
-    words(&PeerRequest::Take { path: path.to_string() })
+    encode_request(&PeerRequest::Take { path: path.to_string() })
 }
 
 pub(super) fn routes(aggregator: Aggregator) -> Routes<Arc<dyn ClusterSource>> {
@@ -58,15 +58,15 @@ async fn move_source(
         .ok_or_else(|| failure(StatusCode::BAD_REQUEST, "expected {\"path\": …, \"node\": …}, its label or its id"))?;
     let failed = |error: ClusterError| error.into_response();
     let mover = source.mover(path.clone(), node.clone()).await.map_err(failed)?;
-    let is_willing = match (mover, &aggregator.others) {
+    let is_accepted = match (mover, &aggregator.others) {
         (MoveTarget::This, _) => aggregator.source.take_source(&path),
         (MoveTarget::Other(to), Some(others)) => {
-            let answers = others.ask_each(vec![(to, take_source(&path))], WITHIN).await;
-            answers.parts.iter().any(|part| serde_json::from_slice::<bool>(&part.answer).is_ok_and(|willing| willing))
+            let answers = others.ask_each(vec![(to, take_source(&path))], PEER_TIMEOUT).await;
+            answers.parts.iter().any(|part| serde_json::from_slice::<bool>(&part.answer).is_ok_and(|accepted| accepted))
         }
         (MoveTarget::Other(_), None) => false,
     };
-    if !is_willing {
+    if !is_accepted {
         let message = format!("node {node} does not answer, or its configuration has no source for {path}");
         return Err(failed(ClusterError::Conflict(message)));
     }

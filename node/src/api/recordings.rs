@@ -17,7 +17,7 @@ use super::list::PageQuery;
 use super::openapi::{Operation, Routes, Schema, delete, get};
 use super::shapes::Timestamp;
 use super::source::{ApiError, ApiSource};
-use super::v3::{ScopeQuery, naming};
+use super::v3::{ScopeQuery, with_missing_nodes};
 use super::{OK, OkBody};
 use crate::clock::from_unix_micros;
 use crate::record::{Archive, ArchiveError, ArchiveScope, Gathered};
@@ -65,7 +65,7 @@ async fn list(State(archive): State<Archive>, Query(query): Query<PageQuery>) ->
         items.extend(page.iter().map(|path| json!(RecordingView::new(path, starts.found.remove(*path)))));
     }
     let page = window.page(MergedPage { count: paths.len(), items, missing: missing.clone() });
-    Ok(naming(&missing, Json(page).into_response()))
+    Ok(with_missing_nodes(&missing, Json(page).into_response()))
 }
 
 async fn one(
@@ -75,7 +75,7 @@ async fn one(
 ) -> Result<Response, ApiError> {
     let path = configured(&archive, &name)?;
     let Gathered { mut found, missing } = archive.starts(scope(query.is_local()), &path, &path).await?;
-    Ok(naming(&missing, Json(RecordingView::new(&path, found.remove(&path))).into_response()))
+    Ok(with_missing_nodes(&missing, Json(RecordingView::new(&path, found.remove(&path))).into_response()))
 }
 
 async fn delete_segment(

@@ -212,7 +212,7 @@ async fn import_file(State(source): ConfigState, caller: Caller, headers: Header
     let (imported, name) = read.map_err(|error| ConfigError::Internal(error.to_string()))?;
     let imported = imported.map_err(|errors| EditError::Invalid(errors.to_string()))?;
     let warnings = imported.warnings.iter().map(ToString::to_string).collect();
-    take_all(
+    apply_change(
         source,
         Edit::Import(name, imported.shared),
         write_request(&headers, caller)?,
@@ -239,16 +239,16 @@ async fn rollback(State(source): ConfigState, caller: Caller, headers: HeaderMap
         return Err(EditError::Invalid(message).into());
     }
     let edit = Edit::Rollback(revision, old.over(&in_force.local.shared));
-    take_all(source, edit, write_request(&headers, caller)?, (dry_run, Vec::new(), Vec::new())).await
+    apply_change(source, edit, write_request(&headers, caller)?, (dry_run, Vec::new(), Vec::new())).await
 }
 
-async fn take_all(
+async fn apply_change(
     source: Arc<dyn ConfigSource>,
     edit: Edit,
     write_request: WriteRequest,
     (dry_run, own, mut warnings): (bool, Vec<String>, Vec<String>),
 ) -> ConfigResult {
-    let tried = source.try_out(edit.clone(), write_request.is_privileged).await?;
+    let tried = source.dry_run(edit.clone(), write_request.is_privileged).await?;
     warnings.extend(
         tried
             .warnings

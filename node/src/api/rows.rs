@@ -175,8 +175,8 @@ pub async fn answer(source: &dyn ApiSource, request: PeerRequest) -> Option<Vec<
         PeerRequest::Drain(request) => source.drain(request).await.map(|view| serde_json::to_vec(&view)),
         PeerRequest::Kick { kind, name } => Ok(serde_json::to_vec(&kick(source, &kind, &name))),
         PeerRequest::Take { path } => {
-            let is_willing = PathName::new(&path).is_ok_and(|path| source.take_source(&path));
-            Ok(serde_json::to_vec(&is_willing))
+            let accepted = PathName::new(&path).is_ok_and(|path| source.take_source(&path));
+            Ok(serde_json::to_vec(&accepted))
         }
     };
     match answered {
@@ -202,7 +202,7 @@ async fn list(
     for (at, own) in all.iter().enumerate().skip(from) {
         let is_wanted = at < whole && answer.bytes < WHOLE_BYTES_MAX;
         let body = if is_wanted { own.whole(source, &node, queries).await? } else { None };
-        if !answer.takes(&own.sort_key, body) {
+        if !answer.try_push(&own.sort_key, body) {
             break;
         }
     }
@@ -221,7 +221,7 @@ async fn named(source: &dyn ApiSource, kind: &str, names: &[String], queries: Qu
     let mut answer = RowsWriter::default();
     for own in found {
         let Some(body) = own.whole(source, &node, queries).await? else { continue };
-        if !answer.takes(&own.sort_key, Some(body)) {
+        if !answer.try_push(&own.sort_key, Some(body)) {
             break;
         }
     }
@@ -237,7 +237,7 @@ struct RowsWriter {
 
 impl RowsWriter {
     /// Appends a row. Returns `false` if the response is full.
-    fn takes(&mut self, sort_key: &SortKey, body: Option<Value>) -> bool {
+    fn try_push(&mut self, sort_key: &SortKey, body: Option<Value>) -> bool {
         if self.bytes >= ROWS_BYTES_MAX {
             self.rows.more = true;
             return false;

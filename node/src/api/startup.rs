@@ -31,11 +31,11 @@ pub fn waiting(version: &'static str, since: Instant, reason: WaitReason) -> Rou
         .route("/ready", get(ready))
         .fallback(other)
         .layer(map_response(no_sniffing))
-        .layer(map_response(last))
+        .layer(map_response(close_connection))
 }
 
 /// Closes the connection, so that the next request reaches the full API once the node has joined.
-async fn last(mut response: Response) -> Response {
+async fn close_connection(mut response: Response) -> Response {
     response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     response
 }
@@ -56,7 +56,7 @@ mod tests {
     #[tokio::test]
     async fn waiting_node_is_healthy_but_not_ready() {
         let router = waiting("1", Instant::now(), Arc::new(|| "waits for b".into()));
-        for (path, status, key, said) in [
+        for (path, status, key, expected) in [
             ("/health", StatusCode::OK, "status", "up"),
             ("/ready", StatusCode::SERVICE_UNAVAILABLE, "reason", "waits for b"),
             ("/v3/paths/list", StatusCode::SERVICE_UNAVAILABLE, "error", "waits for b"),
@@ -64,7 +64,7 @@ mod tests {
             let answer = router.clone().oneshot(Request::get(path).body(Body::empty()).unwrap()).await.unwrap();
             assert_eq!(answer.status(), status, "{path}");
             let body = to_bytes(answer.into_body(), 1000).await.unwrap();
-            assert_eq!(serde_json::from_slice::<Value>(&body).unwrap()[key], said, "{path}");
+            assert_eq!(serde_json::from_slice::<Value>(&body).unwrap()[key], expected, "{path}");
         }
     }
 }

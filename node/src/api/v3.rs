@@ -80,7 +80,7 @@ async fn list(
     let window = query.window()?;
     let listed = aggregator.for_caller(&caller).list(kind, window.range(), query.is_local()).await?;
     let missing = listed.missing.clone();
-    Ok(naming(&missing, Json(window.page(listed)).into_response()))
+    Ok(with_missing_nodes(&missing, Json(window.page(listed)).into_response()))
 }
 
 /// `?local=1` limits a request to this node.
@@ -104,7 +104,7 @@ async fn one(
 ) -> ApiResult {
     let name = named(kind, name)?;
     let (value, missing) = aggregator.for_caller(&caller).get(kind, &name, scope.is_local()).await?;
-    Ok(naming(&missing, Json(value).into_response()))
+    Ok(with_missing_nodes(&missing, Json(value).into_response()))
 }
 
 async fn kick(
@@ -128,7 +128,7 @@ fn named(kind: CollectionKind, text: String) -> Result<String, ApiError> {
 }
 
 /// Adds the header that names the nodes that did not answer.
-pub(super) fn naming(missing: &MissingNodes, mut response: Response) -> Response {
+pub(super) fn with_missing_nodes(missing: &MissingNodes, mut response: Response) -> Response {
     let names = missing.iter().map(String::as_str).collect::<Vec<_>>().join(",");
     // A label with a line break is not a valid header value. Lists also report it in their body.
     if !missing.is_empty()

@@ -51,9 +51,9 @@ pub(super) fn summary(config: &Config) -> String {
     } else {
         "only this machine may use the API".to_owned()
     };
-    let way_out =
+    let advice =
         auth.is_open_on_all_paths(Action::Publish).then(|| format!("; `{}` restricts that", auth.anonymous_key()));
-    format!("{media}; {api}{}", way_out.unwrap_or_default())
+    format!("{media}; {api}{}", advice.unwrap_or_default())
 }
 
 /// Logs the summary if a configuration changes it.

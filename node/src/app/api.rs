@@ -39,7 +39,7 @@ pub(super) struct NodeApi {
 }
 
 /// How long a new node reports "not ready" while the voters are being reassigned. The reassignment may never happen.
-const SETTLES_WITHIN: Duration = Duration::from_secs(30);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl NodeApi {
     pub(super) fn new(
@@ -176,7 +176,7 @@ impl ApiSource for NodeApi {
             match self.cluster.status().await {
                 Some(status) if status.quorum => {
                     // Rolling restarts check this before stopping the next node. Later voter changes are ignored.
-                    let is_new = !self.settled.load(Ordering::Relaxed) && self.since.elapsed() < SETTLES_WITHIN;
+                    let is_new = !self.settled.load(Ordering::Relaxed) && self.since.elapsed() < SETTLE_TIMEOUT;
                     if is_new && status.is_settling(self.cluster.id()) {
                         return Readiness::NotReady("waiting to become a voter or to replace a dead node".into());
                     }

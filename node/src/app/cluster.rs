@@ -47,7 +47,7 @@ pub(super) async fn start(
         facts: facts(config),
         incarnation: state.incarnation,
         incarnations: StoredIncarnations::after(state.incarnation, storage.clone()),
-        timings: if alone { at_rest() } else { timings(&config.cluster.timings) },
+        timings: if alone { standalone_timings() } else { timings(&config.cluster.timings) },
         disk,
         transport: (),
         clock,
@@ -71,12 +71,12 @@ pub(super) async fn start(
         faults,
         progress,
     };
-    let (tell, ended) = oneshot::channel();
-    let cluster = Cluster::start(ClusterConfig { bootstrap, member }, tell).await;
+    let (exit_tx, ended) = oneshot::channel();
+    let cluster = Cluster::start(ClusterConfig { bootstrap, member }, exit_tx).await;
     let cluster = cluster.map_err(|error| StartError::Cluster(error.to_string()))?;
     // A standalone node is up after a few disk writes. Cluster members may have to wait for a quorum, and serve
     // clients in the meantime.
-    if alone && !cluster.is_up(UP_WITHIN).await {
+    if alone && !cluster.is_up(STARTUP_TIMEOUT).await {
         return Err(StartError::Cluster("timed out starting the node: check the disk of its data folder".into()));
     }
     Ok((cluster, ended))
@@ -119,21 +119,21 @@ pub(super) fn open_relays(
 }
 
 /// How long a standalone node may take to come up.
-const UP_WITHIN: Duration = Duration::from_secs(10);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(10);
 
-fn timings(said: &ClusterTimings) -> MemberTimings {
-    let ClusterTimings { heartbeat, election_timeout, suspect_after, down_after, claim_timeout, .. } = *said;
+fn timings(configured: &ClusterTimings) -> MemberTimings {
+    let ClusterTimings { heartbeat, election_timeout, suspect_after, down_after, claim_timeout, .. } = *configured;
     MemberTimings {
         raft: RaftTimings { heartbeat, election_min: election_timeout / 2, election_max: election_timeout },
         liveness: LivenessTimings { suspect_after, down_after, ..LivenessTimings::default() },
         claim_timeout,
-        voter_replace_after: said.voter_replace_after,
-        follow: AdaptiveTimings { raft: said.elections_follow, liveness: said.liveness_follows },
+        voter_replace_after: configured.voter_replace_after,
+        follow: AdaptiveTimings { raft: configured.elections_follow, liveness: configured.liveness_follows },
     }
 }
 
 /// Slow timings for a standalone node, which needs neither heartbeats nor fast elections.
-fn at_rest() -> MemberTimings {
+fn standalone_timings() -> MemberTimings {
     let secs = Duration::from_secs;
     MemberTimings {
         raft: RaftTimings { heartbeat: secs(1), election_min: secs(4), election_max: secs(5) },

@@ -28,16 +28,16 @@ pub(super) struct ClusterApi {
 }
 
 /// How long a read waits to catch up with the leader before it falls back to local state.
-const FRESH_WITHIN: Duration = Duration::from_millis(200);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// How long a source may take to move. The new node gives up slightly later.
-const MOVE_WITHIN: Duration = Duration::from_secs(10);
+const MOVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How often to check whether a move is complete.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How long a change may take.
-const CHANGE_WITHIN: Duration = Duration::from_secs(5);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl ClusterApi {
     pub(super) fn new(cluster: Cluster, history: Arc<OwnershipHistory>, node: String, relays: Option<Relays>) -> Self {
@@ -66,7 +66,7 @@ impl ClusterApi {
 
     /// Catches up with the leader, if that is possible quickly.
     async fn refresh(&self) {
-        let _ = self.cluster.catch_up(FRESH_WITHIN).await;
+        let _ = self.cluster.catch_up(CATCH_UP_TIMEOUT).await;
     }
 
     fn path_view(state: &State, path: &PathName, ownership: &PathRecord) -> PathView {
@@ -88,8 +88,8 @@ impl ClusterApi {
         let state = self.cluster.state().read();
         let ownership = state.paths().get(path)?;
         let owner = ownership.owner_node()?;
-        let is_its = owner.to_string() == node || label(&state, owner) == node;
-        is_its.then(|| Self::path_view(&state, path, ownership))
+        let is_owner = owner.to_string() == node || label(&state, owner) == node;
+        is_owner.then(|| Self::path_view(&state, path, ownership))
     }
 
     fn sentence(&self, state: &State, path: &PathName, ownership: &PathRecord) -> String {
@@ -252,13 +252,13 @@ impl ClusterSource for ClusterApi {
 
     fn moved(&self, path: PathName, node: String) -> ClusterFuture<'_, PathView> {
         async move {
-            let end = tokio::time::Instant::now() + MOVE_WITHIN;
+            let end = tokio::time::Instant::now() + MOVE_TIMEOUT;
             while tokio::time::Instant::now() < end {
                 self.refresh().await;
                 if let Some(view) = self.owned_by(&path, &node) {
                     return Ok(view);
                 }
-                tokio::time::sleep(LOOK).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
             Err(ClusterError::Conflict(format!("node {node} cannot pull {path}: the source stays on its current node")))
         }
@@ -290,9 +290,9 @@ impl ClusterSource for ClusterApi {
             }
             let view = node_view(known, &self.links());
             let (_, answer) =
-                self.cluster.propose(Entry::Remove { node: known.id }, CHANGE_WITHIN).await.map_err(unavailable)?;
+                self.cluster.propose(Entry::Remove { node: known.id }, CHANGE_TIMEOUT).await.map_err(unavailable)?;
             match answer {
-                // A leader that removes itself may stop before it responds. The request is then retried at its successor.
+                // A leader that removes itself may stop before it responds, so its successor gets the retry.
                 EntryResponse::Refused(EntryRefusal::NotAMember) => Ok(view),
                 EntryResponse::Refused(refusal) => Err(ClusterError::Conflict(refusal.to_string())),
                 _ => Ok(view),
@@ -316,7 +316,7 @@ impl ClusterSource for ClusterApi {
 
     fn backup(&self) -> ClusterFuture<'_, Vec<u8>> {
         async {
-            self.cluster.catch_up(CHANGE_WITHIN).await.map_err(unavailable)?;
+            self.cluster.catch_up(CHANGE_TIMEOUT).await.map_err(unavailable)?;
             Ok(self.cluster.backup())
         }
         .boxed()

@@ -25,7 +25,7 @@ struct DrainContext {
     fabric: Fabric,
     cluster: Cluster,
     /// Held while a drain state is being committed.
-    agreeing: Arc<Mutex<()>>,
+    commit_lock: Arc<Mutex<()>>,
 }
 
 /// The most recently requested state.
@@ -42,18 +42,18 @@ enum DrainTarget {
 }
 
 /// Timeout for one commit attempt.
-const AGREE: Duration = Duration::from_secs(3);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// If a source is still pulled here after this time, its move is requested again.
-const ASK_AGAIN: Duration = Duration::from_secs(3);
+const MOVE_RETRY_INTERVAL: Duration = Duration::from_secs(3);
 
 /// How often to check for remaining clients.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Drain {
     /// Must be called on the control thread, where the drain task runs.
     pub(super) fn new(fabric: Fabric, cluster: Cluster) -> Self {
-        let shared = Arc::new(DrainContext { fabric, cluster, agreeing: Arc::default() });
+        let shared = Arc::new(DrainContext { fabric, cluster, commit_lock: Arc::default() });
         let (wanted, requests) = watch::channel(DrainTarget::Nothing);
         actix_rt::spawn(shared.clone().run(requests));
         Self { shared, wanted: Arc::new(wanted) }
@@ -120,34 +120,34 @@ impl DrainContext {
         match wanted {
             DrainTarget::Nothing => {}
             DrainTarget::Empty { until, trace } => {
-                tokio::join!(self.hand_over(trace), self.send_away(until, trace));
+                tokio::join!(self.hand_over(trace), self.evict_at_deadline(until, trace));
             }
-            DrainTarget::Full(trace) => self.agree(false, trace).await,
+            DrainTarget::Full(trace) => self.commit(false, trace).await,
         }
         std::future::pending::<()>().await;
     }
 
     /// Retries until the state is committed. Without a quorum that can take long; clients are asked to leave meanwhile.
-    async fn agree(&self, drained: bool, trace: Trace<'_>) {
+    async fn commit(&self, drained: bool, trace: Trace<'_>) {
         let _span = trace.span("commit");
         loop {
-            let (cluster, agreeing) = (self.cluster.clone(), self.agreeing.clone());
+            let (cluster, commit_lock) = (self.cluster.clone(), self.commit_lock.clone());
             // Spawned and serialized, because a cancelled attempt could otherwise commit after the next request.
             let attempt = actix_rt::spawn(async move {
-                let _turn = agreeing.lock().await;
-                cluster.set_drained(drained, AGREE).await
+                let _turn = commit_lock.lock().await;
+                cluster.set_drained(drained, COMMIT_TIMEOUT).await
             });
             match attempt.await {
                 Ok(Ok(_)) | Err(_) => return,
                 Ok(Err(error)) => warn!(%error, drained, "cannot commit the node's drain state to the cluster yet"),
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Hands over everything that can move without help from clients: leadership, standby paths and sources.
     async fn hand_over(&self, trace: Trace<'_>) {
-        self.agree(true, trace).await;
+        self.commit(true, trace).await;
         let span = trace.span("resign");
         if self.cluster.resign().await {
             drop(span);
@@ -157,7 +157,7 @@ impl DrainContext {
         }
         let mut asked: Option<Instant> = None;
         loop {
-            match self.cluster.hand_to_standbys(AGREE).await {
+            match self.cluster.hand_to_standbys(COMMIT_TIMEOUT).await {
                 Ok(0) => {}
                 Ok(paths) => {
                     info!(paths, "paths handed over to standbys on other nodes");
@@ -165,11 +165,11 @@ impl DrainContext {
                 }
                 Err(error) => warn!(%error, "standbys cannot be promoted yet"),
             }
-            if asked.is_none_or(|asked| asked.elapsed() >= ASK_AGAIN) {
+            if asked.is_none_or(|asked| asked.elapsed() >= MOVE_RETRY_INTERVAL) {
                 asked = Some(Instant::now());
                 self.move_sources(trace).await;
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -182,13 +182,13 @@ impl DrainContext {
             let _span = trace.span("move sources").set_number("weft.count", questions.len() as u64);
             let questions = questions.iter().map(|(path, to)| (*to, take_source(path))).collect();
             // Moves that time out or are refused are retried in the next round.
-            let _ = self.cluster.query_client().ask_each(questions, AGREE).await;
+            let _ = self.cluster.query_client().ask_each(questions, COMMIT_TIMEOUT).await;
         }
     }
 
     /// Disconnects the remaining clients at the deadline.
-    async fn send_away(&self, until: Option<Instant>, trace: Trace<'_>) {
-        let (begun, mut said) = (Instant::now(), false);
+    async fn evict_at_deadline(&self, until: Option<Instant>, trace: Trace<'_>) {
+        let (begun, mut logged) = (Instant::now(), false);
         loop {
             let left = self.fabric.occupants();
             if left != Occupants::default() && until.is_some_and(|until| until <= Instant::now()) {
@@ -196,12 +196,12 @@ impl DrainContext {
                 trace.span("evict").set_number("weft.count", (left.publishers + left.readers) as u64);
                 self.fabric.evict();
             }
-            if !said && left == Occupants::default() {
-                said = true;
+            if !logged && left == Occupants::default() {
+                logged = true;
                 trace.span("drained").took(begun.elapsed());
                 info!("drain complete: no publishers or readers left");
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }

@@ -32,7 +32,7 @@ pub fn inspect_source(config: &Config, path: PathName, duration: Duration) -> Re
         let pull = PullContext { path, url, config: *source, read_timeout: config.read_timeout, fabric, stop, record };
         let mut pulling = client.pull(&pull);
         while !pull.fabric.is_online_here(&pull.path) {
-            if let Ok(end) = tokio::time::timeout(LOOK_EVERY, &mut pulling).await {
+            if let Ok(end) = tokio::time::timeout(POLL_INTERVAL, &mut pulling).await {
                 return Err(pull.record.fail(&end));
             }
         }
@@ -46,7 +46,7 @@ pub fn inspect_source(config: &Config, path: PathName, duration: Duration) -> Re
             report = &mut watching => {
                 // Cameras allow few sessions, and free one promptly only after a clean teardown.
                 pull.stop.cancel();
-                let _ = tokio::time::timeout(GOODBYE_WITHIN, pulling).await;
+                let _ = tokio::time::timeout(TEARDOWN_TIMEOUT, pulling).await;
                 report.map_err(|error| error.to_string())
             }
         }
@@ -81,6 +81,6 @@ impl OwnershipClient for SoleOwner {
     }
 }
 
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-const GOODBYE_WITHIN: Duration = Duration::from_millis(500);
+const TEARDOWN_TIMEOUT: Duration = Duration::from_millis(500);

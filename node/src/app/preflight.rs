@@ -77,8 +77,8 @@ fn challenge_port(loaded: &LoadedConfig) -> Option<(Problem, bool)> {
             if holder.as_ref().is_some_and(|holder| holder.name == "weft") {
                 return None;
             }
-            let way_out = "set `acmeAddress` to a free port, and have that program forward the challenges";
-            (format!("{}; {way_out}", ports::taken(address, IpProtocol::Tcp)), holder.is_some())
+            let advice = "set `acmeAddress` to a free port, and have that program forward the challenges";
+            (format!("{}; {advice}", ports::taken(address, IpProtocol::Tcp)), holder.is_some())
         }
         _ => return None,
     };
@@ -109,7 +109,7 @@ mod tests {
         std::fs::write(at("a.crt"), made.cert.pem()).unwrap();
         std::fs::write(at("a.key"), made.signing_key.serialize_pem()).unwrap();
         std::fs::write(at("secret"), "x").unwrap();
-        let said = |text: &str| {
+        let problems_of = |text: &str| {
             let text = text.replace("HERE", &folder.path().display().to_string());
             std::fs::write(at("weft.yml"), text).unwrap();
             let loaded = Config::load(&LoadSource::file(at("weft.yml"))).unwrap_or_else(|errors| panic!("{errors}"));
@@ -126,7 +126,7 @@ mod tests {
             ("dataDir: HERE/secret\n", "is not a folder"),
             ("logDestinations: [file]\nlogFile: HERE/none/weft.log\n", "there is no folder"),
         ] {
-            let found = said(text);
+            let found = problems_of(text);
             assert!(found.len() == 1 && found[0].contains(part), "{text}: {found:?}");
         }
         for text in [
@@ -134,7 +134,7 @@ mod tests {
             "hlsEncryption: yes\nhls: no\n",
             &secret("secret"),
         ] {
-            assert_eq!(said(text), Vec::<String>::new(), "{text}");
+            assert_eq!(problems_of(text), Vec::<String>::new(), "{text}");
         }
     }
 }

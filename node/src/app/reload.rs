@@ -72,8 +72,8 @@ impl Node {
         match self.prepare(&effective.config) {
             Ok(prepared) => {
                 self.report_shadowed(&effective);
-                let told = effective.warnings.drain(..).filter(|warning| !loaded.warnings.contains(warning));
-                loaded.warnings.iter().chain(&told.collect::<Vec<_>>()).for_each(|warning| warn!("{warning}"));
+                let new_warnings = effective.warnings.drain(..).filter(|warning| !loaded.warnings.contains(warning));
+                loaded.warnings.iter().chain(&new_warnings.collect::<Vec<_>>()).for_each(|warning| warn!("{warning}"));
                 let was = self.effective.file_differs();
                 self.take(effective, prepared, "configuration reloaded");
                 span.succeed();
@@ -109,7 +109,7 @@ impl Node {
     pub(super) fn take(&mut self, effective: EffectiveConfig, prepared: PreparedReload, why: &str) {
         let changed = effective.settings.changed(&self.effective.settings);
         self.commit(&effective.config, prepared);
-        self.put_in_force(effective);
+        self.activate(effective);
         report(&changed, why);
     }
 
@@ -126,7 +126,7 @@ impl Node {
     }
 
     /// Passes the new configuration to the authenticator, fabric, hooks, recorders and sources.
-    pub(super) fn put_in_force(&mut self, effective: EffectiveConfig) {
+    pub(super) fn activate(&mut self, effective: EffectiveConfig) {
         self.auth.reconfigure(&effective.config.auth);
         access::report_change(&self.effective.config, &effective.config);
         self.policy.set(effective.config.clone());
@@ -137,7 +137,7 @@ impl Node {
         self.cluster.sources_changed();
         self.configuration.set(effective.clone());
         self.effective = effective;
-        for path in self.host.look_again() {
+        for path in self.host.retry_deferred() {
             self.cluster.let_go(&path);
         }
     }

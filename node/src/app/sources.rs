@@ -23,13 +23,13 @@ use crate::worker::WorkerPool;
 type ProtocolClients = BTreeMap<&'static str, Arc<dyn ProtocolClient>>;
 
 /// How long a source waits for its predecessor on the same path to close its connection.
-const FOLLOW_AFTER: Duration = Duration::from_millis(500);
+const PREDECESSOR_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How often to check for finished tasks.
-const ROUND: Duration = Duration::from_secs(1);
+const REAP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long the sources have to disconnect cleanly at shutdown.
-const END_WITHIN: Duration = Duration::from_millis(500);
+const STOP_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Starts and stops the source tasks. Runs on the control thread.
 pub(super) struct SourceManager {
@@ -66,7 +66,7 @@ impl SourceManager {
         let (ended, end) = oneshot::channel();
         if self.stop.send(ended).is_ok() {
             // Sources that take longer are abandoned.
-            let _ = tokio::time::timeout(END_WITHIN, end).await;
+            let _ = tokio::time::timeout(STOP_TIMEOUT, end).await;
         }
     }
 }
@@ -103,7 +103,7 @@ impl SourceTasks {
         let mut assignments = self.fabric.assignments();
         let mut quorum = self.fabric.quorum();
         loop {
-            self.bury();
+            self.reap();
             let mut now = assignments.borrow_and_update().clone();
             let settings = config.borrow_and_update().clone();
             self.fillers.follow(&now, &settings);
@@ -116,13 +116,13 @@ impl SourceTasks {
                 changed = assignments.changed() => if changed.is_err() { return },
                 changed = config.changed() => if changed.is_err() { return },
                 changed = quorum.changed() => if changed.is_err() { return },
-                () = tokio::time::sleep(ROUND) => {}
+                () = tokio::time::sleep(REAP_INTERVAL) => {}
             }
         }
     }
 
     /// Removes tasks that have exited or panicked, so that sources that are still assigned get restarted.
-    fn bury(&mut self) {
+    fn reap(&mut self) {
         let workers = &mut self.workers;
         self.running.retain(|path, it| match it.ended.try_recv() {
             Err(oneshot::error::TryRecvError::Empty) => true,
@@ -167,7 +167,7 @@ impl SourceTasks {
         let Some(worker) = least.map(|(index, _)| index) else { return };
         let stop = CancellationToken::new();
         let stopper = stop.clone().drop_guard();
-        let (tell, ended) = oneshot::channel();
+        let (done, ended) = oneshot::channel();
         let pull = self.context(path.clone(), spec.clone(), stop);
         let (handle, sources) = &mut self.workers[worker];
         *sources += 1;
@@ -175,11 +175,11 @@ impl SourceTasks {
             actix_rt::spawn(async move {
                 if let Some(before) = before {
                     // Some cameras allow only one connection at a time.
-                    let _ = tokio::time::timeout(FOLLOW_AFTER, before).await;
+                    let _ = tokio::time::timeout(PREDECESSOR_TIMEOUT, before).await;
                 }
                 keep(pull.await, async |pull: &PullContext| client.pull(pull).await).await;
                 // The receiver may have been dropped.
-                let _ = tell.send(());
+                let _ = done.send(());
             });
         });
         self.running.insert(path, SourceTask { spec, worker, stopper, ended });
@@ -203,7 +203,7 @@ impl SourceTasks {
         }
     }
 
-    async fn end(self, tell: Option<oneshot::Sender<()>>) {
+    async fn end(self, done: Option<oneshot::Sender<()>>) {
         drop(self.fillers);
         // Stop all sources first, so that they wind down in parallel.
         let stopping: BTreeMap<_, _> = self.running.into_iter().map(|(path, task)| (path, task.ended)).collect();
@@ -213,7 +213,7 @@ impl SourceTasks {
             }
         }
         // The receiver may have been dropped.
-        let _ = tell.map(|tell| tell.send(()));
+        let _ = done.map(|done| done.send(()));
     }
 }
 

@@ -52,16 +52,16 @@ impl Node {
         let storage = node_state(config, clock).await?;
         log_start(config, &storage.0);
         let disk = storage.1.as_ref().map(Storage::faults).unwrap_or_default();
-        let [(revision, in_force), (agrees, agreed)] = [watch::channel(0), watch::channel(0)];
+        let [(revision, in_force), (agreed_tx, agreed)] = [watch::channel(0), watch::channel(0)];
         let host = Arc::new(DeferredOwnershipEvents::new(agreed.clone(), in_force));
         let history = Arc::new(OwnershipHistory::new(clock));
-        let observer = Arc::new(CommitObserver { history: history.clone(), revision: agrees.clone() });
+        let observer = Arc::new(CommitObserver { history: history.clone(), revision: agreed_tx.clone() });
         let (chaos, progress) = (config.chaos.then(|| Faults::new(clock)), BootstrapProgress::default());
         let joining = cluster::start(config, (storage, progress.clone()), clock, host.clone(), observer, chaos.clone());
         let (cluster, ended) = answering_probes(joining, config, &api_sockets, progress).await?;
         let traces = Traces::start(&cluster::name(config), &cluster);
 
-        let mut effective = configuration::begin(&loaded, &cluster, &agrees);
+        let mut effective = configuration::begin(&loaded, &cluster, &agreed_tx);
         let config = &effective.config;
         levels.set(config.log.level);
         sockets.iter().chain([&api_sockets, &metrics_sockets, &playback_sockets]).for_each(Sockets::announce);
@@ -71,8 +71,8 @@ impl Node {
         host.set(fabric.host());
         let pool = WorkerPool::start(workers);
         let relays = cluster::open_relays(config, &cluster, &fabric, &pool, clock, chaos.clone())?;
-        if cluster.catch_up(CATCH_UP_WITHIN).await.is_ok() && *agreed.borrow() > effective.revision {
-            effective = configuration::begin(&loaded, &cluster, &agrees);
+        if cluster.catch_up(CATCH_UP_TIMEOUT).await.is_ok() && *agreed.borrow() > effective.revision {
+            effective = configuration::begin(&loaded, &cluster, &agreed_tx);
             policy.set(effective.config.clone());
             auth.reconfigure(&effective.config.auth);
         }
@@ -101,7 +101,7 @@ impl Node {
         let label = cluster::name(config);
         let (configuration, edit_requests) =
             ConfigManager::new((cluster.clone(), clock), label.clone(), effective.clone(), revision);
-        host.look_again().iter().for_each(|path| cluster.let_go(path));
+        host.retry_deferred().iter().for_each(|path| cluster.let_go(path));
         let injected = |(mesh, clients)| Arc::new(faults::NodeFaults::new(mesh, clients, disk, cluster.clone(), clock));
         let answers = control::ApiBackends {
             node: api,
@@ -164,7 +164,7 @@ async fn answering_probes<T>(
     progress: BootstrapProgress,
 ) -> Result<T, StartError> {
     let (begun, mut joining) = (Instant::now(), pin!(joining));
-    if let Ok(joined) = tokio::time::timeout(WAITS_AFTER, &mut joining).await {
+    if let Ok(joined) = tokio::time::timeout(PROBE_DELAY, &mut joining).await {
         return joined;
     }
     let reason = Arc::new(move || format!("this node is not in a cluster yet: {}", progress.reason()));
@@ -203,10 +203,10 @@ fn start_services(
 
 /// How long startup waits for the cluster's configuration. Users may have been removed while the node was down, and
 /// a new node's file may have none. Without a quorum, the node then serves with the configuration that it has.
-const CATCH_UP_WITHIN: Duration = Duration::from_secs(2);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Delay before probes are served. A standalone or rejoining node becomes a member sooner than this.
-const WAITS_AFTER: Duration = Duration::from_millis(500);
+const PROBE_DELAY: Duration = Duration::from_millis(500);
 
 /// Records this start on disk. If the folder is read-only, the node runs without persistent state.
 async fn node_state(config: &Config, clock: Clock) -> Result<(NodeState, Option<Storage>), StartError> {

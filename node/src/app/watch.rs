@@ -21,18 +21,18 @@ use crate::sys;
 use crate::sys::signal::ReloadSignal;
 
 /// Debounce time, because editors write a file in several steps.
-const QUIET: Duration = Duration::from_millis(200);
+const DEBOUNCE: Duration = Duration::from_millis(200);
 
 /// Maximum debounce time, for busy folders that never become quiet.
-const QUIET_MAX: Duration = Duration::from_secs(1);
+const DEBOUNCE_MAX: Duration = Duration::from_secs(1);
 
 /// How often the files are polled when no events arrive.
-const LOOK: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Watches the files that the configuration depends on.
 pub(super) struct ConfigWatcher {
     /// Signals an event on a watched file or folder.
-    stirred: mpsc::Receiver<()>,
+    events: mpsc::Receiver<()>,
     /// Stops watching when dropped.
     watcher: Option<RecommendedWatcher>,
     folders: BTreeSet<PathBuf>,
@@ -51,14 +51,14 @@ struct FileFingerprint {
     bytes: u64,
     written: SystemTime,
     /// Whether the file is unlinked. It stays readable if it is bind-mounted into a container.
-    is_lost: bool,
+    is_deleted: bool,
 }
 
 impl ConfigWatcher {
     /// Starts listening for `SIGHUP`. No files are watched yet.
     pub(super) fn start() -> Self {
         // One pending message is enough to trigger a check.
-        let (sender, stirred) = mpsc::channel(1);
+        let (sender, events) = mpsc::channel(1);
         let names = Arc::<Mutex<BTreeSet<OsString>>>::default();
         let watched = names.clone();
         let handler = move |event: notify::Result<Event>| {
@@ -72,7 +72,7 @@ impl ConfigWatcher {
             })
             .ok();
         let hang_up = ReloadSignal::listen();
-        Self { stirred, watcher, folders: BTreeSet::new(), files: Vec::new(), names, stamps: Vec::new(), hang_up }
+        Self { events, watcher, folders: BTreeSet::new(), files: Vec::new(), names, stamps: Vec::new(), hang_up }
     }
 
     /// Replaces the set of watched files. Their folders are watched too, because editors and tools often replace a
@@ -107,15 +107,15 @@ impl ConfigWatcher {
     /// Waits until a file changes or a `SIGHUP` arrives. Cancel-safe.
     pub(super) async fn changed(&mut self) {
         loop {
-            if self.look().await != self.stamps {
+            if self.poll_files().await != self.stamps {
                 // The file may still be being written.
                 self.settle().await;
-                let now = self.look().await;
-                let is_lost = |stamps: &[Option<FileFingerprint>], at: usize| {
-                    stamps[at].as_ref().is_some_and(|stamp| stamp.is_lost)
+                let now = self.poll_files().await;
+                let is_deleted = |stamps: &[Option<FileFingerprint>], at: usize| {
+                    stamps[at].as_ref().is_some_and(|stamp| stamp.is_deleted)
                 };
-                for (at, file) in self.files.iter().enumerate().filter(|(at, _)| is_lost(&now, *at)) {
-                    if !is_lost(&self.stamps, at) {
+                for (at, file) in self.files.iter().enumerate().filter(|(at, _)| is_deleted(&now, *at)) {
+                    if !is_deleted(&self.stamps, at) {
                         warn!(
                             "{} was replaced on the host, but this container still sees the old file: mount its \
                              folder instead, or restart the container",
@@ -131,8 +131,8 @@ impl ConfigWatcher {
                     self.stamps = self.stamped();
                     return;
                 }
-                Some(()) = self.stirred.recv() => {}
-                () = sleep(LOOK) => {}
+                Some(()) = self.events.recv() => {}
+                () = sleep(POLL_INTERVAL) => {}
             }
         }
     }
@@ -142,15 +142,15 @@ impl ConfigWatcher {
     }
 
     /// Takes the fingerprints on the blocking pool, because a network file system can block.
-    async fn look(&self) -> Vec<Option<FileFingerprint>> {
+    async fn poll_files(&self) -> Vec<Option<FileFingerprint>> {
         let files = self.files.clone();
-        let looked = tokio::task::spawn_blocking(move || files.iter().map(|file| stamp(file)).collect());
-        looked.await.unwrap_or_else(|_| self.stamps.clone())
+        let polled = tokio::task::spawn_blocking(move || files.iter().map(|file| stamp(file)).collect());
+        polled.await.unwrap_or_else(|_| self.stamps.clone())
     }
 
     async fn settle(&mut self) {
-        let limit = Instant::now() + QUIET_MAX;
-        let quiet = async { while timeout(QUIET, self.stirred.recv()).await.is_ok_and(|some| some.is_some()) {} };
+        let limit = Instant::now() + DEBOUNCE_MAX;
+        let quiet = async { while timeout(DEBOUNCE, self.events.recv()).await.is_ok_and(|some| some.is_some()) {} };
         let _ = timeout_at(limit, quiet).await;
     }
 }
@@ -180,7 +180,7 @@ fn stamp(file: &Path) -> Option<FileFingerprint> {
         place,
         bytes: facts.len(),
         written: facts.modified().ok()?,
-        is_lost: sys::fs::is_unlinked(&facts),
+        is_deleted: sys::fs::is_unlinked(&facts),
     })
 }
 

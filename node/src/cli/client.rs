@@ -35,10 +35,10 @@ pub(super) enum ApiClientError {
 }
 
 /// The default timeout. Only inspections take longer.
-const ANSWER_WITHIN: Duration = Duration::from_secs(15);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Size limit for a response, enough for a backup of the largest cluster.
-const ANSWER_BYTES_MAX: usize = 64 << 20;
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 /// The client of one command.
 pub(super) struct ApiClient {
@@ -64,19 +64,19 @@ impl ApiClient {
 
     /// Sends a request and returns the response body. Uses the given credentials, or else a local node's token.
     pub(super) fn ask(&self, method: Method, path: &str, body: Option<Value>) -> Result<Vec<u8>, ApiClientError> {
-        self.ask_within(&json_request(method, body), path, ANSWER_WITHIN)
+        self.ask_within(&json_request(method, body), path, REQUEST_TIMEOUT)
     }
 
     /// Posts a change that is refused if the configuration is no longer at `revision`.
     pub(super) fn post_at_revision(&self, path: &str, body: Value, revision: u64) -> Result<Vec<u8>, ApiClientError> {
         let mut request = json_request(Method::POST, Some(body));
         request.headers_mut().insert(header::IF_MATCH, revision.into());
-        self.ask_within(&request, path, ANSWER_WITHIN)
+        self.ask_within(&request, path, REQUEST_TIMEOUT)
     }
 
     /// Fetches and parses JSON.
     pub(super) fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ApiClientError> {
-        self.get_within(path, ANSWER_WITHIN)
+        self.get_within(path, REQUEST_TIMEOUT)
     }
 
     /// Like `get`, with a custom timeout for slow routes.
@@ -182,7 +182,7 @@ async fn exchange(
     *request.uri_mut() = uri.map_err(|_| ApiClientError::Wrong(format!("{path:?} contains invalid characters")))?;
     let mut refusal = None;
     for trust in if trust.is_empty() { &[Trust::System] } else { trust } {
-        match HttpClient::new(trust.clone()).send(request.clone(), ANSWER_BYTES_MAX).await {
+        match HttpClient::new(trust.clone()).send(request.clone(), RESPONSE_BYTES_MAX).await {
             Ok(response) => return Ok(response),
             Err(HttpClientError::Tls(error)) => refusal = refusal.or(Some(error.to_string())),
             Err(HttpClientError::Connect { error, .. }) => return Err(unreachable(url, &error)),
@@ -215,16 +215,16 @@ fn body_of(response: &Response<Bytes>, advice: &str) -> Result<Vec<u8>, ApiClien
     if status.is_success() {
         return Ok(response.body().to_vec());
     }
-    let said = serde_json::from_slice::<Value>(response.body()).ok();
+    let message = serde_json::from_slice::<Value>(response.body()).ok();
     // `/ready` gives a reason.
-    let said = said
+    let message = message
         .as_ref()
-        .and_then(|said| ["hint", "error", "reason"].iter().find_map(|field| said[field].as_str()))
+        .and_then(|message| ["hint", "error", "reason"].iter().find_map(|field| message[field].as_str()))
         .map(str::to_owned);
-    let said = said.unwrap_or_else(|| format!("the node responded with {status}"));
+    let message = message.unwrap_or_else(|| format!("the node responded with {status}"));
     Err(match status {
-        StatusCode::BAD_REQUEST | StatusCode::NOT_FOUND => ApiClientError::Wrong(said),
-        StatusCode::UNAUTHORIZED => ApiClientError::Refused(format!("{said}\n{advice}")),
-        _ => ApiClientError::Refused(said),
+        StatusCode::BAD_REQUEST | StatusCode::NOT_FOUND => ApiClientError::Wrong(message),
+        StatusCode::UNAUTHORIZED => ApiClientError::Refused(format!("{message}\n{advice}")),
+        _ => ApiClientError::Refused(message),
     })
 }

@@ -22,54 +22,60 @@ use crate::exit::Exit;
 pub(super) fn run(task: ClusterCommand, source: &LoadSource) -> Exit {
     let api = |args| ApiClient::new(args, source);
     match task {
-        ClusterCommand::Status(how) => show(&api(how), "/cluster/status", status),
-        ClusterCommand::Nodes(how) => show(&api(how), "/cluster/nodes", table_of_nodes),
-        ClusterCommand::Paths(how) => show(&api(how), "/cluster/paths", paths),
-        ClusterCommand::Why { path, ask: how } => {
-            show(&api(how), &format!("/cluster/why/{path}"), |why| text(&why["why"]))
+        ClusterCommand::Status(client) => show(&api(client), "/cluster/status", status),
+        ClusterCommand::Nodes(client) => show(&api(client), "/cluster/nodes", table_of_nodes),
+        ClusterCommand::Paths(client) => show(&api(client), "/cluster/paths", paths),
+        ClusterCommand::Why { path, ask: client } => {
+            show(&api(client), &format!("/cluster/why/{path}"), |why| text(&why["why"]))
         }
-        ClusterCommand::Move { path, node, ask: how } => {
+        ClusterCommand::Move { path, node, ask: client } => {
             let request = json!({"path": path, "node": node});
-            let said = |path: &Value| format!("node {} pulls {}", text(&path["node"]), text(&path["name"]));
-            change(&api(how), Method::POST, "/cluster/paths/move", Some(request), said)
+            let message = |path: &Value| format!("node {} pulls {}", text(&path["node"]), text(&path["name"]));
+            change(&api(client), Method::POST, "/cluster/paths/move", Some(request), message)
         }
-        ClusterCommand::Token { valid_for, ask: how } => {
+        ClusterCommand::Token { valid_for, ask: client } => {
             let request = json!({"validForSeconds": valid_for});
-            change(&api(how), Method::POST, "/cluster/tokens", Some(request), |token| text(&token["token"]))
+            change(&api(client), Method::POST, "/cluster/tokens", Some(request), |token| text(&token["token"]))
         }
-        ClusterCommand::Rekey(how) => {
-            let said = |done: &Value| {
+        ClusterCommand::Rekey(client) => {
+            let message = |done: &Value| {
                 format!("{} nodes have new keys; earlier join tokens and the old secret are now invalid", done["nodes"])
             };
-            change(&api(how), Method::POST, "/cluster/rekey", None, said)
+            change(&api(client), Method::POST, "/cluster/rekey", None, message)
         }
-        ClusterCommand::Remove { node, force, ask: how } => {
+        ClusterCommand::Remove { node, force, ask: client } => {
             let path = format!("/cluster/nodes/{node}{}", if force { "?force=true" } else { "" });
-            let said = |node: &Value| format!("node {} ({}) is removed", text(&node["name"]), text(&node["id"]));
-            change(&api(how), Method::DELETE, &path, None, said)
+            let message = |node: &Value| format!("node {} ({}) is removed", text(&node["name"]), text(&node["id"]));
+            change(&api(client), Method::DELETE, &path, None, message)
         }
-        ClusterCommand::Drain { node, wait, deadline, ask: how } => drain::begin(&api(how), node, deadline, wait),
-        ClusterCommand::Undrain { node, ask: how } => drain::end(&api(how), node),
-        ClusterCommand::Backup { file, ask: how } if file == Path::new("-") => {
-            backup_to_stdout(&api(how)).map_or_else(|error| finish(Err(error)), |()| Exit::Ok)
+        ClusterCommand::Drain { node, wait, deadline, ask: client } => drain::begin(&api(client), node, deadline, wait),
+        ClusterCommand::Undrain { node, ask: client } => drain::end(&api(client), node),
+        ClusterCommand::Backup { file, ask: client } if file == Path::new("-") => {
+            backup_to_stdout(&api(client)).map_or_else(|error| finish(Err(error)), |()| Exit::Ok)
         }
-        ClusterCommand::Backup { file, ask: how } => finish(backup(&api(how), &file)),
+        ClusterCommand::Backup { file, ask: client } => finish(backup(&api(client), &file)),
         ClusterCommand::Restore { file } => offline(source, |config| restore(config, &file)),
         ClusterCommand::Recover { .. } => offline(source, recover),
     }
 }
 
-fn show(how: &ApiClient, path: &str, people: impl Fn(&Value) -> String) -> Exit {
-    change(how, Method::GET, path, None, people)
+fn show(client: &ApiClient, path: &str, render: impl Fn(&Value) -> String) -> Exit {
+    change(client, Method::GET, path, None, render)
 }
 
-fn change(how: &ApiClient, method: Method, path: &str, body: Option<Value>, people: impl Fn(&Value) -> String) -> Exit {
-    let answer = how.ask(method, path, body).and_then(|bytes| {
+fn change(
+    client: &ApiClient,
+    method: Method,
+    path: &str,
+    body: Option<Value>,
+    render: impl Fn(&Value) -> String,
+) -> Exit {
+    let answer = client.ask(method, path, body).and_then(|bytes| {
         serde_json::from_slice::<Value>(&bytes).map_err(|error| ApiClientError::BadAnswer(error.to_string()))
     });
     match answer {
-        Ok(answer) if how.json => say(&answer.to_string()),
-        Ok(answer) => say(&people(&answer)),
+        Ok(answer) if client.json => say(&answer.to_string()),
+        Ok(answer) => say(&render(&answer)),
         Err(error) => {
             complain(&error.to_string());
             return Exit::Failure;
@@ -80,8 +86,8 @@ fn change(how: &ApiClient, method: Method, path: &str, body: Option<Value>, peop
 
 pub(super) fn finish(result: Result<String, String>) -> Exit {
     match result {
-        Ok(said) => {
-            say(&said);
+        Ok(message) => {
+            say(&message);
             Exit::Ok
         }
         Err(error) => {
@@ -146,24 +152,24 @@ fn paths(paths: &Value) -> String {
     table(&["PATH", "NODE", "KIND", "STANDBYS", "AGE", "EPOCH"], paths.as_array().into_iter().flatten().map(row))
 }
 
-fn fetch_backup(how: &ApiClient) -> Result<Vec<u8>, String> {
-    how.ask(Method::GET, "/cluster/backup", None).map_err(|error| error.to_string())
+fn fetch_backup(client: &ApiClient) -> Result<Vec<u8>, String> {
+    client.ask(Method::GET, "/cluster/backup", None).map_err(|error| error.to_string())
 }
 
 /// Writes the backup to standard output, which is useful when the command runs in a container.
-fn backup_to_stdout(how: &ApiClient) -> Result<(), String> {
+fn backup_to_stdout(client: &ApiClient) -> Result<(), String> {
     let mut out = io::stdout().lock();
     if out.is_terminal() {
         return Err(
             "a backup is binary: redirect the output to a file, and give `docker compose exec` the flag -T".into()
         );
     }
-    let written = out.write_all(&fetch_backup(how)?).and_then(|()| out.flush());
+    let written = out.write_all(&fetch_backup(client)?).and_then(|()| out.flush());
     written.map_err(|error| format!("cannot write the backup: {error}"))
 }
 
-fn backup(how: &ApiClient, file: &Path) -> Result<String, String> {
-    let bytes = fetch_backup(how)?;
+fn backup(client: &ApiClient, file: &Path) -> Result<String, String> {
+    let bytes = fetch_backup(client)?;
     let cannot = |error: io::Error| format!("cannot write {}: {error}", file.display());
     let out = crate::sys::fs::private_file().create_new(true).open(file);
     let mut out = out.map_err(cannot)?;

@@ -15,35 +15,35 @@ use crate::config::encoding;
 use crate::exit::Exit;
 
 /// Imports a file's shared keys into the cluster.
-pub(super) fn import(how: &ApiClient, file: &Path, args: ChangeArgs) -> Exit {
-    let said = match encoding::read(file) {
+pub(super) fn import(client: &ApiClient, file: &Path, args: ChangeArgs) -> Exit {
+    let contents = match encoding::read(file) {
         Ok(saved) => saved.text,
         Err(error) => {
             complain(&format!("cannot read {}: {error}", file.display()));
             return Exit::Configuration;
         }
     };
-    let request = json!({"name": file.display().to_string(), "text": said});
-    change(how, "/cluster/config/import", request, args)
+    let request = json!({"name": file.display().to_string(), "text": contents});
+    change(client, "/cluster/config/import", request, args)
 }
 
 /// Rolls back to an earlier revision.
-pub(super) fn rollback(how: &ApiClient, revision: u64, args: ChangeArgs) -> Exit {
-    change(how, "/cluster/config/rollback", json!({"revision": revision}), args)
+pub(super) fn rollback(client: &ApiClient, revision: u64, args: ChangeArgs) -> Exit {
+    change(client, "/cluster/config/rollback", json!({"revision": revision}), args)
 }
 
 /// Compares two revisions. `to` defaults to the current one; without `from`, that is compared with the node's file.
-pub(super) fn diff(how: &ApiClient, from: Option<u64>, to: Option<u64>) -> Exit {
+pub(super) fn diff(client: &ApiClient, from: Option<u64>, to: Option<u64>) -> Exit {
     let query = match (from, to) {
         (None, _) => String::new(),
         (Some(from), None) => format!("?from={from}"),
         (Some(from), Some(to)) => format!("?from={from}&to={to}"),
     };
-    match get(how, Method::GET, &format!("/cluster/config/diff{query}"), None) {
+    match get(client, Method::GET, &format!("/cluster/config/diff{query}"), None) {
         Ok(answer) => {
             let is_same = answer["differences"].as_array().is_none_or(Vec::is_empty);
             show(
-                how,
+                client,
                 &answer,
                 &if is_same { "no differences".to_owned() } else { differences(&answer["differences"]) },
             );
@@ -54,8 +54,8 @@ pub(super) fn diff(how: &ApiClient, from: Option<u64>, to: Option<u64>) -> Exit 
 }
 
 /// Prints the list of revisions.
-pub(super) fn history(how: &ApiClient) -> Exit {
-    match get(how, Method::GET, "/cluster/config/history", None) {
+pub(super) fn history(client: &ApiClient) -> Exit {
+    match get(client, Method::GET, "/cluster/config/history", None) {
         Ok(answer) => {
             let row = |revision: &Value| {
                 let mut changed: Vec<String> = revision["changed"].as_array().into_iter().flatten().map(text).collect();
@@ -66,7 +66,7 @@ pub(super) fn history(how: &ApiClient) -> Exit {
                 vec![number, time(&revision["time"]), node, user, what, some(&changed, 16)]
             };
             let rows = answer.as_array().into_iter().flatten().map(row);
-            show(how, &answer, &table(&["NO.", "TIME", "NODE", "USER", "WHAT", "CHANGED"], rows));
+            show(client, &answer, &table(&["NO.", "TIME", "NODE", "USER", "WHAT", "CHANGED"], rows));
             Exit::Ok
         }
         Err(error) => failed(&error),
@@ -75,14 +75,14 @@ pub(super) fn history(how: &ApiClient) -> Exit {
 
 /// Sends an import or a rollback. On a terminal it first asks about removals; `None` if the user declines.
 fn send_change(
-    how: &ApiClient,
+    client: &ApiClient,
     path: &str,
     mut request: Value,
     args: ChangeArgs,
 ) -> Result<Option<Value>, ApiClientError> {
     let is_interactive = !args.dry_run && !args.yes && stdin().is_terminal() && stderr().is_terminal();
     request["dryRun"] = (args.dry_run || is_interactive).into();
-    let answer = get(how, Method::POST, path, Some(request.clone()))?;
+    let answer = get(client, Method::POST, path, Some(request.clone()))?;
     if !is_interactive {
         return Ok(Some(answer));
     }
@@ -96,11 +96,11 @@ fn send_change(
     }
     request["dryRun"] = false.into();
     // A path that was added since the dry run must not be removed unseen.
-    parse(&how.post_at_revision(path, request, answer["revision"].as_u64().unwrap_or_default())?).map(Some)
+    parse(&client.post_at_revision(path, request, answer["revision"].as_u64().unwrap_or_default())?).map(Some)
 }
 
-fn change(how: &ApiClient, path: &str, request: Value, args: ChangeArgs) -> Exit {
-    let answer = match send_change(how, path, request, args) {
+fn change(client: &ApiClient, path: &str, request: Value, args: ChangeArgs) -> Exit {
+    let answer = match send_change(client, path, request, args) {
         Ok(Some(answer)) => answer,
         Ok(None) => {
             complain("nothing was changed");
@@ -109,19 +109,19 @@ fn change(how: &ApiClient, path: &str, request: Value, args: ChangeArgs) -> Exit
         Err(error) => return failed(&error),
     };
     let list = |key: &str| answer[key].as_array().into_iter().flatten().map(text).collect::<Vec<_>>();
-    if !how.json {
+    if !client.json {
         list("warnings").iter().for_each(|warning| complain(&format!("warning: {warning}")));
     }
     let is_same = answer["differences"].as_array().is_none_or(Vec::is_empty);
     let is_dry = answer["dryRun"] == true;
     let lines = if is_same { "nothing changes".to_owned() } else { differences(&answer["differences"]) };
     let end = if is_dry { "nothing was changed".to_owned() } else { format!("revision {}", answer["revision"]) };
-    show(how, &answer, &format!("{lines}\n{end}"));
+    show(client, &answer, &format!("{lines}\n{end}"));
     // Use standard error, so that the output that scripts parse stays the same.
-    if !how.json && !is_same {
+    if !client.json && !is_same {
         complain(&format!("this {}", ChangeSummary::of(&answer["differences"])));
     }
-    if !how.json && !list("own").is_empty() {
+    if !client.json && !list("own").is_empty() {
         complain(&format!("not imported, because these keys are node-local: {}", list("own").join(", ")));
     }
     if is_dry && !is_same { Exit::Differs } else { Exit::Ok }
@@ -136,16 +136,16 @@ fn differences(differences: &Value) -> String {
     differences.as_array().into_iter().flatten().map(line).collect::<Vec<_>>().join("\n")
 }
 
-fn get(how: &ApiClient, method: Method, path: &str, body: Option<Value>) -> Result<Value, ApiClientError> {
-    parse(&how.ask(method, path, body)?)
+fn get(client: &ApiClient, method: Method, path: &str, body: Option<Value>) -> Result<Value, ApiClientError> {
+    parse(&client.ask(method, path, body)?)
 }
 
 fn parse(body: &[u8]) -> Result<Value, ApiClientError> {
     serde_json::from_slice(body).map_err(|error| ApiClientError::BadAnswer(error.to_string()))
 }
 
-fn show(how: &ApiClient, answer: &Value, people: &str) {
-    if how.json { say(&answer.to_string()) } else { say(people) }
+fn show(client: &ApiClient, answer: &Value, rendered: &str) {
+    if client.json { say(&answer.to_string()) } else { say(rendered) }
 }
 
 /// Prints the error. An invalid request has a different exit code from a cluster failure.

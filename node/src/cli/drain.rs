@@ -13,48 +13,48 @@ use super::table::text;
 use crate::exit::Exit;
 
 /// How often the drain's progress is polled.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How long after the deadline a node may take to become empty.
 const GRACE: Duration = Duration::from_secs(10);
 
 /// Starts a drain. With `wait`, blocks until the node has no publishers or readers.
-pub(super) fn begin(how: &ApiClient, node: Option<String>, deadline: Option<Duration>, wait: bool) -> Exit {
-    finish(named(how, node).and_then(|node| {
+pub(super) fn begin(client: &ApiClient, node: Option<String>, deadline: Option<Duration>, wait: bool) -> Exit {
+    finish(named(client, node).and_then(|node| {
         let path = format!("/cluster/nodes/{node}/drain");
         let request = deadline.map(|deadline| json!({"deadlineSeconds": deadline.as_secs_f64()}));
-        let view = told(how, Method::POST, &path, request)?;
-        let view = if wait { until_empty(how, &path, deadline)? } else { view };
-        Ok(if how.json { view.to_string() } else { sentence(&view) })
+        let view = request_json(client, Method::POST, &path, request)?;
+        let view = if wait { until_empty(client, &path, deadline)? } else { view };
+        Ok(if client.json { view.to_string() } else { sentence(&view) })
     }))
 }
 
 /// Ends a drain.
-pub(super) fn end(how: &ApiClient, node: Option<String>) -> Exit {
-    finish(named(how, node).and_then(|node| {
-        let view = told(how, Method::POST, &format!("/cluster/nodes/{node}/undrain"), None)?;
-        Ok(if how.json { view.to_string() } else { sentence(&view) })
+pub(super) fn end(client: &ApiClient, node: Option<String>) -> Exit {
+    finish(named(client, node).and_then(|node| {
+        let view = request_json(client, Method::POST, &format!("/cluster/nodes/{node}/undrain"), None)?;
+        Ok(if client.json { view.to_string() } else { sentence(&view) })
     }))
 }
 
 /// Returns the given name, or else that of the node at `--api`.
-fn named(how: &ApiClient, node: Option<String>) -> Result<String, String> {
+fn named(client: &ApiClient, node: Option<String>) -> Result<String, String> {
     match node {
         Some(node) => Ok(node),
-        None => Ok(text(&told(how, Method::GET, "/cluster/status", None)?["node"])),
+        None => Ok(text(&request_json(client, Method::GET, "/cluster/status", None)?["node"])),
     }
 }
 
-fn told(how: &ApiClient, method: Method, path: &str, body: Option<Value>) -> Result<Value, String> {
-    let bytes = how.ask(method, path, body).map_err(|error| error.to_string())?;
+fn request_json(client: &ApiClient, method: Method, path: &str, body: Option<Value>) -> Result<Value, String> {
+    let bytes = client.ask(method, path, body).map_err(|error| error.to_string())?;
     serde_json::from_slice(&bytes).map_err(|error| format!("invalid API response: {error}"))
 }
 
-fn until_empty(how: &ApiClient, path: &str, deadline: Option<Duration>) -> Result<Value, String> {
+fn until_empty(client: &ApiClient, path: &str, deadline: Option<Duration>) -> Result<Value, String> {
     let begun = Instant::now();
-    let mut said = String::new();
+    let mut printed = String::new();
     loop {
-        let view = told(how, Method::GET, path, None)?;
+        let view = request_json(client, Method::GET, path, None)?;
         if view["draining"] != true {
             return Err(format!("the drain of node {} was cancelled", text(&view["node"])));
         }
@@ -65,11 +65,11 @@ fn until_empty(how: &ApiClient, path: &str, deadline: Option<Duration>) -> Resul
             return Err(format!("{} The drain deadline has passed.", sentence(&view)));
         }
         let now = sentence(&view);
-        if !how.json && now != said {
+        if !client.json && now != printed {
             say(&now);
-            said = now;
+            printed = now;
         }
-        sleep(LOOK);
+        sleep(POLL_INTERVAL);
     }
 }
 

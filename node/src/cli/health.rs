@@ -12,16 +12,16 @@ use crate::exit::Exit;
 
 /// Health checks run often and should fail fast. A healthy node responds within milliseconds, although `/ready` may
 /// briefly wait for other nodes.
-const ANSWER_WITHIN: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Requests `/health` or `/ready`. Fails on an error response or a timeout.
-pub(super) fn run(how: &ApiClient, ready: bool) -> Exit {
+pub(super) fn run(client: &ApiClient, ready: bool) -> Exit {
     let path = if ready { "/ready" } else { "/health" };
-    let answer = how.probe(path, ANSWER_WITHIN).and_then(|bytes| {
+    let answer = client.probe(path, REQUEST_TIMEOUT).and_then(|bytes| {
         serde_json::from_slice::<Value>(&bytes).map_err(|error| ApiClientError::BadAnswer(error.to_string()))
     });
     match answer {
-        Ok(answer) if how.json => say(&answer.to_string()),
+        Ok(answer) if client.json => say(&answer.to_string()),
         Ok(answer) => say(&text(&answer["status"])),
         Err(error) => {
             complain(&error.to_string());

@@ -21,7 +21,7 @@ pub(super) fn run(filter: &PathFilter, api: &ApiClient) -> Result<(), ApiClientE
     let mut list = ItemList::fetch(api, "paths")?;
     let wanted = filter.state.as_deref().unwrap_or_default();
     list.items.retain(|path| filter.common.matches(path, "name") && state(path).starts_with(wanted));
-    list.print(api.json, people);
+    list.print(api.json, render);
     Ok(())
 }
 
@@ -29,7 +29,7 @@ pub(super) fn reader_count(path: &Value) -> u64 {
     path["readers"].as_array().map_or(0, Vec::len) as u64 + path["readersOmitted"].as_u64().unwrap_or(0)
 }
 
-fn people(paths: &[Value]) -> String {
+fn render(paths: &[Value]) -> String {
     let row = |path: &Value| {
         let tracks: Vec<String> = path["tracks"].as_array().into_iter().flatten().map(codec).collect();
         let (received, sent) = (bytes(&path["inboundBytes"]), bytes(&path["outboundBytes"]));
@@ -96,10 +96,10 @@ mod tests {
             json!({"name": "cam", "node": "b", "online": online, "sourceError": "closed by the server",
                 "sourceErrorTime": "2026-12-01T08:00:00.123456Z"})
         };
-        let shown = people(&[path(false)]);
+        let shown = render(&[path(false)]);
         assert!(shown.lines().any(|line| line.contains(" failing ")), "{shown}");
         assert_eq!(shown.lines().last(), Some("cam: closed by the server (since 2026-12-01T08:00:00Z)"));
-        assert!(!people(&[path(true)]).contains("closed"), "the error is hidden once the path is online");
+        assert!(!render(&[path(true)]).contains("closed"), "the error is hidden once the path is online");
     }
 
     #[test]
@@ -109,12 +109,12 @@ mod tests {
                 "tracks": ["H264", "MPEG-4 Audio"], "readers": [{}, {}], "inboundBytes": 123_400_000_000_u64,
                 "outboundBytes": 123_400_000_000_u64, "onlineTime": "2026-12-01T08:00:00.123456Z"})
         };
-        let alone = people(&[path("weft-1")]);
+        let alone = render(&[path("weft-1")]);
         let line: Vec<&str> = alone.lines().last().unwrap().split_whitespace().collect();
         assert_eq!(line[..3], ["front-door", "weft-1", "online"]);
         assert_eq!(line[line.len() - 8..], ["webRTC", "H264,", "AAC", "2", "123.4", "GB", "123.4", "GB"]);
         let idle = json!({"name": "yard", "node": "", "online": false, "source": {"type": "rtspSource"}});
-        let cluster = people(&[path("weft-1"), path("weft-2"), idle]);
+        let cluster = render(&[path("weft-1"), path("weft-2"), idle]);
         assert!(cluster.lines().all(|line| line.chars().count() <= 80), "{cluster}");
         assert!(cluster.lines().last().unwrap().starts_with("yard        -       waiting"), "{cluster}");
     }

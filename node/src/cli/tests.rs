@@ -69,12 +69,12 @@ fn usage_errors_set_exit_code() {
 
 #[test]
 fn unknown_command_gets_suggestion() {
-    let said = |word: &str| args::no_command(std::ffi::OsStr::new(word));
-    let hint = |word: &str| said(word).unwrap().split_once(": ").unwrap().1.to_owned();
+    let error_for = |word: &str| args::no_command(std::ffi::OsStr::new(word));
+    let hint = |word: &str| error_for(word).unwrap().split_once(": ").unwrap().1.to_owned();
     assert_eq!(hint("pahts"), "did you mean `weft paths`?");
     assert_eq!(hint("status"), "did you mean `weft cluster status`?");
     assert_eq!(hint("serve-everything"), "`weft --help` lists the commands");
-    assert_eq!(["paths", "help", "--json", "my.yml", "/etc/weft", "src"].map(said), [const { None }; 6]);
+    assert_eq!(["paths", "help", "--json", "my.yml", "/etc/weft", "src"].map(error_for), [const { None }; 6]);
     assert_eq!(run(["weft", "cluser", "status"], |_, _| Exit::Ok), Exit::Configuration);
 }
 

@@ -76,11 +76,11 @@ fn failover_event_outlasts_routine_events() {
     for applied in 2..300 {
         journal.observe_cluster(&status("down", "a", applied), &FakePaths(1000 - applied as usize % 2, "a", 0), now);
     }
-    let told: Vec<_> = journal.events().iter().map(|event| format!("{}. {}", event.text, event.detail)).collect();
-    assert!(told[1].starts_with("Node b is down."));
-    assert_eq!(told[2], "Node a is the leader. The previous leader, b, is down.");
-    assert_eq!(told[3], "cam0 and 999 other paths moved from b to a. Node b lost ownership because it died.");
-    assert_eq!(told.len(), 4 + journal::EVENTS_MAX);
+    let lines: Vec<_> = journal.events().iter().map(|event| format!("{}. {}", event.text, event.detail)).collect();
+    assert!(lines[1].starts_with("Node b is down."));
+    assert_eq!(lines[2], "Node a is the leader. The previous leader, b, is down.");
+    assert_eq!(lines[3], "cam0 and 999 other paths moved from b to a. Node b lost ownership because it died.");
+    assert_eq!(lines.len(), 4 + journal::EVENTS_MAX);
 }
 
 #[test]

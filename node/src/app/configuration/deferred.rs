@@ -33,7 +33,7 @@ impl DeferredOwnershipEvents {
     }
 
     /// Retries the deferred assignments after a revision was applied. Returns the paths that still cannot be served.
-    pub(in crate::app) fn look_again(&self) -> Vec<PathName> {
+    pub(in crate::app) fn retry_deferred(&self) -> Vec<PathName> {
         // Hold the lock throughout, so that a path lost in the meantime is not assigned afterwards.
         let mut deferred = self.deferred.lock();
         let is_unserved = |(path, epoch): &(PathName, Epoch)| !self.assign(path, *epoch);
@@ -138,7 +138,7 @@ mod tests {
         host.lost(&lost, Epoch(10), None);
         assert_eq!(*serves.1.lock(), [], "assignments are deferred");
         in_force.send_replace(4);
-        assert_eq!(host.look_again(), std::slice::from_ref(&gone));
+        assert_eq!(host.retry_deferred(), std::slice::from_ref(&gone));
         assert_eq!(*serves.1.lock(), [new, gone.clone()], "the order is preserved");
         assert!(!host.assigned(&gone, Epoch(11)), "assignments are no longer deferred");
         drop(agreed);

@@ -13,11 +13,15 @@ use crate::app::Node;
 use crate::config::{Document, EffectiveConfig, LoadedConfig, LocalConfig, Problem};
 
 /// Returns the configuration at startup: the latest known revision on top of the loaded file.
-pub(in crate::app) fn begin(loaded: &LoadedConfig, cluster: &Cluster, agrees: &watch::Sender<u64>) -> EffectiveConfig {
+pub(in crate::app) fn begin(
+    loaded: &LoadedConfig,
+    cluster: &Cluster,
+    agreed_tx: &watch::Sender<u64>,
+) -> EffectiveConfig {
     let agreed = agreed(&cluster.state().read());
     let newest = agreed.as_ref().map_or(0, |(revision, _)| *revision);
     // The observer has not seen a revision that was loaded from a snapshot.
-    agrees.send_if_modified(|known| std::mem::replace(known, (*known).max(newest)) < newest);
+    agreed_tx.send_if_modified(|known| std::mem::replace(known, (*known).max(newest)) < newest);
     let read = agreed.map(|(revision, text)| (revision, Document::parse(&text)));
     let (revision, document) = match read {
         Some((revision, Some(document))) => (revision, document),
@@ -54,7 +58,7 @@ impl Node {
             Document::parse(&text).map(|document| EffectiveConfig::of(local, revision, document))
         });
         match made.await {
-            Ok(Some(effective)) => self.take_agreed(effective),
+            Ok(Some(effective)) => self.apply_committed(effective),
             Ok(None) => error!(revision, "cannot read the configuration revision: keeping the previous one"),
             Err(error) => error!(revision, "configuration revision not applied: {error}"),
         }
@@ -63,7 +67,7 @@ impl Node {
         }
     }
 
-    fn take_agreed(&mut self, effective: EffectiveConfig) {
+    fn apply_committed(&mut self, effective: EffectiveConfig) {
         let write = effective.document.write.clone();
         let had_none = self.effective.document.whole.is_none() && effective.document.whole.is_some();
         let changed = effective.settings.changed(&self.effective.settings);
@@ -82,7 +86,7 @@ impl Node {
                 Err(failure) => error!("the protocol servers keep their previous settings: {failure}"),
             }
         }
-        self.put_in_force(effective);
+        self.activate(effective);
         if had_none {
             self.report_file();
         }

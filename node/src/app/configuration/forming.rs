@@ -12,7 +12,7 @@ use crate::api::{ConfigSource, WriteRequest};
 use crate::config::Edit;
 
 /// How often to check which node should import, until one has.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Imports the shared keys of this node's file if the cluster has no configuration yet and this node is the
 /// importer. Returns once the cluster has a configuration.
@@ -38,7 +38,7 @@ pub(in crate::app) async fn import(configuration: Arc<ConfigManager>) {
                 Err(error) => debug!(%error, "the configuration could not be imported"),
             }
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -62,13 +62,13 @@ pub(super) struct LocalEditRequest {
 const EDIT_REQUESTS_MAX: usize = 16;
 
 /// Timeout for applying a committed revision on this node. A large configuration takes tens of milliseconds.
-const IN_FORCE_WITHIN: Duration = Duration::from_secs(5);
+const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How often to check for the cluster's first configuration.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How long a read waits to catch up with the leader before it falls back to local state.
-const FRESH_WITHIN: Duration = Duration::from_millis(200);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(200);
 
 impl ConfigManager {
     /// Returns the manager, and the receiver of edits for the main loop.
@@ -114,7 +114,7 @@ impl ConfigManager {
     }
 
     /// Retries until the change is committed or refused, or the deadline passes.
-    async fn agree(
+    async fn commit(
         &self,
         edit: Edit,
         write_request: WriteRequest,
@@ -131,23 +131,23 @@ impl ConfigManager {
                 if left().is_zero() {
                     return Err(ConfigError::Unavailable("the cluster has no configuration yet: try again".into()));
                 }
-                tokio::time::sleep(LOOK_AGAIN).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
                 continue;
             }
-            if is_made(&now.document, &id, &edit)? {
+            if is_applied(&now.document, &id, &edit)? {
                 return Ok(WriteResponse { revision: now.revision, warnings: Vec::new() });
             }
             if write_request.expected.is_some_and(|expected| expected != now.revision) {
                 return Err(ConfigError::OtherRevision(now.revision));
             }
             let write = self.write_of(write_request.user.clone());
-            let (edit, whole, its) = (edit.clone(), self.is_whole(), id.clone());
+            let (edit, whole, change_id) = (edit.clone(), self.is_whole(), id.clone());
             let (revision, was_whole) = (now.revision, now.document.whole.is_some());
             let made = tokio::task::spawn_blocking(move || {
                 if !write_request.is_privileged {
                     refuse_protected(&now, &edit)?;
                 }
-                now.edited(&edit, whole, &its, write).map_err(ConfigError::Edit)
+                now.edited(&edit, whole, &change_id, write).map_err(ConfigError::Edit)
             })
             .await;
             if !write_request.is_privileged {
@@ -196,11 +196,11 @@ impl ConfigManager {
         let deadline = Instant::now() + claim_timeout;
         let turn = timeout_at(deadline, self.writing.lock()).await;
         let turn = turn.map_err(|_| ConfigError::Unavailable("too many changes at a time: try again".into()))?;
-        let written = self.agree(edit, write_request, deadline).await?;
+        let written = self.commit(edit, write_request, deadline).await?;
         drop(turn);
         let mut revision = self.revision.subscribe();
         let in_force = revision.wait_for(|revision| *revision >= written.revision);
-        match tokio::time::timeout(IN_FORCE_WITHIN, in_force).await {
+        match tokio::time::timeout(APPLY_TIMEOUT, in_force).await {
             Ok(Ok(_)) => Ok(written),
             _ => Err(ConfigError::Unavailable(format!(
                 "committed as revision {}, but not yet applied on this node",
@@ -220,7 +220,7 @@ fn refuse_protected(now: &EffectiveConfig, edit: &Edit) -> Result<(), ConfigErro
 }
 
 /// Whether this change was already applied under this id. A different change with the same id is refused.
-fn is_made(document: &Document, id: &String, edit: &Edit) -> Result<bool, ConfigError> {
+fn is_applied(document: &Document, id: &String, edit: &Edit) -> Result<bool, ConfigError> {
     if !document.recent.contains(id) {
         return Ok(false);
     }
@@ -272,10 +272,10 @@ impl ConfigSource for ConfigManager {
         .boxed()
     }
 
-    fn try_out(&self, edit: Edit, is_privileged: bool) -> ConfigFuture<'_, DryRunResponse> {
+    fn dry_run(&self, edit: Edit, is_privileged: bool) -> ConfigFuture<'_, DryRunResponse> {
         async move {
             // Without a quorum the local state may be stale, but it is the best available.
-            let _ = self.cluster.catch_up(FRESH_WITHIN).await;
+            let _ = self.cluster.catch_up(CATCH_UP_TIMEOUT).await;
             let now = self.newest().await?;
             let (whole, write) = (self.is_whole(), RevisionInfo::default());
             let tried = move || {
@@ -301,7 +301,7 @@ impl ConfigSource for ConfigManager {
 
     fn revisions(&self) -> ConfigFuture<'_, Vec<Revision>> {
         async {
-            let _ = self.cluster.catch_up(FRESH_WITHIN).await;
+            let _ = self.cluster.catch_up(CATCH_UP_TIMEOUT).await;
             // Copy first: parsing is slow, and holding the lock would block the state machine.
             let texts: Vec<(u64, String)> =
                 self.cluster.state().read().revisions().map(|(number, text)| (number, text.to_owned())).collect();
@@ -360,10 +360,10 @@ mod tests {
             fingerprints: [("a".to_owned(), add("cam").fingerprint())].into(),
             ..Document::default()
         };
-        let is_made = |id: &str, edit: &Edit| is_made(&document, &id.to_owned(), edit);
-        assert_eq!(is_made("a", &add("cam")), Ok(true));
-        assert_eq!(is_made("a", &add("other")), Err(ConfigError::OtherChange));
-        assert_eq!(is_made("b", &add("cam")), Ok(false));
-        assert_eq!(is_made("old", &add("cam")), Ok(true), "older releases store no fingerprint");
+        let is_applied = |id: &str, edit: &Edit| is_applied(&document, &id.to_owned(), edit);
+        assert_eq!(is_applied("a", &add("cam")), Ok(true));
+        assert_eq!(is_applied("a", &add("other")), Err(ConfigError::OtherChange));
+        assert_eq!(is_applied("b", &add("cam")), Ok(false));
+        assert_eq!(is_applied("old", &add("cam")), Ok(true), "older releases store no fingerprint");
     }
 }

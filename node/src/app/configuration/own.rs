@@ -38,7 +38,7 @@ impl LocalEditStore {
     }
 
     /// Renames an unusable file, because the next edit would overwrite it.
-    fn put_aside(&self) {
+    fn set_aside(&self) {
         let (file, aside) = (self.folder.join(FILE), self.folder.join(format!("{FILE}.unused")));
         match std::fs::rename(&file, &aside) {
             Ok(()) => warn!("the unused API changes were moved to {}", aside.display()),
@@ -47,7 +47,7 @@ impl LocalEditStore {
     }
 
     /// Stores the edits atomically.
-    fn keep(&self, edits: &KeyValues) -> io::Result<()> {
+    fn save(&self, edits: &KeyValues) -> io::Result<()> {
         let (file, new) = (self.folder.join(FILE), self.folder.join(format!("{FILE}.new")));
         let mut out = sys::fs::private_file().create(true).truncate(true).open(&new)?;
         out.write_all(serde_json::to_string_pretty(edits)?.as_bytes())?;
@@ -60,13 +60,13 @@ impl LocalEditStore {
 /// Reloads the configuration with the stored edits, if there are any. Edits that conflict with a changed file are
 /// set aside, and the node logs an error and starts without them.
 pub(in crate::app) fn read(loaded: LoadedConfig, source: &mut LoadSource) -> LoadedConfig {
-    let kept = LocalEditStore::in_folder(&loaded.config.data_dir);
-    let edits = match kept.read() {
+    let store = LocalEditStore::in_folder(&loaded.config.data_dir);
+    let edits = match store.read() {
         Ok(edits) if edits.is_empty() => return loaded,
         Ok(edits) => edits,
         Err(error) => {
             error!("cannot read the saved API changes, ignoring them: {error}");
-            kept.put_aside();
+            store.set_aside();
             return loaded;
         }
     };
@@ -79,7 +79,7 @@ pub(in crate::app) fn read(loaded: LoadedConfig, source: &mut LoadSource) -> Loa
         Err(errors) => {
             errors.0.iter().for_each(|problem| error!("{problem}"));
             error!("the saved API changes conflict with the configuration file and are ignored");
-            kept.put_aside();
+            store.set_aside();
             loaded
         }
     }
@@ -114,8 +114,8 @@ impl Node {
         let prepared = self
             .prepare(&effective.config)
             .map_err(|failure| ConfigError::Edit(EditError::Invalid(failure.to_string())))?;
-        let (kept, edits) = (LocalEditStore::in_folder(&self.effective.config.data_dir), source.edits.clone());
-        match tokio::task::spawn_blocking(move || kept.keep(&edits)).await.map_err(internal)? {
+        let (store, edits) = (LocalEditStore::in_folder(&self.effective.config.data_dir), source.edits.clone());
+        match tokio::task::spawn_blocking(move || store.save(&edits)).await.map_err(internal)? {
             Ok(()) => {}
             Err(error) if super::super::start::is_read_only(&error) || error.kind() == io::ErrorKind::NotFound => {
                 warn!("the data folder cannot be written ({error}): the change is lost when the node stops");
@@ -151,7 +151,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let edits = LocalEditStore::in_folder(folder.path());
         assert_eq!(edits.read().unwrap(), KeyValues::new());
-        edits.keep(&KeyValues::from([("readTimeout".to_owned(), json!("7s"))])).unwrap();
+        edits.save(&KeyValues::from([("readTimeout".to_owned(), json!("7s"))])).unwrap();
         let (first, mut source) = loaded(folder.path(), "readTimeout: 3s\n");
         assert_eq!(first.config.read_timeout.as_secs(), 3);
         assert_eq!(read(first, &mut source).config.read_timeout.as_secs(), 7);
@@ -162,7 +162,7 @@ mod tests {
     fn conflicting_edits_are_ignored() {
         let folder = tempfile::tempdir().unwrap();
         LocalEditStore::in_folder(folder.path())
-            .keep(&KeyValues::from([("rtpAddress".to_owned(), json!(":9001"))]))
+            .save(&KeyValues::from([("rtpAddress".to_owned(), json!(":9001"))]))
             .unwrap();
         let (first, mut source) = loaded(folder.path(), "");
         assert_eq!(read(first, &mut source).config.protocol_keys.address("rtpAddress").port, 8000);

@@ -44,17 +44,17 @@ pub(super) fn for_browsers(config: &Config) -> Vec<Diagnosis> {
         }
         None => {}
     }
-    let way_out = format!("add the address that they can reach to `{HOSTS}`");
+    let advice = format!("add the address that they can reach to `{HOSTS}`");
     found.push(match offered.iter().find(|ip| is_public(ip)).or(offered.iter().find(|ip| !ip.is_loopback())) {
         Some(ip) if is_public(ip) => (CheckStatus::Ok, format!("WebRTC offers the public address {ip}")),
         _ if !keys.records("webrtcICEServers2").is_empty() => {
             (CheckStatus::Note, "WebRTC relies on STUN or TURN; the node's log says whether they answer".into())
         }
         Some(ip) if is_hidden => {
-            (CheckStatus::Warning, format!("WebRTC offers the container's address {ip}: {way_out}"))
+            (CheckStatus::Warning, format!("WebRTC offers the container's address {ip}: {advice}"))
         }
-        Some(ip) => (CheckStatus::Note, format!("WebRTC offers the private address {ip}; for the internet, {way_out}")),
-        None => (CheckStatus::Warning, format!("WebRTC offers no address to other machines: {way_out}")),
+        Some(ip) => (CheckStatus::Note, format!("WebRTC offers the private address {ip}; for the internet, {advice}")),
+        None => (CheckStatus::Warning, format!("WebRTC offers no address to other machines: {advice}")),
     });
     found
 }
@@ -76,7 +76,7 @@ pub(super) fn for_nodes(config: &Config) -> Vec<Diagnosis> {
         has_remote_peer |= addresses.iter().any(|address| !is_here(address.ip()));
         if addresses.is_empty() {
             found.push((CheckStatus::Warning, format!("the peer {peer} cannot be resolved: write HOST:PORT")));
-        } else if !addresses.iter().any(|to| is_own(to) || TcpStream::connect_timeout(to, CONNECT_WITHIN).is_ok()) {
+        } else if !addresses.iter().any(|to| is_own(to) || TcpStream::connect_timeout(to, CONNECT_TIMEOUT).is_ok()) {
             found.push((CheckStatus::Warning, format!("cannot connect to the peer {peer}: {OPEN_PORTS}")));
         }
     }
@@ -84,8 +84,8 @@ pub(super) fn for_nodes(config: &Config) -> Vec<Diagnosis> {
     if advertised.as_ref().is_some_and(Vec::is_empty) {
         found.push((CheckStatus::Error, "`cluster.advertise` cannot be resolved: write HOST:PORT".into()));
     } else if let Some(ip) = own.find(|ip| has_remote_peer && (ip.is_loopback() || ip.is_unspecified())) {
-        let way_out = "set `cluster.address` and `cluster.advertise` to addresses on their network";
-        found.push((CheckStatus::Warning, format!("other machines cannot reach this node at {ip}: {way_out}")));
+        let advice = "set `cluster.address` and `cluster.advertise` to addresses on their network";
+        found.push((CheckStatus::Warning, format!("other machines cannot reach this node at {ip}: {advice}")));
     }
     or_ok(found, "all configured peers are reachable".into())
 }
@@ -101,4 +101,4 @@ fn resolved(address: impl ToSocketAddrs) -> Vec<SocketAddr> {
     address.to_socket_addrs().into_iter().flatten().collect()
 }
 
-const CONNECT_WITHIN: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);

@@ -17,8 +17,8 @@ pub(super) fn check(folder: &Path) -> Vec<Diagnosis> {
     let (sync, volume) = match time_a_sync(existing).and_then(|sync| Ok((sync, resources::volume(existing)?))) {
         Ok(found) => found,
         Err(error) => {
-            let way_out = "run this as the node's user, free some space, or choose another folder with --data";
-            return vec![(CheckStatus::Error, format!("cannot write to {name}: {error}; {way_out}"))];
+            let advice = "run this as the node's user, free some space, or choose another folder with --data";
+            return vec![(CheckStatus::Error, format!("cannot write to {name}: {error}; {advice}"))];
         }
     };
     let is_exposed =
@@ -31,8 +31,10 @@ pub(super) fn check(folder: &Path) -> Vec<Diagnosis> {
         (sync > SYNC_MAX, "is slow to sync, which delays each new publisher: use a faster disk"),
         (is_exposed, "holds secrets that every user can read: run `chmod -R o-rwx` on it"),
     ];
-    let found =
-        troubles.iter().filter(|(is_so, _)| *is_so).map(|(_, what)| (CheckStatus::Warning, format!("{name} {what}")));
+    let found = troubles
+        .iter()
+        .filter(|(applies, _)| *applies)
+        .map(|(_, what)| (CheckStatus::Warning, format!("{name} {what}")));
     let (free, milliseconds) = (bytes(&volume.free_bytes.into()), sync.as_secs_f64() * 1e3);
     or_ok(found.collect(), format!("{name} has {free} free; a sync takes {milliseconds:.1} ms"))
 }

@@ -38,8 +38,8 @@ pub(super) fn ports(config: &Config, node: Option<u32>) -> Vec<Diagnosis> {
 pub(super) fn descriptors(node: Option<u32>) -> Diagnosis {
     match descriptor_limit(node.unwrap_or_else(std::process::id)) {
         Some(limit) if limit < DESCRIPTORS_MIN => {
-            let way_out = format!("raise it to {CONNECTIONS_MAX} (systemd: LimitNOFILE; Docker: --ulimit nofile)");
-            (CheckStatus::Warning, format!("the limit is {limit}, and each client needs one: {way_out}"))
+            let advice = format!("raise it to {CONNECTIONS_MAX} (systemd: LimitNOFILE; Docker: --ulimit nofile)");
+            (CheckStatus::Warning, format!("the limit is {limit}, and each client needs one: {advice}"))
         }
         Some(limit) => (CheckStatus::Ok, format!("the limit is {limit}")),
         None => (CheckStatus::Note, "the limit cannot be read".into()),
