@@ -1,4 +1,4 @@
-//! The thin half of a path actor: feeds the core, carries out its commands.
+//! The path actor: feeds events to the core and executes its commands.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -22,10 +22,10 @@ use super::standbys::LocalStandby;
 use crate::clock::Clock;
 use crate::limits::{PATH_EVENTS_MAX, PATH_MAILBOX};
 
-/// One path's actor. Holds nothing that [`PathShared`] does not tell as well.
+/// The actor of one path. Its state can be rebuilt from [`PathShared`].
 pub(crate) struct PathActor {
     pub(super) core: Core,
-    /// Commands of a rebuilt core, to be carried out at start.
+    /// Commands from a rebuilt core, executed when the actor starts.
     first: Vec<Command>,
     pub(super) shared: Arc<PathShared>,
     registry: Addr<Registry>,
@@ -48,14 +48,14 @@ struct PendingReader {
     reply: oneshot::Sender<Result<Arc<ReaderSlot>, SubscribeError>>,
 }
 
-/// What an accepted publisher gets.
+/// The slot and event channel of an accepted publisher.
 #[derive(Debug)]
 pub(crate) struct AcceptedPublisher {
     pub(crate) slot: Arc<PublisherSlot>,
     pub(crate) events: mpsc::Receiver<PublisherEvent>,
 }
 
-/// A publisher for this path.
+/// Adds a publisher to this path.
 #[derive(Message)]
 #[rtype(result = "Result<AcceptedPublisher, PublishError>")]
 pub(crate) struct Publish {
@@ -65,20 +65,20 @@ pub(crate) struct Publish {
     pub(crate) role: PublisherRole,
 }
 
-/// As what a publisher comes.
+/// The role that a publisher requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PublisherRole {
-    /// To be the active one.
+    /// The active publisher.
     Active,
-    /// To wait for its turn; to be the active one where this node owns the path and has none.
+    /// A standby. It becomes active immediately if this node owns the path and has no publisher.
     Standby { rank: u8, owned: bool },
-    /// It is another node's.
+    /// A relay of another node's publisher.
     Relayed,
-    /// To stand in while there is no other.
+    /// A filler, which plays while there is no other publisher.
     Filler,
 }
 
-/// A reader for this path.
+/// Adds a reader to this path.
 #[derive(Message)]
 #[rtype(result = "Result<Arc<ReaderSlot>, SubscribeError>")]
 pub(crate) struct Subscribe {
@@ -95,12 +95,12 @@ pub(crate) enum SessionGone {
     Reader(SessionId),
 }
 
-/// Something else is agreed about the path's owner.
+/// The path's committed owner has changed.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct OwnerChanged;
 
-/// The path's source is pulled here from now on.
+/// This node has started pulling the path's source.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct PullStarted;
@@ -111,13 +111,13 @@ pub(crate) struct PullStarted;
 pub(crate) struct SettingsChanged;
 
 impl PathActor {
-    /// A new path's actor.
+    /// Creates the actor for a new path.
     pub(crate) fn new(shared: Arc<PathShared>, registry: Addr<Registry>, directory: Arc<Directory>) -> Self {
         let core = Core::new(shared.policy().life.clone());
         Self::with_core((core, Vec::new()), shared, registry, directory)
     }
 
-    /// The successor of an actor that was lost.
+    /// Creates a replacement for a lost actor.
     pub(crate) fn rebuild(shared: Arc<PathShared>, registry: Addr<Registry>, directory: Arc<Directory>) -> Self {
         let slot = shared.publisher.lock().clone();
         let relayed = slot.as_ref().is_some_and(|slot| slot.relayed);
@@ -141,11 +141,11 @@ impl PathActor {
 
     pub(super) fn feed(&mut self, event: Event, ctx: &mut Context<Self>) {
         let commands = self.core.handle(event, self.clock.now());
-        self.carry_out(commands, ctx);
+        self.execute(commands, ctx);
         self.directory.report_publisher(&self.shared);
     }
 
-    fn carry_out(&mut self, commands: Vec<Command>, ctx: &mut Context<Self>) {
+    fn execute(&mut self, commands: Vec<Command>, ctx: &mut Context<Self>) {
         for command in commands {
             match command {
                 Command::Accept(id) => self.accept(id),
@@ -165,7 +165,7 @@ impl PathActor {
                 Command::EndReaders => self.shared.end_readers(EndReason::PublisherGone),
                 Command::Demand => self.demand(),
                 Command::DemandGone => {
-                    self.tell_publisher(PublisherEvent::DemandGone);
+                    self.notify_publisher(PublisherEvent::DemandGone);
                     self.end_relay();
                     let path = self.shared.stream.path().clone();
                     self.registry.do_send(SourceDemandGone { path });
@@ -186,7 +186,7 @@ impl PathActor {
         }
     }
 
-    /// A publisher is wanted: of another node, or a source.
+    /// Requests a publisher, by starting either a relay or the source.
     fn demand(&self) {
         let path = self.shared.stream.path();
         debug!(%path, "publisher wanted");
@@ -230,7 +230,7 @@ impl PathActor {
         } else {
             *self.shared.publisher.lock() = Some(slot.clone());
         }
-        // If the session is gone meanwhile, dropping the reply tells the registry, which sends `SessionGone`.
+        // If the session has ended by now, dropping the reply notifies the registry, which sends `SessionGone`.
         let _ = reply.send(Ok(AcceptedPublisher { slot, events }));
     }
 
@@ -261,23 +261,23 @@ impl PathActor {
         self.directory.is_elsewhere(self.shared.stream.path())
     }
 
-    fn tell_publisher(&self, event: PublisherEvent) {
+    fn notify_publisher(&self, event: PublisherEvent) {
         if let Some(slot) = &*self.shared.publisher.lock() {
             let _ = slot.events.try_send(event);
         }
     }
 
-    /// A request left the registry's hands.
+    /// Records that a pending message from the registry has arrived.
     pub(super) fn arrived(&self) {
         self.shared.pending.fetch_sub(1, Ordering::AcqRel);
         if self.shared.panic_next.swap(false, Ordering::AcqRel) {
-            panic!("asked to by a test");
+            panic!("panic injected by a test");
         }
     }
 }
 
 impl PublisherRole {
-    /// Who comes to be the active one is the best that there is.
+    /// Publishers that are not standbys have the best rank.
     const fn rank(self) -> u8 {
         match self {
             Self::Standby { rank, .. } => rank,
@@ -286,7 +286,7 @@ impl PublisherRole {
     }
 }
 
-/// What the core knows of a publisher.
+/// The core's view of a publisher.
 fn standby(slot: &PublisherSlot) -> LocalStandby {
     LocalStandby { id: slot.id, identity: slot.info.identity.clone(), rank: slot.rank }
 }
@@ -297,7 +297,7 @@ impl Actor for PathActor {
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(PATH_MAILBOX);
         let first = core::mem::take(&mut self.first);
-        self.carry_out(first, ctx);
+        self.execute(first, ctx);
     }
 }
 
@@ -384,7 +384,7 @@ impl Handler<SessionGone> for PathActor {
         self.arrived();
         match message {
             SessionGone::Publisher(id) => {
-                self.tell_ready(ctx);
+                self.report_ready(ctx);
                 self.feed(Event::PublisherGone { id }, ctx);
                 if self.core.publisher().is_none() && self.is_elsewhere() {
                     self.feed(Event::Elsewhere, ctx);

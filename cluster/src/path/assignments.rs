@@ -1,16 +1,16 @@
-//! Which sources this node pulls now. Whoever pulls them watches the list; path actors and the registry ask it.
+//! The sources that this node currently pulls. The puller watches the list; path actors and the registry query it.
 
 use tokio::sync::watch;
 use weft_proto::id::PathName;
 
 use super::directory::PulledSource;
 
-/// A source that this node is to pull.
+/// A source that this node must pull.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Assignment {
-    /// For which path.
+    /// The path that the source feeds.
     pub path: PathName,
-    /// From where.
+    /// The source to pull.
     pub source: PulledSource,
 }
 
@@ -19,12 +19,12 @@ pub struct Assignment {
 pub(crate) struct Assignments(watch::Sender<Vec<Assignment>>);
 
 impl Assignments {
-    /// What is pulled, as it changes.
+    /// Subscribes to changes of the list.
     pub(crate) fn watch(&self) -> watch::Receiver<Vec<Assignment>> {
         self.0.subscribe()
     }
 
-    /// The source is to be pulled from now on, in place of the path's present one.
+    /// Assigns a source to the path, replacing any current one.
     pub(crate) fn give(&self, path: &PathName, source: &PulledSource) {
         self.0.send_if_modified(|all| match find(all, path) {
             Ok(at) => {
@@ -39,7 +39,7 @@ impl Assignments {
         });
     }
 
-    /// The path's source is pulled no more; whether it was.
+    /// Removes the path's assignment. Returns whether it had one.
     pub(crate) fn take(&self, path: &PathName) -> bool {
         self.0.send_if_modified(|all| {
             let at = find(all, path);
@@ -47,7 +47,7 @@ impl Assignments {
         })
     }
 
-    /// What is pulled for a path.
+    /// The source assigned to a path.
     pub(crate) fn of(&self, path: &PathName) -> Option<PulledSource> {
         let all = self.0.borrow();
         find(&all, path).ok().map(|at| all[at].source.clone())
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn who_watches_is_told_of_changes_and_of_nothing_else() {
+    fn watchers_are_notified_only_of_changes() {
         let (assignments, path) = (Assignments::default(), PathName::new("cam").unwrap());
         let mut seen = assignments.watch();
         assignments.give(&path, &source("a"));

@@ -1,4 +1,4 @@
-//! One path's life: who publishes, who waits, when to pull, when to let go. Pure: events in, commands out.
+//! The state machine of one path: publishers, standbys, readers and demand. Pure: events in, commands out.
 
 use std::net::IpAddr;
 use std::num::NonZeroUsize;
@@ -9,30 +9,30 @@ use weft_proto::time::Now;
 use super::standbys::{LocalStandby, Standbys};
 use crate::limits::READERS_PER_PATH_MAX;
 
-/// Names a publisher or reader on this node. Never reused within a process.
+/// Identifies a publisher or reader on this node. Never reused within a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SessionId(pub u64);
 
-/// What a path's configuration says of its life.
+/// The configured lifecycle settings of a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PathSettings {
-    /// Readers at once; 0 for no limit.
+    /// Maximum number of concurrent readers; 0 for no limit.
     pub max_readers: usize,
     /// A second publisher takes over; otherwise it is refused.
     pub override_publisher: bool,
     /// How long readers are kept without a publisher.
     pub reader_hold: Duration,
-    /// A second publisher waits for its turn: neither takes over nor is refused.
+    /// A second publisher becomes a standby instead of taking over or being refused.
     pub standby: bool,
-    /// A publisher of a better rank gets the path back from one that has taken over.
+    /// A publisher with a better rank gets the path back after a failover.
     pub standby_return: bool,
-    /// Somebody can be asked for a publisher; readers wait this long for it.
+    /// Set if the publisher is started on demand.
     pub on_demand: Option<OnDemand>,
-    /// Other programmes are cut into it, advertisements above all: a codec that a reader misses comes back.
+    /// Other programmes, usually advertisements, are spliced in, so a codec that disappears is expected to return.
     pub has_cuts: bool,
 }
 
-/// A path whose publisher is brought when it is wanted.
+/// Timeouts of a path whose publisher is started on demand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OnDemand {
     /// How long readers wait for the publisher.
@@ -55,170 +55,170 @@ impl Default for PathSettings {
     }
 }
 
-/// Who a publisher is, for deciding whether it is the same one come back.
+/// A publisher's identity, used to recognise it when it reconnects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// The user it authenticated as; empty for anybody.
+    /// The authenticated user; empty if anonymous.
     pub user: String,
-    /// Where it connects from.
+    /// The client's address.
     pub address: Option<IpAddr>,
 }
 
-/// What a reader reads for.
+/// The purpose of a reader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReaderRole {
-    /// Somebody watches: it counts for `maxReaders`, it is listed, and a publisher is wanted for it.
+    /// A client that plays the stream. It counts towards `maxReaders`, is listed, and creates demand.
     Viewer,
-    /// Another node, which carries the path to its own readers: a publisher is wanted for it, but it does not count for
-    /// `maxReaders`, and is listed apart.
+    /// Another node that relays the path to its own readers. It creates demand, does not count towards `maxReaders`,
+    /// and is listed separately.
     Relay,
-    /// Somebody asks what there is, and may join: a publisher is wanted, and nothing else.
+    /// A client that queries the tracks and may play later. It only creates demand.
     Asking,
-    /// The node itself, on behalf of others: what packs a stream once for many viewers, or records it. It counts for
-    /// nobody and wants no publisher, but it is held with the others when the publisher goes.
+    /// A reader inside the node, such as a shared muxer or a recorder. It is not counted and creates no demand, but is
+    /// held with the other readers when the publisher leaves.
     Internal,
 }
 
-/// What happens to a path.
+/// An input to the state machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// Somebody wants to publish. `silent_for`: how long the present publisher has sent nothing.
+    /// A client wants to publish.
     Publish {
-        /// Its id, if it is accepted.
+        /// The publisher's id, if it is accepted.
         id: SessionId,
-        /// Who it is.
+        /// The publisher's identity.
         identity: Identity,
-        /// How long the present publisher has sent nothing.
+        /// How long the current publisher has been silent.
         silent_for: Duration,
     },
-    /// Somebody wants to publish when the active publisher fails; at once where this node owns the path and nobody does.
+    /// A client wants to be a standby. It becomes active immediately if this node owns the path and has no publisher.
     StandBy {
-        /// Its id.
+        /// The standby's id.
         id: SessionId,
-        /// Who it is.
+        /// The standby's identity.
         identity: Identity,
-        /// The lower the sooner its turn comes.
+        /// Lower ranks take over first.
         rank: u8,
         /// This node owns the path.
         owned: bool,
     },
-    /// Those that wait and can take over now: they send, and decoding can begin with what they have sent.
+    /// These standbys can take over now: they are sending and have buffered a random access point.
     Ready(Vec<SessionId>),
-    /// This node owns the path, for a publisher of it that waits.
+    /// This node has acquired the path for one of its standbys.
     Turn,
     /// A standby on another node has taken the path over.
     Passed,
-    /// The active publisher sends nothing any more.
+    /// The active publisher has stopped sending.
     Stalled {
-        /// Which.
+        /// The publisher's id.
         id: SessionId,
     },
-    /// A publisher that waits has been well for long enough to get the path back.
+    /// A standby has been healthy long enough to get the path back.
     Recovered {
-        /// Which.
+        /// The standby's id.
         id: SessionId,
     },
-    /// Another node's publisher can be heard here from now on.
+    /// A relay of another node's publisher has started.
     Relay {
         /// The relay's id, if it is accepted.
         id: SessionId,
     },
-    /// Another node owns the path now: a relay can bring it.
+    /// Another node now owns the path, so it can be relayed.
     Elsewhere,
-    /// This node pulls the path's source from now on.
+    /// This node has started pulling the path's source.
     Pulled,
     /// A publisher ended.
     PublisherGone {
-        /// Which.
+        /// The publisher's id.
         id: SessionId,
     },
-    /// Somebody wants to read.
+    /// A client wants to read.
     Subscribe {
-        /// Its id, if it is accepted.
+        /// The reader's id, if it is accepted.
         id: SessionId,
-        /// What it reads for.
+        /// The reader's role.
         role: ReaderRole,
-        /// Another node owns the path: a relay can bring it.
+        /// Another node owns the path, so it can be relayed.
         elsewhere: bool,
     },
     /// A reader ended.
     ReaderGone {
-        /// Which.
+        /// The reader's id.
         id: SessionId,
     },
-    /// The configuration says something else from now on. Who is there stays.
+    /// The settings have changed. Existing sessions are not affected.
     Settings(PathSettings),
-    /// The armed timer ran out.
+    /// The armed timer has expired.
     Timer,
 }
 
-/// What is to be done about it.
+/// An action for the actor to execute.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
     /// The publisher is accepted and becomes the active one.
     Accept(SessionId),
     /// The publisher is refused: another one is active.
     RefusePublisher(SessionId),
-    /// Tell this publisher that another one has taken its place.
+    /// Notify this publisher that it has been replaced.
     Replace(SessionId),
-    /// The publisher is accepted and waits for its turn.
+    /// The publisher is accepted as a standby.
     StandBy(SessionId),
-    /// This publisher waits no longer: it is the active one.
+    /// This standby becomes the active publisher.
     TakeOver(SessionId),
-    /// This publisher is no longer the active one: it waits.
+    /// The active publisher becomes a standby.
     Demote(SessionId),
-    /// Nobody here can take over: if somebody can on another node, it is to have the path.
+    /// No local standby can take over: hand the path to another node's standby, if there is one.
     HandOver,
     /// The reader is attached.
     Attach(SessionId),
-    /// The reader waits until a publisher comes or [`Command::RefuseReader`] follows.
+    /// The reader waits until a publisher arrives or [`Command::RefuseReader`] follows.
     Wait(SessionId),
     /// The reader is refused.
     RefuseReader(SessionId, ReaderRefusal),
     /// End all readers: no publisher came back.
     EndReaders,
-    /// Ask for a publisher.
+    /// Request a publisher.
     Demand,
-    /// Nobody wants the publisher any more.
+    /// The publisher is no longer needed.
     DemandGone,
-    /// The path is published here now: it need not come from another node any more.
+    /// Stop the relay, because the path is now published on this node.
     EndRelay,
-    /// Send [`Event::Timer`] at this time, instead of any time armed before.
+    /// Send [`Event::Timer`] at this time, replacing any earlier timer.
     Arm(Now),
-    /// Nothing is left: the path may be forgotten.
+    /// The path is unused and can be removed.
     Close,
 }
 
 /// Why a reader is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReaderRefusal {
-    /// Nobody publishes.
+    /// The path has no publisher.
     NoStream,
-    /// `maxReaders` are there.
+    /// The path has reached `maxReaders`.
     TooManyReaders,
 }
 
-/// A silent publisher may be replaced by its own return although others are refused.
-const HALF_OPEN: Duration = Duration::from_secs(1);
+/// A publisher that has been silent this long can be replaced by its own reconnect, even without `overridePublisher`.
+const HALF_OPEN_AFTER: Duration = Duration::from_secs(1);
 
 impl PathSettings {
-    /// Whether a newcomer may take the place of a publisher that has sent nothing for so long: anybody where the path
-    /// allows it, else only the same one come back.
+    /// Whether a new publisher may replace one that has been silent for `silent_for`. With `overridePublisher` any
+    /// publisher may; otherwise only the same one reconnecting.
     pub(crate) fn may_replace(&self, present: &Identity, newcomer: &Identity, silent_for: Duration) -> bool {
-        self.override_publisher || present == newcomer && silent_for >= HALF_OPEN
+        self.override_publisher || present == newcomer && silent_for >= HALF_OPEN_AFTER
     }
 }
 
-/// The life of one path.
+/// The state machine of one path.
 #[derive(Clone, Debug)]
 pub struct Core {
     pub(super) settings: PathSettings,
     pub(super) publisher: Option<LocalStandby>,
     pub(super) standbys: Standbys,
-    /// The publisher is another node's.
+    /// The publisher is a relay from another node.
     pub(super) relayed: bool,
     viewers: Vec<SessionId>,
-    /// Other nodes, and whoever asks.
+    /// Relays to other nodes, and readers with [`ReaderRole::Asking`].
     relays: Vec<SessionId>,
     internal: Vec<SessionId>,
     /// Viewers and relays that wait for a publisher.
@@ -227,29 +227,28 @@ pub struct Core {
     demanded: bool,
 }
 
-/// How long readers wait for a path to come from another node: three attempts of a second each. Usually it is there in a
-/// round trip.
+/// How long readers wait for a relay to start: three attempts of one second each. It usually takes one round trip.
 const RELAY_START: Duration = Duration::from_secs(3);
 
-/// How long a path is still carried here after its last reader: who changes between channels comes back.
+/// How long a relay is kept after its last reader, because viewers that switch channels often come back.
 const RELAY_GRACE: Duration = Duration::from_secs(10);
 
-/// How long the node itself is kept reading what nobody watches and nobody brings: it would stand still, and whoever comes next
-/// would be served what is old. Other nodes may still ask it for the end of what it has heard.
+/// How long internal readers are held when a path has neither viewers nor a publisher. A longer hold would serve stale
+/// media to the next viewer. The delay lets other nodes fetch the end of the stream.
 const UNWATCHED_HOLD: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum TimerKind {
-    /// Readers are kept until then.
+    /// Ends the readers that are held without a publisher.
     Hold,
-    /// Waiting readers are refused then.
+    /// Refuses the waiting readers.
     Start,
-    /// The demanded publisher is let go then.
+    /// Stops the on-demand publisher or relay.
     Idle,
 }
 
 impl Core {
-    /// A path that nobody uses yet.
+    /// Creates the state of an unused path.
     pub const fn new(settings: PathSettings) -> Self {
         Self {
             settings,
@@ -265,7 +264,7 @@ impl Core {
         }
     }
 
-    /// A path as the registry knows it, after its actor was lost.
+    /// Rebuilds the state from the registry's records after the actor was lost.
     pub(super) fn rebuild(
         settings: PathSettings,
         publisher: Option<LocalStandby>,
@@ -289,7 +288,7 @@ impl Core {
         self.publisher.as_ref().map(|publisher| publisher.id)
     }
 
-    /// Takes an event and says what is to be done.
+    /// Handles an event and returns the commands to execute.
     pub fn handle(&mut self, event: Event, now: Now) -> Vec<Command> {
         let mut commands = Vec::new();
         match event {
@@ -303,13 +302,13 @@ impl Core {
             Event::Ready(ready) => self.standbys.set_ready(ready),
             Event::Turn => self.turn(&mut commands),
             Event::Passed => self.passed(now, &mut commands),
-            Event::Stalled { id } if self.publisher() == Some(id) && !self.relayed => self.turn_from(&mut commands),
+            Event::Stalled { id } if self.publisher() == Some(id) && !self.relayed => self.fail_over(&mut commands),
             Event::Recovered { id } => self.recovered(id, &mut commands),
             Event::Stalled { .. } => {}
             Event::PublisherGone { id } => self.publisher_gone(id, now, &mut commands),
             Event::Relay { id } => self.relay(id, now, &mut commands),
             Event::Elsewhere if self.publisher.is_none() && !self.is_unwatched() => {
-                // The one that was asked for may have found no owner and ended, without a word.
+                // The previous relay may have found no owner and ended silently.
                 self.demanded = false;
                 self.demand(&mut commands);
             }
@@ -329,13 +328,13 @@ impl Core {
     // Empty | Held => Active; Active => Active (takeover) | refused
     fn publish(&mut self, id: SessionId, identity: Identity, silent_for: Duration, commands: &mut Vec<Command>) {
         if let Some(old) = &self.publisher {
-            // Another node's is no longer the publisher: this one owns the path, or its publisher would not have come here.
+            // A relay always yields: a local publisher only gets here if this node owns the path.
             if !self.relayed && !self.settings.may_replace(&old.identity, &identity, silent_for) {
                 commands.push(Command::RefusePublisher(id));
                 return;
             }
             if old.rank > 0 {
-                // Who has come to stand by goes on doing so.
+                // A former standby becomes a standby again.
                 commands.push(Command::Demote(old.id));
                 self.standbys.add(old.clone());
             } else {
@@ -346,7 +345,7 @@ impl Core {
         self.activate(LocalStandby { id, identity, rank: 0 }, Command::Accept(id), commands);
     }
 
-    /// What another node sends is not the path's any more.
+    /// Stops the relay, if there is one.
     pub(super) fn end_relay(&mut self, commands: &mut Vec<Command>) {
         if core::mem::take(&mut self.relayed) {
             // A source that is pulled on demand is still demanded.
@@ -363,7 +362,7 @@ impl Core {
             }
             return;
         }
-        // A replaced publisher's end concerns nobody.
+        // Ignore the end of a publisher that was already replaced.
         if self.publisher() != Some(id) {
             return;
         }
@@ -377,7 +376,7 @@ impl Core {
         self.without_publisher(now, commands);
     }
 
-    /// A source that a dead node pulled may have been given to this one although nobody reads it.
+    /// This node may have inherited the source from a dead node even though it has no readers.
     fn pulled(&mut self, now: Now, commands: &mut Vec<Command>) {
         if self.settings.on_demand.is_some() {
             self.demanded = true;
@@ -385,7 +384,7 @@ impl Core {
         }
     }
 
-    /// What is pulled on demand and read by nobody is let go a little later.
+    /// Arms the idle timer of an on-demand publisher that has no viewers.
     fn linger(&mut self, now: Now, commands: &mut Vec<Command>) {
         if let Some(on_demand) = self.settings.on_demand.filter(|_| self.demanded && self.is_unwatched()) {
             self.arm(now.after(on_demand.close_after), TimerKind::Idle, commands);
@@ -408,7 +407,7 @@ impl Core {
         }
     }
 
-    /// Somebody publishes from now on.
+    /// Sets the active publisher and attaches the waiting readers.
     pub(super) fn activate(&mut self, publisher: LocalStandby, command: Command, commands: &mut Vec<Command>) {
         self.publisher = Some(publisher);
         self.timer = None;
@@ -419,7 +418,7 @@ impl Core {
         }
     }
 
-    /// Asks for a publisher, once.
+    /// Requests a publisher, unless one was already requested.
     pub(super) fn demand(&mut self, commands: &mut Vec<Command>) {
         if !core::mem::replace(&mut self.demanded, true) {
             commands.push(Command::Demand);
@@ -434,17 +433,17 @@ impl Core {
         }
     }
 
-    /// Nobody watches or waits to, here or on another node.
+    /// Whether there are no viewers, relays or waiting readers.
     pub(super) const fn is_unwatched(&self) -> bool {
         self.viewers.is_empty() && self.relays.is_empty() && self.waiting.is_empty()
     }
 
-    /// Nobody reads at all.
+    /// Whether there are no readers at all, including internal ones.
     const fn is_unread(&self) -> bool {
         self.is_unwatched() && self.internal.is_empty()
     }
 
-    /// How many more may read in this role.
+    /// How many more readers of this role the path accepts.
     fn room(&self, role: ReaderRole) -> usize {
         let (taken, most) = match role {
             ReaderRole::Viewer => (self.viewers.len() + self.waiting.len(), self.settings.max_readers),
@@ -469,7 +468,7 @@ impl Core {
         }
     }
 
-    /// Nobody brings the path, for only the node itself reads it.
+    /// Shortens the hold: only internal readers remain, so no publisher will be requested.
     fn hold_unwatched(&mut self, now: Now, commands: &mut Vec<Command>) {
         let until = now.after(UNWATCHED_HOLD);
         if self.held_until().is_none_or(|held_until| until < held_until) {
@@ -477,7 +476,7 @@ impl Core {
         }
     }
 
-    /// Until when readers are kept without a publisher.
+    /// The deadline for readers that are held without a publisher.
     fn held_until(&self) -> Option<Now> {
         self.timer.filter(|(_, purpose)| *purpose == TimerKind::Hold).map(|(at, _)| at)
     }
@@ -501,7 +500,7 @@ impl Core {
             commands.push(Command::Attach(id));
             if let (None, Some(start_timeout)) = (&self.publisher, start_timeout) {
                 self.demand(commands);
-                // It is waited for as long as by who comes to a path that nobody reads.
+                // Give this reader the full start timeout, like the first reader of an idle path.
                 let until = now.after(start_timeout);
                 if self.held_until().is_some_and(|held_until| held_until < until) {
                     self.arm(until, TimerKind::Hold, commands);

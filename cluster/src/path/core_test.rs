@@ -31,7 +31,7 @@ fn active() -> Core {
 }
 
 #[test]
-fn a_reader_of_a_path_that_nobody_publishes_is_refused_and_the_path_forgotten() {
+fn reader_without_publisher_is_refused() {
     let mut core = Core::new(PathSettings::default());
     let refused = Command::RefuseReader(R, ReaderRefusal::NoStream);
     assert_eq!(core.handle(view(R), at(0)), [refused, Command::Close]);
@@ -47,7 +47,7 @@ fn readers_are_held_until_the_publisher_returns() {
 }
 
 #[test]
-fn readers_are_told_when_nobody_returns() {
+fn readers_end_when_hold_expires() {
     let mut core = active();
     core.handle(view(R), at(1));
     core.handle(Event::PublisherGone { id: A }, at(2));
@@ -56,7 +56,7 @@ fn readers_are_told_when_nobody_returns() {
 }
 
 #[test]
-fn a_held_path_takes_new_readers() {
+fn held_path_accepts_new_readers() {
     let mut core = active();
     core.handle(view(R), at(1));
     core.handle(Event::PublisherGone { id: A }, at(2));
@@ -64,13 +64,13 @@ fn a_held_path_takes_new_readers() {
 }
 
 #[test]
-fn without_readers_the_path_goes_with_its_publisher() {
+fn unread_path_closes_with_its_publisher() {
     let mut core = active();
     assert_eq!(core.handle(Event::PublisherGone { id: A }, at(2)), [Command::Close]);
 }
 
 #[test]
-fn a_second_publisher_takes_over_and_the_first_ones_end_is_no_event() {
+fn second_publisher_replaces_the_first() {
     let mut core = active();
     assert_eq!(core.handle(publish(B), at(1)), [Command::Replace(A), Command::Accept(B)]);
     assert_eq!(core.handle(Event::PublisherGone { id: A }, at(2)), []);
@@ -78,7 +78,7 @@ fn a_second_publisher_takes_over_and_the_first_ones_end_is_no_event() {
 }
 
 #[test]
-fn without_override_the_second_is_refused_unless_it_is_the_first_come_back() {
+fn only_reconnect_replaces_without_override() {
     let settings = PathSettings { override_publisher: false, ..PathSettings::default() };
     let mut core = Core::new(settings);
     core.handle(publish(A), at(0));
@@ -90,7 +90,7 @@ fn without_override_the_second_is_refused_unless_it_is_the_first_come_back() {
 }
 
 #[test]
-fn max_readers_counts_and_frees() {
+fn max_readers_is_enforced() {
     let mut core = Core::new(PathSettings { max_readers: 1, ..PathSettings::default() });
     core.handle(publish(A), at(0));
     assert_eq!(core.handle(view(R), at(0)), [Command::Attach(R)]);
@@ -101,7 +101,7 @@ fn max_readers_counts_and_frees() {
 }
 
 #[test]
-fn changed_settings_hold_for_those_who_come() {
+fn changed_settings_apply_to_new_sessions() {
     let mut core = Core::new(PathSettings { max_readers: 2, ..PathSettings::default() });
     core.handle(publish(A), at(0));
     core.handle(view(R), at(0));
@@ -113,7 +113,7 @@ fn changed_settings_hold_for_those_who_come() {
 }
 
 #[test]
-fn demand_waits_attaches_and_lets_go() {
+fn demand_starts_and_stops_the_publisher() {
     let on_demand = OnDemand { start_timeout: Duration::from_secs(10), close_after: Duration::from_secs(5) };
     let mut core = Core::new(PathSettings { on_demand: Some(on_demand), ..PathSettings::default() });
     let wait = [Command::Wait(R), Command::Demand, Command::Arm(at(10))];
@@ -125,7 +125,7 @@ fn demand_waits_attaches_and_lets_go() {
 }
 
 #[test]
-fn demand_that_nobody_meets_is_refused() {
+fn reader_is_refused_after_start_timeout() {
     let on_demand = OnDemand { start_timeout: Duration::from_secs(10), close_after: Duration::from_secs(5) };
     let mut core = Core::new(PathSettings { on_demand: Some(on_demand), ..PathSettings::default() });
     core.handle(view(R), at(0));
@@ -134,7 +134,7 @@ fn demand_that_nobody_meets_is_refused() {
 }
 
 #[test]
-fn internal_readers_count_for_nobody_and_are_held_with_the_others() {
+fn internal_readers_are_held_but_not_counted() {
     let internal = |id| Event::Subscribe { id, role: ReaderRole::Internal, elsewhere: false };
     let mut core = Core::new(PathSettings { max_readers: 1, ..PathSettings::default() });
     let refused = Command::RefuseReader(R, ReaderRefusal::NoStream);
@@ -148,7 +148,7 @@ fn internal_readers_count_for_nobody_and_are_held_with_the_others() {
 }
 
 #[test]
-fn an_internal_reader_keeps_no_demand_alive() {
+fn internal_reader_does_not_prolong_demand() {
     let on_demand = OnDemand { start_timeout: Duration::from_secs(10), close_after: Duration::from_secs(5) };
     let mut core = Core::new(PathSettings { on_demand: Some(on_demand), ..PathSettings::default() });
     core.handle(view(R), at(0));
@@ -160,7 +160,7 @@ fn an_internal_reader_keeps_no_demand_alive() {
 }
 
 #[test]
-fn what_only_the_node_reads_is_not_held_for_a_publisher_that_nobody_brings() {
+fn internal_readers_alone_are_held_briefly() {
     let muxer = Event::Subscribe { id: B, role: ReaderRole::Internal, elsewhere: false };
     let mut core = on_demand();
     core.handle(view(R), at(0));
@@ -171,14 +171,14 @@ fn what_only_the_node_reads_is_not_held_for_a_publisher_that_nobody_brings() {
     assert_eq!(core.handle(Event::PublisherGone { id: A }, at(6)).last(), Some(&Command::Arm(at(8))));
     let mut late = core.clone();
     assert_eq!(core.handle(Event::Timer, at(8)), [Command::EndReaders, Command::Close]);
-    // Who comes meanwhile has it brought, and waits for it as long as anybody.
+    // A viewer that arrives during the hold renews the demand and gets the full start timeout.
     assert_eq!(late.handle(view(R), at(7)), [Command::Attach(R), Command::Demand, Command::Arm(at(17))]);
-    // The same where another node's publisher took the path along.
+    // The same applies when the path has moved to another node's publisher.
     let mut core = active();
     core.handle(muxer, at(0));
     assert_eq!(core.handle(Event::PublisherGone { id: A }, at(1)), [Command::Arm(at(11))]);
     assert_eq!(core.handle(Event::Elsewhere, at(2)), [Command::Arm(at(4))]);
-    assert_eq!(core.handle(Event::Elsewhere, at(3)), [], "it is not put off");
+    assert_eq!(core.handle(Event::Elsewhere, at(3)), [], "the hold is not extended");
     let comes = Event::Subscribe { id: R, role: ReaderRole::Viewer, elsewhere: true };
     assert_eq!(core.handle(comes, at(3)), [Command::Attach(R), Command::Demand, Command::Arm(at(6))]);
 }
@@ -189,7 +189,7 @@ fn on_demand() -> Core {
 }
 
 #[test]
-fn a_source_that_came_from_a_dead_node_is_let_go_when_nobody_reads_it() {
+fn inherited_source_stops_without_readers() {
     let mut core = on_demand();
     assert_eq!(core.handle(Event::Pulled, at(0)), [Command::Arm(at(5))]);
     assert_eq!(core.handle(publish(A), at(1)), [Command::Accept(A), Command::Arm(at(6))]);
@@ -201,7 +201,7 @@ fn a_source_that_came_from_a_dead_node_is_let_go_when_nobody_reads_it() {
 }
 
 #[test]
-fn a_source_that_is_pulled_here_instead_of_elsewhere_is_still_demanded() {
+fn demand_survives_switch_from_relay_to_source() {
     let mut core = on_demand();
     core.handle(view(R), at(0));
     core.handle(Event::Relay { id: A }, at(0));
@@ -212,16 +212,16 @@ fn a_source_that_is_pulled_here_instead_of_elsewhere_is_still_demanded() {
 }
 
 #[test]
-fn a_relay_that_ended_before_it_began_is_asked_for_again() {
+fn owner_change_requests_the_relay_again() {
     let mut core = on_demand();
     core.handle(view(R), at(0));
-    // The path has another owner, then another: who was asked may have found none in between, and says nothing.
+    // The owner changes twice. The relay may have found no owner in between and ended silently.
     assert_eq!(core.handle(Event::Elsewhere, at(1)), [Command::Demand]);
     assert_eq!(core.handle(Event::Elsewhere, at(2)), [Command::Demand]);
 }
 
 #[test]
-fn held_readers_of_a_source_on_demand_want_it_again_when_the_other_node_is_gone() {
+fn held_readers_renew_demand_after_relay_ends() {
     let mut core = on_demand();
     core.handle(view(R), at(0));
     core.handle(Event::Relay { id: A }, at(0));
@@ -229,7 +229,7 @@ fn held_readers_of_a_source_on_demand_want_it_again_when_the_other_node_is_gone(
 }
 
 #[test]
-fn a_rebuilt_core_goes_on_where_the_lost_one_stood() {
+fn rebuilt_core_resumes_previous_state() {
     let active = LocalStandby { id: A, identity: Identity { user: "u".into(), address: None }, rank: 0 };
     let (mut core, commands) =
         Core::rebuild(settings(), Some(active), Standbys::new(), false, [(R, ReaderRole::Viewer)], at(5));

@@ -1,4 +1,4 @@
-//! The live paths of a node, and what their configuration and their makers need to know.
+//! The live paths of a node, and the interfaces for their configuration and observers.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -13,29 +13,29 @@ use crate::clock::Clock;
 use crate::ownership::{OwnedBy, OwnershipClient};
 use crate::stream::{Budget, StartLimits, StreamSettings};
 
-/// What the configuration says of one path.
+/// The configuration of one path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PathPolicy {
     /// Name of the configuration entry that matched.
     pub conf_name: String,
-    /// Who may publish and read, and for how long.
+    /// Rules and timeouts for publishers and readers.
     pub life: PathSettings,
-    /// What is kept.
+    /// Settings of the stream and its log.
     pub stream: StreamSettings,
-    /// With what players start.
+    /// Limits on where in the log a player starts.
     pub start: StartLimits,
-    /// What a node pulls for it. Then nobody else may publish to it, unless it [is hosted](PulledSource::is_hosted).
+    /// The source that a node pulls. If set, clients cannot publish, unless it [is hosted](PulledSource::is_hosted).
     pub source: Option<PulledSource>,
 }
 
-/// A stream that a node fetches by itself.
+/// A stream that a node pulls.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PulledSource {
-    /// The name of its kind, which the API shows.
+    /// The source type, as shown in the API.
     pub kind: &'static str,
-    /// From where.
+    /// The URL to pull from.
     pub url: String,
-    /// Only while the node is part of a quorum: never by two nodes, not even by two halves of a split network.
+    /// Pull only while the node is part of a quorum, so that two nodes never pull at once, even during a partition.
     pub exclusive: bool,
 }
 
@@ -43,10 +43,10 @@ impl PulledSource {
     /// The path's owner runs a command that may publish to it.
     pub const COMMAND: Self = Self { kind: "command", url: String::new(), exclusive: false };
 
-    /// The path's owner plays a filler while nobody publishes.
+    /// The path's owner plays a filler while there is no publisher.
     pub const FILLER: Self = Self { kind: "filler", url: String::new(), exclusive: false };
 
-    /// Whether nothing is pulled: the path is placed on a node like a source, but clients publish to it.
+    /// Whether the path is placed on a node like a source, but is fed by clients instead of being pulled.
     pub fn is_hosted(&self) -> bool {
         *self == Self::COMMAND || *self == Self::FILLER
     }
@@ -64,21 +64,21 @@ impl PathPolicy {
     }
 }
 
-/// Hears of the active publishers of this node. Relays, fillers and waiting standbys are not reported.
+/// Observes the active publishers of this node. Relays, fillers and standbys are not reported.
 pub trait PublisherObserver: Send + Sync + 'static {
-    /// The path has another publisher, or none. Called in order, on the control thread; must not wait.
+    /// The path's publisher has changed or left. Called in order on the control thread; must not block.
     fn publisher_changed(&self, path: &PathName, publisher: Option<&SessionInfo>);
 
-    /// A reader or another node's relay has come to a path that has no publisher on this node. Called like the method above.
+    /// A reader or relay has joined a path that has no publisher on this node. Called like the method above.
     fn publisher_wanted(&self, _path: &PathName) {}
 }
 
-/// Answers for the configuration.
+/// Provides the configuration of paths.
 pub trait Policy: Send + Sync + 'static {
     /// The settings of a path; `None` when no entry allows it.
     fn path(&self, path: &PathName) -> Option<PathPolicy>;
 
-    /// The paths whose sources are always to be pulled, by one node of the cluster.
+    /// The paths whose sources one node of the cluster must always pull.
     fn sources(&self) -> Arc<[PathName]> {
         Arc::default()
     }
@@ -86,30 +86,30 @@ pub trait Policy: Send + Sync + 'static {
 
 /// Starts and stops the relaying of other nodes' paths to this one.
 pub(crate) trait RelayControl: Send + Sync {
-    /// Brings a path of another node here.
+    /// Starts relaying another node's path to this node.
     fn want(&self, path: Arc<PathShared>);
 
-    /// Nobody reads the path here any more.
+    /// Stops relaying a path that is no longer needed here.
     fn forget(&self, path: &PathName);
 }
 
-/// The live paths by name, written by the registry alone.
+/// The live paths by name. Only the registry writes to it.
 pub(crate) struct Directory {
-    /// Owns paths for this node.
+    /// Claims and releases paths for this node.
     pub(crate) ownership: Arc<dyn OwnershipClient>,
-    /// What brings paths of other nodes here, where there are others.
+    /// Controls relays; unset on a standalone node.
     pub(crate) relays: OnceLock<Box<dyn RelayControl>>,
     pub(crate) clock: Clock,
     pub(crate) budget: Arc<Budget>,
     pub(crate) policy: Arc<dyn Policy>,
     pub(crate) paths: RwLock<BTreeMap<PathName, Arc<PathShared>>>,
-    /// What this node pulls.
+    /// The sources that this node pulls.
     pub(crate) assignments: Assignments,
     pub(crate) observers: RwLock<Vec<Arc<dyn PublisherObserver>>>,
 }
 
 impl Directory {
-    /// Tells the observers if the path's publisher is not the one that they know.
+    /// Notifies the observers if the path's publisher has changed since the last report.
     pub(super) fn report_publisher(&self, shared: &PathShared) {
         let active = shared.active();
         let id = active.as_ref().map(|slot| slot.id);
@@ -127,7 +127,7 @@ impl Directory {
         }
     }
 
-    /// Whether a publisher, a filler or a relay from the path's owner feeds it. Readers that are held without one do not count.
+    /// Whether a publisher, a filler or a relay from the owner feeds the path. Held readers alone do not count.
     pub(crate) fn is_available(&self, shared: &PathShared) -> bool {
         let is_relayed = shared.publisher.lock().as_ref().map(|slot| slot.relayed);
         // A relay outlives its owner's claim while its readers are held.
@@ -139,7 +139,7 @@ impl Directory {
         self.paths.read().get(path).cloned()
     }
 
-    /// Whether there can be other nodes: a node that is alone has no relays.
+    /// Whether there can be other nodes. A standalone node has no relays.
     pub(crate) fn is_clustered(&self) -> bool {
         self.relays.get().is_some()
     }

@@ -1,8 +1,8 @@
-//! Publishers that wait: how the registry keeps what the cluster knows of them true.
+//! Keeps the cluster's record of standbys in sync with this node's publishers.
 //!
-//! The registry looks several times a second at each path for which somebody waits, here or elsewhere, and compares: what is
-//! agreed is to be what is so. A lost answer, a node that was thought dead, a path that nobody owns any more: all are found
-//! by the next look.
+//! Several times a second, the registry checks each path that has a standby on any node and reconciles the committed
+//! state with the local one. The next check therefore repairs a lost response, a node wrongly declared dead, or a path
+//! left without an owner.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,49 +19,50 @@ use super::shared::PathShared;
 use super::standby_switch::{ActivateStandby, Demoted, FailoverTick, RETURN_AFTER};
 use super::takeover::{TakeoverAction, TakeoverState};
 
-/// How often all that wait are looked at. A stall is noticed so much later at the most.
-const LOOK: Duration = Duration::from_millis(50);
+/// How often paths with standbys are checked. This bounds the added delay in detecting a stall.
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A look that comes so much too late finds everybody silent: this node was held up, and what its publishers sent meanwhile is still to
-/// be read. The next look counts.
-const HELD_UP: Duration = Duration::from_millis(150);
+/// A check that is this late is skipped: the node itself was paused, so its publishers look silent while their data is
+/// still unread. The next check runs normally.
+const MAX_CHECK_DELAY: Duration = Duration::from_millis(150);
 
-/// The paths for which somebody waits on this node, as the registry goes about it.
+/// The registry's state for paths with standbys.
 #[derive(Debug, Default)]
 pub(super) struct StandbyPaths {
-    /// Publishers of this node wait for these, or did a moment ago.
+    /// Paths that have, or recently had, a standby on this node.
     paths: BTreeSet<PathName>,
-    /// Something is being asked of the cluster about these.
-    asking: BTreeSet<PathName>,
-    /// Since when somebody better than the active publisher waits elsewhere, and with which rank.
+    /// Paths with a pending request to the cluster.
+    pending_requests: BTreeSet<PathName>,
+    /// The rank of a better standby on another node, and when it was first seen.
     returning: BTreeMap<PathName, (u8, Now)>,
-    /// When was looked last, and whether that did not count.
-    looked: Option<(Now, bool)>,
+    /// The time of the last check, and whether it was skipped.
+    last_check: Option<(Now, bool)>,
 }
 
 impl StandbyPaths {
-    /// Somebody waits for the path.
+    /// Starts watching a path.
     pub(super) fn add(&mut self, path: &PathName) {
         self.paths.insert(path.clone());
     }
 
-    /// Whether a look now counts: of those that come too late in a row, every second one does.
-    fn may_look(&mut self, now: Now) -> bool {
-        let is_late = |(before, was_skipped): (Now, bool)| !was_skipped && now.since(before) > LOOK + HELD_UP;
-        let is_skipped = self.looked.is_some_and(is_late);
-        self.looked = Some((now, is_skipped));
+    /// Whether to run this check. Late checks are skipped, but never twice in a row.
+    fn should_check(&mut self, now: Now) -> bool {
+        let is_late =
+            |(before, was_skipped): (Now, bool)| !was_skipped && now.since(before) > CHECK_INTERVAL + MAX_CHECK_DELAY;
+        let is_skipped = self.last_check.is_some_and(is_late);
+        self.last_check = Some((now, is_skipped));
         !is_skipped
     }
 }
 
-/// Nobody here can take over: whoever waits on another node is to have the path.
+/// No local standby can take over: hand the path to a standby on another node.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct HandOver {
     pub(crate) path: PathName,
 }
 
-/// The cluster has given the path to this node, for a publisher that waits here.
+/// The cluster has given the path to this node for one of its standbys.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct Promoted {
@@ -77,25 +78,25 @@ pub(crate) struct TakenOver {
 }
 
 impl Registry {
-    /// Begins to look after those that wait.
-    pub(super) fn guard(ctx: &mut Context<Self>) {
-        ctx.run_interval(LOOK, Self::look);
+    /// Starts the periodic check of standbys.
+    pub(super) fn watch_standbys(ctx: &mut Context<Self>) {
+        ctx.run_interval(CHECK_INTERVAL, Self::check_standbys);
     }
 
-    fn look(&mut self, ctx: &mut Context<Self>) {
-        if !self.standby_paths.may_look(self.directory.clock.now()) {
+    fn check_standbys(&mut self, ctx: &mut Context<Self>) {
+        if !self.standby_paths.should_check(self.directory.clock.now()) {
             return;
         }
         let awaited = self.directory.ownership.awaited();
         let paths: BTreeSet<PathName> = self.standby_paths.paths.iter().chain(&awaited).cloned().collect();
         self.standby_paths.returning.retain(|path, _| paths.contains(path));
         for path in paths {
-            self.look_at(&path, ctx);
+            self.check_path(&path, ctx);
         }
     }
 
-    /// Does what [`TakeoverState::action`] says about a path, which may not be live here any more.
-    fn look_at(&mut self, path: &PathName, ctx: &mut Context<Self>) {
+    /// Executes [`TakeoverState::action`] for a path, which may no longer be live on this node.
+    fn check_path(&mut self, path: &PathName, ctx: &mut Context<Self>) {
         let (shared, now) = (self.directory.find(path), self.directory.clock.now());
         let state = self.takeover_state(path, shared.as_deref(), now);
         if let Some(shared) = &shared {
@@ -106,7 +107,7 @@ impl Registry {
         }
         match (state.action(), shared) {
             (TakeoverAction::KeepPublishing, _) => drop(self.standby_paths.returning.remove(path)),
-            (TakeoverAction::FailBack(rank), _) => self.give_back(path, rank, now),
+            (TakeoverAction::FailBack(rank), _) => self.fail_back(path, rank, now),
             (TakeoverAction::HandOver, _) => self.directory.ownership.hand_over(path),
             (TakeoverAction::Register(rank), _) => self.register(path, rank, ctx),
             (TakeoverAction::Unregister, _) => self.directory.ownership.stand_down(path),
@@ -114,7 +115,7 @@ impl Registry {
             (TakeoverAction::Demote, Some(shared)) => self.tell(&shared, Demoted, ctx),
             (TakeoverAction::Reclaim, Some(shared)) => self.claim_again(shared, ctx),
             (TakeoverAction::ClaimForStandby, Some(shared)) => self.claim_for_standby(shared, ctx),
-            // The last four are about a publisher, so their path is live.
+            // The last four actions concern a publisher, so their path is always live.
             (TakeoverAction::Wait, _) | (_, None) => {}
         }
     }
@@ -130,13 +131,13 @@ impl Registry {
             active_rank: shared.active().map(|slot| slot.rank),
             ready_rank: shared.ready(now).first().map(|slot| slot.rank),
             has_standbys,
-            is_busy: self.is_awaiting(shared),
+            is_busy: self.has_pending_requests(shared),
             fails_back: shared.policy().life.standby_return,
         }
     }
 
-    /// The path goes back to a better publisher on another node, once that has been well for long enough.
-    fn give_back(&mut self, path: &PathName, rank: u8, now: Now) {
+    /// Returns the path to a better publisher on another node, once that one has been healthy long enough.
+    fn fail_back(&mut self, path: &PathName, rank: u8, now: Now) {
         let waits = self.standby_paths.returning.entry(path.clone()).or_insert((rank, now));
         if waits.0 != rank {
             *waits = (rank, now);
@@ -148,33 +149,33 @@ impl Registry {
         }
     }
 
-    /// Lets the cluster know that a publisher of this node waits.
+    /// Registers a standby of this node with the cluster.
     fn register(&mut self, path: &PathName, rank: u8, ctx: &mut Context<Self>) {
-        if !self.standby_paths.asking.insert(path.clone()) {
+        if !self.standby_paths.pending_requests.insert(path.clone()) {
             return;
         }
         let asked = self.directory.ownership.stand_by(path, rank).into_actor(self);
         let path = path.clone();
         let answered = asked.map(move |answer, this, _| {
-            this.standby_paths.asking.remove(&path);
+            this.standby_paths.pending_requests.remove(&path);
             match answer {
                 Ok(()) => info!(%path, rank, "standby registered"),
-                // Seen again with the next look.
+                // The next check retries.
                 Err(error) => debug!(%path, %error, "cannot register the standby yet"),
             }
         });
         ctx.spawn(answered);
     }
 
-    /// A path that nobody owns any more becomes this node's, for a publisher that waits.
+    /// Claims an unowned path for a local standby.
     fn claim_for_standby(&mut self, shared: Arc<PathShared>, ctx: &mut Context<Self>) {
         let path = shared.stream.path().clone();
-        if !self.standby_paths.asking.insert(path.clone()) {
+        if !self.standby_paths.pending_requests.insert(path.clone()) {
             return;
         }
         let claim = self.directory.ownership.claim(&path, false).into_actor(self);
         let claimed = claim.map(move |claimed, this, ctx| {
-            this.standby_paths.asking.remove(&path);
+            this.standby_paths.pending_requests.remove(&path);
             if let Ok(epoch) = claimed {
                 this.assigned(shared, epoch, ctx);
             }
@@ -182,11 +183,11 @@ impl Registry {
         ctx.spawn(claimed);
     }
 
-    /// A path that is published here is nobody's: it was given to another node, which had nothing to give, while its publisher
-    /// was let in. Where this node was granted the path, what it has read is only not that far yet.
+    /// Reclaims an unowned path that is published here. This happens if the path was handed to a node without a ready
+    /// standby while the publisher was being accepted. If this node still holds the grant, its state is merely behind.
     fn claim_again(&mut self, shared: Arc<PathShared>, ctx: &mut Context<Self>) {
         let path = shared.stream.path().clone();
-        if !self.standby_paths.asking.insert(path.clone()) {
+        if !self.standby_paths.pending_requests.insert(path.clone()) {
             return;
         }
         self.claim_tracker.ask(&path, &shared.policy().life);
@@ -202,22 +203,22 @@ impl Registry {
             }
         };
         let claimed = claim.into_actor(self).map(move |claimed, this, _| {
-            this.standby_paths.asking.remove(&path);
+            this.standby_paths.pending_requests.remove(&path);
             this.claim_tracker.answered(&path);
             let is_there = this.directory.find(&path).is_some_and(|present| Arc::ptr_eq(&present, &shared));
             match claimed {
                 Ok(epoch) if is_there && shared.active().is_some() => shared.stream.set_epoch(epoch),
-                // The publisher has left meanwhile.
+                // The publisher has left in the meantime.
                 Ok(_) => this.directory.ownership.let_go(&path),
-                // Seen again with the next look.
+                // The next check retries.
                 Err(error) => debug!(%path, %error, "cannot reclaim the path yet"),
             }
         });
         ctx.spawn(claimed);
     }
 
-    /// The log may name this node as the owner under a claim that it has given up. Then the path is about to be released or handed
-    /// over, and a publisher that was promoted now would never be told.
+    /// The log may name this node as the owner under a claim that it has given up. The path is then about to be
+    /// released or handed over, and a publisher promoted now would never be notified.
     fn promote_if_held(&self, shared: Arc<PathShared>, epoch: Epoch, ctx: &mut Context<Self>) {
         let held = self.directory.ownership.held(shared.stream.path()).into_actor(self);
         ctx.spawn(held.map(move |held, this, ctx| {
@@ -227,9 +228,9 @@ impl Registry {
         }));
     }
 
-    /// The path is this node's, and one of its publishers that wait is to have it.
+    /// Activates a standby for a path that this node now owns.
     fn assigned(&mut self, shared: Arc<PathShared>, epoch: Epoch, ctx: &mut Context<Self>) {
-        if !self.standby_paths.asking.insert(shared.stream.path().clone()) {
+        if !self.standby_paths.pending_requests.insert(shared.stream.path().clone()) {
             return;
         }
         shared.stream.set_epoch(epoch);
@@ -237,7 +238,7 @@ impl Registry {
         let reaching = self.reach(&shared);
         let reached = reaching.into_actor(self).map(move |before, this, ctx| {
             shared.stream.go_on_after(&before, this.directory.clock.now());
-            this.standby_paths.asking.remove(shared.stream.path());
+            this.standby_paths.pending_requests.remove(shared.stream.path());
             this.tell(&shared, ActivateStandby, ctx);
         });
         ctx.spawn(reached);
@@ -258,7 +259,7 @@ impl Handler<Promoted> for Registry {
     fn handle(&mut self, Promoted { path, epoch }: Promoted, ctx: &mut Self::Context) {
         match self.directory.find(&path) {
             Some(shared) => self.assigned(shared, epoch, ctx),
-            None => self.look_at(&path, ctx),
+            None => self.check_path(&path, ctx),
         }
     }
 }
@@ -278,12 +279,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_was_held_up_reads_before_it_judges() {
+    fn late_check_is_skipped_once() {
         let mut standby_paths = StandbyPaths::default();
-        let mut may_look = |millis: u64| standby_paths.may_look(Now::from_micros(millis * 1000));
-        assert!(may_look(50) && may_look(100) && may_look(200), "a little late");
-        assert!(!may_look(900), "held up for 0.7 s");
-        assert!(may_look(950) && may_look(1000));
-        assert!(!may_look(1300) && may_look(1600) && !may_look(1900), "always late: it is looked all the same");
+        let mut should_check = |millis: u64| standby_paths.should_check(Now::from_micros(millis * 1000));
+        assert!(should_check(50) && should_check(100) && should_check(200), "a little late");
+        assert!(!should_check(900), "paused for 0.7 s");
+        assert!(should_check(950) && should_check(1000));
+        assert!(
+            !should_check(1300) && should_check(1600) && !should_check(1900),
+            "always late: every other check runs"
+        );
     }
 }

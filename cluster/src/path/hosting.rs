@@ -1,6 +1,6 @@
 //! Hosted paths: they are placed on a node like sources, for a command or a filler, but clients publish to them.
 //!
-//! The assignment follows the ownership. A client that publishes on another node takes both there.
+//! The assignment follows the ownership: when a client publishes on another node, both move to that node.
 
 use actix::prelude::*;
 use tracing::warn;
@@ -39,7 +39,7 @@ impl Registry {
         let Some(source) = self.directory.policy.path(&path).and_then(|policy| policy.source) else { return };
         self.directory.assignments.give(&path, &source);
         self.keep(&path, epoch, ctx);
-        // If the path was lost a moment ago, the cluster thread found no assignment to take away.
+        // If the path was lost a moment ago, the cluster thread found no assignment to remove.
         let held = self.directory.ownership.held(&path).into_actor(self);
         ctx.spawn(held.map(move |held, this, _| {
             if held.is_err() && this.directory.assignments.take(&path) {

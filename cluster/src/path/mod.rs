@@ -1,4 +1,4 @@
-//! Paths: one actor per live path decides who may publish, who waits, when to let go. Media never passes through it.
+//! Paths: one actor per live path admits publishers and readers and decides when to close. Media bypasses the actor.
 
 mod actor;
 mod assignments;

@@ -1,5 +1,5 @@
-//! The registry's part in sources that this node pulls: it owns their paths before they are pulled, keeps them while they are,
-//! and lets them go when nobody wants them.
+//! The registry's handling of sources. It claims a path before the source is pulled, keeps it during the pull, and
+//! releases it when the demand ends.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use super::actor::PullStarted;
 use super::registry::Registry;
 use crate::ownership::{ClaimError, ClaimFuture};
 
-/// The cluster has made this node the owner of a path whose source it is to pull.
+/// The cluster has made this node the owner of a path whose source it must pull.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct SourceAssigned {
@@ -20,14 +20,14 @@ pub(crate) struct SourceAssigned {
     pub(crate) epoch: Epoch,
 }
 
-/// The path is not this node's any more, and its source is pulled no more.
+/// This node has lost the path and no longer pulls its source.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct SourceUnassigned {
     pub(crate) path: PathName,
 }
 
-/// Somebody wants this node to pull the source in place of the node that does.
+/// Asks this node to take over a source from the node that pulls it.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct TakeSource {
@@ -41,32 +41,32 @@ pub(crate) struct SourceDemand {
     pub(crate) path: PathName,
 }
 
-/// Nobody wants it any more.
+/// An on-demand source is no longer needed.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct SourceDemandGone {
     pub(crate) path: PathName,
 }
 
-/// Two nodes are connected to a source while one takes it over: that is agreed on soon, or not at all.
-const CLAIM_WITHIN: Duration = Duration::from_millis(500);
+/// Timeout of a takeover's claim. It is short because both nodes are connected to the source in the meantime.
+const TAKEOVER_CLAIM_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A claim that is not waited for as long as others.
-pub(super) fn soon(claim: ClaimFuture) -> ClaimFuture {
-    Box::pin(async { tokio::time::timeout(CLAIM_WITHIN, claim).await.unwrap_or(Err(ClaimError::NoQuorum)) })
+/// Applies the short takeover timeout to a claim.
+pub(super) fn with_takeover_timeout(claim: ClaimFuture) -> ClaimFuture {
+    Box::pin(async { tokio::time::timeout(TAKEOVER_CLAIM_TIMEOUT, claim).await.unwrap_or(Err(ClaimError::NoQuorum)) })
 }
 
 impl Registry {
-    /// The path lives from now on, whether its source answers or not.
+    /// Keeps the path alive whether or not its source responds.
     pub(super) fn keep(&mut self, path: &PathName, epoch: Epoch, ctx: &Context<Self>) {
-        let Some(shared) = self.find_or_make(path, Some(epoch)) else { return };
+        let Some(shared) = self.find_or_create(path, Some(epoch)) else { return };
         shared.pulled.store(true, Ordering::Release);
         let addr = self.actor(&shared, &ctx.address());
         shared.pending.fetch_add(1, Ordering::AcqRel);
         addr.do_send(PullStarted);
     }
 
-    /// The path lives no longer than it has a publisher or readers.
+    /// Stops keeping the path alive: it now lasts only as long as it has a publisher or readers.
     pub(super) fn release(&mut self, path: &PathName) {
         let Some(shared) = self.directory.find(path) else { return };
         shared.pulled.store(false, Ordering::Release);
@@ -77,7 +77,7 @@ impl Registry {
         }
     }
 
-    /// This node's own word: the source is pulled no more, and the path is anybody's.
+    /// Stops pulling the source on this node's own initiative and releases the path.
     fn give_up(&mut self, path: &PathName) {
         let Some(source) = self.directory.assignments.of(path) else { return };
         self.directory.assignments.take(path);
@@ -89,27 +89,27 @@ impl Registry {
         }
     }
 
-    /// The path of a source that this node was to take over from another one is its own now, or is not.
+    /// Handles the result of the claim for a source that this node is taking over.
     pub(super) fn taken(&mut self, path: &PathName, claimed: Result<Epoch, ClaimError>, ctx: &Context<Self>) {
         match claimed {
             Ok(epoch) => self.keep(path, epoch, ctx),
             Err(error) => {
                 warn!(%path, "cannot take over the source: {error}");
                 self.directory.assignments.take(path);
-                // It may be granted all the same, a moment later.
+                // The claim may still be granted a moment later.
                 self.directory.ownership.let_go(path);
             }
         }
     }
 
-    /// The configuration has changed: sources that it has no longer are let go, others are pulled from where it says now.
+    /// Applies a configuration change: releases the sources that were removed and updates the others.
     pub(super) fn review_assignments(&mut self, ctx: &Context<Self>) {
         for path in self.directory.assignments.paths() {
             match self.directory.policy.path(&path).and_then(|policy| policy.source) {
                 None => self.give_up(&path),
                 Some(source) => {
                     self.directory.assignments.give(&path, &source);
-                    // It may be pulled on demand now.
+                    // The source may have become on-demand.
                     if let Some(shared) = self.directory.find(&path) {
                         let addr = self.actor(&shared, &ctx.address());
                         shared.pending.fetch_add(1, Ordering::AcqRel);
@@ -125,7 +125,7 @@ impl Handler<SourceAssigned> for Registry {
     type Result = ();
 
     fn handle(&mut self, SourceAssigned { path, epoch }: SourceAssigned, ctx: &mut Self::Context) {
-        // It may have been lost again meanwhile.
+        // The assignment may have been lost again in the meantime.
         if self.directory.assignments.of(&path).is_some() {
             self.keep(&path, epoch, ctx);
         }
@@ -142,8 +142,8 @@ impl Handler<SourceUnassigned> for Registry {
     }
 }
 
-/// A source that is to be taken over has to give something within this time.
-const TAKE_WITHIN: Duration = Duration::from_secs(10);
+/// A source that is being taken over must deliver media within this time.
+const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Handler<TakeSource> for Registry {
     type Result = ();
@@ -154,10 +154,10 @@ impl Handler<TakeSource> for Registry {
         if source.is_hosted() {
             return self.take_hosted(path, ctx);
         }
-        self.taking.insert(path.clone());
+        self.taking_over.insert(path.clone());
         self.directory.assignments.give(&path, &source);
-        ctx.run_later(TAKE_WITHIN, move |this, _| {
-            if this.taking.remove(&path) {
+        ctx.run_later(TAKEOVER_TIMEOUT, move |this, _| {
+            if this.taking_over.remove(&path) {
                 warn!(%path, "taking over the source timed out: it stays on its current node");
                 this.directory.assignments.take(&path);
             }
@@ -178,7 +178,7 @@ impl Handler<SourceDemand> for Registry {
                 }
                 None => this.directory.ownership.let_go(&path),
             },
-            // Another node was asked for it at the same time and pulls it.
+            // Another node claimed the source at the same time and won.
             Err(ClaimError::Owned(_)) => {
                 debug!(%path, "another node pulls the source");
                 if let (Some(relays), Some(shared)) = (this.directory.relays.get(), this.directory.find(&path)) {

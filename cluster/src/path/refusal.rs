@@ -1,4 +1,4 @@
-//! Why a path takes no publisher or reader.
+//! Errors for refused publishers and readers.
 
 use crate::ownership::ClaimError;
 
@@ -6,16 +6,16 @@ use crate::ownership::ClaimError;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PublishError {
-    /// The path's configuration keeps the present publisher.
+    /// The path has a publisher, and its configuration does not allow replacing it.
     #[error("someone is already publishing to this path, and overridePublisher is off")]
     AlreadyPublished,
-    /// Another node has a publisher for it, and the path's configuration keeps that one.
+    /// The path has a publisher on another node, and its configuration does not allow replacing it.
     #[error("someone is already publishing to this path on another node, and overridePublisher is off")]
     PublishedElsewhere,
-    /// It is to stand by, and nobody knows where decoding of this codec can begin.
+    /// The publisher cannot be a standby because this codec's random access points cannot be detected.
     #[error("a publisher of {0} cannot be a standby: keyframes cannot be detected in this codec")]
     NoRandomAccess(&'static str),
-    /// The nodes that have to agree cannot be reached.
+    /// A majority of the voters is unreachable.
     #[error("the cluster has no quorum: new publishers have to wait")]
     NoQuorum,
     /// No configuration entry allows the path, or there are too many paths.
@@ -24,16 +24,16 @@ pub enum PublishError {
     /// A node pulls the path's stream.
     #[error("cannot publish to a path that has a `source`")]
     Pulled,
-    /// The node takes no new sessions.
+    /// The node is draining and accepts no new sessions.
     #[error("the node is being drained")]
     Draining,
-    /// The cluster gives the node no paths.
+    /// The cluster does not assign paths to this node.
     #[error(
         "the node does not accept publishers: it is a witness, is being drained, was removed, or cannot write its \
          data folder"
     )]
     NotServing,
-    /// The fabric cannot answer.
+    /// The fabric is unavailable.
     #[error("the node cannot accept publishers right now")]
     Unavailable,
 }
@@ -42,19 +42,19 @@ pub enum PublishError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SubscribeError {
-    /// Nobody publishes to the path.
+    /// The path has no publisher.
     #[error("no one is publishing to this path")]
     NoStream,
-    /// The path has all the readers it may have.
+    /// The path has reached its reader limit.
     #[error("the path has reached its maximum number of readers")]
     TooManyReaders,
     /// No configuration entry allows the path, or there are too many paths.
     #[error("the path is not configured, or is disabled")]
     NotConfigured,
-    /// The node takes no new sessions.
+    /// The node is draining and accepts no new sessions.
     #[error("the node is being drained")]
     Draining,
-    /// The fabric cannot answer.
+    /// The fabric is unavailable.
     #[error("the node cannot accept readers right now")]
     Unavailable,
 }

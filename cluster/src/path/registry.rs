@@ -1,7 +1,7 @@
-//! The registry: finds or makes a path's actor, forwards to it, and makes a new one when it is lost.
+//! The registry: finds or creates a path's actor, forwards messages to it, and replaces it when it is lost.
 //!
-//! actix drops an actor whose handler panicked and does not restart it. The registry notices (a refused message, or its
-//! own round once a second), rebuilds the core from [`PathShared`] and goes on: publishers and readers feel nothing.
+//! actix drops an actor whose handler panicked and does not restart it. The registry detects this from a failed send or
+//! its periodic sweep, and rebuilds the core from [`PathShared`]. Publishers and readers are not affected.
 
 use std::collections::{HashMap, HashSet};
 use std::future::ready;
@@ -23,45 +23,45 @@ use super::claim_tracker::ClaimTracker;
 use super::core::{ReaderRole, SessionId};
 use super::directory::Directory;
 use super::failover::StandbyPaths;
-use super::pulling::soon;
+use super::pulling::with_takeover_timeout;
 use super::refusal::{PublishError, SubscribeError};
 use super::shared::{EndReason, PathShared, ReaderSlot, SessionInfo};
 use crate::limits::PATHS_MAX;
 use crate::ownership::ClaimError;
 use crate::stream::{PriorProgress, Stream, StreamKey, TimeOrigin};
 
-/// How often lost actors are looked for.
-const ROUND: Duration = Duration::from_secs(1);
+/// How often the registry checks for lost actors.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A path is new while it is younger: nobody can have taken it over from anybody.
-const NEW_FOR: Duration = Duration::from_millis(100);
+/// A path younger than this cannot have had a previous owner.
+const NEW_PATH_MAX_AGE: Duration = Duration::from_millis(100);
 
-/// How often it is looked whether something else is agreed.
-const FOLLOW: Duration = Duration::from_millis(20);
+/// How often the registry polls for ownership changes.
+const OWNERSHIP_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Knows the actor of every live path.
+/// Holds the actor of every live path.
 pub(crate) struct Registry {
     pub(super) directory: Arc<Directory>,
     pub(super) actors: HashMap<PathName, Addr<PathActor>>,
     next_session: AtomicU64,
-    /// Says when paths are claimed and let go.
+    /// Decides when paths are claimed and released.
     pub(super) claim_tracker: ClaimTracker,
-    /// Up to where what is agreed was looked at.
+    /// The applied log index at the last poll for ownership changes.
     followed: Option<u64>,
-    /// The paths for which publishers wait.
+    /// The paths that have standbys.
     pub(super) standby_paths: StandbyPaths,
     /// Paths of other nodes whose sources this one is about to take over.
-    pub(super) taking: HashSet<PathName>,
+    pub(super) taking_over: HashSet<PathName>,
 }
 
-/// A publisher for a path.
+/// A request to publish to a path.
 #[derive(Message)]
 #[rtype(result = "Result<(Arc<PathShared>, AcceptedPublisher), PublishError>")]
 pub(crate) struct PublishRequest {
     pub(crate) path: PathName,
     pub(crate) info: SessionInfo,
     pub(crate) tracks: Tracks,
-    /// It waits for its turn where another one is active; with which rank.
+    /// The standby rank, if the publisher should wait while another one is active.
     pub(crate) standby: Option<u8>,
     pub(crate) origin: PublisherOrigin,
 }
@@ -71,13 +71,13 @@ pub(crate) struct PublishRequest {
 pub(crate) enum PublisherOrigin {
     /// A client, for which the path is claimed.
     Client,
-    /// A source that this node was given: the path is its own already, or somebody else's.
+    /// A source assigned to this node. The path has already been claimed, unless it was lost since.
     Source,
-    /// The filler of a path that this node was given.
+    /// The filler of a path assigned to this node.
     Filler,
 }
 
-/// A reader for a path.
+/// A request to read a path.
 #[derive(Message)]
 #[rtype(result = "Result<(Arc<PathShared>, Arc<ReaderSlot>), SubscribeError>")]
 pub(crate) struct SubscribeRequest {
@@ -86,7 +86,7 @@ pub(crate) struct SubscribeRequest {
     pub(crate) role: ReaderRole,
 }
 
-/// Another node's publisher can be heard here.
+/// A request to feed a path from another node's publisher.
 #[derive(Message)]
 #[rtype(result = "Result<AcceptedPublisher, PublishError>")]
 pub(crate) struct RelayRequest {
@@ -116,7 +116,7 @@ pub(crate) struct Unpublished {
     pub(crate) path: PathName,
 }
 
-/// An actor has nothing left to do.
+/// A path's actor reports that the path is unused.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct PathClosed {
@@ -133,7 +133,7 @@ impl Registry {
             claim_tracker: ClaimTracker::default(),
             followed: None,
             standby_paths: StandbyPaths::default(),
-            taking: HashSet::new(),
+            taking_over: HashSet::new(),
         }
     }
 
@@ -141,9 +141,9 @@ impl Registry {
         SessionId(self.next_session.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// The path's record, made anew when there is none; `None` when no configuration allows it or there are too many. With
-    /// an epoch, what is published from now on belongs to that one.
-    pub(super) fn find_or_make(&mut self, path: &PathName, epoch: Option<Epoch>) -> Option<Arc<PathShared>> {
+    /// Finds or creates the path's record; `None` if the path is not configured or there are too many paths. If `epoch`
+    /// is given, it applies to everything published from now on.
+    pub(super) fn find_or_create(&mut self, path: &PathName, epoch: Option<Epoch>) -> Option<Arc<PathShared>> {
         if let Some(shared) = self.directory.find(path) {
             epoch.into_iter().for_each(|epoch| shared.stream.set_epoch(epoch));
             return Some(shared);
@@ -162,7 +162,7 @@ impl Registry {
         Some(shared)
     }
 
-    /// A claim was answered: the path's actor decides, if the path is this node's.
+    /// Handles the result of a claim: forwards the publisher to the path's actor, or refuses it.
     fn claimed(
         &mut self,
         path: &PathName,
@@ -175,15 +175,15 @@ impl Registry {
         self.claim_tracker.answered(path);
         let epoch = match (claimed, standby) {
             (Ok(epoch), _) => Some(epoch),
-            // Another node has the path: this publisher waits for it.
+            // Another node owns the path, so this publisher becomes a standby.
             (Err(ClaimError::Owned(_)), Some(_)) => None,
             (Err(error), _) => return Box::pin(fut::err(error.into())),
         };
-        let Some(shared) = self.find_or_make(path, epoch) else {
+        let Some(shared) = self.find_or_create(path, epoch) else {
             self.directory.ownership.let_go(path);
             return Box::pin(fut::err(PublishError::NotConfigured));
         };
-        // Until it is let in nobody hears that the path is another node's by now: it is looked at once more afterwards.
+        // An ownership change would be missed while the publisher is being accepted, so check the path again later.
         self.standby_paths.add(path);
         let role = match standby {
             Some(rank) => PublisherRole::Standby { rank, owned: epoch.is_some() },
@@ -193,7 +193,7 @@ impl Registry {
         let reaching = if epoch.is_some() { self.reach(&shared) } else { Box::pin(ready(PriorProgress::Nothing)) };
         let id = self.session();
         let make = move || Publish { id, info: info.clone(), tracks: tracks.clone(), role };
-        // While others are asked the path must stay.
+        // Keep the path alive while other nodes are queried.
         shared.pending.fetch_add(1, Ordering::AcqRel);
         Box::pin(reaching.into_actor(self).then(move |before, this, ctx| {
             shared.stream.go_on_after(&before, this.directory.clock.now());
@@ -206,18 +206,18 @@ impl Registry {
         }))
     }
 
-    /// Whether somebody is about to publish or read: a claim is not answered yet, or the actor has something to do.
-    pub(super) fn is_awaiting(&self, shared: &PathShared) -> bool {
+    /// Whether a claim or a message to the actor is pending, so a session may be about to start.
+    pub(super) fn has_pending_requests(&self, shared: &PathShared) -> bool {
         self.claim_tracker.is_claiming(shared.stream.path()) || shared.pending.load(Ordering::Acquire) > 0
     }
 
-    /// How far others have come with a path that this node owns now.
+    /// Queries how far the stream has progressed on other nodes, for a path that this node now owns.
     pub(super) fn reach(&self, shared: &PathShared) -> Pin<Box<dyn Future<Output = PriorProgress>>> {
         let path = shared.stream.path();
         let origin = self.origin(path);
         origin.into_iter().for_each(|origin| shared.stream.set_origin(origin));
-        // Whoever had the path before may have come further than is known here; of one that is new nobody knows anything.
-        let is_new = origin.is_none_or(|origin| origin.age(self.directory.clock.now()) < NEW_FOR);
+        // The previous owner may have got further than this node knows. A new path has no history.
+        let is_new = origin.is_none_or(|origin| origin.age(self.directory.clock.now()) < NEW_PATH_MAX_AGE);
         if is_new {
             return Box::pin(ready(PriorProgress::Nothing));
         }
@@ -225,7 +225,7 @@ impl Registry {
         Box::pin(async move { reaching.await.map_or(PriorProgress::Unknown, PriorProgress::Reached) })
     }
 
-    /// Tells the path's actor something.
+    /// Sends a message to the path's actor.
     pub(super) fn tell<M>(&mut self, shared: &Arc<PathShared>, message: M, ctx: &Context<Self>)
     where
         M: Message + Send + 'static,
@@ -237,14 +237,14 @@ impl Registry {
         addr.do_send(message);
     }
 
-    /// When the path was born, as the cluster remembers it.
+    /// The path's time origin, as recorded by the cluster.
     fn origin(&self, path: &PathName) -> Option<TimeOrigin> {
         let wall = self.directory.ownership.birth_time(path).filter(|_| self.directory.is_clustered())?;
         let clock = self.directory.clock;
         Some(TimeOrigin::remembered(wall, clock.now(), clock.wall()))
     }
 
-    /// The path's actor, alive.
+    /// Returns the path's actor, starting or rebuilding it if necessary.
     pub(super) fn actor(&mut self, shared: &Arc<PathShared>, registry: &Addr<Self>) -> Addr<PathActor> {
         let path = shared.stream.path();
         if let Some(addr) = self.actors.get(path).filter(|addr| addr.connected()) {
@@ -263,7 +263,7 @@ impl Registry {
         addr
     }
 
-    /// Sends to the path's actor and, when that is lost under the message, once more to its successor.
+    /// Sends a request to the path's actor. If the actor is lost in the meantime, retries once with its replacement.
     fn forward<M>(&mut self, shared: Arc<PathShared>, make: impl Fn() -> M + 'static, ctx: &Context<Self>) -> Forward<M>
     where
         M: Message + Send + 'static,
@@ -292,10 +292,10 @@ impl Registry {
     }
 }
 
-/// The rank of a publisher that waits and names none: there is room before and behind it.
+/// The default rank of a standby. It leaves room for both better and worse ranks.
 pub const STANDBY_RANK: NonZeroU8 = NonZeroU8::new(100).unwrap();
 
-/// The first track that nobody could take over at any known place: what is not parsed has no random access points.
+/// The codec of the first track that cannot be spliced. Unparsed codecs have no known random access points.
 fn unspliceable(tracks: &Tracks) -> Option<&'static str> {
     let codecs = tracks.iter().map(|(_, track)| &track.codec);
     codecs.filter(|codec| matches!(codec, Codec::Opaque(opaque) if opaque.kind != Kind::Data)).map(Codec::label).next()
@@ -304,7 +304,7 @@ fn unspliceable(tracks: &Tracks) -> Option<&'static str> {
 type Forward<M> = ResponseActFuture<Registry, Option<<M as Message>::Result>>;
 
 impl Registry {
-    /// Looks whether paths that have readers and no publisher are another node's by now.
+    /// Notifies paths without a publisher that another node now owns them.
     fn follow(&mut self, ctx: &mut Context<Self>) {
         let applied = self.directory.ownership.applied_index();
         if !self.directory.is_clustered() || std::mem::replace(&mut self.followed, applied) == applied {
@@ -324,13 +324,13 @@ impl Actor for Registry {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Self::Context) {
-        // actix starts an actor that never ran when it drops it. After a failed start of the node the runtime is gone by then,
-        // and a timer would panic.
+        // actix starts an actor that never ran when it drops it. After a failed start of the node the runtime is gone
+        // by then, and a timer would panic.
         if tokio::runtime::Handle::try_current().is_err() {
             return;
         }
         ctx.set_mailbox_capacity(PATHS_MAX);
-        ctx.run_interval(ROUND, |this, ctx| {
+        ctx.run_interval(SWEEP_INTERVAL, |this, ctx| {
             let lost: Vec<PathName> =
                 this.actors.iter().filter(|(_, addr)| !addr.connected()).map(|(path, _)| path.clone()).collect();
             for path in lost {
@@ -340,8 +340,8 @@ impl Actor for Registry {
                 }
             }
         });
-        ctx.run_interval(FOLLOW, Self::follow);
-        Self::guard(ctx);
+        ctx.run_interval(OWNERSHIP_POLL_INTERVAL, Self::follow);
+        Self::watch_standbys(ctx);
     }
 }
 
@@ -354,7 +354,8 @@ impl Handler<PublishRequest> for Registry {
         };
         let PublishRequest { path, info, tracks, standby, origin } = request;
         let pulled = origin != PublisherOrigin::Client;
-        // Only the owner of a hosted path knows whether it has a publisher to keep. If not, it hands the path to a standby.
+        // Only the owner of a hosted path knows whether it has a publisher to keep. If not, it hands the path to a
+        // standby.
         let asks_owner =
             policy.is_always_hosted() && !policy.life.override_publisher && self.directory.is_elsewhere(&path);
         let stands_by = policy.life.standby || asks_owner;
@@ -362,12 +363,12 @@ impl Handler<PublishRequest> for Registry {
         if let Some(track) = standby.and_then(|_| unspliceable(&tracks)) {
             return Box::pin(fut::err(PublishError::NoRandomAccess(track)));
         }
-        // Owned before it is published, on whichever node.
+        // The path must be owned before it is published.
         let take_over = self.claim_tracker.ask(&path, &policy.life) && standby.is_none();
-        let is_taken = origin == PublisherOrigin::Source && self.taking.remove(&path);
+        let is_taken = origin == PublisherOrigin::Source && self.taking_over.remove(&path);
         let ownership = &self.directory.ownership;
         let claim = match pulled {
-            true if is_taken => soon(ownership.claim_source(&path, true)),
+            true if is_taken => with_takeover_timeout(ownership.claim_source(&path, true)),
             true => ownership.held(&path),
             false if policy.is_always_hosted() => ownership.claim_source(&path, take_over),
             false => ownership.claim(&path, take_over),
@@ -388,7 +389,7 @@ impl Handler<SubscribeRequest> for Registry {
     type Result = ResponseActFuture<Self, Result<(Arc<PathShared>, Arc<ReaderSlot>), SubscribeError>>;
 
     fn handle(&mut self, request: SubscribeRequest, ctx: &mut Self::Context) -> Self::Result {
-        let Some(shared) = self.find_or_make(&request.path, None) else {
+        let Some(shared) = self.find_or_create(&request.path, None) else {
             return Box::pin(fut::err(SubscribeError::NotConfigured));
         };
         let id = self.session();
@@ -407,7 +408,7 @@ impl Handler<RelayRequest> for Registry {
 
     fn handle(&mut self, request: RelayRequest, ctx: &mut Self::Context) -> Self::Result {
         let RelayRequest { shared, info, tracks } = request;
-        // It may have been closed, and made anew for others, while another node was asked.
+        // The path may have been closed and recreated while the relay was connecting.
         if !self.directory.find(shared.stream.path()).is_some_and(|present| Arc::ptr_eq(&present, &shared)) {
             return Box::pin(fut::err(PublishError::Unavailable));
         }
@@ -457,10 +458,10 @@ impl Handler<Unpublished> for Registry {
 
     fn handle(&mut self, gone: Unpublished, _: &mut Self::Context) {
         let Some(shared) = self.directory.find(&gone.path) else { return };
-        // What is pulled is owned also while its source does not answer.
+        // A pulled path stays owned even while its source does not respond.
         let is_pulled = shared.pulled.load(Ordering::Acquire);
         let has_publisher = shared.publisher.lock().is_some();
-        if !has_publisher && !is_pulled && !self.is_awaiting(&shared) {
+        if !has_publisher && !is_pulled && !self.has_pending_requests(&shared) {
             self.directory.ownership.hand_over(&gone.path);
         }
         let has_publisher = has_publisher || is_pulled;

@@ -1,4 +1,4 @@
-//! The way to the registry and the live paths for what stands above `path`: publications, subscriptions, relays, the fabric.
+//! Access to the registry and the live paths for the layers above: publications, subscriptions, relays and the fabric.
 
 use std::sync::Arc;
 
@@ -23,9 +23,9 @@ impl RegistryHandle {
         Arc::new(Self { address: Registry::new(directory.clone()).start(), directory })
     }
 
-    /// Asks for a place in a path, and wraps it in the handle that gives it back when dropped. `None` when the registry has stopped.
+    /// Requests a slot in a path and wraps it in a handle that releases it on drop. `None` if the registry has stopped.
     ///
-    /// Cancel safe: the request runs in a task of its own, so a place that is granted after the caller has gone is given back too.
+    /// Cancel safe: the request runs in its own task, so a slot granted after the caller has gone is released too.
     pub(crate) async fn open<M, T, E, H>(
         self: Arc<Self>,
         request: M,
@@ -43,7 +43,7 @@ impl RegistryHandle {
         tokio::spawn(opening).await.ok()?
     }
 
-    /// Sends a message that has no answer.
+    /// Sends a message that has no response.
     pub(crate) fn notify<M>(&self, message: M)
     where
         M: Message<Result = ()> + Send + 'static,
@@ -57,7 +57,7 @@ impl RegistryHandle {
         self.notify(SessionEnded { path, publisher, id });
     }
 
-    /// The nodes that take a path from here, each as often as it does.
+    /// The nodes that relay a path from this one, with one entry per subscription.
     pub(crate) fn children_of(&self, path: &PathName) -> Vec<NodeId> {
         self.directory.find(path).map_or_else(Vec::new, |shared| shared.relay_subscribers())
     }

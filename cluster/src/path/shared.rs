@@ -1,4 +1,4 @@
-//! What is known of a path outside its actor: enough to rebuild the actor when it is lost.
+//! The state of a path that lives outside its actor. It is enough to rebuild a lost actor.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -22,7 +22,7 @@ pub struct SessionInfo {
     pub kind: &'static str,
     /// The session's public id.
     pub id: String,
-    /// Who it is.
+    /// The client's identity.
     pub identity: Identity,
 }
 
@@ -35,18 +35,18 @@ pub enum EndReason {
     Kicked,
     /// Another publisher took the path over.
     Replaced,
-    /// The publisher has come back with something else in place of what the reader gets, which the reader was not told of.
+    /// The publisher reconnected with tracks that differ from those the reader negotiated.
     TracksChanged,
-    /// The configuration does not allow the path any more.
+    /// The configuration no longer allows the path.
     NotConfigured,
-    /// The node is drained, and the time to go is over.
+    /// The node is draining, and the grace period has expired.
     Drained,
-    /// The node shuts down.
+    /// The node is shutting down.
     Shutdown,
 }
 
 impl EndReason {
-    /// The reason in words.
+    /// A human-readable description.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::PublisherGone => "the publisher left and did not return",
@@ -60,7 +60,7 @@ impl EndReason {
     }
 }
 
-/// What a publisher is told.
+/// A notification to a publisher.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PublisherEvent {
     /// A reader waits for a random access point.
@@ -69,11 +69,11 @@ pub enum PublisherEvent {
     DemandGone,
     /// The node is being drained: connect elsewhere.
     Drain,
-    /// It is over.
+    /// The publication has ended.
     Ended(EndReason),
 }
 
-/// A publisher as others see it.
+/// The shared state of a publisher.
 #[derive(Debug)]
 pub(crate) struct PublisherSlot {
     pub(crate) id: SessionId,
@@ -82,26 +82,26 @@ pub(crate) struct PublisherSlot {
     pub(crate) events: mpsc::Sender<PublisherEvent>,
     pub(crate) ended: OnceLock<EndReason>,
     pub(crate) stall_detector: StallDetector,
-    /// It is another node's, heard here.
+    /// Whether this is a relay of another node's publisher.
     pub(crate) relayed: bool,
-    /// It only stands in, and yields to any other publisher.
+    /// Whether this is a filler, which yields to any other publisher.
     pub(crate) is_filler: bool,
-    /// The lower the sooner its turn comes.
+    /// Lower ranks take over first.
     pub(crate) rank: u8,
-    /// Where its units go: into the path's stream, or as long as it waits into one of its own.
+    /// The path's stream, or a private stream while the publisher is a standby.
     pub(crate) target: Mutex<PublishTarget>,
 }
 
-/// Where a publisher's units go.
+/// The stream that receives a publisher's units.
 #[derive(Debug)]
 pub(crate) struct PublishTarget {
     pub(crate) stream: Arc<Stream>,
-    /// What pushes must carry.
+    /// The generation that each push must carry.
     pub(crate) generation: u32,
 }
 
 impl PublisherSlot {
-    /// The next of its events; once it has ended, that, for ever.
+    /// Polls for the next event. Once the publisher has ended, always returns [`PublisherEvent::Ended`].
     pub(crate) fn poll_event(
         &self,
         events: &mut mpsc::Receiver<PublisherEvent>,
@@ -113,16 +113,16 @@ impl PublisherSlot {
         events.poll_recv(cx).map(|event| event.unwrap_or(PublisherEvent::Ended(EndReason::Shutdown)))
     }
 
-    /// Ends it with a reason; the first reason counts.
+    /// Ends the publisher. Only the first reason is kept.
     pub(crate) fn end(&self, reason: EndReason) {
         if self.ended.set(reason).is_ok() {
-            // A full queue wakes the publisher all the same, and it looks at `ended` first.
+            // A full queue also wakes the publisher, which checks `ended` first.
             let _ = self.events.try_send(PublisherEvent::Ended(reason));
         }
     }
 }
 
-/// A reader as others see it.
+/// The shared state of a reader.
 #[derive(Debug)]
 pub(crate) struct ReaderSlot {
     pub(crate) id: SessionId,
@@ -130,7 +130,7 @@ pub(crate) struct ReaderSlot {
     pub(crate) role: ReaderRole,
     pub(crate) ended: OnceLock<EndReason>,
     pub(crate) skipped: AtomicU64,
-    /// It is to be asked to connect elsewhere, and was not told yet.
+    /// Set until the reader has been asked to reconnect to another node.
     pub(crate) drain: AtomicBool,
 }
 
@@ -138,24 +138,24 @@ pub(crate) struct ReaderSlot {
 #[derive(Debug)]
 pub(crate) struct PathShared {
     pub(crate) stream: Arc<Stream>,
-    /// What the configuration says of it; replaced when that changes.
+    /// The path's configuration; replaced on reload.
     policy: Mutex<Arc<PathPolicy>>,
     pub(crate) publisher: Mutex<Option<Arc<PublisherSlot>>>,
-    /// The publisher that the observers were last told of.
+    /// The publisher last reported to the observers.
     pub(super) reported: Mutex<Option<SessionId>>,
-    /// Publishers of this node that wait for their turn.
+    /// The standbys on this node.
     pub(crate) standbys: Mutex<Vec<Arc<PublisherSlot>>>,
     pub(crate) readers: Mutex<HashMap<SessionId, Arc<ReaderSlot>>>,
-    /// Requests on their way to the actor: while there are any, the path must not be forgotten.
+    /// Number of messages in flight to the actor. The path must not be removed while there are any.
     pub(crate) pending: AtomicUsize,
-    /// This node pulls its source: it is kept, and listed, also while the source does not answer.
+    /// This node pulls the source, so the path is kept and listed even while the source does not respond.
     pub(crate) pulled: AtomicBool,
-    /// The test of the rebuild makes the actor panic.
+    /// Makes the actor panic on its next message, to test the rebuild.
     pub(crate) panic_next: AtomicBool,
 }
 
 impl PathShared {
-    /// A path that nobody uses yet.
+    /// Creates the record of an unused path.
     pub(crate) fn new(stream: Arc<Stream>, policy: PathPolicy) -> Self {
         Self {
             stream,
@@ -170,12 +170,12 @@ impl PathShared {
         }
     }
 
-    /// What the configuration says of it.
+    /// The path's current configuration.
     pub(crate) fn policy(&self) -> Arc<PathPolicy> {
         self.policy.lock().clone()
     }
 
-    /// Takes another policy; whether it differs.
+    /// Replaces the policy. Returns whether it changed.
     pub(crate) fn set_policy(&self, policy: PathPolicy) -> bool {
         let mut current = self.policy.lock();
         if **current == policy {
@@ -186,7 +186,7 @@ impl PathShared {
         true
     }
 
-    /// The publisher of this node with this id, be it that it waits.
+    /// Finds the active publisher or standby that matches a predicate.
     pub(crate) fn publisher_with(&self, is_it: impl Fn(&PublisherSlot) -> bool) -> Option<Arc<PublisherSlot>> {
         let active = self.publisher.lock().clone().filter(|slot| is_it(slot));
         active.or_else(|| self.standbys.lock().iter().find(|slot| is_it(slot)).cloned())
@@ -201,18 +201,18 @@ impl PathShared {
         self.end_readers(reason);
     }
 
-    /// How long the publisher has pushed nothing; zero without one.
+    /// How long the publisher has been silent; zero if there is none.
     pub(crate) fn silent_for(&self, now: Now) -> std::time::Duration {
         self.publisher.lock().as_ref().map_or(std::time::Duration::ZERO, |slot| slot.stall_detector.silent_for(now))
     }
 
-    /// Whether nobody uses the path.
+    /// Whether the path has no sessions, pending messages or source.
     pub(crate) fn is_unused(&self) -> bool {
         let is_kept = self.pending.load(Ordering::Acquire) > 0 || self.pulled.load(Ordering::Acquire);
         !is_kept && self.publisher.lock().is_none() && self.standbys.lock().is_empty() && self.readers.lock().is_empty()
     }
 
-    /// The node is being drained, or no longer: publisher and readers are to be told.
+    /// Notifies publishers and readers that the node is draining, or cancels the pending notices to readers.
     pub(crate) fn set_draining(&self, draining: bool) {
         if draining {
             let publishers = self.publisher.lock().iter().chain(&*self.standbys.lock()).cloned().collect::<Vec<_>>();

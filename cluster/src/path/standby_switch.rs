@@ -1,4 +1,4 @@
-//! How a path's actor switches between its active publisher and its standbys, when its core or the registry says so.
+//! Switches a path between its active publisher and its standbys, as directed by the core or the registry.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,67 +15,67 @@ use crate::metrics::METRICS;
 use crate::stream::Stream;
 use crate::trace::Trace;
 
-/// A better publisher must have been well for so long to get its path back: one that comes and goes would take it to and fro.
+/// How long a better publisher must be healthy to get its path back. This prevents flapping.
 pub(super) const RETURN_AFTER: Duration = Duration::from_secs(5);
 
-/// It is time to look at who publishes and who waits.
+/// Triggers a check of the active publisher and the standbys.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(super) struct FailoverTick;
 
-/// This node owns the path, for a publisher of it that waits.
+/// This node has acquired the path for one of its standbys.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(super) struct ActivateStandby;
 
-/// Another node has the path now; the publisher here waits.
+/// Another node now owns the path, so the local publisher becomes a standby.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(super) struct Demoted;
 
 impl PublisherSlot {
-    /// Whether it waits for its turn.
+    /// Whether this publisher is a standby.
     pub(crate) fn waits(&self, shared: &PathShared) -> bool {
         self.target.lock().stream.key() != shared.stream.key()
     }
 
-    /// Whether it could take over now: it sends, and decoding can begin with what it has sent.
+    /// Whether this standby could take over now: it is sending and has buffered a random access point.
     pub(crate) fn is_ready(&self, now: Now) -> bool {
         self.ended.get().is_none() && !self.stall_detector.has_stalled(now) && self.target.lock().stream.has_group()
     }
 }
 
 impl PathShared {
-    /// Publishers that wait and could take over now, the next one first.
+    /// The standbys that could take over now, best rank first.
     pub(crate) fn ready(&self, now: Now) -> Vec<Arc<PublisherSlot>> {
         let mut ready: Vec<_> = self.standbys.lock().iter().filter(|slot| slot.is_ready(now)).cloned().collect();
         ready.sort_by_key(|slot| slot.rank);
         ready
     }
 
-    /// The publisher of this node that is active. A filler does not count.
+    /// The active publisher on this node. Relays and fillers do not count.
     pub(crate) fn active(&self) -> Option<Arc<PublisherSlot>> {
         self.publisher.lock().clone().filter(|slot| !slot.relayed && !slot.is_filler)
     }
 }
 
 impl PathActor {
-    /// Where the units of one that waits go.
+    /// Creates the private stream that buffers a standby's units.
     pub(super) fn target_of_standby(&self, tracks: Tracks) -> PublishTarget {
         let (path, policy) = (self.shared.stream.path(), self.shared.policy());
         let stream = Stream::of_standby(path.clone(), tracks, &policy.stream, self.shared.stream.budget());
         PublishTarget { generation: stream.generation(), stream }
     }
 
-    /// Tells the core who can take over now.
-    pub(super) fn tell_ready(&mut self, ctx: &mut Context<Self>) {
+    /// Reports to the core which standbys are ready.
+    pub(super) fn report_ready(&mut self, ctx: &mut Context<Self>) {
         if !self.shared.standbys.lock().is_empty() {
             let ready = self.shared.ready(self.clock.now()).iter().map(|slot| slot.id).collect();
             self.feed(Event::Ready(ready), ctx);
         }
     }
 
-    /// One that waited publishes from now on, beginning with the newest group that it has sent.
+    /// Makes a standby the active publisher, starting from its newest group.
     pub(super) fn take_over(&self, id: SessionId) {
         let Some(slot) = self.shared.standbys.lock().iter().find(|slot| slot.id == id).cloned() else { return };
         let (stream, now) = (&self.shared.stream, self.clock.now());
@@ -90,12 +90,12 @@ impl PathActor {
         info!(%path, epoch, kind = slot.info.kind, session = slot.info.id, units, "a standby has taken over");
         METRICS.takeovers.inc();
         Trace::Path(path).span("takeover").session(slot.info.kind, &slot.info.id).epoch(stream.epoch());
-        // In this order, so that another thread never finds it in neither place.
+        // In this order, another thread always finds the publisher in at least one of the two places.
         *self.shared.publisher.lock() = Some(slot);
         self.shared.standbys.lock().retain(|slot| slot.id != id);
     }
 
-    /// The active publisher waits from now on.
+    /// Makes the active publisher a standby.
     pub(super) fn demote(&self, id: SessionId) {
         let Some(slot) = self.shared.publisher.lock().take_if(|slot| slot.id == id) else { return };
         let stream = &self.shared.stream;
@@ -112,7 +112,7 @@ impl Handler<FailoverTick> for PathActor {
 
     fn handle(&mut self, _: FailoverTick, ctx: &mut Self::Context) {
         self.arrived();
-        self.tell_ready(ctx);
+        self.report_ready(ctx);
         let now = self.clock.now();
         let Some(active) = self.shared.active() else { return };
         if active.stall_detector.has_stalled(now) {
@@ -123,7 +123,7 @@ impl Handler<FailoverTick> for PathActor {
                 Trace::Path(path).span("stall").session(active.info.kind, &active.info.id).took(silent_for);
             }
         } else if let Some(better) =
-            self.shared.ready(now).first().filter(|slot| slot.stall_detector.well_for(now) >= RETURN_AFTER)
+            self.shared.ready(now).first().filter(|slot| slot.stall_detector.healthy_for(now) >= RETURN_AFTER)
         {
             self.feed(Event::Recovered { id: better.id }, ctx);
         }
@@ -135,7 +135,7 @@ impl Handler<ActivateStandby> for PathActor {
 
     fn handle(&mut self, _: ActivateStandby, ctx: &mut Self::Context) {
         self.arrived();
-        self.tell_ready(ctx);
+        self.report_ready(ctx);
         self.end_filler(ctx);
         self.feed(Event::Turn, ctx);
     }
@@ -146,7 +146,7 @@ impl Handler<Demoted> for PathActor {
 
     fn handle(&mut self, _: Demoted, ctx: &mut Self::Context) {
         self.arrived();
-        // Meanwhile it may have come back.
+        // The path may have returned to this node in the meantime.
         if self.is_elsewhere() {
             self.end_filler(ctx);
             self.feed(Event::Passed, ctx);

@@ -1,29 +1,29 @@
-//! The publishers of a path that wait on this node, and whose turn is next. Pure.
+//! A path's standbys on this node, and the order in which they take over. Pure.
 
 use weft_proto::time::Now;
 
 use super::core::{Command, Core, Identity, SessionId};
 
-/// A publisher, and how soon its turn comes.
+/// A publisher and its rank.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct LocalStandby {
     pub(super) id: SessionId,
     pub(super) identity: Identity,
-    /// The lower the sooner; among equals the one that came first. 0 is for those that came to be active.
+    /// Lower ranks take over first; ties go to the earlier arrival. 0 is for publishers that did not join as standbys.
     pub(super) rank: u8,
 }
 
-/// Those that wait.
+/// The queue of standbys.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Standbys {
-    /// By rank.
+    /// Sorted by rank.
     waiting: Vec<LocalStandby>,
-    /// Those that can take over now.
+    /// The standbys that can take over now.
     ready: Vec<SessionId>,
 }
 
 impl Standbys {
-    /// Nobody waits.
+    /// Creates an empty queue.
     pub(super) const fn new() -> Self {
         Self { waiting: Vec::new(), ready: Vec::new() }
     }
@@ -32,31 +32,31 @@ impl Standbys {
         self.waiting.is_empty()
     }
 
-    /// One more waits, behind all of its rank.
+    /// Adds a standby after all others of the same rank.
     pub(super) fn add(&mut self, standby: LocalStandby) {
         let at = self.waiting.partition_point(|known| known.rank <= standby.rank);
         self.waiting.insert(at, standby);
     }
 
-    /// One waits no longer; whether it did.
+    /// Removes a standby. Returns whether it was present.
     pub(super) fn remove(&mut self, id: SessionId) -> bool {
         let before = self.waiting.len();
         self.waiting.retain(|standby| standby.id != id);
         self.waiting.len() < before
     }
 
-    /// These can take over now.
+    /// Sets which standbys can take over now.
     pub(super) fn set_ready(&mut self, ready: Vec<SessionId>) {
         self.ready = ready;
     }
 
-    /// The next one that can take over. It waits no longer.
+    /// Removes and returns the best standby that is ready.
     pub(super) fn take_next(&mut self) -> Option<LocalStandby> {
         let at = self.waiting.iter().position(|standby| self.ready.contains(&standby.id))?;
         Some(self.waiting.remove(at))
     }
 
-    /// This one, if it can take over and has a better rank than that. It waits no longer.
+    /// Removes and returns the given standby, if it is ready and its rank is better than `than`.
     pub(super) fn take_ready(&mut self, id: SessionId, than: u8) -> Option<LocalStandby> {
         let is_it = |standby: &LocalStandby| standby.id == id && standby.rank < than && self.ready.contains(&id);
         let at = self.waiting.iter().position(is_it)?;
@@ -64,7 +64,7 @@ impl Standbys {
     }
 }
 
-/// What becomes of a path whose publishers wait for each other.
+/// The transitions that involve standbys.
 impl Core {
     // Empty | Held (owned) => Active; else => waits
     pub(super) fn stand_by(&mut self, standby: LocalStandby, owned: bool, commands: &mut Vec<Command>) {
@@ -91,15 +91,15 @@ impl Core {
     }
 
     // Active => Active (splice) | unchanged
-    pub(super) fn turn_from(&mut self, commands: &mut Vec<Command>) {
+    pub(super) fn fail_over(&mut self, commands: &mut Vec<Command>) {
         match self.standbys.take_next() {
-            Some(next) => self.change_places(next, commands),
+            Some(next) => self.switch_to(next, commands),
             None => commands.push(Command::HandOver),
         }
     }
 
-    /// The active publisher waits, and another one that waited is active.
-    fn change_places(&mut self, next: LocalStandby, commands: &mut Vec<Command>) {
+    /// Demotes the active publisher and activates `next`.
+    fn switch_to(&mut self, next: LocalStandby, commands: &mut Vec<Command>) {
         if let Some(old) = self.publisher.take() {
             commands.push(Command::Demote(old.id));
             self.standbys.add(old);
@@ -108,12 +108,12 @@ impl Core {
         self.activate(next, take_over, commands);
     }
 
-    // Active => Active (splice), back to a better one
+    // Active => Active (splice), failing back to a better rank
     pub(super) fn recovered(&mut self, id: SessionId, commands: &mut Vec<Command>) {
         let active = self.publisher.as_ref().filter(|_| !self.relayed && self.settings.standby_return);
         let Some(rank) = active.map(|active| active.rank) else { return };
         if let Some(next) = self.standbys.take_ready(id, rank) {
-            self.change_places(next, commands);
+            self.switch_to(next, commands);
         }
     }
 

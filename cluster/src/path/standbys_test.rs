@@ -28,7 +28,7 @@ fn view(id: SessionId) -> Event {
     Event::Subscribe { id, role: ReaderRole::Viewer, elsewhere: false }
 }
 
-/// A publishes, B and C wait here; B comes first but C has the better rank.
+/// A is active, B and C are standbys. B arrives first, but C has the better rank.
 fn guarded() -> Core {
     let mut core = Core::new(PathSettings::default());
     core.handle(publish(A), at(0));
@@ -38,14 +38,14 @@ fn guarded() -> Core {
 }
 
 #[test]
-fn a_standby_of_a_path_that_nobody_publishes_is_active_at_once() {
+fn standby_of_unpublished_path_becomes_active() {
     let mut core = Core::new(PathSettings::default());
     assert_eq!(core.handle(stand_by(A, 1, true), at(0)), [Command::Accept(A)]);
     assert_eq!(core.handle(stand_by(B, 1, true), at(0)), [Command::StandBy(B)]);
 }
 
 #[test]
-fn a_standby_of_another_nodes_path_waits_without_an_active_publisher() {
+fn standby_of_remote_path_waits() {
     let mut core = Core::new(PathSettings::default());
     assert_eq!(core.handle(stand_by(A, 1, false), at(0)), [Command::StandBy(A)]);
     core.handle(Event::Ready(vec![A]), at(1));
@@ -53,7 +53,7 @@ fn a_standby_of_another_nodes_path_waits_without_an_active_publisher() {
 }
 
 #[test]
-fn when_the_active_publisher_leaves_the_best_that_is_ready_takes_over() {
+fn best_ready_standby_takes_over() {
     let mut core = guarded();
     core.handle(view(R), at(1));
     core.handle(Event::Ready(vec![B, C]), at(1));
@@ -63,15 +63,15 @@ fn when_the_active_publisher_leaves_the_best_that_is_ready_takes_over() {
 }
 
 #[test]
-fn who_is_not_ready_does_not_take_over_and_keeps_the_path() {
+fn unready_standbys_keep_the_path_open() {
     let mut core = guarded();
-    assert_eq!(core.handle(Event::PublisherGone { id: A }, at(2)), [], "nobody reads, but two wait");
+    assert_eq!(core.handle(Event::PublisherGone { id: A }, at(2)), [], "two standbys remain");
     core.handle(Event::Ready(vec![B]), at(3));
     assert_eq!(core.handle(Event::Turn, at(3)), [Command::TakeOver(B)]);
 }
 
 #[test]
-fn a_path_whose_last_standby_leaves_is_closed() {
+fn path_closes_with_its_last_standby() {
     let mut core = guarded();
     core.handle(Event::PublisherGone { id: A }, at(2));
     assert_eq!(core.handle(Event::PublisherGone { id: B }, at(2)), []);
@@ -79,7 +79,7 @@ fn a_path_whose_last_standby_leaves_is_closed() {
 }
 
 #[test]
-fn a_publisher_that_stalls_changes_places_and_there_is_no_way_back() {
+fn stalled_publisher_is_demoted_without_failback() {
     let mut core = guarded();
     core.handle(Event::Ready(vec![C]), at(1));
     assert_eq!(core.handle(Event::Stalled { id: A }, at(2)), [Command::Demote(A), Command::TakeOver(C)]);
@@ -90,7 +90,7 @@ fn a_publisher_that_stalls_changes_places_and_there_is_no_way_back() {
 }
 
 #[test]
-fn where_the_path_says_so_a_better_publisher_gets_it_back() {
+fn standby_return_restores_better_publisher() {
     let mut core = guarded();
     core.handle(Event::Settings(PathSettings { standby_return: true, ..PathSettings::default() }), at(0));
     core.handle(Event::Ready(vec![B, C]), at(1));
@@ -102,14 +102,14 @@ fn where_the_path_says_so_a_better_publisher_gets_it_back() {
 }
 
 #[test]
-fn a_stalled_publisher_goes_on_while_nobody_here_can_take_over() {
+fn stalled_publisher_stays_without_ready_standby() {
     let mut core = guarded();
     assert_eq!(core.handle(Event::Stalled { id: A }, at(2)), [Command::HandOver]);
     assert_eq!(core.publisher(), Some(A));
 }
 
 #[test]
-fn when_a_standby_elsewhere_has_the_path_its_publisher_waits_and_readers_get_it_from_there() {
+fn remote_takeover_demotes_publisher_and_starts_relay() {
     let mut core = Core::new(PathSettings::default());
     core.handle(publish(A), at(0));
     core.handle(view(R), at(1));
@@ -122,7 +122,7 @@ fn when_a_standby_elsewhere_has_the_path_its_publisher_waits_and_readers_get_it_
 }
 
 #[test]
-fn who_came_to_stand_by_is_not_replaced_but_waits_again() {
+fn overridden_standby_is_demoted_not_replaced() {
     let mut core = guarded();
     core.handle(Event::Ready(vec![C]), at(1));
     core.handle(Event::PublisherGone { id: A }, at(1));
@@ -132,16 +132,16 @@ fn who_came_to_stand_by_is_not_replaced_but_waits_again() {
 }
 
 #[test]
-fn a_turn_that_comes_too_late_changes_nothing() {
+fn late_turn_changes_nothing() {
     let mut core = guarded();
     core.handle(Event::Ready(vec![B, C]), at(1));
-    assert_eq!(core.handle(Event::Turn, at(1)), [], "somebody publishes here");
+    assert_eq!(core.handle(Event::Turn, at(1)), [], "the path already has a publisher");
     let mut core = Core::new(PathSettings::default());
-    assert_eq!(core.handle(Event::Turn, at(1)), [Command::HandOver], "who was to take over is gone");
+    assert_eq!(core.handle(Event::Turn, at(1)), [Command::HandOver], "the standby has left");
 }
 
 #[test]
-fn a_publisher_that_does_not_stand_by_takes_over_and_the_others_wait_on() {
+fn override_keeps_standbys_waiting() {
     let mut core = guarded();
     core.handle(Event::Ready(vec![B, C]), at(1));
     assert_eq!(core.handle(publish(R), at(1)), [Command::Replace(A), Command::Accept(R)]);

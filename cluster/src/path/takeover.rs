@@ -1,17 +1,17 @@
-//! Which node takes a path over: compares what the cluster has agreed about a path with this node's publishers of it, and says
-//! what this node does next. Pure: the registry asks several times a second and carries the action out, and so does the simulation.
+//! Decides which node takes a path over, by comparing the committed state of the path with this node's publishers.
+//! Pure: the registry and the simulation both evaluate it several times a second and execute the action.
 //!
-//! No action has to succeed. If it fails the state stays the same, and so does the next answer.
+//! An action may fail. The state then stays the same, so the next evaluation returns the same action.
 
 use weft_proto::id::Epoch;
 
 use crate::failpoints::NO_DEMOTION;
 use crate::ownership::{OwnedBy, PathOwnership};
 
-/// One path as one node sees it. The lower a rank, the better.
+/// One node's view of a path. Lower ranks are better.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct TakeoverState {
-    /// What the cluster has agreed.
+    /// The committed ownership state.
     pub(crate) agreed: PathOwnership,
     /// The rank of this node's active publisher, if it has one.
     pub(crate) active_rank: Option<u8>,
@@ -19,18 +19,18 @@ pub(crate) struct TakeoverState {
     pub(crate) ready_rank: Option<u8>,
     /// This node has standbys, ready or not.
     pub(crate) has_standbys: bool,
-    /// A claim or a request to the path's actor is unanswered: somebody may be about to publish.
+    /// A claim or a request to the path's actor is pending, so a publisher may be about to start.
     pub(crate) is_busy: bool,
     /// A better publisher gets the path back (`standbyReturn`).
     pub(crate) fails_back: bool,
 }
 
-/// What a node does about a path.
+/// The next action of a node for a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TakeoverAction {
-    /// Nothing.
+    /// Do nothing.
     Wait,
-    /// The active publisher is the right one: a failback that was pending is off.
+    /// Keep the active publisher and cancel any pending failback.
     KeepPublishing,
     /// Hand the path to another node's standby of this rank, once that has been registered for long enough.
     FailBack(u8),
@@ -44,14 +44,14 @@ pub(crate) enum TakeoverAction {
     Reclaim,
     /// Claim the path for a standby.
     ClaimForStandby,
-    /// Tell the cluster of a standby of this rank.
+    /// Register a standby of this rank with the cluster.
     Register(u8),
     /// Tell the cluster that this node has no standby that is ready.
     Unregister,
 }
 
 impl TakeoverState {
-    /// What to do now.
+    /// Decides the next action.
     pub(crate) fn action(&self) -> TakeoverAction {
         let PathOwnership { owner, epoch, registered, is_next, best_elsewhere } = self.agreed;
         let is_first = is_next || best_elsewhere.is_none();
@@ -63,7 +63,7 @@ impl TakeoverState {
             (OwnedBy::This, None, _) if self.is_busy => TakeoverAction::Wait,
             (OwnedBy::This, None, Some(_)) => TakeoverAction::Promote(epoch),
             (OwnedBy::This, None, None) => TakeoverAction::HandOver,
-            // A publisher that was just being accepted has missed the news.
+            // The publisher missed the ownership change while it was being accepted.
             (OwnedBy::Other, Some(_), _) if !NO_DEMOTION.is_on() => TakeoverAction::Demote,
             (OwnedBy::Other, None, Some(rank)) if registered != Some(rank) => TakeoverAction::Register(rank),
             (OwnedBy::Nobody, Some(_), _) if !self.is_busy => TakeoverAction::Reclaim,
@@ -92,8 +92,8 @@ mod tests {
     }
 
     #[test]
-    fn each_owner_and_set_of_publishers_has_its_action() {
-        // Owner, active publisher, ready standby; the action, and the action while somebody may be about to publish.
+    fn action_for_each_state() {
+        // Owner, active publisher, ready standby, action when idle, action when busy.
         let cases = [
             (This, Some(0), None, KeepPublishing, KeepPublishing),
             (This, Some(0), Some(5), KeepPublishing, KeepPublishing),
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn the_registration_follows_the_best_ready_standby() {
+    fn registration_follows_best_ready_standby() {
         let actions = [Some(5), Some(3), None].map(|ready| {
             let mut state = state(Other, None, ready);
             state.agreed.registered = Some(5);
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_next_node_claims_a_path_without_an_owner() {
+    fn only_next_node_claims_unowned_path() {
         let mut state = state(Nobody, None, Some(5));
         state.agreed.best_elsewhere = Some(5);
         assert_eq!(state.action(), Wait);
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_fails_back_only_if_configured_and_only_to_a_better_rank() {
+    fn failback_requires_setting_and_better_rank() {
         let actions = [(true, 4), (true, 5), (false, 4)].map(|(fails_back, rank)| {
             let mut state = TakeoverState { fails_back, ..state(This, Some(5), None) };
             state.agreed.best_elsewhere = Some(rank);
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_is_watched_while_something_is_left_to_decide() {
+    fn unsettled_paths_are_watched() {
         assert!(!state(This, Some(0), None).needs_watching());
         assert!(state(Nobody, Some(0), None).needs_watching());
         assert!(state(Other, Some(0), None).needs_watching(), "once demoted it has to be registered");
