@@ -15,7 +15,7 @@ use crate::config::auth::AuthServerConfig;
 use crate::limits::{AUTH_RESPONSE_BYTES_MAX, AUTH_SERVER_TIMEOUT};
 use crate::outbound::{HttpClient, HttpClientError};
 
-/// Asks one URL, and logs its failures.
+/// Sends requests to one URL and logs failures.
 pub(super) struct AuthServerClient {
     url: Url,
     http: HttpClient,
@@ -28,7 +28,7 @@ impl AuthServerClient {
         Self { url: config.url.clone(), http, warned_at: Mutex::default() }
     }
 
-    /// The response, whatever its status.
+    /// Sends a request and returns the response, whatever its status.
     pub(super) async fn send(&self, method: Method, json: Bytes) -> Result<Response<Bytes>, AuthError> {
         match tokio::time::timeout(AUTH_SERVER_TIMEOUT, self.follow_redirects(method, json)).await {
             Ok(response) => response.map_err(|error| self.failed(error)),
@@ -41,18 +41,18 @@ impl AuthServerClient {
         self.url.origin().ascii_serialization()
     }
 
-    /// Tells the operator what clients are not told.
+    /// Logs the cause for the operator, and returns a generic error for the client.
     pub(super) fn failed(&self, why: impl Display) -> AuthError {
         let mut warned_at = self.warned_at.lock();
-        if warned_at.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
+        if warned_at.is_none_or(|at| at.elapsed() >= WARN_INTERVAL) {
             *warned_at = Some(Instant::now());
             warn!(server = self.origin(), "request to the authentication server failed: {why}");
         }
         AuthError::Unavailable
     }
 
-    /// Frameworks redirect `/auth` to `/auth/`. Passwords never follow to another host or out of TLS, and a POST never becomes a GET:
-    /// a log-in page would answer that with 200.
+    /// Frameworks redirect `/auth` to `/auth/`. Redirects to another host or from HTTPS to HTTP are not followed, to
+    /// protect passwords. A POST never becomes a GET, because a login page would answer that with 200.
     async fn follow_redirects(&self, method: Method, json: Bytes) -> Result<Response<Bytes>, HttpClientError> {
         let (mut url, mut redirects) = (self.url.clone(), 0);
         loop {
@@ -70,8 +70,8 @@ impl AuthServerClient {
     }
 }
 
-/// To HTTPS, to a slash, and one to spare.
+/// Allows one redirect to HTTPS, one to a trailing slash, and one spare.
 const REDIRECTS_MAX: u32 = 3;
 
-/// An outage fails every client alike.
-const WARN_EVERY: Duration = Duration::from_secs(10);
+/// Rate-limits warnings, because an outage fails every request in the same way.
+const WARN_INTERVAL: Duration = Duration::from_secs(10);

@@ -1,4 +1,4 @@
-//! `authMethod: http`: an endpoint decides. Its answers are cached only if that is configured.
+//! `authMethod: http`: an external endpoint decides. Its responses are cached only if that is configured.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -34,19 +34,19 @@ pub struct EndpointRequest {
     user_agent: String,
 }
 
-/// What the endpoint says about a publisher that it admits, with `authHTTPStreamKeys`.
+/// The path and user that the endpoint returns for an accepted publisher, with `authHTTPStreamKeys`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct StreamKeyOwner {
     pub(super) path: Option<PathName>,
     pub(super) user: Option<Arc<str>>,
 }
 
-/// The endpoint's answer to one request.
+/// The endpoint's decision on one request.
 #[derive(Clone, Debug, PartialEq)]
 enum Verdict {
     Allow(StreamKeyOwner),
     Deny,
-    /// The status is about the server and not the client.
+    /// The status reports a server problem, not a decision about the client.
     ServerError,
 }
 
@@ -56,7 +56,7 @@ pub(super) struct AuthEndpoint {
     client: AuthServerClient,
     cache_duration: Duration,
     has_stream_keys: bool,
-    /// Separate from the refusals, so that strangers cannot evict these.
+    /// Separate from `denied`, so that unauthenticated clients cannot evict these entries.
     allowed: Mutex<RecentMap<[u8; 32], (Instant, Verdict)>>,
     denied: Mutex<RecentMap<[u8; 32], (Instant, Verdict)>>,
     rechecks: Semaphore,
@@ -86,13 +86,14 @@ impl EndpointRequest {
         !self.user.is_empty() || !self.token.is_empty()
     }
 
-    /// Sessions that differ only in their id share an answer. A page that comes before them does not hide the first one's id.
+    /// Sessions that differ only in their id share a cache entry. Requests without an id, such as page loads, have a
+    /// separate entry, so the endpoint still sees the first session's id.
     fn cache_key(&self) -> [u8; 32] {
         StoredSecret::sha256(&Self { id: self.id.map(|_| Uuid::nil()), ..self.clone() }.to_json())
     }
 
     fn to_json(&self) -> String {
-        serde_json::to_string(self).expect("a struct of texts serializes")
+        serde_json::to_string(self).expect("a struct of strings serializes")
     }
 }
 
@@ -109,7 +110,7 @@ impl AuthEndpoint {
         }
     }
 
-    /// Decides on a new client; `None` is a refusal.
+    /// Authenticates a new client; `None` means refused.
     pub(super) async fn admit(
         &self,
         request: &EndpointRequest,
@@ -125,13 +126,13 @@ impl AuthEndpoint {
         match verdict {
             Verdict::Allow(owner) => Ok(Some(owner)),
             Verdict::Deny => Ok(None),
-            // Simple endpoints crash on an empty user, and clients send theirs only after a refusal.
+            // Simple endpoints crash on an empty user, and clients send credentials only after a refusal.
             Verdict::ServerError if !request.has_credentials() && !self.is_stream_key(request) => Ok(None),
             Verdict::ServerError => Err(AuthError::Unavailable),
         }
     }
 
-    /// Whether the endpoint now refuses a session that it has admitted. One that fails or hangs refuses nobody.
+    /// Whether the endpoint now refuses a session that it accepted earlier. Errors and timeouts revoke nothing.
     pub(super) async fn revokes(&self, request: &EndpointRequest) -> bool {
         let _slot = self.rechecks.acquire().await;
         self.post(request).await == Ok(Verdict::Deny)
@@ -184,7 +185,7 @@ impl StreamKeyOwner {
     }
 }
 
-/// A longer `user` is cut.
+/// A longer `user` is truncated.
 const USER_BYTES_MAX: usize = 256;
 
-const NO_PATH: &str = r#"with `authHTTPStreamKeys`, its answer to a publisher must be like {"path": "live/ann"}"#;
+const NO_PATH: &str = r#"with `authHTTPStreamKeys`, the response for a publisher must look like {"path": "live/ann"}"#;

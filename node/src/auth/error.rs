@@ -1,38 +1,38 @@
-//! Why a client is not let in.
+//! Authentication errors.
 
-/// A refusal. Its text is for the client as well as the log, and says what to do.
+/// The reason for a refusal. Its text is both sent to the client and logged, and suggests a fix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.as_str())]
 pub enum AuthError {
-    /// Credentials are needed and none were shown. Protocols that can ask for them do.
+    /// Credentials are required but none were sent. Protocols that support it challenge the client.
     NoCredentials,
     /// No user has this name and password at this address.
     WrongCredentials,
-    /// The endpoint said no.
+    /// The endpoint refused the request.
     Denied,
-    /// The credentials are good, but not for this.
+    /// The credentials are valid but lack the permission.
     Forbidden,
-    /// The token is no JWT, or no known key has signed it.
+    /// The token is not a JWT, or is not signed by a known key.
     InvalidToken,
     /// The issuer publishes the token's key in a form or size that is not supported.
     UnusableKey,
     /// The token is signed with an algorithm that is not supported.
     UnsupportedAlgorithm,
-    /// The present is outside the token's `nbf` and `exp`.
+    /// The current time is outside the token's `nbf` and `exp`.
     ExpiredToken,
-    /// The token has another issuer or audience.
+    /// The token has the wrong issuer or audience.
     ForeignToken,
-    /// The token lacks the claim with the permissions.
+    /// The token lacks the permissions claim.
     NoPermissionsClaim,
-    /// A session's proof of an earlier decision holds no more.
+    /// The session's grant is no longer valid.
     SessionOver,
     /// See [`AuthConfig::is_api_explicit`](crate::config::auth::AuthConfig::is_api_explicit).
     ApiClosed,
-    /// Too many attempts failed; this one was not judged.
+    /// Too many attempts have failed, so this one was not checked.
     Throttled,
-    /// Too many clients wait for a decision.
+    /// Too many clients are waiting for a decision.
     Busy,
-    /// The endpoint or the server of the keys gave no usable answer in time.
+    /// The endpoint or the JWKS server gave no usable response in time.
     Unavailable,
 }
 
@@ -42,7 +42,7 @@ impl AuthError {
         matches!(self, Self::Throttled | Self::Busy | Self::Unavailable)
     }
 
-    /// Cause and way out.
+    /// A message with the cause and the fix.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::NoCredentials => {

@@ -10,7 +10,8 @@ use serde_json::Value as Json;
 /// A key that verifies signatures.
 pub(super) struct VerifyingKey {
     pub(super) key: DecodingKey,
-    /// Limited by the key's type, or a public key could be used as an HMAC secret, and by its `alg` (RFC 8725 section 3.1).
+    /// Restricted by the key's type, so that a public key cannot serve as an HMAC secret, and by its `alg` (RFC 8725
+    /// section 3.1).
     pub(super) algorithms: Vec<Algorithm>,
 }
 

@@ -1,4 +1,4 @@
-//! An issuer's public keys (RFC 7517): fetched when the first token comes, when they are old, and when a token names an unknown one.
+//! An issuer's public keys (RFC 7517). They are fetched for the first token, when stale, and for an unknown key id.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,13 +23,13 @@ pub(super) struct JwksCache {
     client: AuthServerClient,
     refresh: Duration,
     keys: ArcSwapOption<Jwks>,
-    /// When the last fetch ended; locked while one runs.
+    /// When the last fetch ended; locked during a fetch.
     last_fetch: Arc<Mutex<Option<Instant>>>,
     /// When the last fetch ended, if it failed.
     failed_at: parking_lot::Mutex<Option<Instant>>,
 }
 
-/// A key set as it was fetched. Each key has its `kid`.
+/// A fetched key set. Each key is paired with its `kid`.
 pub(super) struct Jwks {
     keys: Vec<(Option<String>, VerifyingKey)>,
     unusable: Vec<(Option<String>, JwkError)>,
@@ -42,7 +42,7 @@ impl JwksCache {
         Arc::new(Self { client, refresh: config.refresh, keys, last_fetch, failed_at })
     }
 
-    /// The keys to try a token with. If they must be fetched first, the client waits in the slot that `wait` gives it.
+    /// Returns the keys for verifying a token. If a fetch is needed first, the client holds the slot from `wait`.
     pub(super) async fn get(
         self: &Arc<Self>,
         header: &Header,
@@ -52,7 +52,7 @@ impl JwksCache {
             if jwks.fetched_at.elapsed() < self.refresh {
                 return Ok(jwks);
             }
-            // An old key may have been withdrawn, so it is used only while the issuer is known to be down.
+            // A stale key may have been revoked, so it is used only while the issuer is known to be down.
             if self.failed_at.lock().is_some_and(|at| at.elapsed() < OUTAGE_ASSUMED_FOR) {
                 self.fetch_in_background();
                 return Ok(jwks);
@@ -60,7 +60,7 @@ impl JwksCache {
         }
         let _waiting = wait().ok_or(AuthError::Busy)?;
         let last_fetch = self.last_fetch.clone().lock_owned().await;
-        // In a task, because others wait for it even if this client leaves.
+        // Spawned, because other clients wait for this fetch even if this one disconnects.
         let _ = tokio::spawn(self.clone().update(last_fetch)).await;
         self.keys.load_full().ok_or(AuthError::Unavailable)
     }
@@ -90,7 +90,7 @@ impl JwksCache {
         if !response.status().is_success() {
             return Err(self.client.failed(format_args!("status {} for the JWKS", response.status())));
         }
-        Jwks::parse(response.body()).ok_or_else(|| self.client.failed("the response is no JWKS: use the `jwks_uri`"))
+        Jwks::parse(response.body()).ok_or_else(|| self.client.failed("the response is not a JWKS: use the `jwks_uri`"))
     }
 
     fn warn_of_new_problems(&self, jwks: &Jwks) {
@@ -132,7 +132,7 @@ impl Jwks {
     }
 }
 
-/// Strangers can name unknown keys; this bounds what they cause at the issuer.
+/// The minimum time between fetches. Any client can send unknown key ids, so this bounds the load on the issuer.
 const FETCH_PAUSE: Duration = Duration::from_secs(2);
 
 /// After a failed fetch, tokens with a known key do not wait for the next one for this long.

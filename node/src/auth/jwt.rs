@@ -20,14 +20,14 @@ pub(super) struct JwtIssuer {
     keys: Arc<JwksCache>,
 }
 
-/// The token's subject, if the token allows the access.
+/// Verifies that the token allows the access, and returns its subject and grant.
 pub(super) async fn verify(
     issuers: &[JwtIssuer],
     token: &str,
     access: &Access<'_>,
     admission: &Arc<Admission>,
 ) -> Result<(Arc<str>, Grant), AuthError> {
-    // Unverified, it only chooses the keys: one issuer cannot sign for another.
+    // The unverified claims only select the keys, so one issuer cannot sign for another.
     let Ok(unverified) = jsonwebtoken::dangerous::insecure_decode::<Json>(token) else {
         let error = refusal_of_unreadable(token);
         if error == AuthError::UnsupportedAlgorithm {
@@ -59,7 +59,7 @@ fn refusal_of_unreadable(token: &str) -> AuthError {
     if is_unsupported { AuthError::UnsupportedAlgorithm } else { AuthError::InvalidToken }
 }
 
-/// The time until a second after 1970; zero once it has come.
+/// The time until a Unix timestamp; zero if it has passed.
 pub(super) fn time_until(expires: u64) -> Duration {
     Duration::from_secs(expires).saturating_sub(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
 }
@@ -97,7 +97,7 @@ impl JwtIssuer {
             return Err(AuthError::ExpiredToken);
         }
         let permissions = match &claims[&self.config.claim_key] {
-            // Some providers can only put texts into claims.
+            // Some providers can only put strings into claims.
             Json::String(text) => serde_json::from_str(text).ok(),
             claim => claim.as_array().cloned(),
         };
@@ -110,7 +110,7 @@ impl JwtIssuer {
     }
 }
 
-/// Seconds after 1970. Serializers write `null` for a claim that is not set.
+/// Parses a Unix timestamp. Serializers write `null` for a claim that is not set.
 fn numeric_date(claim: &Json) -> Result<Option<u64>, AuthError> {
     if claim.is_null() {
         return Ok(None);
@@ -118,5 +118,5 @@ fn numeric_date(claim: &Json) -> Result<Option<u64>, AuthError> {
     claim.as_f64().map(|seconds| Some(seconds as u64)).ok_or(AuthError::InvalidToken)
 }
 
-/// A fresh token is valid although the issuer's clock is this far ahead. Expiry is exact.
+/// How far the issuer's clock may be ahead when checking `nbf`. Expiry has no leeway.
 const CLOCK_SKEW: Duration = Duration::from_secs(5);

@@ -1,4 +1,4 @@
-//! What remains of a decision while its session lasts.
+//! Grants and leases, which keep an access decision revocable for the life of a session.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,40 +9,41 @@ use serde::{Deserialize, Serialize};
 
 use super::endpoint::EndpointRequest;
 
-/// A right that can be taken away.
+/// A revocable permission.
 #[derive(Clone)]
 pub struct Lease {
-    /// With this, any node can [resume](super::Authenticator::resume) the session.
+    /// Lets any node [resume](super::Authenticator::resume) the session.
     pub grant: Grant,
     revoked: Shared<BoxFuture<'static, ()>>,
 }
 
-/// Why a client was let in. It holds secrets: a client may carry it only encrypted. Other releases read its serialized form.
+/// The basis on which a client was accepted. It contains secrets, so it must be encrypted before a client gets it.
+/// Other releases read its serialized form.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Grant {
     /// No credentials were needed.
     Anonymous,
-    /// It is the internal user with this [revision](crate::config::auth::UserConfig::revision).
+    /// The client is the internal user with this [revision](crate::config::auth::UserConfig::revision).
     User(u64),
-    /// The endpoint agreed. The request is there if it may have to be repeated.
+    /// The endpoint accepted the client. The request is kept if it may be needed for a recheck.
     Endpoint(Option<Arc<EndpointRequest>>),
-    /// It showed a JWT.
+    /// The client presented a JWT.
     Jwt {
         /// The issuer's [revision](crate::config::auth::IssuerConfig::revision).
         issuer: u64,
-        /// Seconds after 1970.
+        /// The expiry as a Unix timestamp.
         expires: Option<u64>,
     },
 }
 
 impl Lease {
-    /// A right that lasts until `revoked` is ready.
+    /// Creates a lease that lasts until `revoked` completes.
     pub fn new(grant: Grant, revoked: impl Future<Output = ()> + Send + 'static) -> Self {
         Self { grant, revoked: revoked.boxed().shared() }
     }
 
-    /// Waits until the right is taken away.
+    /// Waits until the lease is revoked.
     pub fn revoked(self) -> impl Future<Output = ()> {
         self.revoked
     }

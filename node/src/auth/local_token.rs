@@ -1,6 +1,6 @@
-//! The secret by which commands on the node's own machine use its API, whatever the users are.
+//! The token that lets commands on the node's machine use its API, regardless of the configured users.
 //!
-//! Whoever can read the data folder has the node's keys anyway. The token is good on this node only.
+//! Anyone who can read the data folder already has the node's keys. The token is valid on this node only.
 
 use std::io::{self, Write as _};
 use std::path::Path;
@@ -9,16 +9,16 @@ use uuid::Uuid;
 
 use crate::sys::fs::private_file;
 
-/// Its file in the data folder.
+/// The token's file name in the data folder.
 pub const FILE: &str = "api.token";
 
-/// What the history of the configuration calls its holder.
+/// The user name recorded in the configuration history for the token's holder.
 pub(super) const USER: &str = "local";
 
 /// Two random UUIDs.
 const CHARS: usize = 64;
 
-/// Reads the token, or makes one if the file is missing or was cut short.
+/// Reads the token, or creates one if the file is missing or truncated.
 pub fn load_or_create(data_dir: &Path) -> io::Result<String> {
     let file = data_dir.join(FILE);
     if let Some(token) = std::fs::read_to_string(&file).ok().filter(|token| token.trim().len() >= CHARS) {

@@ -1,4 +1,4 @@
-//! The node's authenticator: asks the configured method, behind the throttle, and counts.
+//! The node's authenticator: applies the throttle, runs the configured method, and counts the results.
 
 use std::sync::Arc;
 
@@ -32,27 +32,27 @@ pub struct AuthManager {
     durations: DurationHistogram,
 }
 
-/// Checks of credentials since the node's start.
+/// Counters of credential checks since the node started.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct AuthCounters {
-    /// They were accepted.
+    /// Checks that succeeded.
     pub accepted: u64,
-    /// They were wrong, or lacked the permission.
+    /// Checks that failed because of wrong credentials or a missing permission.
     pub failed: u64,
-    /// They were not judged, because too many had failed.
+    /// Attempts refused unchecked after too many failures.
     pub throttled: u64,
-    /// They were not judged, because too many clients were waiting.
+    /// Attempts refused unchecked because too many clients were waiting.
     pub busy: u64,
-    /// The authentication server failed.
+    /// Checks that failed because the authentication server was unavailable.
     pub unavailable: u64,
-    /// Clients that wait for a decision now.
+    /// Clients currently waiting for a decision.
     pub waiting: u32,
 }
 
-/// A client that is let in.
+/// An accepted client.
 struct Verified {
-    /// Set if credentials have decided.
+    /// Set if the client was accepted on its credentials.
     user: Option<Arc<str>>,
     grant: Grant,
     /// The public path of a stream key.
@@ -75,24 +75,24 @@ impl AuthManager {
         }
     }
 
-    /// Goes on with another configuration, and revokes the leases that it does not uphold.
+    /// Switches to a new configuration and revokes the leases that it no longer allows.
     pub fn reconfigure(&self, config: &AuthConfig) {
         if self.policy.borrow().config != *config {
             self.policy.send_replace(AuthPolicy::new(config.clone()));
         }
     }
 
-    /// Forgets the issuers' keys and the endpoint's answers.
+    /// Clears the cached issuer keys and endpoint responses.
     pub fn refresh(&self) {
         self.policy.send_modify(|policy| *policy = AuthPolicy::new(policy.config.clone()));
     }
 
-    /// What it has counted.
+    /// A snapshot of the counters.
     pub fn counters(&self) -> AuthCounters {
         AuthCounters { waiting: self.admission.waiting(), ..*self.counters.lock() }
     }
 
-    /// How long its decisions took.
+    /// The histogram of decision times.
     pub const fn durations(&self) -> &DurationHistogram {
         &self.durations
     }
@@ -107,7 +107,7 @@ impl AuthManager {
 
     async fn verify(&self, policy: &AuthPolicy, request: &AuthRequest<'_>, is_open: bool) -> VerifyResult {
         let (users, access) = (policy.config.users(), request.access());
-        // Users are checked even for open actions: a name shows in lists, and may do more in the API.
+        // Users are checked even for open actions: the name appears in lists, and may have more rights in the API.
         if (!is_open || users.iter().any(|user| user.rule.allows(&access)))
             && let Some(verified) = self.find_user(users, request, matches!(policy.verifier, Verifier::Users)).await?
         {
@@ -125,7 +125,7 @@ impl AuthManager {
         }
     }
 
-    /// `None` leaves the decision to the endpoint or the token. The password of a listed name never reaches those.
+    /// `None` leaves the decision to the endpoint or the JWT issuers. A listed user's password is never passed to them.
     async fn find_user(
         &self,
         users: &[UserConfig],
@@ -143,7 +143,7 @@ impl AuthManager {
             return Ok(None);
         }
         let user = attempt.run(lookup.find(users)).await?;
-        // The API shows the names of its users, so there a name alone proves nothing.
+        // The API exposes user names, so a name alone proves nothing there.
         let is_proven = user.password.is_some() || request.action != Action::Api;
         let name = is_proven.then(|| credentials.user().into());
         Ok(Some(Verified { user: name, grant: Grant::User(user.revision), path: None }))
@@ -163,13 +163,14 @@ impl AuthManager {
         }
         let Some(credentials) = credentials else { return ask(None, AuthError::NoCredentials).await };
         let verify = async {
-            // A user of the API may set commands. An endpoint that lets this address in anyway vouches for no user.
+            // An API user may configure commands. If the endpoint also accepts this address anonymously, its approval
+            // does not prove the user's identity.
             let anonymous = || EndpointRequest::new(&AuthRequest { credentials: None, query: "", ..request.clone() });
             let is_anybody =
                 request.action == Action::Api && endpoint.admit(&anonymous(), &self.admission).await?.is_some();
             ask((!is_anybody).then(|| credentials.user().into()), AuthError::Denied).await
         };
-        // Repeating one wrong password is free, so a stream key beside it must count as part of the secret.
+        // Repeats of a wrong password are not counted, so the stream key must be treated as part of the secret.
         let key = request.path.filter(|_| endpoint.is_stream_key(&body)).map_or("", PathName::as_str);
         self.throttle.attempt(request.peer.ip(), credentials, &format!("{key}?{}", request.query)).run(verify).await
     }
@@ -177,7 +178,7 @@ impl AuthManager {
     fn count(&self, verified: &VerifyResult) {
         match verified {
             Ok(_) => self.counters.lock().accepted += 1,
-            // Most clients ask without credentials first.
+            // Most clients try without credentials first.
             Err(AuthError::NoCredentials) => {}
             Err(AuthError::Throttled) => self.counters.lock().throttled += 1,
             Err(AuthError::Busy) => self.counters.lock().busy += 1,
@@ -197,7 +198,7 @@ impl Authenticator for AuthManager {
         }
         let begun = Instant::now();
         let decision = self.decide(request).await;
-        // Scrapes would drown the clients of a quiet node.
+        // Scrapes would dominate the histogram on a quiet node.
         if request.action != Action::Metrics {
             self.durations.observe(begun.elapsed());
         }

@@ -1,11 +1,11 @@
-//! Who may do what, asked by every server in the same words.
+//! Authentication and authorization, with one interface for all servers.
 //!
-//! A server turns what its protocol brings into an [`AuthRequest`] and acts on the [`AuthDecision`]. An
-//! [`Authenticator`] knows users; it knows no protocol, and no header. Digest, whose proof can be checked only by
-//! whoever has the password, passes through as [`Credentials::Proof`].
+//! A server builds an [`AuthRequest`] from its protocol's request and acts on the [`AuthDecision`]. An
+//! [`Authenticator`] knows nothing about protocols or headers. A Digest response can only be checked against the
+//! password, so it is passed as [`Credentials::Proof`].
 //!
-//! The node's authenticator is the [`AuthManager`]. It asks `users`, the `endpoint` or `jwt`, behind the `throttle`; `policy` ends a
-//! session's [`Lease`] when its right is gone.
+//! The node's authenticator is the [`AuthManager`]. It applies the `throttle` and delegates to `users`, `endpoint` or
+//! `jwt`. `policy` revokes a session's [`Lease`] when its permission is removed.
 
 mod client;
 mod endpoint;
@@ -39,29 +39,29 @@ pub use self::manager::{AuthCounters, AuthManager};
 pub use self::recent::RecentMap;
 pub use crate::config::auth::{Access, Action};
 
-/// A question to the authenticator.
+/// A request for access.
 #[derive(Clone, Debug)]
 pub struct AuthRequest<'a> {
-    /// What is wanted.
+    /// The requested action.
     pub action: Action,
-    /// Of which path, if the action is about one.
+    /// The path, if the action concerns one.
     pub path: Option<&'a PathName>,
-    /// What follows `?` in the URL, without it; empty if nothing does.
+    /// The URL's query without the `?`; empty if there is none.
     pub query: &'a str,
-    /// The protocol, without regard to TLS; empty for the API.
+    /// The protocol, ignoring TLS; empty for the API.
     pub protocol: &'static str,
-    /// Who asks.
+    /// The client's address.
     pub peer: SocketAddr,
-    /// What they show, if anything.
+    /// The client's credentials, if any.
     pub credentials: Option<Credentials<'a>>,
     /// The connection or session, as the API lists it.
     pub id: Option<Uuid>,
-    /// The client's name for itself.
+    /// The client's user agent.
     pub user_agent: &'a str,
 }
 
 impl AuthRequest<'_> {
-    /// What rules decide by.
+    /// The fields that access rules match on.
     pub const fn access(&self) -> Access<'_> {
         Access { action: self.action, path: self.path, address: self.peer.ip().to_canonical() }
     }
@@ -76,21 +76,21 @@ impl AuthRequest<'_> {
     }
 }
 
-/// What somebody shows.
+/// The credentials that a client presents.
 #[derive(Clone)]
 pub enum Credentials<'a> {
-    /// A name and a password, in clear.
+    /// A user name and a plaintext password.
     Password {
-        /// Name.
+        /// The user name.
         user: &'a str,
-        /// Password.
+        /// The password.
         password: &'a str,
     },
     /// A token.
     Token(&'a str),
-    /// A name and a proof of knowing the password.
+    /// A user name and proof that the client knows the password.
     Proof {
-        /// Name.
+        /// The user name.
         user: &'a str,
         /// Checks a password.
         proof: &'a dyn PasswordProof,
@@ -133,9 +133,9 @@ impl fmt::Debug for Credentials<'_> {
     }
 }
 
-/// A proof of knowing a password without saying it, as in Digest (RFC 7616).
+/// Proves knowledge of a password without revealing it, as in Digest (RFC 7616).
 ///
-/// The server makes it of all that the client sent. Any `Fn(&str) -> bool` is one.
+/// The server builds it from the client's request. Any `Fn(&str) -> bool` implements this trait.
 pub trait PasswordProof: Sync {
     /// Whether the proof was made with this password. Compares in constant time, see [`same`].
     fn fits(&self, password: &str) -> bool;
@@ -147,35 +147,35 @@ impl<F: Fn(&str) -> bool + Sync> PasswordProof for F {
     }
 }
 
-/// The answer.
+/// The result of an access check.
 #[derive(Clone, Debug)]
 pub enum AuthDecision {
-    /// Go on, as this user; without a name for nobody in particular.
+    /// Access is allowed.
     Allow {
-        /// Only where credentials were verified; a token may have an empty name.
+        /// Set only if credentials were verified. A token may have an empty name.
         user: Option<Arc<str>>,
-        /// Ends the session when the right is taken away; none for a right that lasts.
+        /// Ends the session when the permission is revoked; `None` if it cannot be revoked.
         lease: Option<Lease>,
         /// The public path, if the requested one is a stream key.
         path: Option<PathName>,
     },
-    /// No.
+    /// Access is refused.
     Refuse(AuthError),
 }
 
-/// Decides who may do what.
+/// Decides whether clients may perform actions.
 #[async_trait]
 pub trait Authenticator: Send + Sync {
-    /// May take seconds, and is dropped if the client leaves meanwhile. Must not block: it runs on worker threads.
+    /// Checks a request. May take seconds, and is cancelled if the client leaves. Must not block: it runs on workers.
     async fn check(&self, request: &AuthRequest<'_>) -> AuthDecision;
 
-    /// Continues a session that some node has let in, if that decision still holds.
+    /// Resumes a session that any node accepted earlier, if its grant is still valid.
     fn resume(&self, _grant: Grant, _access: &Access<'_>) -> Option<Lease> {
         None
     }
 }
 
-/// Compares secrets in a time that tells nothing but their lengths.
+/// Compares secrets in constant time. Only their lengths can leak.
 pub fn same(a: &[u8], b: &[u8]) -> bool {
     a.ct_eq(b).into()
 }

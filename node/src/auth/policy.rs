@@ -1,4 +1,4 @@
-//! One configuration at work, and how long it upholds earlier decisions.
+//! The active authentication configuration, and the revocation of earlier grants.
 
 use std::future::pending;
 use std::net::IpAddr;
@@ -14,27 +14,27 @@ use super::jwt::{JwtIssuer, time_until};
 use super::{Action, Grant, Lease};
 use crate::config::auth::{Access, AuthConfig, AuthMethod};
 
-/// A configuration with its caches and connections. A change makes a new one.
+/// A configuration with its caches and connections. Replaced whenever the configuration changes.
 pub(super) struct AuthPolicy {
     pub(super) config: AuthConfig,
     pub(super) verifier: Verifier,
 }
 
-/// What checks credentials.
+/// The method that checks credentials.
 pub(super) enum Verifier {
     Users,
     Endpoint(Box<AuthEndpoint>),
     Jwt(Vec<JwtIssuer>),
 }
 
-/// A session's right, watched until it ends.
+/// Watches a session's grant until it is revoked.
 struct LeaseWatch {
     policies: watch::Receiver<Arc<AuthPolicy>>,
     grant: Grant,
     action: Action,
     path: Option<PathName>,
     address: IpAddr,
-    /// When this node last asked about it.
+    /// When this node last checked the grant.
     checked_at: Option<Instant>,
 }
 
@@ -48,7 +48,7 @@ impl AuthPolicy {
         Arc::new(Self { config, verifier })
     }
 
-    /// Whether an earlier decision still holds, as far as can be told without asking anybody.
+    /// Whether a grant is still valid, as far as can be determined without contacting a server.
     pub(super) fn upholds(&self, grant: &Grant, access: &Access<'_>) -> bool {
         let holds = match (grant, &self.verifier) {
             (Grant::User(revision), _) => {
@@ -67,7 +67,7 @@ impl AuthPolicy {
     }
 }
 
-/// A lease that follows the policy in force. Without `checked_at`, a recheck is due at once.
+/// Creates a lease that follows the active policy. Without `checked_at`, a recheck is due immediately.
 pub(super) fn lease(
     policies: watch::Receiver<Arc<AuthPolicy>>,
     grant: Grant,
@@ -75,7 +75,7 @@ pub(super) fn lease(
     checked_at: Option<Instant>,
 ) -> Lease {
     let portable = match (&grant, &policies.borrow().verifier) {
-        // A request makes a viewer's token long.
+        // Omit the request, which would make the viewer's token long.
         (Grant::Endpoint(_), Verifier::Endpoint(endpoint)) if endpoint.recheck_interval.is_none() => {
             Grant::Endpoint(None)
         }
@@ -104,7 +104,7 @@ impl LeaseWatch {
     }
 }
 
-/// Waits until a grant ends under a policy that does not change.
+/// Waits until a grant expires or fails a recheck under the given policy.
 async fn lapsed(grant: &Grant, policy: &AuthPolicy, checked_at: &mut Option<Instant>) {
     match (grant, &policy.verifier) {
         (Grant::Jwt { expires: Some(at), .. }, _) => {
@@ -116,7 +116,7 @@ async fn lapsed(grant: &Grant, policy: &AuthPolicy, checked_at: &mut Option<Inst
             let Some(interval) = endpoint.recheck_interval else { return pending().await };
             loop {
                 sleep_until(checked_at.map_or_else(Instant::now, |at| at + interval)).await;
-                // Boxed, or every session would hold the room for a request.
+                // Boxed, so that idle sessions do not carry the request's large future.
                 if Box::pin(endpoint.revokes(request)).await {
                     return;
                 }

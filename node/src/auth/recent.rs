@@ -1,11 +1,11 @@
-//! A map that strangers may fill.
+//! A bounded map that untrusted clients can safely fill.
 
 use std::collections::HashMap;
 use std::hash::Hash;
 
 use crate::limits::AUTH_RECENT_MAX;
 
-/// Keeps at least the [`AUTH_RECENT_MAX`] entries written last, and at most twice as many.
+/// Keeps at least the [`AUTH_RECENT_MAX`] most recently written entries, and at most twice as many.
 #[derive(Debug)]
 pub struct RecentMap<K, V> {
     current: HashMap<K, V>,
@@ -19,7 +19,7 @@ impl<K, V> Default for RecentMap<K, V> {
 }
 
 impl<K: Eq + Hash, V> RecentMap<K, V> {
-    /// The value, unless it was forgotten.
+    /// Returns the value, unless it has been evicted.
     pub fn get(&self, key: &K) -> Option<&V> {
         self.current.get(key).or_else(|| self.previous.get(key))
     }
@@ -33,7 +33,7 @@ impl<K: Eq + Hash, V> RecentMap<K, V> {
         self.current.insert(key, value);
     }
 
-    /// Takes a value out.
+    /// Removes and returns a value.
     pub fn remove(&mut self, key: &K) -> Option<V> {
         let older = self.previous.remove(key);
         self.current.remove(key).or(older)
@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_entries_make_room() {
+    fn oldest_entries_are_evicted() {
         let (mut map, count) = (RecentMap::default(), 2 * AUTH_RECENT_MAX + 1);
         (0..count).for_each(|key| map.insert(key, ()));
         assert!(map.get(&0).is_none() && (count - AUTH_RECENT_MAX..count).all(|key| map.get(&key).is_some()));

@@ -1,4 +1,4 @@
-//! Internal users through the manager. Endpoints and JWTs need a server: the whole-system tests have one.
+//! Tests of internal users through the manager. Endpoints and JWTs need a server, so the system tests cover them.
 
 use futures_util::FutureExt as _;
 
@@ -22,7 +22,7 @@ fn manager() -> AuthManager {
     AuthManager::new(AuthConfig::from_yaml(USERS), Arc::default(), Some("t0ken".into()))
 }
 
-/// `client` is a host, and what follows `Bearer`.
+/// `client` is the address and the value after `Bearer`.
 async fn ask(manager: &AuthManager, client: (&str, &str), action: Action, path: &str) -> AuthDecision {
     let (path, peer) = (PathName::new(path).ok(), SocketAddr::new(client.0.parse().unwrap(), 1));
     let sent = ClientCredentials::from_header(&format!("Bearer {}", client.1));
@@ -36,7 +36,7 @@ const INSIDE: &str = "10.1.2.3";
 const OUTSIDE: &str = "192.0.2.1";
 
 #[tokio::test]
-async fn users_get_what_their_entries_say() {
+async fn users_get_their_configured_permissions() {
     use {Action::*, AuthError::*};
     let manager = manager();
     for (client, action, path, expected) in [
@@ -68,7 +68,7 @@ async fn users_get_what_their_entries_say() {
 }
 
 #[tokio::test]
-async fn only_a_change_of_its_own_right_ends_a_lease() {
+async fn only_relevant_changes_revoke_a_lease() {
     for (from, to, ends) in [
         ("user: eve", "user: eva", false),
         ("cam[0-9]", "cam[0-5]", false),
@@ -91,7 +91,7 @@ async fn only_a_change_of_its_own_right_ends_a_lease() {
 }
 
 #[test]
-fn secrets_do_not_show() {
+fn debug_output_redacts_secrets() {
     let shown = [Credentials::Password { user: "joe", password: "pä:ss" }, Credentials::Token("pä:ss")];
     let text = format!("{shown:?} {:?}", AuthConfig::from_yaml(USERS));
     assert!(text.contains("joe") && !text.contains("pä:ss"), "{text}");

@@ -1,10 +1,10 @@
-//! Slows down the guessing of passwords.
+//! Slows down password guessing.
 //!
-//! Failures fill leaky buckets. While one is full, attempts are refused at once and not judged, so no connection sleeps and more
-//! connections do not help. A guesser must not lock others out:
+//! Failures fill leaky buckets. While a bucket is full, attempts are refused immediately without being checked, so no
+//! connection sleeps and opening more connections does not help. An attacker must not be able to lock others out:
 //!
-//! - the bucket of an address spares users and tokens that have logged in from there;
-//! - the bucket of a user spares addresses that have not failed as that user.
+//! - an address's bucket exempts users and tokens that have logged in from that address;
+//! - a user's bucket exempts addresses that have not failed as that user.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::net::{IpAddr, Ipv6Addr};
@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::{AuthError, Credentials, RecentMap};
 
-/// The failures that a node remembers.
+/// Tracks the recent login failures on a node.
 #[derive(Debug, Default)]
 pub(super) struct Throttle {
     hasher: RandomState,
@@ -35,19 +35,19 @@ struct LoginHistory {
     succeeded: RecentMap<u64, ()>,
 }
 
-/// One try of a secret.
+/// One login attempt.
 #[derive(Debug)]
 pub(super) struct LoginAttempt<'a> {
     history: &'a Mutex<LoginHistory>,
     pair: u64,
     address: u64,
-    /// Tokens have none: only their address is limited.
+    /// `None` for tokens, which are limited only by address.
     user: Option<u64>,
-    /// The secret with its address and user. A proof differs each time, and has none.
+    /// The hash of secret, address and user. `None` for a proof, which differs each time.
     secret: Option<u64>,
 }
 
-/// So many failures at once, then one in each interval.
+/// Allows a burst of failures, then one per interval.
 #[derive(Clone, Copy)]
 struct FailureRate {
     burst: u32,
@@ -74,7 +74,7 @@ impl Throttle {
 }
 
 impl LoginAttempt<'_> {
-    /// Whether the attempt may be judged now.
+    /// Fails if the attempt is currently throttled.
     pub(super) fn check(&self) -> Result<(), AuthError> {
         let (history, now) = (self.history.lock(), Instant::now());
         let is_full = |key: u64, rate: FailureRate| {
@@ -88,7 +88,8 @@ impl LoginAttempt<'_> {
         if is_throttled { Err(AuthError::Throttled) } else { Ok(()) }
     }
 
-    /// Runs `verify` and records what it says. Attempts may run side by side, so the result is withheld if a bucket has filled meanwhile.
+    /// Runs `verify` and records the result. Attempts can run concurrently, so the result is withheld if a bucket has
+    /// filled in the meantime.
     pub(super) async fn run<T>(&self, verify: impl Future<Output = Result<T, AuthError>>) -> Result<T, AuthError> {
         self.check()?;
         let result = verify.await;
@@ -101,8 +102,8 @@ impl LoginAttempt<'_> {
         allowed.and(result)
     }
 
-    /// What is remembered of a login: a user at an address, or a token at an address. Never a user's password, or a right guess
-    /// would pass a full bucket.
+    /// The key that records a successful login: the address plus the user or token. It never includes a user's
+    /// password, or a correct guess would bypass a full bucket.
     fn identity(&self) -> Option<u64> {
         if self.user.is_some() { Some(self.pair) } else { self.secret }
     }
@@ -141,7 +142,7 @@ const PER_ADDRESS: FailureRate = FailureRate { burst: 100, interval: Duration::f
 /// The same for one user from many addresses.
 const PER_USER: FailureRate = PER_ADDRESS;
 
-/// Failures that ran side by side overfill a bucket, by this much at most.
+/// The most by which concurrent failures can overfill a bucket.
 const LOCKOUT_MAX: Duration = Duration::from_secs(60);
 
 #[cfg(test)]
@@ -157,7 +158,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_thousand_guesses_take_minutes_and_lock_nobody_else_out() {
+    async fn guessing_is_slowed_without_locking_others_out() {
         for (hosts, users, minutes) in [(1, 1, 16), (1, 1000, 3), (50, 1, 3)] {
             let (throttle, began) = (Throttle::default(), Instant::now());
             log_in(&throttle, 0, "neighbour", "right").await.unwrap();
@@ -174,7 +175,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn guesses_side_by_side_learn_no_more() {
+    async fn concurrent_guesses_are_throttled() {
         let throttle = Throttle::default();
         let guesses: Vec<String> = (0..29).map(|guess| guess.to_string()).chain(["right".into()]).collect();
         let results =
@@ -183,7 +184,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn repeating_one_wrong_password_is_no_guessing() {
+    async fn repeated_wrong_password_is_not_throttled() {
         let throttle = Throttle::default();
         for _ in 0..200 {
             assert_eq!(log_in(&throttle, 1, "camera", "old").await, Err(AuthError::WrongCredentials));

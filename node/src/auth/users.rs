@@ -11,11 +11,11 @@ use super::{AuthError, Credentials, RecentMap, same};
 use crate::config::auth::{Access, StoredSecret, UserConfig};
 use crate::worker::admission::Admission;
 
-/// Checks argon2 hashes away from the workers. Outlives reloads.
+/// Verifies argon2 hashes off the worker threads. Survives reloads.
 pub(super) struct Argon2Pool {
     /// One permit for each core.
     cores: Arc<Semaphore>,
-    /// By the SHA-256 of hash and guess: a client is checked several times in one handshake, and a backend with each request.
+    /// Keyed by the SHA-256 of hash and guess. A client is checked several times per handshake, a backend per request.
     results: Mutex<RecentMap<[u8; 32], bool>>,
 }
 
@@ -26,7 +26,7 @@ impl Default for Argon2Pool {
     }
 }
 
-/// The search for one client's user.
+/// Looks up the user for one client's credentials.
 pub(super) struct UserLookup<'a> {
     pub(super) access: Access<'a>,
     pub(super) credentials: &'a Credentials<'a>,
@@ -36,7 +36,7 @@ pub(super) struct UserLookup<'a> {
 }
 
 impl UserLookup<'_> {
-    /// The first entry that fits the credentials and allows the access. A user may have several.
+    /// The first entry that matches the credentials and allows the access. A user may have several entries.
     pub(super) async fn find<'u>(&self, users: &'u [UserConfig]) -> Result<&'u UserConfig, AuthError> {
         let name = self.credentials.user();
         let (name_hash, mut error) = (StoredSecret::sha256(name), AuthError::WrongCredentials);
@@ -92,12 +92,12 @@ impl UserLookup<'_> {
         }
         let _waiting = self.admission.wait(self.access.address).ok_or(AuthError::Busy)?;
         let core = self.argon2.cores.clone().acquire_owned().await.map_err(|_| AuthError::Busy)?;
-        // Those before it in the queue may have had the same password, or have used up its attempts.
+        // Earlier requests in the queue may have checked the same password, or used up this client's attempts.
         if let Some(matches) = known() {
             return Ok(matches);
         }
         self.attempt.check()?;
-        // The task holds the core, because it goes on if the client leaves.
+        // The task holds the permit, because it keeps running if the client leaves.
         let verify = move || (Argon2::default().verify_password(guess.as_bytes(), &*hash).is_ok(), core);
         let (matches, _core) = tokio::task::spawn_blocking(verify).await.map_err(|_| AuthError::Busy)?;
         self.argon2.results.lock().insert(key, matches);

@@ -1,23 +1,23 @@
-//! What all HTTP servers have in common: how they refuse, and which web origins may ask.
+//! Refusal responses and origin checks shared by all HTTP servers.
 
 use axum::http::header::{ACCEPT, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 
 use super::AuthError;
 
-/// Who asks the person for a password.
+/// How the user is prompted for a password.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LoginPrompt {
-    /// The client, if it is challenged with Basic.
+    /// The client prompts when it gets a Basic challenge.
     Client,
-    /// A browser opens the URL. Where that is one of our pages, the page's form does.
+    /// A browser is navigating to the URL. If that is one of our pages, its login form prompts.
     Navigation,
     /// The request comes from one of our pages.
     Form,
 }
 
 impl LoginPrompt {
-    /// What a request's `Accept` tells.
+    /// Determines the prompt from a request's `Accept` header.
     pub fn of(headers: &HeaderMap) -> Self {
         match headers.get(ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or_default() {
             accept if accept.contains("login=form") => Self::Form,
@@ -26,7 +26,7 @@ impl LoginPrompt {
         }
     }
 
-    /// A browser that is refused a page gets it all the same, with the refusal's status, so that the form can ask.
+    /// Serves a refused page to a browser anyway, with the error status, so that it can show the login form.
     pub fn refused_page<B>(self, error: AuthError, mut page: Response<B>) -> Result<Response<B>, AuthError> {
         *page.status_mut() = error.http_status().0;
         Self::Form.apply(&mut page);
@@ -42,7 +42,8 @@ impl LoginPrompt {
 }
 
 impl AuthError {
-    /// The status, and the header that goes with it. As in MediaMTX, a lacking permission is 401 too: another user may have it.
+    /// The HTTP status and its accompanying header. As in MediaMTX, a missing permission is also 401, because another
+    /// user may have it.
     pub const fn http_status(self) -> (StatusCode, Option<(HeaderName, &'static str)>) {
         match self {
             Self::Throttled => (StatusCode::TOO_MANY_REQUESTS, Some((RETRY_AFTER, "1"))),
@@ -53,7 +54,7 @@ impl AuthError {
     }
 }
 
-/// What `Access-Control-Allow-Origin` says, if anything: `*` where all may, else the origin that asked.
+/// The value of `Access-Control-Allow-Origin`: `*` if all origins are allowed, or else the origin if it is allowed.
 pub fn allow_origin(allowed: &[String], origin: Option<&HeaderValue>) -> Option<HeaderValue> {
     if allowed.iter().any(|pattern| pattern == "*") {
         return Some(HeaderValue::from_static("*"));
@@ -68,7 +69,7 @@ pub fn is_named(allowed: &[String], origin: &HeaderValue) -> bool {
     allowed.iter().any(|pattern| pattern != "*" && fits(pattern, text))
 }
 
-/// `https://example.com`, or `https://*.example.com` for any host below it.
+/// Matches an exact origin such as `https://example.com`, or any subdomain with `https://*.example.com`.
 fn fits(pattern: &str, origin: &str) -> bool {
     match pattern.split_once('*') {
         None => pattern == origin,
@@ -84,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn origins_fit_exactly_or_below_a_star() {
+    fn origins_match_exactly_or_by_wildcard() {
         assert!(fits("https://a.example", "https://a.example"));
         assert!(fits("https://*.example", "https://a.b.example"));
         for (pattern, origin) in [
