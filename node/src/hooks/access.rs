@@ -1,6 +1,7 @@
 //! Lets the commands of `runOnInit` and `runOnDemand` publish to their own path without credentials.
 //!
-//! A loopback address proves nothing, because a reverse proxy has one too. The connection must belong to the command's process group.
+//! A loopback address proves nothing, because a reverse proxy has one too. The connection must belong to the command's
+//! process group.
 
 use std::sync::Arc;
 
@@ -10,14 +11,14 @@ use tokio::sync::Semaphore;
 use super::Hooks;
 use crate::auth::{Access, Action, AuthDecision, AuthRequest, Authenticator, Grant, Lease};
 
-/// Admits the publishers that hooks have started, and asks another authenticator about everybody else.
+/// Accepts publishers started by hooks, and delegates all other requests to another authenticator.
 pub struct HookAuthenticator {
     hooks: Arc<Hooks>,
     others: Arc<dyn Authenticator>,
     lookups: Arc<Semaphore>,
 }
 
-/// Look-ups of a connection's process that run at once. Each takes a thread of the blocking pool for some milliseconds.
+/// Maximum concurrent lookups of a connection's process. Each occupies a blocking thread for a few milliseconds.
 const LOOKUPS_MAX: usize = 2;
 
 impl HookAuthenticator {

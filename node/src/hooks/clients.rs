@@ -1,4 +1,4 @@
-//! Follows one session: runs `runOnRead` while it reads, and keeps its details for the hooks of a path that it publishes to.
+//! Tracks one session: runs `runOnRead` while it reads, and keeps its details for path hooks if it publishes.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,18 +13,18 @@ use crate::config::hooks::HookKind;
 pub struct SessionHooks {
     hooks: Arc<Hooks>,
     reading: Option<(Option<Box<ActiveHook>>, Option<ReaderDemand>)>,
-    /// Its key among the possible publishers.
+    /// The session's key in the table of potential publishers.
     publisher_id: Option<String>,
 }
 
 impl SessionHooks {
-    /// For a session that has no path yet.
+    /// Creates the hooks for a session that has no path yet.
     pub const fn new(hooks: Arc<Hooks>) -> Self {
         Self { hooks, reading: None, publisher_id: None }
     }
 
-    /// The session has got a permit or another role. The fabric reports a publisher before the session has that role, so every
-    /// session that does not read counts as a possible publisher.
+    /// Call when the session gets a permit or changes its role. The fabric reports a publisher before the session has
+    /// that role, so every session that is not reading counts as a potential publisher.
     pub fn update(&mut self, path: PathName, client: HookClient, is_reader: bool) {
         if !is_reader {
             self.reading = None;

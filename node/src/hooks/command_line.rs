@@ -1,7 +1,8 @@
 //! Turns a configured command into a program and its arguments.
 //!
-//! The command is split into words first, and variables are replaced inside the words, so a value never adds an argument. A word may
-//! be a script (`sh -c '…'`). That is safe because path names contain only letters, digits and `_-./`, and queries are escaped.
+//! The command is split into words first, and variables are replaced inside the words, so a value never adds an
+//! argument. A word may be a script (`sh -c '…'`). That is safe because path names contain only letters, digits and
+//! `_-./`, and queries are escaped.
 
 use std::collections::BTreeMap;
 
@@ -12,13 +13,13 @@ use crate::config::command_words;
 pub(super) enum CommandLineError {
     #[error("the command is empty or has an unclosed quote")]
     Syntax,
-    #[error("`${0}` begins with `-` and would be taken for an option: put a prefix such as `./` before it")]
+    #[error("`${0}` begins with `-` and would be mistaken for an option: put a prefix such as `./` before it")]
     Option(String),
     #[error("`${0}` contains `..` and could name a file in another folder")]
     ParentFolder(String),
 }
 
-/// The program and its arguments; never empty. `environment` looks up the variables that are not the hook's.
+/// Returns the program and its arguments; never empty. `environment` resolves variables that the hook does not set.
 pub(super) fn arguments(
     command: &str,
     variables: &BTreeMap<String, String>,
@@ -28,7 +29,7 @@ pub(super) fn arguments(
     words.iter().map(|word| expand(word, variables, &environment)).collect()
 }
 
-/// A query as one URL-encoded value. It cannot begin an option or a relative file name either.
+/// Percent-encodes a query as one value. The result cannot start an option or a relative file name.
 pub(super) fn escape_query(query: &str) -> String {
     let mut escaped = String::with_capacity(query.len());
     for byte in query.bytes() {
@@ -57,7 +58,7 @@ fn expand(
         } else if let Some(value) = environment(name) {
             expanded.push_str(&value);
         } else if !is_hook_variable(name) {
-            // It belongs to a script: `$1`, `$$`, `${name%.*}`.
+            // Leave a script's own variables alone: `$1`, `$$`, `${name%.*}`.
             expanded.push('$');
             rest = tail;
         }
@@ -65,7 +66,7 @@ fn expand(
     Ok(expanded + rest)
 }
 
-/// The name in `NAME…` or `{NAME}…`, and what follows.
+/// Splits `NAME…` or `{NAME}…` into the name and the rest.
 fn split_name(text: &str) -> (&str, &str) {
     let ends_name = |c: char| !c.is_ascii_alphanumeric() && c != '_';
     match text.strip_prefix('{').and_then(|inner| inner.split_once('}')) {
@@ -81,7 +82,7 @@ fn is_hook_variable(name: &str) -> bool {
 /// Refuses a value from a client that would change the meaning of the command.
 fn check(before: &str, name: &str, value: &str) -> Result<(), CommandLineError> {
     let begins_argument = before.trim_end_matches(['"', '\'']).chars().next_back().is_none_or(char::is_whitespace);
-    // Only `recordPath` can put `..` there, which is the operator's.
+    // A `..` in this variable can only come from `recordPath`, which the operator controls.
     let may_ascend = name == "MTX_SEGMENT_PATH";
     if begins_argument && value.starts_with('-') {
         Err(CommandLineError::Option(name.to_owned()))
@@ -102,13 +103,13 @@ mod tests {
     }
 
     #[test]
-    fn recordings_may_lie_above_the_working_folder() {
+    fn segment_path_may_contain_parent_folder() {
         let variables = BTreeMap::from([("MTX_SEGMENT_PATH".to_owned(), "../r/a.mp4".to_owned())]);
         assert_eq!(arguments("upload $MTX_SEGMENT_PATH", &variables, |_| None).unwrap(), ["upload", "../r/a.mp4"]);
     }
 
     #[test]
-    fn variables_are_replaced_once_inside_their_words() {
+    fn variables_expand_once_within_words() {
         let words = with_group("run $G1 '${G1}_a b'\n $HOME $G10 \"$MTX_QUERY\"", "x").unwrap();
         assert_eq!(words, ["run", "x", "x_a b", "/my home/$G1", "", ""]);
     }
@@ -120,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_becomes_neither_an_option_nor_a_parent_folder() {
+    fn option_and_traversal_values_are_rejected() {
         for command in ["run $G1.mp4", "run $G2$G1", "sh -c 'run $G1'", "sh -c 'run \"$G1\"'"] {
             assert_eq!(with_group(command, "-rf"), Err(CommandLineError::Option("G1".into())), "{command}");
         }
@@ -131,7 +132,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn an_escaped_query_is_inert_and_decodes_to_itself(query in "[ -~\n\0ä]{0,12}") {
+        fn escaped_query_is_inert_and_reversible(query in "[ -~\n\0ä]{0,12}") {
             let escaped = escape_query(&query);
             assert!(escaped.chars().all(|c| c.is_ascii_alphanumeric() || "%_-.".contains(c)));
             assert_eq!(check("", "MTX_QUERY", &escaped), Ok(()));

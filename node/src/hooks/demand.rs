@@ -1,7 +1,7 @@
-//! `$MTX_QUERY` for `runOnDemand` and for sources on demand.
+//! `$MTX_QUERY` for `runOnDemand` and on-demand sources.
 //!
-//! The node with the first reader claims the path, so it knows the query. After a failover or a move the new owner may have no
-//! reader, and asks the other nodes. Queries can contain credentials, so they never enter Raft's log.
+//! The node with the first reader claims the path, so it knows the query. After a failover or a move the new owner may
+//! have no reader, and asks the other nodes. Queries can contain credentials, so they never enter Raft's log.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use weft_proto::id::PathName;
 
 use super::{HookClient, Hooks};
 
-/// What hooks need to know of the other nodes.
+/// The information that hooks need from other nodes.
 #[async_trait]
 pub trait HookPeers: Send + Sync {
     /// The [`Hooks::local_query`] of any other node.
@@ -21,7 +21,7 @@ pub trait HookPeers: Send + Sync {
     fn is_first_node(&self) -> bool;
 }
 
-/// Keeps a reader's query known until it is dropped.
+/// Keeps a reader's query registered until dropped.
 #[derive(Debug)]
 pub struct ReaderDemand {
     hooks: Arc<Hooks>,
@@ -36,7 +36,7 @@ pub(super) struct DemandTable {
 }
 
 impl Hooks {
-    /// A permitted reader is about to ask the fabric for a path. Keep the result until the fabric has answered.
+    /// Registers an authorized reader before it subscribes. Keep the result until the fabric has responded.
     #[must_use]
     pub fn demand(self: &Arc<Self>, path: &PathName, query: &str, user: &str) -> Option<ReaderDemand> {
         self.config.load().path(path)?.1.on_demand()?;
@@ -58,7 +58,7 @@ impl Hooks {
         self.demanding_client(path).await.query
     }
 
-    /// A reader on any node. Other nodes report only its query.
+    /// Finds a reader on any node. For a reader on another node, only the query is known.
     pub(super) async fn demanding_client(&self, path: &PathName) -> HookClient {
         match (self.newest_reader(path), &self.peers) {
             (None, Some(peers)) => {

@@ -1,14 +1,14 @@
 //! Hooks: commands and webhooks for the events of clients and paths.
 //!
-//! Each [`HookKind`] is a state that begins and ends, and an [`ActiveHook`] lives as long as the state. Creating or dropping one never
-//! blocks: processes and requests are handled on the hooks' own thread.
+//! Each [`HookKind`] is a state that begins and ends, and an [`ActiveHook`] lives as long as the state. Creating or
+//! dropping one never blocks: processes and requests are handled on the hooks' own thread.
 //!
 //! | File | Job |
 //! |---|---|
-//! | `clients`, `paths` | Turn what sessions and the fabric report into states |
+//! | `clients`, `paths` | Turn events from sessions and the fabric into states |
 //! | `segments` | The events of recorded files |
 //! | `demand` | Finds the query of the reader that wants an on-demand path |
-//! | `subject` | What a state is about, as variables and as JSON |
+//! | `subject` | A state's details, as variables and as JSON |
 //! | `command_line`, `runner` | Build the arguments; start, restart and stop the processes |
 //! | `access` | Lets a command publish without credentials |
 //! | `webhooks` | Queues, signs and delivers events |
@@ -64,7 +64,7 @@ pub struct Hooks {
     paths: Mutex<PathStates>,
 }
 
-/// A state that lasts. Dropping it stops the command, runs the end command and sends the end event.
+/// An active state. Dropping it stops the command, runs the end command and sends the end event.
 pub struct ActiveHook {
     hooks: Arc<Hooks>,
     subject: Arc<HookSubject>,
@@ -75,10 +75,10 @@ pub struct ActiveHook {
 }
 
 /// How long a stopping node waits for its last commands and deliveries.
-const FINISH_WITHIN: Duration = Duration::from_secs(3);
+const FINISH_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Hooks {
-    /// Hooks that do their work on `thread`, which may block briefly. `node` is the node's label.
+    /// Creates hooks that run on `thread`, which they may block briefly. `node` is the node's label.
     pub fn new(
         config: Arc<ArcSwap<Config>>,
         node: &str,
@@ -99,7 +99,7 @@ impl Hooks {
         hooks
     }
 
-    /// Applies the configuration that is now in force.
+    /// Applies the current configuration.
     pub fn reconfigure(&self) {
         self.webhooks.configure(&self.config.load().webhooks);
         self.reconfigured.notify_one();
@@ -115,9 +115,9 @@ impl Hooks {
         self.webhooks.status()
     }
 
-    /// Waits briefly for the last commands and deliveries, when all sessions have ended. The reaper ends what still runs then.
+    /// Waits briefly for the last commands and deliveries after all sessions have ended. The reaper kills the rest.
     pub async fn finish(&self) {
-        let deadline = Instant::now() + FINISH_WITHIN;
+        let deadline = Instant::now() + FINISH_TIMEOUT;
         while !(self.runner.is_idle() && self.webhooks.is_idle()) && Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
@@ -140,21 +140,21 @@ impl Hooks {
         hook
     }
 
-    /// Begins a client's state only if something would act on it, because there are many clients.
+    /// Begins a client's state only if a command or webhook uses it, because there can be many clients.
     fn begin_if_used(self: &Arc<Self>, subject: HookSubject) -> Option<Box<ActiveHook>> {
         let config = self.config.load();
         let has_command = subject.hook(&config).is_some_and(|hook| *hook != HookConfig::default());
         (has_command || !config.webhooks.is_empty()).then(|| Box::new(self.begin(subject)))
     }
 
-    /// A client has opened a connection.
+    /// Begins the hook for a new client connection.
     pub fn connected(self: &Arc<Self>, client: HookClient) -> Option<Box<ActiveHook>> {
         self.begin_if_used(HookSubject::new(HookKind::Connect, None, client))
     }
 }
 
 impl ActiveHook {
-    /// Starts the command, in place of one that runs.
+    /// Starts the command, replacing any that is running.
     fn start_command(&mut self) {
         self.started_at = Instant::now();
         self.command = self.hooks.runner.start(&self.subject, &self.config);

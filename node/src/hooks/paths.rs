@@ -1,7 +1,7 @@
 //! The hooks of paths, which run on the path's owner.
 //!
-//! `runOnInit` and `runOnDemand` follow the fabric's assignments. `runOnAvailable` and `runOnOnline` follow its publishers,
-//! except that a path with a filler is available as long as it is assigned.
+//! `runOnInit` and `runOnDemand` follow the fabric's assignments. `runOnAvailable` and `runOnOnline` follow its
+//! publishers, except that a path with a filler is available as long as it is assigned.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::config::hooks::HookKind;
 /// The states of the paths that this node owns.
 #[derive(Default)]
 pub(super) struct PathStates {
-    /// States that last as long as an assignment; `None` while the other nodes are asked for a query.
+    /// States that last as long as an assignment; `None` while the reader's query is being fetched from other nodes.
     assigned: BTreeMap<(PathName, HookKind), Option<ActiveHook>>,
     /// States that last as long as a publisher, in the order in which they end.
     published: BTreeMap<PathName, Vec<ActiveHook>>,
@@ -35,11 +35,11 @@ struct PublisherHooks(Arc<Hooks>);
 /// How often the node checks whether it is the first one of its cluster.
 const MEMBERS_POLL: Duration = Duration::from_secs(1);
 
-/// The least time between two starts of `runOnDemand`, however many readers come.
+/// The minimum time between two starts of `runOnDemand`, however many readers arrive.
 const DEMAND_RETRY_PAUSE: Duration = Duration::from_secs(2);
 
 impl Hooks {
-    /// Runs the hooks of the fabric's paths from now on. Call it on the control thread.
+    /// Starts running hooks for the fabric's paths. Call it on the control thread.
     pub fn follow(self: &Arc<Self>, fabric: &Fabric) {
         fabric.add_publisher_observer(Arc::new(PublisherHooks(self.clone())));
         let (hooks, mut assignments) = (self.clone(), fabric.assignments());
@@ -70,7 +70,7 @@ impl Hooks {
         });
     }
 
-    /// Ends the hooks of all paths, because the node stops.
+    /// Ends the hooks of all paths at shutdown.
     pub fn stop_paths(&self) {
         *self.paths.lock() = PathStates { is_stopped: true, ..PathStates::default() };
     }
@@ -82,7 +82,7 @@ impl Hooks {
         [HookKind::Init, HookKind::Demand].into_iter().filter_map(command).map(|it| it.group.clone()).collect()
     }
 
-    /// Starts `runOnDemand` again with the newest reader's query, unless a publisher has come by then.
+    /// Restarts `runOnDemand` with the newest reader's query, unless a publisher has arrived by then.
     async fn retry_demand(self: Arc<Self>, path: PathName, due: Instant) {
         tokio::time::sleep_until(due).await;
         let client = self.demanding_client(&path).await;
@@ -133,7 +133,7 @@ impl Hooks {
 }
 
 impl PathStates {
-    /// The path's `runOnDemand`, if its command has exited and nobody publishes.
+    /// The path's `runOnDemand`, if its command has exited and there is no publisher.
     fn exited_demand(&mut self, path: &PathName) -> Option<&mut ActiveHook> {
         let hook = self.assigned.get_mut(&(path.clone(), HookKind::Demand))?.as_mut()?;
         let has_exited =
@@ -167,7 +167,7 @@ impl PublisherObserver for PublisherHooks {
         paths.published.insert(path.clone(), [begin(HookKind::Online)].into_iter().chain(available).collect());
     }
 
-    /// Each new reader prolongs the demand, so without a new start, players that reconnect would keep the path empty for ever.
+    /// Each new reader prolongs the demand, so without a restart, reconnecting players would keep the path empty.
     fn publisher_wanted(&self, path: &PathName) {
         let Self(hooks) = self;
         let mut paths = hooks.paths.lock();
@@ -190,7 +190,7 @@ fn assigned_states(config: &Config, name: &PathName) -> Vec<(PathName, HookKind)
     states.into_iter().filter(|(_, holds)| *holds).map(|(kind, _)| (name.clone(), kind)).collect()
 }
 
-/// Paths that have `runOnInit` but not always an owner, such as those on demand.
+/// Paths that have `runOnInit` but no permanent owner, such as on-demand paths.
 fn unplaced_with_init(config: &Config) -> Vec<PathName> {
     let enabled = config.paths.iter().filter(|(_, path)| !path.is_disabled);
     let paths = enabled.filter(|(_, path)| path.hooks.get(HookKind::Init).is_some() && !path.is_always_placed());

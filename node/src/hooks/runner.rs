@@ -1,7 +1,7 @@
 //! Starts, restarts and stops the commands of hooks, within the limits on processes.
 //!
-//! The commands of one hook and one path or client take turns: `runOnUnavailable` starts after `runOnAvailable` has stopped, and the
-//! next `runOnAvailable` after that.
+//! The commands of one hook and one path or client take turns: `runOnUnavailable` starts after `runOnAvailable` has
+//! stopped, and the next `runOnAvailable` after that.
 
 use std::collections::HashMap;
 use std::fmt::Display;
@@ -35,14 +35,14 @@ const RESTART_PAUSE: Duration = Duration::from_secs(5);
 /// From `SIGINT` to `SIGKILL`: enough for ffmpeg to finish a file.
 const STOP_GRACE: Duration = Duration::from_secs(10);
 
-/// A command keeps its turn for this long, so that a notification by `curl` gets out even if the next event follows at once.
+/// A command keeps its turn this long, so that a `curl` notification is sent even if the next event follows at once.
 const SHORTEST_TURN: Duration = Duration::from_secs(1);
 
 /// Runs commands on the hooks' thread.
 pub(super) struct CommandRunner {
     config: Arc<ArcSwap<Config>>,
     thread: ArbiterHandle,
-    /// For connections, readers and paths, so that a flood of clients cannot keep a publisher from starting.
+    /// Separate pools for connections, readers and paths, so that a flood of clients cannot block a publisher's start.
     pools: [CommandPool; 3],
     /// The last command of each hook and path or client. The channel closes when its turn is over.
     turns: Mutex<HashMap<(HookKind, String), oneshot::Receiver<()>>>,
@@ -59,7 +59,7 @@ pub(super) struct CommandHandle {
     pub(super) group: CurrentGroup,
 }
 
-/// The processes of a command while it runs. It is locked while they start, so workers must not read it.
+/// The process group of a running command. It is locked during the spawn, so workers must not read it.
 pub(super) type CurrentGroup = Arc<Mutex<Option<ProcessGroupId>>>;
 
 struct CommandPool {
@@ -78,7 +78,7 @@ struct CommandTask {
     _admission: OwnedSemaphorePermit,
 }
 
-/// A command's place in the order of its hook. Dropping it lets the next command start.
+/// A command's position in its hook's queue. Dropping it lets the next command start.
 struct CommandTurn {
     runner: Arc<CommandRunner>,
     key: (HookKind, String),
@@ -98,7 +98,7 @@ impl CommandRunner {
         Self { config, thread, pools, turns, started, failed, dropped, warned_at }
     }
 
-    /// Runs a hook's command until the handle is dropped. `None` if there is no command, or no room for it.
+    /// Runs a hook's command until the handle is dropped. `None` if there is no command or the queue is full.
     pub(super) fn start(self: &Arc<Self>, subject: &Arc<HookSubject>, hook: &HookConfig) -> Option<CommandHandle> {
         let task = self.admit(subject, subject.kind.start().key, &hook.command)?;
         let ((stop, stopped), group) = (oneshot::channel(), CurrentGroup::default());
@@ -113,7 +113,7 @@ impl CommandRunner {
         }
     }
 
-    /// Whether no command runs or waits.
+    /// Whether no command is running or queued.
     pub(super) fn is_idle(&self) -> bool {
         self.pools.iter().all(|pool| pool.admitted.available_permits() == pool.size + COMMANDS_WAITING_MAX)
     }
@@ -192,7 +192,7 @@ impl CommandTask {
             if let Some(mut group) = self.spawn(&current) {
                 let is_stopped = tokio::select! {
                     biased;
-                    // A restart ends what the command has left in the background; otherwise that counts as the command.
+                    // With `restart`, leftover background processes are ended; otherwise they count as the command.
                     () = self.wait(&mut group, !restart) => false,
                     () = &mut stopped => true,
                 };
@@ -275,7 +275,8 @@ impl CommandTurn {
         }
     }
 
-    /// For a command that starts now. A path whose publisher flaps gets no time for old events, or its backlog would only grow.
+    /// The earliest end of a turn that starts now. Old events of a flapping path get no minimum time, or the backlog
+    /// would keep growing.
     fn earliest_end(&self) -> Instant {
         let end = Instant::now() + SHORTEST_TURN;
         if self.key.0.is_per_client() { end } else { end.min(self.queued_at + 3 * SHORTEST_TURN) }

@@ -1,4 +1,4 @@
-//! The hooks of recorded files. They run on the node that writes the file, and no command is stopped when it is complete.
+//! The hooks of recorded files. They run on the node that writes the file. Completing a file stops no command.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,12 +12,12 @@ use crate::config::hooks::HookKind;
 const KIND: HookKind = HookKind::RecordSegment;
 
 impl Hooks {
-    /// A file has its header and its first part.
+    /// Reports that a file's header and first part have been written.
     pub fn segment_created(&self, path: &PathName, file: &str) {
         self.report_segment(path, HookSegment { file: file.to_owned(), duration: None });
     }
 
-    /// A file is closed.
+    /// Reports that a file has been closed.
     pub fn segment_completed(&self, path: &PathName, file: &str, duration: Duration) {
         self.report_segment(path, HookSegment { file: file.to_owned(), duration: Some(duration) });
     }

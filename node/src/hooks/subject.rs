@@ -1,4 +1,4 @@
-//! What a hook is about, as variables for commands and as JSON for webhooks.
+//! The details of a hook's event, as variables for commands and as JSON for webhooks.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -12,25 +12,25 @@ use crate::config::Config;
 use crate::config::hooks::{HookConfig, HookKind};
 use crate::text::redact_query;
 
-/// The connection, reader or publisher that causes an event. What is unknown is empty.
+/// The connection, reader or publisher that causes an event. Unknown fields are empty.
 #[derive(Clone, Default)]
 pub struct HookClient {
-    /// Its type, as the API names it.
+    /// The client's type in the API.
     pub kind: String,
-    /// Its id in the API.
+    /// The client's id in the API.
     pub id: String,
-    /// Its address.
+    /// The client's address.
     pub peer: Option<SocketAddr>,
-    /// The user that it has authenticated as.
+    /// The authenticated user.
     pub user: String,
-    /// The query of its URL, which may contain credentials.
+    /// The URL's query, which may contain credentials.
     pub query: String,
 }
 
 /// A recorded file.
 pub(super) struct HookSegment {
     pub(super) file: String,
-    /// Once it is complete.
+    /// Set once the file is complete.
     pub(super) duration: Option<Duration>,
 }
 
@@ -39,7 +39,7 @@ pub(super) struct HookSubject {
     pub(super) kind: HookKind,
     /// None for a connection.
     pub(super) path: Option<PathName>,
-    /// What the groups of the path's regular expression have matched.
+    /// The capture groups of the path's regular expression.
     pub(super) groups: Vec<String>,
     pub(super) client: HookClient,
     pub(super) segment: Option<HookSegment>,
@@ -50,7 +50,7 @@ impl HookSubject {
         Self { kind, path, groups: Vec::new(), client, segment: None }
     }
 
-    /// Fills in what the path's regular expression has matched.
+    /// Fills in the capture groups of the path's regular expression.
     pub(super) fn match_groups(&mut self, config: &Config) {
         if let Some(path) = &self.path
             && let Some((name, _)) = config.path(path)
@@ -59,7 +59,7 @@ impl HookSubject {
         }
     }
 
-    /// Its commands.
+    /// The commands configured for this subject.
     pub(super) fn hook<'a>(&self, config: &'a Config) -> Option<&'a HookConfig> {
         match &self.path {
             Some(path) => config.path(path)?.1.hooks.get(self.kind),
@@ -67,7 +67,7 @@ impl HookSubject {
         }
     }
 
-    /// MediaMTX's variables. No client can put a character into them that means something to a shell.
+    /// MediaMTX's variables. A client cannot inject shell metacharacters into them.
     pub(super) fn variables(&self, config: &Config) -> BTreeMap<String, String> {
         let port = config.protocol_keys.optional_address("rtspAddress").map(|address| address.port.to_string());
         let mut variables = BTreeMap::from([("RTSP_PORT".to_owned(), port.unwrap_or_default())]);
@@ -106,7 +106,7 @@ impl HookSubject {
         data
     }
 
-    /// What variables and JSON call the client.
+    /// The variable prefix and the JSON field name for the client.
     const fn client_names(&self) -> Option<(&'static str, &'static str)> {
         match self.kind {
             HookKind::Connect => Some(("MTX_CONN", "connection")),

@@ -19,7 +19,7 @@ fn online(hooks: &Arc<Hooks>) -> ActiveHook {
 }
 
 #[actix::test]
-async fn an_event_is_given_up_after_seven_attempts() {
+async fn event_fails_after_seven_attempts() {
     let (hooks, _endpoint) = with_silent_webhook();
     let _online = online(&hooks);
     tokio::time::sleep(Duration::from_secs(140)).await;
@@ -28,7 +28,7 @@ async fn an_event_is_given_up_after_seven_attempts() {
 }
 
 #[actix::test]
-async fn a_flood_of_connections_leaves_room_for_the_events_of_paths() {
+async fn connection_flood_does_not_drop_path_events() {
     let (hooks, _endpoint) = with_silent_webhook();
     let _clients: Vec<_> = (0..WEBHOOK_QUEUE_MAX).map(|_| hooks.connected(HookClient::default())).collect();
     let _online = online(&hooks);
@@ -37,7 +37,7 @@ async fn a_flood_of_connections_leaves_room_for_the_events_of_paths() {
 }
 
 #[actix::test]
-async fn a_flood_of_connections_leaves_room_for_the_commands_of_paths() {
+async fn connection_flood_does_not_block_path_commands() {
     // These commands have an unclosed quote, so they hold their slots without a process.
     let node = TestNode::start("runOnConnect: a'\nrunOnConnectRestart: yes\npathDefaults: {runOnOnline: a'}");
     let hooks = &node.services.hooks;
@@ -53,7 +53,7 @@ async fn a_flood_of_connections_leaves_room_for_the_commands_of_paths() {
 }
 
 #[test]
-fn mistakes_in_hooks_are_named() {
+fn invalid_hooks_are_reported() {
     let file = tempfile::NamedTempFile::new().unwrap();
     for (yaml, expected) in [
         ("paths: {all_others: {runOnInit: a}}", "use `runOnDemand`"),

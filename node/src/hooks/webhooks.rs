@@ -1,6 +1,7 @@
-//! Posts events to HTTP endpoints: one queue and one task per endpoint, so events arrive in order and a slow endpoint delays no other.
+//! Posts events to HTTP endpoints: one queue and one task per endpoint, so events arrive in order and a slow endpoint
+//! delays no other.
 //!
-//! Headers and signature are those of Standard Webhooks.
+//! The headers and signature follow the Standard Webhooks specification.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -25,13 +26,13 @@ use crate::config::webhooks::WebhookConfig;
 use crate::limits::{WEBHOOK_QUEUE_MAX, WEBHOOK_RESPONSE_BYTES_MAX};
 use crate::outbound::HttpClient;
 
-/// Seconds between the attempts for one event. They outlast the restart of a server.
+/// Seconds between the attempts for one event. In total they outlast a server restart.
 const RETRY_SECONDS: [u64; 6] = [1, 2, 4, 8, 16, 32];
 
 /// How long one attempt may take.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The part of a queue that events of clients cannot fill, so that a flood of connections displaces no event of a path.
+/// Queue capacity reserved for path events, so that a flood of connections cannot displace them.
 const RESERVED_FOR_PATHS: usize = WEBHOOK_QUEUE_MAX / 4;
 
 /// The configured endpoints.
@@ -56,13 +57,13 @@ struct WebhookEndpoint {
 #[derive(Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct WebhookCounters {
-    /// Events that wait or are being sent.
+    /// Events that are queued or being sent.
     pending: u64,
     delivered: u64,
     retries: u64,
-    /// Events that were given up after their last attempt.
+    /// Events abandoned after their last attempt.
     failed: u64,
-    /// Events that found the queue full.
+    /// Events dropped because the queue was full.
     dropped: u64,
     /// Why the last attempt failed, if it did.
     error: Option<String>,
@@ -79,7 +80,7 @@ impl Webhooks {
         Self { node: node.to_owned(), thread, queues: RwLock::default() }
     }
 
-    /// An endpoint whose URL stays keeps its queue and counters.
+    /// Applies the configuration. An endpoint whose URL is unchanged keeps its queue and counters.
     pub(super) fn configure(&self, configs: &[WebhookConfig]) {
         let mut queues = self.queues.write();
         let mut old = std::mem::take(&mut *queues);
@@ -189,7 +190,7 @@ impl WebhookEndpoint {
         }
     }
 
-    /// Counts an attempt, and logs only what has changed.
+    /// Counts an attempt, and logs only changes of state.
     fn count(&self, result: Result<StatusCode, String>, is_retried: bool) {
         let error =
             result.map_or_else(Some, |status| (!status.is_success()).then(|| format!("the response is {status}")));
