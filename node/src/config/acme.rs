@@ -100,7 +100,7 @@ impl Config {
         Declaration { listeners: own.map(|acme| acme.listener.clone()).collect(), ..Declaration::default() }
     }
 
-    /// Whether a server gets the ACME certificate: it names no other file than the default.
+    /// Whether a server uses the ACME certificate, which it does if its certificate file is the default.
     pub fn is_replaced_by_acme(&self, files: &CertificateFiles) -> bool {
         let is_default = |key: &Key| files.files[0] == Path::new(key.default);
         self.acme.is_some() && keys::GLOBAL.find(files.keys[0]).is_some_and(is_default)
@@ -132,7 +132,7 @@ pub(super) fn check(config: &Config) -> Vec<Violation> {
     found
 }
 
-/// A host name as certificates spell it.
+/// Normalizes a host name to the form used in certificates.
 fn host_name(text: &str) -> Option<String> {
     let Ok(Host::Domain(name)) = Host::parse(text.trim_end_matches('.')) else { return None };
     let is_label = |label: &str| !label.is_empty() && label.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
@@ -144,7 +144,7 @@ mod tests {
     use super::super::load;
 
     #[test]
-    fn mistakes_are_named() {
+    fn invalid_settings_are_reported() {
         for (text, part) in [
             ("", "needs `acmeDomains`"),
             ("acmeDomains: ['*.a.test']", "without wildcard"),
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn servers_keep_their_own_files_and_share_port_443() {
+    fn servers_keep_own_certificates_and_share_443() {
         let text = "acme: yes\nacmeDomains: [B.test., bücher.test, b.test]\nacmeChallenge: tls-alpn-01\n\
                     hlsEncryption: yes\nhlsAddress: ':443'\napiEncryption: yes\napiServerCert: own.crt";
         let config = load::text("f", text).unwrap().config;

@@ -1,4 +1,4 @@
-//! The typed configuration out of the layers: whatever nobody set comes from the table of keys.
+//! Builds the typed configuration from the layers. Unset keys get their defaults from the table of keys.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,12 +24,12 @@ use super::section::{SourceKind, sections};
 use super::sources::{self, OnDemandConfig, SourceConfig};
 use super::webhooks::WebhookConfig;
 
-/// Builds the configuration. Every key has a value of its kind, for the layers hold checked values only.
+/// Builds the configuration. Every key has a value of the right kind, because the layers hold only validated values.
 pub(crate) fn build(layers: &Layers) -> Config {
     let view = KeySet::of(&keys::GLOBAL, &[&layers.global]);
     let paths = paths(layers);
     Config {
-        // What is wrong with it is said by the rules.
+        // The rules report its errors.
         auth: auth::read(layers, &paths).0,
         mode: mode(layers, &view.text("mode")),
         cluster: cluster(layers),
@@ -130,7 +130,7 @@ fn cluster(layers: &Layers) -> ClusterConfig {
     }
 }
 
-/// The paths that somebody named, and `all_others` unless a file says which paths there are.
+/// The configured paths, plus `all_others` unless the file has a `paths` key.
 fn paths(layers: &Layers) -> Paths {
     let none = Values::new();
     let record = Arc::new(RecordConfig::of(&KeySet::of(&keys::PATH, &[&layers.path_defaults])));
@@ -176,7 +176,7 @@ fn source(view: &KeySet, url: String, kind: &'static SourceKind, protocol_keys: 
     SourceConfig {
         url,
         kind,
-        // What is wrong with it is said by the rules.
+        // The rules report an invalid fingerprint.
         fingerprint: sources::fingerprint(&view.text("sourceFingerprint")),
         on_demand: view.bool("sourceOnDemand").then(|| OnDemandConfig {
             start_timeout: view.duration("sourceOnDemandStartTimeout"),

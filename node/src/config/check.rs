@@ -1,4 +1,4 @@
-//! One value against what its key takes.
+//! Validates one value against the kind of its key.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use super::tree::{self, Quoting, YamlEntry, YamlNode, YamlValue};
 use super::value::{Address, Budget, Ipv4Range, Value, parse_bool, parse_duration, parse_size};
 use crate::text::harmless;
 
-/// Checks a value. Says what is wrong, or returns nothing when nothing was written, which leaves the default.
+/// Validates a value. Returns `None` if it is invalid, which adds to `problems`, or null, which keeps the default.
 pub(crate) fn check(node: &YamlNode, name: &str, kind: &Kind, problems: &mut Vec<Problem>) -> Option<Value> {
     let list = kind.is_list();
     if node.is_null() {
@@ -121,7 +121,7 @@ fn check_list(node: &YamlNode, name: &str, kind: &Kind, problems: &mut Vec<Probl
         Kind::Records(fields) => {
             items.iter().for_each(|item| check_record(item, name, fields, problems));
             let mut bytes = 0;
-            items.iter().for_each(|item| weigh(item, &mut bytes));
+            items.iter().for_each(|item| add_size(item, &mut bytes));
             if bytes > RECORDS_BYTES_MAX {
                 wrong(node, name, kind, &format!("more than {} MB of them", RECORDS_BYTES_MAX >> 20), problems);
                 return None;
@@ -157,18 +157,18 @@ fn check_item(item: &YamlNode, name: &str, kind: &Kind, problems: &mut Vec<Probl
     check_scalar(item, &format!("{name}[]"), kind, problems)
 }
 
-/// Bytes of a node, counted up to [`RECORDS_BYTES_MAX`], for aliases of aliases can be very long.
-fn weigh(node: &YamlNode, bytes: &mut usize) {
+/// Adds a node's size to `bytes`. Stops at [`RECORDS_BYTES_MAX`], because nested aliases can expand enormously.
+fn add_size(node: &YamlNode, bytes: &mut usize) {
     if *bytes > RECORDS_BYTES_MAX {
         return;
     }
     *bytes += 8;
     match &node.body {
         YamlValue::Scalar(text, _) => *bytes += text.len(),
-        YamlValue::List(items) => items.iter().for_each(|item| weigh(item, bytes)),
+        YamlValue::List(items) => items.iter().for_each(|item| add_size(item, bytes)),
         YamlValue::Map(entries) => entries.iter().for_each(|YamlEntry { key, value, .. }| {
             *bytes += key.len();
-            weigh(value, bytes);
+            add_size(value, bytes);
         }),
     }
 }
@@ -188,7 +188,7 @@ fn check_record(item: &YamlNode, name: &str, fields: &[&str], problems: &mut Vec
     }
 }
 
-/// A list in an environment variable or flag: YAML, or words between commas.
+/// Parses a list from an environment variable or flag: YAML, or comma-separated words.
 fn split(node: &YamlNode, text: &str, problems: &mut Vec<Problem>) -> Vec<Arc<YamlNode>> {
     if text.starts_with(['[', '-']) {
         let parsed = parse_raw(node, text, problems);
@@ -201,7 +201,7 @@ fn split(node: &YamlNode, text: &str, problems: &mut Vec<Problem>) -> Vec<Arc<Ya
     words.map(|word| Arc::new(YamlNode::raw(&node.origin, word))).collect()
 }
 
-/// Reads YAML from outside a file. Its places count inside that text.
+/// Parses YAML that does not come from a file. Locations are relative to `text`.
 pub(crate) fn parse_raw(node: &YamlNode, text: &str, problems: &mut Vec<Problem>) -> Option<Arc<YamlNode>> {
     let file = SourceFile { name: node.origin.to_string().into(), text: text.to_owned() };
     tree::parse(&Arc::new(file), problems)

@@ -1,9 +1,9 @@
 //! Splits the command of a hook into words.
 //!
-//! Quoting is that of a POSIX shell, but `#` starts no comment, as in MediaMTX: `notify #general` has two words. `shlex` and
-//! `shell-words` would drop the second.
+//! Quoting follows the POSIX shell, except that `#` does not start a comment, as in MediaMTX: `notify #general` has two
+//! words. `shlex` and `shell-words` would drop the second.
 
-/// The words of a command; `None` if a quote is not closed or a backslash ends it.
+/// Splits a command into words; `None` if it has an unclosed quote or a trailing backslash.
 pub fn split(command: &str) -> Option<Vec<String>> {
     let command = command.replace("\r\n", "\n");
     let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);

@@ -1,8 +1,8 @@
-//! The configuration as the nodes agree on it: one text for each revision.
+//! The replicated configuration: one document per revision.
 //!
-//! In a cluster a document is *whole*: it alone says what is shared. On a node that is alone it holds *edits*, which lie over
-//! the node's file: a path that somebody added, a key that has another value. Unknown fields are passed over, so that an
-//! older node reads what a newer one wrote.
+//! In a cluster a document is *whole*: it defines all shared settings. On a standalone node it holds *edits* that are
+//! applied on top of the node's file, such as an added path or a changed key. Unknown fields are ignored, so that an
+//! older node can read documents from a newer one.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,101 +11,101 @@ use serde_json::Value as Json;
 
 use super::shared::{KeyValues, SharedConfig};
 
-/// One revision's text.
+/// The content of one revision.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Document {
-    /// All that is shared, where it is whole.
+    /// All shared settings, if the document is whole.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub whole: Option<SharedConfig>,
-    /// What lies over the file, where it is not.
+    /// The edits on top of the file, if the document is not whole.
     #[serde(skip_serializing_if = "Edits::is_empty")]
     pub edits: Edits,
-    /// How it came about.
+    /// The metadata of this revision.
     pub write: RevisionInfo,
-    /// The ids of the last writes, this one's last: a write that is tried again is found here, and not done twice.
+    /// The ids of the latest writes, ending with this one. Used to deduplicate retries.
     #[serde(skip_serializing_if = "VecDeque::is_empty")]
     pub recent: VecDeque<String>,
-    /// What they were ([`super::Edit::fingerprint`]), by their ids, as far as that is known: older programs write none.
+    /// The [`super::Edit::fingerprint`] of those writes by id, where known. Older releases do not record it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub fingerprints: BTreeMap<String, String>,
 }
 
-/// How a revision came about.
+/// The time, author and summary of a revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RevisionInfo {
-    /// When, by the clock of the node that was asked: microseconds since 1970.
+    /// Microseconds since the Unix epoch, by the clock of the node that received the request.
     pub at_micros: i64,
     /// The label of that node.
     pub node: String,
-    /// Who asked, if that is known.
+    /// The user who made the request, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
-    /// What was asked: `add path cam`, `import weft.yml`, `rollback to 12`.
+    /// A summary of the request: `add path cam`, `import weft.yml`, `rollback to 12`.
     pub what: String,
-    /// Dotted names of what has changed, as many as [`CHANGED_MAX`].
+    /// The dotted names of the changed keys, up to [`CHANGED_MAX`].
     pub changed: Vec<String>,
-    /// How many more have.
+    /// The number of changed keys that are not listed.
     pub more: usize,
 }
 
-/// What lies over a file. A value of `null` takes what the file says away.
+/// Edits on top of a file. A `null` value removes the file's setting.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Edits {
-    /// Keys of the top level.
+    /// Top-level keys.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub global: KeyValues,
     /// `pathDefaults`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub path_defaults: KeyValues,
-    /// Paths; none for one that is deleted.
+    /// Edited paths; `None` for a deleted path.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub paths: BTreeMap<String, Option<PathEdit>>,
 }
 
-/// What was done to a path.
+/// The edits of one path.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct PathEdit {
-    /// It is not the file's: it was added.
+    /// The path was added, and does not come from the file.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub added: bool,
     /// Its keys.
     pub keys: KeyValues,
 }
 
-/// Names of changed keys that a revision carries.
+/// The maximum number of changed keys listed in a revision.
 const CHANGED_MAX: usize = 32;
 
-/// Ids of writes that a document carries. A write is tried for `claimTimeout`, 3 s, and seldom are 40 a second made.
+/// How many write ids a document keeps. Writes are retried for `claimTimeout` (3 s), and rarely exceed 40 per second.
 const RECENT_MAX: usize = 128;
 
 impl Document {
-    /// Reads a revision's text. One that is not to be understood is none.
+    /// Parses a revision's text; `None` if it is unreadable.
     pub fn parse(text: &str) -> Option<Self> {
         serde_json::from_str(text).ok()
     }
 
-    /// Stands in for a revision that cannot be read. It may have had users, so nobody is admitted, whatever the file says.
+    /// Replaces an unreadable revision. That may have defined users, so all access is denied, regardless of the file.
     pub fn closed() -> Self {
         let global = [("authMethod".into(), "internal".into()), ("authInternalUsers".into(), Json::Array(Vec::new()))];
         Self { edits: Edits { global: global.into(), ..Edits::default() }, ..Self::default() }
     }
 
-    /// The text.
+    /// Serializes the document.
     pub fn text(&self) -> String {
-        // Maps with texts as keys: nothing of it can fail.
+        // Cannot fail: all map keys are strings.
         serde_json::to_string(self).unwrap_or_default()
     }
 
-    /// What is in force where a node's own file says this.
+    /// The effective shared settings on a node with this file.
     pub fn over(&self, file: &SharedConfig) -> SharedConfig {
         self.whole.clone().unwrap_or_else(|| self.edits.over(file))
     }
 
-    /// The document that brings `wanted` into force after this one, and under this id.
+    /// Builds the next document, which puts `wanted` into effect and records the write under `id`.
     pub fn next(
         &self,
         wanted: SharedConfig,
@@ -124,7 +124,7 @@ impl Document {
         }
         let kept = self.fingerprints.iter().filter(|(id, _)| recent.contains(id));
         let fingerprints = kept.map(|(id, print)| (id.clone(), print.clone())).collect();
-        // A document that was whole stays so: a node that was left alone goes on with what its cluster had.
+        // A whole document stays whole, so the last remaining node keeps its cluster's configuration.
         if whole || self.whole.is_some() {
             return Self { whole: Some(wanted), edits: Edits::default(), write, recent, fingerprints };
         }
@@ -138,7 +138,7 @@ impl Edits {
         *self == Self::default()
     }
 
-    /// The edits that make this of that.
+    /// The edits that turn `file` into `wanted`.
     fn between(file: &SharedConfig, wanted: &SharedConfig) -> Self {
         let mut paths = BTreeMap::new();
         for (name, values) in &wanted.paths {
@@ -161,20 +161,20 @@ impl Edits {
 
     fn over(&self, file: &SharedConfig) -> SharedConfig {
         let mut shared = file.clone();
-        lay(&mut shared.global, &self.global);
-        lay(&mut shared.path_defaults, &self.path_defaults);
+        apply_edits(&mut shared.global, &self.global);
+        apply_edits(&mut shared.path_defaults, &self.path_defaults);
         for (name, edit) in &self.paths {
             match edit {
                 None => drop(shared.paths.remove(name)),
-                Some(edit) if edit.added => lay(shared.paths.entry(name.clone()).or_default(), &edit.keys),
-                // Of a path that the file does not have any more nothing is left to edit.
-                Some(edit) => shared.paths.get_mut(name).into_iter().for_each(|path| lay(path, &edit.keys)),
+                Some(edit) if edit.added => apply_edits(shared.paths.entry(name.clone()).or_default(), &edit.keys),
+                // Edits to a path that was removed from the file have no effect.
+                Some(edit) => shared.paths.get_mut(name).into_iter().for_each(|path| apply_edits(path, &edit.keys)),
             }
         }
         shared
     }
 
-    /// Whether what the file says under a dotted name counts for nothing.
+    /// Whether an edit overrides the file's value for a dotted key.
     pub fn shadows(&self, key: &str) -> bool {
         if let Some(key) = key.strip_prefix("pathDefaults.") {
             return self.path_defaults.contains_key(key);
@@ -199,7 +199,7 @@ fn between(file: &KeyValues, wanted: &KeyValues) -> KeyValues {
     set.map(|(key, value)| (key.clone(), value.clone())).chain(gone).collect()
 }
 
-fn lay(values: &mut KeyValues, edits: &KeyValues) {
+fn apply_edits(values: &mut KeyValues, edits: &KeyValues) {
     for (key, value) in edits {
         if value.is_null() {
             values.remove(key);
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn edits_lie_over_the_file_and_hold_only_what_differs() {
+    fn edits_store_only_differences_from_file() {
         let wanted = shared(json!({
             "global": {"authMethod": "jwt"},
             "paths": {"cam": {"source": "rtsp://a/b", "maxReaders": 1}, "new": {"standby": true}}
@@ -261,7 +261,7 @@ mod tests {
         );
         let back = Document::parse(&document.text()).unwrap();
         assert_eq!(back, document);
-        // The file goes on under them.
+        // Later changes to the file still apply beneath the edits.
         let mut changed = file();
         changed.paths.get_mut("cam").unwrap().insert("source".into(), json!("rtsp://c/d"));
         assert_eq!(
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_file_says_is_shadowed_by_edits() {
+    fn edits_shadow_file_values() {
         let wanted = shared(json!({
             "global": {"authMethod": "jwt"}, "pathDefaults": {"maxReaders": 3},
             "paths": {"cam": {"source": "rtsp://a/b", "maxReaders": 1}, "a.b": {}}
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn a_whole_document_asks_no_file_and_stays_whole() {
+    fn whole_document_ignores_file_and_stays_whole() {
         let wanted = shared(json!({"paths": {"x": {}}}));
         let document = next(&Document::default(), &wanted, true);
         assert_eq!(document.over(&file()), wanted);
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_reads_what_a_newer_one_wrote() {
+    fn unknown_fields_are_ignored() {
         let document =
             Document::parse(r#"{"whole": {"paths": {}, "new": 1}, "write": {"node": "a"}, "more": 2}"#).unwrap();
         assert_eq!((document.whole.is_some(), document.write.node.as_str()), (true, "a"));
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_writes_are_remembered() {
+    fn recent_write_ids_are_bounded() {
         let mut document = Document::default();
         for n in 0..RECENT_MAX + 10 {
             document = document.next(file(), &file(), true, &n.to_string(), RevisionInfo::default());

@@ -1,4 +1,4 @@
-//! A change of the shared configuration that somebody asks for, checked as a file is.
+//! Requested changes to the shared configuration. They are validated like a file.
 
 use std::collections::BTreeMap;
 
@@ -10,34 +10,34 @@ use super::error::{Origin, Problem};
 use super::json;
 use super::keys::{self, KeyTable, Replacement, Scope};
 use super::layers::{KeyLevel, Layers};
-use super::shared::{KeyValues, SharedConfig, in_a_line, is_shared};
+use super::shared::{KeyValues, SharedConfig, is_shared, join_messages};
 
-/// Fields of a request, by the names of keys. `null` takes what was set away.
+/// The fields of a request, by key name. `null` unsets a key.
 pub type EditFields = Map<String, Json>;
 
-/// A change.
+/// A change to the shared configuration.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Edit {
-    /// Sets keys of the top level that are shared.
+    /// Sets shared top-level keys.
     Global(EditFields),
     /// Sets keys of `pathDefaults`.
     Defaults(EditFields),
-    /// A path that is not there yet.
+    /// Adds a new path.
     AddPath(String, EditFields),
-    /// Sets keys of a path that is there.
+    /// Sets keys of an existing path.
     PatchPath(String, EditFields),
-    /// A path with these keys and no others, whether it is there or not.
+    /// Creates or replaces a path with exactly these keys.
     ReplacePath(String, EditFields),
-    /// A path is there no more.
+    /// Deletes a path.
     DeletePath(String),
-    /// This and nothing else, from a file of this name.
+    /// Replaces the whole configuration with that of the named file.
     Import(String, SharedConfig),
-    /// What revision so-and-so said.
+    /// Restores the configuration of an earlier revision.
     Rollback(u64, SharedConfig),
 }
 
 impl Edit {
-    /// Equal for equal changes, and for no others. It is the same in every release, and whatever the node's own file says.
+    /// A hash that identifies the change. It is stable across releases and independent of the node's file.
     pub fn fingerprint(&self) -> String {
         let (tag, name, fields) = match self {
             Self::Global(fields) => ("global", "", canonical(fields)),
@@ -47,7 +47,7 @@ impl Edit {
             Self::ReplacePath(name, fields) => ("replace", name.as_str(), canonical(fields)),
             Self::DeletePath(name) => ("delete", name.as_str(), String::new()),
             Self::Import(file, shared) => ("import", file.as_str(), canonical(shared)),
-            // The revision alone: over what the rest lies is no part of the request.
+            // Only the revision: the configuration depends on the current file, which is not part of the request.
             Self::Rollback(revision, _) => ("rollback", "", revision.to_string()),
         };
         let digest = digest::digest(&digest::SHA256, Json::from(vec![tag, name, &fields]).to_string().as_bytes());
@@ -55,7 +55,7 @@ impl Edit {
     }
 }
 
-/// As text, with keys in the order of the alphabet at each depth.
+/// Serializes to JSON with the keys sorted at every level.
 fn canonical(fields: &impl Serialize) -> String {
     fn sorted(json: &Json) -> Json {
         match json {
@@ -67,26 +67,26 @@ fn canonical(fields: &impl Serialize) -> String {
             other => other.clone(),
         }
     }
-    // Maps with texts as keys: nothing of it can fail.
+    // Cannot fail: all map keys are strings.
     serde_json::to_value(fields).map_or_else(|_| String::new(), |json| sorted(&json).to_string())
 }
 
-/// Enough that nobody meets two changes of one.
+/// Long enough to rule out collisions in practice.
 const FINGERPRINT_BYTES: usize = 16;
 
-/// Why a change cannot be.
+/// Why a change is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EditError {
-    /// It makes no sense; what, and what to do about it.
+    /// The change is invalid. The message explains the problem and the fix.
     #[error("{0}")]
     Invalid(String),
-    /// The path is not there.
+    /// The path does not exist.
     #[error("path configuration not found")]
     NotFound,
 }
 
 impl Edit {
-    /// In words, for the history.
+    /// A summary for the history.
     pub fn what(&self) -> String {
         match self {
             Self::Global(_) => "patch global".into(),
@@ -100,7 +100,7 @@ impl Edit {
         }
     }
 
-    /// What is to be in force, out of what is, where a node's file says `file`.
+    /// Applies the change to `now`. `file` holds the file's settings, if edits are layered on top of it.
     pub fn apply(&self, now: &SharedConfig, file: Option<&SharedConfig>) -> Result<SharedConfig, EditError> {
         let mut wanted = now.clone();
         match self {
@@ -108,7 +108,7 @@ impl Edit {
                 let (set, unset) = checked(KeyLevel::Global, fields, &now.global)?;
                 wanted.global.extend(set);
                 for key in unset {
-                    // Over a file, an edit is taken back; what the file says holds again.
+                    // Unsetting reverts the edit, so the file's value applies again.
                     match file.and_then(|file| file.global.get(&key)) {
                         Some(value) => drop(wanted.global.insert(key, value.clone())),
                         None => drop(wanted.global.remove(&key)),
@@ -140,7 +140,7 @@ impl Edit {
     }
 }
 
-/// Drops the keys that are `null`. Serializers write that for each field that is not set. An unknown key stays, to be reported.
+/// Drops the keys that are `null`, which serializers write for unset fields. Unknown keys stay, to be reported.
 pub fn without_nulls(table: &KeyTable, mut fields: EditFields) -> EditFields {
     fields
         .retain(|name, value| !value.is_null() || table.find(name).is_none() && table.find_deprecated(name).is_none());
@@ -176,7 +176,7 @@ fn patch(values: &mut KeyValues, (set, unset): (KeyValues, Vec<String>)) {
     unset.iter().for_each(|key| drop(values.remove(key)));
 }
 
-/// The fields under the names and in the form in which they are kept, and those that are to be taken away.
+/// Validates the fields. Returns the keys to set, in their stored form, and the keys to unset.
 fn checked(level: KeyLevel<'_>, fields: &EditFields, old: &KeyValues) -> Result<(KeyValues, Vec<String>), EditError> {
     let mut layers = Layers::default();
     if let KeyLevel::Path(name) = level {
@@ -202,14 +202,14 @@ fn checked(level: KeyLevel<'_>, fields: &EditFields, old: &KeyValues) -> Result<
             ),
         }
     }
-    // Who writes a value now can write it right, whoever it concerns.
+    // A request must be valid even in keys that nothing uses yet.
     let problems: Vec<Problem> = layers
         .problems
         .drain(..)
         .chain(layers.deferred_problems.drain(..).map(|deferred_problem| deferred_problem.problem))
         .collect();
     if !problems.is_empty() {
-        return Err(EditError::Invalid(in_a_line(&problems)));
+        return Err(EditError::Invalid(join_messages(&problems)));
     }
     let SharedConfig { global, path_defaults, mut paths } = SharedConfig::of(&layers);
     let set = match level {
@@ -220,7 +220,7 @@ fn checked(level: KeyLevel<'_>, fields: &EditFields, old: &KeyValues) -> Result<
     Ok((set, unset))
 }
 
-/// The fields of a request for the top level, apart: what the cluster shares, and what is this node's.
+/// Splits a request's top-level fields into shared keys and this node's own.
 pub fn split(fields: EditFields) -> Result<(EditFields, BTreeMap<String, Json>), EditError> {
     let (mut shared, mut own, mut problems) = (EditFields::new(), BTreeMap::new(), Vec::new());
     for (name, value) in with_current_keys(fields) {
@@ -244,7 +244,7 @@ pub fn split(fields: EditFields) -> Result<(EditFields, BTreeMap<String, Json>),
     if problems.is_empty() { Ok((shared, own)) } else { Err(EditError::Invalid(problems.join("; "))) }
 }
 
-/// Looks at this node's own keys in a request: names and values, not yet what must hold between them.
+/// Validates the names and values of this node's own keys in a request. Cross-key rules are checked later.
 pub fn check_own(own: &BTreeMap<String, Json>, old: &KeyValues) -> Result<(KeyValues, Vec<String>), EditError> {
     let fields: EditFields = own.iter().map(|(key, value)| (key.clone(), value.clone())).collect();
     let mut layers = Layers::default();
@@ -259,25 +259,25 @@ pub fn check_own(own: &BTreeMap<String, Json>, old: &KeyValues) -> Result<(KeyVa
             }
         }
     }
-    // Who writes a value now can write it right, whoever it concerns.
+    // A request must be valid even in keys that nothing uses yet.
     let problems: Vec<Problem> = layers
         .problems
         .drain(..)
         .chain(layers.deferred_problems.drain(..).map(|deferred_problem| deferred_problem.problem))
         .collect();
     if !problems.is_empty() {
-        return Err(EditError::Invalid(in_a_line(&problems)));
+        return Err(EditError::Invalid(join_messages(&problems)));
     }
     let set = layers.global.iter().map(|(name, setting)| ((*name).to_owned(), json::of(&setting.value)));
     Ok((set.collect(), unset))
 }
 
-/// A problem as who asked should read it.
+/// Turns problems into the error for the caller.
 pub(crate) fn invalid(problems: &[Problem]) -> EditError {
-    EditError::Invalid(in_a_line(problems))
+    EditError::Invalid(join_messages(problems))
 }
 
-/// Every key of a table with its value, as it is shown.
+/// Every key of a table with its value as the API shows it.
 pub(crate) fn all(
     table: &'static KeyTable,
     layered: &[&KeyValues],
@@ -294,7 +294,7 @@ pub(crate) fn all(
     keys.chain(kept).map(value).collect()
 }
 
-/// Whether a key belongs to the node, for what is said of a file that is imported.
+/// Whether a key is local to the node, so that an import skips it.
 pub(crate) fn is_own(name: &str) -> bool {
     keys::GLOBAL.find(name).is_some_and(|key| key.scope != Scope::Cluster)
 }
@@ -304,7 +304,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_changes_have_equal_fingerprints_and_others_have_not() {
+    fn fingerprint_identifies_the_change() {
         let fields = |text: &str| serde_json::from_str::<EditFields>(text).unwrap();
         let patch = |text: &str| Edit::PatchPath("cam".into(), fields(text)).fingerprint();
         let once = patch(r#"{"source": "publisher", "recordPath": {"a": 1, "b": 2}}"#);
@@ -318,7 +318,7 @@ mod tests {
                 SharedConfig { paths: [(name.to_owned(), KeyValues::new())].into(), ..SharedConfig::default() };
             Edit::Rollback(12, shared).fingerprint()
         };
-        assert_eq!(rollback("a"), rollback("b"), "whatever lies under it now");
+        assert_eq!(rollback("a"), rollback("b"), "independent of the current file");
         assert_eq!(patch("{}"), "8349cb5547b1ec0a4ca287b92e5a752b", "the same in every release");
     }
 }

@@ -1,5 +1,5 @@
-//! What is in force on a node: its own part from its file, environment, flags and edits, and what is shared from the
-//! document that the nodes agree on.
+//! A node's effective configuration: local settings from its file, environment, flags and edits, plus shared settings
+//! from the replicated document.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -16,37 +16,37 @@ use super::settings::FlatSettings;
 use super::shared::{Difference, KeyValues, SharedConfig, is_shared};
 use super::{LoadedConfig, build, json, rules};
 
-/// What a node itself says: its file, environment, flags, and edits of its own keys.
+/// A node's local configuration: its file, environment, flags, and edits of its own keys.
 #[derive(Clone, Debug)]
 pub struct LocalConfig {
     layers: Layers,
-    /// What it says of what is shared.
+    /// The local values of the shared keys.
     pub shared: SharedConfig,
-    /// The file.
+    /// The configuration file, if there is one.
     pub file: Option<PathBuf>,
 }
 
-/// A configuration in force.
+/// The configuration in effect on a node.
 #[derive(Clone, Debug)]
 pub struct EffectiveConfig {
-    /// What the node itself says.
+    /// The local configuration.
     pub local: Arc<LocalConfig>,
     /// The revision of the document; 0 before the first.
     pub revision: u64,
-    /// The document.
+    /// The replicated document.
     pub document: Document,
-    /// What is shared and in force.
+    /// The effective shared settings.
     pub shared: SharedConfig,
-    /// All of it, for the node to use.
+    /// The complete typed configuration.
     pub config: Config,
-    /// What is set, to be compared.
+    /// The keys that are set, for comparing configurations.
     pub settings: FlatSettings,
-    /// What the user should know.
+    /// Warnings for the user.
     pub warnings: Vec<Problem>,
 }
 
 impl LocalConfig {
-    /// Out of what was loaded.
+    /// Creates it from a loaded configuration.
     pub fn of(loaded: &LoadedConfig) -> Self {
         let layers = loaded.layers.clone();
         Self { shared: SharedConfig::of(&layers), file: loaded.file.clone(), layers }
@@ -57,20 +57,20 @@ impl LocalConfig {
         self.layers.file_has_keys
     }
 
-    /// This node's own keys of the top level that somebody set.
+    /// The node-local top-level keys that are set.
     pub fn own(&self) -> KeyValues {
         let own = self.layers.global.iter().filter(|(name, _)| edit::is_own(name));
         own.map(|(name, setting)| ((*name).to_owned(), json::of(&setting.value))).collect()
     }
 
-    /// This node's own keys whose value in the file is another than before, and counts for nothing because of an edit.
+    /// The node-local keys that have changed in the file since `before` but are overridden by an edit.
     pub fn own_shadowed(&self, before: &Self) -> Vec<String> {
         let (now, was) = (&self.layers.beneath, &before.layers.beneath);
         let differs = |key: &&String| was.get(*key).is_some_and(|value| Some(value) != now.get(*key));
         now.keys().filter(differs).cloned().collect()
     }
 
-    /// With this in place of what is shared; and all that is wrong with that.
+    /// Builds the configuration with `shared` as its shared settings. The layers hold any problems.
     fn with(&self, shared: &SharedConfig, origin: &Origin) -> (Layers, Config) {
         let mut layers = self.layers.clone();
         layers.warnings.clear();
@@ -82,8 +82,8 @@ impl LocalConfig {
 }
 
 impl EffectiveConfig {
-    /// What is in force with this revision. What this node does not understand of it, as of a newer version, it warns of and
-    /// leaves out.
+    /// Computes the effective configuration for a revision. Settings that this node does not understand, such as those
+    /// of a newer release, are skipped with a warning.
     pub fn of(local: Arc<LocalConfig>, revision: u64, document: Document) -> Self {
         let shared = document.over(&local.shared);
         let (mut layers, config) = local.with(&shared, &Origin::Agreed(revision));
@@ -95,7 +95,7 @@ impl EffectiveConfig {
         Self { local, revision, document, shared, config, settings, warnings }
     }
 
-    /// The document that an edit makes, with its warnings, if what comes of it is right.
+    /// Applies an edit and validates the result. Returns the new document and its warnings.
     pub fn edited(
         &self,
         edit: &Edit,
@@ -107,7 +107,7 @@ impl EffectiveConfig {
         let wanted = edit.apply(&self.shared, file)?;
         let (layers, _) = self.local.with(&wanted, &Origin::Request);
         if !layers.problems.is_empty() {
-            // What this node does not understand of a newer one's is no fault of who writes now.
+            // Existing problems, such as a newer release's keys, must not fail this request.
             let known = self.local.with(&self.shared, &Origin::Request).0.problems;
             let new: Vec<Problem> = layers.problems.into_iter().filter(|problem| !known.contains(problem)).collect();
             if !new.is_empty() {
@@ -120,7 +120,7 @@ impl EffectiveConfig {
         Ok((document, layers.warnings))
     }
 
-    /// In what this node's file differs from what the nodes agree on; nothing where the file counts.
+    /// How this node's file differs from the cluster's configuration; empty if the file is in effect.
     pub fn file_differs(&self) -> Vec<Difference> {
         match &self.document.whole {
             Some(whole) => whole.differences(&self.local.shared),
@@ -128,13 +128,13 @@ impl EffectiveConfig {
         }
     }
 
-    /// Keys whose value in the file is another than it was, and counts for nothing because of an edit.
+    /// The keys that have changed in the file since `before` but are overridden by an edit.
     pub fn shadowed(&self, before: &SharedConfig) -> Vec<String> {
         let changed = before.differences(&self.local.shared).into_iter().map(|difference| difference.key);
         changed.filter(|key| self.document.edits.shadows(key)).collect()
     }
 
-    /// The keys of the top level, as they are shown.
+    /// The top-level keys as the API shows them.
     pub fn shown_global(&self) -> Map<String, Json> {
         let own = |key: &Key| match key.kind {
             Kind::Section(table) => Some(section(&self.local.layers, key.name, table)),
@@ -144,12 +144,12 @@ impl EffectiveConfig {
         edit::all(&keys::GLOBAL, &[&self.shared.global], own)
     }
 
-    /// `pathDefaults`, as they are shown.
+    /// `pathDefaults` as the API shows them.
     pub fn shown_defaults(&self) -> Map<String, Json> {
         edit::all(&keys::PATH, &[&self.shared.path_defaults], |_| None)
     }
 
-    /// A path with its name and all that it has, by itself or for all, as it is shown.
+    /// A path as the API shows it: its name and all keys, including inherited ones.
     pub fn shown_path(&self, name: &str) -> Option<Map<String, Json>> {
         let own = self.shared.paths.get(name)?;
         let mut shown = Map::from_iter([("name".to_owned(), Json::from(name))]);
@@ -164,7 +164,7 @@ impl EffectiveConfig {
     }
 }
 
-/// The keys of a section, secrets struck out.
+/// The keys of a section, with secrets redacted.
 fn section(layers: &Layers, parent: &str, table: &'static [Key]) -> Json {
     let value = |key: &'static Key| {
         let dotted = format!("{parent}.{}", key.name);
@@ -185,17 +185,17 @@ fn default(key: &Key) -> Json {
     super::check::check(&node, key.name, &key.kind, &mut Vec::new()).map_or(Json::Null, |value| json::of(&value))
 }
 
-/// What a file says of what is shared, for an import; with the keys in it that stay with each node, and warnings.
+/// The result of reading a file for import.
 pub struct ImportedConfig {
-    /// It.
+    /// The file's shared settings.
     pub shared: SharedConfig,
-    /// Keys that are not taken.
+    /// The node-local keys, which are not imported.
     pub own: Vec<String>,
-    /// What the user should know.
+    /// Warnings for the user.
     pub warnings: Vec<Problem>,
 }
 
-/// Reads the text of a file under this name, as a node would that has no other settings.
+/// Loads a file's text for import, without environment variables or flags.
 pub fn import(name: &str, text: &str) -> Result<ImportedConfig, ConfigErrors> {
     let loaded = super::load::text(name, text)?;
     if !loaded.layers.file_has_keys {
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn edits_are_checked_as_a_file_is() {
+    fn edits_are_validated_like_files() {
         let before = effective("paths: {cam: {}}\n");
         let add = |name: &str, value: Json| refused(&before, &Edit::AddPath(name.into(), fields(value)));
         assert_eq!(add("cam", json!({})), "path already exists");
@@ -269,7 +269,7 @@ mod tests {
             assert_eq!(path.max_readers, Some(3));
             let shown = added.shown_path("new").unwrap();
             assert_eq!((&shown["source"], &shown["readerHold"]), (&json!("rtsp://u:<redacted>@a/b"), &json!("10s")));
-            // What is shown can be written back.
+            // The API's output can be written back.
             let again = edit(&added, &Edit::ReplacePath("new".into(), shown), whole).unwrap();
             assert_eq!(again.shared.paths["new"]["source"], "rtsp://u:p@a/b");
             let patch = Edit::PatchPath("cam".into(), fields(json!({"maxReaders": 7, "readerHold": null})));
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn shared_keys_of_a_whole_document_are_not_the_files() {
+    fn whole_document_overrides_shared_file_keys() {
         let before = effective("logLevel: debug\nhlsVariant: fmp4\npaths: {cam: {}}\n");
         let set = Edit::Global(fields(json!({"hlsSegmentDuration": "2s"})));
         let whole = edit(&before, &set, true).unwrap();
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_changes_under_an_edit_is_told() {
+    fn shadowed_file_change_is_reported() {
         let before = effective("paths: {cam: {maxReaders: 1}}\n");
         let edited = edit(&before, &Edit::PatchPath("cam".into(), fields(json!({"maxReaders": 2}))), false).unwrap();
         let after = EffectiveConfig::of(local("paths: {cam: {maxReaders: 3, standby: yes}}\n"), 1, edited.document);
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shared_key_taken_back_is_the_files_again() {
+    fn unset_key_reverts_to_file_value() {
         let before = effective("hlsVariant: fmp4\n");
         let edited = edit(&before, &Edit::Global(fields(json!({"hlsVariant": "mpegts"}))), false).unwrap();
         let back = edit(&edited, &Edit::Global(fields(json!({"hlsVariant": null}))), false).unwrap();
@@ -323,12 +323,12 @@ mod tests {
     }
 
     #[test]
-    fn what_a_newer_node_wrote_is_left_out_with_a_warning() {
+    fn unknown_keys_are_skipped_with_warning() {
         let text = r#"{"whole": {"paths": {"cam": {"fromTheFuture": 1, "maxReaders": 2}}}}"#;
         let effective = EffectiveConfig::of(local(""), 7, Document::parse(text).unwrap());
         assert_eq!(effective.config.paths.iter().next().map(|(_, path)| path.max_readers), Some(Some(2)));
         assert!(effective.warnings.iter().any(|warning| warning.message.contains("fromTheFuture")));
-        // It can still be written over, and keeps what it does not understand.
+        // Edits still work and preserve the unknown key.
         let after = edit(&effective, &Edit::AddPath("new".into(), fields(json!({}))), true).unwrap();
         assert_eq!(after.shared.paths["cam"]["fromTheFuture"], 1);
     }
@@ -343,18 +343,18 @@ mod tests {
     }
 
     #[test]
-    fn an_import_takes_what_is_shared() {
+    fn import_takes_only_shared_keys() {
         let imported = import("f.yml", "logLevel: debug\nauthJWTIssuer: a\npaths: {cam: {}}\n").unwrap();
         assert_eq!(
             (imported.own, imported.shared.global.len(), imported.shared.paths.len()),
             (vec!["logLevel".to_owned()], 1, 1)
         );
-        let error = import("f.yml", "paths: {cam: {x: 1}}\n").err().expect("wrong").to_string();
+        let error = import("f.yml", "paths: {cam: {x: 1}}\n").err().expect("import fails").to_string();
         assert!(error.starts_with("f.yml:1:") && error.contains("unknown key `x`"), "{error}");
     }
 
     #[test]
-    fn unreadable_access_rules_admit_nobody() {
+    fn unreadable_access_rules_fail_closed() {
         let newer = [r#"{"authMethod": "ldap"}"#, r#"{"authInternalUsers": [{"user": "a", "otp": "1"}]}"#];
         let newer = newer.map(|global| Document::parse(&format!(r#"{{"whole": {{"global": {global}}}}}"#)).unwrap());
         for document in newer.into_iter().chain([Document::closed()]) {

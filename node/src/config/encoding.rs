@@ -1,4 +1,4 @@
-//! Text files as people and their editors save them.
+//! Reads text files in the encodings that editors commonly use.
 
 use std::io::{self, Read};
 use std::path::Path;
@@ -8,12 +8,12 @@ use encoding_rs::{Encoding, WINDOWS_1252};
 /// A file of 100,000 paths with ten keys each is 30 MB.
 const FILE_BYTES_MAX: u64 = 64 << 20;
 
-/// What a file says.
+/// The decoded content of a file.
 #[derive(Debug, PartialEq, Eq)]
 pub struct DecodedText {
-    /// Its text, without a mark of its encoding.
+    /// The text, without a byte order mark.
     pub text: String,
-    /// The first line that is no UTF-8, where that decided: the encoding is a guess then.
+    /// The first line that is not valid UTF-8, if the encoding had to be guessed.
     pub guessed_at: Option<usize>,
 }
 
@@ -27,8 +27,8 @@ pub fn read(path: &Path) -> io::Result<DecodedText> {
     Ok(decode(bytes))
 }
 
-/// UTF-8, or UTF-16 where the file begins with its mark (what Windows calls Unicode); whatever is neither is taken for Windows-1252, in
-/// which older editors save.
+/// Decodes UTF-8, or UTF-16 with a byte order mark (which Windows calls Unicode). Anything else is read as
+/// Windows-1252, which older editors use.
 fn decode(bytes: Vec<u8>) -> DecodedText {
     if let Some((encoding, _)) = Encoding::for_bom(&bytes) {
         return DecodedText { text: encoding.decode(&bytes).0.into_owned(), guessed_at: None };
@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_of_other_editors_say_the_same() {
+    fn all_encodings_decode_to_same_text() {
         let text = "# Café\npaths: {}\n";
         let utf16 = |unit: u16| unit.to_le_bytes();
         let saved = |guessed_at| DecodedText { text: text.into(), guessed_at };

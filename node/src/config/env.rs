@@ -1,34 +1,34 @@
-//! Environment variables as keys of the file: `WEFT_*`, `MTX_*`, and MediaMTX's older `RTSP_*`.
+//! Maps environment variables to configuration keys: `WEFT_*`, `MTX_*`, and MediaMTX's older `RTSP_*`.
 //!
 //! `MTX_LOGLEVEL` is `logLevel`, `MTX_PATHDEFAULTS_MAXREADERS` is `pathDefaults.maxReaders`, `MTX_PATHS_CAM_SOURCE` is
-//! `paths.cam.source`, `WEFT_CLUSTER_BOOTSTRAP_EXPECT` is `cluster.bootstrap.expect`. `MTX_AUTHINTERNALUSERS_0_USER` is a field
-//! of the first entry of a list.
+//! `paths.cam.source`, `WEFT_CLUSTER_BOOTSTRAP_EXPECT` is `cluster.bootstrap.expect`. `MTX_AUTHINTERNALUSERS_0_USER` is
+//! a field of the first entry of a list.
 
 use super::env_lists::{ListOverride, ListPathSegment};
 use super::error::suggestion;
 use super::keys::{self, Key, KeyTable, Kind};
 
-/// What a variable means to the configuration.
+/// The meaning of an environment variable.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum EnvMapping {
-    /// Nothing: it is somebody else's.
+    /// Not a configuration variable.
     None,
-    /// A key, dotted.
+    /// A dotted key.
     Key(String),
-    /// A part of a list.
+    /// Part of a list.
     Piece(ListOverride),
     /// A path without keys of its own.
     Path(String),
-    /// It looks like ours but has no effect; what to say.
-    Useless(String),
+    /// Looks like a configuration variable but has no effect. Holds the warning.
+    Ignored(String),
 }
 
-/// Finds out what a variable means. `paths` are the names that are configured already.
+/// Interprets a variable. `paths` are the names that are already configured.
 pub(crate) fn meaning(variable: &str, value: &str, paths: &[&str]) -> EnvMapping {
     let Some((_, name)) = split_prefix(variable) else { return EnvMapping::None };
     // `WEFT_API` tells the admin commands which node to ask; it is never the `api` key.
     if variable == "WEFT_API" {
-        return if value.contains("://") { EnvMapping::None } else { EnvMapping::Useless(API_HINT.to_owned()) };
+        return if value.contains("://") { EnvMapping::None } else { EnvMapping::Ignored(API_HINT.to_owned()) };
     }
     // `WEFT_JOIN` is the flag `--join`; the others are flags of the admin commands and of `weft-chaos`.
     let is_of_a_client = variable.starts_with("WEFT_API_") || variable.starts_with("WEFT_CHAOS_");
@@ -39,12 +39,12 @@ pub(crate) fn meaning(variable: &str, value: &str, paths: &[&str]) -> EnvMapping
         return EnvMapping::Key(key);
     }
     if name == "CONFKEY" {
-        return EnvMapping::Useless(CONFKEY_HINT.to_owned());
+        return EnvMapping::Ignored(CONFKEY_HINT.to_owned());
     }
     let bare_path = || name.strip_prefix("PATHS_").filter(|_| value.is_empty()).map(|upper| path_name(upper, paths));
     piece(name, paths).or_else(|| bare_path().map(EnvMapping::Path)).unwrap_or_else(|| {
         let hint = suggestion(name, keys::GLOBAL.keys().map(|key| key.name));
-        EnvMapping::Useless(format!("this variable matches no configuration key; it has no effect{hint}"))
+        EnvMapping::Ignored(format!("this variable matches no configuration key; it has no effect{hint}"))
     })
 }
 
@@ -79,7 +79,7 @@ pub(super) const CONFKEY_HINT: &str = "encrypted configuration files are not sup
 
 const API_HINT: &str = "WEFT_API is the URL of a node, for the admin commands; for the key `api` use MTX_API";
 
-/// Finds the list that a variable is about: the key ends where a number stands.
+/// Parses a variable that addresses a list entry. The key ends at the index.
 fn piece(name: &str, paths: &[&str]) -> Option<EnvMapping> {
     let number = |text: &str| text.parse::<usize>().ok().filter(|_| text.bytes().all(|byte| byte.is_ascii_digit()));
     let pieces: Vec<&str> = name.split('_').collect();
@@ -109,13 +109,13 @@ fn piece(name: &str, paths: &[&str]) -> Option<EnvMapping> {
             EnvMapping::Piece(ListOverride { key, steps: [vec![ListPathSegment::At(first)], steps].concat() })
         }
         None if fields.is_empty() => {
-            EnvMapping::Useless(format!("an entry of `{key}` is a single string; this has no effect"))
+            EnvMapping::Ignored(format!("an entry of `{key}` is a single string; this has no effect"))
         }
-        None => EnvMapping::Useless(format!("an entry of `{key}` has {}; this has no effect", fields.join(", "))),
+        None => EnvMapping::Ignored(format!("an entry of `{key}` has {}; this has no effect", fields.join(", "))),
     })
 }
 
-/// What a dotted key takes, if that is a list.
+/// The kind of a dotted key, if it is a list.
 pub(super) fn list_kind(dotted: &str) -> Option<Kind> {
     let name = dotted.rsplit('.').next()?;
     let key = match dotted.split('.').next()? {
@@ -126,13 +126,13 @@ pub(super) fn list_kind(dotted: &str) -> Option<Kind> {
     key.map(|key| key.kind).filter(Kind::is_list)
 }
 
-/// A key without regard to case, also of older versions.
+/// Finds a current or deprecated key, ignoring case.
 fn named(table: &'static KeyTable, upper: &str) -> Option<&'static str> {
     let old = table.deprecated.iter().map(|old| old.name);
     table.keys().map(|key| key.name).chain(old).find(|name| name.eq_ignore_ascii_case(upper))
 }
 
-/// Path names may have underscores, path keys have none: the last piece is the key.
+/// Path names may contain underscores but path keys do not, so the last segment is the key.
 fn path_key(rest: &str, paths: &[&str]) -> Option<String> {
     let (upper, key) = rest.rsplit_once('_')?;
     let key = named(&keys::PATH, key)?;
@@ -156,7 +156,7 @@ fn cluster_key(rest: &str) -> Option<String> {
     }
 }
 
-/// Kubernetes gives every container variables about each service, also about one called `weft`.
+/// Kubernetes sets variables for each service in every container, including a service named `weft`.
 fn is_kubernetes(name: &str) -> bool {
     name == "PORT" || name.starts_with("PORT_") || name.contains("SERVICE_HOST") || name.contains("SERVICE_PORT")
 }
@@ -166,7 +166,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn variables_name_keys() {
+    fn variables_map_to_keys() {
         let key = |variable: &str| meaning(variable, "x", &["Cam-1/a", "all_others"]);
         for (variable, dotted) in [
             ("MTX_LOGLEVEL", "logLevel"),
@@ -208,14 +208,16 @@ mod tests {
         ] {
             assert_eq!(key(variable), EnvMapping::Piece(ListOverride { key: list.to_owned(), steps }), "{variable}");
         }
-        let told = |variable: &str| if let EnvMapping::Useless(text) = key(variable) { text } else { String::new() };
-        assert!(told("MTX_WEBRTCICESERVERS2_0_URI").starts_with("an entry of `webrtcICEServers2` has url, username"));
-        assert!(told("MTX_LOGLEVEL_0").starts_with("this variable matches no configuration key"));
+        let warning = |variable: &str| if let EnvMapping::Ignored(text) = key(variable) { text } else { String::new() };
+        assert!(
+            warning("MTX_WEBRTCICESERVERS2_0_URI").starts_with("an entry of `webrtcICEServers2` has url, username")
+        );
+        assert!(warning("MTX_LOGLEVEL_0").starts_with("this variable matches no configuration key"));
         assert_eq!(key("PATH"), EnvMapping::None);
         assert_eq!(key("WEFT_SERVICE_HOST"), EnvMapping::None);
         assert_eq!(key("WEFT_JOIN"), EnvMapping::None);
-        assert!(matches!(key("MTX_LOGLEVL"), EnvMapping::Useless(text) if text.ends_with("did you mean `logLevel`?")));
+        assert!(matches!(key("MTX_LOGLEVL"), EnvMapping::Ignored(text) if text.ends_with("did you mean `logLevel`?")));
         assert_eq!(meaning("WEFT_API", "http://a:9997", &[]), EnvMapping::None);
-        assert_eq!(key("WEFT_API"), EnvMapping::Useless(API_HINT.to_owned()));
+        assert_eq!(key("WEFT_API"), EnvMapping::Ignored(API_HINT.to_owned()));
     }
 }

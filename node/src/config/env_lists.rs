@@ -1,7 +1,7 @@
-//! Single entries of lists out of environment variables, and what old keys add to lists.
+//! Sets single list entries from environment variables, and appends entries from deprecated keys.
 //!
-//! `MTX_WEBRTCICESERVERS2_0_URL` is the `url` of the first entry of `webrtcICEServers2`. It changes the entry that the file
-//! has there, or adds one after the last.
+//! `MTX_WEBRTCICESERVERS2_0_URL` is the `url` of the first entry of `webrtcICEServers2`. It changes the file's entry at
+//! that index, or appends one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,26 +14,26 @@ use super::keys::{self, Kind};
 use super::layers::{KeyLevel, Layers};
 use super::{env, json};
 
-/// A way into a list: `0`, `permissions`, `1`, `action`.
+/// One step of a path into a list, such as `0`, `permissions`, `1`, `action`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum ListPathSegment {
-    /// An entry.
+    /// The index of an entry.
     At(usize),
-    /// A field of one.
+    /// A field of an entry.
     Field(&'static str),
 }
 
-/// What a variable says of a list.
+/// The part of a list that a variable sets.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ListOverride {
     /// The list's dotted key.
     pub(super) key: String,
-    /// Where in it.
+    /// The path into the list.
     pub(super) steps: Vec<ListPathSegment>,
 }
 
 impl Layers {
-    /// Lays pieces over the lists that are there, in the order of the entries.
+    /// Applies the overrides to the existing lists, in index order.
     pub(super) fn apply_pieces(&mut self, pieces: BTreeMap<ListOverride, (String, String)>) {
         let mut lists: BTreeMap<String, (Origin, Json)> = BTreeMap::new();
         for (ListOverride { key, steps }, (variable, text)) in pieces {
@@ -50,7 +50,7 @@ impl Layers {
         }
     }
 
-    /// What a list has so far.
+    /// The current value of a list.
     fn list(&self, dotted: &str) -> Option<Json> {
         let (set, default) = if let Some(key) = dotted.strip_prefix("pathDefaults.") {
             (self.path_defaults.get(key), default_value(&keys::PATH, key))
@@ -63,7 +63,7 @@ impl Layers {
         set.map(|setting| setting.value.clone()).or(default).map(|value| json::of(&value))
     }
 
-    /// Adds what old keys have said to the lists of today.
+    /// Appends the entries from deprecated keys to the lists that replaced them.
     pub(super) fn apply_added(&mut self) {
         for (key, origin, entry) in std::mem::take(&mut self.added) {
             let mut list = self.list(key).unwrap_or_default();
@@ -75,7 +75,7 @@ impl Layers {
     }
 }
 
-/// Puts a value where the steps lead; `Err` says which entry is missing on the way.
+/// Stores `leaf` at the given path. `Err` holds the index of the first missing entry.
 fn put(into: &mut Json, steps: &[ListPathSegment], leaf: Json) -> Result<(), usize> {
     match steps {
         [] => *into = leaf,
@@ -99,7 +99,7 @@ fn put(into: &mut Json, steps: &[ListPathSegment], leaf: Json) -> Result<(), usi
     Ok(())
 }
 
-/// The entries of a list, which begins here if there is none.
+/// The entries of a list, which is created if necessary.
 fn array(list: &mut Json) -> Option<&mut Vec<Json>> {
     if !list.is_array() {
         *list = Json::Array(Vec::new());
@@ -107,7 +107,7 @@ fn array(list: &mut Json) -> Option<&mut Vec<Json>> {
     list.as_array_mut()
 }
 
-/// The text as the list wants it.
+/// Converts a variable's text to the type that the list expects.
 fn leaf(key: &str, steps: &[ListPathSegment], text: String) -> Json {
     let numbers = matches!(env::list_kind(key), Some(Kind::Numbers(_)));
     match steps.last() {

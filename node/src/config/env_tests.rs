@@ -1,4 +1,4 @@
-//! Environment variables through the whole loader.
+//! Tests of environment variables through the whole loader.
 
 use super::auth::Action;
 use super::{Config, LoadSource, LoadedConfig, LogLevel};
@@ -11,7 +11,7 @@ fn load(file: &str, variables: &[(&str, &str)]) -> Result<LoadedConfig, String> 
 }
 
 #[test]
-fn old_prefix_locks_the_node() {
+fn old_prefix_sets_credentials() {
     let variables = [("RTSP_PATHS_ALL_PUBLISHUSER", "ann"), ("RTSP_PATHS_ALL_PUBLISHPASS", "s3cret")];
     assert!(!load("paths: {all: }", &variables).unwrap().config.auth.is_open(Action::Publish));
 }
@@ -24,7 +24,7 @@ fn newer_prefixes_win() {
 }
 
 #[test]
-fn ignored_credentials_never_start_open() {
+fn ignored_credentials_fail_closed() {
     for name in ["MTX_AUTHINTERNALUSERS_0_USERNAME", "MTX_AUTHINTERNALUSERS_5_USER", "RTSP_PATHS_ALL_PUBLISH_PASS"] {
         let error = load("api: yes", &[(name, "ann")]).unwrap_err();
         assert!(error.contains(name) && error.contains("everybody could publish"), "{error}");

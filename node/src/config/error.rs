@@ -1,24 +1,24 @@
-//! What is wrong with a configuration, and where: every problem found, each with its place.
+//! Configuration errors and warnings, each with its location.
 //!
-//! A problem in a file shows as `file:line:column: message`, the line itself and a caret under the spot.
+//! A problem in a file is shown as `file:line:column: message`, followed by the line and a caret.
 
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// A file as it was read, kept to show its lines.
+/// A file's content, kept to quote its lines in messages.
 #[derive(Debug, PartialEq, Eq)]
 pub struct SourceFile {
-    /// As the user wrote it or as it was found.
+    /// The path, as given by the user or found by the search.
     pub name: PathBuf,
     /// The whole text.
     pub text: String,
 }
 
-/// A spot in a file. Lines and columns count from 1, columns in characters.
+/// A location in a file. Lines and columns start at 1; columns count characters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Location {
-    /// Line.
+    /// The line number.
     pub line: usize,
     /// Column of the first character.
     pub column: usize,
@@ -29,19 +29,19 @@ pub struct Location {
 /// Where a value came from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// The table of keys.
+    /// The default from the table of keys.
     Default,
-    /// A spot in a file.
+    /// A location in a file.
     File(Arc<SourceFile>, Location),
     /// An environment variable.
     Environment(String),
-    /// A flag of the command line.
+    /// A command-line flag.
     CommandLine(String),
     /// A request to the API.
     Request,
-    /// An edit of the API that this node keeps.
+    /// An API edit stored on this node.
     Edit,
-    /// A revision of what the nodes agree on.
+    /// A revision of the replicated configuration.
     Agreed(u64),
 }
 
@@ -59,17 +59,17 @@ impl fmt::Display for Origin {
     }
 }
 
-/// One thing that is wrong or worth knowing.
+/// One error or warning.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
-    /// Where.
+    /// The source of the offending value.
     pub origin: Origin,
-    /// What, and what to do about it.
+    /// The problem and how to fix it.
     pub message: String,
 }
 
 impl Problem {
-    /// A problem at a place.
+    /// Creates a problem at `origin`.
     pub fn new(origin: &Origin, message: impl Into<String>) -> Self {
         Self { origin: origin.clone(), message: message.into() }
     }
@@ -100,7 +100,7 @@ impl fmt::Display for Problem {
     }
 }
 
-/// Everything that keeps a configuration from being used; never empty.
+/// All the errors of an invalid configuration; never empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigErrors(pub Vec<Problem>);
 
@@ -121,19 +121,19 @@ impl fmt::Display for ConfigErrors {
 
 impl std::error::Error for ConfigErrors {}
 
-/// Characters of a source line that are shown.
+/// The maximum number of characters shown of a source line.
 const SHOWN_MAX: usize = 160;
 
-/// Texts with passwords, tokens, `user:password@host` or `turn:user:password:host` are not repeated: errors end up in logs.
+/// Lines with passwords, tokens, `user:password@host` or `turn:user:password:host` are not quoted: errors are logged.
 pub(super) fn may_hold_a_secret(line: &str) -> bool {
     let line = line.to_lowercase();
     ["pass", "secret", "token", "@", "turn:", "turns:"].iter().any(|word| line.contains(word))
 }
 
-/// `; did you mean …?` for the nearest of some names, or nothing.
+/// Returns `; did you mean …?` with the closest name, or an empty string if none is close.
 pub(crate) fn suggestion<'a>(wrong: &str, names: impl IntoIterator<Item = &'a str>) -> String {
     let folded = wrong.to_lowercase();
-    // A third of the letters may be wrong; beyond that it is another word.
+    // Up to a third of the letters may differ; beyond that it is a different word.
     let allowed = (wrong.chars().count() / 3).clamp(1, 4);
     names
         .into_iter()
@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_problem_in_a_file_shows_its_line() {
+    fn file_problem_shows_its_line() {
         let file = Arc::new(SourceFile { name: "weft.yml".into(), text: "a: 1\nrtsppp: yes\n".into() });
         let origin = Origin::File(file, Location { line: 2, column: 1, width: 6 });
         let errors = ConfigErrors(vec![Problem::new(&origin, "unknown key `rtsppp`")]);
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn suggestions_are_near_or_absent() {
+    fn only_close_names_are_suggested() {
         let names = ["rtspAddress", "rtspsAddress", "logLevel"];
         assert_eq!(suggestion("rtspAdress", names), "; did you mean `rtspAddress`?");
         assert_eq!(suggestion("loglevel", names), "; did you mean `logLevel`?");

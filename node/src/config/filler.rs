@@ -14,12 +14,12 @@ use super::paths::is_catch_all;
 use super::rules::report;
 use super::section::Violation;
 
-/// What a path plays while it has no publisher.
+/// The media that a path plays while it has no publisher.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FillerConfig {
     /// `alwaysAvailableFile`.
     File(PathBuf),
-    /// `alwaysAvailableTracks`: the built-in picture, and silence. Video codecs have no parameters yet.
+    /// `alwaysAvailableTracks`: the built-in image, and silence. Video codecs have no parameters yet.
     BuiltIn(Vec<Codec>),
 }
 
@@ -44,7 +44,7 @@ impl FillerConfig {
     }
 }
 
-/// Reports fillers that cannot work. Files are each node's own, so they are not opened here.
+/// Reports invalid fillers. Files are local to each node, so they are not opened here.
 pub(super) fn check(layers: &mut Layers, config: &Config) {
     for (name, path) in config.paths.iter() {
         let mistake = match FillerConfig::of(&KeySet::of_path(layers, name)) {

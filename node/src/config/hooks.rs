@@ -17,19 +17,19 @@ pub enum HookKind {
     Connect,
     /// A path with `runOnInit` is placed on this node.
     Init,
-    /// Readers want an on-demand path.
+    /// An on-demand path has readers.
     Demand,
     /// A path can be read.
     Available,
     /// A path has a publisher.
     Online,
-    /// A client reads.
+    /// A client is reading.
     Read,
-    /// A recorded file is being written. Its first command runs once, like the second.
+    /// A recorded file is being written. Both its commands run once.
     RecordSegment,
 }
 
-/// What the beginning or the end of a state is called.
+/// The names for the start or the end of a state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HookName {
     /// The key of its command.
@@ -53,7 +53,7 @@ pub struct HookConfig {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PathHooks {
     by_kind: BTreeMap<HookKind, HookConfig>,
-    /// The times of `runOnDemand`, if that is set.
+    /// The timeouts of `runOnDemand`, if that is set.
     pub on_demand: Option<OnDemandConfig>,
 }
 
@@ -62,7 +62,7 @@ impl HookKind {
     pub const ALL: [Self; 7] =
         [Self::Connect, Self::Init, Self::Demand, Self::Available, Self::Online, Self::Read, Self::RecordSegment];
 
-    /// The name of its beginning.
+    /// The names of the start event.
     pub const fn start(self) -> HookName {
         let (key, event) = match self {
             Self::Connect => ("runOnConnect", "connect"),
@@ -76,7 +76,7 @@ impl HookKind {
         HookName { key, event }
     }
 
-    /// The name of its end, if that is an event.
+    /// The names of the end event, if there is one.
     pub const fn end(self) -> Option<HookName> {
         let (key, event) = match self {
             Self::Connect => ("runOnDisconnect", "disconnect"),
@@ -98,7 +98,7 @@ impl HookKind {
 
 impl HookConfig {
     pub(super) fn of(keys: &KeySet, kind: HookKind) -> Self {
-        // Most paths set none of these keys, and there may be many paths: no default is parsed.
+        // Avoid parsing defaults: there may be many paths, and most set none of these keys.
         let text = |name: HookName| keys.is_set(name.key).then(|| keys.text(name.key).trim().to_owned());
         let command = text(kind.start()).unwrap_or_default();
         let may_restart = !command.is_empty() && kind != HookKind::RecordSegment;

@@ -1,7 +1,7 @@
 //! The settings that the API and the other small HTTP servers have in common.
 //!
-//! A server that binds their [`Declaration`] and accepts with `web::accept` has HTTPS, reloaded and ACME certificates, the redirect of
-//! plain requests, and its part of `weft config check`.
+//! A server that binds this [`Declaration`] and accepts with `web::accept` gets HTTPS, certificate reloading, ACME,
+//! redirects of plain requests, and support in `weft config check`.
 
 use super::key_set::KeySet;
 use super::keys;
@@ -11,7 +11,7 @@ use super::section::{CertificateFiles, Declaration, TrustedProxies};
 /// The seven keys of one server, such as `api`, `apiAddress` and `apiEncryption`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpServerConfig {
-    /// Whether it is switched on.
+    /// Whether the server is enabled.
     pub enabled: bool,
     /// `…Address` and `…Encryption`.
     pub listener: Listener,
@@ -22,7 +22,7 @@ pub struct HttpServerConfig {
 }
 
 impl HttpServerConfig {
-    /// Reads the keys that begin with `switch`. `name` is what messages call the server.
+    /// Reads the keys that begin with `switch`. `name` identifies the server in messages.
     pub fn of(set: &KeySet, switch: &str, name: &'static str) -> Self {
         let key = |suffix| keys::GLOBAL.find(&format!("{switch}{suffix}")).expect("a key of `http_server!`").name;
         let plain = Listener::at(set.address(key("Address")), key("Address"), name);
@@ -35,7 +35,7 @@ impl HttpServerConfig {
         }
     }
 
-    /// What the server needs.
+    /// The server's listener, certificate and trusted proxies.
     pub fn declaration(&self) -> Declaration {
         Declaration {
             listeners: self.enabled.then(|| self.listener.clone()).into_iter().collect(),

@@ -1,7 +1,7 @@
-//! Values as JSON, as the API shows and takes them, and back.
+//! Converts values to and from the API's JSON.
 //!
-//! Texts, durations, sizes and addresses are strings, as in MediaMTX. What comes as JSON goes through the same checks as the
-//! file: it becomes a [`YamlNode`] first.
+//! Durations, sizes and addresses are strings, as in MediaMTX. Incoming JSON is converted to a [`YamlNode`], so it goes
+//! through the same validation as the file.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,10 +13,10 @@ use super::keys::Kind;
 use super::tree::{Quoting, YamlEntry, YamlNode, YamlValue};
 use super::value::{Budget, Value};
 
-/// What stands in place of a secret.
+/// The placeholder for a secret.
 pub(crate) const REDACTED: &str = "<redacted>";
 
-/// A checked value as JSON, secrets and all.
+/// Converts a validated value to JSON, including secrets.
 pub(crate) fn of(value: &Value) -> Json {
     match value {
         Value::Bool(value) => (*value).into(),
@@ -29,11 +29,11 @@ pub(crate) fn of(value: &Value) -> Json {
         Value::Address(address) => address.to_string().into(),
         Value::List(items) => Json::Array(items.iter().map(of).collect()),
         Value::Records(records) => records.clone(),
-        Value::Unkept => Json::Null,
+        Value::Present => Json::Null,
     }
 }
 
-/// The same for people: without secrets, and records with all their fields.
+/// Prepares a value for display: redacts secrets and fills in missing record fields.
 pub(crate) fn shown(kind: &Kind, value: &Json) -> Json {
     match (kind, value) {
         (Kind::Secret, Json::String(text)) if !text.is_empty() => REDACTED.into(),
@@ -49,7 +49,7 @@ pub(crate) fn shown(kind: &Kind, value: &Json) -> Json {
     }
 }
 
-/// A field of a record: what is not there has its default.
+/// Prepares a record field for display. A missing field gets its default.
 fn field(name: &str, value: &Json) -> Json {
     match (name, value) {
         ("pass" | "password" | "secret" | "whipBearerToken", Json::String(text)) if !text.is_empty() => REDACTED.into(),
@@ -66,7 +66,7 @@ fn field(name: &str, value: &Json) -> Json {
     }
 }
 
-/// `rtsp://user:pass@host` with the password struck out; `None` where there is none.
+/// Redacts the password in `rtsp://user:pass@host`; `None` if there is no password.
 fn without_password(text: &str) -> Option<String> {
     let (scheme, rest) = text.split_once("://")?;
     let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
@@ -76,8 +76,8 @@ fn without_password(text: &str) -> Option<String> {
     (!password.is_empty()).then(|| format!("{scheme}://{user}:{REDACTED}@{host}{path}"))
 }
 
-/// What somebody wrote who was shown a value without its secrets: where it still says so, the secret stays as it was.
-/// `None` where the secret that is meant is not known.
+/// Restores the secrets in a value that a client wrote back with placeholders, using the old value.
+/// `None` if a placeholder cannot be resolved.
 pub(crate) fn with_secrets(kind: &Kind, written: &Json, old: Option<&Json>) -> Option<Json> {
     if !holds_redacted(written) {
         return Some(written.clone());
@@ -86,7 +86,7 @@ pub(crate) fn with_secrets(kind: &Kind, written: &Json, old: Option<&Json>) -> O
     if shown(kind, old) == *written {
         return Some(old.clone());
     }
-    // A list of records, of which some were changed: each keeps the secret of the one that looked like it.
+    // In a partly changed list, each record takes its secret from the old record that looks the same when redacted.
     let (Kind::Records(_), Json::Array(records), Json::Array(before)) = (kind, written, old) else { return None };
     let known = |record: &Json| {
         let looks = |old: &&Json| shown(kind, &Json::Array(vec![(*old).clone()]))[0] == *record;
@@ -117,7 +117,7 @@ pub(super) fn holds_redacted(value: &Json) -> bool {
     }
 }
 
-/// JSON as if it stood in a file.
+/// Converts JSON to a YAML node, as if it came from a file.
 pub(crate) fn node(value: &Json, origin: &Origin) -> YamlNode {
     let body = match value {
         Json::Null => YamlValue::Scalar("null".into(), Quoting::Plain),
@@ -134,7 +134,7 @@ fn entry(key: &str, value: &Json, origin: &Origin) -> YamlEntry {
     YamlEntry { key: key.to_owned(), origin: origin.clone(), value: Arc::new(node(value, origin)) }
 }
 
-/// A node of a file as JSON, for values that are kept as they were written: what is empty is left out.
+/// Converts a YAML node to JSON, for values that are stored as written. Empty fields are omitted.
 pub(crate) fn of_node(node: &YamlNode) -> Json {
     match &node.body {
         YamlValue::Scalar(text, _) => text.clone().into(),
@@ -148,7 +148,7 @@ pub(crate) fn of_node(node: &YamlNode) -> Json {
     }
 }
 
-/// The few fields of records that are no texts.
+/// Parses the few record fields that are not strings.
 fn typed(field: &str, value: Json) -> Json {
     let Json::String(text) = &value else { return value };
     match field {
@@ -159,11 +159,11 @@ fn typed(field: &str, value: Json) -> Json {
 }
 
 fn float(number: f64) -> Json {
-    // Ports of a range, and most of what cameras are told.
+    // Port ranges and most camera settings are whole numbers.
     if number.fract() == 0.0 && number.abs() < 1e15 { (number as i64).into() } else { number.into() }
 }
 
-/// As Go writes durations, days in front: `1d`, `1h0m0s`, `1.5s`, `200ms`.
+/// Formats a duration like Go does, with a prefix for days: `1d`, `1h0m0s`, `1.5s`, `200ms`.
 pub(crate) fn duration(duration: Duration) -> String {
     const DAY: u64 = 86_400;
     let days = duration.as_secs() / DAY;
@@ -197,7 +197,7 @@ fn clock(duration: Duration) -> String {
     format!("{ahead}{}{point}{name}", left / unit)
 }
 
-/// In the largest unit of which it is a whole number.
+/// Formats a size in the largest unit that divides it evenly.
 fn size(bytes: u64) -> String {
     let units = [(40, "T"), (30, "G"), (20, "M"), (10, "K")];
     let fits = units.iter().find(|(power, _)| bytes != 0 && bytes.is_multiple_of(1 << power));
@@ -215,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_default_survives_the_way_there_and_back() {
+    fn defaults_round_trip_through_json() {
         for table in [&keys::GLOBAL, &keys::PATH] {
             for key in table.keys().filter(|key| !matches!(key.kind, Kind::Section(_) | Kind::PathKeys | Kind::Paths)) {
                 let value = default_value(table, key.name).expect(key.name);
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn durations_are_written_as_go_does() {
+    fn durations_use_go_format() {
         for text in ["0s", "10s", "200ms", "1.5s", "1m0s", "1h0m0s", "1h30m0.25s", "1d", "2d12h0m0s", "3µs", "7ns"] {
             assert_eq!(duration(parse_duration(text).unwrap()), text);
         }
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_are_not_shown_and_survive_who_writes_what_was_shown() {
+    fn redacted_secrets_survive_write_back() {
         let users = Kind::Records(&["user", "pass", "ips", "permissions"]);
         let kept = json!([{"user": "a", "pass": "x"}, {"user": "b", "pass": "y"}]);
         let seen = shown(&users, &kept);

@@ -1,4 +1,4 @@
-//! Reads checked values by the name of their key: what the user has set, else the default.
+//! Reads validated values by key name, falling back to the default.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,10 +13,10 @@ use super::model::Encryption;
 use super::tree::YamlNode;
 use super::value::{Address, Budget, Ipv4Range, Value};
 
-/// The values of some keys.
+/// The values of a set of keys.
 ///
-/// Asking for a key that does not exist, or as another kind than it has, is a bug and panics. Reading parses defaults, so it is for
-/// starts and reloads, not for each packet.
+/// Reading an unknown key, or a key as the wrong kind, is a bug and panics. Reading parses defaults, so do it at
+/// startup and reload, not per packet.
 #[derive(Clone)]
 pub struct KeySet {
     defaults: Defaults,
@@ -42,7 +42,7 @@ macro_rules! readers {
 }
 
 impl KeySet {
-    /// One level of the file. The first layer that has a key wins.
+    /// The keys of one level of the file. The first layer that has a key wins.
     pub(super) fn of(table: &'static KeyTable, layers: &[&Values]) -> Self {
         let set = layers.iter().rev().copied().flatten().map(|(name, setting)| (*name, setting.value.clone()));
         Self { defaults: Defaults::Table(table), set: set.collect() }
@@ -61,7 +61,7 @@ impl KeySet {
         Self { defaults: Defaults::Section(keys), set: keys.iter().filter_map(value).collect() }
     }
 
-    /// Those of `keys` that are served and differ from their defaults: two such sets are equal when they have the same effect.
+    /// Keeps only those `keys` that are served and differ from their defaults, so sets with the same effect are equal.
     pub(super) fn only(&self, keys: impl IntoIterator<Item = &'static Key>) -> Self {
         let changed = |key: &Key| {
             let value = self.set.get(key.name)?;
@@ -85,7 +85,7 @@ impl KeySet {
         list: List => Vec<Value>;
     }
 
-    /// The name of a file.
+    /// A file path.
     pub fn path(&self, name: &str) -> PathBuf {
         self.text(name).into()
     }
@@ -101,18 +101,18 @@ impl KeySet {
         self.list(name).into_iter().filter_map(number).collect()
     }
 
-    /// A list of texts.
+    /// A list of strings.
     pub fn texts(&self, name: &str) -> Vec<String> {
         let text = |value| if let Value::Text(text) = value { Some(text) } else { None };
         self.list(name).into_iter().filter_map(text).collect()
     }
 
-    /// Whether a list has this word.
+    /// Whether a list contains this word.
     pub fn lists(&self, name: &str, word: &str) -> bool {
         self.texts(name).iter().any(|entry| entry == word)
     }
 
-    /// An address that may be empty: then there is none.
+    /// An address; `None` if it is empty.
     pub fn optional_address(&self, name: &str) -> Option<Address> {
         match self.get(name) {
             Some(Value::Address(address)) => Some(address),
@@ -164,7 +164,7 @@ impl fmt::Debug for KeySet {
     }
 }
 
-/// The value that a key has when nobody sets it. Keys inside a section have dotted names.
+/// The default value of a key. Keys inside a section have dotted names.
 pub(crate) fn default_value(table: &KeyTable, name: &str) -> Option<Value> {
     let mut names = name.split('.');
     let top = table.find(names.next()?)?;

@@ -1,6 +1,6 @@
-//! The layers laid over each other: which value each key has in the end, and who said so.
+//! Merges the configuration layers, tracking each key's final value and origin.
 //!
-//! The loader applies the file first, then single keys from the environment and the command line; the last word wins.
+//! The loader applies the file first, then single keys from the environment and the command line. The last one wins.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,52 +16,52 @@ use super::tree::{Quoting, YamlEntry, YamlNode, YamlValue};
 use super::value::{Address, Value};
 use crate::text::harmless;
 
-/// A value and who said so.
+/// A value and its origin.
 #[derive(Clone, Debug)]
 pub(crate) struct Setting {
     pub(crate) value: Value,
     pub(crate) origin: Origin,
 }
 
-/// Values by key. Only what somebody set: the rest is in the table.
+/// Explicitly set values by key. Defaults are in the table of keys.
 pub(crate) type Values = BTreeMap<&'static str, Setting>;
 
-/// A path that somebody named.
+/// An explicitly configured path.
 #[derive(Clone, Debug)]
 pub(crate) struct PathLayer {
     pub(crate) origin: Origin,
     pub(crate) values: Values,
 }
 
-/// A value that makes no sense, of a key that may concern nobody: then it stops no node.
+/// An invalid value of a key that may be unused, in which case it is only a warning.
 #[derive(Clone, Debug)]
 pub(crate) struct DeferredProblem {
     pub(crate) key: &'static Key,
     pub(crate) concern: Precondition,
-    /// The path that it was written for; none for all paths, and for keys of servers.
+    /// The path that the key was set on; `None` for `pathDefaults` and for server keys.
     pub(crate) path: Option<String>,
     pub(crate) problem: Problem,
 }
 
-/// What was said so far.
+/// The settings applied so far.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Layers {
     pub(crate) global: Values,
     pub(crate) path_defaults: Values,
     pub(crate) paths: BTreeMap<String, PathLayer>,
-    /// Keys of sections by their dotted names, as `cluster.node`.
+    /// Keys of sections by dotted name, such as `cluster.node`.
     pub(crate) sections: BTreeMap<String, Setting>,
-    /// Whether the file has a `paths` key, so that it alone says which paths there are.
+    /// Whether the file has a `paths` key, which disables the implicit `all_others`.
     pub(crate) file_has_paths: bool,
     /// Whether there is a file with at least one key.
     pub(crate) file_has_keys: bool,
-    /// What was said of keys of the top level before an edit of the API was laid over them.
+    /// The values that top-level keys had before API edits were applied.
     pub(crate) beneath: BTreeMap<String, Option<Value>>,
-    /// Global keys whose value was refused: rules between keys leave them alone.
+    /// Global keys whose value was rejected. Cross-key rules skip them.
     pub(crate) refused: BTreeSet<&'static str>,
-    /// Entries that old keys add to lists.
+    /// List entries added by deprecated keys.
     pub(super) added: Vec<(&'static str, Origin, Json)>,
-    /// What is a problem or a warning, as the rules find.
+    /// Problems that the rules later classify as errors or warnings.
     pub(crate) deferred_problems: Vec<DeferredProblem>,
     pub(crate) problems: Vec<Problem>,
     pub(crate) warnings: Vec<Problem>,
@@ -85,12 +85,12 @@ impl KeyLevel<'_> {
 }
 
 impl Layers {
-    /// Whether `all_others` is there although nobody named it: when no file says which paths there are.
+    /// Whether `all_others` exists implicitly: the file has no `paths` key and no catch-all is configured.
     pub(crate) fn has_implicit_path(&self) -> bool {
         !self.file_has_paths && !self.paths.keys().any(|name| super::paths::is_catch_all(name))
     }
 
-    /// Lays a whole file over what is there.
+    /// Applies a whole file on top of the current values.
     pub(crate) fn apply_file(&mut self, root: &YamlNode) {
         if let YamlValue::Map(entries) = &root.body {
             self.file_has_keys = !entries.is_empty();
@@ -121,7 +121,7 @@ impl Layers {
         self.apply_entry(KeyLevel::Global, dotted, origin, node);
     }
 
-    /// Replaces the port of a listener's address and leaves its host.
+    /// Replaces the port of a listener's address and keeps its host.
     pub(crate) fn apply_port(&mut self, name: &'static str, origin: &Origin, port: u16) {
         let Some(key) = keys::GLOBAL.find(name) else { return };
         let host = match self.global.get(name) {
@@ -134,10 +134,10 @@ impl Layers {
 
     fn apply_map(&mut self, level: KeyLevel<'_>, node: &YamlNode) {
         let YamlValue::Map(entries) = &node.body else {
-            return self.problem(&node.origin, misplaced::no_map(level, node));
+            return self.problem(&node.origin, misplaced::expected_map(level, node));
         };
-        // Deprecated keys first, so that a current key beside them wins. But a left-over `authMethod: internal` must not switch an
-        // endpoint off.
+        // Apply deprecated keys first, so that a current key wins. The exception is the endpoint, which a leftover
+        // `authMethod: internal` must not disable.
         let mut entries: Vec<&YamlEntry> = entries.iter().collect();
         entries.sort_by_key(|entry| match level.table().find_deprecated(&entry.key) {
             Some(DeprecatedKey { now: Replacement::AuthEndpoint, .. }) => 2,
@@ -167,7 +167,7 @@ impl Layers {
             Kind::Paths => self.apply_section(&map, Self::apply_paths),
             Kind::Section(table) => {
                 self.apply_section(&map, |layers, map| layers.check_section(key.name, table, map));
-                self.set(level, key.name, Value::Unkept, origin);
+                self.set(level, key.name, Value::Present, origin);
             }
             _ => {
                 let mut found = Vec::new();
@@ -318,7 +318,7 @@ impl Layers {
     }
 }
 
-/// Where a setting is: its key and value, or its key only when the value came through an alias.
+/// The span of a setting: its key and value, or only its key if the value came from an alias.
 fn place(key: &Origin, value: &YamlNode) -> Origin {
     match (key, &value.origin) {
         (Origin::File(file, key), Origin::File(_, value)) if key.line == value.line && value.width < usize::MAX => {
@@ -329,7 +329,7 @@ fn place(key: &Origin, value: &YamlNode) -> Origin {
     }
 }
 
-/// `turn:user:password:host:port`, as older versions wrote a server; what has not these five parts is a URL.
+/// Parses the old `turn:user:password:host:port` format. Anything without these five parts is taken as a URL.
 fn ice_server(text: &str) -> Json {
     match text.split(':').collect::<Vec<_>>()[..] {
         [kind, user, password, host, port] => {

@@ -1,4 +1,4 @@
-//! What a configuration listens on, and that no two servers want the same port.
+//! The listeners of a configuration, and the check for port conflicts.
 
 use std::net::IpAddr;
 
@@ -13,13 +13,13 @@ use super::value::Address;
 /// A socket that a node opens.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listener {
-    /// The key that says where.
+    /// The key that sets the address.
     pub key: &'static str,
-    /// What messages call it.
+    /// The listener's name in messages.
     pub name: &'static str,
     /// Its address.
     pub address: Address,
-    /// UDP, else TCP.
+    /// UDP instead of TCP.
     pub is_udp: bool,
     /// Connections begin with TLS.
     pub is_encrypted: bool,
@@ -31,12 +31,12 @@ impl Listener {
         Some(Self::at(keys.optional_address(key)?, key, name))
     }
 
-    /// The same with TLS.
+    /// Like [`Self::tcp`], with TLS.
     pub fn tls(keys: &KeySet, key: &'static str, name: &'static str) -> Option<Self> {
         Some(Self { is_encrypted: true, ..Self::tcp(keys, key, name)? })
     }
 
-    /// The same for UDP.
+    /// Like [`Self::tcp`], for UDP.
     pub fn udp(keys: &KeySet, key: &'static str, name: &'static str) -> Option<Self> {
         Some(Self { is_udp: true, ..Self::tcp(keys, key, name)? })
     }
@@ -47,7 +47,7 @@ impl Listener {
 }
 
 impl Config {
-    /// What each protocol server, the API and ACME need. Certificate files that ACME replaces are left out.
+    /// The declarations of all servers and of ACME. Certificate files that ACME replaces are omitted.
     pub fn declarations(&self) -> impl Iterator<Item = Declaration> {
         self.server_declarations().chain([self.acme_declaration()]).map(|mut declared| {
             declared.certificate.take_if(|files| self.is_replaced_by_acme(files));
@@ -63,7 +63,7 @@ impl Config {
         ])
     }
 
-    /// All that the node listens on, as it is configured.
+    /// All configured listeners.
     pub fn listeners(&self) -> Vec<Listener> {
         let mut all: Vec<_> = self.declarations().flat_map(|declared| declared.listeners).collect();
         if self.mode != Mode::Standalone {
@@ -77,7 +77,7 @@ impl Config {
     }
 }
 
-/// No two servers on one port.
+/// Reports servers that use the same port.
 pub(super) fn check(layers: &mut Layers, config: &Config) {
     let used: Vec<Listener> = config
         .listeners()
@@ -97,7 +97,7 @@ pub(super) fn check(layers: &mut Layers, config: &Config) {
                 "`{}` and `{}` both use {transport} port {}: give one of them another port, or switch its server off",
                 one.key, first.key, one.address.port
             );
-            // What somebody has written is what to look at.
+            // Point at a key that the user has set.
             let place = [one.key, first.key].into_iter().map(|key| place(layers, key));
             let place = place.reduce(|own, other| if own == Origin::Default { other } else { own });
             let problem = Problem::new(&place.unwrap_or(Origin::Default), message);
@@ -112,7 +112,7 @@ fn place(layers: &Layers, key: &str) -> Origin {
     layers.sections.get(key).map_or_else(|| origin(layers, key), |setting| setting.origin.clone())
 }
 
-/// Whether one socket would be in the way of the other on the same port.
+/// Whether two addresses would conflict if they had the same port.
 pub(super) fn overlap(a: &Address, b: &Address) -> bool {
     let ip = |address: &Address| match address.host.as_str() {
         "" => Some(IpAddr::from([0u16; 8])),
@@ -121,7 +121,7 @@ pub(super) fn overlap(a: &Address, b: &Address) -> bool {
     };
     match (ip(a), ip(b)) {
         (Some(a), Some(b)) => crate::sys::ports::overlap(a, b),
-        // Names may be anything.
+        // Host names are not resolved here.
         _ => a.host == b.host,
     }
 }
@@ -130,14 +130,14 @@ pub(super) fn overlap(a: &Address, b: &Address) -> bool {
 mod tests {
     use super::super::load;
 
-    /// The first problem, without its place.
+    /// The first problem, without its location.
     fn clash(text: &str) -> Option<String> {
         let error = load::text("f", text).err()?.0.remove(0);
         Some(error.message.split(':').next().unwrap_or_default().to_owned())
     }
 
     #[test]
-    fn two_servers_on_one_port_are_found_before_the_start() {
+    fn port_conflicts_are_detected() {
         for (text, message) in [
             ("webrtcAddress: :8888\n", "`webrtcAddress` and `hlsAddress` both use TCP port 8888"),
             (

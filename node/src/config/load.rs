@@ -1,4 +1,4 @@
-//! Finds the file, lays environment and command line over it, and gives the configuration or all that is wrong with it.
+//! Finds the file, applies the environment and command line, and returns the configuration or all its errors.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -14,18 +14,18 @@ use super::shared::KeyValues;
 use super::{build, encoding, env, rules, tree};
 use crate::sys::fs::CONFIG_SEARCH;
 
-/// Where a configuration comes from. Kept by a running node, which loads again from the same places.
+/// The sources of a configuration. A running node keeps them for reloading.
 #[derive(Clone, Debug, Default)]
 pub struct LoadSource {
     /// The file that the user named; it must exist.
     pub file: Option<PathBuf>,
-    /// Where to look when no file was named: the first that exists.
+    /// The paths to try if no file was named. The first that exists is used.
     pub search: Vec<PathBuf>,
-    /// Environment variables; those that are not ours are passed over.
+    /// Environment variables; unrelated ones are ignored.
     pub environment: Vec<(String, String)>,
-    /// Flags of the command line, in order.
+    /// Command-line flags, in order.
     pub overrides: Vec<Override>,
-    /// What the API has set of this node's own keys.
+    /// Node-local keys that were set through the API.
     pub edits: KeyValues,
 }
 
@@ -34,36 +34,36 @@ pub struct LoadSource {
 pub struct Override {
     /// As the user wrote it, for messages: `--rtsp-port`.
     pub flag: String,
-    /// What it does.
+    /// The flag's effect.
     pub change: OverrideValue,
 }
 
-/// What a flag does to a key.
+/// The effect of a flag on a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OverrideValue {
-    /// Sets a key to a text: `paths.cam.maxReaders`, `3`.
+    /// Sets a key to a string: `paths.cam.maxReaders`, `3`.
     Set(String, String),
     /// Replaces the port of a listener's address.
     Port(&'static str, u16),
 }
 
-/// A configuration that can be used.
+/// A valid configuration, with its warnings and sources.
 #[derive(Clone, Debug)]
 pub struct LoadedConfig {
-    /// It.
+    /// The typed configuration.
     pub config: Config,
-    /// What the user should know: keys without effect, deprecated keys.
+    /// Warnings, such as for deprecated keys or keys without effect.
     pub warnings: Vec<Problem>,
-    /// What was set, to be compared with what is set later.
+    /// The keys that are set, for comparing with a later configuration.
     pub settings: FlatSettings,
     /// The file it came from, if there was one.
     pub file: Option<PathBuf>,
-    /// All that was said.
+    /// All settings with their origins.
     pub(crate) layers: Layers,
 }
 
 impl LoadedConfig {
-    /// Where a key of the top level or of a section was set, by its dotted name.
+    /// The origin of a top-level or section key, by its dotted name.
     pub fn place(&self, key: &str) -> Origin {
         let set = self.layers.sections.get(key).or_else(|| self.layers.global.get(key));
         set.map_or(Origin::Default, |setting| setting.origin.clone())
@@ -71,7 +71,7 @@ impl LoadedConfig {
 }
 
 impl LoadSource {
-    /// The places of a node that is started without a flag.
+    /// The sources of a node that is started without flags.
     pub fn standard() -> Self {
         let environment = std::env::vars_os()
             .map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned()))
@@ -80,17 +80,17 @@ impl LoadSource {
         Self { file: None, search, environment, ..Self::default() }
     }
 
-    /// A file and nothing else.
+    /// A source with only this file.
     pub fn file(path: impl Into<PathBuf>) -> Self {
         Self { file: Some(path.into()), ..Self::default() }
     }
 }
 
 impl Config {
-    /// Loads the configuration. Defaults give way to the file, the file to the environment (`WEFT_*` over `MTX_*` over `RTSP_*`), and
-    /// the environment to the command line. All errors are reported at once.
+    /// Loads the configuration. The file overrides the defaults, the environment (`WEFT_*` over `MTX_*` over `RTSP_*`)
+    /// overrides the file, and the command line overrides the environment. All errors are reported at once.
     ///
-    /// Reads files: not for a worker thread.
+    /// Reads files, so it must not run on a worker thread.
     pub fn load(source: &LoadSource) -> Result<LoadedConfig, ConfigErrors> {
         let mut layers = Layers::default();
         let file = source.file.clone().or_else(|| source.search.iter().find(|path| path.exists()).cloned());
@@ -115,7 +115,7 @@ impl Config {
     }
 }
 
-/// A file of this name that says this, and nothing else.
+/// Loads a configuration from `text` alone. `name` is the file name for messages.
 pub(crate) fn text(name: &str, text: &str) -> Result<LoadedConfig, ConfigErrors> {
     let mut layers = Layers::default();
     apply_text(&mut layers, Path::new(name), DecodedText { text: text.to_owned(), guessed_at: None });
@@ -142,7 +142,8 @@ fn finish(mut layers: Layers, file: Option<PathBuf>) -> Result<LoadedConfig, Con
     }
 }
 
-/// A misspelt variable is normally a warning. It is an error if it was meant to restrict a node that would now start open.
+/// A misspelt variable is normally a warning. It is an error if it was meant to restrict a node that would now start
+/// open.
 fn refuse_ignored_access_control(layers: &mut Layers, config: &Config) {
     if ![Action::Publish, Action::Read].into_iter().all(|action| config.auth.is_open_on_all_paths(action)) {
         return;
@@ -156,7 +157,7 @@ fn refuse_ignored_access_control(layers: &mut Layers, config: &Config) {
     }
 }
 
-/// In the order of the file, then whatever is not in it.
+/// Sorts problems by their location in the file. Problems from other sources come last.
 fn sort(problems: &mut Vec<Problem>) {
     problems.sort_by_key(|problem| match &problem.origin {
         Origin::File(_, location) => (0, location.line, location.column),
@@ -198,16 +199,16 @@ fn apply_environment(layers: &mut Layers, variables: &[(String, String)]) {
         let origin = Origin::Environment(name.clone());
         match env::meaning(name, value, &configured) {
             env::EnvMapping::None => {}
-            env::EnvMapping::Useless(why) if why == env::CONFKEY_HINT && file_is_invalid => {
+            env::EnvMapping::Ignored(why) if why == env::CONFKEY_HINT && file_is_invalid => {
                 layers.problem(&origin, why);
             }
-            env::EnvMapping::Useless(why) => layers.warnings.push(Problem::new(&origin, why)),
+            env::EnvMapping::Ignored(why) => layers.warnings.push(Problem::new(&origin, why)),
             _ if value.contains(char::REPLACEMENT_CHARACTER) => layers.problem(&origin, "the value is not valid UTF-8"),
             env::EnvMapping::Path(path) => layers.add_path(&path, &origin),
             env::EnvMapping::Key(key) => layers.apply_key(&key, &origin, value),
             env::EnvMapping::Piece(piece) => drop(pieces.insert(piece, (name.clone(), value.clone()))),
         }
     }
-    // A list as a whole first, then its parts.
+    // Apply single entries after whole lists.
     layers.apply_pieces(pieces);
 }

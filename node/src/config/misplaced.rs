@@ -1,12 +1,12 @@
-//! Keys that stand in another place than where they belong, and what to do about them: most mistakes are wrong indentation.
+//! Hints for misplaced keys. Most such mistakes are wrong indentation.
 
 use super::error::suggestion;
 use super::keys::{self, Key};
 use super::layers::KeyLevel;
 use super::tree::{YamlEntry, YamlNode, YamlValue};
 
-/// What to say where keys and values are expected and something else stands.
-pub(super) fn no_map(level: KeyLevel<'_>, node: &YamlNode) -> String {
+/// The message for a value that should be a map but is not.
+pub(super) fn expected_map(level: KeyLevel<'_>, node: &YamlNode) -> String {
     if matches!(&node.body, YamlValue::Scalar(text, _) if text.contains('\u{a0}')) {
         return "this is a no-break space, perhaps copied from a web page: replace it with a plain space".to_owned();
     }
@@ -19,7 +19,7 @@ pub(super) fn no_map(level: KeyLevel<'_>, node: &YamlNode) -> String {
     format!("the keys of {place} go on the lines below it, indented further{instead}, as in `{example}`")
 }
 
-/// What to do about an unknown key.
+/// A hint for an unknown key.
 pub(super) fn hint(level: KeyLevel<'_>, name: &str, value: &YamlNode) -> String {
     match level {
         KeyLevel::Global if is_path_key(name) => "; it belongs to a path or to `pathDefaults`".to_owned(),
@@ -36,7 +36,7 @@ pub(super) fn hint(level: KeyLevel<'_>, name: &str, value: &YamlNode) -> String 
     }
 }
 
-/// What to say of an entry of `paths` that is no path, but a key of the last one `before`.
+/// The message for an entry of `paths` that is really a key of the last path in `before`.
 pub(super) fn key_for_path(entry: &YamlEntry, before: &[YamlEntry]) -> Option<String> {
     if !is_key_for_path(entry) {
         return None;
@@ -47,31 +47,31 @@ pub(super) fn key_for_path(entry: &YamlEntry, before: &[YamlEntry]) -> Option<St
     Some(format!("`{name}` is a key of a path, not a path: indent it further, so that it is below {path}"))
 }
 
-/// `record:` may be a path, and `record: yes` is none.
+/// `record:` may be a path, but `record: yes` is not.
 fn is_key_for_path(entry: &YamlEntry) -> bool {
     is_path_key(&entry.key) && !matches!(entry.value.body, YamlValue::Map(_)) && !entry.value.is_null()
 }
 
-/// What to do about a text that is no YAML, by the words of the parser.
-pub(super) fn no_yaml(info: &str) -> &'static str {
-    let ways = [
+/// A hint for a YAML syntax error, based on the parser's message.
+pub(super) fn syntax_hint(info: &str) -> &'static str {
+    let hints = [
         ("tabs", "; indent with spaces"),
         ("anchor or alias", "; put a value that begins with `*` or `&` in quotes"),
         ("expected ':'", "; write a space after the colon, as in `logLevel: debug`"),
         ("expected key", "; indent this line like the other keys of its level"),
     ];
-    ways.iter().find(|(word, _)| info.contains(word)).map_or("", |(_, way)| way)
+    hints.iter().find(|(word, _)| info.contains(word)).map_or("", |(_, advice)| advice)
 }
 
 fn is_path_key(name: &str) -> bool {
     keys::PATH.find(name).is_some() || keys::PATH.find_deprecated(name).is_some()
 }
 
-/// Whether an unknown key is the name of a path, by what is below it.
+/// Guesses from its value whether an unknown key is a path name.
 fn is_path(name: &str, value: &YamlNode) -> bool {
     match &value.body {
         YamlValue::Map(entries) => entries.iter().any(|entry| is_path_key(&entry.key)),
-        // `cam:` alone may be a key with a slip of the pen as well.
+        // A bare `cam:` could also be a misspelled key.
         _ => value.is_null() && suggestion(name, all_keys().map(|key| key.name)).is_empty(),
     }
 }
@@ -84,32 +84,34 @@ fn all_keys() -> impl Iterator<Item = &'static Key> {
 mod tests {
     use super::super::load;
 
-    /// The first problem of a file, without its place.
-    fn told(text: &str) -> String {
+    /// The first problem of a file, without its location.
+    fn first_problem(text: &str) -> String {
         let error = load::text("f", text).expect_err("refused").0.remove(0);
         error.message
     }
 
     #[test]
-    fn wrong_indentation_is_named() {
+    fn wrong_indentation_is_explained() {
         let below = |path: &str| format!("indent it further, so that it is below {path}");
-        assert!(told("paths:\n  yard:\n  source: rtsp://h/x\n").ends_with(&below("path `yard`")));
+        assert!(first_problem("paths:\n  yard:\n  source: rtsp://h/x\n").ends_with(&below("path `yard`")));
         let both = load::text("f", "paths:\n  yard:\n  source: rtsp://h/x\n  maxReaders: 3\n").unwrap_err().0;
         assert!(both.len() == 2 && both[1].message.ends_with(&below("path `yard`")), "{both:?}");
-        assert!(told("paths:\n  source: rtsp://h/x\n").ends_with(&below("a path")));
-        assert!(told("paths:\n  cam: {}\n  record: yes\n").ends_with(&below("a path")));
-        let error = told("paths:\ncam:\n  source: rtsp://h/x\n");
+        assert!(first_problem("paths:\n  source: rtsp://h/x\n").ends_with(&below("a path")));
+        assert!(first_problem("paths:\n  cam: {}\n  record: yes\n").ends_with(&below("a path")));
+        let error = first_problem("paths:\ncam:\n  source: rtsp://h/x\n");
         assert!(error.contains("`cam`") && error.contains("belongs below `paths`"), "{error}");
-        assert!(told("yard:\n").contains("belongs below `paths`"));
-        assert!(told("pathDefaults:\n  yard:\n    record: yes\n").contains("indent it less"));
-        assert!(told("rtspAdress:\n").ends_with("did you mean `rtspAddress`?"));
-        assert!(told("paths:\n  cam: rtsp://h/x\n").starts_with("the keys of path `cam` go on the lines below it"));
-        assert!(told("paths:\n  cam:\n  - source: rtsp://h/x\n").contains("without dashes"));
+        assert!(first_problem("yard:\n").contains("belongs below `paths`"));
+        assert!(first_problem("pathDefaults:\n  yard:\n    record: yes\n").contains("indent it less"));
+        assert!(first_problem("rtspAdress:\n").ends_with("did you mean `rtspAddress`?"));
+        assert!(
+            first_problem("paths:\n  cam: rtsp://h/x\n").starts_with("the keys of path `cam` go on the lines below it")
+        );
+        assert!(first_problem("paths:\n  cam:\n  - source: rtsp://h/x\n").contains("without dashes"));
     }
 
     #[test]
-    fn what_is_no_yaml_is_told_with_the_way_out() {
-        for (text, way) in [
+    fn syntax_errors_include_a_hint() {
+        for (text, advice) in [
             ("paths:\n\tcam:\n", "indent with spaces"),
             ("hlsAllowOrigins: [*]\n", "in quotes"),
             ("logLevel: debug\nrtsp:yes\nhls: no\n", "a space after the colon, as in `logLevel: debug`"),
@@ -118,17 +120,17 @@ mod tests {
                 "indent this line like the other keys of its level",
             ),
         ] {
-            assert!(told(text).ends_with(way), "{text}: {}", told(text));
+            assert!(first_problem(text).ends_with(advice), "{text}: {}", first_problem(text));
         }
     }
 
     #[test]
-    fn no_break_spaces_are_named() {
-        assert!(told("logLevel:\u{a0}debug\n").starts_with("this is a no-break space"));
+    fn no_break_spaces_are_explained() {
+        assert!(first_problem("logLevel:\u{a0}debug\n").starts_with("this is a no-break space"));
     }
 
     #[test]
-    fn paths_may_be_called_as_keys_are() {
+    fn paths_may_be_named_like_keys() {
         load::text("f", "paths:\n  source:\n  record: {maxReaders: 1}\n").unwrap();
     }
 }

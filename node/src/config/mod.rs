@@ -1,10 +1,12 @@
-//! Configuration: what a user may write, and what the node makes of it.
+//! Configuration: the available keys, and how they are loaded and validated.
 //!
-//! [`keys`] is the table of keys, as data. `tree` reads YAML and keeps places; `check` holds one value against its key;
-//! `layers` lays file, environment and command line over each other; `build` makes the typed [`Config`]; `rules` says
-//! what must hold between keys. [`Config::load`] does all of it. What the nodes of a cluster share is a [`Document`];
-//! [`EffectiveConfig`] is that over what a node itself says, and an [`Edit`] makes the next one. Nothing here knows how
-//! a key is served: each protocol brings its keys and rules as a [`section`].
+//! [`keys`] is the table of keys. `tree` parses YAML and keeps locations; `check` validates single values; `layers`
+//! merges the file, environment and command line; `build` creates the typed [`Config`]; `rules` checks constraints
+//! between keys. [`Config::load`] runs all these steps.
+//!
+//! A [`Document`] holds the settings that a cluster shares. [`EffectiveConfig`] combines it with the node's local
+//! settings, and an [`Edit`] produces the next document. This module does not implement any key: each protocol
+//! declares its keys and rules in a [`section`].
 
 pub mod acme;
 pub mod auth;

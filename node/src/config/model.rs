@@ -22,7 +22,7 @@ use super::sources::{OnDemandConfig, SourceConfig};
 use super::value::{Address, Budget};
 use super::webhooks::WebhookConfig;
 
-/// Everything that is configured and served.
+/// The complete configuration of a node.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Config {
     /// `mode`.
@@ -33,17 +33,17 @@ pub struct Config {
     pub workers: Option<usize>,
     /// Where and how to log.
     pub log: LogConfig,
-    /// `readTimeout`: a peer that sends nothing for so long is dropped.
+    /// `readTimeout`: a peer that sends nothing for this long is disconnected.
     pub read_timeout: Duration,
-    /// `writeTimeout`: a peer that takes nothing for so long is dropped.
+    /// `writeTimeout`: a peer that accepts no data for this long is disconnected.
     pub write_timeout: Duration,
     /// `udpMaxPayloadSize`: largest UDP payload sent, in bytes.
     pub udp_max_payload_size: usize,
-    /// `udpReadBufferSize`: receive buffer of UDP sockets in bytes; `None` leaves the system's.
+    /// `udpReadBufferSize`: receive buffer of UDP sockets in bytes; `None` keeps the system default.
     pub udp_read_buffer_size: Option<usize>,
     /// The `cluster:` section, for a node that is in a cluster.
     pub cluster: ClusterConfig,
-    /// Who may do what.
+    /// Authentication and permissions.
     pub auth: AuthConfig,
     /// `clientAddressHeader`.
     pub client_address_header: Option<HeaderName>,
@@ -53,17 +53,17 @@ pub struct Config {
     pub chaos: bool,
     /// The HTTP API.
     pub api: HttpServerConfig,
-    /// The server of metrics.
+    /// The metrics server.
     pub metrics: HttpServerConfig,
-    /// Whether each session has series of its own.
+    /// Whether each session has its own metric series.
     pub metrics_per_session: bool,
-    /// The server of recordings.
+    /// The playback server.
     pub playback: HttpServerConfig,
     /// Automatic certificates, if `acme` is on.
     pub acme: Option<AcmeConfig>,
     /// The top-level keys of the protocols; each server reads its own.
     pub protocol_keys: KeySet,
-    /// Bounds of every stream.
+    /// Limits that apply to every stream.
     pub stream: StreamConfig,
     /// `runOnConnect` and `runOnDisconnect`.
     pub connect_hook: HookConfig,
@@ -74,8 +74,8 @@ pub struct Config {
 }
 
 impl Config {
-    /// Which configuration a path has, and under which name: by its exact name, else the first regular expression that
-    /// matches, in order of their names, else `all` or `all_others`.
+    /// Finds a path's configuration and the name of its entry. Tries the exact name, then the regular expressions in
+    /// name order, then `all` or `all_others`.
     pub fn path(&self, name: &PathName) -> Option<(&str, &PathConfig)> {
         self.paths.lookup(name)
     }
@@ -84,29 +84,29 @@ impl Config {
 /// The `cluster:` section.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterConfig {
-    /// `node`: the label; none for the host name.
+    /// `node`: the label; `None` uses the host name.
     pub node: Option<String>,
     /// `zone`.
     pub zone: String,
     /// `address`.
     pub address: Address,
-    /// `advertise`: what other nodes dial, where that is not `address`.
+    /// `advertise`: the address that other nodes connect to, if it differs from `address`.
     pub advertise: Option<String>,
     /// `peers` and `bootstrap.peers`: where other nodes may be found.
     pub peers: Vec<String>,
     /// `publicHost`.
     pub public_host: String,
-    /// How fast.
+    /// Heartbeat intervals and timeouts.
     pub timings: ClusterTimings,
     /// `relayLatencyMax`.
     pub relay_latency_max: Duration,
     /// `join`: a token.
     pub join: Option<String>,
-    /// `bootstrap`, where it has a secret.
+    /// `bootstrap`, if it has a `secretFile`.
     pub bootstrap: Option<BootstrapConfig>,
 }
 
-/// How fast things happen in a cluster. The same on all nodes.
+/// The intervals and timeouts of a cluster. They are the same on all nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClusterTimings {
     /// `heartbeat`.
@@ -123,7 +123,7 @@ pub struct ClusterTimings {
     pub voter_replace_after: Duration,
     /// Neither `heartbeat` nor `electionTimeout` is set: they follow the measured round trips.
     pub elections_follow: bool,
-    /// Neither `suspectAfter` nor `downAfter` is set: they follow as well.
+    /// Neither `suspectAfter` nor `downAfter` is set: they follow the measured round trips.
     pub liveness_follows: bool,
 }
 
@@ -138,14 +138,14 @@ pub struct BootstrapConfig {
     pub secret_file: PathBuf,
 }
 
-/// How a node takes part.
+/// A node's role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// Alone: a cluster of one.
+    /// A cluster of one.
     Standalone,
-    /// With others.
+    /// A full member of a cluster.
     Cluster,
-    /// Votes and carries no media.
+    /// Votes but carries no media.
     Witness,
 }
 
@@ -168,61 +168,61 @@ pub struct LogConfig {
     pub journald: bool,
     /// `sysLogPrefix`, as one word.
     pub identifier: String,
-    /// The node's name, which each line has.
+    /// The node's name, included in every line.
     pub node: String,
 }
 
 /// `logFileMaxSize` and `logFileKeep`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogRotation {
-    /// The size that the file does not pass.
+    /// The maximum size of the file.
     pub bytes_max: u64,
-    /// Older files that are kept; at least one.
+    /// How many rotated files are kept; at least one.
     pub keep: u32,
 }
 
-/// How much is logged.
+/// The log verbosity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LogLevel {
-    /// A person must look.
+    /// Failures that need an operator's attention.
     Error,
-    /// Something went wrong, and the node goes on.
+    /// Failures that the node can tolerate.
     Warn,
-    /// What happens.
+    /// Normal events.
     Info,
-    /// Why it happens.
+    /// Details for troubleshooting.
     Debug,
 }
 
-/// Which of the plain and the encrypted server run.
+/// Whether a server accepts plain connections, encrypted ones, or both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Encryption {
-    /// Only the plain one.
+    /// Plain only.
     No,
     /// Both.
     Optional,
-    /// Only the encrypted one.
+    /// Encrypted only.
     Strict,
 }
 
-/// Bounds of every stream.
+/// Limits that apply to every stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StreamConfig {
     /// `groupMaxBytes`: a group that grows beyond this is cut.
     pub group_max_bytes: u64,
     /// `groupMaxAge`: a group that lasts longer than this is cut.
     pub group_max_age: Duration,
-    /// `startMaxBytes`: the most that a new reader is sent at once to start.
+    /// `startMaxBytes`: the largest cached group that a new reader starts with.
     pub start_max_bytes: u64,
-    /// `startMaxAge`: the oldest group that a new reader is started with.
+    /// `startMaxAge`: the oldest cached group that a new reader starts with.
     pub start_max_age: Duration,
-    /// `logBudget`: memory that all stream logs, and the HLS segments made of them, may use together.
+    /// `logBudget`: total memory for all stream logs and their HLS segments.
     pub log_budget: Budget,
-    /// How long the segments and parts are that owners mark.
+    /// The durations of the segments and parts that owners mark.
     pub cadence: Cadence,
 }
 
-/// What is configured for a path.
+/// The configuration of a path.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PathConfig {
     /// `disabled`.
@@ -231,23 +231,23 @@ pub struct PathConfig {
     pub source: PathSource,
     /// `maxReaders`; `None` is no limit.
     pub max_readers: Option<u64>,
-    /// `overridePublisher`: a new publisher replaces the one that is there.
+    /// `overridePublisher`: a new publisher replaces the current one.
     pub override_publisher: bool,
-    /// `readerStart`: with what readers begin.
+    /// `readerStart`: where readers start.
     pub reader_start: StartMode,
     /// `readerHold`: how long readers wait for the publisher to come back.
     pub reader_hold: Duration,
     /// `standby`: a second publisher waits until the active one fails.
     pub standby: bool,
-    /// `standbyReturn`: a better publisher that is well again gets the path back.
+    /// `standbyReturn`: a better publisher gets the path back once it has recovered.
     pub standby_return: bool,
-    /// `logKeep`: how much media the stream's log keeps, beside the newest group.
+    /// `logKeep`: how much media the stream's log keeps, besides the two newest groups.
     pub log_keep: Duration,
     /// The `record…` keys. Paths that set none share one value.
     pub record: Arc<RecordConfig>,
     /// The `runOn…` keys.
     pub hooks: PathHooks,
-    /// What `alwaysAvailable` plays, if that is on.
+    /// The filler, if `alwaysAvailable` is on.
     pub filler: Option<FillerConfig>,
     /// `sourceRedirect` or `fallback`; see [`Config::redirect`].
     pub redirect: Option<RedirectTarget>,
@@ -256,7 +256,7 @@ pub struct PathConfig {
 }
 
 impl PathConfig {
-    /// The times of `sourceOnDemand` or `runOnDemand`, if the path has one of them.
+    /// The timeouts of `sourceOnDemand` or `runOnDemand`, if the path uses either.
     pub fn on_demand(&self) -> Option<OnDemandConfig> {
         match &self.source {
             PathSource::Pulled(source) => source.on_demand,
@@ -282,8 +282,8 @@ pub enum PathSource {
     Publisher,
     /// A node of the cluster pulls it.
     Pulled(Box<SourceConfig>),
-    /// Nowhere: readers are sent to `sourceRedirect`.
+    /// No stream: readers are sent to `sourceRedirect`.
     Redirect,
-    /// A source that this version does not pull yet; nobody may publish in its place.
+    /// A source that this version cannot pull yet. Clients may not publish to the path.
     NotServed(String),
 }

@@ -1,11 +1,11 @@
-//! Blocks of addresses, as users and lists of trusted proxies have them.
+//! IP ranges, as used for users and trusted proxies.
 
 use std::net::{IpAddr, Ipv4Addr};
 
 /// The address of a client that a proxy has not identified. No real host has it, so it inherits no host's permissions.
 pub const UNKNOWN_CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 
-/// One address, or all with the same first bits: `10.0.0.0/8`.
+/// A single address or a CIDR block such as `10.0.0.0/8`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IpRange {
     address: IpAddr,
@@ -13,7 +13,7 @@ pub struct IpRange {
 }
 
 impl IpRange {
-    /// Reads an address, or one with its number of bits behind a slash.
+    /// Parses an address with an optional prefix length.
     pub fn parse(text: &str) -> Option<Self> {
         let (address, bits) = text.split_once('/').map_or((text, None), |(address, bits)| (address, Some(bits)));
         let address: IpAddr = address.trim().parse().ok()?;
@@ -22,15 +22,15 @@ impl IpRange {
         Some(Self { address, bits })
     }
 
-    /// Whether all its addresses are this machine's own.
+    /// Whether the range contains only loopback addresses.
     pub const fn is_loopback(&self) -> bool {
         self.address.is_loopback() && self.bits >= if self.address.is_ipv4() { 8 } else { 128 }
     }
 
-    /// Whether an address belongs to it.
+    /// Whether the range contains an address.
     pub fn contains(&self, address: IpAddr) -> bool {
         let same = |own: u128, other: u128, width: u8| {
-            // A shift by the whole width would be too far.
+            // A shift by the full width would overflow.
             let shift = u32::from(width - self.bits);
             self.bits == 0 || own >> shift == other >> shift
         };
@@ -42,11 +42,11 @@ impl IpRange {
     }
 }
 
-/// Whether the internet routes to an address.
+/// Whether an address is publicly routable.
 pub fn is_public(address: &IpAddr) -> bool {
     match address {
         IpAddr::V4(v4) => {
-            // Carriers' NAT and Tailscale (RFC 6598).
+            // Carrier-grade NAT and Tailscale (RFC 6598).
             let is_shared = matches!(v4.octets(), [100, 64..128, ..]);
             !(v4.is_private() || v4.is_loopback() || v4.is_link_local() || v4.is_documentation() || is_shared)
         }
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn blocks_hold_their_addresses() {
+    fn ranges_contain_their_addresses() {
         let holds = |range: &str, address: &str| IpRange::parse(range).unwrap().contains(address.parse().unwrap());
         assert!(holds("10.0.0.0/8", "10.1.2.3") && holds("10.0.0.0/8", "::ffff:10.1.2.3"));
         assert!(!holds("10.0.0.0/8", "11.0.0.1") && !holds("10.0.0.0/8", "::1"));

@@ -1,4 +1,4 @@
-//! Configured paths, and which of them a name belongs to.
+//! The configured paths, and the lookup of a path's entry by name.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use weft_proto::id::PathName;
 
 use super::model::PathConfig;
 
-/// The path that stands for all others.
+/// The name of the catch-all entry.
 pub(crate) const ALL_OTHERS: &str = "all_others";
 
 /// Configured paths by name. Names are path names, `~` and a regular expression, `all` or `all_others`.
@@ -20,7 +20,7 @@ pub struct Paths {
 }
 
 impl Paths {
-    /// Takes the paths of a file. An invalid expression, which the loader refuses, never matches.
+    /// Indexes the configured paths. An invalid expression, which the loader rejects, never matches.
     pub(crate) fn new(named: BTreeMap<String, PathConfig>) -> Self {
         let catch_all = named.keys().find(|name| is_last(name)).cloned();
         let patterns = named.keys().filter(|name| !is_last(name)).filter_map(|name| {
@@ -33,10 +33,12 @@ impl Paths {
     /// See [`Config::path`](super::Config::path).
     pub(crate) fn lookup(&self, name: &PathName) -> Option<(&str, &PathConfig)> {
         let exact = self.named.get_key_value(name.as_str()).filter(|(name, _)| !is_last(name));
-        exact.or_else(|| self.named.get_key_value(self.wider(name)?)).map(|(name, config)| (name.as_str(), config))
+        exact
+            .or_else(|| self.named.get_key_value(self.wildcard_entry(name)?))
+            .map(|(name, config)| (name.as_str(), config))
     }
 
-    /// What the groups of the expression that is the configured name `conf_name` match in `name`, in their order.
+    /// The capture groups, in order, from matching `name` against the regular expression entry `conf_name`.
     pub(crate) fn groups(&self, conf_name: &str, name: &PathName) -> Vec<String> {
         let expression = self.patterns.iter().find(|(pattern, _)| pattern == conf_name);
         let captures = expression.and_then(|(_, expression)| expression.captures(name.as_str()));
@@ -44,7 +46,7 @@ impl Paths {
         captures.map(|captures| captures.iter().skip(1).map(text).collect()).unwrap_or_default()
     }
 
-    fn wider(&self, name: &PathName) -> Option<&str> {
+    fn wildcard_entry(&self, name: &PathName) -> Option<&str> {
         let pattern = self.patterns.iter().find(|(_, expression)| expression.is_match(name.as_str()));
         pattern.map(|(name, _)| name.as_str()).or(self.catch_all.as_deref())
     }
@@ -57,17 +59,17 @@ impl Paths {
 
 impl PartialEq for Paths {
     fn eq(&self, other: &Self) -> bool {
-        // The rest follows from it.
+        // The other fields are derived from `named`.
         self.named == other.named
     }
 }
 
-/// Whether a configured name is looked at after all others. `~^.*$` is not: it keeps its place among the expressions.
+/// Whether an entry is tried after all others. `~^.*$` is not: it keeps its position among the expressions.
 fn is_last(name: &str) -> bool {
     matches!(name, "all" | "all_others")
 }
 
-/// Whether a configured name stands for every name: there may be one such.
+/// Whether an entry matches every name. Only one such entry is allowed.
 pub(crate) fn is_catch_all(name: &str) -> bool {
     matches!(name, "all" | "all_others" | "~^.*$")
 }

@@ -1,8 +1,8 @@
-//! Compiles the regular expressions of paths and permissions. MediaMTX's files and tokens have them in Go's syntax.
+//! Compiles the regular expressions of paths and permissions. MediaMTX's files and tokens use Go's syntax.
 
 use regex::Regex;
 
-/// Compiles an expression as it is, or else translated from Go's syntax. The error is about the expression as it was written.
+/// Compiles an expression, falling back to a translation from Go's syntax. Errors refer to the original expression.
 pub(super) fn compile(expression: &str) -> Result<Regex, regex::Error> {
     Regex::new(expression).or_else(|error| Regex::new(&from_go(expression)).map_err(|_| error))
 }

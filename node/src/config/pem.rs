@@ -1,4 +1,4 @@
-//! Certificates and keys from PEM files, in whatever encoding an editor saved them. Errors name the file.
+//! Reads certificates and keys from PEM files in any common text encoding. Errors name the file.
 
 use std::path::Path;
 
@@ -18,7 +18,7 @@ pub fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String>
     }
 }
 
-/// The authorities of a file.
+/// The root certificates of a file.
 pub fn roots(file: &Path) -> Result<RootCertStore, String> {
     let mut roots = RootCertStore::empty();
     match roots.add_parsable_certificates(certificates(file)?) {

@@ -1,7 +1,7 @@
 //! Keys that the API changes only for a caller with credentials, never because of the caller's address.
 //!
-//! They run a command, name a file, send the hooks' events elsewhere, or could give the caller credentials for the API. The values in effect before and after a change are compared, so it
-//! does not matter by which route or under which deprecated name the change comes.
+//! These keys run a command, name a file, redirect hook events, or could give the caller credentials for the API. The
+//! effective values before and after a change are compared, so the route or deprecated name used does not matter.
 
 use std::collections::BTreeSet;
 
@@ -23,13 +23,13 @@ pub fn is_protected(key: &str) -> bool {
         || ["File", "Path", "Dir", "Directory", "ServerKey", "ServerCert"].iter().any(|suffix| key.ends_with(suffix))
 }
 
-/// The dotted names of the protected keys that differ. A path that is not there counts as one with the defaults.
+/// The dotted names of the protected keys that differ. A missing path counts as having the defaults.
 pub fn shared_changes(before: &SharedConfig, after: &SharedConfig) -> Vec<String> {
     let mut found = changes(&GLOBAL, "", [&before.global, &after.global], None);
     found.extend(changes(&PATH, "pathDefaults.", [&before.path_defaults, &after.path_defaults], None));
     // Backends manage publishers and readers by their address.
     let (old, new) = (api_logins(before), api_logins(after));
-    // Without the last login, an address might get a join token again.
+    // Removing the last login could let a client get a join token by its address alone again.
     if !new.is_subset(&old) || new.is_empty() && !old.is_empty() {
         found.push(USERS.to_owned());
     }
@@ -43,15 +43,15 @@ pub fn shared_changes(before: &SharedConfig, after: &SharedConfig) -> Vec<String
     found
 }
 
-/// Whether somebody could prove to be a user: there is a password, or another server is asked.
+/// Whether a client could authenticate as a user, either by password or through an external server.
 pub fn has_users(shared: &SharedConfig) -> bool {
     let mut users = shared.global.get(USERS).and_then(Json::as_array).into_iter().flatten();
     users.any(|user| !normalized(&user["pass"]).is_null())
         || shared.global.get("authMethod").is_some_and(|method| method != "internal")
 }
 
-/// Of each entry with a password, under a name that may use the API: name, password, networks, and whether this entry may. The name's
-/// other entries count because a guess that is stored in one could be compared with a copy of the real password.
+/// The name, password, networks and API permission of each entry that has a password and whose name may use the API.
+/// The name's other entries count because a guess stored in one could be compared with a copy of the real password.
 fn api_logins(shared: &SharedConfig) -> BTreeSet<([String; 3], bool)> {
     let users = shared.global.get(USERS).and_then(Json::as_array).into_iter().flatten();
     let users = users.filter(|user| !normalized(&user["pass"]).is_null());
@@ -76,7 +76,7 @@ fn changes(table: &KeyTable, prefix: &str, sides: [&KeyValues; 2], inherited: Op
     changed.map(|key| format!("{prefix}{key}")).collect()
 }
 
-/// Without empty fields: the API shows those that a file leaves out.
+/// Removes empty fields, because the API shows fields that a file omits.
 fn normalized(value: &Json) -> Json {
     match value {
         Json::String(text) if text.is_empty() => Json::Null,
@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_key_that_is_documented_as_a_file_or_command_is_protected() {
+    fn file_and_command_keys_are_protected() {
         for key in GLOBAL.keys().chain(PATH.keys()).filter(|key| matches!(key.kind, Kind::Text | Kind::Texts)) {
             let doc = key.doc.to_lowercase();
             let mut words = doc.split(|c: char| !c.is_alphabetic());
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn of_the_users_only_logins_to_the_api_are_protected() {
+    fn only_api_users_are_protected() {
         let before = "authInternalUsers: [{user: a, pass: x, permissions: [{action: api}]}, \
             {user: c, pass: w, permissions: [{action: api }]}, {user: b, pass: y1, permissions: [{action: read}]}]";
         let shared = |text: &str| import("f", text).unwrap().shared;
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn only_values_in_effect_count() {
+    fn only_effective_values_are_compared() {
         let changed = |paths: &str| {
             let shared =
                 |paths| import("f", &format!("pathDefaults: {{runOnRead: x}}\npaths: {paths}")).unwrap().shared;

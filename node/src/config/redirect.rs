@@ -37,7 +37,7 @@ impl RedirectTarget {
 }
 
 impl Config {
-    /// Where to send a reader that has found no stream on this path. Never into a loop, which some players follow for ever.
+    /// Where to send a reader if this path has no stream. Loops are ignored, because some players follow them forever.
     pub fn redirect(&self, path: &PathName) -> Option<&RedirectTarget> {
         self.next_redirect(path).filter(|target| !self.leads_into_loop(target))
     }

@@ -1,4 +1,4 @@
-//! What must hold between keys, and which keys have no effect yet.
+//! Checks constraints between keys, and warns about keys that have no effect yet.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use super::section::{TrustedProxies, Violation, sections};
 use super::sources::{self, SourceConfig};
 use super::value::{Address, Value};
 
-/// Adds what is wrong with the whole, now that each key alone is right.
+/// Checks the configuration as a whole, after each key has been validated.
 pub(crate) fn check(layers: &mut Layers, config: &Config) {
     deferred_problems(layers, config);
     protocols(layers, config);
@@ -42,7 +42,7 @@ pub(crate) fn check(layers: &mut Layers, config: &Config) {
     unserved(layers);
 }
 
-/// A value that makes no sense is a problem only where somebody would use it, as in MediaMTX.
+/// An invalid value is an error only if something would use it, as in MediaMTX.
 fn deferred_problems(layers: &mut Layers, config: &Config) {
     for DeferredProblem { key, concern, path, problem } in std::mem::take(&mut layers.deferred_problems) {
         let (counts, only) = match concern {
@@ -74,7 +74,7 @@ fn is_on(layers: &Layers, switch: &str) -> bool {
     set.or_else(|| default_value(&keys::GLOBAL, switch)) == Some(Value::Bool(true))
 }
 
-/// A section that has no effect is a mistake, and so is a formation of one node and more expected.
+/// Checks that the `cluster` section has an effect, that its timings agree, and that it lists enough peers.
 fn cluster(layers: &mut Layers, config: &Config) {
     if config.mode == Mode::Standalone && layers.global.contains_key("cluster") {
         warn(layers, "cluster", "`mode` is `standalone`: the `cluster` section has no effect");
@@ -100,7 +100,7 @@ fn cluster(layers: &mut Layers, config: &Config) {
     }
 }
 
-/// Where a key of the top level was set.
+/// The origin of a top-level key.
 pub(super) fn origin(layers: &Layers, key: &str) -> Origin {
     layers.global.get(key).map_or(Origin::Default, |setting| setting.origin.clone())
 }
@@ -110,7 +110,7 @@ pub(super) fn warn(layers: &mut Layers, key: &str, message: &str) {
     layers.warnings.push(Problem::new(&origin, message));
 }
 
-/// The rules of each protocol whose server is on.
+/// Checks the rules of each enabled protocol.
 fn protocols(layers: &mut Layers, config: &Config) {
     let keys = &config.protocol_keys;
     for violation in sections().filter(|section| section.is_enabled(keys)).flat_map(|section| (section.check)(keys)) {
@@ -120,7 +120,7 @@ fn protocols(layers: &mut Layers, config: &Config) {
     }
 }
 
-/// Places a violation at the first of its keys that is set: for `path`, or else at the top level.
+/// Reports a violation at the first of its keys that is set, either on `path` or at the top level.
 pub(super) fn report(layers: &mut Layers, path: Option<&str>, violation: Violation) {
     let setting = |key: &&str| path.map_or_else(|| layers.global.get(*key), |path| path_setting(layers, path, key));
     let origin = violation.keys.iter().find_map(setting).map_or(Origin::Default, |setting| setting.origin.clone());
@@ -151,7 +151,7 @@ fn catch_alls(layers: &mut Layers) {
     }
 }
 
-/// The schemes that MediaMTX pulls from and this version has no client for.
+/// The source schemes that MediaMTX supports and this version does not.
 const UNSERVED_SCHEMES: &[&str] = &[
     "rtsp+http",
     "rtsps+http",
@@ -184,7 +184,7 @@ fn sources(layers: &mut Layers, config: &Config) {
         let is_pulled = matches!(path.source, PathSource::Pulled(_));
         let is_url = is_pulled || source.contains("://") && UNSERVED_SCHEMES.contains(&kind);
         let problem = if !is_url && kind != "rpiCamera" {
-            // Not repeated: it may hold a password.
+            // The value is not quoted, because it may contain a password.
             Some("`source` expects `publisher`, `redirect`, `rpiCamera` or a URL like `rtsp://host/stream`".to_owned())
         } else if (name.starts_with('~') || is_catch_all(name)) && is_url && !on_demand {
             Some(format!("`{name}` matches many paths: with a `source` it needs `sourceOnDemand: yes`"))
@@ -202,7 +202,7 @@ fn sources(layers: &mut Layers, config: &Config) {
     }
 }
 
-/// What must hold between the keys of a source that is pulled.
+/// Checks the keys of a pulled source.
 fn pulled_source(layers: &mut Layers, name: &str, source: &SourceConfig) {
     if let Some(Setting { value: Value::Text(text), origin }) = path_setting(layers, name, "sourceFingerprint").cloned()
         && !text.is_empty()
@@ -215,7 +215,7 @@ fn pulled_source(layers: &mut Layers, name: &str, source: &SourceConfig) {
     }
 }
 
-/// What is set of a path's key, by itself or for all.
+/// A path's setting for a key, either its own or from `pathDefaults`.
 fn path_setting<'a>(layers: &'a Layers, name: &str, key: &str) -> Option<&'a Setting> {
     let own = layers.paths.get(name).map(|layer| &layer.values);
     own.and_then(|values| values.get(key)).or_else(|| layers.path_defaults.get(key))
@@ -228,8 +228,8 @@ fn source_of(layers: &Layers, name: &str) -> Option<(Origin, bool)> {
     Some((find("source")?.origin.clone(), on_demand))
 }
 
-/// Names every key that was set and has no effect: one warning a key; those that are set to their defaults, as in the file
-/// that comes with MediaMTX, one warning a group.
+/// Warns about keys that are set but have no effect, once per key. Keys set to their defaults, as in MediaMTX's stock
+/// file, share one warning per group.
 fn unserved(layers: &mut Layers) {
     let mut changed: BTreeMap<&str, (Origin, usize)> = BTreeMap::new();
     let mut unchanged: BTreeSet<&str> = BTreeSet::new();
@@ -260,7 +260,7 @@ fn unserved(layers: &mut Layers) {
 
 fn without_effect<'a>(table: &'a KeyTable, values: &'a Values) -> impl Iterator<Item = (&'static str, &'a Setting)> {
     let is_unserved = |name: &str| table.find(name).is_some_and(|key| key.since.is_none());
-    // What is switched off has the effect that was asked for.
+    // Disabling an unsupported feature already has the intended effect.
     let is_off = |setting: &Setting| matches!(setting.value, Value::Bool(false));
     values
         .iter()

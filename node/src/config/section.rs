@@ -1,7 +1,7 @@
-//! What a protocol declares to the configuration: its keys, its rules, its listeners and its kind of source.
+//! A protocol's declarations to the configuration: its keys, rules, listeners and kind of source.
 //!
-//! The loader names no protocol. Port clashes, trusted proxies, certificates, `weft config check`, binding and the watching of files all
-//! walk these declarations, so none of them can forget a server.
+//! The loader names no protocol. Port conflict checks, trusted proxies, certificates, `weft config check`, binding and
+//! file watching all iterate over these declarations, so none of them can miss a server.
 
 use std::path::PathBuf;
 use std::sync::OnceLock;
@@ -18,28 +18,28 @@ use super::network::IpRange;
 pub struct ProtocolSection {
     /// The heading of its keys in the documentation.
     pub title: &'static str,
-    /// Its top-level keys. The first one switches the server on and off.
+    /// Its top-level keys. The first one enables the server.
     pub keys: &'static [Key],
     /// Its keys of `pathDefaults` and of each path.
     pub path_keys: &'static [Key],
-    /// What the server needs when it is on.
+    /// Declares the resources that the server needs when enabled.
     pub declare: fn(&KeySet) -> Declaration,
-    /// Its own rules between top-level keys, which count while the server is on.
+    /// Checks constraints between its top-level keys. Runs only if the server is enabled.
     pub check: fn(&KeySet) -> Vec<Violation>,
     /// The sources that its client pulls.
     pub source: Option<SourceKind>,
 }
 
-/// What a server needs of the node under one configuration.
+/// The resources that a server needs under a given configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Declaration {
     /// The sockets to bind.
     pub listeners: Vec<Listener>,
     /// The certificate of its encrypted listeners.
     pub certificate: Option<CertificateFiles>,
-    /// The proxies that may name the real client.
+    /// The proxies trusted to report the client's address.
     pub trusted_proxies: Option<TrustedProxies>,
-    /// The lengths of segments and parts, if it serves such. Other nodes may serve them, so this counts while the server is off too.
+    /// The segment and part durations, if it uses any. Applies even while it is off, as other nodes may serve them.
     pub cadence: Option<Cadence>,
 }
 
@@ -66,13 +66,13 @@ pub struct TrustedProxies {
 /// The sources that one protocol pulls.
 #[derive(Debug)]
 pub struct SourceKind {
-    /// MediaMTX's name for it, which the API shows and other nodes are told.
+    /// MediaMTX's name for it, which is shown in the API and sent to other nodes.
     pub name: &'static str,
     /// The schemes of its URLs.
     pub schemes: &'static [&'static str],
-    /// Other programmes, such as advertisements, may be cut into the stream: readers stay when the codec changes.
+    /// Other programmes, such as advertisements, may be spliced in, so readers stay connected when the codec changes.
     pub has_cuts: bool,
-    /// Rules between the protocol's keys of a path that is pulled.
+    /// Checks the protocol's keys of a pulled path.
     pub check: fn(&KeySet) -> Vec<Violation>,
 }
 
@@ -91,7 +91,7 @@ impl ProtocolSection {
         self.keys.first().is_some_and(|switch| keys.bool(switch.name))
     }
 
-    /// What the server needs: no listener while it is off, and no certificate without an encrypted listener.
+    /// The server's resources, without listeners if it is off and without a certificate if none is encrypted.
     pub fn declaration(&self, keys: &KeySet) -> Declaration {
         let mut declared = (self.declare)(keys);
         if !self.is_enabled(keys) {
@@ -125,25 +125,25 @@ impl PartialEq for SourceKind {
 }
 
 impl Violation {
-    /// The configuration is refused.
+    /// A violation that rejects the configuration.
     pub fn error(keys: &[&'static str], message: impl Into<String>) -> Self {
         Self { keys: keys.to_vec(), message: message.into(), is_error: true }
     }
 
-    /// The configuration is used, with a warning.
+    /// A violation that only causes a warning.
     pub fn warning(keys: &[&'static str], message: impl Into<String>) -> Self {
         Self { is_error: false, ..Self::error(keys, message) }
     }
 }
 
-/// The rules of a protocol that has none.
+/// The `check` function for a protocol without rules.
 pub const fn no_rules(_: &KeySet) -> Vec<Violation> {
     Vec::new()
 }
 
 static SECTIONS: OnceLock<Vec<&'static ProtocolSection>> = OnceLock::new();
 
-/// Adds the protocols' sections to the table of keys. Call it before anything is loaded; the first call counts.
+/// Adds the protocols' sections to the table of keys. Call it before loading anything; later calls are ignored.
 pub fn register(sections: impl Iterator<Item = &'static ProtocolSection>) {
     SECTIONS.get_or_init(|| sections.collect());
 }

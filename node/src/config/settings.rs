@@ -1,4 +1,4 @@
-//! What was set, by dotted key: to say what differs between two configurations.
+//! Settings flattened to dotted keys, for comparing two configurations.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,42 +7,42 @@ use super::keys::{self, KeyTable, Reload};
 use super::layers::{Layers, Values};
 use super::value::Value;
 
-/// The values that somebody set: `logLevel`, `pathDefaults.maxReaders`, `paths.cam.source`; `paths.cam` for its being there.
+/// The explicitly set values: `logLevel`, `paths.cam.source` and so on. `paths.cam` records that the path exists.
 #[derive(Clone, Debug, Default)]
 pub struct FlatSettings(BTreeMap<String, Value>);
 
 /// A key whose value differs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChangedKey {
-    /// Its dotted name. Values are not said: some are secrets.
+    /// The dotted name. Values are omitted because some are secrets.
     pub key: String,
     /// When the change takes effect.
     pub reload: Reload,
 }
 
 impl FlatSettings {
-    /// What the layers hold.
+    /// Flattens the layers.
     pub(crate) fn of(layers: &Layers) -> Self {
         let mut all = BTreeMap::new();
         add(&mut all, "", &layers.global);
         all.extend(layers.sections.iter().map(|(dotted, setting)| (dotted.clone(), setting.value.clone())));
         add(&mut all, "pathDefaults.", &layers.path_defaults);
         if layers.has_implicit_path() {
-            all.insert("paths.all_others".to_owned(), Value::Unkept);
+            all.insert("paths.all_others".to_owned(), Value::Present);
         }
         for (name, layer) in &layers.paths {
-            all.insert(format!("paths.{name}"), Value::Unkept);
+            all.insert(format!("paths.{name}"), Value::Present);
             add(&mut all, &format!("paths.{name}."), &layer.values);
         }
         Self(all)
     }
 
-    /// Whether somebody set a key.
+    /// Whether a key is explicitly set.
     pub fn is_set(&self, key: &str) -> bool {
         self.0.contains_key(key)
     }
 
-    /// The keys whose values differ, by name. To set a key to its default changes nothing.
+    /// The keys whose values differ, sorted by name. Setting a key to its default is not a change.
     pub fn changed(&self, other: &Self) -> Vec<ChangedKey> {
         let keys: BTreeSet<&String> = self.0.keys().chain(other.0.keys()).collect();
         let differs = |key: &&&String| self.value(key) != other.value(key);
@@ -56,7 +56,7 @@ impl FlatSettings {
         match table(key) {
             (table, SettingLevel::Whole, name) => default_value(table, name),
             (table, SettingLevel::Defaults, name) => default_value(table, name),
-            // What a path does not say, `pathDefaults` says.
+            // A path inherits unset keys from `pathDefaults`.
             (_, SettingLevel::Path, name) => {
                 let inherited = format!("pathDefaults.{name}");
                 self.0.get(&inherited).cloned().or_else(|| default_value(&keys::PATH, name))
@@ -83,7 +83,7 @@ fn table(key: &str) -> (&'static KeyTable, SettingLevel, &str) {
         return (&keys::PATH, SettingLevel::Defaults, name);
     }
     match key.strip_prefix("paths.") {
-        // Path names have dots, keys have none.
+        // Path names may contain dots, but keys do not.
         Some(rest) => match rest.rsplit_once('.').filter(|(_, name)| keys::PATH.find(name).is_some()) {
             Some((_, name)) => (&keys::PATH, SettingLevel::Path, name),
             None => (&keys::PATH, SettingLevel::PathItself, rest),
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_differs_in_effect_has_changed() {
+    fn only_effective_differences_are_changes() {
         assert_eq!(changed("logLevel: info\n", "rtspAddress: :8554\n"), [""; 0]);
         assert_eq!(changed("logLevel: info\n", "logLevel: debug\n"), ["logLevel"]);
         assert_eq!(changed("paths: {a.b: {}}\n", "paths: {a.b: {maxReaders: 1}}\n"), ["paths.a.b.maxReaders"]);
@@ -125,14 +125,14 @@ mod tests {
     }
 
     #[test]
-    fn keys_that_wait_for_a_restart_say_so() {
+    fn changes_report_their_reload_mode() {
         let changed = settings("workers: 3\nreadTimeout: 1s\n").changed(&settings(""));
         let when: Vec<Reload> = changed.iter().map(|changed| changed.reload).collect();
         assert_eq!(when, [Reload::Now, Reload::Restart]);
     }
 
     #[test]
-    fn keys_inside_cluster_wait_for_a_restart() {
+    fn cluster_keys_need_a_restart() {
         let new = settings("cluster: {zone: b, bootstrap: {expect: 1}}\n");
         let zone = ChangedKey { key: "cluster.zone".to_owned(), reload: Reload::Restart };
         assert_eq!(new.changed(&settings("cluster: {zone: a}\n")), [zone]);

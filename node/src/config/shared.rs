@@ -1,5 +1,5 @@
-//! What all nodes of a cluster share of the configuration: users, `pathDefaults`, `paths`, and whatever else the table of keys
-//! calls shared. Values are JSON, and only what somebody set is there.
+//! The settings that all nodes of a cluster share: users, `pathDefaults`, `paths`, and every other key marked as
+//! shared. Values are JSON, and only explicitly set keys are stored.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,7 @@ pub type KeyValues = BTreeMap<String, Json>;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SharedConfig {
-    /// Keys of the top level.
+    /// Top-level keys.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub global: KeyValues,
     /// `pathDefaults`.
@@ -29,33 +29,33 @@ pub struct SharedConfig {
     pub paths: BTreeMap<String, KeyValues>,
 }
 
-/// A key that has another value, or is there only once. Secrets are not shown.
+/// A key that was changed, added or removed. Secrets are redacted.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 pub struct Difference {
     /// Its dotted name: `paths.cam.source`; `paths.cam` for the path itself.
     pub key: String,
-    /// Before; none when it was not set.
+    /// The old value, if the key was set.
     #[schema(value_type = Value)]
     pub from: Option<Json>,
-    /// Afterwards; none when it is not set.
+    /// The new value, if the key is set.
     #[schema(value_type = Value)]
     pub to: Option<Json>,
 }
 
 impl Difference {
-    /// Whether the value before holds a secret.
+    /// Whether the old value contains a secret.
     pub fn changes_secret(&self) -> bool {
         self.from.as_ref().is_some_and(json::holds_redacted)
     }
 }
 
-/// Whether a key of the top level is the cluster's.
+/// Whether a top-level key is shared by the cluster.
 pub(crate) fn is_shared(key: &Key) -> bool {
     key.scope == Scope::Cluster
 }
 
 impl SharedConfig {
-    /// What the layers say.
+    /// Extracts the shared settings from the layers.
     pub(crate) fn of(layers: &Layers) -> Self {
         let global = layers.global.iter().filter(|(name, _)| keys::GLOBAL.find(name).is_some_and(is_shared));
         let mut paths: BTreeMap<String, KeyValues> =
@@ -70,7 +70,7 @@ impl SharedConfig {
         }
     }
 
-    /// All that is set, by dotted names.
+    /// All settings by dotted name.
     fn flat(&self) -> BTreeMap<String, (&'static KeyTable, &str, Option<&Json>)> {
         let mut all = BTreeMap::new();
         for (key, value) in &self.global {
@@ -88,7 +88,7 @@ impl SharedConfig {
         all
     }
 
-    /// What is to be changed to come from this to the other, by name.
+    /// The changes from `self` to `to`, sorted by name.
     pub fn differences(&self, to: &Self) -> Vec<Difference> {
         let (before, after) = (self.flat(), to.flat());
         let names: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
@@ -114,7 +114,7 @@ fn values(values: &Values) -> KeyValues {
 }
 
 impl Layers {
-    /// Puts this in place of all that the layers say of what is shared. What cannot be taken is among the problems.
+    /// Replaces all shared settings in the layers. Invalid values are recorded as problems.
     pub(crate) fn replace_shared(&mut self, shared: &SharedConfig, origin: &Origin) {
         self.global.retain(|name, _| !keys::GLOBAL.find(name).is_some_and(is_shared));
         self.path_defaults.clear();
@@ -141,7 +141,7 @@ impl Layers {
     }
 }
 
-/// Problems in one line, for an answer to who wrote them.
-pub(crate) fn in_a_line(problems: &[Problem]) -> String {
+/// Joins problems into one line for an API response.
+pub(crate) fn join_messages(problems: &[Problem]) -> String {
     problems.iter().map(|problem| problem.message.as_str()).collect::<Vec<_>>().join("; ")
 }

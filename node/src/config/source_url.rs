@@ -1,4 +1,4 @@
-//! Variables in the URL of a source. Readers choose their values, so a value must stay in the part of the URL where its variable is.
+//! Expands variables in a source URL. Readers control the values, so a value must not escape its URL component.
 
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
@@ -10,7 +10,7 @@ const ESCAPED_IN_PATH: &AsciiSet = &ESCAPED_IN_QUERY.add(b'/').add(b'\\').add(b'
 
 /// Replaces `$MTX_PATH` and `$G1`, `$G2`, …; `None` if a value is not allowed in its place.
 pub(super) fn with_path(template: &str, name: &str, groups: &[String]) -> Option<String> {
-    // From the last on: `$G1` is the beginning of `$G10`.
+    // In reverse order, because `$G1` is a prefix of `$G10`.
     let groups = groups.iter().enumerate().rev().map(|(index, text)| (format!("G{}", index + 1), text.as_str()));
     let variables: Vec<(String, &str)> = groups.chain([("MTX_PATH".to_owned(), name)]).collect();
     let (mut url, mut rest) = (String::new(), template);
@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_stays_in_its_part_of_the_url() {
+    fn group_cannot_escape_url_component() {
         for (template, group, is_allowed) in [
             ("rtsp://$G1/x", "cam.example", true),
             ("rtsp://$G1", "cam.example/x", true),
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_query_stays_in_its_part_of_the_url() {
+    fn query_cannot_escape_url_component() {
         assert_eq!(with_query("rtsp://h/x?$MTX_QUERY&c=1", "a=%20&b=/ #\r\n"), "rtsp://h/x?a=%20&b=/%20%23%0D%0A&c=1");
         assert_eq!(with_query("rtsp://h/x?$MTX_QUERY", ""), "rtsp://h/x");
         assert_eq!(with_query("rtsp://h/x/$MTX_QUERY", "../%2e?"), "rtsp://h/x/..%2F%252e%3F");

@@ -1,4 +1,4 @@
-//! Sources that nodes pull, as they are configured.
+//! The configuration of pulled sources.
 
 use std::time::Duration;
 
@@ -9,16 +9,16 @@ use super::keys::Key;
 use super::section::{SourceKind, sections};
 use super::source_url;
 
-/// What is pulled for a path, and by what rules.
+/// The URL and settings of a path's source.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SourceConfig {
-    /// `source`: the URL, with `$G1` and so on still in it.
+    /// `source`: the URL, with variables such as `$G1` not yet expanded.
     pub url: String,
     /// The protocol of the URL.
     pub kind: &'static SourceKind,
-    /// `sourceFingerprint`: the SHA-256 of the certificate that the server must have; none for any that is trusted.
+    /// `sourceFingerprint`: the SHA-256 of the server's certificate; `None` accepts any trusted certificate.
     pub fingerprint: Option<[u8; 32]>,
-    /// `sourceOnDemand` with its two times: pulled only while somebody reads.
+    /// The timeouts of `sourceOnDemand`, if the source is pulled only while it has readers.
     pub on_demand: Option<OnDemandConfig>,
     /// `sourceExclusive`: only while the node is part of a quorum.
     pub exclusive: bool,
@@ -26,16 +26,16 @@ pub struct SourceConfig {
     pub protocol_keys: KeySet,
 }
 
-/// When a source that is pulled on demand comes and goes.
+/// The timeouts of an on-demand source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OnDemandConfig {
-    /// `sourceOnDemandStartTimeout`: readers wait so long for it.
+    /// `sourceOnDemandStartTimeout`: how long readers wait for it to start.
     pub start_timeout: Duration,
-    /// `sourceOnDemandCloseAfter`: it stays so long without readers.
+    /// `sourceOnDemandCloseAfter`: how long it keeps running without readers.
     pub close_after: Duration,
 }
 
-/// The kind of source that a URL is, and the path keys of its protocol; `None` where no protocol pulls it.
+/// The source kind and protocol path keys for a URL; `None` if no protocol can pull it.
 pub(super) fn pulled_by(url: &str) -> Option<(&'static SourceKind, &'static [Key])> {
     let (scheme, _) = url.split_once("://")?;
     let mut kinds = sections().filter_map(|section| Some((section.source.as_ref()?, section.path_keys)));
@@ -43,8 +43,8 @@ pub(super) fn pulled_by(url: &str) -> Option<(&'static SourceKind, &'static [Key
 }
 
 impl SourceConfig {
-    /// The URL for a path: `$G1` is the text of its expression's first group, and so on; `$MTX_PATH` is the whole name. `None` if the
-    /// name would lead to another host or folder than the URL means. `$MTX_QUERY` stays for [`Self::with_query`].
+    /// Expands the URL for a path: `$G1`, `$G2`, … are the capture groups, and `$MTX_PATH` is the name. `None` if the
+    /// name would lead to an unintended host or folder. `$MTX_QUERY` is left for [`Self::with_query`].
     pub fn url_for(&self, name: &str, groups: &[String]) -> Option<String> {
         source_url::with_path(&self.url, name, groups)
     }
@@ -60,9 +60,9 @@ impl SourceConfig {
     }
 }
 
-/// What keeps a URL from being pulled, without repeating it: it may hold a password.
+/// Explains why a URL is invalid. The message does not quote the URL, which may contain a password.
 pub(super) fn mistake(config: &SourceConfig) -> Option<String> {
-    // Whatever a path's name brings in.
+    // Use dummy values for the variables.
     let url = config.url_for("a", &vec!["1".to_owned(); 99])?;
     if source_url::has_query_in_authority(&url) {
         return Some("`$MTX_QUERY` in `source` would let readers choose the host: put it after `?`".to_owned());
@@ -89,8 +89,8 @@ pub(super) fn mistake(config: &SourceConfig) -> Option<String> {
     }
 }
 
-/// Whether what stands where a host and its port should is more likely a user and the beginning of a password: no dot is in
-/// it, and a host comes after the next `@`.
+/// Whether an apparent `host:port` is more likely a user and the start of a password: the host has no dot, and
+/// another host follows the next `@`.
 fn is_login(authority: &str, tail: &str) -> bool {
     let after = tail.split_once('@').map(|(_, after)| after.split(['/', '?', '#']).next().unwrap_or_default());
     let is_name = |host: &str| !host.contains(['.', '[']) && host != "localhost";
@@ -98,7 +98,7 @@ fn is_login(authority: &str, tail: &str) -> bool {
         && after.is_some_and(|host| host.contains(['.', ':']))
 }
 
-/// A SHA-256 in hexadecimal digits, with or without colons.
+/// Parses a SHA-256 in hexadecimal, with or without colons.
 pub fn fingerprint(text: &str) -> Option<[u8; 32]> {
     let digits: Vec<u8> = text.bytes().filter(|byte| *byte != b':').collect();
     let mut hash = [0; 32];
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn passwords_that_cut_a_url_are_told_apart_from_paths() {
+    fn unescaped_password_is_distinguished_from_path() {
         for (url, sign) in [
             ("rtsp://me:a#b@host/x", "`%23`"),
             ("rtsp://me:12#b@host/x", "`%23`"),
@@ -155,14 +155,14 @@ mod tests {
     }
 
     #[test]
-    fn groups_of_an_expression_go_into_the_url() {
+    fn capture_groups_expand_in_url() {
         let config = source("rtsp://host/$G1/$G10$G2?path=$MTX_PATH");
         let groups: Vec<String> = "abcdefghij".chars().map(String::from).collect();
         assert_eq!(config.url_for("x/y", &groups).unwrap(), "rtsp://host/a/jb?path=x/y");
     }
 
     #[test]
-    fn fingerprints_are_thirty_two_bytes_in_hexadecimal() {
+    fn fingerprint_is_32_hex_bytes() {
         let plain = "00ff".repeat(16);
         assert_eq!(fingerprint(&plain).unwrap()[..3], [0, 255, 0]);
         assert_eq!(fingerprint(&plain.to_uppercase()), fingerprint(&plain));

@@ -1,4 +1,4 @@
-//! Whole files in, configuration or problems out.
+//! Tests that load whole files.
 
 use std::time::Duration;
 
@@ -34,7 +34,7 @@ impl Case {
         Config::load(&self.source).unwrap_or_else(|errors| panic!("{errors}"))
     }
 
-    /// The errors without the folder.
+    /// The errors, with the temporary folder stripped from file names.
     fn errors(&self) -> String {
         let folder = format!("{}/", self._folder.path().display());
         Config::load(&self.source).expect_err("errors").to_string().replace(&folder, "")
@@ -51,7 +51,7 @@ fn found<'a>(config: &'a Config, name: &str) -> Option<&'a str> {
 }
 
 #[test]
-fn nothing_configured_serves_everything() {
+fn defaults_allow_every_path() {
     let loaded = Config::load(&LoadSource::default()).unwrap();
     assert_eq!((loaded.file, loaded.warnings), (None, vec![]));
     let config = loaded.config;
@@ -63,7 +63,7 @@ fn nothing_configured_serves_everything() {
 }
 
 #[test]
-fn a_file_sets_keys_and_paths_inherit() {
+fn file_sets_keys_and_paths_inherit() {
     let text = "
 logLevel: debug
 rtspTransports: [tcp]
@@ -93,7 +93,7 @@ paths:
 }
 
 #[test]
-fn a_path_is_looked_up_by_name_then_expression_then_catch_all() {
+fn lookup_tries_name_regex_then_catch_all() {
     let text = "paths:\n  all_others:\n  ~^b:\n  ~^a[0-9]+$:\n  ~^a:\n  a1:\n";
     let config = case(text).load().config;
     for (name, expected) in
@@ -123,7 +123,7 @@ fn later_layers_win() {
 }
 
 #[test]
-fn all_errors_are_reported_with_place_and_line() {
+fn all_errors_are_reported_with_location() {
     let text = "
 logLevel: verbose
 rtspAdress: :8554
@@ -146,7 +146,7 @@ weft.yml:2:11: `logLevel` expects one of error, warn, info, debug, found `verbos
 weft.yml:3:1: unknown key `rtspAdress`; did you mean `rtspAddress`?
   3 | rtspAdress: :8554
     | ^^^^^^^^^^
-weft.yml:5:1: duplicate key `rtsp`; it is set on line 4 already
+weft.yml:5:1: duplicate key `rtsp`; it is already set on line 4
   5 | rtsp: no
     | ^^^^
 weft.yml:6:14: `readTimeout` expects a duration like `10s`, `1h30m` or `2d`, found `10`
@@ -220,7 +220,7 @@ fn rules_between_keys() {
 }
 
 #[test]
-fn secrets_are_not_repeated() {
+fn errors_do_not_reveal_secrets() {
     let errors =
         case("paths:\n  cam: {srtReadPassphrase: [hunter2]}\n  b: {source: 'foo://user:hunter2@host'}\n").errors();
     assert!(!errors.contains("hunter2"), "{errors}");
@@ -230,7 +230,7 @@ fn secrets_are_not_repeated() {
 }
 
 #[test]
-fn what_has_no_effect_is_named() {
+fn ineffective_keys_cause_warnings() {
     let text = "
 srtAddress: :9000
 rtmp: yes
@@ -265,7 +265,7 @@ paths:
 }
 
 #[test]
-fn recording_keys_are_taken_and_odd_ones_only_warn() {
+fn questionable_recording_keys_only_warn() {
     let text = "
 playback: yes
 recordFormat: mpegts
@@ -291,7 +291,7 @@ paths:
 }
 
 #[test]
-fn what_concerns_nobody_stops_no_node() {
+fn invalid_unused_keys_only_warn() {
     let text = "
 hlsSegmentCount: 2
 rtmp: no
@@ -322,7 +322,7 @@ paths:
 }
 
 #[test]
-fn entries_of_lists_come_from_variables_and_old_keys() {
+fn variables_and_deprecated_keys_add_list_entries() {
     let text = "
 webrtcICEServers: ['stun:a:1', 'turn:joe:x:b:2']
 webrtcICEServers2: [{url: 'stun:c:3'}]
@@ -362,7 +362,7 @@ authInternalUsers: [{user: joe, pass: x}]
 }
 
 #[test]
-fn the_users_of_the_stock_file_are_the_default() {
+fn stock_users_match_the_default() {
     let stock = "
 authInternalUsers:
   - user: any
@@ -384,7 +384,7 @@ webrtcAllowOrigins: ['*']
 }
 
 #[test]
-fn the_first_file_of_the_search_is_taken_and_a_named_one_must_exist() {
+fn search_uses_first_file_and_named_file_must_exist() {
     let folder = tempfile::tempdir().unwrap();
     let second = folder.path().join("mediamtx.yml");
     std::fs::write(&second, "logLevel: error\n").unwrap();
@@ -396,20 +396,20 @@ fn the_first_file_of_the_search_is_taken_and_a_named_one_must_exist() {
 }
 
 #[test]
-fn timings_of_the_cluster_follow_the_way_unless_they_are_set() {
+fn unset_cluster_timings_follow_round_trips() {
     let follow = |section: &str| {
         let timings = case(&format!("cluster: {{node: a{section}}}")).load().config.cluster.timings;
         (timings.elections_follow, timings.liveness_follows)
     };
     assert_eq!(follow(""), (true, true));
-    // The value is the default; it counts that somebody has said so.
+    // Setting a key counts even if the value equals the default.
     assert_eq!(follow(", heartbeat: 40ms"), (false, true));
     assert_eq!(follow(", electionTimeout: 1s"), (false, true));
     assert_eq!(follow(", downAfter: 2s, claimTimeout: 2s"), (true, false));
 }
 
 #[test]
-fn aliases_stand_for_no_more_than_a_configuration_may_have() {
+fn alias_expansion_is_limited() {
     let chain: String = (1..=100).map(|n| format!(", &a{n} [*a{}]", n - 1)).collect();
     let deep = case(&format!("x: [&a0 [a]{chain}]\n")).errors();
     assert!(deep.contains("aliases expand beyond the size limit"), "{deep}");
@@ -448,7 +448,7 @@ fn transports(keys: &KeySet) -> Vec<&'static str> {
     ["udp", "multicast", "tcp"].into_iter().filter(|transport| keys.lists("rtspTransports", transport)).collect()
 }
 
-/// Unit tests have no `main` that would.
+/// Registers the protocols, because unit tests have no `main` to do it.
 pub(super) fn register_protocols() {
     crate::app::register_protocols();
 }

@@ -1,6 +1,6 @@
-//! YAML text as a tree whose every node knows its line and column.
+//! Parses YAML into a tree that records the line and column of every node.
 //!
-//! Knows anchors, aliases and `<<` merges; finds duplicate keys. Knows no key of Weft: that is `check`.
+//! Supports anchors, aliases and `<<` merges, and detects duplicate keys. Validating Weft's keys is left to `check`.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,16 +10,16 @@ use granit_parser::{Event, Parser, ScalarStyle, Span};
 use super::error::{Location, Origin, Problem, SourceFile};
 use super::misplaced;
 
-/// A piece of the document.
+/// A node of a YAML document.
 #[derive(Clone, Debug)]
 pub(crate) struct YamlNode {
-    /// Where it was written.
+    /// The node's location.
     pub(crate) origin: Origin,
-    /// What it is.
+    /// The node's content.
     pub(crate) body: YamlValue,
 }
 
-/// What a node is.
+/// The content of a node.
 #[derive(Clone, Debug)]
 pub(crate) enum YamlValue {
     /// A single value.
@@ -30,16 +30,16 @@ pub(crate) enum YamlValue {
     Map(Vec<YamlEntry>),
 }
 
-/// How a scalar was written, which decides what it may mean.
+/// How a scalar was written, which determines its possible types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Quoting {
-    /// Bare: may be a number, a boolean or nothing.
+    /// Unquoted: may also be a number, a boolean or null.
     Plain,
-    /// In quotes or as a block: text and only text.
+    /// Quoted or in a block: always a string.
     Quoted,
-    /// From the environment or the command line, where nobody quotes: whatever the key wants.
+    /// From the environment or the command line, which have no quoting: takes the type that the key expects.
     Raw,
-    /// A number or a boolean of JSON: never a text.
+    /// A JSON number or boolean: never a string.
     Bare,
 }
 
@@ -60,12 +60,12 @@ impl YamlNode {
         Self { origin: origin.clone(), body: YamlValue::Scalar(text.to_owned(), Quoting::Raw) }
     }
 
-    /// Whether nothing was written, or `~` or `null`.
+    /// Whether the value is missing, `~` or `null`.
     pub(crate) fn is_null(&self) -> bool {
         matches!(&self.body, YamlValue::Scalar(text, Quoting::Plain) if matches!(text.as_str(), "" | "~" | "null" | "Null" | "NULL"))
     }
 
-    /// Whether there is nothing in it.
+    /// Whether the value is null or an empty string, list or map.
     pub(crate) fn is_empty(&self) -> bool {
         match &self.body {
             YamlValue::Scalar(text, _) => self.is_null() || text.is_empty(),
@@ -75,7 +75,7 @@ impl YamlNode {
     }
 }
 
-/// Reads one document. An empty one is `None`. Problems are collected; the tree holds what could be read.
+/// Parses one document; `None` if it is empty. Problems are collected, and the tree holds whatever could be parsed.
 pub(crate) fn parse(file: &Arc<SourceFile>, problems: &mut Vec<Problem>) -> Option<Arc<YamlNode>> {
     let mut builder = TreeBuilder {
         file,
@@ -92,7 +92,7 @@ pub(crate) fn parse(file: &Arc<SourceFile>, problems: &mut Vec<Problem>) -> Opti
             Err(error) => {
                 let mark = error.marker();
                 let location = Location { line: mark.line(), column: mark.col() + 1, width: 1 };
-                let message = format!("not valid YAML: {}{}", error.info(), misplaced::no_yaml(&error.info()));
+                let message = format!("not valid YAML: {}{}", error.info(), misplaced::syntax_hint(&error.info()));
                 builder.problems.push(Problem::new(&Origin::File(file.clone(), location), message));
                 break;
             }
@@ -106,28 +106,28 @@ struct TreeBuilder<'a> {
     problems: &'a mut Vec<Problem>,
     stack: Vec<StackFrame>,
     anchors: HashMap<usize, (Arc<YamlNode>, ExpandedSize)>,
-    /// What aliases have brought so far.
+    /// The bytes that aliases have expanded to so far.
     repeated: usize,
     root: Option<Arc<YamlNode>>,
     documents: usize,
 }
 
-/// How large a node is with all that its aliases stand for.
+/// The size of a node with all its aliases expanded.
 #[derive(Clone, Copy, Default)]
 struct ExpandedSize {
     depth: usize,
     bytes: usize,
 }
 
-/// Aliases may bring no deeper nesting than this, and no more than so many bytes: a few lines can stand for a tree without end.
+/// Limits on the depth and bytes that aliases expand to, because a few lines can describe an enormous tree.
 const DEPTH_MAX: usize = 64;
 const REPEATED_BYTES_MAX: usize = 16 << 20;
 
-/// A list or map whose end has not come yet.
+/// A list or map that is still open.
 struct StackFrame {
     origin: Origin,
     anchor: usize,
-    /// Of what is in it so far.
+    /// The size of its content so far.
     size: ExpandedSize,
     open: OpenCollection,
 }
@@ -137,7 +137,7 @@ enum OpenCollection {
     Map { entries: Vec<YamlEntry>, seen: HashMap<String, usize>, merges: Vec<Arc<YamlNode>>, key: Option<PendingKey> },
 }
 
-/// A key that waits for its value.
+/// A key whose value has not been parsed yet.
 struct PendingKey {
     text: String,
     origin: Origin,
@@ -183,7 +183,7 @@ impl TreeBuilder<'_> {
         }
     }
 
-    /// Whether an alias may bring so much once more.
+    /// Counts an alias expansion, and returns whether it is within the limits.
     fn may_repeat(&mut self, size: ExpandedSize) -> bool {
         self.repeated = self.repeated.saturating_add(size.bytes);
         self.stack.len() + size.depth <= DEPTH_MAX && self.repeated <= REPEATED_BYTES_MAX
@@ -210,7 +210,7 @@ impl TreeBuilder<'_> {
         self.finish(YamlNode { origin: frame.origin, body }, frame.anchor, size);
     }
 
-    /// Adds what `<<` brings; keys that are there already win.
+    /// Merges the entries from `<<`. Existing keys win.
     fn merge(&mut self, from: &YamlNode, entries: &mut Vec<YamlEntry>, seen: &mut HashMap<String, usize>) {
         match &from.body {
             YamlValue::Map(brought) => {
@@ -238,7 +238,7 @@ impl TreeBuilder<'_> {
         self.place(node, &origin, size);
     }
 
-    /// Puts a finished node where it belongs. `at` is where it stands, which differs from its own origin for an alias.
+    /// Adds a finished node to its parent. `at` is where it appears, which for an alias differs from its origin.
     fn place(&mut self, node: Arc<YamlNode>, at: &Origin, size: ExpandedSize) {
         let Some(frame) = self.stack.last_mut() else {
             self.root.get_or_insert(node);
@@ -264,7 +264,7 @@ impl TreeBuilder<'_> {
                 if key.merge {
                     merges.push(node);
                 } else if let Some(line) = seen.get(&key.text) {
-                    let message = format!("duplicate key `{}`; it is set on line {line} already", key.text);
+                    let message = format!("duplicate key `{}`; it is already set on line {line}", key.text);
                     self.problem(&key.origin, message);
                 } else {
                     let line = if let Origin::File(_, location) = &key.origin { location.line } else { 0 };
@@ -320,13 +320,13 @@ mod tests {
     }
 
     #[test]
-    fn duplicates_are_found_with_their_place() {
-        let problems = vec!["f:3:1: duplicate key `a`; it is set on line 1 already".to_owned()];
+    fn duplicate_keys_are_reported_with_location() {
+        let problems = vec!["f:3:1: duplicate key `a`; it is already set on line 1".to_owned()];
         assert_eq!(read("a: 1\nb: 2\na: 3\n"), ("{a:1 b:2}".to_owned(), problems));
     }
 
     #[test]
-    fn what_is_not_one_document_is_refused() {
+    fn malformed_documents_are_rejected() {
         assert_eq!(read(""), (String::new(), vec![]));
         assert_eq!(read("# nothing\n"), (String::new(), vec![]));
         assert_eq!(read("a: 1\n---\nb: 2\n").1.len(), 1);

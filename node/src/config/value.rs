@@ -1,6 +1,6 @@
-//! Texts of the file turned into values: durations, sizes, addresses, ports, lists.
+//! Parses strings into values: durations, sizes, addresses, ports and lists.
 //!
-//! Pure. What comes out is a [`Value`] of the [`Kind`](super::keys::Kind) that the table of keys promises.
+//! Pure. The result is a [`Value`] of the [`Kind`](super::keys::Kind) declared in the table of keys.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
@@ -15,25 +15,25 @@ pub enum Value {
     Int(i64),
     /// A number.
     Float(f64),
-    /// Any text, also a word of a choice.
+    /// A string, or the selected word of a choice.
     Text(String),
     /// A duration.
     Duration(Duration),
     /// Bytes.
     Size(u64),
-    /// Where to listen.
+    /// A listen address.
     Address(Address),
-    /// How much memory.
+    /// A memory limit.
     Budget(Budget),
     /// A list of any of these.
     List(Vec<Value>),
-    /// A list of maps, as JSON: nothing reads them yet.
+    /// A list of maps, as JSON.
     Records(serde_json::Value),
-    /// Something that is accepted but not kept, because nothing serves it yet.
-    Unkept,
+    /// A marker that a section or path is present. Its keys are stored separately.
+    Present,
 }
 
-/// Where a server listens: `:8554`, `127.0.0.1:8554`, `[::1]:8554`, `localhost:8554`.
+/// A listen address: `:8554`, `127.0.0.1:8554`, `[::1]:8554`, `localhost:8554`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Address {
     /// Host without brackets; empty for every interface.
@@ -80,12 +80,12 @@ impl fmt::Display for Address {
     }
 }
 
-/// A limit on memory: so many bytes, or a share of what the machine (or the container) has.
+/// A memory limit: a number of bytes, or a share of the machine's or container's memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Budget {
-    /// So many bytes.
+    /// A number of bytes.
     Bytes(u64),
-    /// So many hundredths of the memory, 1 to 100.
+    /// A percentage of the memory, 1 to 100.
     Percent(u8),
 }
 
@@ -98,7 +98,7 @@ impl Budget {
         }
     }
 
-    /// Bytes, given the memory there is.
+    /// The limit in bytes, given the total memory.
     pub fn of(self, memory: u64) -> u64 {
         match self {
             Self::Bytes(bytes) => bytes,
@@ -126,7 +126,7 @@ impl Ipv4Range {
         base.is_multicast().then_some(Self { base, prefix })
     }
 
-    /// The addresses of the block, without its first, which names the block.
+    /// The addresses of the block, excluding the network address.
     pub fn addresses(self) -> impl Iterator<Item = Ipv4Addr> {
         let count = 1u64 << (32 - u32::from(self.prefix));
         (1..count.max(2)).map(move |i| Ipv4Addr::from_bits(self.base.to_bits() | (i % count) as u32))
@@ -186,7 +186,7 @@ fn split_number(text: &str) -> Option<(&str, &str)> {
     ((1..=18).contains(&digits) && number.len() - digits <= 1).then_some((number, rest))
 }
 
-/// Takes the unit of time from the front, in nanoseconds.
+/// Splits off a leading time unit, and returns its length in nanoseconds.
 fn split_unit(text: &str) -> Option<(u64, &str)> {
     const UNITS: [(&str, u64); 9] = [
         ("ns", 1),
@@ -215,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_follow_go_and_know_days() {
+    fn durations_use_go_syntax_plus_days() {
         for (text, nanoseconds) in [
             ("10s", 10_000_000_000),
             ("1h30m", 5_400_000_000_000),
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_count_in_1024() {
+    fn size_units_are_powers_of_1024() {
         for (text, bytes) in [("50M", 50 << 20), ("1k", 1024), ("1.5G", 3 << 29), ("512KiB", 1 << 19), ("7", 7)] {
             assert_eq!(parse_size(text), Some(bytes), "{text}");
         }
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_and_back() {
+    fn addresses_round_trip() {
         for text in [":8554", "127.0.0.1:0", "[::1]:8554", "localhost:80"] {
             assert_eq!(Address::parse(text).unwrap().to_string(), text);
         }

@@ -20,19 +20,19 @@ pub(super) static KEYS: &[Key] = &[key(
     "webhooks",
     Kind::Records(&["url", "secret", "events", "fingerprint"]),
     "[]",
-    "Endpoints that get the events of hooks as signed JSON; without `events`, all of them.",
+    "Endpoints that receive hook events as signed JSON. Without `events`, an endpoint receives all of them.",
 )
 .shared()
 .served()];
 
-/// An endpoint that is told of events.
+/// An endpoint that receives events.
 #[derive(Clone, PartialEq, Eq)]
 pub struct WebhookConfig {
     /// `url`.
     pub url: Url,
     /// `secret`, as the key of the HMAC.
     pub secret: Vec<u8>,
-    /// `fingerprint`: the SHA-256 of the server's certificate; none for any that is trusted.
+    /// `fingerprint`: the SHA-256 of the server's certificate; `None` accepts any trusted certificate.
     pub fingerprint: Option<[u8; 32]>,
     events: Vec<&'static str>,
 }

@@ -1,4 +1,4 @@
-//! Who may do what, as it is configured. [`crate::auth`] enforces it.
+//! The authentication settings. [`crate::auth`] enforces them.
 
 mod permission;
 mod read;
@@ -19,24 +19,24 @@ pub use self::secret::StoredSecret;
 /// The `auth…` keys.
 #[derive(Clone, Debug, PartialEq)]
 pub struct AuthConfig {
-    /// What needs no credentials: the entries of user `any`, or the method's exclusions.
+    /// Access that needs no credentials: the entries of user `any`, or the method's exclusions.
     pub anonymous: Vec<AccessRule>,
-    /// Who decides the rest.
+    /// The method that checks all other access.
     pub method: AuthMethod,
     /// Users that are checked before an endpoint or JWTs: `authInternalUsersFirst`.
     pub first_users: Vec<UserConfig>,
-    /// The user wrote `api: yes`. MediaMTX's API is off without that, so a file that lacks it never meant to open one.
+    /// The user wrote `api: yes`. MediaMTX's API is off by default, so a file without it does not mean to expose one.
     pub is_api_explicit: bool,
 }
 
 /// `authMethod` with its keys.
 #[derive(Clone, Debug, PartialEq)]
 pub enum AuthMethod {
-    /// Users with a name.
+    /// Named internal users.
     Internal(Vec<UserConfig>),
     /// An HTTP endpoint.
     Http(EndpointConfig),
-    /// Tokens of these issuers.
+    /// JWTs from these issuers.
     Jwt(Vec<IssuerConfig>),
 }
 
@@ -47,7 +47,7 @@ pub struct UserConfig {
     pub name: StoredSecret,
     /// `pass`; without one, any password is accepted.
     pub password: Option<StoredSecret>,
-    /// Changes with name and password, and is the same on all nodes. As secret as a hash of the password.
+    /// Changes with the name or password, and is the same on all nodes. As sensitive as a password hash.
     pub revision: u64,
     /// `ips` and `permissions`.
     pub rule: AccessRule,
@@ -56,7 +56,7 @@ pub struct UserConfig {
 /// The `authHTTP…` keys.
 #[derive(Clone, Debug, PartialEq)]
 pub struct EndpointConfig {
-    /// Whom to ask.
+    /// The endpoint's URL and certificate.
     pub server: AuthServerConfig,
     /// `authHTTPCacheDuration`.
     pub cache_duration: Duration,
@@ -69,13 +69,13 @@ pub struct EndpointConfig {
 /// One issuer of JWTs.
 #[derive(Clone, Debug, PartialEq)]
 pub struct IssuerConfig {
-    /// Where its keys are.
+    /// The server of its public keys.
     pub jwks: AuthServerConfig,
     /// `authJWTJWKSRefresh`.
     pub refresh: Duration,
-    /// What `iss` must be.
+    /// The required `iss` claim.
     pub issuer: Option<String>,
-    /// What `aud` must contain.
+    /// The value that the `aud` claim must contain.
     pub audience: Option<String>,
     /// `authJWTExpiry: disconnect`.
     pub expiry_ends_sessions: bool,
@@ -88,11 +88,11 @@ pub struct IssuerConfig {
 /// An endpoint, or the server of a JWKS.
 #[derive(Clone, Debug, PartialEq)]
 pub struct AuthServerConfig {
-    /// HTTP or HTTPS.
+    /// An HTTP or HTTPS URL.
     pub url: Url,
     /// The SHA-256 of its certificate.
     pub fingerprint: Option<[u8; 32]>,
-    /// The key that sets it, for messages.
+    /// The name of the fingerprint's configuration key, for messages.
     pub fingerprint_key: &'static str,
 }
 
@@ -102,33 +102,33 @@ impl AuthConfig {
         if let AuthMethod::Internal(users) = &self.method { users } else { &self.first_users }
     }
 
-    /// Whether the path that a publisher asks for is a secret.
+    /// Whether the path that a publisher requests is a secret stream key.
     pub const fn has_stream_keys(&self) -> bool {
         matches!(&self.method, AuthMethod::Http(endpoint) if endpoint.has_stream_keys)
     }
 
-    /// Whether this needs no credentials.
+    /// Whether this access needs no credentials.
     pub fn allows_anonymous(&self, access: &Access<'_>) -> bool {
         let is_meant = |rule: &AccessRule| !rule.networks.is_empty() || !self.needs_explicit_api(access);
         self.anonymous.iter().any(|rule| rule.allows(access) && is_meant(rule))
     }
 
-    /// Whether another host asks for the API, and the configuration does not say `api: yes`.
+    /// Whether a remote host requests the API although the configuration lacks `api: yes`.
     pub fn needs_explicit_api(&self, access: &Access<'_>) -> bool {
         access.action == Action::Api && !self.is_api_explicit && !is_localhost(access.address)
     }
 
-    /// Whether anybody, from anywhere, may do this on some path.
+    /// Whether anonymous clients from any address may perform the action on at least one path.
     pub fn is_open(&self, action: Action) -> bool {
         self.anonymous.iter().any(|rule| rule.networks.is_empty() && rule.mentions(action))
     }
 
-    /// The same for all paths.
+    /// Like [`Self::is_open`], but on all paths.
     pub fn is_open_on_all_paths(&self, action: Action) -> bool {
         self.anonymous.iter().any(|rule| rule.networks.is_empty() && rule.is_blanket(action))
     }
 
-    /// The key that says what needs no credentials.
+    /// The key that configures anonymous access.
     pub const fn anonymous_key(&self) -> &'static str {
         match self.method {
             AuthMethod::Internal(_) => "authInternalUsers",
@@ -137,7 +137,7 @@ impl AuthConfig {
         }
     }
 
-    /// Whether challenge and response can work: they need all passwords in clear.
+    /// Whether challenge-response authentication can work. It needs all names and passwords in plaintext.
     pub fn accepts_proofs(&self) -> bool {
         let is_plain = |user: &UserConfig| user.password.iter().chain([&user.name]).all(|one| one.plain().is_some());
         matches!(&self.method, AuthMethod::Internal(users) if users.iter().all(is_plain))

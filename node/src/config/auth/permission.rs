@@ -12,14 +12,14 @@ use crate::config::paths::is_catch_all;
 use crate::config::{Paths, pattern, suggestion};
 use crate::text::harmless;
 
-/// What somebody wants to do.
+/// An action that needs permission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Action {
-    /// Feed a path.
+    /// Publish to a path.
     Publish,
-    /// Take from a path.
+    /// Read from a path.
     Read,
-    /// Take a recording.
+    /// Play back a recording.
     Playback,
     /// Use the HTTP API.
     Api,
@@ -29,23 +29,23 @@ pub enum Action {
     Pprof,
 }
 
-/// What rules are asked about.
+/// An access attempt, as matched against rules.
 #[derive(Clone, Copy, Debug)]
 pub struct Access<'a> {
-    /// What is wanted.
+    /// The requested action.
     pub action: Action,
-    /// Of which path, if the action is about one.
+    /// The path, if the action concerns one.
     pub path: Option<&'a PathName>,
-    /// From where.
+    /// The client's address.
     pub address: IpAddr,
 }
 
-/// Permissions that hold for some networks.
+/// Permissions that apply to clients in certain networks.
 #[derive(Clone, Debug, PartialEq)]
 pub struct AccessRule {
-    /// Empty for all.
+    /// The allowed networks; empty allows all.
     pub networks: Vec<IpRange>,
-    /// Any of them suffices.
+    /// The permissions; one match is enough.
     pub permissions: Vec<Permission>,
 }
 
@@ -61,7 +61,7 @@ pub(super) enum PathPattern {
     All,
     Exact(String),
     Regex(Regex),
-    /// The paths that take their settings from this entry of `paths`. An open `all_others` thus opens no path with a password.
+    /// The paths that use this entry of `paths`. An open `all_others` therefore does not open password-protected paths.
     Entry(String, Arc<Paths>),
 }
 
@@ -82,12 +82,12 @@ impl Action {
 }
 
 impl AccessRule {
-    /// Whether network and a permission fit.
+    /// Whether both the network and one of the permissions match.
     pub fn allows(&self, access: &Access<'_>) -> bool {
         self.covers(access.address) && self.permissions.iter().any(|permission| permission.allows(access))
     }
 
-    /// Whether it holds for this address.
+    /// Whether the rule applies to this address.
     pub fn covers(&self, address: IpAddr) -> bool {
         self.networks.is_empty() || self.networks.iter().any(|network| network.contains(address))
     }
@@ -102,7 +102,7 @@ impl AccessRule {
         })
     }
 
-    /// Whether it allows the action on any path at all.
+    /// Whether the rule allows the action on at least one path.
     pub fn mentions(&self, action: Action) -> bool {
         self.permissions.iter().any(|permission| permission.action == action)
     }
@@ -128,7 +128,7 @@ impl Permission {
         Ok(Self { action, paths })
     }
 
-    /// Whether action and path fit. The address is its rule's affair.
+    /// Whether the action and path match. The enclosing rule checks the address.
     pub fn allows(&self, access: &Access<'_>) -> bool {
         self.action == access.action && access.path.is_none_or(|path| self.paths.matches(path))
     }
@@ -159,7 +159,7 @@ impl PartialEq for PathPattern {
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::All, Self::All) => true,
-            // A change among the other entries shows in the rules that are made of those.
+            // A change to other entries shows up in the rules built from those entries.
             (Self::Exact(a), Self::Exact(b)) | (Self::Entry(a, _), Self::Entry(b, _)) => a == b,
             (Self::Regex(a), Self::Regex(b)) => a.as_str() == b.as_str(),
             _ => false,
@@ -167,7 +167,7 @@ impl PartialEq for PathPattern {
     }
 }
 
-/// Whether it is an address from which programs on this machine reach `localhost`.
+/// Whether this is the source address of local programs that connect to `localhost`.
 pub fn is_localhost(address: IpAddr) -> bool {
     address.to_canonical() == Ipv4Addr::LOCALHOST || address == Ipv6Addr::LOCALHOST
 }

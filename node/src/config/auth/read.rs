@@ -1,7 +1,7 @@
-//! Makes the [`AuthConfig`] out of the layers.
+//! Builds the [`AuthConfig`] from the layers.
 //!
-//! A revision that the cluster has committed must be taken even if it has mistakes. An entry with a mistake is therefore left out as a
-//! whole, which can only take rights away.
+//! A revision that the cluster has committed must be applied even if it has errors. An invalid entry is therefore
+//! skipped entirely, which can only remove permissions.
 
 use std::sync::Arc;
 
@@ -20,13 +20,13 @@ use crate::config::value::Value;
 use crate::config::{KeySet, Origin, Paths, Problem, keys, rules, sources};
 use crate::text::harmless;
 
-/// The configuration, and the mistakes that were left out of it.
+/// Returns the configuration and the problems of the entries that were skipped.
 pub(in crate::config) fn read(layers: &Layers, paths: &Paths) -> (AuthConfig, Vec<Problem>) {
     let keys = KeySet::of(&keys::GLOBAL, &[&layers.global]);
     let is_api_explicit = keys.is_set("api") && keys.bool("api");
     let mut reader = AuthReader { layers, keys, problems: Vec::new() };
     let (mut anonymous, method) = match reader.keys.text("authMethod").as_str() {
-        // A newer release may have committed a value that this one cannot read. The default in its place would be open.
+        // A newer release may have committed a value that this one cannot read. Using the default would fail open.
         _ if layers.refused.iter().any(|key| restricts_access(key)) => (Vec::new(), AuthMethod::Internal(Vec::new())),
         "http" => (reader.exclusions("authHTTPExclude"), reader.endpoint()),
         "jwt" => (reader.exclusions("authJWTExclude"), AuthMethod::Jwt(reader.issuers())),
@@ -37,7 +37,7 @@ pub(in crate::config) fn read(layers: &Layers, paths: &Paths) -> (AuthConfig, Ve
         for entry in reader.each("authInternalUsers", UserEntry::parse) {
             match entry {
                 UserEntry::Named(user) => first_users.push(user),
-                // Sample files spell out the default entry, which would admit everybody before the method is asked.
+                // Sample files spell out the default entry, which would admit everyone before the method runs.
                 UserEntry::Anybody(rule) if rule.networks.is_empty() => {}
                 UserEntry::Anybody(rule) => anonymous.push(rule),
             }
@@ -54,7 +54,7 @@ pub(super) fn path_credentials(layers: &Layers) -> Option<(&'static str, &Settin
     settings.find(|(key, setting)| PATH_KEYS.iter().any(|(_, keys)| keys.contains(key)) && !is_empty(&setting.value))
 }
 
-/// Why all or part of `authInternalUsers` has no effect beside an endpoint or JWTs.
+/// Explains why all or part of `authInternalUsers` has no effect with an endpoint or JWTs.
 pub(super) fn ignored_users(keys: &KeySet) -> Option<&'static str> {
     let entries = parse_users(keys);
     if keys.text("authMethod") == "internal" || entries.is_empty() || entries == default_users() {
@@ -102,7 +102,7 @@ impl AuthReader<'_> {
         let is_default = entries == default_users();
         if let Some((key, setting)) = path_credentials(self.layers) {
             if is_default {
-                // Of the defaults, only this machine's right to the API stays.
+                // Of the defaults, keep only this machine's access to the API.
                 entries.retain(|entry| matches!(entry, UserEntry::Anybody(rule) if rule.mentions(Action::Api)));
                 entries.extend(self.users_of_paths(paths));
             } else {
@@ -118,14 +118,14 @@ impl AuthReader<'_> {
             }
         }
         if is_default {
-            // The default is MediaMTX's, but Weft has always answered the whole loopback network.
+            // The default is MediaMTX's, but Weft has always accepted the whole loopback network.
             let local = anonymous.iter_mut().filter(|rule| rule.mentions(Action::Api));
             local.for_each(|rule| rule.networks.extend(IpRange::parse("127.0.0.0/8")));
         }
         (anonymous, AuthMethod::Internal(users))
     }
 
-    /// A publisher and a reader for each entry of `paths`.
+    /// Creates a publish user and a read user for each entry of `paths`.
     fn users_of_paths(&mut self, paths: &Paths) -> Vec<UserEntry> {
         let (shared, mut entries) = (Arc::new(paths.clone()), Vec::new());
         for (name, _) in paths.iter() {
@@ -190,7 +190,7 @@ impl AuthReader<'_> {
         read.map_err(|why| self.problems.push(Problem::new(&origin, why))).ok()
     }
 
-    /// The entries of a list that have no mistake.
+    /// Parses the entries of a list, reporting and skipping invalid ones.
     fn each<T>(&mut self, key: &str, parse: impl Fn(&Json) -> Result<T, String>) -> Vec<T> {
         let (records, origin) = (self.keys.records(key), rules::origin(self.layers, key));
         let entry = |(record, number): (&Json, usize)| {
@@ -249,7 +249,7 @@ fn server(keys: [&'static str; 2], [url, written]: [String; 2]) -> Result<AuthSe
     Ok(AuthServerConfig { url, fingerprint, fingerprint_key })
 }
 
-/// An empty audience or claim is that of the top level.
+/// An empty audience or claim key defaults to the top-level setting.
 fn issuer(keys: &KeySet, jwks: AuthServerConfig, name: String, audience: String, claim_key: String) -> IssuerConfig {
     let audience = non_empty(audience).unwrap_or_else(|| keys.text("authJWTAudience"));
     let claim_key = non_empty(claim_key).unwrap_or_else(|| keys.text("authJWTClaimKey"));
@@ -267,7 +267,7 @@ fn issuer(keys: &KeySet, jwks: AuthServerConfig, name: String, audience: String,
     }
 }
 
-/// Viewers' tokens carry it from node to node, so it must stay the same in every release.
+/// Viewers' tokens carry the revision between nodes, so this hash must not change between releases.
 fn revision(parts: &[&str]) -> u64 {
     let hash = StoredSecret::sha256(&parts.join("\0"));
     u64::from_be_bytes(std::array::from_fn(|at| hash[at]))
@@ -285,10 +285,10 @@ fn non_empty(text: String) -> Option<String> {
     Some(text).filter(|text| !text.is_empty())
 }
 
-/// The user that stands for everybody.
+/// The user name that matches every client.
 const ANYBODY: &str = "any";
 
-/// The deprecated keys of a path, and what they protect.
+/// The deprecated credential keys of a path, and the actions that they protect.
 const PATH_KEYS: [(&[Action], [&str; 3]); 2] = [
     (&[Action::Publish], ["publishUser", "publishPass", "publishIPs"]),
     (&[Action::Read, Action::Playback], ["readUser", "readPass", "readIPs"]),

@@ -1,4 +1,4 @@
-//! What must hold between the keys of authentication, and where they may not do what their owner means.
+//! Cross-checks the authentication keys, and warns about settings that may not do what the operator intends.
 
 use std::time::Duration;
 
@@ -22,7 +22,8 @@ pub(in crate::config) fn check(layers: &mut Layers, config: &Config) {
         layers.problem(&origin(layers, "rtmpAuthChallenge"), message);
     }
     if config.auth.users().iter().any(|user| user.password.is_none()) {
-        let message = "a user has no password, so any is accepted; a password that begins with `#` needs quotes";
+        let message =
+            "a user has no password, so any password is accepted; a password that begins with `#` needs quotes";
         warn(layers, "authInternalUsers", message);
     }
     if let AuthMethod::Http(endpoint) = &config.auth.method

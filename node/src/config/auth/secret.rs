@@ -1,4 +1,4 @@
-//! A user's name or password as the configuration holds it.
+//! A user name or password as stored in the configuration.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 
 use crate::limits::{ARGON2_KIB_MAX, ARGON2_PASSES_MAX};
 
-/// In clear, or hashed as in MediaMTX.
+/// A secret in plaintext, or hashed as in MediaMTX.
 #[derive(Clone, PartialEq, Eq)]
 pub enum StoredSecret {
     /// The text and its SHA-256, which can be compared without revealing the text's length.
@@ -22,12 +22,12 @@ pub enum StoredSecret {
 }
 
 impl StoredSecret {
-    /// No error repeats the text.
+    /// Errors never include the text.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         if let Some(encoded) = text.strip_prefix("sha256:") {
             let hash = STANDARD.decode(encoded).ok().and_then(|hash| hash.try_into().ok());
-            let way_out = "`sha256:` expects base64, as `openssl dgst -binary -sha256 | openssl base64` prints it";
-            return hash.map(Self::Sha256).ok_or_else(|| way_out.into());
+            let hint = "`sha256:` expects base64, as `openssl dgst -binary -sha256 | openssl base64` prints it";
+            return hash.map(Self::Sha256).ok_or_else(|| hint.into());
         }
         let Some(encoded) = text.strip_prefix("argon2:") else {
             return Ok(Self::Plain(text.to_owned(), Self::sha256(text)));
@@ -46,7 +46,7 @@ impl StoredSecret {
         if let Self::Plain(text, _) = self { Some(text) } else { None }
     }
 
-    /// The SHA-256 of a text.
+    /// The SHA-256 of a string.
     pub fn sha256(text: &str) -> [u8; 32] {
         let mut hash = [0; 32];
         hash.copy_from_slice(digest(&SHA256, text.as_bytes()).as_ref());

@@ -1,4 +1,4 @@
-//! Files with users as people write them.
+//! Tests of the authentication settings in realistic files.
 
 use weft_proto::id::PathName;
 
@@ -6,7 +6,7 @@ use super::*;
 use crate::config::{LoadedConfig, load};
 
 impl AuthConfig {
-    /// That of a file.
+    /// Loads the authentication settings from YAML.
     pub(crate) fn from_yaml(text: &str) -> Self {
         loaded(text).config.auth
     }
@@ -22,7 +22,7 @@ fn is_open(config: &AuthConfig, action: Action, path: &str, address: &str) -> bo
 }
 
 #[test]
-fn without_users_media_is_open_and_the_api_is_this_machines() {
+fn default_is_open_media_and_local_api() {
     let config = AuthConfig::from_yaml("api: yes");
     for (address, is_local) in [("127.8.9.1", true), ("::1", true), ("::ffff:127.0.0.1", true), ("192.0.2.1", false)] {
         assert!([Action::Publish, Action::Read].iter().all(|&action| is_open(&config, action, "cam", address)));
@@ -33,7 +33,7 @@ fn without_users_media_is_open_and_the_api_is_this_machines() {
 }
 
 #[test]
-fn a_blanket_permission_opens_the_api_only_beside_api_yes() {
+fn blanket_permission_needs_explicit_api() {
     for file in [
         "authMethod: http\nauthHTTPAddress: http://localhost/\nauthHTTPExclude: [{action: api}, {action: pprof}]",
         "authMethod: jwt\nauthJWTJWKS: http://localhost/\nauthJWTExclude: [{action: api}]",
@@ -51,7 +51,7 @@ fn a_blanket_permission_opens_the_api_only_beside_api_yes() {
 }
 
 #[test]
-fn an_open_catch_all_does_not_open_paths_with_passwords() {
+fn open_catch_all_keeps_passwords_enforced() {
     let config = AuthConfig::from_yaml(
         "paths:\n  cam: {publishUser: a, publishPass: 1234, readIPs: [10.0.0.0/8]}\n  ~^x: {readUser: b, readPass: c}\n  \
          all:\n    publishUser:\n    publishIPs:\n    readIPs: []\n",
@@ -69,7 +69,7 @@ fn an_open_catch_all_does_not_open_paths_with_passwords() {
 }
 
 #[test]
-fn the_old_name_of_the_endpoint_also_chooses_the_method() {
+fn deprecated_endpoint_key_selects_http_method() {
     let method = |text| AuthConfig::from_yaml(text).method;
     assert!(matches!(
         method("externalAuthenticationURL: http://localhost/\nauthMethod: internal"),
@@ -80,13 +80,13 @@ fn the_old_name_of_the_endpoint_also_chooses_the_method() {
 }
 
 #[test]
-fn a_users_revision_is_the_same_in_every_release() {
+fn user_revision_is_stable_across_releases() {
     let config = AuthConfig::from_yaml("authInternalUsers: [{user: a, pass: b}]");
     assert!(matches!(config.method, AuthMethod::Internal(users) if users[0].revision == 0x59b2_71ae_1bbc_b1d3));
 }
 
 #[test]
-fn mistakes_are_named_without_the_secret() {
+fn errors_do_not_reveal_secrets() {
     let user = |fields: &str| format!("authInternalUsers: [{{{fields}}}]");
     for (file, expected) in [
         (user("pass: s3cret"), "`user` is missing"),

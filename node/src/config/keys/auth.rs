@@ -1,4 +1,4 @@
-//! Keys that say who may do what.
+//! The authentication keys.
 
 use super::Kind::{Bool, Choice, Duration, Records, Secret, Text, Texts};
 use super::{DAY, Key, Kind, key};
@@ -26,13 +26,13 @@ pub(super) static AUTH: &[Key] = &[
     shared("authHTTPAddress", Secret, "", "URL of the authentication server, for `http`."),
     shared("authHTTPFingerprint", Text, "", "Fingerprint of that server's certificate."),
     shared("authHTTPExclude", PERMISSIONS, "[]", "Actions that skip HTTP authentication."),
-    shared("authHTTPCacheDuration", Duration(0, 600_000), "0s", "How long its answers are reused; 0s asks each time."),
-    shared("authHTTPRecheckInterval", Duration(0, DAY), "0s", "Ask it again about each session this often; 0s never."),
+    shared("authHTTPCacheDuration", Duration(0, 600_000), "0s", "How long responses are cached; 0s disables caching."),
+    shared("authHTTPRecheckInterval", Duration(0, DAY), "0s", "How often each session is rechecked; 0s is never."),
     shared(
         "authHTTPStreamKeys",
         Bool,
         "no",
-        "A publisher's path is a secret key, and that server's answer names the public `path` and the `user`.",
+        "Treat a publisher's path as a secret stream key. The server's response gives the public `path` and `user`.",
     )
     .since("0.2.0"),
     shared("authJWTJWKS", Text, "", "URL of the JWKS, for `jwt`."),
@@ -53,11 +53,11 @@ pub(super) static AUTH: &[Key] = &[
         "authJWTIssuers",
         Records(&["issuer", "jwks", "fingerprint", "audience", "claimKey"]),
         "[]",
-        "Further issuers, each with its own JWKS. Audience and claim default to the keys above.",
+        "Additional issuers, each with its own JWKS. Audience and claim default to the keys above.",
     ),
 ];
 
-/// A path's credentials, from before `authInternalUsers`. They work, and the reference leaves them out.
+/// Per-path credentials, which predate `authInternalUsers`. They still work, but the reference omits them.
 pub(super) const PUBLISH_USER: Key = shared("publishUser", Text, "", "");
 pub(super) const PUBLISH_PASS: Key = shared("publishPass", Secret, "", "");
 pub(super) const PUBLISH_IPS: Key = shared("publishIPs", Texts, "[]", "");

@@ -1,9 +1,9 @@
-//! Keys of the Raspberry Pi camera, all without effect so far.
+//! Keys of the Raspberry Pi camera. None has any effect yet.
 
 use super::Kind::{Bool, Choice, Float, Int, Numbers, Text};
 use super::{Key, key};
 
-/// The `source` that all of them are about, and the beginning of their names.
+/// The `source` that these keys apply to, and the prefix of their names.
 pub(super) const SOURCE: &str = "rpiCamera";
 
 pub(super) static CAMERA: &[Key] = &[
@@ -11,7 +11,7 @@ pub(super) static CAMERA: &[Key] = &[
     key("rpiCameraSecondary", Bool, "no", "A second, smaller stream of the same camera.").shared(),
     key("rpiCameraWidth", Int(1, 16384), "1920", "Width of frames.").shared(),
     key("rpiCameraHeight", Int(1, 16384), "1080", "Height of frames.").shared(),
-    key("rpiCameraHFlip", Bool, "no", "Mirror.").shared(),
+    key("rpiCameraHFlip", Bool, "no", "Flip horizontally.").shared(),
     key("rpiCameraVFlip", Bool, "no", "Flip vertically.").shared(),
     key("rpiCameraBrightness", Float, "0", "Brightness, -1 to 1.").shared(),
     key("rpiCameraContrast", Float, "1", "Contrast, 0 to 16.").shared(),

@@ -1,41 +1,41 @@
-//! Keys of older MediaMTX files. They are accepted with a warning, and act through the key that replaced them.
+//! Keys of older MediaMTX files. They are accepted with a warning and mapped to their replacements.
 
 use super::{Key, auth};
 
 /// A key of an older version.
 #[derive(Debug)]
 pub struct DeprecatedKey {
-    /// As it was written.
+    /// The old name.
     pub name: &'static str,
-    /// What became of it.
+    /// Its replacement.
     pub now: Replacement,
 }
 
-/// What became of a key.
+/// How a deprecated key maps to the current keys.
 #[derive(Clone, Copy, Debug)]
 pub enum Replacement {
     /// Another name, same meaning.
     Is(&'static str),
     /// Another name, opposite meaning.
     IsNot(&'static str),
-    /// The only entry of what is a list now.
+    /// The value becomes the only entry of this list.
     OneOf(&'static str),
-    /// Texts like `stun:host:port` and `turn:user:password:host:port`, each one more entry of this list.
+    /// Strings like `stun:host:port` and `turn:user:password:host:port`, each appended to this list.
     IceServers(&'static str),
     /// A key of `pathDefaults`.
     PathDefault(&'static str),
-    /// It keeps its own value and effect; new files use the top-level key that is named.
+    /// Keeps its own value and effect. New files should use the named top-level key.
     Kept(&'static Key, &'static str),
     /// `authHTTPAddress` together with `authMethod: http`.
     AuthEndpoint,
-    /// Replaced by something else that has to be written anew.
+    /// Has no effect; the named key must be configured instead.
     See(&'static str),
     /// Removed without replacement.
     Gone,
 }
 
 impl DeprecatedKey {
-    /// What to tell whoever still writes it.
+    /// The deprecation warning.
     pub fn advice(&self) -> String {
         let name = self.name;
         match self.now {
@@ -60,7 +60,7 @@ const fn old(name: &'static str, now: Replacement) -> DeprecatedKey {
     DeprecatedKey { name, now }
 }
 
-/// Of the top level.
+/// Deprecated top-level keys.
 pub(super) static GLOBAL: &[DeprecatedKey] = &[
     old("apiAllowOrigin", Replacement::OneOf("apiAllowOrigins")),
     old("metricsAllowOrigin", Replacement::OneOf("metricsAllowOrigins")),
@@ -95,7 +95,7 @@ pub(super) static GLOBAL: &[DeprecatedKey] = &[
     old("recordDeleteAfter", Replacement::PathDefault("recordDeleteAfter")),
 ];
 
-/// Of paths.
+/// Deprecated path keys.
 pub(super) static PATH: &[DeprecatedKey] = &[
     old("publishUser", Replacement::Kept(&auth::PUBLISH_USER, "authInternalUsers")),
     old("publishPass", Replacement::Kept(&auth::PUBLISH_PASS, "authInternalUsers")),

@@ -13,7 +13,7 @@ pub(super) static GENERAL: &[Key] = &[
         .at_restart(),
     key("logStructured", Bool, "no", "Log one JSON object per line instead of text.").served().at_restart(),
     key("logFile", Text, "mediamtx.log", "The log file, when `logDestinations` has `file`.").served().at_restart(),
-    key("logFileMaxSize", Size, "0B", "Rotate the log file at this size; 0B never does.").served().at_restart(),
+    key("logFileMaxSize", Size, "0B", "Rotate the log file at this size; 0B disables rotation.").served().at_restart(),
     key("logFileKeep", Int(1, 1000), "5", "How many rotated log files are kept.").served().at_restart(),
     key("sysLogPrefix", Text, "mediamtx", "The name in syslog and journald.").served().at_restart(),
     key("sysLogAddress", Text, "", "Host and UDP port of a syslog server; empty for this machine's.")
@@ -52,14 +52,7 @@ pub(super) static WEFT: &[Key] = &[
     .at_restart(),
     key("dataDir", Text, "weft-data", "Where the node keeps its state.").served().at_restart(),
     key("workers", Int(0, 1024), "0", "Worker threads; 0 is one for each core.").served().at_restart(),
-    key(
-        "logBudget",
-        Budget,
-        "25%",
-        "Memory that all stream logs, and the HLS segments made of them, may use together.",
-    )
-    .served()
-    .at_restart(),
+    key("logBudget", Budget, "25%", "Total memory for all stream logs and their HLS segments.").served().at_restart(),
     key("groupMaxBytes", Size, "32M", "A group of pictures that grows beyond this is cut.").served(),
     key("groupMaxAge", Duration(100, DAY), "20s", "A group of pictures that lasts longer than this is cut.").served(),
     key("startMaxBytes", Size, "8M", "Maximum size of the cached group of pictures that a new reader starts with.")

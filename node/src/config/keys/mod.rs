@@ -1,7 +1,7 @@
-//! The table of keys, as data: name, kind, default, scope, since when it is served, and one line of explanation.
+//! The table of keys: name, kind, default, scope, first supporting version, and a one-line description.
 //!
-//! What the loader accepts, what the documentation says and what a key is when nobody sets it all come from here, so they
-//! cannot differ. A key without `since` is accepted and named in a warning.
+//! The loader, the documentation and the defaults all use this table, so they cannot diverge. A key without `since` is
+//! accepted with a warning.
 
 mod auth;
 mod camera;
@@ -17,26 +17,26 @@ use super::section::sections;
 pub use deprecated::{DeprecatedKey, Replacement};
 pub use global::{BOOTSTRAP, CLUSTER};
 
-/// A key of the file.
+/// A configuration key.
 #[derive(Debug)]
 pub struct Key {
-    /// As it is written in the file.
+    /// The name in the file.
     pub name: &'static str,
-    /// What it takes.
+    /// The type of its value.
     pub kind: Kind,
-    /// Its value when nobody sets it, as one would write it in an environment variable.
+    /// The default, in the syntax of an environment variable.
     pub default: &'static str,
-    /// Whom it concerns.
+    /// Whether the key is local to a node or shared.
     pub scope: Scope,
     /// When a changed value takes effect in a running node.
     pub reload: Reload,
-    /// The version that serves it first; `None` is accepted, and has no effect yet.
+    /// The first version that supports the key; `None` if it is accepted but has no effect yet.
     pub since: Option<&'static str>,
-    /// For people.
+    /// The description for the reference and the sample file.
     pub doc: &'static str,
 }
 
-/// What a key takes.
+/// The type of a key's value.
 #[derive(Clone, Copy, Debug)]
 pub enum Kind {
     /// `yes` or `no`.
@@ -47,21 +47,21 @@ pub enum Kind {
     PowerOfTwo,
     /// A number.
     Float,
-    /// Any text.
+    /// Any string.
     Text,
-    /// A text that must not be shown.
+    /// A string that must not be shown.
     Secret,
-    /// A duration, at least and at most so many milliseconds.
+    /// A duration, with its minimum and maximum in milliseconds.
     Duration(u64, u64),
-    /// Bytes, as `50M`.
+    /// A size in bytes, like `50M`.
     Size,
     /// `host:port`.
     Address,
-    /// `host:port`, or nothing for off.
+    /// `host:port`, or empty to disable.
     OptionalAddress,
     /// A UDP or TCP port.
     Port,
-    /// One of some words.
+    /// One of these words.
     Choice(&'static [&'static str]),
     /// `no`, `optional` or `strict`; booleans mean `no` and `strict`.
     Encryption,
@@ -69,11 +69,11 @@ pub enum Kind {
     MulticastRange,
     /// Bytes or a percentage of memory.
     Budget,
-    /// A list of texts.
+    /// A list of strings.
     Texts,
-    /// A list of some words.
+    /// A list of any of these words.
     Choices(&'static [&'static str]),
-    /// A list of so many numbers.
+    /// A list of exactly this many numbers.
     Numbers(usize),
     /// A list of maps with these fields.
     Records(&'static [&'static str]),
@@ -81,16 +81,16 @@ pub enum Kind {
     Section(&'static [Key]),
     /// Path keys.
     PathKeys,
-    /// Names and their path keys.
+    /// A map from path names to path keys.
     Paths,
 }
 
-/// Whom a key concerns.
+/// Whether a key is local to a node or shared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// Each node has its own.
+    /// Each node has its own value.
     Node,
-    /// Each node has its own in its file, and all should say the same: it is needed before the nodes can agree.
+    /// Set in each node's file, because it is needed before the cluster forms. Should be the same on all nodes.
     Alike,
     /// All nodes of a cluster share it.
     Cluster,
@@ -101,13 +101,13 @@ pub enum Scope {
 pub enum Reload {
     /// As soon as the file has changed.
     Now,
-    /// For streams that begin afterwards.
+    /// For streams that start afterwards.
     NextStream,
-    /// When the node is started again.
+    /// After a restart.
     Restart,
 }
 
-/// Keys that belong together.
+/// A group of related keys.
 #[derive(Debug)]
 pub struct KeyGroup {
     /// A heading.
@@ -116,17 +116,17 @@ pub struct KeyGroup {
     pub keys: &'static [Key],
 }
 
-/// All that one level of the file takes.
+/// The keys of one level of the file.
 #[derive(Debug)]
 pub struct KeyTable {
     /// The keys.
     pub groups: &'static [KeyGroup],
-    /// What older versions wrote.
+    /// The keys of older versions.
     pub deprecated: &'static [DeprecatedKey],
 }
 
 impl KeyTable {
-    /// Finds a key, also a deprecated one that keeps its own value.
+    /// Finds a key, including deprecated ones that keep their own value.
     pub fn find(&self, name: &str) -> Option<&'static Key> {
         self.keys().chain(self.kept()).find(|key| key.name == name)
     }
@@ -157,7 +157,7 @@ pub static GLOBAL: LazyLock<KeyTable> = LazyLock::new(|| {
     KeyTable { groups: groups.collect::<Vec<_>>().leak(), deprecated: deprecated::GLOBAL }
 });
 
-/// What `pathDefaults` and each path take.
+/// The keys of `pathDefaults` and of each path.
 pub static PATH: LazyLock<KeyTable> = LazyLock::new(|| {
     let first = [group("Source", path::SOURCE), group("Weft", path::WEFT), group("Recording", path::RECORD)];
     let protocols = sections().map(|section| group(section.title, section.path_keys));
@@ -170,7 +170,7 @@ pub static PATH: LazyLock<KeyTable> = LazyLock::new(|| {
     KeyTable { groups: groups.collect::<Vec<_>>().leak(), deprecated: deprecated::PATH }
 });
 
-/// Groups whose first key switches a server on and off.
+/// The groups whose first key enables a server.
 fn server_groups() -> impl Iterator<Item = KeyGroup> {
     let http = [
         group("API", servers::API),
@@ -193,25 +193,25 @@ const fn group(title: &'static str, keys: &'static [Key]) -> KeyGroup {
 /// A day in milliseconds, for [`Kind::Duration`].
 pub const DAY: u64 = 86_400_000;
 
-/// The bound of durations that may mean never: people write `87600h` for that.
+/// The upper bound for durations that can mean "never", for which users write values like `87600h`.
 pub const CENTURY: u64 = 36_525 * DAY;
 
-/// What has to be so for a key to mean anything.
+/// A condition for a key to have any effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Precondition {
-    /// The server that this key switches on is on.
+    /// The server that this key enables is on.
     Server(&'static str),
     /// The path has this `source`.
     Source(&'static str),
 }
 
-/// A key that is accepted but not served yet, and is each node's own.
+/// Declares a node-local key that is accepted but not served yet.
 pub const fn key(name: &'static str, kind: Kind, default: &'static str, doc: &'static str) -> Key {
     Key { name, kind, default, scope: Scope::Node, reload: Reload::Now, since: None, doc }
 }
 
 impl Key {
-    /// What has to be so for the key to mean anything: `None` for keys that always do.
+    /// The condition for this key to have any effect; `None` if it always applies.
     pub(crate) fn concerns(&'static self) -> Option<Precondition> {
         if self.name.starts_with(camera::SOURCE) {
             return Some(Precondition::Source(camera::SOURCE));
@@ -221,37 +221,37 @@ impl Key {
         group.first().filter(|switch| switch.name != self.name).map(|switch| Precondition::Server(switch.name))
     }
 
-    /// Served since the first version.
+    /// Marks the key as served since the first version.
     pub const fn served(mut self) -> Self {
         self.since = Some("0.1.0");
         self
     }
 
-    /// Served since a later version.
+    /// Marks the key as served since a later version.
     pub const fn since(mut self, version: &'static str) -> Self {
         self.since = Some(version);
         self
     }
 
-    /// A change waits for the next start.
+    /// Changes take effect after a restart.
     pub const fn at_restart(mut self) -> Self {
         self.reload = Reload::Restart;
         self
     }
 
-    /// A change holds for streams that begin afterwards.
+    /// Changes apply to streams that start afterwards.
     pub const fn for_new_streams(mut self) -> Self {
         self.reload = Reload::NextStream;
         self
     }
 
-    /// To be the same in the files of all nodes.
+    /// The value should be the same in every node's file.
     pub const fn alike(mut self) -> Self {
         self.scope = Scope::Alike;
         self
     }
 
-    /// Shared by the nodes of a cluster.
+    /// The value is shared by all nodes of a cluster.
     pub const fn shared(mut self) -> Self {
         self.scope = Scope::Cluster;
         self
@@ -259,12 +259,12 @@ impl Key {
 }
 
 impl Kind {
-    /// Whether it takes a list, which may be empty but not nothing.
+    /// Whether the value is a list, which may be empty but not null.
     pub(crate) const fn is_list(&self) -> bool {
         matches!(self, Self::Texts | Self::Choices(_) | Self::Numbers(_) | Self::Records(_))
     }
 
-    /// What a user should write, for error messages and documentation.
+    /// Describes the expected value, for error messages and documentation.
     pub fn expected(&self) -> String {
         match self {
             Self::Bool => "yes or no".into(),
@@ -302,7 +302,7 @@ mod tests {
         for table in [&GLOBAL, &PATH] {
             let mut seen = HashSet::new();
             for name in table.keys().map(|key| key.name).chain(table.deprecated.iter().map(|old| old.name)) {
-                assert!(seen.insert(name), "{name} is there twice");
+                assert!(seen.insert(name), "{name} is declared twice");
             }
         }
     }
@@ -321,7 +321,7 @@ mod tests {
                 Replacement::See(name) | Replacement::Kept(_, name) => GLOBAL.find(name).is_some(),
                 Replacement::AuthEndpoint | Replacement::Gone => true,
             };
-            assert!(exists, "what replaces {} does not exist", old.name);
+            assert!(exists, "the replacement of {} does not exist", old.name);
         }
     }
 }

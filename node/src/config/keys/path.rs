@@ -20,7 +20,7 @@ pub(super) static SOURCE: &[Key] = &[
     )
     .shared()
     .served(),
-    key("sourceOnDemand", Bool, "no", "Pull the source only while somebody reads.").shared().served(),
+    key("sourceOnDemand", Bool, "no", "Pull the source only while the path has readers.").shared().served(),
     key(
         "sourceOnDemandStartTimeout",
         Duration(1, DAY),
@@ -33,7 +33,7 @@ pub(super) static SOURCE: &[Key] = &[
         "sourceOnDemandCloseAfter",
         Duration(0, CENTURY),
         "10s",
-        "How long it keeps running after the last reader has left.",
+        "How long an on-demand source keeps running after the last reader has left.",
     )
     .shared()
     .served(),
@@ -47,11 +47,11 @@ pub(super) static SOURCE: &[Key] = &[
         "alwaysAvailableTracks",
         Records(&["codec", "sampleRate", "channelCount", "muLaw"]),
         "[]",
-        "Tracks of the built-in picture and silence that play while the path has no publisher.",
+        "Tracks of the built-in image and silence that play while the path has no publisher.",
     )
     .shared().served(),
     key("alwaysAvailableFile", Text, "", "MP4 file to repeat while the path has no publisher.").shared().served(),
-    key("fallback", Text, "", "Where readers are sent while nobody publishes: `/path` or a URL.").shared().served(),
+    key("fallback", Text, "", "Where readers are sent if there is no publisher: `/path` or a URL.").shared().served(),
     key(
         "forward",
         Records(&["dest", "destFingerprint", "whipBearerToken"]),
@@ -95,7 +95,7 @@ pub(super) static WEFT: &[Key] = &[
     )
     .shared()
     .served(),
-    key("logKeep", Duration(0, DAY), "4s", "How much media the stream's log keeps, beside the two newest groups.")
+    key("logKeep", Duration(0, DAY), "4s", "How much media the stream's log keeps, besides the two newest groups.")
         .shared()
         .served(),
 ];
@@ -177,11 +177,11 @@ pub(super) static HOOKS: &[Key] = &[
         "runOnDemandCloseAfter",
         Duration(0, CENTURY),
         "10s",
-        "How long it keeps running after the last reader has left.",
+        "How long the command keeps running after the last reader has left.",
     )
     .shared()
     .served(),
-    key("runOnUnDemand", Text, "", "A command run when nobody reads any more.").shared().served(),
+    key("runOnUnDemand", Text, "", "A command run when there are no more readers.").shared().served(),
     key("runOnAvailable", Text, "", "A command run while the stream can be read.").shared().served(),
     key("runOnAvailableRestart", Bool, "no", "Restart the command when it exits.").shared().served(),
     key("runOnUnavailable", Text, "", "A command run when the stream cannot be read any more.").shared().served(),
@@ -190,7 +190,7 @@ pub(super) static HOOKS: &[Key] = &[
     key("runOnOffline", Text, "", "A command run when the source goes offline.").shared().served(),
     key("runOnRead", Text, "", "A command run for each reader, while it reads.").shared().served(),
     key("runOnReadRestart", Bool, "no", "Restart the command when it exits.").shared().served(),
-    key("runOnUnread", Text, "", "A command run when a reader has gone.").shared().served(),
-    key("runOnRecordSegmentCreate", Text, "", "A command run when a recorded file is begun.").shared().served(),
+    key("runOnUnread", Text, "", "A command run when a reader disconnects.").shared().served(),
+    key("runOnRecordSegmentCreate", Text, "", "A command run when a recorded file is created.").shared().served(),
     key("runOnRecordSegmentComplete", Text, "", "A command run when a recorded file is complete.").shared().served(),
 ];

@@ -1,4 +1,5 @@
-//! Keys of the API, of metrics, of playback, and of MediaMTX's servers that this version does not have. A protocol server brings its own.
+//! Keys of the API, metrics and playback servers, and of MediaMTX's servers that this version lacks. Protocol servers
+//! declare their own keys.
 
 use std::convert::identity;
 
@@ -28,7 +29,7 @@ pub(super) static API: &[Key] = &http_server!(
     "api",
     ":9997",
     "yes",
-    "The HTTP API. On by default, unlike MediaMTX: without users it answers this machine only.",
+    "The HTTP API. On by default, unlike in MediaMTX; without users, only this machine may use it.",
     "Web origins whose pages may use the API. `*` allows any page that sends a token."
 );
 pub(super) static METRICS: &[Key] = &http_server!(
@@ -38,7 +39,7 @@ pub(super) static METRICS: &[Key] = &http_server!(
     "no",
     "Metrics for Prometheus.",
     "Web origins whose pages may read metrics. `*` allows any page that sends a token.",
-    key("metricsPerSession", Bool, "yes", "Series for each session and connection, not only their number.")
+    key("metricsPerSession", Bool, "yes", "Export series for each session and connection, not only counts.")
 );
 pub(super) static PPROF: &[Key] = &http_server!(identity, "pprof", ":9999", "no", "Profiles for developers.", ORIGINS);
 pub(super) static PLAYBACK: &[Key] =
@@ -49,7 +50,7 @@ pub(super) static SRT: &[Key] =
 
 pub(super) static MOQ: &[Key] = &[
     key("moq", Bool, "yes", "The Media over QUIC server."),
-    key("moqHTTP2Address", Address, ":8892", "Its pages, over TCP."),
+    key("moqHTTP2Address", Address, ":8892", "Web pages, over TCP."),
     key("moqHTTP3Address", Address, ":8892", "WebTransport, over UDP."),
     key("moqQUICAddress", Address, ":8893", "Native QUIC, over UDP."),
     key("moqServerKey", Text, "auto.key", "File with the private key."),
