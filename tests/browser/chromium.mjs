@@ -1,16 +1,16 @@
 // @ts-check
-// Headless Chromium for a test: with a profile of its own, and ended when this process is told to.
+// Launches headless Chromium for a test, with a temporary profile, and closes it when this process is terminated.
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import puppeteer from 'puppeteer-core';
 
-/** Whether the browser is being ended: pages answer no more. */
+/** Whether the browser is shutting down, in which case pages no longer respond. */
 export let ends = false;
 
 /**
- * A page of this size, which says on standard error what it complains of. SIGUSR1 takes a screenshot.
+ * Opens a page of this size and forwards its console output and errors to stderr. SIGUSR1 takes a screenshot.
  * @param {{ width: number, height: number }} size
  * @param {string} screenshot
  */

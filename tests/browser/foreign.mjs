@@ -1,4 +1,4 @@
-// Asks the API out of a page in headless Chromium, in the ways that a page has, and says what came of each, one JSON object in all.
+// Calls the API from a page in headless Chromium in every way a page can, and prints the results as one JSON object.
 //
 //     node foreign.mjs PAGE API
 

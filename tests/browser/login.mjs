@@ -22,7 +22,7 @@ try {
   for (const [index, { url, user, secret }] of JSON.parse(cases).entries()) {
     await page.goto(url);
     if (user === 'publish') await page.locator('#publish').click();
-    await asks('This needs a user');
+    await asks('Log in with a username');
     await submit(user, 'wrong');
     await asks('not accepted');
     if (index === 1 || index === 2) await page.screenshot({ path: `${folder}/login-${user}.png` });

@@ -1,20 +1,20 @@
 // @ts-check
-// The page of `players.mjs`: makes players as their own guides show it, with their defaults, and looks at what they do.
+// The page for `players.mjs`. It creates the players with their default settings, as their guides show, and monitors them.
 //
-// An error that a player gives to the application is written down and not handled: nothing here helps a player on.
+// Errors that a player reports to the application are recorded but not handled, so players must recover on their own.
 'use strict';
 
 (() => {
   const { Hls, shaka, videojs } = /** @type {any} */ (window);
 
   /**
-   * A player at work.
+   * A running player.
    * @typedef {object} Open
-   * @property {HTMLVideoElement} video Where it plays.
+   * @property {HTMLVideoElement} video The video element.
    * @property {string} failed An error that the application would have to handle.
-   * @property {Record<string, number>} noted Errors that the player handles itself, and how often it had each.
-   * @property {() => number | null} dated When the picture was taken by the playlist, milliseconds since 1970, if the player tells.
-   * @property {() => unknown} close Ends it.
+   * @property {Record<string, number>} noted Counts of the errors that the player handles itself.
+   * @property {() => number | null} dated The current frame's program date-time in Unix milliseconds, if the player exposes it.
+   * @property {() => unknown} close Destroys the player.
    */
 
   /** @type {Record<string, (open: Open, url: string) => void>} */
@@ -48,7 +48,7 @@
   function openShaka(open, url) {
     const player = new shaka.Player();
     const error = async (/** @type {any} */ error) => {
-      // Once all have heard of it, the player lowers the severity of what it goes on after by itself.
+      // After all listeners have run, the player lowers the severity of errors that it recovers from.
       await null;
       const { severity, code, data } = error;
       if (severity === shaka.util.Error.Severity.CRITICAL) open.failed ||= `${code} ${JSON.stringify(data)}`.slice(0, 300);
@@ -74,14 +74,14 @@
     player.src({ src: url, type: 'application/x-mpegURL' });
   }
 
-  // A picture tells in its first rows when it was taken: a white cell, a black one, then cells of one bit each, the lowest first, in
-  // Gray code, which count steps of so many milliseconds.
+  // The top rows of each frame encode its capture time: a white cell, a black cell, then one cell per bit, least significant
+  // first. The bits are a Gray-coded count of STEP milliseconds.
   const CELLS = 13;
   const STEP = 50;
   const canvas = Object.assign(document.createElement('canvas'), { width: 320, height: 24 });
   const context = /** @type {CanvasRenderingContext2D} */ (canvas.getContext('2d', { willReadFrequently: true }));
 
-  /** Seconds since the picture was taken that a video shows. @param {HTMLVideoElement} video */
+  /** Returns the age of the displayed frame in seconds. @param {HTMLVideoElement} video */
   function behind(video) {
     if (video.readyState < 2) return null;
     context.drawImage(video, 0, 0, video.videoWidth, video.videoHeight * 24 / 180, 0, 0, canvas.width, canvas.height);
@@ -104,8 +104,8 @@
   // Milliseconds between the starts of two players. They share one thread, which real viewers do not.
   const APART = 400;
 
-  // Seconds that the machine kept the page waiting since the players were opened, by how late a clock of its own ticks. Most players
-  // never catch up what they lose so.
+  // Seconds for which the page was starved of CPU since the players were opened, measured by how late a timer fires. Most
+  // players never recover that time.
   const TICK = 50;
   let held = 0;
   let ticked = performance.now();
@@ -116,7 +116,7 @@
   }, TICK);
 
   Object.assign(window, {
-    /** Makes the players, in the place of those that are there. @param {{ name: string, url: string }[]} wanted */
+    /** Creates the players, replacing any existing ones. @param {{ name: string, url: string }[]} wanted */
     openPlayers(wanted) {
       for (const open of Object.values(all)) open.close();
       document.body.replaceChildren();
@@ -134,7 +134,7 @@
       held = 0;
     },
 
-    /** What the players do. */
+    /** Returns the state of all players. */
     playersState() {
       const players = Object.entries(all).map(([name, { video, failed, noted, dated }]) => {
         const at = dated();

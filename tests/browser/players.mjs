@@ -1,10 +1,10 @@
 // @ts-check
-// Opens the HLS players that people embed side by side on one page of headless Chromium, and says four times a second what each does,
-// one JSON object a line.
+// Runs popular embeddable HLS players side by side in headless Chromium, and prints their state four times per second as
+// JSON lines.
 //
 //     node players.mjs PLAYER=URL … SCREENSHOT    until it is killed; the players are those of `players-page.js`
 //
-// SIGUSR1 takes a screenshot. SIGUSR2 opens the players; those that are open already are thrown away. `opened` counts how often.
+// SIGUSR1 takes a screenshot. SIGUSR2 opens the players, replacing any open ones; `opened` counts these restarts.
 
 import { createReadStream } from 'node:fs';
 import { createServer } from 'node:http';
@@ -16,7 +16,7 @@ const players = process.argv.slice(2, -1).map((one) => {
   return { name: one.slice(0, at), url: one.slice(at + 1) };
 });
 
-/** What the page is made of, by the path that it asks for. */
+/** The page's scripts, by URL path. */
 const FILES = {
   '/hls.js': 'node_modules/hls.js/dist/hls.min.js',
   '/shaka.js': 'node_modules/shaka-player/dist/shaka-player.compiled.js',
@@ -25,7 +25,7 @@ const FILES = {
 };
 const scripts = Object.keys(FILES).map((path) => `<script src="${path}"></script>`).join('');
 
-// A site of its own, as that of people who embed a player: what the media server sends comes from another origin.
+// Serve the page from a separate origin, as a site that embeds a player would.
 const site = createServer((request, response) => {
   const file = FILES[/** @type {keyof typeof FILES} */ (request.url)];
   response.setHeader('Content-Type', file ? 'text/javascript' : 'text/html');

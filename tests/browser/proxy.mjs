@@ -1,4 +1,4 @@
-// A proxy that has a server below a path of its own, as an operator's web server may. Gives the URL under which a page is there.
+// A reverse proxy that serves the server under a path prefix, as an operator's web server might. Returns a page's proxied URL.
 
 import { createServer, request } from 'node:http';
 

@@ -1,4 +1,4 @@
-// Opens a page in headless Chromium and says four times a second what its player does, one JSON object a line.
+// Opens a page in headless Chromium and prints its player's state four times per second as JSON lines.
 //
 //     node watch.mjs URL [SCREENSHOT]        until it is killed or its standard input ends; SIGUSR1 takes a screenshot
 

@@ -1,13 +1,14 @@
-// Opens a page of WebRTC in headless Chromium, or in Firefox with WEFT_BROWSER=firefox, and says ten times a second what it does, one JSON object a line.
+// Opens a WebRTC page in headless Chromium, or in Firefox with WEFT_BROWSER=firefox, and prints its state ten times per second
+// as JSON lines.
 //
-//     node webrtc.mjs read URL SCREENSHOT         plays; SIGUSR1 takes a screenshot, SIGUSR2 forgets the longest gap so far; with
-//                                                 WEFT_PROXY=1 the page is behind a proxy, below a path of its own
-//     node webrtc.mjs publish URL SCREENSHOT      presses the button of a publisher page: the browser's own camera and microphone
-//     node webrtc.mjs clock URL SCREENSHOT        publishes from a page's script: pictures that tell the time, and a tone; in VP8, or in
-//                                                 the codec of WEFT_VIDEO_CODEC
-//     node webrtc.mjs layers URL SCREENSHOT       publishes the camera in three layers, by a connection of its own
+//     node webrtc.mjs read URL SCREENSHOT         plays; SIGUSR1 takes a screenshot, SIGUSR2 resets the longest gap; with
+//                                                 WEFT_PROXY=1 the page is behind a proxy with a path prefix
+//     node webrtc.mjs publish URL SCREENSHOT      clicks Publish on the publisher page, using the fake camera and microphone
+//     node webrtc.mjs clock URL SCREENSHOT        publishes timestamped frames and a tone from a script, in VP8 or the codec
+//                                                 in WEFT_VIDEO_CODEC
+//     node webrtc.mjs layers URL SCREENSHOT       publishes the camera in three simulcast layers over its own connection
 //
-// It ends when it is told to, by SIGTERM or SIGINT. Pictures with a time in them are read by every reader.
+// It exits on SIGTERM or SIGINT. Every reader decodes the timestamps in the frames.
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -66,10 +67,10 @@ const forget = () => {
 process.on('SIGUSR2', () => page.evaluate(forget).then(() => console.log('{"forgotten":true}')));
 await page.goto(process.env.WEFT_PROXY ? await behindProxy(url) : url, { waitUntil: 'domcontentloaded' });
 
-// A time is 32 bars of one bit each, white or black, then four of its sum, so that a picture without one is known.
+// A timestamp is 32 black or white bars, one per bit, followed by a four-bit checksum to detect frames without one.
 const BARS = 36;
 
-/** Publishes pictures with the time in bars, and a tone. */
+/** Publishes frames with a timestamp barcode, and a tone. */
 function publishClock(bars, videoCodec) {
   const canvas = document.createElement('canvas');
   Object.assign(canvas, { width: 720, height: 360 });
@@ -119,7 +120,7 @@ async function publishLayers() {
   window.publisher = { connection: pc, state: 'layers', endpoint: 'whip' };
 }
 
-/** Looks at each frame of the page's video for a time. */
+/** Reads the timestamp from each frame of the page's video. */
 function readClock(bars) {
   const video = document.querySelector('video');
   const canvas = document.createElement('canvas');
@@ -149,7 +150,7 @@ function readClock(bars) {
   video.requestVideoFrameCallback(look);
 }
 
-/** What the page does. */
+/** Returns the page's state. */
 async function state() {
   const session = window.reader || window.publisher;
   const video = document.querySelector('video');
@@ -182,7 +183,7 @@ async function state() {
     freezes: picture.freezeCount || 0,
     frozen: picture.totalFreezesDuration || 0,
     shown: video && video.getVideoPlaybackQuality ? video.getVideoPlaybackQuality().totalVideoFrames : 0,
-    // Milliseconds: since the last picture was shown, at most between two, and from the drawing of one until it was shown.
+    // In milliseconds: the time since the last frame, the longest gap between frames, and the median capture-to-display delay.
     age: window.lastFrame ? performance.now() - window.lastFrame : null,
     gap: window.gap || 0,
     latency: sorted.length ? sorted[sorted.length >> 1] : null,

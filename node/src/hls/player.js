@@ -1,22 +1,22 @@
 // @ts-check
-// Plays the path of the page it stands in: HLS with parts through Media Source Extensions, natively on Safari.
+// Plays the page's path as low-latency HLS, through Media Source Extensions or natively on Safari.
 //
-// The Player holds the tracks together, keeps close to the live edge by playing a little faster or slower, and steps over what is
-// missing. The page begins anew whatever happens, and says in words what is wrong.
+// Player coordinates the tracks, stays near the live edge by adjusting the playback rate, and skips gaps. The page restarts
+// playback after any error and shows a status message.
 
-/** Seconds without a picture or sound after which a person should be told. */
-const STILL = 1;
-/** The same after which a browser that plays by itself is given the stream anew. */
+/** Seconds without progress before the viewer is told about a stall. */
+const STALL_SECONDS = 1;
+/** Seconds without progress before native playback is restarted. */
 const STALL_NATIVE = 6;
-/** Playing this much faster or slower is not heard. */
+/** The largest playback rate change that is inaudible. */
 const RATE_MAX = 0.08;
 
 const stage = new PlayerScreen('hls');
 const { video, controls } = stage;
-const patience = new Patience();
+const patience = new Backoff();
 
-/** By this name the server knows this viewer. Whoever begins anew, or loads the page again, is no other one. */
-const session = new Memory('sessionStorage', `weft-session ${location.pathname}`);
+/** The session token. It is stored so that a restart or page reload continues the same session. */
+const session = new StoredText('sessionStorage', `weft-session ${location.pathname}`);
 
 function index() {
   const url = beside('index.m3u8');
@@ -25,16 +25,16 @@ function index() {
 }
 
 /**
- * Asks what there is to play.
+ * Fetches and parses the multivariant playlist.
  * @param {AbortSignal} signal
  */
-async function whatThereIs(signal) {
+async function fetchMultivariant(signal) {
   const headers = loginHeaders(login.credentials);
   let response;
   try {
     response = await get(index(), signal, headers);
   } catch (error) {
-    // Nobody by this name is known any more: as somebody else, then.
+    // The session has ended, so start a new one.
     if (!session.text || !(error instanceof Trouble) || !error.needsLogin) throw error;
     session.text = '';
     response = await get(index(), signal, headers);
@@ -45,11 +45,11 @@ async function whatThereIs(signal) {
 }
 
 /**
- * What the stream has and is not played, if there is nothing else of its kind.
+ * Returns the unplayed codecs for which no other track of the same kind is played.
  * @param {string[]} all
  * @param {string[]} played
  */
-const lacking = (all, played) => all.filter((one) => !played.some((other) => isPicture(other) === isPicture(one)));
+const lacking = (all, played) => all.filter((one) => !played.some((other) => isVideo(other) === isVideo(one)));
 
 class Player {
   video = video;
@@ -66,9 +66,9 @@ class Player {
     return this.Source.isTypeSupported(mediaType([codec.toLowerCase()]));
   }
 
-  /** Plays until something is wrong. */
+  /** Plays until an error occurs. */
   async run() {
-    const list = await whatThereIs(this.signal);
+    const list = await fetchMultivariant(this.signal);
     const { main, sounds } = choose(list, (codec) => this.canPlay(codec));
     const track = new Track(this, main);
     const [isPlayed, sound] = await Promise.all([track.open(), this.firstOf(sounds)]);
@@ -78,12 +78,12 @@ class Player {
     const lacks = lacking(all, played);
     stage.leaveOut(lacks);
     if (!played.length) throw Trouble.of('unplayable');
-    stage.has({ picture: played.some(isPicture), sound: !played.every(isPicture) });
+    stage.has({ picture: played.some(isVideo), sound: !played.every(isVideo) });
     await this.play();
   }
 
   /**
-   * The first of these that this browser plays.
+   * Returns the first track that this browser can play.
    * @param {URL[]} urls
    */
   async firstOf(urls) {
@@ -97,13 +97,13 @@ class Player {
   async play() {
     const source = new this.Source();
     const opened = new Promise((done) => { source.addEventListener('sourceopen', done, { once: true }); });
-    stage.keepPicture();
-    // What another device is to play it by, a source of this kind cannot be given.
+    stage.keepFrame();
+    // ManagedMediaSource requires either an AirPlay alternative or remote playback to be disabled.
     if (!window.MediaSource) video.disableRemotePlayback = true;
     video.src = URL.createObjectURL(source);
     await opened;
     source.duration = Infinity;
-    // All of them before the first is filled: then a source is complete.
+    // All source buffers must be added before the first append.
     for (const track of this.tracks) track.buffer = source.addSourceBuffer(mediaType(track.codecs));
     const steering = setInterval(() => this.steer(), 100);
     const unwatch = watch();
@@ -124,7 +124,7 @@ class Player {
   }
 
   /**
-   * Remembers which wall clock belongs to which time: a segment of this date was just appended.
+   * Records the offset between wall-clock time and media time, after a segment with this date was appended.
    * @param {number} date
    * @param {number} before
    * @param {TimeRanges} ranges
@@ -135,12 +135,12 @@ class Player {
     if (start > 0) this.shift = date / 1000 - start;
   }
 
-  /** Seconds between the making of what is shown and now, by this machine's clock; null while that is not known. */
+  /** Seconds from capture to display according to the local clock, or null if unknown. */
   latency() {
     return this.shift === null ? null : Date.now() / 1000 - (video.currentTime + this.shift);
   }
 
-  /** Keeps close to the live edge, and steps over holes. */
+  /** Stays near the live edge and skips gaps in the buffer. */
   steer() {
     const { buffered } = video;
     if (!buffered.length) return;
@@ -166,8 +166,8 @@ class Player {
 }
 
 /**
- * Looks whether what is shown moves, and says so. Gives a function that ends it.
- * @param {(seconds: number) => void} [stands] is told for how long it has not
+ * Monitors playback progress and updates the status. Returns a function that stops monitoring.
+ * @param {(seconds: number) => void} [stands] called with the duration of the current stall
  */
 function watch(stands = () => {}) {
   let [at, moved, hasMoved] = [video.currentTime, performance.now(), false];
@@ -180,13 +180,13 @@ function watch(stands = () => {}) {
       return;
     }
     const seconds = (performance.now() - moved) / 1000;
-    if (hasMoved && !video.paused && seconds > STILL) stage.tell(Trouble.of('still'));
+    if (hasMoved && !video.paused && seconds > STALL_SECONDS) stage.tell(Trouble.of('still'));
     stands(seconds);
   }, 100);
   return () => clearInterval(timer);
 }
 
-async function playInParts() {
+async function playWithMse() {
   const player = new Player();
   window.player = player;
   try {
@@ -196,15 +196,15 @@ async function playInParts() {
   }
 }
 
-/** The browser plays by itself. It is told what it plays, and given it anew when it has lost it. */
+/** Uses the browser's native HLS playback. Rejects on a stall or decoding error so that the caller restarts it. */
 async function playNatively() {
-  const list = await whatThereIs(new AbortController().signal);
+  const list = await fetchMultivariant(new AbortController().signal);
   const canPlay = (/** @type {string} */ codec) => video.canPlayType(mediaType([codec])) !== '';
   const codecs = list.variants.flatMap((one) => one.codecs);
   stage.leaveOut(lacking(codecs, codecs.filter(canPlay)));
   if (codecs.length && !codecs.some(canPlay)) throw Trouble.of('unplayable');
-  stage.has({ picture: codecs.some(isPicture), sound: !codecs.every(isPicture) });
-  stage.keepPicture();
+  stage.has({ picture: codecs.some(isVideo), sound: !codecs.every(isVideo) });
+  stage.keepFrame();
   let unwatch = () => {};
   try {
     await new Promise((_, fail) => {
@@ -235,14 +235,14 @@ async function keepPlaying(play) {
   }
 }
 
-// A page that is left is no viewer any more.
+// End the session when the page is closed, to free its viewer slot.
 window.addEventListener('pagehide', () => {
-  // Over TLS a cookie has the name.
+  // Over TLS, the token is in a cookie.
   if (session.text || location.protocol === 'https:') fetch(index(), { method: 'DELETE', keepalive: true }).catch(() => {});
 });
 
 const hasParts = Boolean(window.MediaSource || window.ManagedMediaSource);
 const isNative = video.canPlayType('application/vnd.apple.mpegurl') !== '';
 if (isNative && (/^Apple/.test(navigator.vendor || '') || !hasParts)) keepPlaying(playNatively);
-else if (hasParts) keepPlaying(playInParts);
+else if (hasParts) keepPlaying(playWithMse);
 else stage.tell(Trouble.of('incapable', { final: true }));

@@ -1,10 +1,10 @@
 // @ts-check
-// Finds out what is in an initialisation segment (ISO/IEC 14496-12), and takes out what a browser does not play.
+// Parses initialization segments (ISO/IEC 14496-12) and removes tracks that the browser cannot play.
 
-/** @typedef {{ id: number, codec: string }} Described a track by its number, and its codec's name (RFC 6381) */
+/** @typedef {{ id: number, codec: string }} Described a track id and its codec string (RFC 6381) */
 
 /**
- * The boxes in here: type and content.
+ * Yields the type and content of each box.
  * @param {Uint8Array} bytes
  * @param {number} [from]
  * @returns {Generator<[string, Uint8Array]>}
@@ -20,7 +20,7 @@ function* boxes(bytes, from = 0) {
 }
 
 /**
- * The content of the first box of each of these types, one inside the other; empty if there is none.
+ * Follows a path of nested box types and returns the content of the last box, or an empty array.
  * @param {Uint8Array} bytes
  * @param {...string} way
  */
@@ -97,15 +97,15 @@ function describeTracks(init) {
 }
 
 /**
- * Makes free space of what belongs to these tracks, in place: all other things keep their places.
- * @param {Uint8Array} bytes an initialisation segment, or parts of a segment
+ * Turns the boxes of these tracks into `free` boxes in place, so that all offsets stay valid.
+ * @param {Uint8Array} bytes an initialization segment, or parts of a segment
  * @param {number[]} ids
  */
 function blank(bytes, ids) {
   if (!ids.length) return;
   /** @param {Uint8Array} content */
   const free = (content) => new Uint8Array(content.buffer, content.byteOffset - 4, 4).set([0x66, 0x72, 0x65, 0x65]);
-  /** @param {Uint8Array} head of a track */
+  /** @param {Uint8Array} head the content of a `tkhd` box */
   const header = (head) => number(head, head[0] === 1 ? 20 : 12);
   for (const [outer, content] of boxes(bytes)) {
     if (outer !== 'moov' && outer !== 'moof') continue;
@@ -118,10 +118,10 @@ function blank(bytes, ids) {
   }
 }
 
-const isPicture = (/** @type {string} */ codec) => /^(avc|hvc|hev|av01|vp0)/.test(codec);
+const isVideo = (/** @type {string} */ codec) => /^(avc|hvc|hev|av01|vp0)/.test(codec);
 
 /**
- * The type by which a browser is asked for these codecs.
+ * Returns the MIME type for these codecs.
  * @param {string[]} codecs
  */
-const mediaType = (codecs) => `${codecs.some(isPicture) ? 'video' : 'audio'}/mp4; codecs="${codecs.join(',')}"`;
+const mediaType = (codecs) => `${codecs.some(isVideo) ? 'video' : 'audio'}/mp4; codecs="${codecs.join(',')}"`;

@@ -5,7 +5,7 @@
  * @typedef {object} Variant
  * @property {URL} url
  * @property {string[]} codecs
- * @property {string} [group] of its sounds
+ * @property {string} [group] the audio group
  *
  * @typedef {{ url: URL, group: string, isDefault: boolean }} Sound
  *
@@ -13,19 +13,19 @@
  *
  * @typedef {object} Segment
  * @property {number} number
- * @property {URL | null} url null while it is made
+ * @property {URL | null} url null while the segment is incomplete
  * @property {number} duration in seconds
  * @property {Part[]} parts
- * @property {URL | null} map what initialises it
+ * @property {URL | null} map the initialization segment
  * @property {boolean} gap
- * @property {number | null} date of its beginning, in milliseconds
+ * @property {number | null} date the start time, in milliseconds
  *
  * @typedef {object} Media
  * @property {Segment[]} segments
- * @property {number} target the longest that a segment may be, in seconds
- * @property {number} holdBack how far behind the end to play, in seconds
- * @property {boolean} blocking the server answers when what was asked for is there
- * @property {URL | null} hint what comes next
+ * @property {number} target the target duration, in seconds
+ * @property {number} holdBack the distance to keep from the live edge, in seconds
+ * @property {boolean} blocking whether the server supports blocking reloads
+ * @property {URL | null} hint the preload hint
  */
 
 /**
@@ -59,8 +59,8 @@ function parseMultivariant(text, base) {
 }
 
 /**
- * The first variant of which all can be played, else any part of it; its playlist, and those of its sounds in the order in which they are
- * to be tried.
+ * Picks the first fully playable variant, or else a partly playable one. Returns its playlist URL and those of its audio
+ * renditions in order of preference.
  * @param {ReturnType<typeof parseMultivariant>} list
  * @param {(codec: string) => boolean} canPlay
  */
@@ -108,7 +108,7 @@ function parseMedia(text, base) {
       segment = blank();
     }
   }
-  // What is being made: parts without a segment yet.
+  // The open segment has parts but no URL yet.
   if (hasParts) list.segments.push({ ...segment, number, map });
   return list;
 }

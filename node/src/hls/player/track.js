@@ -1,8 +1,8 @@
 // @ts-check
-// Loads one media playlist: it asks for the next part before it is there (blocking reload, preload hint) and appends it to its own
+// Follows one media playlist. It requests each part in advance (blocking reload, preload hint) and appends it to the track's
 // source buffer.
 
-/** Seconds of what was shown that are kept for looking back. */
+/** Seconds of played media to keep for seeking back. */
 const KEEP_BEHIND = 10;
 
 /**
@@ -17,10 +17,10 @@ async function get(url, signal, headers = {}) {
   } catch (error) {
     throw signal.aborted ? error : Trouble.unanswered(url);
   }
-  // What is left of a path is for players that can only wait.
+  // The server keeps serving the last playlist for players that can only wait. This one shows a message instead.
   if (response.headers.get('weft-publisher') === 'gone') throw Trouble.answered(404, 'no one is publishing to this path');
   if (response.ok) return response;
-  // Only whoever begins is asked who it is; later it means that the session is over.
+  // Only the first request is authenticated, so a later 401 means that the session has ended.
   if (response.status === 401 && !url.pathname.endsWith('/index.m3u8')) throw Trouble.of('ended');
   throw Trouble.answered(response.status, await response.text(), 'Authorization' in headers);
 }
@@ -30,16 +30,16 @@ async function get(url, signal, headers = {}) {
 class Track {
   /** @type {Media} */
   list = { segments: [], target: 1, holdBack: 0, blocking: false, hint: null };
-  /** What comes next. */
+  /** The segment number and part index to load next. */
   number = 0;
   part = 0;
   /** Parts appended so far. */
   parts = 0;
   /** @type {string | undefined} */
   map;
-  /** What is played of it. @type {string[]} */
+  /** The codecs being played. @type {string[]} */
   codecs = [];
-  /** What is not. @type {Described[]} */
+  /** The tracks that this browser cannot play. @type {Described[]} */
   leftOut = [];
   init = new Uint8Array();
   /** @type {SourceBuffer | null} */
@@ -56,7 +56,7 @@ class Track {
     this.url = url;
   }
 
-  /** Finds out what is in it, and where to begin. Whether this browser plays any of it. */
+  /** Detects the codecs and picks a start position. Returns whether this browser can play any of them. */
   async open() {
     await this.reload(false);
     this.begin();
@@ -64,7 +64,7 @@ class Track {
     return this.codecs.length > 0;
   }
 
-  /** Loads and appends all that comes. */
+  /** Loads and appends media until an error occurs. */
   async run() {
     if (this.buffer) await this.append(this.buffer, this.init);
     for (;;) {
@@ -82,7 +82,7 @@ class Track {
     }
   }
 
-  /** @param {boolean} wait for what comes next */
+  /** @param {boolean} wait whether to wait for the next part */
   async reload(wait) {
     const url = new URL(this.url);
     if (wait && this.list.blocking) {
@@ -94,11 +94,11 @@ class Track {
     const response = await get(url, this.player.signal);
     this.list = parseMedia(await response.text(), url);
     if (this.list.segments.some((one) => one.url && one.url.pathname.endsWith('.ts'))) {
-      throw Trouble.of('unplayable', { more: 'The server sends MPEG-TS, which this browser does not play. It needs another hlsVariant.', final: true });
+      throw Trouble.of('unplayable', { more: 'The server sends MPEG-TS, which this browser cannot play. Set hlsVariant to lowLatency or fmp4 on the server.', final: true });
     }
   }
 
-  /** The newest place to begin that is far enough from the end. */
+  /** Moves to the latest start position that is far enough from the live edge. */
   begin() {
     const { segments, holdBack, target } = this.list;
     if (!segments.length) throw Trouble.of('beginning');
@@ -124,13 +124,13 @@ class Track {
     Object.assign(this, { number, part });
   }
 
-  /** What comes next, once the playlist has it. */
+  /** Waits until the playlist lists the next part or segment, and returns it. */
   async upcoming() {
     for (;;) {
       const next = this.next();
       if (next) return next;
       const last = this.list.segments[this.list.segments.length - 1];
-      // The stream has begun anew.
+      // The stream has restarted.
       if (this.number > last.number + 2) throw new Trouble('');
       this.preload();
       await this.reload(true);
@@ -170,7 +170,7 @@ class Track {
     return (await get(url, this.player.signal)).arrayBuffer();
   }
 
-  /** Asks for the part that comes next before it is there. */
+  /** Requests the hinted part in advance. */
   preload() {
     const { hint } = this.list;
     if (!hint || (this.preloaded && this.preloaded.href === hint.href)) return;
@@ -179,7 +179,7 @@ class Track {
   }
 
   /**
-   * Finds out what is in this segment, and leaves out what this browser does not play.
+   * Loads the segment's initialization segment and removes the tracks that this browser cannot play.
    * @param {Segment} segment
    */
   async describe({ map }) {
@@ -194,8 +194,8 @@ class Track {
   }
 
   /**
-   * Goes on with what has other parameters. Other codecs, or more or fewer of them, are a new beginning: decoders do not take that in
-   * their stride.
+   * Switches to a new initialization segment. A different set of codecs restarts playback, because decoders cannot handle
+   * that change.
    * @param {SourceBuffer} buffer
    * @param {Segment} segment
    */

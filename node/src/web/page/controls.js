@@ -1,14 +1,14 @@
 // @ts-check
-// Playing and pausing, sound, keys: what a person does with a player page. The page's query: controls, muted, autoplay,
-// playsinline, disablepictureinpicture (true or false).
+// Player controls: play, pause, volume and keyboard shortcuts. Query parameters (true or false): controls, muted, autoplay,
+// playsinline, disablepictureinpicture.
 
-/** How loud somebody wanted it the last time, 0 for not at all. */
-const loudness = new Memory('localStorage', 'weft-volume');
+/** The last volume that the viewer chose; 0 means muted. */
+const savedVolume = new StoredText('localStorage', 'weft-volume');
 
 class Controls {
   /**
    * @param {HTMLVideoElement} video
-   * @param {() => void} changed is told when something else can be done, or is heard
+   * @param {() => void} changed called when the state of the controls changes
    */
   constructor(video, changed) {
     this.video = video;
@@ -17,14 +17,14 @@ class Controls {
     this.sound = part('sound', 'button');
     this.listen = part('listen', 'button');
     this.volume = part('volume', 'input');
-    /** Whether the stream is to be shown: until somebody pauses it, over all that may go wrong. */
+    /** Whether the viewer wants playback. It survives errors and is only cleared by pausing. */
     this.active = flag('autoplay', true);
-    /** Whether there is sound to be turned on, and a picture with it. */
+    /** Whether the stream has playable audio and video. */
     this.offers = { sound: false, picture: false };
     video.controls = flag('controls', true);
     video.playsInline = flag('playsinline', true);
     video.disablePictureInPicture = flag('disablepictureinpicture', false);
-    const wanted = Math.min(Number(loudness.text) || 0, 1);
+    const wanted = Math.min(Number(savedVolume.text) || 0, 1);
     if (wanted) video.volume = wanted;
     video.muted = flag('muted', !wanted);
     this.start.hidden = this.active;
@@ -47,22 +47,22 @@ class Controls {
       this.refresh();
     });
     video.addEventListener('pause', () => {
-      // What ends or is exchanged pauses too.
+      // The event also fires when the stream ends or the source is replaced.
       if (!video.ended && !video.error && video.readyState > 0) this.active = false;
       this.refresh();
     });
     video.addEventListener('volumechange', () => {
-      // The browser's own controls; a page that sets it does so without a person.
+      // Only remember changes that the viewer made with the native controls, not those from scripts.
       if (navigator.userActivation && navigator.userActivation.isActive) this.#remember();
       this.refresh();
     });
     document.addEventListener('keydown', (event) => this.#press(event));
   }
 
-  /** Whether a person hears it, or would if there was something to be heard. */
+  /** Whether playback is running and unmuted. */
   get isHeard() { return !this.video.paused && !this.video.muted; }
 
-  /** Plays, with sound if that is allowed. What a browser does not begin by itself, a person must. */
+  /** Starts playback, muted if the autoplay policy requires it. If that is blocked too, shows the play button. */
   async play() {
     this.active = true;
     try {
@@ -84,7 +84,7 @@ class Controls {
     this.video.pause();
   }
 
-  /** Plays or pauses. Of a radio nothing but its sound is to be had. */
+  /** Toggles playback. For an audio-only stream, playing also unmutes. */
   toggle() {
     const isRadio = this.offers.sound && !this.offers.picture;
     if (isRadio ? this.isHeard : !this.video.paused) this.pause();
@@ -92,19 +92,19 @@ class Controls {
     else this.play();
   }
 
-  /** Turns on the sound. */
+  /** Unmutes the audio. */
   hear() {
     const { video } = this;
     video.muted = false;
     if (!video.volume) video.volume = 1;
     this.#remember();
     if (video.paused) this.play();
-    // The button is gone; who uses the keyboard goes on at the player.
+    // The button is about to be hidden, so move the keyboard focus to the player.
     if (document.activeElement === this.sound) video.focus();
   }
 
   #remember() {
-    loudness.text = String(this.video.muted ? 0 : this.video.volume);
+    savedVolume.text = String(this.video.muted ? 0 : this.video.volume);
   }
 
   /** @param {KeyboardEvent} event */
@@ -123,7 +123,7 @@ class Controls {
     event.preventDefault();
   }
 
-  /** Shows what can be done. */
+  /** Updates the buttons to match the player's state. */
   refresh() {
     const { video, offers } = this;
     this.sound.hidden = !(video.controls && video.muted && offers.sound && offers.picture && this.start.hidden);

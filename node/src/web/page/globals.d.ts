@@ -1,7 +1,7 @@
-// What the pages' scripts leave in the window, for checking their types. It is not served.
+// Type declarations for the globals that the page scripts define. This file is not served.
 
 interface Window {
-  /** Media Source Extensions as iPhones have them. */
+  /** The iPhone variant of Media Source Extensions. */
   ManagedMediaSource: typeof MediaSource;
 
   /** The player of the HLS page. */
@@ -11,11 +11,11 @@ interface Window {
   WeftSession: typeof WeftSession;
   WeftReader: typeof WeftReader;
   WeftPublisher: typeof WeftPublisher;
-  /** The same under the names that MediaMTX has for them. */
+  /** Aliases for compatibility with MediaMTX. */
   MediaMTXWebRTCReader: typeof WeftReader;
   MediaMTXWebRTCPublisher: typeof WeftPublisher;
 
-  /** What the pages of WebRTC have made. */
+  /** The instances that the WebRTC pages create. */
   reader: WeftReader;
   publisher: WeftPublisher | null;
   page: PublisherPage;

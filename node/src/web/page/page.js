@@ -1,8 +1,8 @@
 // @ts-check
-// What scripts ask of their page: its parts, its address, its query.
+// Helpers for the page's elements, URL and query.
 
 /**
- * A part of the page; one of its own where the page has none.
+ * Returns the element with this id, or a detached one if the page has none.
  * @template {keyof HTMLElementTagNameMap} T
  * @param {string} id
  * @param {T} tag
@@ -10,7 +10,7 @@
 const part = (id, tag) => /** @type {HTMLElementTagNameMap[T]} */ (document.getElementById(id) || document.createElement(tag));
 
 /**
- * What the page's query says.
+ * Reads a boolean query parameter.
  * @param {string} name
  * @param {boolean} usual
  */
@@ -19,7 +19,7 @@ function flag(name, usual) {
   return value === null ? usual : !['0', 'false', 'no'].includes(value.toLowerCase());
 }
 
-/** The path that the page stands for, for people. */
+/** Returns the page's path name for display. */
 function pageName() {
   const path = location.pathname.replace(/^\/+|\/+$/g, '');
   try {
@@ -30,7 +30,7 @@ function pageName() {
 }
 
 /**
- * An address beside the page, with the page's query: `whep` of `/cam/` or `/cam` is `/cam/whep`, wherever a proxy has put them.
+ * Returns a URL under the page's path, keeping the query and any proxy prefix: `whep` on `/cam/` or `/cam` gives `/cam/whep`.
  * @param {string} file
  */
 function beside(file) {
@@ -41,7 +41,7 @@ function beside(file) {
 }
 
 /**
- * Says it, unless it says so already: what is written again is read out again.
+ * Sets the text only if it differs, because screen readers announce every write.
  * @param {HTMLElement} element
  * @param {string} words
  */
@@ -49,8 +49,8 @@ function write(element, words) {
   if (element.textContent !== words) element.textContent = words;
 }
 
-/** A text that is remembered, by the tab or by the browser. It may keep this from pages inside of others: then it is forgotten. */
-class Memory {
+/** A string in session or local storage. Browsers may deny storage to iframes, in which case nothing is stored. */
+class StoredText {
   /**
    * @param {'sessionStorage' | 'localStorage'} place
    * @param {string} key
@@ -72,7 +72,7 @@ class Memory {
     try {
       window[this.place].setItem(this.key, text);
     } catch {
-      // Then not.
+      // Storage is unavailable.
     }
   }
 }

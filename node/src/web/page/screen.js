@@ -1,9 +1,9 @@
 // @ts-check
-// What people see of a player: the picture, or what a radio looks like, or in words why there is neither. While something is
-// wrong the last picture stays, dimmed, and the words lie over it.
+// The player UI: the video, an audio-only view, or a status message. During an error, the message is shown over the dimmed
+// last frame.
 
-/** How long a note lies over a picture, in milliseconds. */
-const NOTE = 10000;
+/** How long a notice stays over the video, in milliseconds. */
+const NOTICE_DURATION = 10000;
 
 class PlayerScreen {
   /** @type {'none' | 'picture' | 'sound'} */
@@ -14,7 +14,7 @@ class PlayerScreen {
   /** @type {string[]} */
   #leftOut = [];
 
-  /** @param {PageKind} own which page it is */
+  /** @param {PageKind} own this page's protocol */
   constructor(own) {
     this.own = own;
     this.video = part('video', 'video');
@@ -34,7 +34,7 @@ class PlayerScreen {
   }
 
   /**
-   * What the stream has that this browser plays.
+   * Sets which kinds of tracks are playable.
    * @param {{ picture: boolean, sound: boolean }} offers
    */
   has(offers) {
@@ -44,23 +44,23 @@ class PlayerScreen {
   }
 
   /**
-   * Something is wrong.
+   * Shows an error or status message.
    * @param {Trouble} trouble
    */
   tell(trouble) {
-    // That a connection has ended says nothing new when something was wrong with it.
+    // Keep the earlier, more specific message when the connection then ends.
     if (!trouble.words || (trouble.kind === 'ended' && this.#trouble)) return;
     if (trouble.codecs.length) this.leaveOut(trouble.codecs);
-    this.keepPicture();
+    this.keepFrame();
     this.#trouble = trouble.kind === 'nobody' && this.#hasPlayed ? Trouble.of('away') : trouble;
     this.#draw();
   }
 
-  /** All is well: it plays. */
+  /** Clears the message once playback is running. */
   well() {
     if (!this.#trouble) return;
     if (this.#view === 'picture' && this.video.readyState < 2) {
-      // Not before there is a new picture.
+      // Wait for the first new frame.
       this.video.addEventListener('loadeddata', () => this.well(), { once: true });
       return;
     }
@@ -70,26 +70,26 @@ class PlayerScreen {
   }
 
   /**
-   * What the stream has and this browser does not play.
+   * Shows a notice about codecs in the stream that this browser cannot play.
    * @param {string[]} codecs
    */
   async leaveOut(codecs) {
     const names = [...new Set(codecs.map(codecName))];
     if (names.join() === this.#leftOut.join()) return;
     this.#leftOut = names;
-    write(this.parts.why, names.some(isPictureName) ? 'No picture' : 'No sound');
+    write(this.parts.why, names.some(isVideoName) ? 'No video' : 'No audio');
     write(this.parts.note, names.length ? `This browser cannot play ${missing(names)} here.` : '');
     this.#explain(names.length > 0);
-    // Over a picture it is in the way; where nothing else is to be seen it stays.
-    setTimeout(() => { if (names === this.#leftOut && !this.parts.missing.contains(document.activeElement)) this.#explain(this.#view === 'none'); }, NOTE);
-    const ways = names.length ? await waysElsewhere(this.own, names) : [];
+    // Hide the notice after a while, unless there is nothing else to show.
+    setTimeout(() => { if (names === this.#leftOut && !this.parts.missing.contains(document.activeElement)) this.#explain(this.#view === 'none'); }, NOTICE_DURATION);
+    const ways = names.length ? await alternatives(this.own, names) : [];
     if (names !== this.#leftOut) return;
     const links = ways.map(({ title, url }) => (url ? Object.assign(document.createElement('a'), { href: url, textContent: title, target: '_top' }) : title));
-    this.parts.ways.replaceChildren(...links.flatMap((link, at) => [at ? ' or ' : 'It plays ', link]), ...(links.length ? ['.'] : []));
+    this.parts.ways.replaceChildren(...links.flatMap((link, at) => [at ? ' or ' : 'You can play it ', link]), ...(links.length ? ['.'] : []));
   }
 
   /**
-   * Shows what is missing and where it can be had, or the button for it.
+   * Shows either the notice about unplayable tracks or the button that opens it.
    * @param {boolean} isOpen
    */
   #explain(isOpen) {
@@ -99,10 +99,10 @@ class PlayerScreen {
   }
 
   /**
-   * Paints what is shown now where it stays when the video lets go of it: to be called before the video gets something else. While
-   * something is wrong the last good picture is there already.
+   * Copies the current frame to the canvas behind the video. Call it before changing the video's source. During an error, the
+   * canvas already holds the last good frame.
    */
-  keepPicture() {
+  keepFrame() {
     const { video, last } = this;
     if (this.#trouble || video.readyState < 2 || !video.videoWidth) return;
     Object.assign(last, { width: video.videoWidth, height: video.videoHeight });
@@ -122,16 +122,16 @@ class PlayerScreen {
     write(say, trouble ? trouble.words : '');
     write(more, trouble ? trouble.more : isRadio && (isHeard ? 'Live' : 'Press play to listen.') || '');
     radio.hidden = !(isRadio && video.controls);
-    // It has a button to play of its own.
+    // The audio-only view has its own play button.
     classList.toggle('radio', !radio.hidden);
     this.#report();
   }
 
-  /** Tells the console around this page whether it plays. `#console=` names its origin, which must be on this host. */
+  /** Reports the playback state to the embedding console. `#console=` gives its origin, which must be on this host. */
   #report() {
     const origin = new URLSearchParams(location.hash.slice(1)).get('console');
     if (!origin || origin.replace(/^https?:\/\/|:\d+$/g, '') !== location.hostname) return;
-    const cause = this.#leftOut.some(isPictureName) ? 'unplayable' : document.body.dataset.cause;
+    const cause = this.#leftOut.some(isVideoName) ? 'unplayable' : document.body.dataset.cause;
     window.parent.postMessage({ cause }, origin);
   }
 }

@@ -1,30 +1,30 @@
 // @ts-check
-// What can be wrong with a stream, in the same words on all pages, and how long to wait before asking again.
+// Error and status messages shared by all pages, and the retry backoff.
 
 /**
- * What people read first, and what follows from it. A cause is a name in here.
+ * The headline and detail text for each cause.
  * @satisfies {Record<string, [string, string]>}
  */
 const CAUSES = {
   connecting: ['Connecting…', ''],
-  beginning: ['The stream is about to begin…', ''],
-  nobody: ['Nobody publishes here yet', 'This page starts by itself when somebody does.'],
-  away: ['The publisher is away', 'This page goes on by itself when it is back.'],
-  still: ['The stream stands still', 'Its publisher may be away. This page goes on by itself when the stream does.'],
-  full: ['All places are taken', 'This stream has as many viewers as it may have. This page starts by itself when one of them leaves.'],
-  busy: ['The server cannot take more viewers at the moment', 'Trying again…'],
-  stopping: ['The server is being stopped', 'Trying again…'],
-  unknown: ['There is no path of this name', 'The server does not know it. Is there a typing error in the address?'],
-  refused: ['This needs a user and a password, or a token', ''],
-  wrong: ['User and password, or the token, are not accepted here', ''],
-  throttled: ['Too many failed attempts to log in', 'Trying again…'],
-  silent: ['The server does not answer', 'Trying again…'],
-  insecure: ['The browser does not ask this server', 'This page came by HTTPS and the server is named with HTTP, which browsers refuse to mix. '
-    + 'Open the page by HTTP, or give the server a certificate.'],
+  beginning: ['The stream is starting…', ''],
+  nobody: ['This stream is not live yet', 'Playback will start automatically.'],
+  away: ['This stream is offline', 'Playback will resume automatically when it is back.'],
+  still: ['The stream has stalled', 'The publisher may have disconnected. Playback will resume automatically.'],
+  full: ['This stream has reached its viewer limit', 'Playback will start automatically when another viewer leaves.'],
+  busy: ['The server is busy', 'Trying again…'],
+  stopping: ['The server is shutting down', 'Trying again…'],
+  unknown: ['Stream not found', 'Check the address for typos.'],
+  refused: ['Log in with a username and password, or a token', ''],
+  wrong: ['These credentials were not accepted', ''],
+  throttled: ['Too many failed login attempts', 'Trying again…'],
+  silent: ['The server is not responding', 'Trying again…'],
+  insecure: ['The browser blocked an insecure connection', 'This page was loaded over HTTPS, but the server uses HTTP. '
+    + 'Open the page over HTTP, or enable HTTPS on the server.'],
   unplayable: ['This stream cannot be played here', ''],
-  undecodable: ['The browser cannot decode this stream', 'Beginning anew…'],
-  incapable: ['This browser cannot play live streams', 'Another or a newer one can.'],
-  ended: ['The connection has ended', 'Beginning anew…'],
+  undecodable: ['The browser cannot decode this stream', 'Reconnecting…'],
+  incapable: ['This browser cannot play live streams', 'Update it or try another browser.'],
+  ended: ['The connection was closed', 'Reconnecting…'],
   other: ['Something went wrong', 'Trying again…'],
 };
 
@@ -32,17 +32,17 @@ const CAUSES = {
 
 /**
  * @typedef {object} Consequences
- * @property {string} [more] what follows from it, for people
- * @property {boolean} [elsewhere] another node may do better
- * @property {boolean} [final] trying again does not help
+ * @property {string} [more] detail text for the user
+ * @property {boolean} [elsewhere] another node may succeed
+ * @property {boolean} [final] retrying will not help
  */
 
-/** What servers say before the codecs that a stream has and that cannot be had in this way. */
+/** Matches the text that precedes the list of unsupported codecs in a server error. */
 const NO_CODEC = /no codec that the stream has: |can carry, only /;
 
-/** Something that a person should be told. */
+/** An error or status to show to the user. */
 class Trouble extends Error {
-  /** Codecs that it is about. @type {string[]} */
+  /** The unsupported codecs, if any. @type {string[]} */
   codecs = [];
 
   /**
@@ -59,7 +59,7 @@ class Trouble extends Error {
   }
 
   /**
-   * In the words that all pages have for it.
+   * Creates a Trouble with the standard message for a cause.
    * @param {Cause} cause
    * @param {Consequences} [consequences]
    */
@@ -69,25 +69,25 @@ class Trouble extends Error {
   }
 
   /**
-   * What an answer means that is none.
+   * Creates a Trouble from an error response.
    * @param {number} status
-   * @param {string} said the server's own words
+   * @param {string} said the server's error message
    * @param {boolean} [hasCredentials] whether the request had any
    */
   static answered(status, said, hasCredentials = false) {
     const words = said.trim().replace(/\.$/, '');
-    if (/^path name/.test(words)) return Trouble.of('unknown', { more: `The server says: ${words}.` });
+    if (/^path name/.test(words)) return Trouble.of('unknown', { more: `Server message: ${words}.` });
     switch (status) {
       case 400: case 406: case 409: case 415: case 422: {
         const [, codecs] = words.split(NO_CODEC);
-        const trouble = Trouble.of('unplayable', { more: codecs ? '' : `The server says: ${words || status}.` });
+        const trouble = Trouble.of('unplayable', { more: codecs ? '' : `Server message: ${words || status}.` });
         return codecs ? Object.assign(trouble, { codecs: codecs.split(', ') }) : trouble;
       }
       case 401: case 403: return Trouble.unauthorized(words, hasCredentials);
       case 429: return Trouble.of('throttled');
       case 404: return Trouble.of(/not configured/.test(words) ? 'unknown' : 'nobody');
       case 503: return Trouble.unready(words);
-      default: return new Trouble(`The server answers ${status}${words ? `: ${words}` : ''}`, { more: 'Trying again…', elsewhere: true });
+      default: return new Trouble(`The server returned error ${status}${words ? `: ${words}` : ''}`, { more: 'Trying again…', elsewhere: true });
     }
   }
 
@@ -96,8 +96,8 @@ class Trouble extends Error {
    * @param {boolean} hasCredentials
    */
   static unauthorized(words, hasCredentials) {
-    const isTelling = hasCredentials && /token|permission/.test(words);
-    return Trouble.of(hasCredentials ? 'wrong' : 'refused', { final: true, more: isTelling ? `The server says: ${words}.` : '' });
+    const isInformative = hasCredentials && /token|permission/.test(words);
+    return Trouble.of(hasCredentials ? 'wrong' : 'refused', { final: true, more: isInformative ? `Server message: ${words}.` : '' });
   }
 
   /** Whether other credentials may help. */
@@ -110,12 +110,12 @@ class Trouble extends Error {
     if (/maximum number of readers/.test(words)) return Trouble.of('full', { elsewhere: true });
     if (/being drained/.test(words)) return Trouble.of('stopping', { elsewhere: true });
     if (/not there yet/.test(words)) return Trouble.of('beginning', { elsewhere: true });
-    return Trouble.of('busy', { more: words ? `The server says: ${words}. Trying again…` : 'Trying again…', elsewhere: true });
+    return Trouble.of('busy', { more: words ? `Server message: ${words}. Trying again…` : 'Trying again…', elsewhere: true });
   }
 
   /**
-   * Nothing came back. Browsers do not even ask a server without encryption for a page that came with it, but this machine.
-   * @param {URL} url what was asked for
+   * Creates a Trouble for a request without a response. The browser may have blocked it as mixed content.
+   * @param {URL} url the requested URL
    */
   static unanswered(url) {
     return isMixed(url) ? Trouble.of('insecure', { elsewhere: true }) : Trouble.of('silent', { elsewhere: true });
@@ -123,31 +123,31 @@ class Trouble extends Error {
 }
 
 /**
- * Whether browsers refuse to ask this for a page like this one.
+ * Whether browsers block this URL as mixed content. Loopback addresses are exempt.
  * @param {URL} url
  */
 function isMixed(url) {
   return location.protocol === 'https:' && url.protocol === 'http:' && !/^(localhost|127\..*|\[::1\]|.*\.localhost)$/.test(url.hostname);
 }
 
-/** Milliseconds before the first new attempt, and before those after many. */
+/** Retry delays in milliseconds: initial, typical and maximum. */
 const PAUSE_FIRST = 200;
 const PAUSE_USUAL = 2000;
 const PAUSE_MAX = 15000;
-/** Causes that seldom pass by themselves. */
+/** Causes that rarely resolve on their own. */
 const LASTING = new Set(['unknown', 'refused', 'wrong', 'insecure', 'unplayable']);
 
 /**
- * Pauses between attempts. They grow: at first quickly, up to 2 s, and then as long as a tenth of what was waited already, so that
- * a page that was left open at a wrong path hardly asks at all. Whoever looks at the page again gets an attempt at once.
+ * Retry backoff. The delay doubles up to 2 s, then grows to a tenth of the total wait, so that a page left open on a wrong
+ * path rarely polls. It retries immediately when the page becomes visible again.
  */
-class Patience {
+class Backoff {
   constructor() {
     this.attempts = 0;
     this.since = performance.now();
   }
 
-  /** All was well. */
+  /** Resets the backoff after a success. */
   reset() {
     this.attempts = 0;
     this.since = performance.now();
@@ -156,14 +156,14 @@ class Patience {
   /**
    * Waits until it is time for another attempt.
    * @param {Trouble} trouble
-   * @param {Promise<unknown>} [sooner] ends the pause as well
+   * @param {Promise<unknown>} [sooner] ends the delay early
    */
   async pause(trouble, sooner) {
     const growing = PAUSE_FIRST * 2 ** Math.min(this.attempts, 10);
     const waited = performance.now() - this.since;
     const longest = LASTING.has(trouble.kind) ? growing : Math.max(Math.min(growing, PAUSE_USUAL), waited / 10);
     this.attempts += 1;
-    // Not the same pause for all pages.
+    // Add jitter so that pages do not retry in lockstep.
     const milliseconds = Math.min(longest, PAUSE_MAX) * (0.75 + Math.random() / 4);
     const watch = new AbortController();
     const { signal } = watch;

@@ -1,23 +1,23 @@
 // @ts-check
-// What this browser cannot play here, by the names that people know, and where else it can be played.
+// Names the codecs that this browser cannot play and suggests other ways to play them.
 
-/** Beginnings of what servers and playlists call codecs (RFC 6381, RTP), and what people call them. */
+/** Maps prefixes of codec strings (RFC 6381, RTP) to display names. */
 const CODECS = {
   avc1: 'H.264', avc3: 'H.264', h264: 'H.264', hvc1: 'H.265', hev1: 'H.265', h265: 'H.265', av01: 'AV1', vp09: 'VP9', vp08: 'VP8',
   'mp4a.40.34': 'MP3', 'mp4a.6b': 'MP3', 'mp4a.69': 'MP3', 'mpeg-1/2 audio': 'MP3', mp4a: 'AAC', 'mpeg-4 audio': 'AAC',
   'ac-3': 'AC-3', ac3: 'AC-3', 'ec-3': 'E-AC-3', opus: 'Opus', flac: 'FLAC', g711: 'G.711',
 };
 
-/** Whether it is a codec of pictures; all others are of sound. */
-const isPictureName = (/** @type {string} */ name) => ['H.264', 'H.265', 'AV1', 'VP8', 'VP9'].includes(name);
+/** Whether this is a video codec. All others are treated as audio. */
+const isVideoName = (/** @type {string} */ name) => ['H.264', 'H.265', 'AV1', 'VP8', 'VP9'].includes(name);
 
-/** Codecs in HLS as browsers are asked for them; the commonest kind of each. */
+/** The most common codec string for each codec, used to probe HLS support. */
 const TYPES = {
   'H.264': 'avc1.42e01e', 'H.265': 'hvc1.1.6.L93.B0', AV1: 'av01.0.04M.08', VP9: 'vp09.00.10.08', AAC: 'mp4a.40.2', MP3: 'mp4a.6B',
   Opus: 'opus', 'AC-3': 'ac-3', 'E-AC-3': 'ec-3', FLAC: 'flac',
 };
 
-/** The pages that play, what this browser plays there, and how far the port of the other one lies from their own. */
+/** For each player page: its label, the port offset to the other page, and the codecs that this browser supports there. */
 const PAGES = {
   hls: {
     title: 'over HLS',
@@ -39,7 +39,7 @@ const PAGES = {
 /** @typedef {keyof typeof PAGES} PageKind */
 
 /**
- * The name that people know.
+ * Returns a codec's display name.
  * @param {string} codec
  */
 function codecName(codec) {
@@ -48,33 +48,33 @@ function codecName(codec) {
 }
 
 /**
- * What is missing, in words: `the sound (AC-3)`.
- * @param {string[]} codecs by the names that people know
+ * Describes the unplayable tracks, such as `the audio (AC-3)`.
+ * @param {string[]} codecs display names
  */
 function missing(codecs) {
-  const [pictures, sounds] = [codecs.filter(isPictureName), codecs.filter((one) => !isPictureName(one))];
-  return [pictures.length && `the picture (${pictures.join(', ')})`, sounds.length && `the sound (${sounds.join(', ')})`]
+  const [pictures, sounds] = [codecs.filter(isVideoName), codecs.filter((one) => !isVideoName(one))];
+  return [pictures.length && `the video (${pictures.join(', ')})`, sounds.length && `the audio (${sounds.join(', ')})`]
     .filter(Boolean).join(' and ');
 }
 
 /**
- * Where these can be played. The other page is named if it is there: servers have their pages at ports that follow each other.
+ * Lists other ways to play these codecs. The other player page is included if it responds on the adjacent port.
  * @param {PageKind} own this page
- * @param {string[]} codecs by the names that people know
+ * @param {string[]} codecs display names
  * @returns {Promise<{ title: string, url?: string }[]>}
  */
-async function waysElsewhere(own, codecs) {
+async function alternatives(own, codecs) {
   const other = own === 'hls' ? PAGES.webrtc : PAGES.hls;
-  const stream = { title: 'in players of RTSP like VLC', url: streamAddress(own) };
+  const stream = { title: 'in an RTSP player such as VLC', url: streamAddress(own) };
   const url = new URL(location.href);
   url.port = String(Number(location.port) + PAGES[own].toOther);
-  // Behind a proxy there is no telling what else is there.
+  // Behind a proxy, the other page's URL cannot be guessed.
   const isThere = location.port !== '' && codecs.some((one) => other.takes().includes(one)) && await answers(url);
   return isThere ? [{ title: other.title, url: url.href }, stream] : [stream];
 }
 
 /**
- * Whether there is a page that this browser may see.
+ * Whether a page exists at this URL and is reachable from this browser.
  * @param {URL} url
  */
 async function answers(url) {
@@ -87,7 +87,7 @@ async function answers(url) {
 }
 
 /**
- * The address for players of RTSP, as far as it can be known: where the pages have their usual ports, RTSP has its own.
+ * Guesses the RTSP URL: if this page is on its default port, RTSP probably is too.
  * @param {PageKind} own
  */
 function streamAddress(own) {

@@ -1,9 +1,9 @@
 // @ts-check
-// Cameras, microphones and screens, as the fields of the publisher page say.
+// Captures cameras, microphones and screens according to the publisher page's settings.
 
 const SCREEN = 'screen';
 const NONE = 'none';
-/** Names for people, in the order in which they are offered. */
+/** Display names of the codecs, in menu order. */
 const NAMES = {
   video: { h264: 'H.264', vp8: 'VP8', vp9: 'VP9', av1: 'AV1', h265: 'H.265' },
   audio: { opus: 'Opus', g722: 'G.722', pcmu: 'G.711 µ-law', pcma: 'G.711 A-law' },
@@ -11,10 +11,10 @@ const NAMES = {
 
 /**
  * @typedef {object} Captured
- * @property {MediaStream} stream to be published
- * @property {MediaStreamTrack[]} sources what it ends with
- * @property {string} remark what people should know
- * @property {() => void} release gives the devices back
+ * @property {MediaStream} stream the stream to publish
+ * @property {MediaStreamTrack[]} sources the device tracks; publishing stops if one ends
+ * @property {string} remark a note for the user
+ * @property {() => void} release releases the devices
  */
 
 /**
@@ -38,7 +38,7 @@ async function listDevices() {
   const of = (kind, name) => devices.filter((one) => one.kind === kind).map((one, at) => [one.deviceId, one.label || `${name} ${at + 1}`]);
   /** @type {[string, string][]} */
   const screens = 'getDisplayMedia' in navigator.mediaDevices ? [[SCREEN, 'Screen']] : [];
-  setChoices('video-source', [...of('videoinput', 'Camera'), ...screens, [NONE, 'No picture']]);
+  setChoices('video-source', [...of('videoinput', 'Camera'), ...screens, [NONE, 'No video']]);
   setChoices('audio-source', [...of('audioinput', 'Microphone'), [NONE, 'No microphone']]);
   showScreenSound();
 }
@@ -54,28 +54,28 @@ function listCodecs(kind) {
   setChoices(`${kind}-codec`, Object.entries(NAMES[kind]).filter(([name]) => known.has(`${kind}/${name}`)));
 }
 
-/** What the page's fields say about a picture. */
-function pictureWanted() {
+/** Returns the video constraints from the page's settings. */
+function videoConstraints() {
   const [width, height] = part('video-size', 'select').value.split('x').map(Number);
   return { width: { ideal: width }, height: { ideal: height }, frameRate: { ideal: Number(part('video-rate', 'select').value) } };
 }
 
 /**
- * Words for what a browser says when it gives no camera.
+ * Returns a message for a capture error.
  * @param {unknown} error
  */
-function whyNone(error) {
+function captureErrorMessage(error) {
   const { name, message } = error instanceof Error ? error : { name: '', message: String(error) };
   switch (name) {
-    case 'NotAllowedError': return 'The browser was not allowed to use the camera, microphone or screen';
+    case 'NotAllowedError': return 'Access to the camera, microphone or screen was denied';
     case 'NotFoundError': case 'OverconstrainedError': return 'The camera or microphone was not found';
     case 'NotReadableError': return 'The camera or microphone is in use by another program';
-    default: return `The browser gives neither picture nor sound: ${message}`;
+    default: return `Cannot capture video or audio: ${message}`;
   }
 }
 
 /**
- * One sound of several, in two channels: viewers get one.
+ * Mixes several audio streams into one stereo track, because viewers receive only one.
  * @param {MediaStream[]} streams
  */
 function mix(streams) {
@@ -85,18 +85,18 @@ function mix(streams) {
   return { sound: out.stream.getAudioTracks(), close: () => context.close() };
 }
 
-/** The screen, with its sound if that is wanted and the browser has it. */
+/** Captures the screen, with its audio if requested and available. */
 function captureScreen() {
-  // Music and films, not somebody who speaks into a microphone beside a loudspeaker.
-  const asItIs = { channelCount: { ideal: 2 }, echoCancellation: false, noiseSuppression: false, autoGainControl: false };
+  // Screen audio is music or video, so disable voice processing.
+  const unprocessed = { channelCount: { ideal: 2 }, echoCancellation: false, noiseSuppression: false, autoGainControl: false };
   const wanted = part('screen-sound', 'input').checked;
-  // `systemAudio`: browsers that can are to offer the sound of the whole screen, too.
-  const options = { video: pictureWanted(), audio: wanted && asItIs, systemAudio: wanted ? 'include' : 'exclude' };
+  // `systemAudio` asks browsers that support it to offer audio for the entire screen too.
+  const options = { video: videoConstraints(), audio: wanted && unprocessed, systemAudio: wanted ? 'include' : 'exclude' };
   return navigator.mediaDevices.getDisplayMedia(options);
 }
 
 /**
- * Takes what the fields say.
+ * Captures the sources selected on the page.
  * @returns {Promise<Captured>}
  */
 async function capture() {
@@ -108,7 +108,7 @@ async function capture() {
     ...exactly(sound), channelCount: { ideal: processed ? 1 : 2 },
     echoCancellation: processed, noiseSuppression: processed, autoGainControl: processed,
   };
-  const camera = picture !== NONE && picture !== SCREEN && { ...exactly(picture), ...pictureWanted() };
+  const camera = picture !== NONE && picture !== SCREEN && { ...exactly(picture), ...videoConstraints() };
   const none = new MediaStream();
   const screen = picture === SCREEN ? await captureScreen() : none;
   let devices = none;
@@ -125,7 +125,7 @@ async function capture() {
   return {
     stream: new MediaStream([...screen.getVideoTracks(), ...devices.getVideoTracks(), ...mixed.sound]),
     sources,
-    remark: isMissed ? 'Without the sound of the screen: the browser gave none. Some share it only for a tab, or after a tick in their own window.' : '',
+    remark: isMissed ? 'Screen audio is not being shared. Some browsers only share audio from a tab, or if you enable it in the sharing dialog.' : '',
     release() {
       for (const track of sources) track.stop();
       mixed.close();

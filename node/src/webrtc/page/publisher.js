@@ -6,25 +6,25 @@
 //       const publisher = new WeftPublisher({
 //         url: 'http://HOST:8889/cam/whip',           // default: ./whip
 //         nodes: ['http://OTHER:8889'],               // other nodes, tried when this one fails
-//         user: '', pass: '', token: '',              // if the path wants them
+//         user: '', pass: '', token: '',              // if the path requires them
 //         stream: await navigator.mediaDevices.getUserMedia({ video: true, audio: true }),
-//         videoCodec: 'h264', audioCodec: 'opus',     // what is preferred: h264, h265, vp8, vp9, av1; opus, g722, pcmu, pcma
-//         videoBitrate: 2000, audioBitrate: 64,       // kbit/s at most
-//         onConnected: () => {},                      // media flows
-//         onError: (words) => {},                     // what is wrong, for people
-//         onState: (state, words) => {},              // connecting, connected, playing, quiet, waiting, failed, closed
+//         videoCodec: 'h264', audioCodec: 'opus',     // preferred codecs: h264, h265, vp8, vp9, av1; opus, g722, pcmu, pcma
+//         videoBitrate: 2000, audioBitrate: 64,       // maximum, in kbit/s
+//         onConnected: () => {},                      // called when the connection is established
+//         onError: (message) => {},                   // a message to show to the user
+//         onState: (state, message) => {},            // connecting, connected, playing, quiet, waiting, failed, closed
 //       });
-//       // publisher.close() ends it, publisher.start() begins again. The stream stays with whoever made it.
+//       // publisher.close() stops publishing and publisher.start() restarts it. The caller still owns the stream.
 //     </script>
 //
-// It begins anew by itself whatever happens, first after 200 ms, then every 2 s, less often where it has waited for long (15 s at
-// most), and tells the node when the page is left. Only a refused user or token is final (`failed`).
+// It reconnects automatically: first after 200 ms, then every 2 s, backing off to at most 15 s. It notifies the node when the
+// page is closed. Only rejected credentials are final (`failed`).
 //
-// With the attribute `data-page` this script also runs the page /{path}/publish. The page's query: nodes (separated by
-// commas), user, pass, token.
+// With the `data-page` attribute, this script also runs the page /{path}/publish. Query parameters: nodes (comma-separated),
+// user, pass, token.
 
 /**
- * The browser's codecs of a kind with the preferred one in front; what belongs to all of them, as repetition, stays.
+ * Returns the browser's codecs of one kind with the preferred one first. Auxiliary codecs such as RTX are kept.
  * @param {string} kind
  * @param {string} wanted
  */
@@ -35,7 +35,7 @@ function inOrder(kind, wanted) {
 }
 
 /**
- * Two channels of Opus, and no more bits than wanted (RFC 7587 section 6.1): the encoder does what the answer says.
+ * Sets Opus stereo and the maximum bitrate in the answer, which configures the encoder (RFC 7587 section 6.1).
  * @param {string} sdp
  * @param {boolean} isStereo
  * @param {number} [kilobits]
@@ -56,11 +56,11 @@ function withOpus(sdp, isStereo, kilobits) {
 /**
  * @typedef {object} PublisherOptions
  * @property {MediaStream} stream
- * @property {string} [videoCodec] what is preferred
+ * @property {string} [videoCodec] the preferred codec
  * @property {string} [audioCodec]
- * @property {number} [videoBitrate] in kbit/s, at most
+ * @property {number} [videoBitrate] the maximum, in kbit/s
  * @property {number} [audioBitrate]
- * @property {() => void} [onConnected] media flows
+ * @property {() => void} [onConnected] called when the connection is established
  */
 
 class WeftPublisher extends WeftSession {
@@ -75,7 +75,7 @@ class WeftPublisher extends WeftSession {
     super({
       kind: 'whip',
       patience: new Trouble('Connected', { more: 'Waiting for the server…' }),
-      silence: new Trouble('The server has not said anything for a while'),
+      silence: new Trouble('The server has stopped responding'),
 
       async prepare(pc) {
         for (const track of stream.getTracks()) {
@@ -98,7 +98,7 @@ class WeftPublisher extends WeftSession {
         }
       },
 
-      /** What the server says of what it gets, and its answers to checks. */
+      /** Counts the server's RTCP feedback and its responses to ICE checks. */
       progress: (stats) => sum(stats, 'candidate-pair', ['bytesReceived', 'responsesReceived']),
     }, {
       ...options,
@@ -111,7 +111,7 @@ class WeftPublisher extends WeftSession {
 }
 
 window.WeftPublisher = WeftPublisher;
-// Pages that embed MediaMTX's publisher go on.
+// Keeps pages that embed MediaMTX's publisher working.
 window.MediaMTXWebRTCPublisher = window.MediaMTXWebRTCPublisher || WeftPublisher;
 
 // ---- The page
@@ -126,16 +126,16 @@ function say(words, more = '') {
 }
 
 class PublisherPage {
-  /** What is published, and what it is made of. @type {Captured | null} */
+  /** The current capture. @type {Captured | null} */
   captured = null;
-  /** What the figures were made of last. */
+  /** The previous statistics sample. */
   before = { of: /** @type {RTCPeerConnection | null} */ (null), sent: 0, at: 0 };
 
   constructor() {
     this.query = new URLSearchParams(location.search);
     this.fields = [...part('settings', 'div').querySelectorAll('select, input')];
     part('publish', 'button').addEventListener('click', () => (this.captured ? this.stop('') : this.begin()));
-    // Other settings are another session; viewers wait for it.
+    // Changing a setting starts a new session, which viewers wait for.
     for (const field of this.fields) field.addEventListener('change', () => { if (this.captured) this.begin(); });
     navigator.mediaDevices.addEventListener('devicechange', listDevices);
     setInterval(() => this.tell(), 1000);
@@ -143,15 +143,15 @@ class PublisherPage {
 
   async begin() {
     this.release();
-    say('Waiting for picture and sound…');
+    say('Waiting for video and audio…');
     try {
       const captured = await capture();
-      if (!captured.stream.getTracks().length) return this.stop('Choose a picture or a sound');
+      if (!captured.stream.getTracks().length) return this.stop('Select a video or audio source');
       this.publish(captured);
-      // Names of devices are told once one may be used.
+      // Device labels only become available after permission is granted.
       return await listDevices();
     } catch (error) {
-      return this.stop(whyNone(error));
+      return this.stop(captureErrorMessage(error));
     }
   }
 
@@ -162,7 +162,7 @@ class PublisherPage {
     part('preview', 'video').srcObject = stream;
     part('publish', 'button').textContent = 'Stop';
     for (const track of sources) {
-      track.addEventListener('ended', () => { if (this.captured === captured) this.stop('The camera, microphone or screen was taken away'); });
+      track.addEventListener('ended', () => { if (this.captured === captured) this.stop('The camera, microphone or screen is no longer available'); });
     }
     const endpoint = new URL('whip', location.href);
     endpoint.search = location.search;
@@ -207,7 +207,7 @@ class PublisherPage {
     say(words, more);
   }
 
-  /** Says in figures what goes out. */
+  /** Updates the displayed statistics. */
   async tell() {
     const pc = window.publisher && window.publisher.connection;
     if (!pc || pc.connectionState !== 'connected') return;
@@ -234,7 +234,7 @@ async function runPublisherPage() {
   part('path', 'span').textContent = name;
   if (!window.RTCPeerConnection) return say(...CAUSES.incapable);
   if (!navigator.mediaDevices) {
-    return say('This page gets no camera', 'Browsers give camera and microphone only to pages that come by HTTPS, or from this machine (localhost).');
+    return say('This page cannot access the camera', 'Browsers only allow camera and microphone access over HTTPS or on localhost.');
   }
   listCodecs('video');
   listCodecs('audio');

@@ -7,27 +7,28 @@
 //       const reader = new WeftReader({
 //         url: 'http://HOST:8889/cam/whep',           // default: ./whep
 //         nodes: ['http://OTHER:8889'],               // other nodes, tried when this one fails
-//         user: '', pass: '', token: '',              // if the path wants them
+//         user: '', pass: '', token: '',              // if the path requires them
 //         onTracks: (stream) => { document.getElementById('video').srcObject = stream; },
-//         onTrack: (event) => {},                     // the same, one RTCTrackEvent a track
-//         onData: (data, label) => {},                // messages of data channels (KLV), as ArrayBuffers
-//         onLeftOut: (codecs) => {},                  // names of what the stream has and this browser does not take
-//         onError: (words) => {},                     // what is wrong, for people
-//         onState: (state, words) => {},              // connecting, connected, playing, quiet, waiting, failed, closed
+//         onTrack: (event) => {},                     // alternatively, one RTCTrackEvent per track
+//         onData: (data, label) => {},                // data channel messages (KLV), as ArrayBuffers
+//         onLeftOut: (codecs) => {},                  // the stream's codecs that this browser does not support
+//         onError: (message) => {},                   // a message to show to the user
+//         onState: (state, message) => {},            // connecting, connected, playing, quiet, waiting, failed, closed
 //       });
-//       // reader.close() ends it, reader.start() begins again.
+//       // reader.close() stops playback and reader.start() restarts it.
 //     </script>
 //
-// It begins anew by itself whatever happens, first after 200 ms, then every 2 s, less often where it has waited for long (15 s at
-// most), and tells the node when the page is left. `onTracks` is called for each new connection, when its first picture or sound comes; the rest joins the same stream. Only a refused user or token is final (`failed`).
+// It reconnects automatically: first after 200 ms, then every 2 s, backing off to at most 15 s. It notifies the node when the
+// page is closed. Only rejected credentials are final (`failed`). `onTracks` is called once per connection, when the first
+// media arrives; later tracks are added to the same stream.
 //
-// With the attribute `data-page` this script also runs the page /{path}/. The page's query: what controls.js knows, nodes
-// (separated by commas), user, pass, token.
+// With the `data-page` attribute, this script also runs the page /{path}/. Query parameters: those of controls.js, nodes
+// (comma-separated), user, pass, token.
 
-// ---- Codecs that browsers take and do not offer
+// ---- Codecs that browsers support but do not offer
 
 /**
- * Opus of more than two channels, as RFC 7845 section 5.1.1.2 orders them: `[channels, mapping, streams, of two channels]`.
+ * Multichannel Opus in the channel order of RFC 7845 section 5.1.1.2: `[channels, mapping, streams, coupled streams]`.
  * @type {Hidden[]}
  */
 const SURROUND = [
@@ -37,7 +38,7 @@ const SURROUND = [
   name: `multiopus/48000/${channels}`,
   fmtp: `channel_mapping=${mapping};num_streams=${streams};coupled_streams=${coupled}`,
 }));
-/** Families of codecs: who takes one of a family takes all. @type {Hidden[][]} */
+/** Codec families. A browser that supports one member supports all. @type {Hidden[][]} */
 const HIDDEN = [
   SURROUND,
   ['PCMU/8000/2', 'PCMA/8000/2'].map((name) => ({ name })),
@@ -49,7 +50,7 @@ const HIDDEN = [
 const taken = (/** @type {string} */ sdp) => new Set([...sdp.matchAll(/^a=rtpmap:(\d+)/gm)].map(([, type]) => Number(type)));
 
 /**
- * Adds codecs to the first section of sound, under numbers that are free: 35 to 63 and 96 to 127 (RFC 8829, RFC 5761).
+ * Adds codecs to the first audio section, using free payload types from 35 to 63 and 96 to 127 (RFC 8829, RFC 5761).
  * @param {string} sdp
  * @param {Hidden[]} codecs
  */
@@ -66,7 +67,7 @@ function withCodecs(sdp, codecs) {
 }
 
 /**
- * Two channels of Opus, which browsers else take and play as one (RFC 7587 section 6.1).
+ * Enables Opus stereo, which browsers otherwise downmix to mono (RFC 7587 section 6.1).
  * @param {string} sdp
  */
 function withStereo(sdp) {
@@ -76,10 +77,10 @@ function withStereo(sdp) {
 }
 
 /**
- * Whether these can be offered, and an answer with the last of them alone is taken.
+ * Whether the browser can offer these codecs and accepts an answer with only the last one.
  * @param {Hidden[]} codecs
  */
-async function areTaken(codecs) {
+async function areSupported(codecs) {
   const pc = new RTCPeerConnection();
   try {
     pc.addTransceiver('audio', { direction: 'recvonly' });
@@ -103,9 +104,9 @@ async function areTaken(codecs) {
 
 /** @type {Promise<Hidden[]> | null} */
 let known = null;
-/** Those that this browser takes; found out once. */
+/** Returns the hidden codecs that this browser supports. The result is cached. */
 const hiddenCodecs = () => {
-  known = known || Promise.all(HIDDEN.map(async (family) => (await areTaken(family) ? family : []))).then((all) => all.flat());
+  known = known || Promise.all(HIDDEN.map(async (family) => (await areSupported(family) ? family : []))).then((all) => all.flat());
   return known;
 };
 
@@ -135,11 +136,11 @@ class WeftReader extends WeftSession {
         stream = new MediaStream();
         pc.addTransceiver('video', { direction: 'recvonly' });
         pc.addTransceiver('audio', { direction: 'recvonly' });
-        // Without one of this end's there is no section for those of the other.
+        // The offer only has a section for the server's data channels if this end creates one.
         pc.createDataChannel('');
         const own = stream;
         pc.ontrack = ({ track }) => {
-          // A stream with a picture that never comes would not be heard.
+          // Add tracks only once they have media: a video track without frames would block the audio.
           const come = () => {
             own.addTrack(track);
             if (own.getTracks().length === 1 && own === stream && options.onTracks) options.onTracks(own);
@@ -165,13 +166,13 @@ class WeftReader extends WeftSession {
 }
 
 window.WeftReader = WeftReader;
-// Pages that embed MediaMTX's reader go on.
+// Keeps pages that embed MediaMTX's reader working.
 window.MediaMTXWebRTCReader = window.MediaMTXWebRTCReader || WeftReader;
 
 // ---- The page
 
-/** Milliseconds in which a picture comes after the first sound, if there is one. */
-const PICTURE_COMES = 1000;
+/** Milliseconds to wait for video after the first audio. */
+const VIDEO_WAIT = 1000;
 
 function runPlayerPage() {
   const stage = new PlayerScreen('webrtc');
@@ -181,13 +182,13 @@ function runPlayerPage() {
     return;
   }
   const query = new URLSearchParams(location.search);
-  /** What is to be shown. */
+  /** The stream to display. */
   let next = new MediaStream();
   let timer = 0;
 
   function show() {
     if (video.srcObject === next) return;
-    stage.keepPicture();
+    stage.keepFrame();
     video.srcObject = next;
     if (controls.active) controls.play();
   }
@@ -197,12 +198,12 @@ function runPlayerPage() {
     show();
   }
 
-  /** Something has come. The last picture stays until there is a new one, or none is to be expected. */
+  /** Handles a new track. The last frame stays until new video arrives or none is expected. */
   function come(/** @type {MediaStream} */ stream) {
     next = stream;
     clearTimeout(timer);
     if (next.getVideoTracks().length) settle();
-    else timer = window.setTimeout(settle, PICTURE_COMES);
+    else timer = window.setTimeout(settle, VIDEO_WAIT);
     if (!video.videoWidth) show();
   }
 
@@ -213,7 +214,7 @@ function runPlayerPage() {
     nodes: (query.get('nodes') || '').split(',').filter(Boolean),
     onTracks: come,
     onTrack({ track }) {
-      // It joins what is there.
+      // The track may have been added to the current stream.
       const join = () => { if (next.getTracks().includes(track)) come(next); };
       track.addEventListener('unmute', join);
       join();

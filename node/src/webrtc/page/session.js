@@ -1,29 +1,29 @@
 // @ts-check
-// What reader.js and publisher.js have in common, and what stands before each of them when they are served: a session of
-// WHIP (RFC 9725) or WHEP that is made, watched, and made anew, on this node or on another one.
+// Shared by reader.js and publisher.js, and prepended to each when served. It creates and monitors a WHIP (RFC 9725) or WHEP
+// session, and reconnects to the same node or another one.
 //
-// A Connection is one attempt, from the offer to its end. It ends with Trouble: words for a person, and whether another
-// node should be tried. The loop of WeftSession is the only place that decides what comes next.
+// A Connection is one attempt, from the offer to its end. It ends with a Trouble, which holds a message for the user and says
+// whether to try another node. Only the loop in WeftSession decides what happens next.
 
-/** How often a session is looked at, in milliseconds. */
-const LOOK = 250;
+/** Interval between statistics polls, in milliseconds. */
+const POLL_INTERVAL = 250;
 /** Milliseconds without a packet after which the node is asked whether it still has the session. */
 const SILENCE = 1000;
-/** The same after which people should be told that nothing comes. */
+/** Milliseconds without a packet before the user is told about a stall. */
 const STALL = 2000;
-/** Milliseconds without a packet of any kind, checks included, after which the way is given up. */
-const DEAD = 6000;
-/** Milliseconds that a node may take to answer when there is another one, and when there is none. */
-const ANSWER = 700;
-const ANSWER_ALONE = 3000;
-/** The same while the browser may be asking a person for user and password. */
-const PROMPT = 60000;
-/** Milliseconds that an offer may take: a node may wait for a path that it has just heard of. */
-const OFFER = 10000;
-/** Milliseconds from the answer until media can flow. */
-const ESTABLISH = 5000;
-/** Milliseconds in which candidates are collected into one request. */
-const GATHER = 30;
+/** Milliseconds without any packet, including ICE checks, before the connection is abandoned. */
+const DEAD_TIMEOUT = 6000;
+/** Response timeouts in milliseconds, with and without another node to fall back to. */
+const RESPONSE_TIMEOUT = 700;
+const RESPONSE_TIMEOUT_SINGLE = 3000;
+/** The response timeout while the browser may be prompting for a password. */
+const PROMPT_TIMEOUT = 60000;
+/** The offer timeout in milliseconds. It is long because a node may wait for a path that it has just learned about. */
+const OFFER_TIMEOUT = 10000;
+/** Milliseconds allowed between the answer and an established connection. */
+const CONNECT_TIMEOUT = 5000;
+/** Milliseconds for which ICE candidates are batched into one request. */
+const CANDIDATE_BATCH_DELAY = 30;
 
 const pause = (/** @type {number} */ milliseconds) => new Promise((done) => { setTimeout(done, milliseconds); });
 
@@ -54,7 +54,7 @@ const iceServers = (header) => links(header).filter(({ rel }) => rel === 'ice-se
 ));
 
 /**
- * Asks a node; a node that does not answer is Trouble.
+ * Sends a request to a node. Throws a Trouble if there is no response in time.
  * @param {URL} url
  * @param {number} milliseconds
  * @param {RequestInit} request
@@ -72,27 +72,27 @@ async function ask(url, milliseconds, request) {
 }
 
 /**
- * What an answer means that is none.
+ * Converts an error response into a Trouble.
  * @param {Response} response
  * @param {'whip' | 'whep'} kind
- * @param {boolean} isKnown whether it was told who asks
+ * @param {boolean} isKnown whether the request had credentials
  */
 async function refusal(response, kind, isKnown) {
   let words = (await response.text().catch(() => '')).trim();
   try {
     words = JSON.parse(words).error || words;
   } catch {
-    // Not JSON: as it is.
+    // Not JSON, so use the text as is.
   }
   const { status } = response;
   if ([401, 403, 429].includes(status)) return Trouble.answered(status, words, isKnown);
   const isDeclined = kind === 'whip' && status >= 400 && status < 500;
-  return isDeclined ? new Trouble('The server does not take this', { more: `It says: ${words || status}.` }) : Trouble.answered(status, words);
+  return isDeclined ? new Trouble('The server rejected the stream', { more: `Server message: ${words || status}.` }) : Trouble.answered(status, words);
 }
 
 /**
- * The address of a session. Behind a proxy that has put the server below a path of its own, the server does not know what its addresses
- * are called there: its sessions, which it names by the header ID as well, lie below the endpoint.
+ * Returns the session URL. Behind a proxy with a path prefix, the server's `Location` lacks that prefix. So if the `ID` header
+ * identifies the server as Weft, the URL is built relative to the endpoint.
  * @param {Response} response
  * @param {'whip' | 'whep'} kind
  */
@@ -105,26 +105,26 @@ function sessionAddress(response, kind) {
 
 /** One session with one node. */
 class Connection {
-  /** Where the session is, once there is one. @type {URL | null} */
+  /** The session URL, once the session exists. @type {URL | null} */
   location = null;
   etag = '*';
-  /** What the stream has and this end does not take. @type {string[]} */
+  /** The stream's codecs that this browser does not support. @type {string[]} */
   leftOut = [];
-  /** What stands in front of candidates. */
+  /** The ICE credentials that start each trickle request. */
   fragment = '';
   /** @type {string[]} */
   medias = [];
-  /** Candidates that nobody was told yet. @type {RTCIceCandidate[]} */
+  /** Candidates not yet sent. @type {RTCIceCandidate[]} */
   waiting = [];
   isOver = false;
   pc = new RTCPeerConnection({ bundlePolicy: 'max-bundle' });
-  /** Ends it. @type {(trouble: unknown) => void} */
+  /** Fails the connection. @type {(trouble: unknown) => void} */
   fail = () => {};
   /** @type {Promise<never>} */
   lost = new Promise((_, fail) => { this.fail = fail; });
 
   /**
-   * @param {URL} endpoint where offers go
+   * @param {URL} endpoint the WHIP or WHEP endpoint
    * @param {Record<string, string>} headers
    * @param {Roles} roles
    */
@@ -136,7 +136,7 @@ class Connection {
   }
 
   /**
-   * What comes, unless the connection ends before.
+   * Awaits a promise, but rejects if the connection ends first.
    * @template T
    * @param {Promise<T>} promise
    */
@@ -154,9 +154,9 @@ class Connection {
   }
 
   /**
-   * Makes the session.
-   * @param {number} patience milliseconds in which the node is to answer
-   * @param {(links: string | null) => void} learn gets the Link header of each answer
+   * Negotiates the session and waits until it is connected.
+   * @param {number} patience the response timeout in milliseconds
+   * @param {(links: string | null) => void} learn receives the Link header of each response
    */
   async open(patience, learn) {
     const { pc, roles, endpoint } = this;
@@ -187,7 +187,7 @@ class Connection {
     let timer = 0;
     pc.onicecandidate = ({ candidate }) => {
       if (candidate && candidate.candidate) this.waiting.push(candidate);
-      if (!timer) timer = window.setTimeout(() => { timer = 0; this.trickle(); }, GATHER);
+      if (!timer) timer = window.setTimeout(() => { timer = 0; this.trickle(); }, CANDIDATE_BATCH_DELAY);
     };
     await pc.setLocalDescription({ type: 'offer', sdp: this.roles.editOffer(offer.sdp || '') });
     const lines = (pc.localDescription ? pc.localDescription.sdp : '').split('\r\n');
@@ -198,30 +198,30 @@ class Connection {
 
   /** @param {(links: string | null) => void} learn */
   async post(learn) {
-    const response = await this.ask(this.endpoint, OFFER, {
+    const response = await this.ask(this.endpoint, OFFER_TIMEOUT, {
       method: 'POST', headers: { 'Content-Type': 'application/sdp' }, body: this.pc.localDescription && this.pc.localDescription.sdp,
     });
-    // A browser may take user and password off what a node that is drained sends on to another one, as the Fetch standard has it.
+    // The Fetch standard lets a browser strip credentials when a draining node redirects to another origin.
     if (response.redirected && response.status === 401) {
       learn(`<${response.url}>; rel="alternate"`);
-      throw new Trouble('This server sends its clients to another one', { more: 'Trying that…', elsewhere: true });
+      throw new Trouble('Redirected to another server', { more: 'Connecting…', elsewhere: true });
     }
     if (response.status !== 201) throw await this.refused(response);
     this.location = sessionAddress(response, this.roles.kind);
     this.etag = response.headers.get('ETag') || '*';
     this.leftOut = (response.headers.get('Weft-Left-Out') || '').split(', ').filter(Boolean);
-    // Closed while the node was answering: it should not keep the session.
+    // The connection was closed while the request was in flight, so delete the new session.
     if (this.isOver) this.leave({});
     return response;
   }
 
-  /** Sends the candidates that wait, once there is somebody who wants them (RFC 9725 section 4.3.2). */
+  /** Sends the pending candidates once the session exists (RFC 9725 section 4.3.2). */
   trickle() {
-    if (this.location && this.waiting.length) this.patch(this.location, this.waiting.splice(0), OFFER).catch(this.fail);
+    if (this.location && this.waiting.length) this.patch(this.location, this.waiting.splice(0), OFFER_TIMEOUT).catch(this.fail);
   }
 
   /**
-   * Tells candidates. Without any it asks whether the session is still there.
+   * Sends candidates. With an empty list, it only checks that the session still exists.
    * @param {URL} session
    * @param {RTCIceCandidate[]} candidates
    * @param {number} milliseconds
@@ -249,10 +249,10 @@ class Connection {
     const ports = [...new Set([...candidates].map(([, by, port]) => `${by.toUpperCase()} port ${port}`))];
     const words = ports.length
       ? `${ports.join(' or ')} of ${hostname} cannot be reached from here`
-      : `${hostname} names no address for media`;
+      : `${hostname} did not announce an address for media`;
     return new Promise((done, fail) => {
-      const failed = () => fail(new Trouble(words, { more: 'Picture and sound come that way. Trying again…', elsewhere: true }));
-      const timer = setTimeout(failed, ESTABLISH);
+      const failed = () => fail(new Trouble(words, { more: 'Video and audio need this connection. Trying again…', elsewhere: true }));
+      const timer = setTimeout(failed, CONNECT_TIMEOUT);
       const look = () => {
         if (['new', 'connecting'].includes(pc.connectionState)) return;
         clearTimeout(timer);
@@ -265,15 +265,15 @@ class Connection {
   }
 
   /**
-   * Looks at it until it ends.
-   * @param {() => number} patience milliseconds in which the node is to answer
-   * @param {(state: State, trouble: Trouble | null) => void} say gets what it does
+   * Monitors the connection until it ends.
+   * @param {() => number} patience returns the response timeout in milliseconds
+   * @param {(state: State, trouble: Trouble | null) => void} say receives state updates
    * @returns {Promise<never>}
    */
   async watch(patience, say) {
     const { pc, roles } = this;
-    const media = new Growth();
-    const way = new Growth();
+    const media = new ProgressCounter();
+    const way = new ProgressCounter();
     let asked = media.at;
     let isAsking = false;
     const look = () => {
@@ -282,22 +282,22 @@ class Connection {
     pc.onconnectionstatechange = look;
     look();
     for (;;) {
-      await this.orEnd(pause(LOOK));
+      await this.orEnd(pause(POLL_INTERVAL));
       const stats = [...(await this.orEnd(pc.getStats())).values()];
       way.see(sum(stats, 'candidate-pair', ['bytesReceived', 'responsesReceived']));
       if (media.see(roles.progress(stats))) say('playing', null);
       else if (media.age() > STALL) say('quiet', media.count ? roles.silence : roles.patience);
-      if (way.age() > DEAD) throw Trouble.of('silent', { elsewhere: true });
+      if (way.age() > DEAD_TIMEOUT) throw Trouble.of('silent', { elsewhere: true });
       if (!this.location || isAsking || Math.min(media.age(), performance.now() - asked) < SILENCE) continue;
       asked = performance.now();
       isAsking = true;
-      // A node that is alive says so, and then it is only the stream that is silent.
+      // If the node responds, only the stream has stalled.
       this.patch(this.location, [], patience()).then(() => { isAsking = false; }, this.fail);
     }
   }
 
   /**
-   * Lets go of it, and tells the node (RFC 9725 section 4.2).
+   * Closes the connection and deletes the session on the node (RFC 9725 section 4.2).
    * @param {RequestInit} how
    */
   close(how) {
@@ -314,8 +314,8 @@ class Connection {
   }
 }
 
-/** A count, and when it last grew. */
-class Growth {
+/** A counter and the time it last increased. */
+class ProgressCounter {
   count = 0;
   at = performance.now();
 
@@ -331,7 +331,7 @@ class Growth {
 }
 
 /**
- * The sum of these figures over all statistics of a type.
+ * Sums the named fields over all statistics of a type.
  * @param {any[]} stats
  * @param {string} type
  * @param {string[]} names
@@ -343,15 +343,15 @@ const sum = (stats, type, names) => stats.filter((one) => one.type === type)
 /**
  * @typedef {'connecting' | 'connected' | 'playing' | 'quiet' | 'waiting' | 'failed' | 'closed'} State
  *
- * @typedef {object} Roles what the two kinds of sessions do differently
+ * @typedef {object} Roles the behavior that differs between WHIP and WHEP
  * @property {'whip' | 'whep'} kind
  * @property {(pc: RTCPeerConnection) => Promise<void>} prepare before the offer
  * @property {(sdp: string) => string} editOffer
  * @property {(sdp: string) => string} editAnswer
  * @property {(pc: RTCPeerConnection) => Promise<void>} answered
- * @property {(stats: any[]) => number} progress grows while all is well
- * @property {Trouble} silence what people are told when it does not grow any more
- * @property {Trouble} patience the same before it did
+ * @property {(stats: any[]) => number} progress a counter that increases while media flows
+ * @property {Trouble} silence the message shown when progress stops
+ * @property {Trouble} patience the message shown if there has been no progress yet
  *
  * @typedef {object} SessionOptions
  * @property {string} [url] the endpoint
@@ -364,7 +364,7 @@ const sum = (stats, type, names) => stats.filter((one) => one.type === type)
  * @property {(codecs: string[]) => void} [onLeftOut]
  */
 
-/** Keeps a connection. */
+/** Maintains a connection, reconnecting as needed. */
 class WeftSession {
   static Trouble = Trouble;
   static sum = sum;
@@ -379,12 +379,12 @@ class WeftSession {
   #connection = null;
   /** @type {State} */
   #state = 'closed';
-  /** What people were told last. @type {Trouble | null} */
+  /** The last reported message. @type {Trouble | null} */
   #trouble = null;
-  /** Ends a pause. @type {(value?: unknown) => void} */
+  /** Ends the retry delay early. @type {(value?: unknown) => void} */
   #wake = () => {};
   #wasMade = false;
-  /** Odd while it runs; another number for each run. */
+  /** A generation counter, incremented on each start and stop. It is odd while running. */
   #life = 0;
   #leave = () => this.#end({ keepalive: true });
   #back = (/** @type {PageTransitionEvent} */ event) => { if (event.persisted) this.start(); };
@@ -405,13 +405,13 @@ class WeftSession {
   /** The endpoint in use. */
   get endpoint() { return this.#endpoints[0].href; }
 
-  /** What it does: `connecting`, `connected`, `playing`, `quiet`, `waiting`, `failed` or `closed`. */
+  /** The current state: `connecting`, `connected`, `playing`, `quiet`, `waiting`, `failed` or `closed`. */
   get state() { return this.#state; }
 
-  /** The RTCPeerConnection of the moment, or null. */
+  /** The current RTCPeerConnection, or null. */
   get connection() { return this.#connection && this.#connection.pc; }
 
-  /** Begins again after `close`, or after what was final. */
+  /** Restarts after `close` or a final error. */
   start() {
     if (this.#life % 2) return;
     this.#life += 1;
@@ -440,7 +440,7 @@ class WeftSession {
   /** @param {number} life */
   async #run(life) {
     const isOver = () => this.#life !== life;
-    const patience = new Patience();
+    const patience = new Backoff();
     let untried = this.#endpoints.length - 1;
     while (!isOver()) {
       this.#say('connecting', this.#trouble);
@@ -455,7 +455,7 @@ class WeftSession {
       if (wasMade) untried = this.#endpoints.length - 1;
       if (trouble.elsewhere) this.#endpoints.push(...this.#endpoints.splice(0, 1));
       this.#say('waiting', trouble);
-      // Another node is tried at once. After the last of them there is a pause.
+      // Try the next node immediately, and only back off after the last one.
       untried -= 1;
       if (trouble.elsewhere && untried >= 0) continue;
       untried = this.#endpoints.length - 1;
@@ -464,12 +464,12 @@ class WeftSession {
   }
 
   /**
-   * Makes one connection and looks after it until it ends.
+   * Opens one connection and monitors it until it ends.
    * @param {() => boolean} isOver
    * @returns {Promise<{ trouble: Trouble, wasMade: boolean }>}
    */
   async #attempt(isOver) {
-    const patience = () => (this.#endpoints.length > 1 ? ANSWER : ANSWER_ALONE);
+    const patience = () => (this.#endpoints.length > 1 ? RESPONSE_TIMEOUT : RESPONSE_TIMEOUT_SINGLE);
     const mayAsk = !this.#wasMade && !this.#headers.Authorization && this.#endpoints[0].origin === location.origin;
     /**
      * @param {State} state
@@ -480,7 +480,7 @@ class WeftSession {
     this.#connection = connection;
     let wasMade = false;
     try {
-      await connection.open(mayAsk ? PROMPT : patience(), (header) => this.#learn(header));
+      await connection.open(mayAsk ? PROMPT_TIMEOUT : patience(), (header) => this.#learn(header));
       wasMade = true;
       this.#wasMade = true;
       say('connected', null);
@@ -496,7 +496,7 @@ class WeftSession {
 
   /**
    * @param {State} state
-   * @param {Trouble | null} trouble what people are told
+   * @param {Trouble | null} trouble the message for the user
    */
   #say(state, trouble) {
     const words = trouble ? trouble.message : '';
@@ -509,7 +509,7 @@ class WeftSession {
   }
 
   /**
-   * Another node: its base, to which the path is added, or the endpoint itself.
+   * Adds a fallback node, given as a base URL or a full endpoint URL.
    * @param {string} node
    */
   #know(node) {
