@@ -1,8 +1,8 @@
 //! RTMP messages, chunked once per stream and shared by all its RTMP readers.
 //!
-//! A unit becomes one buffer: a full chunk header (format 0), the tag's head, the media. A reader sends a few bytes of its
-//! own, header and head with its times, and the rest as it is. Every message has a full header, so none depends on the
-//! one before, and a reader can leave out any.
+//! Each unit becomes one buffer: a full chunk header (format 0), the tag header and the media. A reader sends its own
+//! copy of the two headers, with its timestamps, and shares the rest. Every message has a full header, so no message
+//! depends on the previous one and a reader can skip any of them.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Weak};
@@ -19,36 +19,36 @@ use weft_proto::rtmp::OutboundMessage;
 use weft_proto::rtmp::message::kind;
 use weft_proto::rtmp::tag::{TagFormat, write_unit};
 
-/// Bytes of our chunks, the same for all clients. Most frames fit into one; what other servers use, too.
+/// Outbound chunk size, the same for all clients. Most frames fit in one chunk, and other servers use this size too.
 pub const CHUNK_BYTES: u32 = 60_000;
 
-/// Bytes of a full chunk header of chunk streams below 64, without extended timestamp (RTMP 1.0 section 5.3.1.2.1).
+/// Size of a full chunk header for chunk stream ids below 64, without extended timestamp (RTMP 1.0 section 5.3.1.2.1).
 pub const HEADER_BYTES: usize = 12;
 
-/// Timestamps from here on stand behind the header (RTMP 1.0 section 5.3.1.3).
-const EXTENDED: u32 = 0xff_ffff;
+/// Timestamps at or above this value use the extended timestamp field (RTMP 1.0 section 5.3.1.3).
+const EXTENDED_TIMESTAMP: u32 = 0xff_ffff;
 
-/// Longest message (24 bits of length).
+/// Maximum message size: the length field has 24 bits.
 const MESSAGE_BYTES_MAX: usize = 0xff_ffff;
 
-/// Units that are remembered: readers that are further apart pack again.
-const REMEMBERED_MAX: usize = 1024;
+/// Number of units in the cache. Readers that lag further behind chunk the unit again.
+const CACHED_MAX: usize = 1024;
 
-/// Bytes of packed units that are kept for the other workers, who come a moment later.
+/// Bytes of chunked units kept alive for other workers, which need them a moment later.
 const WARM_BYTES_MAX: usize = 64 << 10;
 
-/// A unit's message in chunks, with timestamp 0 and message stream 1.
+/// A unit as a chunked message, with timestamp 0 and message stream 1.
 #[derive(Debug)]
 pub struct ChunkedMessage {
     bytes: Bytes,
-    /// Chunk header and head of the tag: what each reader writes for itself.
+    /// Length of the chunk header and tag header, which each reader writes itself.
     own_bytes: usize,
-    /// Where in it the composition time is.
+    /// Offset of the composition time field.
     composition_at: Option<usize>,
 }
 
 impl ChunkedMessage {
-    /// The message as one reader gets it: its own beginning into `arena`, and all of it to `send`. Says how many bytes.
+    /// Writes the reader's headers into `arena` and passes the whole message to `send`. Returns the bytes sent.
     pub fn send(
         &self,
         timestamp: u32,
@@ -57,14 +57,14 @@ impl ChunkedMessage {
         arena: &mut BytesMut,
         mut send: impl FnMut(Bytes),
     ) -> usize {
-        let short = timestamp.min(EXTENDED).to_be_bytes();
+        let short = timestamp.min(EXTENDED_TIMESTAMP).to_be_bytes();
         arena.extend_from_slice(&self.bytes[..self.own_bytes]);
         arena[1..4].copy_from_slice(&short[1..]);
         arena[8..HEADER_BYTES].copy_from_slice(&stream_id.to_le_bytes());
         if let Some(at) = self.composition_at {
             arena[at..at + 3].copy_from_slice(&composition_millis.to_be_bytes()[1..]);
         }
-        if timestamp < EXTENDED {
+        if timestamp < EXTENDED_TIMESTAMP {
             send(arena.split().freeze());
             send(self.bytes.slice(self.own_bytes..));
             return self.bytes.len();
@@ -72,7 +72,7 @@ impl ChunkedMessage {
         self.send_extended(timestamp, arena, send)
     }
 
-    /// The same for timestamps that do not fit: they follow the header of each chunk, so the shared bytes are cut there.
+    /// Sends with an extended timestamp. It follows every chunk header, so the shared bytes are split at each chunk.
     fn send_extended(&self, timestamp: u32, arena: &mut BytesMut, mut send: impl FnMut(Bytes)) -> usize {
         let long = timestamp.to_be_bytes();
         let head = arena.split_off(HEADER_BYTES);
@@ -100,14 +100,14 @@ impl ChunkedMessage {
     }
 }
 
-/// A stream's messages.
+/// The chunked messages of one stream.
 pub struct ChunkEgress {
     state: Mutex<State>,
 }
 
 struct State {
     serializer: ChunkSerializer,
-    remembered: VecDeque<CachedMessage>,
+    cached: VecDeque<CachedMessage>,
     warm: VecDeque<Arc<ChunkedMessage>>,
     warm_bytes: usize,
 }
@@ -127,7 +127,7 @@ impl Default for ChunkEgress {
     fn default() -> Self {
         let state = State {
             serializer: serializer(CHUNK_BYTES),
-            remembered: VecDeque::new(),
+            cached: VecDeque::new(),
             warm: VecDeque::new(),
             warm_bytes: 0,
         };
@@ -136,26 +136,26 @@ impl Default for ChunkEgress {
 }
 
 impl ChunkEgress {
-    /// The message of an entry of the stream's log; `None` when RTMP has no place for it.
+    /// Returns the message for a log entry, or `None` if RTMP cannot carry it.
     pub fn pack(&self, entry: &Entry, form: TagFormat) -> Option<Arc<ChunkedMessage>> {
         let mut state = self.state.lock();
         let place = (entry.position, form);
-        let found = state.remembered.binary_search_by(|known| known.place.cmp(&place));
+        let found = state.cached.binary_search_by(|known| known.place.cmp(&place));
         if let Ok(at) = found
-            && let Some(packed) = state.remembered[at].packed.upgrade()
+            && let Some(packed) = state.cached[at].packed.upgrade()
         {
             return Some(packed);
         }
         let packed = Arc::new(state.make(entry, form)?);
-        let remembered = CachedMessage { place, packed: Arc::downgrade(&packed) };
+        let cached = CachedMessage { place, packed: Arc::downgrade(&packed) };
         match found {
-            Ok(at) => state.remembered[at] = remembered,
-            // Older than what is remembered: its reader is alone.
-            Err(0) if state.remembered.len() == REMEMBERED_MAX => return Some(packed),
-            Err(at) => state.remembered.insert(at, remembered),
+            Ok(at) => state.cached[at] = cached,
+            // Older than anything in the cache, so no other reader is likely to need it.
+            Err(0) if state.cached.len() == CACHED_MAX => return Some(packed),
+            Err(at) => state.cached.insert(at, cached),
         }
-        if state.remembered.len() > REMEMBERED_MAX {
-            state.remembered.pop_front();
+        if state.cached.len() > CACHED_MAX {
+            state.cached.pop_front();
         }
         state.keep_warm(&packed);
         Some(packed)
@@ -167,7 +167,7 @@ impl State {
         let unit = &entry.unit;
         let track = entry.tracks.get(unit.track)?;
         let mut body = BytesMut::with_capacity(unit.payload.len() + 64);
-        // Each reader writes the composition time for itself.
+        // Each reader fills in its own composition time.
         let written = write_unit(&track.codec, form, unit, 0, &mut body)?;
         if body.len() > MESSAGE_BYTES_MAX || body.len() == written.head_bytes {
             return None;
@@ -175,7 +175,7 @@ impl State {
         let type_id = if track.kind() == Kind::Video { kind::VIDEO } else { kind::AUDIO };
         let message =
             MessagePayload { timestamp: RtmpTimestamp::new(0), type_id, message_stream_id: 1, data: body.freeze() };
-        // "Can be dropped" makes the serialiser give the next message a full header.
+        // Marking the message as droppable makes the serializer give the next one a full header.
         let bytes: Bytes = self.serializer.serialize(&message, false, true).ok()?.bytes.into();
         Some(ChunkedMessage {
             bytes,
@@ -195,32 +195,32 @@ impl State {
     }
 }
 
-/// A message that is not shared, in chunks of this size, at this time.
+/// Chunks a message that is not shared between readers.
 pub fn chunked(message: OutboundMessage, timestamp: u32, chunk_bytes: u32) -> Bytes {
     let OutboundMessage { kind, stream_id, payload } = message;
     let timestamp = RtmpTimestamp::new(timestamp);
     let payload = MessagePayload { timestamp, type_id: kind, message_stream_id: stream_id, data: payload };
-    // All headers in full, which the serialiser does to further chunks of a message, too: only those of one chunk may ask
-    // for it. Others are on chunk streams that a fresh serialiser has not used. What 24 bits cannot say is never made.
+    // Forcing full headers also affects continuation chunks, so it is only done for single-chunk messages. Longer ones
+    // get a full header anyway because the serializer is new. No caller exceeds the 24-bit length limit.
     let full = payload.data.len() <= chunk_bytes as usize;
     serializer(chunk_bytes).serialize(&payload, full, true).map_or_else(|_| Bytes::new(), |packet| packet.bytes.into())
 }
 
 fn serializer(chunk_bytes: u32) -> ChunkSerializer {
     let mut serializer = ChunkSerializer::new();
-    // What it would send to say so is sent by the session. The size is one that RTMP allows.
+    // The session sends the Set Chunk Size message itself. The size is valid, so this cannot fail.
     let _ = serializer.set_max_chunk_size(chunk_bytes, RtmpTimestamp::new(0));
     serializer
 }
 
-/// The egresses of a node's streams. One lives as long as a reader holds it.
+/// A node's chunk egresses, one per stream. Each lives as long as a reader holds it.
 #[derive(Debug, Default)]
 pub struct ChunkEgresses {
     streams: Mutex<HashMap<StreamKey, Weak<ChunkEgress>>>,
 }
 
 impl ChunkEgresses {
-    /// The egress of a stream, made with its first reader.
+    /// Returns the stream's egress, creating it for the first reader.
     pub fn of(&self, stream: &Stream) -> Arc<ChunkEgress> {
         let mut streams = self.streams.lock();
         if let Some(egress) = streams.get(&stream.key()).and_then(Weak::upgrade) {

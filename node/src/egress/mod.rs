@@ -1,4 +1,4 @@
-//! What is made once per stream and shared by all readers of a protocol, lazily, while somebody reads.
+//! Output that is produced on demand, once per stream, and shared by all readers of a protocol.
 
 pub mod chunks;
 pub mod reader_start;

@@ -1,53 +1,54 @@
-//! How a reader begins, by what it is made with: nobody says whether he shows pictures or measures them.
+//! Chooses how a reader starts from its client library, because clients do not say whether they display or analyze.
 //!
-//! | client | what it needs | what it gets |
+//! | client | behavior | start |
 //! |---|---|---|
-//! | libavformat (ffmpeg, ffplay, OpenCV, PyAV, Home Assistant, Frigate) | looks at 29 frames before it gives any, and takes their distances for the rate | a group of up to 2 s whole, with its true times; an older one shown again, its first 1.24 s at once |
-//! | mpv | stays behind for ever by what it began with | each group shown again, its first 1.24 s at once |
-//! | GStreamer | bears nothing ahead of its time: recordings fail with true times, and its clock moves when a group is shown again | the newest group at once, squeezed to the live edge |
-//! | others | not known | the same |
+//! | libavformat (ffmpeg, ffplay, OpenCV, PyAV, Home Assistant, Frigate) | probes 29 frames before it outputs any, and derives the frame rate from their spacing | a GOP up to 2 s old is sent whole with its original timestamps; an older one is replayed, the first 1.24 s in a burst |
+//! | mpv | never catches up on its initial delay | the GOP is always replayed, the first 1.24 s in a burst |
+//! | GStreamer | does not tolerate early data: original timestamps break recordings, and a replay shifts its clock | the latest GOP in a burst, with timestamps compressed to the live edge |
+//! | others | unknown | as for GStreamer |
 //!
-//! `?start=` in the URL, or `readerStart` of the path, chooses another way: `whole`, `quick`, `live`.
+//! `?start=` in the URL or the path's `readerStart` overrides the choice: `whole`, `quick` or `live`.
 
 use std::time::Duration;
 
 use weft_cluster::stream::{Join, ReplayOptions, Start, StartMode, Times};
 use weft_proto::query::parameter;
 
-/// What libavformat looks at before it gives the first picture, at 25 a second, and a little more.
-const LOOKED_AT: Duration = Duration::from_millis(1_240);
+/// Media that libavformat probes before it outputs the first frame, at 25 fps, plus a margin.
+const PROBE_DURATION: Duration = Duration::from_millis(1_240);
 
-/// The usual distance of keyframes. Who records misses nothing of it; who only looks is behind by no more.
-const WHOLE: Duration = Duration::from_secs(2);
+/// The typical keyframe interval. Recorders get a GOP of this length in full, and viewers lag by no more than this.
+const WHOLE_GOP_MAX: Duration = Duration::from_secs(2);
 
-/// What is known of a client.
+/// The media library that a client uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientLibrary {
-    /// With libavformat.
+    /// libavformat.
     Libavformat,
-    /// As mpv, which is made with it too.
+    /// mpv, which uses libavformat but buffers differently.
     Mpv,
-    /// Otherwise.
-    Otherwise,
+    /// Any other or unknown library.
+    Other,
 }
 
 impl ClientLibrary {
-    /// By the `User-Agent` of RTSP.
+    /// Detects the library from an RTSP `User-Agent` header.
     pub fn by(agent: &str) -> Self {
         let has = |name: &str| agent.contains(name);
         match () {
             () if has("mpv") => Self::Mpv,
             () if has("Lavf") => Self::Libavformat,
-            () => Self::Otherwise,
+            () => Self::Other,
         }
     }
 
-    /// How it joins. `query`: of the URL; `pace`: bytes a second that a burst may have, where the transport does not pace itself.
+    /// Returns the join options for a URL's `query`. `pace` limits the burst, in bytes per second, on transports
+    /// without congestion control.
     pub fn join(self, query: &str, pace: Option<u32>) -> Join {
         let times = match self {
-            Self::Libavformat => Times::Replayed(ReplayOptions { ahead: LOOKED_AT, whole: WHOLE }),
-            Self::Mpv => Times::Replayed(ReplayOptions { ahead: LOOKED_AT, whole: Duration::ZERO }),
-            Self::Otherwise => Times::Squeezed,
+            Self::Libavformat => Times::Replayed(ReplayOptions { ahead: PROBE_DURATION, whole: WHOLE_GOP_MAX }),
+            Self::Mpv => Times::Replayed(ReplayOptions { ahead: PROBE_DURATION, whole: Duration::ZERO }),
+            Self::Other => Times::Squeezed,
         };
         let requested = parameter(query, "start").and_then(StartMode::named).unwrap_or_default();
         Join { from: Start::NewestGroup, times, pace }.beginning(requested)
@@ -59,20 +60,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clients_are_known_by_what_they_are_made_with() {
-        for (agent, made) in [
+    fn detects_library_from_user_agent() {
+        for (agent, expected) in [
             ("Lavf59.27.100", ClientLibrary::Libavformat),
             ("libmpv", ClientLibrary::Mpv),
-            ("GStreamer/1.22.0", ClientLibrary::Otherwise),
-            ("LibVLC/3.0.18 (LIVE555 Streaming Media v2016.11.28)", ClientLibrary::Otherwise),
-            ("", ClientLibrary::Otherwise),
+            ("GStreamer/1.22.0", ClientLibrary::Other),
+            ("LibVLC/3.0.18 (LIVE555 Streaming Media v2016.11.28)", ClientLibrary::Other),
+            ("", ClientLibrary::Other),
         ] {
-            assert_eq!(ClientLibrary::by(agent), made, "{agent}");
+            assert_eq!(ClientLibrary::by(agent), expected, "{agent}");
         }
     }
 
     #[test]
-    fn who_asks_for_another_beginning_gets_it() {
+    fn start_parameter_overrides_default() {
         let join = |query| ClientLibrary::Libavformat.join(query, None);
         assert_eq!(join("user=a&start=quick").times, Times::Squeezed);
         assert_eq!(join("start=live").from, Start::Live);

@@ -1,9 +1,9 @@
-//! RTP packets, packed once per stream and shared by all its RTP readers.
+//! RTP packets, packetized once per stream and shared by all its RTP readers.
 //!
-//! A unit becomes one contiguous buffer with each packet behind its interleaved frame header, as RTSP over TCP sends it.
-//! A reader whose channels, payload types, sequence numbers and times are the shared ones sends that buffer as it is;
-//! any other copies it and patches its own in. Sequence numbers are given in the order of the log to the units that are
-//! packed first; a unit packed again later (for a reader that joins) gets the same numbers.
+//! Each unit becomes one contiguous buffer in which every packet follows its interleaved frame header, as in RTSP over
+//! TCP. A reader whose channels, payload types, sequence numbers and timestamps match the shared ones sends the buffer
+//! unchanged; other readers patch a copy. Sequence numbers are assigned in log order when a unit is first packetized. A
+//! unit that is packetized again for a joining reader keeps its numbers.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::{BuildHasher, RandomState};
@@ -19,21 +19,21 @@ use weft_proto::rtp::pack::{PacketSink, pack};
 use weft_proto::rtp::{HEADER_BYTES, Header};
 use weft_proto::sdp::payload_type;
 
-/// Bytes before a packet inside an RTSP connection (RFC 2326 section 10.12).
+/// Size of the interleaved frame header (RFC 2326 section 10.12).
 pub const FRAME_BYTES: usize = 4;
 
-/// Units whose numbers are remembered, beyond which the oldest are forgotten: the largest group (20 s) at 60 fps with
-/// 47 Hz audio, and what the log keeps before it. 24 bytes each, 60 KB a stream that is read.
+/// Number of units whose sequence numbers are remembered. It covers the longest GOP (20 s) at 60 fps with 47 Hz audio,
+/// plus the log's backlog before it. At 24 bytes each, this costs 60 KB per stream with readers.
 const REMEMBERED_MAX: usize = 2560;
 
-/// Units whose packets are found again while a reader still sends them: about a second. Each keeps the 120 bytes of its
-/// record allocated, 10 KB a stream.
+/// Number of units whose packets can be reused while a reader still holds them: about one second. Each entry keeps a
+/// 120-byte allocation alive, 10 KB per stream.
 const RECENT_MAX: usize = 64;
 
-/// Bytes of packed units that are kept for the other workers, who come a moment later.
+/// Bytes of packetized units kept alive for other workers, which need them a moment later.
 pub const WARM_BYTES: usize = 64 << 10;
 
-/// The same where readers may ask for packets again: a second of 16 Mbit/s.
+/// Replaces [`WARM_BYTES`] when readers can request retransmissions: one second at 16 Mbit/s.
 pub const HISTORY_BYTES: usize = 2 << 20;
 
 /// The packets of one unit.
@@ -42,9 +42,9 @@ pub struct PackedUnit {
     framed: Bytes,
     /// End of each packet in `framed`.
     ends: Box<[u32]>,
-    /// Which RTP stream it belongs to.
+    /// The RTP stream that the packets belong to.
     pub rtp_stream: TrackId,
-    /// What the packets bear beside their numbers and times.
+    /// The SSRC, payload type and timestamp offset of the packets.
     pub shared: RtpStream,
     /// Sequence number of the first packet.
     pub first_sequence: u16,
@@ -52,12 +52,12 @@ pub struct PackedUnit {
 }
 
 impl PackedUnit {
-    /// All packets, each behind `$`, channel and length.
+    /// All packets, each prefixed with `$`, channel and length.
     pub const fn framed(&self) -> &Bytes {
         &self.framed
     }
 
-    /// All packets one behind the other, as GSO wants them.
+    /// All packets back to back, as GSO requires.
     pub fn plain(&self) -> &Bytes {
         self.plain.get_or_init(|| {
             let mut plain = Vec::with_capacity(self.framed.len() - FRAME_BYTES * self.ends.len());
@@ -89,7 +89,7 @@ impl PackedUnit {
 
 #[cfg(test)]
 impl PackedUnit {
-    /// These packets, for tests of what is made of them.
+    /// Wraps raw packets for tests.
     pub(crate) fn of(packets: &[Vec<u8>]) -> Arc<Self> {
         let (mut framed, mut ends) = (Vec::new(), Vec::new());
         for packet in packets {
@@ -103,7 +103,7 @@ impl PackedUnit {
     }
 }
 
-/// What readers of a track share beside the packets.
+/// RTP parameters shared by all readers of a track.
 #[derive(Clone, Copy, Debug)]
 pub struct RtpStream {
     /// Synchronisation source.
@@ -126,7 +126,7 @@ struct State {
     rtp_streams: Vec<RtpStreamState>,
     tracks: Tracks,
     generation: u32,
-    /// RTP stream of each track of the current generation.
+    /// The RTP stream for each track of the current generation.
     map: Vec<TrackId>,
     remembered: VecDeque<SequenceRecord>,
     recent: VecDeque<(Position, Weak<PackedUnit>)>,
@@ -149,8 +149,8 @@ struct SequenceRecord {
 }
 
 impl RtpEgress {
-    /// For a stream whose tracks are `tracks` now. `packet_bytes_max`: RTP packet with header.
-    /// `warm_bytes_max`: how much of what was sent is kept.
+    /// Creates the egress for a stream's current `tracks`. `packet_bytes_max` includes the RTP header, and
+    /// `warm_bytes_max` limits how many sent bytes are kept.
     pub fn new(tracks: &Tracks, packet_bytes_max: usize, warm_bytes_max: usize) -> Self {
         let mut state = State {
             rtp_streams: Vec::new(),
@@ -168,7 +168,7 @@ impl RtpEgress {
         Self { packet_bytes_max, state: Mutex::new(state) }
     }
 
-    /// RTP streams of the tracks a reader joined with.
+    /// Returns the RTP stream for each track that a reader joined with.
     pub fn rtp_streams_of(&self, tracks: &Tracks) -> Vec<Option<RtpStream>> {
         let state = self.state.lock();
         let rtp_streams = state.rtp_stream_tracks();
@@ -178,12 +178,12 @@ impl RtpEgress {
             .collect()
     }
 
-    /// The sequence number that the next packet of an RTP stream will bear.
+    /// Returns the next sequence number of an RTP stream.
     pub fn next_sequence(&self, id: TrackId) -> u16 {
         self.state.lock().rtp_streams.get(usize::from(id.0)).map_or(0, |rtp_stream| rtp_stream.next_sequence)
     }
 
-    /// The packets of an entry of the stream's log.
+    /// Returns the packets for a log entry.
     pub fn pack(&self, entry: &Entry) -> Arc<PackedUnit> {
         let mut state = self.state.lock();
         if entry.generation > state.generation {
@@ -194,7 +194,7 @@ impl RtpEgress {
             CacheLookup::Packed(packed) => return packed,
             CacheLookup::Numbered(sequence) => Some(sequence),
             CacheLookup::Next => None,
-            // Was passed over when the others were packed: its numbers are its reader's own affair.
+            // This unit was skipped when the numbers were assigned, so its reader renumbers the packets.
             CacheLookup::Never => {
                 let sequence = state.rtp_streams[usize::from(rtp_stream.0)].next_sequence;
                 return Arc::new(state.make(self.packet_bytes_max, entry, rtp_stream, sequence));
@@ -202,7 +202,7 @@ impl RtpEgress {
         };
         let first = sequence.unwrap_or(state.rtp_streams[usize::from(rtp_stream.0)].next_sequence);
         let packed = Arc::new(state.make(self.packet_bytes_max, entry, rtp_stream, first));
-        // What is made once more is old: it would push out what many readers want now.
+        // Do not cache a repacketized unit: it is old and would evict units that many readers need now.
         if sequence.is_none() {
             state.remember(entry.position, &packed);
         }
@@ -220,7 +220,7 @@ enum CacheLookup {
 impl State {
     fn add_rtp_stream(&mut self, id: TrackId, track: &Track) {
         let mut random = RandomState::new().hash_one(id);
-        // Two sources with one number under one key would be an end of SRTP. The last bit is for the source of repairs.
+        // Reusing an SSRC under one key would break SRTP. The lowest bit is reserved for the retransmission SSRC.
         while self.rtp_streams.iter().any(|other| other.rtp_stream.ssrc | 1 == random as u32 | 1) {
             random = RandomState::new().hash_one(id);
         }
@@ -235,7 +235,7 @@ impl State {
         Tracks::new(tracks).unwrap_or_else(|_| self.tracks.clone())
     }
 
-    /// Another publisher: its tracks go on in the RTP streams they continue, new ones get RTP streams of their own.
+    /// Handles a publisher change: matching tracks keep their RTP streams, and new tracks get new ones.
     fn follow(&mut self, entry: &Entry) {
         self.generation = entry.generation;
         self.tracks = entry.tracks.clone();
@@ -319,7 +319,7 @@ impl State {
     }
 }
 
-/// Lays packets out behind each other.
+/// Writes framed packets back to back into one buffer.
 struct PacketWriter {
     header: Header,
     base: u32,
@@ -353,7 +353,7 @@ impl PacketSink for PacketWriter {
     }
 }
 
-/// The egresses of a node's streams. One lives as long as a reader holds it.
+/// A node's RTP egresses, one per stream. Each lives as long as a reader holds it.
 #[derive(Debug)]
 pub struct RtpEgresses {
     streams: Mutex<HashMap<StreamKey, Weak<RtpEgress>>>,
@@ -361,12 +361,12 @@ pub struct RtpEgresses {
 }
 
 impl RtpEgresses {
-    /// None yet. `warm_bytes`: how much of what was sent is kept of each, [`WARM_BYTES`] or [`HISTORY_BYTES`].
+    /// Creates an empty set. `warm_bytes` is the history kept per stream: [`WARM_BYTES`] or [`HISTORY_BYTES`].
     pub fn new(warm_bytes: usize) -> Self {
         Self { streams: Mutex::default(), warm_bytes }
     }
 
-    /// The egress of a stream, made with its first reader.
+    /// Returns the stream's egress, creating it for the first reader.
     pub fn of(&self, stream: &Stream, tracks: &Tracks, packet_bytes_max: usize) -> Arc<RtpEgress> {
         let mut streams = self.streams.lock();
         if let Some(egress) = streams.get(&stream.key()).and_then(Weak::upgrade) {

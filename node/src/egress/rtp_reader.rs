@@ -1,4 +1,4 @@
-//! One RTP reader's view of the shared packets: what it adds is its own channels, payload types, numbers and times.
+//! Adapts the shared packets to one reader's channels, payload types, sequence numbers and timestamps.
 
 use std::sync::Arc;
 
@@ -14,15 +14,15 @@ use super::rtp::{FRAME_BYTES, PackedUnit, RtpEgress, RtpStream};
 /// A track that the reader has set up.
 #[derive(Clone, Debug)]
 pub struct ReaderTrack {
-    /// Interleaved channel of RTP; RTCP has the next. Meaningless over UDP.
+    /// Interleaved channel for RTP; RTCP uses the next one. Unused over UDP.
     pub channel: u8,
-    /// Payload type that the reader was told.
+    /// Payload type announced to the reader.
     pub payload_type: u8,
-    /// The clock.
+    /// RTP clock rate.
     pub rate: ClockRate,
-    /// What is shared; set when the reader starts.
+    /// Shared RTP parameters, set when the reader starts.
     pub rtp_stream: RtpStream,
-    /// Next sequence number; fixed by the first packet.
+    /// Next sequence number, initialized from the first packet.
     pub next_sequence: Option<u16>,
     /// Packets sent.
     pub packets: u32,
@@ -30,46 +30,46 @@ pub struct ReaderTrack {
     pub octets: u32,
 }
 
-/// Players move every picture when a report moves. A publisher's own reports jitter by some milliseconds, so what readers
-/// are told follows slowly: by one part in so many of the time that has passed, twice as fast as a bad clock drifts.
-const SLOWLY: i64 = 5_000;
+/// Limits slewing to one part in this many of the elapsed time, which is twice the drift of a poor clock. Players shift
+/// playback whenever a sender report shifts, and a publisher's reports jitter by several milliseconds.
+const SLEW_DIVISOR: i64 = 5_000;
 
-/// What is further away was set: it is followed at once.
-const SET_MICROS: i64 = 500_000;
+/// A larger offset means that the clock was stepped, and is applied immediately.
+const STEP_MICROS: i64 = 500_000;
 
-/// How often it is followed.
-const FOLLOW_MICROS: i64 = 1_000_000;
+/// Interval between slew adjustments.
+const SLEW_INTERVAL_MICROS: i64 = 1_000_000;
 
-/// The packets of one unit as this reader gets them.
+/// The packets of one unit as sent to this reader.
 #[derive(Debug)]
 pub enum ReaderPackets {
-    /// As all others.
+    /// The shared packets, unchanged.
     Shared(Arc<PackedUnit>),
-    /// With the reader's own numbers: the framed bytes, and the packet ends in them.
+    /// A patched copy of the framed bytes, and the original for its packet boundaries.
     Own(Bytes, Arc<PackedUnit>),
 }
 
-/// What a reader calls the packets of a unit.
+/// A unit's packets with one reader's numbering.
 #[derive(Debug)]
 pub struct SequencedUnit {
-    /// The track, as the reader knows it.
+    /// The reader's id for the track.
     pub track: TrackId,
-    /// The packets.
+    /// The shared packets.
     pub packed: Arc<PackedUnit>,
-    /// The sequence number of the first.
+    /// Sequence number of the first packet.
     pub sequence: u16,
-    /// What is added to their timestamps.
+    /// Offset added to the RTP timestamps.
     pub shift: u32,
 }
 
-/// What a reader is told of time, in microseconds.
+/// The mapping from path time to wall-clock time used in a reader's sender reports, in microseconds.
 #[derive(Clone, Copy, Debug)]
 struct TimeReference {
-    /// The wall clock at zero of path time.
+    /// Wall-clock time at path time zero.
     zero_micros: i64,
-    /// The publisher told; otherwise it is how the path is dated. What a session began with it keeps.
+    /// Whether the time comes from the publisher rather than from the path's origin. Fixed for the session.
     captured: bool,
-    /// Path time up to which it was followed.
+    /// Path time of the last adjustment.
     followed_micros: i64,
 }
 
@@ -78,15 +78,15 @@ impl TimeReference {
         self.zero_micros.saturating_add(path_micros)
     }
 
-    /// Zero was measured anew, at this path time.
+    /// Adjusts towards a new measurement of the origin, taken at `path_micros`.
     fn follow(&mut self, zero_micros: i64, path_micros: i64) {
         let passed = path_micros.saturating_sub(self.followed_micros);
         let off = zero_micros.saturating_sub(self.zero_micros);
-        if off.saturating_abs() > SET_MICROS {
+        if off.saturating_abs() > STEP_MICROS {
             self.zero_micros = zero_micros;
-        } else if passed >= FOLLOW_MICROS {
-            let slowly = passed / SLOWLY;
-            self.zero_micros += off.clamp(-slowly, slowly);
+        } else if passed >= SLEW_INTERVAL_MICROS {
+            let max_slew = passed / SLEW_DIVISOR;
+            self.zero_micros += off.clamp(-max_slew, max_slew);
         } else {
             return;
         }
@@ -102,18 +102,18 @@ pub struct RtpReader {
     tracks: Vec<Option<ReaderTrack>>,
     joined: Tracks,
     generation: u32,
-    /// Joined track that each current track continues.
+    /// Maps each current track to the joined track that it continues.
     map: Vec<Option<TrackId>>,
-    /// The same for all tracks, which keeps lips in sync.
+    /// Shared by all tracks to preserve lip sync.
     reference: Option<TimeReference>,
     /// Path time of the last unit sent.
     latest_micros: i64,
-    /// The wall clock at zero of path time, as the path is dated now.
+    /// The path's current origin: wall-clock time at path time zero.
     born: WallClock,
 }
 
 impl RtpReader {
-    /// A reader that joined with `joined` and set up some of them.
+    /// Creates a reader that joined with the tracks `joined` and set up `tracks`.
     pub fn new(egress: Arc<RtpEgress>, joined: Tracks, mut tracks: Vec<Option<ReaderTrack>>, born: WallClock) -> Self {
         for (track, rtp_stream) in tracks.iter_mut().zip(egress.rtp_streams_of(&joined)) {
             if let (Some(track), Some(rtp_stream)) = (track, rtp_stream) {
@@ -144,7 +144,7 @@ impl RtpReader {
         Some((id, ReaderPackets::Own(own, packed)))
     }
 
-    /// The same for who writes the numbers by itself.
+    /// Like [`Self::rewrite`], for callers that write the RTP headers themselves.
     pub fn number(&mut self, delivery: &Delivery) -> Option<SequencedUnit> {
         let entry = &delivery.entry;
         if entry.generation != self.generation {
@@ -166,13 +166,13 @@ impl RtpReader {
         track.packets = track.packets.wrapping_add(u32::from(packed.count()));
         track.octets = track.octets.wrapping_add(packed.payload_bytes() as u32);
         let path_micros = track.rate.to_micros(entry.unit.pts);
-        self.refer(entry, path_micros);
+        self.update_reference(entry, path_micros);
         self.latest_micros = path_micros;
         Some(SequencedUnit { track: id, packed, sequence, shift })
     }
 
-    /// Takes note of what a unit says of the wall clock.
-    fn refer(&mut self, entry: &Entry, path_micros: i64) {
+    /// Updates the time reference from a unit.
+    fn update_reference(&mut self, entry: &Entry, path_micros: i64) {
         let captured = entry.unit.captured.map(|wall| wall.unix_micros().saturating_sub(path_micros));
         let zero_micros = captured.unwrap_or(self.born.unix_micros());
         let captured = captured.is_some();
@@ -185,7 +185,7 @@ impl RtpReader {
         }
     }
 
-    /// What a sender report says of a track; `None` before the first unit.
+    /// Returns the sender report fields for a track, or `None` before the first unit.
     pub fn sender_info(&self, track: &ReaderTrack) -> Option<SenderInfo> {
         let (path_micros, wall_micros) = (self.latest_micros, self.reference?.wall_at(self.latest_micros));
         Some(SenderInfo {
@@ -223,17 +223,17 @@ mod tests {
     const SECOND: i64 = 1_000_000;
 
     #[test]
-    fn what_readers_are_told_follows_drift_slowly_and_a_set_clock_at_once() {
-        let mut told = TimeReference { zero_micros: 0, captured: true, followed_micros: 0 };
+    fn slews_on_drift_and_jumps_on_step() {
+        let mut reference = TimeReference { zero_micros: 0, captured: true, followed_micros: 0 };
         let mut before = 0;
         for n in 0..3_600_i64 {
             // A clock that is off by 100 ppm, and reports that jitter by 8 ms.
-            told.follow(n * 100 + n % 3 * 4_000, n * SECOND);
-            assert!((told.zero_micros - before).abs() <= 200, "no picture is moved");
-            assert!((told.zero_micros - n * 100).abs() < 10_000);
-            before = told.zero_micros;
+            reference.follow(n * 100 + n % 3 * 4_000, n * SECOND);
+            assert!((reference.zero_micros - before).abs() <= 200, "playback must not jump");
+            assert!((reference.zero_micros - n * 100).abs() < 10_000);
+            before = reference.zero_micros;
         }
-        told.follow(-3_600 * SECOND, 3_600 * SECOND);
-        assert_eq!(told.wall_at(3_600 * SECOND), 0);
+        reference.follow(-3_600 * SECOND, 3_600 * SECOND);
+        assert_eq!(reference.wall_at(3_600 * SECOND), 0);
     }
 }

@@ -1,4 +1,4 @@
-//! Units are packed once, and each reader can still take what it gets apart.
+//! Tests that units are packetized once and that each reader's output parses.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use super::chunks::{CHUNK_BYTES, ChunkEgresses, chunked};
 use super::rtp::{RtpEgress, RtpEgresses, WARM_BYTES};
 use crate::session::testing::{TestNode, cam, frame, session_info};
 
-/// A stream of frames of these sizes, as a reader gets it.
+/// Publishes frames of the given sizes and returns a reader's deliveries.
 async fn delivered(sizes: &[usize]) -> (Subscription, Vec<Delivery>) {
     let node = TestNode::start("");
     let mut publication = node.publish().await;
@@ -34,7 +34,7 @@ async fn delivered(sizes: &[usize]) -> (Subscription, Vec<Delivery>) {
 }
 
 #[actix::test]
-async fn readers_share_rtp_packets_within_the_size_limit() {
+async fn readers_share_rtp_packets() {
     let (subscription, all) = delivered(&[3000, 160]).await;
     let egresses = RtpEgresses::new(WARM_BYTES);
     let [one, other] = [(); 2].map(|()| egresses.of(subscription.stream(), subscription.tracks(), 1200));
@@ -46,18 +46,18 @@ async fn readers_share_rtp_packets_within_the_size_limit() {
 }
 
 #[actix::test]
-async fn a_unit_that_is_packed_again_has_the_same_numbers() {
+async fn repacked_unit_keeps_sequence_numbers() {
     let (subscription, all) = delivered(&[160; 200]).await;
     let egress = RtpEgress::new(subscription.tracks(), 1200, 0);
     let pack_all = || all.iter().map(|delivery| egress.pack(&delivery.entry).framed().to_vec()).collect::<Vec<_>>();
     let first = Arc::downgrade(&egress.pack(&all[0].entry));
     let before = pack_all();
-    assert!(first.upgrade().is_none(), "packets go when nobody sends them");
+    assert!(first.upgrade().is_none(), "unused packets are freed");
     assert_eq!(pack_all(), before);
 }
 
 #[actix::test]
-async fn a_shared_message_bears_each_readers_own_time_and_stream() {
+async fn shared_message_has_per_reader_header() {
     let chunk = CHUNK_BYTES as usize;
     let sizes = [160, chunk - 1, chunk, 2 * chunk + 7];
     let (subscription, all) = delivered(&sizes).await;

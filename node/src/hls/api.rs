@@ -1,4 +1,4 @@
-//! Muxers and viewers as the API lists them. Names and order are MediaMTX's.
+//! API representations of muxers and viewers. Field names and order match MediaMTX.
 
 use std::sync::Arc;
 

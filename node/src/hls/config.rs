@@ -1,4 +1,4 @@
-//! The keys of HLS, their rules, and the server's settings.
+//! HLS configuration keys, their validation, and the server's settings.
 
 use std::sync::Arc;
 
@@ -32,8 +32,8 @@ static KEYS: &[Key] = &[
     key("hlsServerCert", Text, "server.crt", "File with the certificate, for HTTPS.").served(),
     key("hlsAllowOrigins", Texts, "['*']", "Allowed origins (CORS).").served(),
     key("hlsTrustedProxies", Texts, "[]", "Proxies trusted to report the client's address.").served(),
-    key("hlsAlwaysRemux", Bool, "no", "Make segments even when nobody reads.").shared().served(),
-    key("hlsVariant", Choice(&["mpegts", "fmp4", "lowLatency"]), "lowLatency", "Kind of playlist and segments.")
+    key("hlsAlwaysRemux", Bool, "no", "Produce segments even when there are no readers.").shared().served(),
+    key("hlsVariant", Choice(&["mpegts", "fmp4", "lowLatency"]), "lowLatency", "Playlist and segment format.")
         .shared()
         .for_new_streams()
         .served(),
@@ -41,7 +41,7 @@ static KEYS: &[Key] = &[
         "hlsSegmentCount",
         Int(0, i64::MAX),
         "7",
-        "Segments in the playlist, up to 1000; 7 or more for low latency, else 3.",
+        "Segments per playlist: at most 1000, and at least 7 for low latency or 3 otherwise.",
     )
     .shared()
     .for_new_streams()
@@ -62,11 +62,11 @@ static KEYS: &[Key] = &[
 /// The server's settings.
 #[derive(Clone)]
 pub struct Settings {
-    /// Web origins that may ask; `*` is all.
+    /// Allowed CORS origins; `*` allows all.
     pub(super) allow_origins: Vec<String>,
-    /// Proxies that may name the real client.
+    /// Proxies trusted to report the client's address.
     pub(super) trusted_proxies: Arc<[IpRange]>,
-    /// What a content delivery network shows to be let in; empty for none.
+    /// The bearer token with which a CDN authenticates; empty if disabled.
     pub(super) cdn_secret: String,
     pub(super) muxer: MuxerConfig,
 }
@@ -117,13 +117,13 @@ fn variant(keys: &KeySet) -> Variant {
     }
 }
 
-/// As many segments as were asked for, within what players need and a playlist can hold.
+/// The configured segment count, clamped between the minimum that players need and [`SEGMENTS_MAX`].
 fn segment_count(keys: &KeySet) -> usize {
     let least = if variant(keys) == Variant::LowLatency { 7 } else { 3 };
     usize::try_from(keys.int("hlsSegmentCount")).unwrap_or(0).clamp(least, SEGMENTS_MAX)
 }
 
-/// Segments of a playlist: it is fetched anew for each of them, by each viewer.
+/// Maximum segments per playlist. Every viewer downloads the playlist again for each new segment.
 const SEGMENTS_MAX: usize = 1000;
 
 #[cfg(test)]
@@ -132,7 +132,7 @@ mod tests {
     use crate::session::testing::config;
 
     #[test]
-    fn playlists_list_what_players_need_and_not_too_much() {
+    fn segment_count_is_clamped() {
         let listed = |text| segment_count(&config(text).protocol_keys);
         assert_eq!(listed("hlsSegmentCount: 3"), 7);
         assert_eq!(listed("hlsSegmentCount: 1\nhlsVariant: fmp4"), 3);

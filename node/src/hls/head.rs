@@ -1,8 +1,8 @@
-//! What of a request's head is needed to answer it.
+//! The parts of a request head that the handler needs.
 //!
-//! Copied, although the head is slices already: they are slices of the connection's read buffer, and hyper takes another
-//! buffer of 8 KB to look for the client's going away while they are held. Most viewers wait most of the time, so their
-//! requests are to hold little.
+//! They are copied because the originals borrow the connection's read buffer. While that is borrowed, hyper allocates
+//! another 8 KB buffer to detect a disconnect. Most viewers are blocked on a request most of the time, so a pending
+//! request must use little memory.
 
 use std::net::SocketAddr;
 
@@ -15,13 +15,13 @@ use super::server::HlsServer;
 use crate::auth::web::LoginPrompt;
 use crate::web;
 
-/// Who asks, and with what.
+/// The client, target and relevant headers of a request.
 pub(super) struct RequestHead {
     pub(super) method: Method,
-    /// The client, which is another than who is connected where a proxy is trusted.
+    /// The client's address. Behind a trusted proxy, it differs from the socket's peer.
     pub(super) peer: SocketAddr,
     pub(super) secure: bool,
-    /// The port under which the client knows this node.
+    /// The port that the client used to reach this node.
     pub(super) port: u16,
     pub(super) path: Box<str>,
     pub(super) query: Box<str>,
@@ -29,18 +29,18 @@ pub(super) struct RequestHead {
     pub(super) login_prompt: LoginPrompt,
     pub(super) user_agent: Option<Box<str>>,
     pub(super) origin: Option<HeaderValue>,
-    /// The token that is shown as a cookie.
+    /// The session token from the cookie.
     pub(super) cookie: Option<Box<str>>,
-    /// The client gave back the cookie that it was tried with.
+    /// The client returned the probe cookie.
     pub(super) keeps_cookies: bool,
-    /// A browser asks what it may ask.
+    /// The request is a CORS preflight.
     pub(super) preflight: bool,
-    /// A script in a browser asks, not a native player.
+    /// The request comes from a JavaScript player rather than a native one.
     pub(super) by_script: bool,
 }
 
 impl RequestHead {
-    /// Copies out of a request what is needed; the rest is to be let go before anything waits.
+    /// Copies the needed fields. The caller should drop the request before it awaits anything.
     pub(super) fn new<B>(server: &HlsServer, request: &Request<B>, peer: SocketAddr, secure: bool) -> Self {
         let (headers, settings, config) = (request.headers(), server.settings.load(), server.services.config.load());
         let trust =
@@ -64,8 +64,8 @@ impl RequestHead {
     }
 }
 
-/// Browsers send `Sec-Fetch-Dest` only to secure origins. Elsewhere a script names its page, and a media element also sends `Range` or,
-/// in Safari, a session id.
+/// Browsers send `Sec-Fetch-Dest` only to secure origins. Otherwise a script is recognized by `Origin` or `Referer`
+/// without the `Range` header or Safari session id that a media element sends.
 fn is_by_script(headers: &HeaderMap) -> bool {
     let is_native = headers.contains_key(RANGE) || headers.contains_key("x-playback-session-id");
     match headers.get("sec-fetch-dest") {

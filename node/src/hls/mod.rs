@@ -1,7 +1,7 @@
 //! HLS: playlists, segments and parts over HTTP, and the page that plays them.
 //!
-//! `server` is what all viewers share, `request` answers one request, `session` knows the viewers and `api` lists them. What is served
-//! is made by `egress::segments`, once for all viewers. `source` is the client that pulls from other servers.
+//! `server` holds the shared state, `request` handles one request, `session` tracks the viewers and `api` lists them.
+//! `egress::segments` produces the content once for all viewers. `source` is the client that pulls from other servers.
 
 mod api;
 mod config;

@@ -3,17 +3,17 @@
 use axum::http::HeaderValue;
 use axum::http::header::CONTENT_SECURITY_POLICY;
 
-use super::respond::{HttpResponse, NEVER_KEPT, ok};
+use super::respond::{HttpResponse, NO_CACHE, ok};
 use crate::web::page::{POLICY, SCREEN, player, script as whole};
 
-/// The page. Query flags are read by the script.
+/// Serves the player page. The script reads the query flags.
 pub(super) fn page() -> HttpResponse {
-    let mut response = ok("text/html; charset=utf-8", NEVER_KEPT, player("player.js"));
+    let mut response = ok("text/html; charset=utf-8", NO_CACHE, player("player.js"));
     response.headers_mut().insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
     response
 }
 
-/// The script.
+/// Serves the player script.
 pub(super) fn script() -> HttpResponse {
     let [ways, controls, screen] = SCREEN;
     let own = [
@@ -25,5 +25,5 @@ pub(super) fn script() -> HttpResponse {
         include_str!("player/track.js"),
         include_str!("player.js"),
     ];
-    ok("text/javascript; charset=utf-8", NEVER_KEPT, whole(&own))
+    ok("text/javascript; charset=utf-8", NO_CACHE, whole(&own))
 }

@@ -1,4 +1,4 @@
-//! What a request comes to.
+//! Routes and handles HLS requests.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -14,7 +14,7 @@ use weft_proto::query::parameter;
 use super::head::RequestHead;
 use super::page;
 use super::respond::{
-    HttpError, HttpResponse, KEPT_BRIEFLY, KEPT_BY_ALL, KEPT_BY_VIEWERS, NEVER_KEPT, done, moved, ok, preflight,
+    CACHE_BRIEFLY, CACHE_PRIVATE, CACHE_PUBLIC, HttpError, HttpResponse, NO_CACHE, done, moved, ok, preflight,
     redirect, refusal,
 };
 use super::server::{HlsServer, LocalServer};
@@ -23,12 +23,12 @@ use crate::egress::segments::{BrowserPlayer, Muxer, MuxerResponse, OpenError};
 use crate::telemetry::refusals::RefusedClient;
 use crate::web::{self, Body};
 
-/// What is asked for.
+/// The requested resource.
 #[derive(Debug, PartialEq, Eq)]
 enum Route {
-    /// The path without a slash behind it.
+    /// The path without a trailing slash.
     Bare(PathName),
-    /// The page that plays it.
+    /// The player page.
     Page(PathName),
     /// The page's script.
     Script(PathName),
@@ -37,7 +37,7 @@ enum Route {
     File(PathName, MediaFile),
 }
 
-/// Answers a request. What waits for an answer holds nothing of the request's head, see [`RequestHead`].
+/// Handles a request. The returned future does not hold the original request; see [`RequestHead`].
 pub(super) fn answer<B>(
     local_server: Rc<LocalServer>,
     request: Request<B>,
@@ -92,7 +92,7 @@ impl Route {
 
 impl RequestHead {
     fn refuse(&self, failure: HttpError) -> HttpResponse {
-        // Browsers ask for this of each host.
+        // Browsers request the favicon from every host, so it is not worth logging.
         if let Some(why) = failure.why().filter(|_| &*self.path != "/favicon.ico") {
             RefusedClient { who: "reader", protocol: "HLS", path: &self.path, peer: self.peer }.because(why);
         }
@@ -114,7 +114,7 @@ impl RequestHead {
                 permit => permit.map(|_| page::page()),
             },
             Route::Script(_) => Ok(page::script()),
-            // Asked for once a viewer: what it takes is not to be room that each waiting request has.
+            // Boxed because it runs once per viewer and should not enlarge the future of every pending request.
             Route::Multivariant(path) => {
                 let response = Box::pin(self.multivariant(local_server, path.clone())).await;
                 response.or_else(|failure| self.fall_back(server, &path, failure))
@@ -124,7 +124,7 @@ impl RequestHead {
                     BlockingReload::parse(&self.query).map_err(|error| HttpError::Bad(error.to_string().into()))?;
                 let viewer = self.viewer(server, &path).await?;
                 let muxer = open(local_server, &path).await?;
-                // Apple's player knows the standard.
+                // Apple's player follows the standard strictly.
                 let exact = self.user_agent.as_deref().is_some_and(|agent| agent.starts_with("AppleCoreMedia"));
                 let playlist = made(match self.browser_player() {
                     Some(player) => {
@@ -133,12 +133,12 @@ impl RequestHead {
                     None => muxer.playlist(rendition, reload, exact && !muxer.has_ended()).await,
                 })?;
                 let cache = match (viewer.is_cdn, reload.segment) {
-                    (true, Some(_)) => KEPT_BRIEFLY,
-                    _ => NEVER_KEPT,
+                    (true, Some(_)) => CACHE_BRIEFLY,
+                    _ => NO_CACHE,
                 };
                 let mut response = viewer.playlist(&muxer, &playlist, cache);
                 if muxer.has_ended() {
-                    // Our own page says so; other players wait for more.
+                    // Our own page reports this to the viewer; other players keep waiting.
                     response.headers_mut().insert(PUBLISHER, HeaderValue::from_static("gone"));
                 }
                 Ok(response)
@@ -147,13 +147,13 @@ impl RequestHead {
         }
     }
 
-    /// Redirects a viewer that has found no stream, if the path says where to.
+    /// Redirects a viewer that found no stream, if the path has a redirect target.
     fn fall_back(&self, server: &HlsServer, path: &PathName, failure: HttpError) -> Result<HttpResponse, HttpError> {
         let to = web::redirect::location(&server.services.config.load(), path, "index.m3u8", &shown_query(&self.query));
         to.filter(|_| matches!(failure, HttpError::NotFound(_))).map(|to| redirect(&to)).ok_or(failure)
     }
 
-    /// A viewer says that it goes: its place is free at once. Its token stays good, for a page that is loaded again has it still.
+    /// Ends a viewer's session and frees its slot immediately. The token stays valid because a reloaded page reuses it.
     async fn leave(&self, server: &HlsServer) -> Result<HttpResponse, HttpError> {
         let Route::Multivariant(path) = Route::of(&self.path)? else { return Err(HttpError::Method) };
         if let Some((token, _)) = self.token() {
@@ -165,8 +165,8 @@ impl RequestHead {
         Ok(done())
     }
 
-    /// While the node is drained, playlists and pages are at another one, under the same URI; a viewer's token is good there too.
-    /// The files of its last playlist are still here.
+    /// While this node drains, returns the same URI on another node, where the viewer's token is valid too. Media files
+    /// are not redirected, because the last playlist still refers to them.
     fn elsewhere(&self, server: &HlsServer, target: &Route) -> Option<String> {
         if !server.services.fabric.is_draining() || matches!(target, Route::File(..)) {
             return None;
@@ -190,13 +190,13 @@ impl RequestHead {
         if matches!(found, MuxerResponse::NotFound | MuxerResponse::Later)
             && let Some(rest) = local_server.server.muxers.rest(&path)
         {
-            // It stood in a playlist of before the publisher went.
+            // It may have been listed before the publisher left.
             found = rest.file(&file).await;
         }
         let body = Body::pieces(made(found)?);
         viewer.count(&muxer, body.len());
         viewer.session.watches();
-        let cache = if viewer.is_cdn { KEPT_BY_ALL } else { KEPT_BY_VIEWERS };
+        let cache = if viewer.is_cdn { CACHE_PUBLIC } else { CACHE_PRIVATE };
         let content_type = if matches!(file.kind, FileKind::TsSegment(_)) { "video/mp2t" } else { "video/mp4" };
         Ok(ok(content_type, cache, body))
     }
@@ -214,7 +214,7 @@ impl RequestHead {
         if self.by_script && !viewer.is_cdn {
             viewer.set_joined(muxer.join().await);
         }
-        Ok(viewer.playlist(&muxer, &playlist, NEVER_KEPT))
+        Ok(viewer.playlist(&muxer, &playlist, NO_CACHE))
     }
 
     fn browser_player(&self) -> Option<BrowserPlayer> {
@@ -224,7 +224,7 @@ impl RequestHead {
     }
 }
 
-/// Says in a playlist's head that its publisher has gone.
+/// Response header that marks a playlist whose publisher has left.
 const PUBLISHER: HeaderName = HeaderName::from_static("weft-publisher");
 
 async fn open(local_server: &Rc<LocalServer>, path: &PathName) -> Result<Arc<Muxer>, HttpError> {
@@ -263,7 +263,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn urls_name_what_they_ask_for() {
+    fn urls_map_to_routes() {
         let name = |text: &str| PathName::new(text).unwrap();
         for (url, target) in [
             ("/cam", Route::Bare(name("cam"))),
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn urls_that_could_escape_or_mean_nothing_are_refused() {
+    fn rejects_traversal_and_unknown_urls() {
         for url in ["/../etc/passwd", "/cam/../../x/index.m3u8", "/%2e%2e/x", "/cam//index.m3u8", "//host/", "/a b"] {
             assert!(matches!(Route::of(url), Err(HttpError::Bad(_))), "{url}");
         }

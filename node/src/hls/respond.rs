@@ -1,4 +1,4 @@
-//! Responses, and the headers that all of them have.
+//! HTTP responses and their common headers.
 
 use axum::http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ALLOW, CACHE_CONTROL, CONTENT_TYPE, LOCATION,
@@ -13,10 +13,10 @@ use crate::web::Body;
 
 pub(super) type HttpResponse = Response<Body>;
 
-/// Why a request is not answered with what it asks for.
+/// The reason a request failed.
 #[derive(Debug)]
 pub(super) enum HttpError {
-    /// 400: it cannot be meant so.
+    /// 400: the request is invalid.
     Bad(Box<str>),
     /// 401, 429 or 503.
     Auth(AuthError),
@@ -24,12 +24,12 @@ pub(super) enum HttpError {
     NotFound(&'static str),
     /// 405.
     Method,
-    /// 503: later perhaps.
+    /// 503: a retry may succeed.
     Later(Box<str>),
 }
 
 impl HttpError {
-    /// In words, where an operator wants to know: not that a viewer was asked for a password, or what it must not ask at all.
+    /// Returns the reason to log, or `None` for an authentication challenge or an unsupported method.
     pub(super) fn why(&self) -> Option<&str> {
         match self {
             Self::Bad(why) | Self::Later(why) => Some(why),
@@ -40,16 +40,16 @@ impl HttpError {
     }
 }
 
-/// Playlists change; nobody in between may keep one.
-pub(super) const NEVER_KEPT: &str = "no-cache";
-/// What a name stands for never changes; a viewer may keep it, for itself.
-pub(super) const KEPT_BY_VIEWERS: &str = "private, max-age=3600";
-/// The same for a network that serves many.
-pub(super) const KEPT_BY_ALL: &str = "public, max-age=3600";
-/// A playlist that names what it waited for is final for that request (RFC 8216bis section B.1).
-pub(super) const KEPT_BRIEFLY: &str = "public, max-age=6";
+/// Playlists change, so caches must revalidate them.
+pub(super) const NO_CACHE: &str = "no-cache";
+/// Media files are immutable, so a viewer may cache them privately.
+pub(super) const CACHE_PRIVATE: &str = "private, max-age=3600";
+/// Media files served to a CDN may be cached publicly.
+pub(super) const CACHE_PUBLIC: &str = "public, max-age=3600";
+/// The response to a blocking reload is final for its URL (RFC 8216bis section B.1).
+pub(super) const CACHE_BRIEFLY: &str = "public, max-age=6";
 
-/// 200.
+/// 200 OK.
 pub(super) fn ok(content_type: &'static str, cache: &'static str, body: Body) -> HttpResponse {
     let mut response = Response::new(body);
     let headers = response.headers_mut();
@@ -58,19 +58,19 @@ pub(super) fn ok(content_type: &'static str, cache: &'static str, body: Body) ->
     response
 }
 
-/// 204: it is done.
+/// 204 No Content.
 pub(super) fn done() -> HttpResponse {
     let mut response = Response::new(Body::default());
     *response.status_mut() = StatusCode::NO_CONTENT;
     response
 }
 
-/// 302: the same under another name.
+/// 302 Found.
 pub(super) fn redirect(to: &str) -> HttpResponse {
     located(StatusCode::FOUND, to)
 }
 
-/// 307: for now at another node.
+/// 307 Temporary Redirect, to another node.
 pub(super) fn moved(to: &str) -> HttpResponse {
     located(StatusCode::TEMPORARY_REDIRECT, to)
 }
@@ -81,14 +81,14 @@ fn located(status: StatusCode, to: &str) -> HttpResponse {
         Ok(to) => {
             *response.status_mut() = status;
             response.headers_mut().insert(LOCATION, to);
-            response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static(NEVER_KEPT));
+            response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static(NO_CACHE));
         }
         Err(_) => *response.status_mut() = StatusCode::BAD_REQUEST,
     }
     response
 }
 
-/// The answer of a browser's question in advance.
+/// The response to a CORS preflight request.
 pub(super) fn preflight() -> HttpResponse {
     let mut response = Response::new(Body::default());
     *response.status_mut() = StatusCode::NO_CONTENT;
@@ -118,7 +118,7 @@ impl From<HttpError> for HttpResponse {
                 (StatusCode::SERVICE_UNAVAILABLE, text.into_string())
             }
         };
-        let mut response = ok("text/plain; charset=utf-8", NEVER_KEPT, Body::from(text + "\n"));
+        let mut response = ok("text/plain; charset=utf-8", NO_CACHE, Body::from(text + "\n"));
         *response.status_mut() = status;
         if let Some((name, value)) = extra {
             response.headers_mut().insert(name, HeaderValue::from_static(value));
@@ -127,7 +127,7 @@ impl From<HttpError> for HttpResponse {
     }
 }
 
-/// A refusal in HTTP's words.
+/// Maps a refusal to an HTTP error.
 pub(super) fn refusal(refusal: impl Into<Refusal>) -> HttpError {
     match refusal.into() {
         Refusal::Malformed(why) | Refusal::Unsupported(why) => HttpError::Bad(why.into()),

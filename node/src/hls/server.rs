@@ -1,4 +1,4 @@
-//! What all HLS viewers of a node share, and what those of one worker do.
+//! The HLS server's node-wide and per-worker state.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -27,17 +27,17 @@ use crate::source::{PullContext, SourceEnd};
 use crate::web::{self, Body, HttpHandler, HttpOptions};
 use crate::worker::{Worker, WorkerPool};
 
-/// How often viewers that have gone are looked for.
-const SWEEP: Duration = Duration::from_millis(250);
+/// Interval between sweeps for inactive viewers.
+const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 
-/// How often paths without a muxer are looked for, when all are to have one.
-const ALWAYS: Duration = Duration::from_millis(500);
+/// Interval between scans for paths without a muxer, with `hlsAlwaysRemux`.
+const REMUX_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The HLS server.
 pub struct HlsServer {
     pub(super) services: Arc<Services>,
     pub(super) settings: ArcSwap<Settings>,
-    /// What makes the segments.
+    /// The muxers that produce the segments.
     pub(super) muxers: Arc<Muxers>,
     /// The viewers.
     pub(super) sessions: Arc<Sessions>,
@@ -66,7 +66,7 @@ impl ProtocolServer for HlsServer {
         Ok(Self { services, settings: ArcSwap::from_pointee(settings), muxers, sessions, signer })
     }
 
-    /// Muxers that run keep their settings.
+    /// Running muxers keep their old settings.
     fn commit(&self, settings: Settings) {
         self.muxers.set_config(settings.muxer.clone());
         self.settings.store(Arc::new(settings));
@@ -93,7 +93,7 @@ impl ProtocolServer for HlsServer {
         actix_rt::spawn(token_key::share(self.clone(), cluster.clone()));
         actix_rt::spawn(async move {
             loop {
-                tokio::time::sleep(SWEEP).await;
+                tokio::time::sleep(SWEEP_INTERVAL).await;
                 self.sessions.sweep();
             }
         });
@@ -125,14 +125,14 @@ impl HttpHandler for LocalServer {
     }
 }
 
-/// Offers HTTP/2, which Safari wants for low latency.
+/// Offers HTTP/2, which Safari requires for low latency.
 fn with_http2(acceptor: &TlsAcceptor) -> TlsAcceptor {
     let mut config = (**acceptor.config()).clone();
     config.alpn_protocols.splice(..0, [b"h2".to_vec(), b"http/1.1".to_vec()]);
     Arc::new(config).into()
 }
 
-/// Gives each path that somebody publishes to a muxer.
+/// Keeps a muxer running for every published path.
 async fn remux_always(server: Arc<HlsServer>, worker: Rc<Worker>) {
     loop {
         let (fabric, muxers) = (&server.services.fabric, &server.muxers);
@@ -143,6 +143,6 @@ async fn remux_always(server: Arc<HlsServer>, worker: Rc<Worker>) {
                 debug!(path = %path.name, "no HLS muxer: {error}");
             }
         }
-        tokio::time::sleep(ALWAYS).await;
+        tokio::time::sleep(REMUX_INTERVAL).await;
     }
 }

@@ -1,7 +1,7 @@
-//! The viewers: who watches what, for the API, and for `maxReaders`.
+//! Tracks HLS viewers for the API and for `maxReaders`.
 //!
-//! A viewer reads no log; it attends the path. It is listed while it asks for something at least every 30 s. A token is good
-//! for longer than that: a viewer that comes back is listed again.
+//! A viewer counts as a reader of its path but does not read the log. It stays listed as long as it sends a request at
+//! least every 30 s. Its token is valid for longer, so a viewer that returns is listed again.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::net::IpAddr;
@@ -21,15 +21,15 @@ use crate::session::SessionEnd;
 use crate::session::attending::Attending;
 use crate::session::record::{SessionCounters, SessionKind, SessionRecord, StopReason};
 
-/// Sessions that were ended by an operator and stay so, however good their tokens are.
+/// Number of kicked sessions to remember, so that their tokens stay revoked.
 const KICKED_MAX: usize = 10_000;
 
 pub(super) static KIND: SessionKind = SessionKind { name: "hlsSession", protocol: "HLS" };
 
-/// What only HLS knows of a session.
+/// HLS-specific session data.
 #[derive(Debug)]
 pub(super) struct Details {
-    /// It stands for a content delivery network.
+    /// Whether the session represents a CDN.
     pub(super) is_cdn: bool,
 }
 
@@ -39,13 +39,13 @@ pub(super) struct Session {
     pub(super) record: Arc<SessionRecord<Details>>,
     attending: Attending,
     seen_micros: AtomicU64,
-    /// The number after that of the part it last requested here; 0 if none.
+    /// One past the number of the last part requested from this node, or 0 if none.
     next_part: AtomicU64,
-    /// Until media is fetched.
+    /// Held until the viewer fetches media.
     new_viewer: Mutex<Option<PendingViewerSlot>>,
 }
 
-/// One of the places that an address has for viewers that have fetched nothing.
+/// One slot of an address's quota of viewers that have not fetched media yet.
 #[derive(Debug)]
 struct PendingViewerSlot {
     taken: Arc<Mutex<HashMap<IpAddr, u32>>>,
@@ -65,12 +65,12 @@ impl Drop for PendingViewerSlot {
 }
 
 impl Session {
-    /// It has fetched media: it is a viewer.
+    /// Records that the viewer has fetched media, which frees its pending slot.
     pub(super) fn watches(&self) {
         drop(self.new_viewer.lock().take());
     }
 
-    /// It requests this part.
+    /// Records a request for a part.
     pub(super) fn requests_part(&self, number: u64) {
         self.next_part.store(number.saturating_add(1), Ordering::Relaxed);
     }
@@ -80,7 +80,7 @@ impl Session {
         Some(self.next_part.load(Ordering::Relaxed)).filter(|next| *next > 0)
     }
 
-    /// What a content delivery network is known by.
+    /// The key that identifies a CDN session.
     fn network(&self) -> Option<(IpAddr, PathName)> {
         self.record.details.is_cdn.then(|| (self.record.peer.ip(), self.attending.stream().path().clone()))
     }
@@ -95,15 +95,15 @@ impl Session {
     }
 }
 
-/// What is known of a session id.
+/// The result of looking up a session id.
 pub(super) enum SessionLookup {
-    /// It watches.
+    /// The session is active.
     Here(Arc<Session>),
-    /// It is not listed.
+    /// The session is not listed.
     No,
-    /// Its publisher has gone; it still asks.
+    /// The publisher has left, but the viewer is still polling.
     Left(Arc<Session>),
-    /// An operator ended it.
+    /// An operator kicked the session.
     Kicked,
 }
 
@@ -112,31 +112,31 @@ pub(super) enum SessionLookup {
 pub(super) struct Sessions {
     clock: Clock,
     inner: Mutex<ViewerTable>,
-    /// Viewers that have fetched nothing, by address.
+    /// Number of viewers per address that have not fetched media yet.
     new_viewers: Arc<Mutex<HashMap<IpAddr, u32>>>,
 }
 
 #[derive(Debug, Default)]
 struct ViewerTable {
     by_id: HashMap<Uuid, Arc<Session>>,
-    /// Networks have no token: they are known by address and path.
+    /// CDNs have no token, so they are identified by address and path.
     networks: HashMap<(IpAddr, PathName), Uuid>,
     kicked: HashSet<Uuid>,
     kicked_order: VecDeque<Uuid>,
 }
 
 impl Sessions {
-    /// Nobody yet.
+    /// Creates an empty table.
     pub(super) fn new(clock: Clock) -> Self {
         Self { clock, inner: Mutex::default(), new_viewers: Arc::default() }
     }
 
-    /// All that watch.
+    /// Returns the records of all listed viewers.
     pub(super) fn records(&self) -> Vec<Arc<SessionRecord<Details>>> {
         self.inner.lock().by_id.values().map(|session| session.record.clone()).collect()
     }
 
-    /// An operator ends one: its token is good no more, whether it is listed here or not. Says whether it was.
+    /// Kicks a session and revokes its token, even if it is not listed on this node. Returns whether it was listed.
     pub(super) fn kick(&self, id: Uuid) -> bool {
         let mut inner = self.inner.lock();
         let known = inner.by_id.get(&id).cloned();
@@ -145,7 +145,7 @@ impl Sessions {
         known.inspect(|session| session.record.stop(StopReason::Kicked)).is_some()
     }
 
-    /// Looks a viewer up, and notes that it was seen.
+    /// Looks up a viewer and updates its last-seen time.
     pub(super) fn find(&self, id: &Uuid) -> SessionLookup {
         let mut inner = self.inner.lock();
         if inner.kicked.contains(id) {
@@ -161,7 +161,7 @@ impl Sessions {
                 session.seen_micros.store(self.clock.now().micros(), Ordering::Relaxed);
                 SessionLookup::Left(session)
             }
-            // The path ended, and may be there again.
+            // The path ended, but may have been recreated since.
             Some(_) => {
                 inner.forget(id);
                 SessionLookup::No
@@ -173,12 +173,12 @@ impl Sessions {
         }
     }
 
-    /// The session of a network at this address.
+    /// Returns the id of the CDN session for this address and path.
     pub(super) fn network(&self, address: IpAddr, path: &PathName) -> Option<Uuid> {
         self.inner.lock().networks.get(&(address, path.clone())).copied()
     }
 
-    /// Whether there is room for one more from this address.
+    /// Whether another viewer from this address can be admitted.
     pub(super) fn has_room(&self, address: IpAddr) -> bool {
         let new_viewers = self.new_viewers.lock().get(&address).copied().unwrap_or(0);
         new_viewers < HLS_NEW_VIEWERS_MAX && self.inner.lock().by_id.len() < HLS_SESSIONS_MAX
@@ -189,7 +189,7 @@ impl Sessions {
         PendingViewerSlot { taken: self.new_viewers.clone(), address }
     }
 
-    /// Lists a viewer that attends its path.
+    /// Adds a viewer that is registered as a reader of its path.
     pub(super) fn add(&self, record: Arc<SessionRecord<Details>>, attending: Attending) -> Arc<Session> {
         let (id, peer) = (record.id, record.peer);
         info!(path = %attending.stream().path(), session = %id, %peer, protocol = KIND.protocol, "reader joined");
@@ -202,7 +202,7 @@ impl Sessions {
         session
     }
 
-    /// A viewer has gone by itself.
+    /// Removes a viewer that announced its departure.
     pub(super) fn leave(&self, id: &Uuid) {
         let gone = {
             let mut inner = self.inner.lock();
@@ -210,18 +210,18 @@ impl Sessions {
             inner.forget(id);
             gone
         };
-        // An attendance tells the fabric of its end: not under the lock.
+        // Dropping the session notifies the fabric, which must not happen under the lock.
         drop(gone);
     }
 
-    /// Forgets those that have asked for nothing for a while, or whose path has ended.
+    /// Removes viewers that are idle or whose path has ended.
     pub(super) fn sweep(&self) {
         let now = self.clock.now();
         let mut gone = Vec::new();
         let mut inner = self.inner.lock();
         for session in inner.by_id.values() {
             let ended = session.attending.ended();
-            // Who asks for what is left of a path goes on when its publisher is back.
+            // A viewer that keeps polling after the publisher left resumes when the publisher returns.
             if !matches!(ended, None | Some(SessionEnd::Fabric(EndReason::PublisherGone))) || session.is_idle(now) {
                 gone.push((session.clone(), matches!(ended, Some(SessionEnd::Stopped(_)))));
             }
@@ -233,7 +233,7 @@ impl Sessions {
             }
         }
         drop(inner);
-        // An attendance tells the fabric of its end: not under the lock.
+        // Dropping the sessions notifies the fabric, which must not happen under the lock.
         drop(gone);
     }
 }

@@ -1,10 +1,11 @@
-//! What a viewer shows with each request: an id with a proof that this node, or one with the same key, gave it out for this path.
-//! Nothing need be remembered to check it.
+//! Stateless session tokens, which viewers send with every request. A token holds a session id and a MAC that proves
+//! that this node, or one with the same key, issued it for the path.
 //!
-//! A token says until when it is good, so that a viewer may come from another address, as phones do between Wi-Fi and mobile networks.
-//! Nodes of the first release know only tokens without that, which are good for one address; these are made while there may be such nodes.
+//! A roaming token has an expiry time and is valid from any address, because phones switch between Wi-Fi and mobile
+//! networks. Nodes of the first release only accept address-bound tokens, so those are issued while such nodes may
+//! exist.
 //!
-//! A viewer that needed credentials has its [`Grant`] behind a dot. That is encrypted, because it would allow guessing the password offline.
+//! If the viewer needed credentials, its [`Grant`] follows after a dot, encrypted to prevent offline password guessing.
 
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -22,53 +23,53 @@ use uuid::Uuid;
 
 use crate::auth::{Grant, same};
 
-/// Bytes of the proof that are shown: 128 bits cannot be guessed.
-const PROOF_BYTES: usize = 16;
+/// Length of the truncated MAC. 128 bits are infeasible to guess.
+const MAC_BYTES: usize = 16;
 
-/// Bytes of an id.
+/// Length of a session id.
 const ID_BYTES: usize = 16;
 
-/// Bytes of the second, after 1970, at which a token is over.
+/// Length of the expiry time, in seconds since the Unix epoch.
 const EXPIRY_BYTES: usize = 4;
 
-/// How long a token is good where nobody watches by it. Who watches is given another one in time.
-const GOOD_FOR: Duration = Duration::from_secs(24 * 3600);
+/// Lifetime of a token. Active viewers get a new one before it expires.
+const TOKEN_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 
-/// Makes and checks tokens: under the key that all nodes share, and under one of this node's own until that is known.
+/// Issues and verifies tokens with the cluster's shared key, or with a node-local key until the shared one is known.
 pub(super) struct TokenSigner {
     own: Key,
     shared: OnceLock<Key>,
-    /// Told when it is there.
+    /// Notified when the shared key is set.
     changed: Notify,
-    /// It has been waited for once, in vain.
+    /// A wait for the shared key has already timed out.
     is_late: AtomicBool,
-    /// All nodes know tokens that are good for every address.
+    /// All nodes accept roaming tokens.
     roams: AtomicBool,
 }
 
-/// For whom a token is.
+/// The viewer that a token was issued to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct TokenSubject {
     /// The session.
     pub(super) id: Uuid,
-    /// Who logged in; empty for anybody.
+    /// The authenticated user, or empty if anonymous.
     pub(super) user: String,
-    /// Why it may watch, see [`TokenSigner::seal`].
+    /// The encrypted grant; see [`TokenSigner::seal`].
     pub(super) sealed_grant: String,
 }
 
-/// What a token says.
+/// The contents of a verified token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct TokenClaims {
     pub(super) subject: TokenSubject,
-    /// It is good only for who is still watching.
-    pub(super) is_over: bool,
-    /// It is time for another one.
-    pub(super) is_old: bool,
+    /// The token has expired and is only accepted for a session that is still active.
+    pub(super) is_expired: bool,
+    /// The token should be renewed.
+    pub(super) needs_renewal: bool,
 }
 
-/// How long viewers wait for the key that all nodes share. It is there a moment after a node's start, where a quorum is.
-const SHARED_WITHIN: Duration = Duration::from_secs(2);
+/// How long viewers wait for the shared key. Given a quorum, it is available shortly after the node starts.
+const SHARED_KEY_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl std::fmt::Debug for TokenSigner {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -77,7 +78,7 @@ impl std::fmt::Debug for TokenSigner {
 }
 
 impl TokenSigner {
-    /// A signer with a key of this node's own.
+    /// Creates a signer with a node-local key.
     pub(super) fn new(key: &[u8; 32]) -> Self {
         Self {
             own: Key::new(HMAC_SHA256, key),
@@ -88,40 +89,40 @@ impl TokenSigner {
         }
     }
 
-    /// Tokens are made under the key of all nodes from now on.
+    /// Switches to the cluster's shared key for new tokens.
     pub(super) fn share(&self, key: &[u8; 32]) {
-        // The first one stays, in the whole cluster.
+        // The cluster never changes the key once it is set.
         let _ = self.shared.set(Key::new(HMAC_SHA256, key));
         self.changed.notify_waiters();
     }
 
-    /// Tokens are good for every address from now on: all nodes know them.
+    /// Switches to roaming tokens. Call it once all nodes accept them.
     pub(super) fn roam(&self) {
         self.roams.store(true, Ordering::Relaxed);
     }
 
-    /// Waits until tokens are good on all nodes. Where that takes too long they are good on this one.
+    /// Waits for the shared key. If that times out, new tokens are only valid on this node.
     pub(super) async fn ready(&self) {
         let changed = self.changed.notified();
         if self.shared.get().is_none()
             && !self.is_late.load(Ordering::Relaxed)
-            && timeout(SHARED_WITHIN, changed).await.is_err()
+            && timeout(SHARED_KEY_TIMEOUT, changed).await.is_err()
         {
             self.is_late.store(true, Ordering::Relaxed);
         }
     }
 
-    /// A token for who asks from this address.
+    /// Issues a token for a client at `address`.
     pub(super) fn token(&self, subject: &TokenSubject, address: IpAddr, path: &str, now: SystemTime) -> String {
         let (key, path) = (self.shared.get().unwrap_or(&self.own), &*scope(path, &subject.sealed_grant));
         let signed = match self.roams.load(Ordering::Relaxed) {
-            true => roaming(key, subject, seconds(now).saturating_add(GOOD_FOR.as_secs() as u32), path),
+            true => roaming(key, subject, seconds(now).saturating_add(TOKEN_LIFETIME.as_secs() as u32), path),
             false => bound(key, subject.id, address, path),
         };
         if subject.sealed_grant.is_empty() { signed } else { format!("{signed}.{}", subject.sealed_grant) }
     }
 
-    /// A grant, encrypted for one session. Empty for anonymous viewers, whose tokens older nodes thus understand.
+    /// Encrypts a grant for one session. Anonymous viewers get an empty string, so older nodes accept their tokens.
     pub(super) fn seal(&self, id: Uuid, grant: &Grant) -> String {
         let sealed = || {
             let (key, mut bytes) =
@@ -145,54 +146,54 @@ impl TokenSigner {
         })
     }
 
-    /// What a token says, if it was made for this path, and for this address where it names one.
+    /// Verifies a token for this path, and for this address if it is address-bound, and returns its claims.
     pub(super) fn check(&self, token: &str, address: IpAddr, path: &str, now: SystemTime) -> Option<TokenClaims> {
         let (token, sealed) = token.split_once('.').unwrap_or((token, ""));
         let (bytes, sealed_grant, path) = (from_hex(token)?, sealed.to_owned(), &*scope(path, sealed));
         let id = Uuid::from_bytes(*bytes.first_chunk()?);
-        let is_good = |made: &dyn Fn(&Key) -> String| {
+        let is_valid = |made: &dyn Fn(&Key) -> String| {
             let is_by = |key| same(made(key).as_bytes(), token.as_bytes());
             self.shared.get().is_some_and(is_by) || is_by(&self.own)
         };
-        if bytes.len() == ID_BYTES + PROOF_BYTES {
+        if bytes.len() == ID_BYTES + MAC_BYTES {
             let subject = TokenSubject { id, user: String::new(), sealed_grant };
-            let is_old = self.roams.load(Ordering::Relaxed);
-            return is_good(&|key| bound(key, id, address, path)).then_some(TokenClaims {
+            let needs_renewal = self.roams.load(Ordering::Relaxed);
+            return is_valid(&|key| bound(key, id, address, path)).then_some(TokenClaims {
                 subject,
-                is_over: false,
-                is_old,
+                is_expired: false,
+                needs_renewal,
             });
         }
-        let said = bytes.get(ID_BYTES..bytes.len().checked_sub(PROOF_BYTES)?)?;
-        let (expiry, user) = said.split_first_chunk::<EXPIRY_BYTES>()?;
+        let payload = bytes.get(ID_BYTES..bytes.len().checked_sub(MAC_BYTES)?)?;
+        let (expiry, user) = payload.split_first_chunk::<EXPIRY_BYTES>()?;
         let expiry = u32::from_be_bytes(*expiry);
         let subject = TokenSubject { id, user: String::from_utf8(user.to_vec()).ok()?, sealed_grant };
         let left = expiry.saturating_sub(seconds(now));
-        let is_old = u64::from(left) < GOOD_FOR.as_secs() / 2;
-        is_good(&|key| roaming(key, &subject, expiry, path)).then_some(TokenClaims {
-            is_over: left == 0,
-            is_old,
+        let needs_renewal = u64::from(left) < TOKEN_LIFETIME.as_secs() / 2;
+        is_valid(&|key| roaming(key, &subject, expiry, path)).then_some(TokenClaims {
+            is_expired: left == 0,
+            needs_renewal,
             subject,
         })
     }
 }
 
-/// What a proof covers as its path. No path has a space.
+/// Combines the path and the grant for signing. The result is unambiguous because paths cannot contain spaces.
 fn scope<'a>(path: &'a str, sealed_grant: &str) -> Cow<'a, str> {
     if sealed_grant.is_empty() { path.into() } else { format!("{path} {sealed_grant}").into() }
 }
 
-/// A token that is good for one address: the id and its proof.
+/// Builds an address-bound token from the id and the MAC.
 fn bound(key: &Key, id: Uuid, address: IpAddr, path: &str) -> String {
     let address = address.to_canonical().to_string();
-    // The id has a fixed length, an address no slash and no space.
+    // This is unambiguous: the id has a fixed length, and an address contains no space.
     let proof = proof(key, &[id.as_bytes(), address.as_bytes(), b" ", path.as_bytes()]);
     hex(&[id.as_bytes(), &proof])
 }
 
-/// A token that is good for every address, up to a time: the id, the time, the user, and the proof of them.
+/// Builds a roaming token from the id, the expiry time, the user and the MAC.
 fn roaming(key: &Key, subject: &TokenSubject, expiry: u32, path: &str) -> String {
-    /// No address begins so: what is proved is never what [`bound`] proves.
+    /// Domain separator. No address starts with it, so the signed message never matches one from [`bound`].
     const MARK: &[u8] = b"\0roaming\0";
     let (id, expiry, user) = (subject.id.as_bytes(), expiry.to_be_bytes(), subject.user.as_bytes());
     let length = (user.len() as u32).to_be_bytes();
@@ -200,14 +201,14 @@ fn roaming(key: &Key, subject: &TokenSubject, expiry: u32, path: &str) -> String
     hex(&[id, &expiry, user, &proof])
 }
 
-/// A key for each session: a grant fits no other one.
+/// Derives a per-session key, so that a grant cannot be moved to another session.
 fn sealing_key(key: &Key, id: Uuid) -> Option<RandomizedNonceKey> {
     RandomizedNonceKey::new(&AES_256_GCM, sign(key, &[id.as_bytes(), &b"\0grant\0"[..]].concat()).as_ref()).ok()
 }
 
-fn proof(key: &Key, message: &[&[u8]]) -> [u8; PROOF_BYTES] {
-    let mut proof = [0; PROOF_BYTES];
-    proof.copy_from_slice(&sign(key, &message.concat()).as_ref()[..PROOF_BYTES]);
+fn proof(key: &Key, message: &[&[u8]]) -> [u8; MAC_BYTES] {
+    let mut proof = [0; MAC_BYTES];
+    proof.copy_from_slice(&sign(key, &message.concat()).as_ref()[..MAC_BYTES]);
     proof
 }
 
@@ -223,7 +224,7 @@ fn from_hex(text: &str) -> Option<Vec<u8>> {
     pairs.map(|pair| Some(digit(pair[0])? << 4 | digit(*pair.get(1)?)?)).collect()
 }
 
-/// Seconds after 1970: 32 bits are enough up to 2106.
+/// Seconds since the Unix epoch. 32 bits last until 2106.
 fn seconds(at: SystemTime) -> u32 {
     at.duration_since(UNIX_EPOCH).map_or(0, |since| u32::try_from(since.as_secs()).unwrap_or(u32::MAX))
 }
@@ -243,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_is_good_for_its_address_and_path_only() {
+    fn token_is_bound_to_address_and_path() {
         let signer = TokenSigner::new(&[7; 32]);
         let (here, there) = (address("10.0.0.1"), address("10.0.0.2"));
         let id = |token: &str, address, path| signer.check(token, address, path, NOW).map(|claims| claims.subject.id);
@@ -260,25 +261,29 @@ mod tests {
     }
 
     #[test]
-    fn a_token_of_the_first_release_is_as_it_was() {
+    fn first_release_token_is_unchanged() {
         let token = TokenSigner::new(&[7; 32]).token(&subject(""), address("10.0.0.1"), "cam", NOW);
         assert_eq!(token, "0000000000000000000000000000000140d5de5cb84fdb370e2123c54470c239");
     }
 
     #[test]
-    fn a_token_that_roams_is_good_for_a_day() {
+    fn roaming_token_lasts_one_day() {
         let signer = TokenSigner::new(&[7; 32]);
         let (here, there) = (address("10.0.0.1"), address("2001:db8::1"));
         let before = signer.token(&subject(""), here, "cam", NOW);
         signer.roam();
-        assert!(signer.check(&before, here, "cam", NOW).unwrap().is_old, "it is exchanged for one that roams");
+        assert!(signer.check(&before, here, "cam", NOW).unwrap().needs_renewal, "a bound token is due for renewal");
         for user in ["", "anna", "Jürgen"] {
             let token = signer.token(&subject(user), here, "cam", NOW);
             let claims =
                 |hours: u64| signer.check(&token, there, "cam", NOW + Duration::from_secs(hours * 3600)).unwrap();
-            assert_eq!(claims(1), TokenClaims { subject: subject(user), is_over: false, is_old: false });
-            assert_eq!((claims(13).is_over, claims(13).is_old), (false, true), "who watches is given another one");
-            assert!(claims(24).is_over);
+            assert_eq!(claims(1), TokenClaims { subject: subject(user), is_expired: false, needs_renewal: false });
+            assert_eq!(
+                (claims(13).is_expired, claims(13).needs_renewal),
+                (false, true),
+                "due for renewal at half-life"
+            );
+            assert!(claims(24).is_expired);
             assert_eq!(signer.check(&token, here, "other", NOW), None);
             for at in 0..token.len() {
                 let mut other = token.clone();
@@ -289,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_fits_only_its_session() {
+    fn grant_is_bound_to_session() {
         let (signer, here) = (TokenSigner::new(&[7; 32]), address("10.0.0.1"));
         let sealed_grant = signer.seal(subject("").id, &Grant::User(5));
         let token = signer.token(&TokenSubject { sealed_grant, ..subject("") }, here, "cam", NOW);
@@ -303,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_is_good_on_every_node_that_has_the_shared_key() {
+    fn shared_key_works_across_nodes() {
         let (a, b) = (TokenSigner::new(&[1; 32]), TokenSigner::new(&[2; 32]));
         let (subject, address) = (subject(""), address("10.0.0.1"));
         let before = a.token(&subject, address, "cam", NOW);
@@ -311,7 +316,7 @@ mod tests {
         a.share(&[3; 32]);
         b.share(&[3; 32]);
         assert!(b.check(&a.token(&subject, address, "cam", NOW), address, "cam", NOW).is_some());
-        assert!(a.check(&before, address, "cam", NOW).is_some(), "what it gave before stays good");
+        assert!(a.check(&before, address, "cam", NOW).is_some(), "earlier tokens stay valid");
         assert_eq!(b.check(&before, address, "cam", NOW), None);
     }
 }

@@ -1,4 +1,4 @@
-//! The key under which all nodes of a cluster sign the tokens of viewers.
+//! The cluster-wide key for signing viewer tokens.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,45 +10,45 @@ use weft_proto::wire::ROAMING_LEVEL;
 
 use super::HlsServer;
 
-/// How long an agreement on the key of all nodes may take before it is tried again.
+/// Timeout for one proposal of the key.
 const SIGNING_KEY_WAIT: Duration = Duration::from_secs(2);
 
-/// How soon an agreement is looked for again.
+/// Delay before checking for the key again.
 const SIGNING_KEY_RETRY: Duration = Duration::from_millis(20);
 
-/// How soon the cluster's level is looked at again, while it has nodes of an older release.
-const LEVEL_AGAIN: Duration = Duration::from_secs(1);
+/// Poll interval for the cluster's level while it has nodes of an older release.
+const LEVEL_POLL: Duration = Duration::from_secs(1);
 
-/// Has the cluster agree on a key, and signs with it from then on. Tokens become good for every address once all nodes understand that.
+/// Agrees on a key with the cluster and installs it, then enables roaming tokens once all nodes support them.
 pub(super) async fn share(server: Arc<HlsServer>, cluster: Cluster) {
     let key = loop {
         if let Some(key) = cluster.state().read().signing_key() {
             break key;
         }
-        // Whichever node comes first: the others' keys change nothing.
+        // The first proposal wins, and later ones have no effect.
         let proposed = cluster.propose(Entry::Seal { key: TokenSigningKey(random()) }, SIGNING_KEY_WAIT).await;
         if let Err(error) = proposed {
             debug!(%error, "the cluster's key for HLS session tokens is not available yet");
         }
-        // What was agreed is known here a moment later.
+        // This node applies the committed entry a moment later.
         tokio::time::sleep(SIGNING_KEY_RETRY).await;
     };
     server.signer.share(&key.0);
-    let others_may_not_know = || {
+    let may_have_old_nodes = || {
         let state = cluster.state().read();
         state.members().iter().len() > 1 && state.level() < ROAMING_LEVEL
     };
-    while others_may_not_know() {
-        tokio::time::sleep(LEVEL_AGAIN).await;
+    while may_have_old_nodes() {
+        tokio::time::sleep(LEVEL_POLL).await;
     }
     server.signer.roam();
 }
 
-/// A new key.
+/// Generates a random key.
 pub(super) fn random() -> [u8; 32] {
     let mut key = [0; 32];
     if aws_lc_rs::rand::fill(&mut key).is_err() {
-        // Two ids are 244 random bits from the same source of the system, asked in another way.
+        // Fall back to two UUIDs, which hold 244 bits from the system's generator through a different API.
         let ids = [uuid::Uuid::new_v4(), uuid::Uuid::new_v4()];
         key = ids.map(uuid::Uuid::into_bytes).concat().try_into().unwrap_or(key);
     }

@@ -1,4 +1,4 @@
-//! Who a request comes from: a new viewer with credentials, a known one with a token, or a content delivery network.
+//! Identifies the client of a request: a new viewer with credentials, a known viewer with a token, or a CDN.
 
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -27,12 +27,12 @@ const PLAYLIST: &str = "application/vnd.apple.mpegurl";
 
 const SESSION_OVER: HttpError = HttpError::Auth(AuthError::SessionOver);
 
-/// Under what name a viewer is served.
+/// An identified viewer and the means by which it presents its token.
 pub(super) struct Viewer {
     pub(super) session: Arc<Session>,
-    /// What is put behind each URI.
-    words: String,
-    /// The token, where it is shown as a cookie and this is another one.
+    /// The query string appended to each playlist URI.
+    uri_query: String,
+    /// A new token to set as a cookie.
     cookie: Option<String>,
     pub(super) is_cdn: bool,
 }
@@ -47,13 +47,13 @@ impl RequestHead {
         Ok(Viewer::new(session, token, self.takes_cookie(), true))
     }
 
-    /// Checks the credentials, and redirects the client to find out whether it keeps cookies.
+    /// Checks the credentials and redirects the client to test whether it accepts cookies.
     pub(super) async fn check_cookies(&self, server: &HlsServer, path: &PathName) -> Result<HttpResponse, HttpError> {
         let id = Uuid::new_v4();
         let permit = self.permit(server, path, Some(id)).await?;
         let separator = if self.query.is_empty() { "" } else { "&" };
         let mut location = format!("index.m3u8?{}{separator}cookieCheck=1", self.query);
-        // An endpoint must be asked once per session, so its decision travels with the redirect, to whichever node.
+        // The auth endpoint is called only once per session, so the redirect carries its decision to any node.
         if matches!(permit.grant(), Grant::Endpoint(_)) {
             location = format!("{location}&session={}", self.new_token(server, id, &permit).await);
         }
@@ -87,19 +87,20 @@ impl RequestHead {
         path: &PathName,
     ) -> Result<Option<Viewer>, HttpError> {
         match self.known_viewer(server, path, true).await {
-            // A browser cannot drop the cookie of a session that is over: it must be able to log in beside it.
+            // A browser cannot delete the cookie of an ended session, so it must be able to log in despite it.
             Err(HttpError::Auth(_)) if self.token().is_none_or(|(_, by_cookie)| by_cookie) => Ok(None),
             viewer => viewer.map(Some),
         }
     }
 
-    /// Whoever asks must be known: by a token that it was given, or as a content delivery network.
+    /// Identifies the client by its token or as a CDN, and fails otherwise.
     pub(super) fn viewer(
         &self,
         server: &HlsServer,
         path: &PathName,
     ) -> impl Future<Output = Result<Viewer, HttpError>> {
-        // A player reloads its media playlist under one URL, and the URIs in it must not change (RFC 8216 section 6.2.1).
+        // A player reloads its media playlist under one URL, and the URIs in it must not change (RFC 8216 section
+        // 6.2.1).
         self.known_viewer(server, path, false)
     }
 
@@ -111,22 +112,22 @@ impl RequestHead {
         let (token, by_cookie) = self.token().ok_or(SESSION_OVER)?;
         Box::pin(server.signer.ready()).await;
         let (address, now) = (self.peer.ip(), SystemTime::now());
-        let TokenClaims { subject, is_over, is_old } =
+        let TokenClaims { subject, is_expired, needs_renewal } =
             server.signer.check(token, address, path.as_str(), now).ok_or(SESSION_OVER)?;
         let session = match server.sessions.find(&subject.id) {
             SessionLookup::Here(session) if session.record.peer.ip() == address => session,
-            // The right may hold for some networks only.
+            // The address has changed, and the permission may be limited to certain networks.
             SessionLookup::Here(session) => self.resume(server, path, &subject).map(|_| session)?,
             SessionLookup::Kicked => return Err(SESSION_OVER),
             SessionLookup::Left(session) => {
                 let back = self.attend_again(server, subject.id, self.resume(server, path, &subject)?).await;
                 self.or_rest(server, path, session, back)?
             }
-            SessionLookup::No if is_over => return Err(SESSION_OVER),
-            // It was here before, or on a node with the same key.
+            SessionLookup::No if is_expired => return Err(SESSION_OVER),
+            // The viewer was here earlier, or comes from a node with the same key.
             SessionLookup::No => self.attend_again(server, subject.id, self.resume(server, path, &subject)?).await?,
         };
-        let renews = is_old && (by_cookie || renews_uris);
+        let renews = needs_renewal && (by_cookie || renews_uris);
         let token = if renews { server.signer.token(&subject, address, path.as_str(), now) } else { token.to_owned() };
         let gets_cookie = !by_cookie && renews_uris && self.takes_cookie();
         Ok(Viewer::new(session, token, by_cookie || gets_cookie, renews || gets_cookie))
@@ -145,10 +146,10 @@ impl RequestHead {
                 self.attend_again(server, Uuid::new_v4(), permit()).await?
             }
         };
-        Ok(Viewer { session, words: String::new(), cookie: None, is_cdn: true })
+        Ok(Viewer { session, uri_query: String::new(), cookie: None, is_cdn: true })
     }
 
-    /// While nobody publishes, a viewer goes on with what is left of the path.
+    /// Keeps the old session while there is no publisher and the ended muxer is still served.
     fn or_rest(
         &self,
         server: &HlsServer,
@@ -162,14 +163,14 @@ impl RequestHead {
         }
     }
 
-    /// The permit that a token stands for, if the right still holds.
+    /// Restores the permit for a token, if the permission is still valid.
     fn resume(&self, server: &HlsServer, path: &PathName, subject: &TokenSubject) -> Result<Permit, HttpError> {
         let grant = server.signer.unseal(subject).ok_or(SESSION_OVER)?;
         let permit = server.services.unchecked_permit(path.clone(), &self.query, &subject.user);
         server.services.resume_permit(permit, grant, self.peer.ip()).map_err(HttpError::Auth)
     }
 
-    /// The same as [`Self::attend`] for a client that has proven its right by a token or a secret. Boxed, for few requests need it.
+    /// [`Self::attend`] for a client authenticated by a token or the CDN secret. Boxed because few requests need it.
     fn attend_again<'a>(
         &'a self,
         server: &'a HlsServer,
@@ -179,7 +180,7 @@ impl RequestHead {
         Box::pin(self.attend(server, id, permit))
     }
 
-    /// Takes a place among the path's readers.
+    /// Registers the viewer as a reader of the path.
     async fn attend(&self, server: &HlsServer, id: Uuid, mut permit: Permit) -> Result<Arc<Session>, HttpError> {
         if !server.sessions.has_room(self.peer.ip()) {
             return Err(HttpError::Later("too many HLS viewers on this node, in total or from one address".into()));
@@ -223,7 +224,7 @@ impl RequestHead {
         !secret.is_empty() && shown.is_some_and(|shown| same(shown.as_bytes(), secret.as_bytes()))
     }
 
-    /// The token that is shown, and whether as a cookie.
+    /// Returns the request's token and whether it came from a cookie.
     pub(super) fn token(&self) -> Option<(&str, bool)> {
         let in_query = parameter(&self.query, "session").map(|token| (token, false));
         in_query.or_else(|| Some((self.cookie.as_deref().filter(|_| self.secure)?, true)))
@@ -231,16 +232,16 @@ impl RequestHead {
 }
 
 impl Viewer {
-    /// One that shows this token, in each URI or as a cookie. `is_new`: it has not been told yet.
+    /// Creates a viewer that sends `token` in each URI or as a cookie. `is_new` means that it lacks the token so far.
     fn new(session: Arc<Session>, token: String, by_cookie: bool, is_new: bool) -> Self {
-        let words = if by_cookie { String::new() } else { format!("?session={token}") };
-        Self { session, words, cookie: (by_cookie && is_new).then_some(token), is_cdn: false }
+        let uri_query = if by_cookie { String::new() } else { format!("?session={token}") };
+        Self { session, uri_query, cookie: (by_cookie && is_new).then_some(token), is_cdn: false }
     }
 
-    /// Has the viewer repeat with each reload in which segment it joined, so that any node can tell.
+    /// Adds the viewer's first segment to its URIs, so that any node can read it from a reload.
     pub(super) fn set_joined(&mut self, segment: u64) {
-        let separator = if self.words.is_empty() { '?' } else { '&' };
-        self.words += &format!("{separator}joined={segment}");
+        let separator = if self.uri_query.is_empty() { '?' } else { '&' };
+        self.uri_query += &format!("{separator}joined={segment}");
     }
 
     pub(super) fn count(&self, muxer: &Muxer, bytes: u64) {
@@ -250,7 +251,7 @@ impl Viewer {
     }
 
     pub(super) fn playlist(&self, muxer: &Muxer, playlist: &PlaylistTemplate, cache: &'static str) -> HttpResponse {
-        let body = Body::from(playlist.fill(&self.words));
+        let body = Body::from(playlist.fill(&self.uri_query));
         self.count(muxer, body.len());
         let mut response = ok(PLAYLIST, cache, body);
         if let Some(token) = &self.cookie {
@@ -260,15 +261,15 @@ impl Viewer {
     }
 }
 
-/// The query as the API shows it: without our own words.
+/// Returns the query without the server's own parameters, as the API shows it.
 pub(super) fn shown_query(query: &str) -> String {
     let own = ["cookieCheck=", "session=", "joined=", "_HLS_"];
     let others = query.split('&').filter(|pair| !own.iter().any(|word| pair.starts_with(word)));
     others.collect::<Vec<_>>().join("&")
 }
 
-/// Only over TLS: browsers keep such a cookie for each site that embeds the player apart (CHIPS). It names no path: then it is good for
-/// the folder that was asked, which may be below a proxy's own.
+/// Sets a partitioned cookie (CHIPS), which requires TLS. Browsers store it separately for each embedding site. It has
+/// no `Path`, so it applies to the requested directory, including any proxy prefix.
 pub(super) fn set_cookie(response: &mut HttpResponse, cookie: &str) {
     let value = format!("{cookie}; Secure; HttpOnly; SameSite=None; Partitioned");
     if let Ok(value) = HeaderValue::from_str(&value) {
@@ -281,7 +282,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_query_is_shown_without_our_own_words() {
+    fn shown_query_omits_internal_parameters() {
         assert_eq!(shown_query("token=a&cookieCheck=1&_HLS_msn=3&session=x&b=c"), "token=a&b=c");
         assert_eq!(parameter("asession=1&session=2", "session"), Some("2"));
     }

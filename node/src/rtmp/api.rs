@@ -1,4 +1,4 @@
-//! Connections as the API lists them. Names and order are MediaMTX's: today's names, then the older ones.
+//! API representation of connections. Field names and order match MediaMTX: current fields, then deprecated ones.
 
 use std::sync::Arc;
 
@@ -51,7 +51,7 @@ mod tests {
     use crate::session::testing::sample_record;
 
     #[test]
-    fn connections_have_the_known_shape() {
+    fn connection_json_shape() {
         let expected = concat!(
             r#"{"id":"00000000-0000-0000-0000-000000000009","created":"1970-01-01T00:00:00Z","#,
             r#""remoteAddr":"192.0.2.1:5000","state":"publish","path":"cam","query":"a=b","user":"joe","#,

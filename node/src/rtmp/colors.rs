@@ -1,5 +1,5 @@
-//! What publishers say of their pictures beside the codec (HDR), kept for the readers of the same node. The codecs
-//! themselves say most of it as well, and that goes everywhere.
+//! Stores publishers' color metadata (HDR) for readers on the same node. Most of it is also in the bitstream, which
+//! reaches every node.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,17 +10,17 @@ use parking_lot::Mutex;
 use weft_cluster::stream::StreamKey;
 use weft_proto::media::TrackId;
 
-/// By track, the values of a metadata packet.
+/// The values of each track's metadata packet.
 pub(super) type ColorMetadata = Arc<Vec<(TrackId, Bytes)>>;
 
-/// What is known of all streams.
+/// The color metadata of all streams.
 #[derive(Debug, Default)]
 pub(super) struct ColorRegistry {
     streams: Mutex<HashMap<StreamKey, ColorMetadata>>,
     version: AtomicU64,
 }
 
-/// Keeps a stream's entry as long as its publisher.
+/// Removes a stream's entry when the publisher drops it.
 #[derive(Debug)]
 pub(super) struct ColorRegistration {
     colors: Arc<ColorRegistry>,
@@ -29,7 +29,7 @@ pub(super) struct ColorRegistration {
 }
 
 impl ColorRegistry {
-    /// Takes note for a stream.
+    /// Stores a stream's metadata.
     pub(super) fn keep(self: &Arc<Self>, key: StreamKey, described: Vec<(TrackId, Bytes)>) -> ColorRegistration {
         let described = Arc::new(described);
         self.streams.lock().insert(key, described.clone());
@@ -37,12 +37,12 @@ impl ColorRegistry {
         ColorRegistration { colors: self.clone(), key, described }
     }
 
-    /// Changes with every entry: what a reader has looked up is still right while this is the same.
+    /// A counter that increases with every insert, so that readers can tell whether their copy is current.
     pub(super) fn version(&self) -> u64 {
         self.version.load(Ordering::Acquire)
     }
 
-    /// What is known of a stream.
+    /// Returns a stream's metadata.
     pub(super) fn of(&self, key: StreamKey) -> Option<ColorMetadata> {
         self.streams.lock().get(&key).cloned()
     }
@@ -51,7 +51,7 @@ impl ColorRegistry {
 impl Drop for ColorRegistration {
     fn drop(&mut self) {
         let mut streams = self.colors.streams.lock();
-        // A successor may have said something else.
+        // A later publisher may have replaced the entry.
         if streams.get(&self.key).is_some_and(|known| Arc::ptr_eq(known, &self.described)) {
             streams.remove(&self.key);
         }

@@ -1,4 +1,4 @@
-//! The keys of RTMP.
+//! RTMP configuration keys.
 
 use crate::config::keys::Kind::{self, Address, Bool, Text, Texts};
 use crate::config::keys::{Key, key};
@@ -16,7 +16,7 @@ pub(super) static SECTION: ProtocolSection = ProtocolSection {
 
 static KEYS: &[Key] = &[
     key("rtmp", Bool, "yes", "The RTMP server.").served(),
-    key("rtmpEncryption", Kind::Encryption, "no", "Only RTMP, both, or only RTMPS.").served(),
+    key("rtmpEncryption", Kind::Encryption, "no", "Serve RTMP only, both RTMP and RTMPS, or RTMPS only.").served(),
     key("rtmpAddress", Address, ":1935", "RTMP over TCP.").served(),
     key("rtmpsAddress", Address, ":1936", "RTMPS over TCP.").served(),
     key("rtmpServerKey", Text, "server.key", "File with the private key, for RTMPS.").served(),

@@ -1,7 +1,8 @@
-//! The server's side of Adobe's challenge.
+//! The server side of Adobe's challenge-response authentication.
 //!
-//! Clients understand it only as the answer to `connect`. The stream key, which may hold credentials, is not known by then, and a client
-//! without a password gives up when it is challenged. So only `rtmpAuthChallenge` or the client itself begins one.
+//! Clients only accept a challenge in response to `connect`. At that point the stream key, which may hold credentials,
+//! is not yet known, and a client without a password gives up when challenged. So the server only challenges if
+//! `rtmpAuthChallenge` is set or the client initiates it.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -13,11 +14,11 @@ use super::session::Session;
 use crate::auth::Action;
 use crate::session::SessionEnd;
 
-/// Clients answer at once, over a new connection.
-const ANSWER_WITHIN: Duration = Duration::from_secs(30);
+/// Nonce lifetime. Clients respond immediately, on a new connection.
+const NONCE_LIFETIME: Duration = Duration::from_secs(30);
 
 impl Session {
-    /// Refuses `connect` with the next question, if there is one. A response is verified later, with the path.
+    /// Rejects `connect` with the next challenge, if any. The response is verified later, once the path is known.
     pub(super) fn challenge(&mut self) -> Result<(), SessionEnd> {
         let Some(client) = self.machine.client() else { return Ok(()) };
         let nonce;
@@ -49,9 +50,9 @@ impl Session {
         nonce.simple().to_string()
     }
 
-    /// A nonce is good once, so a recorded response is good for nothing.
+    /// Consumes a nonce. Each is valid only once, which prevents replay.
     fn redeem(&self, nonce: &str) -> bool {
         let issued = nonce.parse().ok().and_then(|nonce| self.server.nonces.lock().remove(&nonce));
-        issued.is_some_and(|at| self.connection.now().since(at) < ANSWER_WITHIN)
+        issued.is_some_and(|at| self.connection.now().since(at) < NONCE_LIFETIME)
     }
 }

@@ -1,7 +1,8 @@
 //! RTMP and RTMPS: publish and read.
 //!
-//! `server` is what all connections share. `session` is one connection and `request` does what it asks for; `publish` is its
-//! publishing half, `play` its reading half. `api` lists them. `source` is the client that pulls from other servers.
+//! `server` holds the shared state. `session` drives one connection and `request` handles its commands; `publish`
+//! receives media and `play` sends it. `api` lists the connections. `source` is the client that pulls from other
+//! servers.
 
 mod api;
 mod colors;

@@ -1,5 +1,5 @@
-//! Messages that could not be read: the first is told at once, those of each minute behind it together. An encoder that
-//! sends one sends them for as long as it runs.
+//! Throttles the logging of malformed messages: the first is logged immediately, later ones as one summary per minute.
+//! An encoder that sends one usually keeps sending them.
 
 use std::fmt;
 use std::time::Duration;
@@ -7,10 +7,10 @@ use std::time::Duration;
 use weft_proto::rtmp::ReceiverError;
 use weft_proto::time::Now;
 
-/// How often the log hears of one publisher's messages.
-const EVERY: Duration = Duration::from_secs(60);
+/// Minimum interval between log lines for one publisher.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Those of one publisher that have not been told.
+/// One publisher's errors that have not been logged yet.
 #[derive(Debug, Default)]
 pub(super) struct ParseErrorThrottle {
     last: Option<ReceiverError>,
@@ -18,10 +18,10 @@ pub(super) struct ParseErrorThrottle {
     logged_at: Option<Now>,
 }
 
-/// What the log is told.
+/// The errors covered by one log line.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct ParseErrorSummary {
-    /// What was wrong with the last of them.
+    /// The most recent error.
     why: ReceiverError,
     times: u32,
 }
@@ -32,9 +32,9 @@ impl ParseErrorThrottle {
         self.times = self.times.saturating_add(1);
     }
 
-    /// What came since it was told last, if that is long enough ago.
+    /// Returns the errors since the last summary, if the next one is due.
     pub(super) fn take(&mut self, now: Now) -> Option<ParseErrorSummary> {
-        if self.last.is_none() || self.logged_at.is_some_and(|at| now.since(at) < EVERY) {
+        if self.last.is_none() || self.logged_at.is_some_and(|at| now.since(at) < LOG_INTERVAL) {
             return None;
         }
         self.logged_at = Some(now);
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_is_told_at_once_and_the_others_once_a_minute() {
+    fn logs_first_error_then_once_per_minute() {
         let (mut parse_errors, why) = (ParseErrorThrottle::default(), ReceiverError::Tag(TagError::Ended));
         let at = |second: u64| Now::from_micros(second * 1_000_000);
         assert_eq!(parse_errors.take(at(0)), None);
@@ -70,6 +70,6 @@ mod tests {
         }
         let logged = parse_errors.take(at(61)).unwrap();
         assert_eq!(logged.to_string(), "skipped 59 malformed messages (the last one: media: tag ended early)");
-        assert_eq!(parse_errors.take(at(200)), None, "nothing came since");
+        assert_eq!(parse_errors.take(at(200)), None, "no new errors");
     }
 }

@@ -1,4 +1,4 @@
-//! The reading half of a connection: deliveries of the fabric to messages on the wire.
+//! Playback: converts deliveries from the fabric into RTMP messages.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -18,40 +18,40 @@ use crate::session::reading::Reading;
 use crate::worker::Worker;
 use crate::worker::tcp::WriteQueue;
 
-/// A connection that reads.
+/// The state of a reading connection.
 pub(super) struct Player {
     pub(super) reading: Reading,
     egress: Arc<ChunkEgress>,
     stream_id: u32,
-    /// By joined track; `None` for those that the client does not understand.
+    /// Indexed by joined track; `None` for tracks that the client does not support.
     outputs: Vec<Option<FlvTrack>>,
-    /// Joined output of each current track.
+    /// Maps each current track to its joined track.
     map: Vec<Option<TrackId>>,
-    /// The list of tracks that `map` and the configurations were made from.
+    /// The track list from which `map` and the configurations were derived.
     current: Option<Tracks>,
     generation: u32,
-    /// Path time of the first unit sent, milliseconds.
+    /// Path time of the first unit sent, in milliseconds.
     zero_millis: Option<i64>,
     arena: BytesMut,
-    /// Where HDR and the like is looked up, and the version of it that the client has.
+    /// The color metadata registry, and the version last sent to the client.
     colors: Option<(Arc<ColorRegistry>, u64)>,
 }
 
-/// A track as this client gets it.
+/// The output state of one track.
 #[derive(Debug)]
 pub(super) struct FlvTrack {
     form: TagFormat,
     rate: ClockRate,
-    /// The codec whose configuration the client has.
-    told: Option<Codec>,
-    /// The list of tracks has changed since that was looked at.
-    unsure: bool,
+    /// The codec configuration last sent to the client.
+    sent_codec: Option<Codec>,
+    /// The track list has changed since the configuration was last checked.
+    needs_check: bool,
 }
 
-/// Bytes that are allocated at once for beginnings of messages: 50 of them, the second that they live in the log.
+/// Allocation size for message headers: enough for 50, about the one second that messages stay in the log.
 const ARENA_BYTES: usize = 1024;
 
-/// Which tracks a client gets, and in which form.
+/// Selects the tracks that a client receives and their tag format.
 pub(super) fn choose(tracks: &Tracks, capabilities: &ClientCapabilities) -> Vec<Option<FlvTrack>> {
     let mut counts = [(Kind::Video, 0u8), (Kind::Audio, 0u8)];
     let output = |(_, track): (TrackId, &Track)| {
@@ -62,7 +62,7 @@ pub(super) fn choose(tracks: &Tracks, capabilities: &ClientCapabilities) -> Vec<
             number => (TagFormat::Numbered(number), capabilities.takes_numbered(codec_support)),
         };
         *count += u8::from(takes);
-        takes.then_some(FlvTrack { form, rate: track.clock_rate, told: None, unsure: true })
+        takes.then_some(FlvTrack { form, rate: track.clock_rate, sent_codec: None, needs_check: true })
     };
     tracks.iter().map(output).collect()
 }
@@ -91,13 +91,13 @@ impl Player {
         }
     }
 
-    /// The client understands what describes the pictures, too.
+    /// Enables color metadata, for clients that support it.
     pub(super) fn with_colors(mut self, colors: &Arc<ColorRegistry>) -> Self {
         self.colors = Some((colors.clone(), 0));
         self
     }
 
-    /// Describes the tracks.
+    /// Sends `onMetaData`, which describes the tracks.
     pub(super) fn send_metadata(&self, write_queue: &mut WriteQueue) {
         let tracks = self.reading.subscription.tracks();
         let described =
@@ -137,7 +137,7 @@ impl Player {
         sent + packed.send(timestamp, self.stream_id, composition, &mut self.arena, |bytes| write_queue.push(bytes))
     }
 
-    /// Takes note of another list of tracks: parameters may have changed, or the publisher.
+    /// Handles a new track list, which results from a parameter change or a new publisher.
     fn follow(&mut self, tracks: &Tracks, generation: u32) {
         if self.current.as_ref().is_some_and(|current| current.is_same_list(tracks)) {
             return;
@@ -147,24 +147,24 @@ impl Player {
             self.map = self.reading.subscription.map_tracks(tracks);
         }
         self.current = Some(tracks.clone());
-        self.outputs.iter_mut().flatten().for_each(|output| output.unsure = true);
+        self.outputs.iter_mut().flatten().for_each(|output| output.needs_check = true);
     }
 
-    /// How the client gets a current track, if it does.
+    /// Returns the output for a current track, if the client receives it.
     fn output_of(&mut self, track: TrackId) -> Option<&mut FlvTrack> {
         let id = (*self.map.get(usize::from(track.0))?)?;
         self.outputs.get_mut(usize::from(id.0))?.as_mut()
     }
 
-    /// Sends a track's configuration, where the client has another one. Says how many bytes.
+    /// Sends a track's configuration if it has changed. Returns the bytes sent.
     fn send_config(&mut self, id: TrackId, track: &Track, timestamp: u32, write_queue: &mut WriteQueue) -> usize {
         let stream_id = self.stream_id;
-        let Some(output) = self.output_of(id).filter(|output| output.unsure) else { return 0 };
-        output.unsure = false;
-        if output.told.as_ref() == Some(&track.codec) {
+        let Some(output) = self.output_of(id).filter(|output| output.needs_check) else { return 0 };
+        output.needs_check = false;
+        if output.sent_codec.as_ref() == Some(&track.codec) {
             return 0;
         }
-        output.told = Some(track.codec.clone());
+        output.sent_codec = Some(track.codec.clone());
         let mut body = BytesMut::new();
         if !write_config(&track.codec, output.form, &mut body) {
             return 0;
@@ -177,7 +177,7 @@ impl Player {
         sent
     }
 
-    /// Sends what the publisher says of its pictures, where that changed. Says how many bytes.
+    /// Sends the publisher's color metadata if it has changed. Returns the bytes sent.
     fn send_colors(&mut self, tracks: &Tracks, timestamp: u32, write_queue: &mut WriteQueue) -> usize {
         let Some((colors, known)) = &mut self.colors else { return 0 };
         let version = colors.version();
@@ -200,7 +200,7 @@ impl Player {
     }
 }
 
-/// What three bytes with a sign can say.
+/// The largest signed 24-bit value.
 const COMPOSITION_MILLIS_MAX: i64 = 0x7f_ffff;
 
 fn millis(rate: ClockRate, ticks: i64) -> i64 {

@@ -1,4 +1,4 @@
-//! The publishing half of a connection: media in, units into the fabric.
+//! Publishing: converts RTMP media messages into units for the fabric.
 
 use std::num::NonZeroU8;
 use std::sync::Arc;
@@ -14,20 +14,20 @@ use weft_proto::time::Now;
 use super::colors::{ColorRegistration, ColorRegistry};
 use super::parse_errors::{ParseErrorSummary, ParseErrorThrottle};
 
-/// A publisher may change its tracks so often; who does it more is broken.
+/// Maximum number of track changes. A publisher that exceeds it is considered broken.
 const RESTARTS_MAX: u32 = 16;
 
-/// A connection that publishes.
+/// The state of a publishing connection.
 pub(super) struct Publisher {
     path: PathName,
     info: SessionInfo,
-    /// It waits where another one is active; with which rank.
+    /// The standby rank, if this publisher waits while another one is active.
     standby: Option<NonZeroU8>,
-    /// It is a source of this node's.
+    /// Whether this is a source that the node pulls.
     is_pulled: bool,
     receiver: Receiver,
     parse_errors: ParseErrorThrottle,
-    /// Once the tracks are known.
+    /// Set once the tracks are known.
     publication: Option<Publication>,
     colors: Arc<ColorRegistry>,
     kept: Option<ColorRegistration>,
@@ -35,13 +35,13 @@ pub(super) struct Publisher {
     restarts: u32,
 }
 
-/// Why publishing ends.
+/// The reason publishing ended.
 #[derive(Clone, Copy)]
 pub(super) enum PublishFailure {
-    /// Another publisher has the path.
+    /// Another publisher took over the path.
     Replaced,
-    /// The tracks change all the time.
-    Restless,
+    /// The tracks changed too often.
+    TooManyTrackChanges,
 }
 
 impl From<Replaced> for PublishFailure {
@@ -75,17 +75,17 @@ impl Publisher {
         }
     }
 
-    /// What this node pulls by itself.
+    /// Creates a publisher for a source that this node pulls.
     pub(super) fn pulled(path: PathName, info: SessionInfo, colors: &Arc<ColorRegistry>, now: Now) -> Self {
         Self { is_pulled: true, ..Self::new(path, info, None, colors, now) }
     }
 
-    /// The handle into the fabric, once there is one.
+    /// The publication, once the path is claimed.
     pub(super) const fn publication(&mut self) -> Option<&mut Publication> {
         self.publication.as_mut()
     }
 
-    /// Since when it publishes without a track that anybody could read.
+    /// Returns when publishing began, if there is still no usable track.
     pub(super) fn waits_since(&self) -> Option<Now> {
         self.publication.is_none().then_some(self.begun_at)
     }
@@ -95,30 +95,30 @@ impl Publisher {
         &self.path
     }
 
-    /// When [`Self::advance`] is due although nothing arrived.
+    /// When [`Self::advance`] must be called even if no data arrives.
     pub(super) fn next_timeout(&self) -> Option<Now> {
         self.receiver.deadline()
     }
 
-    /// Takes media. Units wait for [`Self::advance`]. What cannot be read is left out: encoders send data of their own
-    /// (ffmpeg the timecode of a camera's film), and one message is no reason to lose the stream.
+    /// Buffers a media message until [`Self::advance`]. Malformed messages are skipped rather than fatal, because
+    /// encoders send proprietary data (ffmpeg forwards the timecode track of camera footage).
     pub(super) fn media(&mut self, media: MediaMessage, now: Now) {
         if let Err(why) = self.receiver.media(media, now) {
             self.parse_errors.add(why);
         }
     }
 
-    /// Messages that could not be read, when they are to be told.
-    pub(super) fn take_unreadable(&mut self, now: Now) -> Option<ParseErrorSummary> {
+    /// Returns a summary of malformed messages when one is due to be logged.
+    pub(super) fn take_parse_errors(&mut self, now: Now) -> Option<ParseErrorSummary> {
         self.parse_errors.take(now)
     }
 
-    /// A codec that is left out, each once.
+    /// Returns the next unsupported codec. Each is reported once.
     pub(super) fn take_foreign(&mut self) -> Option<String> {
         self.receiver.take_foreign().map(|codec| format!("{codec:?}"))
     }
 
-    /// Asks the fabric for the path, with the tracks that [`Self::advance`] gave.
+    /// Claims the path with the tracks that [`Self::advance`] returned.
     pub(super) fn claim(
         &self,
         fabric: Fabric,
@@ -134,16 +134,16 @@ impl Publisher {
         }
     }
 
-    /// The claim has succeeded.
+    /// Starts publishing after a successful claim.
     pub(super) fn begin(&mut self, publication: Publication) {
         self.publication = Some(publication);
     }
 
-    /// Hands on what is ready. Gives the tracks when they have become known: then [`Self::claim`] and [`Self::begin`] come before the
-    /// next call.
+    /// Publishes the units that are ready. Returns the tracks once they are known; the caller must then call
+    /// [`Self::claim`] and [`Self::begin`] before calling this again.
     pub(super) fn advance(&mut self, now: Now) -> Result<Option<Tracks>, PublishFailure> {
         if let Some(publication) = &mut self.publication {
-            // What a standby says of its picture counts from its turn on.
+            // A standby's color metadata only applies once it becomes active.
             if publication.is_active()
                 && let Some(described) = self.receiver.take_metadata()
             {
@@ -163,10 +163,10 @@ impl Publisher {
             if !self.receiver.take_stale() {
                 return Ok(None);
             }
-            // Other tracks: this publication ends, and the readers wait for the next.
+            // The tracks changed, so end this publication. Readers wait for the next one.
             self.restarts += 1;
             if self.restarts > RESTARTS_MAX {
-                return Err(PublishFailure::Restless);
+                return Err(PublishFailure::TooManyTrackChanges);
             }
             (self.publication, self.kept) = (None, None);
         }

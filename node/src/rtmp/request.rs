@@ -1,4 +1,4 @@
-//! What a connection does about publish and play.
+//! Handles the `publish` and `play` commands.
 
 use tracing::info;
 use weft_cluster::{PublishError, SubscribeError, Subscription};
@@ -14,11 +14,11 @@ use crate::session::SessionEnd;
 use crate::session::permit::{Permit, PermitRequest, Refusal, Role, standby_rank};
 
 impl Session {
-    /// Lets a publisher begin, or tells it why not.
+    /// Accepts or rejects a `publish` command.
     pub(super) fn publish(&mut self, pending: PendingRequest, path: String, query: String) {
         let standby = standby_rank(&query);
         let permit = self.permit(Role::Publisher, path.clone(), query);
-        self.answer_later(pending, Role::Publisher, path, permit, |session, pending, permit| {
+        self.respond_later(pending, Role::Publisher, path, permit, |session, pending, permit| {
             let (standby, info) = (standby?, session.record.info());
             session.connection.services.fabric.may_publish(&permit.path, &info.identity, standby.is_some())?;
             session.reader.allow_media();
@@ -30,12 +30,11 @@ impl Session {
         });
     }
 
-    /// Lets a reader begin, or tells it why not.
+    /// Accepts or rejects a `play` command.
     pub(super) fn play(&mut self, pending: PendingRequest, path: String, query: String) {
-        // Players call themselves what Flash did; those made with libavformat or librtmp say nothing of Enhanced RTMP.
-        let made =
-            if self.capabilities().is_enhanced() { ClientLibrary::Otherwise } else { ClientLibrary::Libavformat };
-        let join = made.join(&query, None);
+        // Players all identify as Flash, but those based on libavformat or librtmp do not advertise Enhanced RTMP.
+        let library = if self.capabilities().is_enhanced() { ClientLibrary::Other } else { ClientLibrary::Libavformat };
+        let join = library.join(&query, None);
         let permit = self.permit(Role::Reader, path.clone(), query);
         let (services, record, worker) = (self.connection.services.clone(), self.record.clone(), self.worker.clone());
         let work = async move {
@@ -43,7 +42,7 @@ impl Session {
             let _demand = services.hooks.demand(&permit.path, &permit.query, &permit.user);
             Ok(services.fabric.subscribe(permit.path, record.info(), join, worker.gate()).await?)
         };
-        self.answer_later(pending, Role::Reader, path, work, Self::start_playing);
+        self.respond_later(pending, Role::Reader, path, work, Self::start_playing);
     }
 
     fn start_playing(&mut self, pending: &PendingRequest, subscription: Subscription) -> Result<(), Refusal> {
@@ -68,7 +67,7 @@ impl Session {
         Ok(())
     }
 
-    /// Asks for a permit and grants it to the session.
+    /// Requests a permit and records it in the session.
     fn permit(&self, role: Role, path: String, query: String) -> impl Future<Output = Result<Permit, Refusal>> + use<> {
         if let Some(client) = self.machine.client() {
             self.record.set_user_agent(&client.version);
@@ -91,8 +90,9 @@ impl Session {
         }
     }
 
-    /// Hands the result of `work` to `begin`. A refusal by either is told and ends the connection; `role` and `path` are for the log.
-    fn answer_later<T: 'static>(
+    /// Passes the result of `work` to `begin`. If either refuses, notifies the client and closes the connection. `role`
+    /// and `path` are only logged.
+    fn respond_later<T: 'static>(
         &mut self,
         pending: PendingRequest,
         role: Role,
@@ -125,11 +125,11 @@ impl Session {
     }
 }
 
-/// A refusal in RTMP's words.
+/// Maps a refusal to an RTMP status.
 pub(super) const fn status_of(refusal: &Refusal) -> rtmp::RejectReason {
     match refusal {
         Refusal::Malformed(_) => rtmp::RejectReason::BadName,
-        // Encoders stop trying when they are denied.
+        // Only permanent errors map to `Denied`, because encoders do not retry after it.
         Refusal::Auth(error) if !error.is_temporary() => rtmp::RejectReason::Denied(error.as_str()),
         Refusal::Publish(PublishError::AlreadyPublished | PublishError::Pulled) => rtmp::RejectReason::Taken,
         Refusal::Publish(PublishError::NotConfigured)

@@ -1,4 +1,4 @@
-//! What all RTMP connections of a node share.
+//! State shared by a node's RTMP connections.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -28,11 +28,11 @@ pub struct RtmpServer {
     pub(super) sessions: Arc<SessionTable<()>>,
     /// Messages shared by readers.
     pub(super) egresses: ChunkEgresses,
-    /// What publishers and sources say of their pictures.
+    /// Color metadata from publishers and sources.
     pub(super) colors: Arc<ColorRegistry>,
     /// `rtmpAuthChallenge`.
     pub(super) challenges_clients: AtomicBool,
-    /// Challenges that wait for their response, and since when.
+    /// The nonces of outstanding challenges, with the time they were issued.
     pub(super) nonces: Mutex<RecentMap<Uuid, Now>>,
 }
 

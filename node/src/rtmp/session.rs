@@ -1,4 +1,4 @@
-//! One RTMP connection: handshake, chunks, its machine, and what comes out of that.
+//! One RTMP connection: runs the handshake, parses chunks, and executes the state machine's actions.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -28,10 +28,10 @@ use crate::session::stream_loop::{Accepted, Connection, StreamSession};
 use crate::source::labels;
 use crate::worker::Worker;
 
-/// The size of chunks before another is set (RTMP 1.0 section 5.4.1).
-const CHUNK_BYTES_AT_FIRST: u32 = 128;
+/// The default chunk size (RTMP 1.0 section 5.4.1).
+const DEFAULT_CHUNK_BYTES: u32 = 128;
 
-/// A connection that has published or read may stay so long without doing it.
+/// How long a connection may stay idle after it stops publishing or reading.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// One connection.
@@ -41,22 +41,22 @@ pub(super) struct Session {
     pub(super) record: Registration<()>,
     pub(super) server: Arc<RtmpServer>,
     pub(super) worker: Rc<Worker>,
-    /// Until it is done.
+    /// `None` once the handshake is complete.
     handshake: Option<Box<Handshake>>,
     pub(super) reader: ChunkReader,
     pub(super) machine: ServerMachine,
-    /// What the machine has asked for and is not done yet, the next one last.
+    /// Pending actions from the state machine, in reverse order.
     actions: Vec<Action>,
     chunk_bytes: u32,
 }
 
-/// What a connection does with media.
+/// The connection's current role.
 pub(super) enum Activity {
-    /// Nothing.
+    /// Neither reading nor publishing.
     Idle,
-    /// Reads.
+    /// Reading a stream.
     Playing(Box<Player>),
-    /// Publishes.
+    /// Publishing a stream.
     Publishing(Box<Publisher>),
 }
 
@@ -74,12 +74,12 @@ impl Session {
             reader: ChunkReader::new(),
             machine: ServerMachine::new(),
             actions: Vec::new(),
-            chunk_bytes: CHUNK_BYTES_AT_FIRST,
+            chunk_bytes: DEFAULT_CHUNK_BYTES,
         }
     }
 
-    /// Goes on with the handshake; whether it is done.
-    fn shake_hands(&mut self) -> Result<bool, SessionEnd> {
+    /// Advances the handshake and returns whether it is complete.
+    fn run_handshake(&mut self) -> Result<bool, SessionEnd> {
         let Some(handshake) = &mut self.handshake else { return Ok(true) };
         let mut arrived = self.reader.buffer().split();
         if arrived.is_empty() {
@@ -87,7 +87,7 @@ impl Session {
         }
         let is_first = self.connection.read_bytes() == arrived.len() as u64;
         if let Some(first) = arrived.first_mut().filter(|_| is_first) {
-            super::version::settle(first);
+            super::version::normalize(first);
         }
         let (response, rest) = match handshake.process_bytes(&arrived) {
             Ok(HandshakeProcessResult::InProgress { response_bytes }) => (response_bytes, None),
@@ -122,9 +122,9 @@ impl Session {
         Ok(())
     }
 
-    /// Publishes or reads no more; the client may begin anew.
+    /// Stops publishing or reading. The client may start again on the same connection.
     fn stop(&mut self) -> Result<(), SessionEnd> {
-        // What came before it counts, even if the path must be claimed for that first.
+        // Publish the media received so far, even if that requires claiming the path first.
         self.advance()?;
         if self.connection.is_waiting() {
             self.actions.push(Action::Stop);
@@ -146,7 +146,7 @@ impl Session {
         while let Some(codec) = publishing.take_foreign() {
             warn!(path = %publishing.path(), session = %self.record.id, %peer, codec, "skipping a track: its codec is not supported");
         }
-        if let Some(parse_errors) = publishing.take_unreadable(now) {
+        if let Some(parse_errors) = publishing.take_parse_errors(now) {
             warn!(path = %publishing.path(), session = %self.record.id, %peer, protocol, "{parse_errors}");
         }
         match publishing.advance(now) {
@@ -157,7 +157,9 @@ impl Session {
             }
             Ok(None) => Ok(()),
             Err(PublishFailure::Replaced) => Err(SessionEnd::Fabric(EndReason::Replaced)),
-            Err(PublishFailure::Restless) => Err(SessionEnd::Protocol("the tracks change too often".to_owned())),
+            Err(PublishFailure::TooManyTrackChanges) => {
+                Err(SessionEnd::Protocol("the tracks change too often".to_owned()))
+            }
         }
     }
 
@@ -206,7 +208,7 @@ impl StreamSession for Session {
 
     fn on_message(&mut self) -> Result<bool, SessionEnd> {
         if self.handshake.is_some() {
-            return self.shake_hands();
+            return self.run_handshake();
         }
         if let Some(action) = self.actions.pop() {
             return self.act(action).map(|()| true);
@@ -214,8 +216,8 @@ impl StreamSession for Session {
         let message = self.reader.next().map_err(|error| SessionEnd::Protocol(error.to_string()))?;
         let Some(message) = message else { return Ok(false) };
         if let Err(error) = self.machine.message(message, &mut self.actions) {
-            let last_words = std::mem::take(&mut self.actions);
-            self.send_all(last_words);
+            let final_actions = std::mem::take(&mut self.actions);
+            self.send_all(final_actions);
             return Err(SessionEnd::Protocol(error.to_string()));
         }
         if self.machine.take_connect() {
@@ -252,7 +254,7 @@ impl StreamSession for Session {
         }
     }
 
-    /// Only a client that has said that it understands the request gets it.
+    /// Sends a reconnect request if the client has advertised support for it.
     fn on_drain(&mut self, role: Role) {
         let (who, mut actions) = (role.as_str(), Vec::new());
         let elsewhere = self.connection.services.fabric.elsewhere();

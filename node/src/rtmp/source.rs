@@ -1,6 +1,6 @@
-//! RTMP and RTMPS sources: streams that this node plays from another server.
+//! RTMP and RTMPS sources: streams that this node pulls from another server.
 //!
-//! The handshake and the writing of chunks are `rml_rtmp`'s; what the server says is read by `proto`, as what clients say is.
+//! `rml_rtmp` does the handshake and chunk serialization. `proto` parses incoming messages, as it does for the server.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -23,26 +23,26 @@ use crate::limits::PUBLISHER_CHUNK_BYTES;
 use crate::source::{PullContext, SourceEnd, connect, labels, login};
 use crate::worker::tcp::{MaybeTlsStream, WriteQueue};
 
-/// How often it is looked how long a server has been silent.
+/// How often the read timeout is checked.
 const TICK: Duration = Duration::from_secs(1);
 
-/// The size of chunks before another is set (RTMP 1.0 section 5.4.1).
-const CHUNK_BYTES_AT_FIRST: u32 = 128;
+/// The default chunk size (RTMP 1.0 section 5.4.1).
+const DEFAULT_CHUNK_BYTES: u32 = 128;
 
-/// Where RTMP servers listen.
+/// The default RTMP port.
 const RTMP_PORT: u16 = 1935;
 
-/// Where services take RTMPS, and where every other client looks for it.
+/// The RTMPS port that streaming services use, and the default in other clients.
 const RTMPS_PORT: u16 = 443;
 
-/// Where Weft and MediaMTX have RTMPS, so that a URL without a port finds them, too.
+/// The default RTMPS port of Weft and MediaMTX, tried as a fallback when the URL has no port.
 const MEDIA_SERVER_PORT: u16 = 1936;
 
-/// So long port 443 is waited for. A firewall that drops what it does not like must leave time for the other port, out of
-/// the 10 s that `readTimeout` gives both.
-const SERVICE_WITHIN: Duration = Duration::from_secs(3);
+/// Timeout for port 443. If a firewall drops the packets, there must be time left for the fallback port within
+/// `readTimeout` (10 s by default), which covers both.
+const RTMPS_PORT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Pulls until it ends; says why it did.
+/// Pulls the stream until it ends, and returns the reason.
 pub(super) async fn pull(pull: &PullContext, colors: &Arc<ColorRegistry>) -> SourceEnd {
     let begun = pull.step("no answer to play", Client::begin(pull)).await;
     match begun {
@@ -62,7 +62,7 @@ struct Client {
 }
 
 impl Client {
-    /// Everything up to the first media.
+    /// Connects, authenticates and starts playback.
     async fn begin(pull: &PullContext) -> Result<Self, SourceEnd> {
         let url = Url::parse(&pull.url).ok();
         let found = url.as_ref().and_then(|url| Some((url, UrlParts::of(url)?)));
@@ -74,14 +74,14 @@ impl Client {
                 login(url).ok_or_else(|| SourceEnd::Server("the server requires a password".into()))?;
             let nonce = uuid::Uuid::new_v4().simple().to_string();
             let answer = log_in(&refusal, &user, &password, &nonce).ok_or_else(wrong_login)?;
-            client = Self::open(pull, url, &parts.saying(&answer)).await?;
+            client = Self::open(pull, url, &parts.with_query(&answer)).await?;
         }
         client.play().await?.map_or(Ok(client), |_| Err(wrong_login()))
     }
 
-    /// Asks for the stream, up to the first media. Gives the server's sentence if it wants to know who asks.
+    /// Requests the stream and waits for playback to start. Returns the server's challenge if it requires a login.
     async fn play(&mut self) -> Result<Option<String>, SourceEnd> {
-        self.send(OutboundMessage::number(kind::SET_CHUNK_SIZE, CHUNK_BYTES), CHUNK_BYTES_AT_FIRST);
+        self.send(OutboundMessage::number(kind::SET_CHUNK_SIZE, CHUNK_BYTES), DEFAULT_CHUNK_BYTES);
         let connect = self.machine.connect();
         self.send(connect, CHUNK_BYTES);
         loop {
@@ -90,7 +90,7 @@ impl Client {
             while let Some(event) = events.next() {
                 match event {
                     ClientEvent::Begun { .. } => {
-                        // The first media may have come with the answer.
+                        // The first media may have arrived together with the response.
                         self.events = events.collect();
                         return Ok(None);
                     }
@@ -104,7 +104,7 @@ impl Client {
         }
     }
 
-    /// A connection that speaks RTMP, at the first port that has one.
+    /// Connects and completes the handshake on the first port that works.
     async fn open(pull: &PullContext, url: &Url, parts: &UrlParts) -> Result<Self, SourceEnd> {
         if url.scheme() != "rtmps" {
             return Self::open_at(pull, url, RTMP_PORT, parts).await;
@@ -112,13 +112,13 @@ impl Client {
         if url.port().is_some() {
             return Self::open_at(pull, url, RTMPS_PORT, parts).await;
         }
-        let service = tokio::time::timeout(SERVICE_WITHIN, Self::open_at(pull, url, RTMPS_PORT, parts)).await;
-        let failed = match service.unwrap_or(Err(SourceEnd::TimedOut("no answer at port 443"))) {
+        let service = tokio::time::timeout(RTMPS_PORT_TIMEOUT, Self::open_at(pull, url, RTMPS_PORT, parts)).await;
+        let failed = match service.unwrap_or(Err(SourceEnd::TimedOut("no response on port 443"))) {
             Ok(client) => return Ok(client),
             Err(failed) => failed,
         };
         match Self::open_at(pull, url, MEDIA_SERVER_PORT, parts).await {
-            // Nobody is there either: the port that everybody expects is the one to speak of.
+            // Both ports failed, so report the error for the standard one.
             Err(SourceEnd::Connect { .. }) => Err(failed),
             opened => opened,
         }
@@ -134,13 +134,13 @@ impl Client {
             received: 0,
             events: Vec::new(),
         };
-        // A server that somebody has named may send pictures at once.
+        // A configured server is trusted to send media right away.
         client.reader.allow_media();
-        client.shake_hands().await?;
+        client.run_handshake().await?;
         Ok(client)
     }
 
-    async fn shake_hands(&mut self) -> Result<(), SourceEnd> {
+    async fn run_handshake(&mut self) -> Result<(), SourceEnd> {
         let failed = |_| SourceEnd::Server("invalid RTMP handshake from the server".into());
         let mut handshake = Handshake::new(PeerType::Client);
         self.write_queue.push(handshake.generate_outbound_p0_and_p1().map_err(failed)?.into());
@@ -163,7 +163,7 @@ impl Client {
         self.write_queue.push(chunked(message, 0, chunk_bytes));
     }
 
-    /// Writes what waits and reads what is there, until something was read.
+    /// Writes queued data until some input has been read.
     async fn exchange(&mut self) -> Result<(), SourceEnd> {
         let (write_queue, socket, reader) = (&mut self.write_queue, &mut self.socket, &mut self.reader);
         let read = poll_fn(|cx| {
@@ -181,7 +181,7 @@ impl Client {
         }
     }
 
-    /// Understands what has come.
+    /// Parses buffered input into events.
     fn take(&mut self) -> Result<(), SourceEnd> {
         let protocol = |error: String| SourceEnd::Server(format!("protocol error: {error}"));
         while let Some(message) = self.reader.next().map_err(|error| protocol(error.to_string()))? {
@@ -191,14 +191,14 @@ impl Client {
         Ok(())
     }
 
-    /// What is no media.
+    /// Handles events other than media.
     fn act(&mut self, event: ClientEvent) -> Result<(), SourceEnd> {
         match event {
             ClientEvent::Send(message) => self.send(message, CHUNK_BYTES),
             ClientEvent::Ended { code, description } => {
                 return Err(SourceEnd::Server(format!("the server ended the stream: {code} {description}")));
             }
-            // The next attempt connects again, to the URL that is configured.
+            // The retry reconnects to the configured URL.
             ClientEvent::Reconnect { .. } => return Err(SourceEnd::Closed),
             ClientEvent::Begun { .. } | ClientEvent::Media(_) => {}
         }
@@ -245,7 +245,7 @@ impl Client {
         }
     }
 
-    /// Hands on what has come.
+    /// Publishes the media received so far.
     async fn feed(&mut self, pull: &PullContext, publishing: &mut Publisher, now: Now) -> Result<(), SourceEnd> {
         self.take()?;
         for event in std::mem::take(&mut self.events) {
@@ -257,7 +257,7 @@ impl Client {
         while let Some(codec) = publishing.take_foreign() {
             warn!(path = %pull.path, source = "rtmpSource", codec, "skipping a track: its codec is not supported");
         }
-        if let Some(parse_errors) = publishing.take_unreadable(now) {
+        if let Some(parse_errors) = publishing.take_parse_errors(now) {
             warn!(path = %pull.path, source = "rtmpSource", "{parse_errors}");
         }
         while let Some(tracks) = publishing.advance(now).map_err(ended)? {
@@ -276,6 +276,6 @@ fn wrong_login() -> SourceEnd {
 fn ended(failure: PublishFailure) -> SourceEnd {
     match failure {
         PublishFailure::Replaced => SourceEnd::Fabric(weft_cluster::path::EndReason::Replaced),
-        PublishFailure::Restless => SourceEnd::Server("the server's tracks change too often".into()),
+        PublishFailure::TooManyTrackChanges => SourceEnd::Server("the server's tracks change too often".into()),
     }
 }

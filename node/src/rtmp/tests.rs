@@ -1,4 +1,4 @@
-//! RTMP connections over an in-memory connection.
+//! Tests of RTMP sessions over an in-memory connection.
 
 use std::collections::VecDeque;
 
@@ -12,10 +12,10 @@ use crate::session::permit::Role;
 use crate::session::stream_loop::tests::shared_cases;
 use crate::session::testing::{FRAME_BYTES, TestClient, TestConnection, TestNode};
 
-/// Bytes of C1, C2, S1 and S2 (RTMP 1.0 section 5.2).
+/// Size of C1, C2, S1 and S2 (RTMP 1.0 section 5.2).
 const HANDSHAKE_BYTES: usize = 1536;
 
-/// The client never sets another size.
+/// The default chunk size, which the test client never changes.
 const CHUNK_BYTES: u32 = 128;
 
 struct RtmpTestClient {
@@ -31,7 +31,7 @@ impl RtmpTestClient {
         self.connection.stream.write_all(&chunked(message, timestamp, CHUNK_BYTES)).await.unwrap();
     }
 
-    /// The next event that the machine does not answer by itself.
+    /// Returns the next event that the state machine does not handle itself.
     async fn next(&mut self) -> ClientEvent {
         loop {
             match self.events.pop_front() {
@@ -71,7 +71,7 @@ impl TestClient for RtmpTestClient {
     }
 
     async fn send_frame(&mut self, number: u8) {
-        // The tag's head says G.711 µ-law, mono.
+        // The tag header indicates mono G.711 µ-law.
         let payload = [&[0x82][..], &[number; FRAME_BYTES]].concat().into();
         self.send(OutboundMessage { kind: kind::AUDIO, stream_id: self.stream_id, payload }, u32::from(number) * 20)
             .await;
@@ -99,7 +99,7 @@ impl TestClient for RtmpTestClient {
 shared_cases!(RtmpTestClient);
 
 #[actix::test]
-async fn a_drain_asks_an_enhanced_client_to_reconnect_elsewhere() {
+async fn drain_asks_enhanced_client_to_reconnect() {
     let node = TestNode::start("");
     let _publication = node.publish().await;
     let mut client = RtmpTestClient::connect(&node).await;

@@ -1,9 +1,9 @@
-//! The URL of an RTMP source, in the pieces that a server wants to hear.
+//! Splits an RTMP source URL into the fields of the `connect` and `play` commands.
 
 use percent_encoding::percent_decode_str;
 use url::Url;
 
-/// App, `tcUrl` and key. User and password are in none of them.
+/// The app, `tcUrl` and stream key. None of them contains the URL's user or password.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct UrlParts {
     pub(super) app: String,
@@ -11,12 +11,12 @@ pub(super) struct UrlParts {
     pub(super) key: String,
 }
 
-/// Parts of a path that are an app, at most: Wowza's have an instance, and a key may have slashes itself. So ffmpeg cuts.
+/// Maximum path segments in the app, as in ffmpeg. Wowza apps include an instance, and a key may contain slashes.
 const APP_PARTS_MAX: usize = 2;
 
 impl UrlParts {
-    /// `rtmp://host/path#key`, as MediaMTX writes it, says itself where the key begins. In `rtmp://host/app/key`, which is
-    /// everybody else's form, it is the last part, and whatever stands behind [`APP_PARTS_MAX`]; the query goes with it.
+    /// In MediaMTX's form, `rtmp://host/path#key`, the fragment is the key. In the common form, `rtmp://host/app/key`,
+    /// the key is the last segment or everything after [`APP_PARTS_MAX`] segments, and includes the query.
     pub(super) fn of(url: &Url) -> Option<Self> {
         let host = url.host_str()?;
         let path = url.path().trim_matches('/');
@@ -32,8 +32,8 @@ impl UrlParts {
         Some(Self { tc_url: format!("{}://{host}{port}/{app}", url.scheme()), app, key })
     }
 
-    /// The same with something more in the query of app and `tcUrl`.
-    pub(super) fn saying(&self, more: &str) -> Self {
+    /// Returns a copy with `more` appended to the query of the app and `tcUrl`.
+    pub(super) fn with_query(&self, more: &str) -> Self {
         let with = |text: &str| format!("{text}{}{more}", if text.contains('?') { '&' } else { '?' });
         Self { app: with(&self.app), tc_url: with(&self.tc_url), key: self.key.clone() }
     }
@@ -57,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn the_key_is_what_stands_behind_the_app() {
+    fn key_follows_the_app() {
         assert_eq!(of("rtmp://h/live/cam?user=a"), expected("live", "rtmp://h/live", "cam?user=a"));
         assert_eq!(of("rtmps://h:1937/a/b/c"), expected("a/b", "rtmps://h:1937/a/b", "c"));
         assert_eq!(of("rtmp://h/a/b/c/d"), expected("a/b", "rtmp://h/a/b", "c/d"));
@@ -65,15 +65,18 @@ mod tests {
     }
 
     #[test]
-    fn a_url_may_say_itself_where_its_key_begins() {
+    fn fragment_is_the_key() {
         assert_eq!(of("rtmp://me:secret@h:99/path#streamKey"), expected("path", "rtmp://h:99/path", "streamKey"));
         assert_eq!(of("rtmp://h/a/b/c?x=1#k%20/1?y=2"), expected("a/b/c?x=1", "rtmp://h/a/b/c?x=1", "k /1?y=2"));
     }
 
     #[test]
-    fn more_may_be_said_in_the_query() {
-        assert_eq!(of("rtmp://h/live/cam").saying("user=me"), expected("live?user=me", "rtmp://h/live?user=me", "cam"));
+    fn appends_to_the_query() {
+        assert_eq!(
+            of("rtmp://h/live/cam").with_query("user=me"),
+            expected("live?user=me", "rtmp://h/live?user=me", "cam")
+        );
         let both = expected("live?x=1&user=me", "rtmp://h/live?x=1&user=me", "cam");
-        assert_eq!(of("rtmp://h/live?x=1#cam").saying("user=me"), both);
+        assert_eq!(of("rtmp://h/live?x=1#cam").with_query("user=me"), both);
     }
 }

@@ -1,4 +1,4 @@
-//! When script players in browsers get their playlists. What these list is decided by `weft_proto::hls::browser_playlist`.
+//! Times playlist responses for JavaScript players. `weft_proto::hls::browser_playlist` decides their content.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,24 +9,24 @@ use weft_proto::hls::{
 
 use super::{Muxer, MuxerResponse};
 
-/// How long a new player may take to request a segment's last part. hls.js gives a reload up after 800 ms.
-const LAST_PART_WITHIN: Duration = Duration::from_millis(650);
+/// How long a new player may take to request a segment's last part. hls.js abandons a reload after 800 ms.
+const LAST_PART_TIMEOUT: Duration = Duration::from_millis(650);
 
-/// How often that is checked. Only a viewer's first two segments wait so.
+/// Poll interval for that request. The wait only applies to a viewer's first two segments.
 const LAST_PART_POLL: Duration = Duration::from_millis(25);
 
-/// A script player, as its request shows it.
+/// A JavaScript player, as identified from its request.
 #[derive(Clone, Copy, Debug)]
 pub struct BrowserPlayer {
-    /// What [`Muxer::join`] told it.
+    /// The segment number that [`Muxer::join`] returned for this player.
     pub joined: u64,
-    /// video.js 8 appends a new initialisation segment again before each part, until one reload brings it two parts. Each time the
-    /// browser drops the video up to the next keyframe.
+    /// video.js 8 re-appends a new initialization segment before every part until one reload delivers two parts. Each
+    /// time, the browser drops video up to the next keyframe.
     pub needs_two_parts: bool,
 }
 
 impl Muxer {
-    /// The number of the open segment, once that has a part: a player of whole segments has only that much in reserve.
+    /// Returns the open segment's number once it has a part, because that is all the buffer a whole-segment player has.
     pub async fn join(&self) -> u64 {
         let PlaylistEdge { segment, .. } = self.look(|state| state.window.live_edge());
         if let Some(rendition) = self.renditions().first() {
@@ -36,7 +36,7 @@ impl Muxer {
         segment
     }
 
-    /// [`Self::playlist`] for a script player. `next_part` tells which part it will request next, if it plays parts.
+    /// [`Self::playlist`] for a JavaScript player. `next_part` returns the part that it will request next, if any.
     pub async fn browser_playlist(
         &self,
         rendition: Rendition,
@@ -45,22 +45,22 @@ impl Muxer {
         next_part: impl Fn() -> Option<u64>,
     ) -> MuxerResponse<Arc<PlaylistTemplate>> {
         if player.needs_two_parts && reload.segment == Some(player.joined) {
-            // It starts near the end of this segment, and shows nothing before the next keyframe anyway.
+            // The player starts near the end of this segment and shows nothing before the next keyframe anyway.
             reload.part = None;
         }
         let next_part = || next_part().filter(|_| !player.needs_two_parts);
         if next_part().is_some()
             && let Some((last, next)) = self.look(|state| after_last_part(&state.window, reload))
         {
-            // The first append of hls.js starts its worker, and can outlast several reloads. Later the wait would only delay viewers
-            // who request their parts from other nodes.
+            // The first append in hls.js starts its worker and can outlast several reloads. Later on, waiting would
+            // only delay viewers that fetch their parts from other nodes.
             let is_new = reload.segment <= Some(player.joined.saturating_add(1));
             let requested = async {
                 while is_new && next_part() <= Some(last) {
                     tokio::time::sleep(LAST_PART_POLL).await;
                 }
             };
-            let _ = tokio::time::timeout(LAST_PART_WITHIN, requested).await;
+            let _ = tokio::time::timeout(LAST_PART_TIMEOUT, requested).await;
             reload = next;
         }
         let answer = self.playlist(rendition, reload, false).await;
@@ -77,15 +77,15 @@ impl Muxer {
     }
 }
 
-/// A reload for a part after a segment's last waits for the first of the next one (RFC 8216bis section 6.2.5.2). Returns the
-/// number of that last part, too.
+/// A reload for a part beyond the end of a segment waits for the next segment's first part (RFC 8216bis section
+/// 6.2.5.2). Returns the number of the last part and the adjusted reload.
 fn after_last_part(window: &Window, reload: BlockingReload) -> Option<(u64, BlockingReload)> {
     let segment = window.segment(reload.segment?)?;
     let next = BlockingReload { segment: Some(segment.mark.number + 1), part: Some(0), ..reload };
     (reload.part? as usize >= segment.parts.len()).then_some((segment.parts.last()?.mark.number, next))
 }
 
-/// What to wait for while only one part with a new initialisation segment is listed.
+/// Returns a reload that waits for the second part, if only one part follows a new initialization segment.
 fn second_part_of_new_init(window: &Window) -> Option<BlockingReload> {
     let mut newest = window.listed().rev();
     let (open, before) = (newest.next()?, newest.next()?);

@@ -1,4 +1,4 @@
-//! What a muxer has from other nodes and gives to them.
+//! Exchanges segments and files with the muxers of other nodes.
 
 use std::cell::Cell;
 use std::collections::{HashMap, VecDeque};
@@ -13,44 +13,44 @@ use weft_proto::hls::{FileKind, FileLookup, MediaFile, Segment, Window, WindowSn
 use super::muxer::State;
 use super::{Muxer, MuxerResponse};
 
-/// How long a listed segment's bytes are looked for that no node has.
-const FETCH_PATIENCE: Duration = Duration::from_secs(3);
+/// How long to keep trying to fetch a listed segment that no node has.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How long a segment is looked for that is not listed meanwhile, nor what comes after it; then it is a gap. It is complete
-/// elsewhere a moment after it is here, or a little later on a node further away, and players have as much in store.
-const HELD_BACK: Duration = Duration::from_secs(2);
+/// How long a missing segment holds back the playlist before it becomes a gap. Other nodes complete it shortly after
+/// this one, distant nodes a little later, and players buffer at least this much.
+const HOLE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The same of one that another node has told, while viewers wait for it: it was complete there, so who has it says so at once.
-const TOLD_PATIENCE: Duration = Duration::from_millis(500);
+/// The timeout for a segment that another node listed, while viewers wait. It is complete there, so replies are fast.
+const SETTLING_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// How long at once: who says no now may have it when it is asked again, and another one may have died.
-const ATTEMPT: Duration = Duration::from_secs(1);
+/// Timeout of one attempt. A node that lacks the segment may have it on the next attempt, and another may have died.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How often it is asked for.
-const FETCH_AGAIN: Duration = Duration::from_millis(100);
+/// Delay between attempts.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Files of other nodes that are kept: each is asked for by many viewers at about the same time.
+/// Number of remote files to cache. Many viewers request each one at about the same time.
 const REMOTE_FILES_MAX: usize = 16;
 const REMOTE_FILE_BYTES_MAX: usize = 8 << 20;
 
-/// Parts ahead of the last that may be another node's: it is no further than that.
+/// Maximum number of parts by which another node can be ahead of this one.
 const PARTS_AHEAD_MAX: u64 = 16;
 
-/// What asking for a segment came to.
+/// The result of requesting a segment from other nodes.
 enum FetchOutcome {
-    /// Here it is.
+    /// The segment was fetched.
     Here(Segment),
-    /// Nobody has it, so far.
-    Nobody,
-    /// It cannot be had, or not stand where it would have to.
-    NoPlace,
+    /// No node has it yet.
+    NotYet,
+    /// It is unobtainable or does not fit into the window.
+    Unusable,
 }
 
-/// Files that another node has named and this one does not have: the end of a segment that another epoch cut short, of which
-/// that node has heard more.
+/// Caches files that only another node has listed, such as the tail of a segment that an epoch change cut short and of
+/// which that node received more.
 #[derive(Debug, Default)]
 pub(super) struct RemoteFileCache {
-    /// One question at a time.
+    /// Allows one request at a time.
     turn: tokio::sync::Mutex<()>,
     kept: Mutex<VecDeque<(MediaFile, Bytes)>>,
 }
@@ -72,18 +72,18 @@ impl RemoteFileCache {
 }
 
 impl Muxer {
-    /// What another node's muxer can go on with; `None` while there are no playlists here.
+    /// Returns the state from which another node's muxer can continue, or `None` if there are no playlists yet.
     pub(super) fn snapshot(&self) -> Option<WindowSnapshot> {
         self.look(|state| state.is_ready.then(|| state.window.snapshot()))
     }
 
-    /// Waits until there are playlists, and nothing is held back.
+    /// Waits until playlists exist and no segment is held back.
     pub(super) async fn settled(&self) {
         let is_settled = |state: &State| state.is_ready && state.window.held_back().is_none();
         self.wait(|state| is_settled(state).then_some(MuxerResponse::Here(()))).await;
     }
 
-    /// Waits while a segment is the open one.
+    /// Waits until the segment is no longer open.
     pub(super) async fn complete(&self, number: u64) {
         let is_open = |state: &State| {
             let is_next = state.window.live_edge().segment == number;
@@ -92,12 +92,12 @@ impl Muxer {
         self.wait(|state| (!is_open(state)).then_some(MuxerResponse::Here(()))).await;
     }
 
-    /// Makes something of a complete segment that is all here.
+    /// Calls `make` with the segment if it is complete and intact.
     pub(super) fn with_segment<R>(&self, number: u64, make: impl FnOnce(&Segment) -> Option<R>) -> Option<R> {
         self.look(|state| make(state.window.segment(number).filter(|segment| !segment.broken)?))
     }
 
-    /// A file's bytes, if they are here.
+    /// Returns a file's bytes if they are available locally.
     pub(super) fn file_here(&self, file: &MediaFile) -> Option<Vec<Bytes>> {
         let index = self.index(file.rendition)?;
         match self.look(|state| state.window.find(file, index)) {
@@ -106,12 +106,12 @@ impl Muxer {
         }
     }
 
-    /// Whether a segment was cut short and it is not agreed where it ends.
+    /// Whether the nodes have yet to agree on the end of a truncated segment.
     pub(super) fn has_open_end(&self) -> bool {
         self.look(|state| state.window.open_end().is_some())
     }
 
-    /// Agrees with the other nodes on where segments end that were cut short.
+    /// Agrees with the other nodes on the ends of truncated segments.
     pub(super) async fn agree_on_ends(&self) {
         while let Some(number) = self.look(|state| state.window.open_end()) {
             let others = self.peers.ends(number, self.renditions().len()).await;
@@ -120,22 +120,22 @@ impl Muxer {
         }
     }
 
-    /// Whether another node may have more than is here.
+    /// Whether any segment should be fetched from another node.
     pub(super) fn wants_any(&self) -> bool {
         self.look(|state| state.window.wanted().next().is_some())
     }
 
-    /// Whether viewers wait for what other nodes list.
+    /// Whether viewers are waiting for segments that other nodes list.
     pub(super) fn is_settling(&self) -> bool {
         self.look(|state| state.settling)
     }
 
-    /// Lists what there is.
+    /// Stops waiting and lists the available segments.
     pub(super) fn settle(&self) {
         self.change(0, |state| state.settling = false);
     }
 
-    /// Fetches what other nodes have until there is nothing more to be had.
+    /// Fetches missing segments from other nodes until none is left to try.
     pub(super) async fn fetch_missing(&self) {
         let mut since: HashMap<u64, Instant> = HashMap::new();
         while !self.has_ended() {
@@ -144,45 +144,45 @@ impl Muxer {
                 return;
             }
             let is_hole = |number: u64| self.look(|state| state.window.is_hole(number));
-            // All of them hold back what comes next, from now on.
+            // Every hole holds back later segments, so all their timeouts start now.
             for number in wanted.iter().filter(|number| is_hole(**number)) {
                 since.entry(*number).or_insert_with(Instant::now);
             }
-            let mut in_vain = 0;
+            let mut failed = 0;
             for number in &wanted {
                 let is_hole = is_hole(*number);
-                let patience = match is_hole {
-                    true => HELD_BACK,
-                    false if self.is_settling() => TOLD_PATIENCE,
-                    false => FETCH_PATIENCE,
+                let max_wait = match is_hole {
+                    true => HOLE_TIMEOUT,
+                    false if self.is_settling() => SETTLING_TIMEOUT,
+                    false => FETCH_TIMEOUT,
                 };
                 let begun = *since.entry(*number).or_insert_with(Instant::now);
-                let limit = is_hole.then(|| (begun + patience).min(Instant::now() + ATTEMPT));
+                let limit = is_hole.then(|| (begun + max_wait).min(Instant::now() + ATTEMPT_TIMEOUT));
                 match self.fetch(*number, limit).await {
                     FetchOutcome::Here(segment) => self.change(0, |state| state.window.fill(segment)),
-                    FetchOutcome::Nobody if begun.elapsed() < patience => in_vain += 1,
-                    FetchOutcome::Nobody | FetchOutcome::NoPlace => self.change(0, |state| state.give_up(*number)),
+                    FetchOutcome::NotYet if begun.elapsed() < max_wait => failed += 1,
+                    FetchOutcome::NotYet | FetchOutcome::Unusable => self.change(0, |state| state.give_up(*number)),
                 }
-                // What comes to be missing meanwhile goes before what is listed.
+                // A new hole takes priority over segments that are already listed.
                 if !is_hole && self.look(|state| state.window.hole().is_some()) {
                     break;
                 }
             }
-            if in_vain > 0 {
-                sleep(FETCH_AGAIN).await;
+            if failed > 0 {
+                sleep(RETRY_DELAY).await;
             }
         }
     }
 
-    /// Asks the others for a segment, until then at most.
+    /// Requests a segment from the other nodes, giving up at `limit`.
     async fn fetch(&self, number: u64, limit: Option<Instant>) -> FetchOutcome {
         if self.peers.others().is_empty() {
-            return FetchOutcome::NoPlace;
+            return FetchOutcome::Unusable;
         }
-        let has_no_place = Cell::new(false);
+        let is_unusable = Cell::new(false);
         let is_wanted = |segment: &Segment| {
             self.look(|state| {
-                has_no_place.set(has_no_place.get() || state.window.refuses(segment));
+                is_unusable.set(is_unusable.get() || state.window.refuses(segment));
                 state.window.takes(segment)
             })
         };
@@ -193,12 +193,12 @@ impl Muxer {
         };
         match found {
             Some(segment) => FetchOutcome::Here(segment),
-            None if has_no_place.get() => FetchOutcome::NoPlace,
-            None => FetchOutcome::Nobody,
+            None if is_unusable.get() => FetchOutcome::Unusable,
+            None => FetchOutcome::NotYet,
         }
     }
 
-    /// A file that only another node has, if it can be one.
+    /// Fetches a file from another node, if the name is plausible.
     pub(super) async fn remote_file(&self, file: &MediaFile) -> Option<Bytes> {
         if !self.look(|state| may_be_elsewhere(&state.window, file)) || self.peers.others().is_empty() {
             return None;
@@ -218,7 +218,7 @@ impl Muxer {
     }
 }
 
-/// Whether a node that is about as far as this one could have named it.
+/// Whether a node at about the same position could have listed the file.
 fn may_be_elsewhere(window: &Window, file: &MediaFile) -> bool {
     let Some(first) = window.listed().next() else { return true };
     match file.kind {

@@ -1,11 +1,11 @@
-//! HLS segments, parts and playlists, made once per path while somebody asks for them, and shared by all viewers.
+//! HLS segments, parts and playlists, produced on demand once per path and shared by all viewers.
 //!
-//! One hidden reader of the log per path, however many viewers there are: the task of [`Muxers::open`], on the worker that
-//! was asked first. What it makes stands behind a lock that is held for a look; viewers who wait for a part are woken
-//! together when it is there.
+//! Each path has one internal log reader, regardless of the number of viewers. [`Muxers::open`] spawns it on the worker
+//! that gets the first request. Its output is behind a briefly held lock, and viewers waiting for a part are woken
+//! together when it is ready.
 //!
-//! Every node lists the same. A muxer that begins takes over what another node lists, fetches the bodies, and puts its own
-//! segments behind them; what is lost on the way here is fetched as well (`peers`, `fetched`, `answers`).
+//! All nodes serve the same playlists. A new muxer adopts another node's window, fetches the bodies and appends its own
+//! segments. Segments lost in transit are fetched too (`peers`, `fetch`, `responder`).
 
 mod browser;
 mod fetch;
@@ -36,20 +36,20 @@ pub use responder::WindowResponder;
 use self::peers::{PeerClient, PeerWindow};
 use crate::worker::Worker;
 
-/// What is configured.
+/// Muxer settings.
 #[derive(Clone, Debug)]
 pub struct MuxerConfig {
     /// `hlsVariant`.
     pub variant: Variant,
-    /// What playlists list.
+    /// Limits on the playlist window.
     pub window: WindowLimits,
     /// `hlsSegmentMaxSize` in bytes.
     pub segment_bytes_max: usize,
-    /// `hlsMuxerCloseAfter`; `None` for muxers that run always (`hlsAlwaysRemux`).
+    /// `hlsMuxerCloseAfter`, or `None` if muxers always run (`hlsAlwaysRemux`).
     pub close_after: Option<Duration>,
 }
 
-/// Why there is no muxer.
+/// An error opening a muxer.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// The path cannot be read.
@@ -65,19 +65,19 @@ pub enum OpenError {
 pub struct Muxers {
     config: ArcSwap<MuxerConfig>,
     running: Mutex<HashMap<PathName, Arc<Muxer>>>,
-    /// What is left of those whose publisher has gone, and since when.
+    /// Muxers whose publisher has left, with the time they ended.
     rests: Mutex<HashMap<PathName, (Arc<Muxer>, Instant)>>,
 }
 
-/// What a playlist has listed stays there for who watches it (RFC 8216bis section 6.2.1), and players that are told nothing else go
-/// on by themselves when the publisher is back: after an error many never ask again.
-const REST_FOR: Duration = Duration::from_secs(60);
+/// How long an ended muxer is still served. Listed segments must stay available (RFC 8216bis section 6.2.1), and
+/// players resume on their own when the publisher returns, whereas many never retry after an error.
+const ENDED_RETENTION: Duration = Duration::from_secs(60);
 
-/// Players that wait for a publisher ask at least this often.
-const WATCHED_WITHIN: Duration = Duration::from_secs(5);
+/// Players waiting for a publisher poll at least this often.
+const PLAYER_POLL_MAX: Duration = Duration::from_secs(5);
 
 impl Muxers {
-    /// None yet.
+    /// Creates an empty set.
     pub fn new(config: MuxerConfig) -> Self {
         Self { config: ArcSwap::from_pointee(config), running: Mutex::default(), rests: Mutex::default() }
     }
@@ -87,10 +87,10 @@ impl Muxers {
         self.running.lock().get(path).filter(|muxer| !muxer.has_ended()).cloned()
     }
 
-    /// What is left of a path whose publisher has gone a while ago.
+    /// Returns the ended muxer of a path whose publisher left recently.
     pub fn rest(&self, path: &PathName) -> Option<Arc<Muxer>> {
         let mut rests = self.rests.lock();
-        rests.retain(|_, (_, since)| since.elapsed() < REST_FOR);
+        rests.retain(|_, (_, since)| since.elapsed() < ENDED_RETENTION);
         rests.get(path).map(|(muxer, _)| muxer.clone())
     }
 
@@ -99,12 +99,12 @@ impl Muxers {
         self.running.lock().values().filter(|muxer| !muxer.has_ended()).cloned().collect()
     }
 
-    /// Muxers that are started from now on have these settings.
+    /// Sets the configuration for muxers started from now on.
     pub fn set_config(&self, config: MuxerConfig) {
         self.config.store(Arc::new(config));
     }
 
-    /// Whether muxers run although nobody asks.
+    /// Whether muxers run even without requests.
     pub fn runs_always(&self) -> bool {
         self.config.load().close_after.is_none()
     }
@@ -124,14 +124,14 @@ impl Muxers {
             id: String::new(),
             identity: Identity { user: String::new(), address: None },
         };
-        // True times, and all that is kept: what the log still has makes a playlist at once.
+        // Read the whole backlog with its original timestamps, so that a playlist is available immediately.
         let join = Join { from: Start::Everything, times: Times::True, pace: None };
         let subscription = fabric.subscribe_internal(path.clone(), info, join, worker.gate()).await?;
         let tracks = subscription.stream().tracks().unwrap_or_else(|| subscription.tracks().clone());
         let config = self.config.load_full();
         let variant = config.variant;
         let peers = PeerClient::new(fabric.clone(), path.clone(), variant, config.segment_bytes_max);
-        let window = match self.watched_rest(subscription.stream(), variant, &tracks, fabric.clock().now()) {
+        let window = match self.retained_window(subscription.stream(), variant, &tracks, fabric.clock().now()) {
             Some(window) => Some(window),
             None => peers.window().await,
         };
@@ -144,7 +144,7 @@ impl Muxers {
         }
         let muxer = {
             let mut running = self.running.lock();
-            // Two workers may have been asked at once: the first keeps its muxer.
+            // Two workers may race to open the path; the first one wins.
             if let Some(muxer) = running.get(path).filter(|muxer| !muxer.has_ended()) {
                 return Ok(muxer.clone());
             }
@@ -152,24 +152,24 @@ impl Muxers {
             running.insert(path.clone(), muxer.clone());
             muxer
         };
-        say_what_is_left_out(path, config.variant, &tracks);
+        log_start(path, config.variant, &tracks);
         actix_rt::spawn(task::run(self.clone(), config, muxer.clone(), subscription, worker.clone(), fabric.clock()));
         Ok(muxer)
     }
 
-    /// The window that viewers have waited at while the publisher was away. One that is rebuilt from the log would be shorter and lack the
-    /// last segment for a moment, which stalls players for seconds.
-    fn watched_rest(&self, stream: &Arc<Stream>, variant: Variant, tracks: &Tracks, now: Now) -> Option<PeerWindow> {
+    /// Returns the window that viewers kept polling while the publisher was away. A window rebuilt from the log would
+    /// be shorter and briefly lack the last segment, which stalls players for seconds.
+    fn retained_window(&self, stream: &Arc<Stream>, variant: Variant, tracks: &Tracks, now: Now) -> Option<PeerWindow> {
         let (rest, renditions) = (self.rest(stream.path())?, renditions(variant, tracks));
         let fits = Arc::ptr_eq(rest.stream(), stream) && rest.variant() == variant && rest.renditions() == renditions;
-        (fits && rest.idle(now) < WATCHED_WITHIN)
+        (fits && rest.idle(now) < PLAYER_POLL_MAX)
             .then(|| PeerWindow { renditions, snapshot: rest.look(|state| state.window.snapshot()) })
     }
 
-    /// Forgets a muxer that has ended, unless another one has its place already. `rests`: its publisher has gone.
+    /// Removes an ended muxer unless it has been replaced. If `rests` is set, its publisher left and it stays servable.
     fn forget(&self, muxer: &Arc<Muxer>, rests: bool) {
         let mut left = self.rests.lock();
-        left.retain(|_, (_, since)| since.elapsed() < REST_FOR);
+        left.retain(|_, (_, since)| since.elapsed() < ENDED_RETENTION);
         if rests && muxer.has_playlists() {
             left.insert(muxer.path().clone(), (muxer.clone(), Instant::now()));
         }
@@ -181,7 +181,7 @@ impl Muxers {
     }
 }
 
-fn say_what_is_left_out(path: &PathName, variant: Variant, tracks: &Tracks) {
+fn log_start(path: &PathName, variant: Variant, tracks: &Tracks) {
     let out = left_out(variant, tracks);
     tracing::info!(%path, ?variant, "HLS muxer started");
     if !out.is_empty() {

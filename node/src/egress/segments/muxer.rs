@@ -1,4 +1,4 @@
-//! What one path's viewers share: the window of segments, the playlists made of it, and who waits for more.
+//! State shared by a path's viewers: the segment window, its playlists, and the blocked requests.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
@@ -22,16 +22,16 @@ use super::fetch::RemoteFileCache;
 use super::peers::PeerClient;
 use crate::limits::{HLS_RELOAD_WAIT_MAX, HLS_WAIT_MIN, HLS_WAITING_MAX};
 
-/// What a request comes to.
+/// The result of a request to the muxer.
 #[derive(Clone, Debug)]
 pub enum MuxerResponse<T> {
-    /// Here it is.
+    /// The requested resource.
     Here(T),
-    /// There is no such thing, and will not be.
+    /// The resource does not exist and never will.
     NotFound,
-    /// It asks for something that cannot be meant so.
+    /// The request is too far ahead of the live edge.
     TooFar,
-    /// Not within the time that one may wait; later perhaps.
+    /// The resource was not ready in time; a retry may succeed.
     Later,
 }
 
@@ -51,30 +51,30 @@ pub struct Muxer {
     changed: Notify,
     waiting: AtomicUsize,
     ended: AtomicBool,
-    /// Bytes as the node's budget knows them.
+    /// Bytes charged to the node's memory budget.
     held: AtomicUsize,
-    /// The other nodes, which may have what is missing here.
+    /// Fetches missing segments from other nodes.
     pub(super) peers: PeerClient,
-    /// Files of other nodes that were asked for here.
+    /// Cache of files fetched from other nodes.
     pub(super) remote_files: RemoteFileCache,
 }
 
 #[derive(Debug)]
 pub(super) struct State {
     pub(super) window: Window,
-    /// What other nodes list is not all here yet: viewers wait, for a playlist never goes back.
+    /// Segments listed by other nodes are still being fetched. Viewers wait, because a playlist must never regress.
     pub(super) settling: bool,
-    /// There are playlists.
+    /// Whether playlists exist.
     pub(super) is_ready: bool,
-    /// How far they reach.
-    told: PlaylistEdge,
-    /// Of each rendition: the whole playlist, and the one without what players have.
+    /// The live edge of the published playlists.
+    published_edge: PlaylistEdge,
+    /// The full playlist and the delta update for each rendition.
     pub(super) playlists: Vec<[Arc<PlaylistTemplate>; 2]>,
     multivariant: Arc<PlaylistTemplate>,
 }
 
 impl Muxer {
-    /// A muxer that goes on where another node's stands, if there is one.
+    /// Creates a muxer that continues from another node's window, if one is given.
     pub(super) fn new(
         stream: Arc<Stream>,
         config: &MuxerConfig,
@@ -101,7 +101,7 @@ impl Muxer {
                 window,
                 settling,
                 is_ready: false,
-                told: PlaylistEdge::default(),
+                published_edge: PlaylistEdge::default(),
                 playlists,
                 multivariant: Arc::default(),
             }),
@@ -133,7 +133,7 @@ impl Muxer {
         self.created
     }
 
-    /// When it was last asked for something.
+    /// When it last received a request.
     pub fn last_request(&self) -> SystemTime {
         *self.last_request.read()
     }
@@ -143,12 +143,12 @@ impl Muxer {
         self.outbound_bytes.load(Ordering::Relaxed)
     }
 
-    /// Units that it was too slow for.
+    /// Number of units dropped because the muxer fell behind.
     pub fn discarded(&self) -> u64 {
         self.discarded.load(Ordering::Relaxed)
     }
 
-    /// The kind of its segments.
+    /// The HLS variant.
     pub(super) const fn variant(&self) -> Variant {
         self.variant
     }
@@ -163,17 +163,17 @@ impl Muxer {
         self.ended.load(Ordering::Acquire)
     }
 
-    /// Counts what was sent to a viewer, for the path as well.
+    /// Adds bytes sent to a viewer to the muxer's and the path's counters.
     pub fn count_sent(&self, bytes: usize) {
         self.outbound_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
         self.stream.counters().outbound_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    /// Notes a request: a muxer that nobody asks is closed.
+    /// Records a request, which keeps the muxer from closing as idle.
     pub fn touch(&self) {
         let now = self.clock.now().micros();
         let before = self.last_request_micros.swap(now, Ordering::Relaxed);
-        // The wall clock is for people, and a lock; once a second is enough.
+        // The wall-clock time is only for display and needs a lock, so once per second is enough.
         if now.saturating_sub(before) > 1_000_000 {
             *self.last_request.write() = SystemTime::now();
         }
@@ -192,8 +192,9 @@ impl Muxer {
         .await
     }
 
-    /// A media playlist, once it has what is waited for. While nothing comes it is given as it is: hls.js gives a request up after 0.8
-    /// target durations, and after a few of those comes back late. `exact`: only with what was asked for, as the standard wants.
+    /// Returns a media playlist once it satisfies `reload`. If the stream stalls, returns the current playlist instead:
+    /// hls.js abandons a request after 0.8 target durations and backs off after a few of those. `exact` disables this
+    /// fallback, as the standard requires.
     pub async fn playlist(
         &self,
         rendition: Rendition,
@@ -204,11 +205,11 @@ impl Muxer {
         let newest = Box::pin(self.newest_playlist(index, reload));
         let target = self.look(|state| state.is_ready.then(|| state.window.target_seconds()));
         let Some(target) = target.filter(|_| !exact) else { return newest.await };
-        let answer = match timeout(AS_IT_IS_AFTER * target, newest).await {
+        let answer = match timeout(STALLED_RELOAD_WAIT * target, newest).await {
             Ok(MuxerResponse::NotFound) if self.has_ended() => {
-                // Nothing wakes who waits here, and whoever asks again may find the publisher back.
-                let Some(_place) = WaiterGuard::enter(&self.waiting) else { return MuxerResponse::Later };
-                tokio::time::sleep(AS_IT_IS_AFTER).await;
+                // An ended muxer never wakes its waiters, and the next request may find the publisher back.
+                let Some(_waiter) = WaiterGuard::enter(&self.waiting) else { return MuxerResponse::Later };
+                tokio::time::sleep(STALLED_RELOAD_WAIT).await;
                 None
             }
             Ok(answer) => Some(answer),
@@ -233,7 +234,7 @@ impl Muxer {
         .await
     }
 
-    /// A segment, part or initialisation segment, in pieces; the next part, once it is there.
+    /// Returns the buffers of a segment, part or initialization segment. Blocks if the file is the next part.
     pub async fn file(&self, file: &MediaFile) -> MuxerResponse<Vec<Bytes>> {
         let Some(index) = self.index(file.rendition) else { return MuxerResponse::NotFound };
         let found = self.wait(|state| match state.window.find(file, index) {
@@ -254,7 +255,7 @@ impl Muxer {
         self.renditions.iter().position(|known| *known == rendition)
     }
 
-    /// Looks until `look` finds something, each time something is new; not for ever, and not for too many at once.
+    /// Calls `look` after each change until it returns a response. The wait time and the number of waiters are bounded.
     pub(super) async fn wait<T>(&self, look: impl Fn(&State) -> Option<MuxerResponse<T>>) -> MuxerResponse<T> {
         let at_once = {
             let state = self.state.read();
@@ -264,12 +265,12 @@ impl Muxer {
             Ok(found) => return found,
             Err(longest) => longest,
         };
-        let Some(_place) = WaiterGuard::enter(&self.waiting) else { return MuxerResponse::Later };
+        let Some(_waiter) = WaiterGuard::enter(&self.waiting) else { return MuxerResponse::Later };
         let found = timeout(longest, async {
             loop {
                 let changed = self.changed.notified();
                 tokio::pin!(changed);
-                // From here on nothing is missed.
+                // Register before checking, so that no notification is missed.
                 changed.as_mut().enable();
                 if self.has_ended() {
                     return MuxerResponse::NotFound;
@@ -283,8 +284,8 @@ impl Muxer {
         found.await.unwrap_or(MuxerResponse::Later)
     }
 
-    /// Takes what the segmenter made, and wakes those who wait for it. `cutting`: bytes that the segmenter holds
-    /// itself.
+    /// Applies the segmenter's output and wakes the waiters. `cutting` is the number of bytes the segmenter still
+    /// holds.
     pub(super) fn take(&self, cuts: Vec<SegmenterEvent>, cutting: usize) {
         if cuts.is_empty() {
             return;
@@ -292,15 +293,15 @@ impl Muxer {
         self.change(cutting, |state| cuts.into_iter().for_each(|cut| state.window.take(cut)));
     }
 
-    /// Changes the window, and wakes those who wait.
+    /// Modifies the window and wakes the waiters.
     pub(super) fn change(&self, cutting: usize, change: impl FnOnce(&mut State)) {
         let overdrawn = {
             let mut state = self.state.write();
             change(&mut state);
             if state.window.held_back().is_some() && self.peers.others().is_empty() {
-                state.hold_nothing_back();
+                state.release_held_back();
             }
-            state.hold_less();
+            state.skip_recurring_holes();
             state.settling = state.settling && !state.window.is_whole();
             self.rewrite(&mut state);
             self.note(state.window.held() + cutting)
@@ -311,7 +312,7 @@ impl Muxer {
         }
     }
 
-    /// Looks at the window.
+    /// Calls `look` with the state under a read lock.
     pub(super) fn look<R>(&self, look: impl FnOnce(&State) -> R) -> R {
         look(&self.state.read())
     }
@@ -320,11 +321,11 @@ impl Muxer {
         self.stream.budget().note(self.held.swap(held, Ordering::Relaxed), held)
     }
 
-    /// Makes the playlists anew, but not while something is held back: what is listed never changes.
+    /// Regenerates the playlists, unless a segment is held back: listed entries must never change.
     fn rewrite(&self, state: &mut State) {
         if state.window.is_ready() && !state.settling && state.window.held_back().is_none() {
             state.is_ready = true;
-            state.told = state.window.live_edge();
+            state.published_edge = state.window.live_edge();
             state.multivariant = Arc::new(multivariant_playlist(&state.window, &self.renditions, self.variant));
             state.playlists = (0..self.renditions.len()).map(|index| self.write(&state.window, index)).collect();
         }
@@ -352,17 +353,16 @@ impl Muxer {
 }
 
 impl State {
-    /// Whether a reload waits because something is held back: for that, for what comes after it, or for what came before and
-    /// stands in no playlist yet.
+    /// Whether a reload must wait because a segment is held back and the requested position is not yet published.
     fn holds_back(&self, reload: BlockingReload) -> bool {
-        let PlaylistEdge { segment, parts } = self.told;
-        let is_told =
+        let PlaylistEdge { segment, parts } = self.published_edge;
+        let is_published =
             |wanted: u64| wanted < segment || wanted == segment && reload.part.is_some_and(|part| part < parts);
-        self.window.held_back().is_some() && reload.segment.is_some_and(|wanted| !is_told(wanted))
+        self.window.held_back().is_some() && reload.segment.is_some_and(|wanted| !is_published(wanted))
     }
 
-    /// No other node knows more.
-    fn hold_nothing_back(&mut self) {
+    /// Releases all held-back segments, for when there is no other node to ask.
+    fn release_held_back(&mut self) {
         while let Some(number) = self.window.open_end() {
             self.window.close_end(number, Vec::new());
         }
@@ -371,14 +371,14 @@ impl State {
         }
     }
 
-    /// What is lost again and again is not waited for each time.
-    fn hold_less(&mut self) {
+    /// Stops waiting for missing segments when losses keep recurring.
+    fn skip_recurring_holes(&mut self) {
         while let Some(number) = self.window.hole().filter(|number| self.window.is_lost_again(*number)) {
             self.give_up(number);
         }
     }
 
-    /// No node has more of a segment.
+    /// Gives up on a segment that no node can supply.
     pub(super) fn give_up(&mut self, number: u64) {
         match self.settling {
             true => self.window.begin_behind(number),
@@ -408,17 +408,17 @@ impl Drop for Muxer {
     }
 }
 
-/// Three target durations (section 6.2.5.2), but players give a playlist up after ten seconds; and long enough for the first segment
-/// of a stream with few keyframes.
+/// Three target durations (RFC 8216bis section 6.2.5.2), capped because players time out after ten seconds. Before the
+/// first playlist, it is long enough for the first segment of a stream with sparse keyframes.
 fn longest_wait(state: &State) -> Duration {
     let three = Duration::from_secs(u64::from(state.window.target_seconds()) * 3);
     if state.is_ready { three.min(HLS_RELOAD_WAIT_MAX) } else { three.clamp(HLS_WAIT_MIN, HLS_WAIT_MIN * 3) }
 }
 
-/// Of each second of the target duration.
-const AS_IT_IS_AFTER: Duration = Duration::from_millis(700);
+/// How long a reload blocks before it gets the current playlist, per second of target duration.
+const STALLED_RELOAD_WAIT: Duration = Duration::from_millis(700);
 
-/// A place among those who wait.
+/// Counts one blocked request while it is held.
 struct WaiterGuard<'a>(&'a AtomicUsize);
 
 impl<'a> WaiterGuard<'a> {

@@ -1,4 +1,4 @@
-//! What a muxer asks the other nodes: how far they list, and what is missing here.
+//! A muxer's requests to other nodes, for their windows and for missing segments.
 
 use std::time::Duration;
 
@@ -15,26 +15,26 @@ use weft_proto::wire::window::{
     HlsRequest, SegmentRequest, WindowRequest, decode_segment, decode_window, file_request, variant_number,
 };
 
-/// How long a muxer waits for the others' windows. On a network that is well it takes milliseconds.
-const WINDOW_WITHIN: Duration = Duration::from_millis(500);
+/// Timeout for fetching the other nodes' windows. On a healthy network it takes milliseconds.
+const WINDOW_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// How long for a segment or a file.
-const BODY_WITHIN: Duration = Duration::from_secs(5);
+/// Timeout for fetching a segment or a file.
+const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// When the next node is asked for the same, although the one before may still answer: it may have died.
-const NEXT_AFTER: Duration = Duration::from_millis(250);
+/// Delay before the same request also goes to the next node, in case the previous one has died.
+const HEDGE_DELAY: Duration = Duration::from_millis(250);
 
-/// How long it may take to agree on a segment that was cut short: as long nothing new is listed. A node that does not answer
-/// has died, and is not waited for longer than its death takes to be noticed.
-const END_WITHIN: Duration = Duration::from_millis(400);
+/// Timeout for agreeing on a truncated segment, during which nothing new is listed. A node that does not respond is
+/// presumed dead, so this is no longer than failure detection takes.
+const END_TIMEOUT: Duration = Duration::from_millis(400);
 
-/// Bytes of a window that is told: segments by their numbers, and their initialisation segments.
+/// Maximum size of an encoded window, which holds segment numbers and initialization segments.
 const WINDOW_BYTES_MAX: usize = 4 << 20;
 
-/// Bytes that an answer may have beside its media: boxes, and a head.
+/// Allowance for boxes and headers in a response, on top of its media.
 const HEAD_BYTES_MAX: usize = 1 << 20;
 
-/// The other nodes, as one path's muxer sees them.
+/// Sends requests about one path to the other nodes.
 #[derive(Clone, Debug)]
 pub(super) struct PeerClient {
     fabric: Fabric,
@@ -43,7 +43,7 @@ pub(super) struct PeerClient {
     segment_bytes_max: usize,
 }
 
-/// A window that another node has.
+/// Another node's window.
 pub(super) struct PeerWindow {
     pub(super) renditions: Vec<Rendition>,
     pub(super) snapshot: WindowSnapshot,
@@ -54,23 +54,23 @@ impl PeerClient {
         Self { fabric, path, variant, segment_bytes_max }
     }
 
-    /// The window of the node that has come furthest. The path's owner begins one when nobody has.
+    /// Returns the most advanced window among the other nodes. The path's owner starts a muxer if it has none.
     pub(super) async fn window(&self) -> Option<PeerWindow> {
         let (path, variant) = (self.path.clone(), variant_number(self.variant));
-        let question = HlsRequest::Window(WindowRequest { path, variant, begin: true }).encode();
-        let ask = |node| self.fabric.ask(node, question.clone(), WINDOW_WITHIN, WINDOW_BYTES_MAX);
-        let answers = join_all(self.others().into_iter().map(ask)).await;
-        let told = answers.into_iter().flatten().filter_map(|answer| decode_window(&answer));
-        let told = told.filter(|(_, snapshot)| snapshot.target_seconds > 0);
+        let request = HlsRequest::Window(WindowRequest { path, variant, begin: true }).encode();
+        let ask = |node| self.fabric.ask(node, request.clone(), WINDOW_TIMEOUT, WINDOW_BYTES_MAX);
+        let responses = join_all(self.others().into_iter().map(ask)).await;
+        let windows = responses.into_iter().flatten().filter_map(|response| decode_window(&response));
+        let windows = windows.filter(|(_, snapshot)| snapshot.target_seconds > 0);
         let reach = |snapshot: &WindowSnapshot| {
             let last = snapshot.segments.last()?;
             Some((last.mark.number, snapshot.segments.len()))
         };
-        let best = told.max_by_key(|(_, snapshot)| reach(snapshot));
+        let best = windows.max_by_key(|(_, snapshot)| reach(snapshot));
         best.map(|(renditions, snapshot)| PeerWindow { renditions, snapshot })
     }
 
-    /// A complete segment, from the first that has it.
+    /// Fetches a complete segment from the first node that has it.
     pub(super) async fn segment(
         &self,
         number: u64,
@@ -78,39 +78,39 @@ impl PeerClient {
         is_wanted: impl Fn(&Segment) -> bool,
     ) -> Option<Segment> {
         let is_it = |segment: &Segment| segment.mark.number == number && is_wanted(segment);
-        self.first(&self.segment_question(number), |answer| decode_segment(answer, renditions).filter(is_it)).await
+        self.first(&self.segment_request(number), |response| decode_segment(response, renditions).filter(is_it)).await
     }
 
-    /// A segment that was cut short, as each of the others has it.
+    /// Fetches every other node's version of a truncated segment.
     pub(super) async fn ends(&self, number: u64, renditions: usize) -> Vec<Segment> {
-        let question = self.segment_question(number);
-        let ask = |node| self.fabric.ask(node, question.clone(), END_WITHIN, self.answer_bytes_max());
-        let answers = join_all(self.others().into_iter().map(ask)).await;
-        answers.into_iter().flatten().filter_map(|answer| decode_segment(answer, renditions)).collect()
+        let request = self.segment_request(number);
+        let ask = |node| self.fabric.ask(node, request.clone(), END_TIMEOUT, self.response_bytes_max());
+        let responses = join_all(self.others().into_iter().map(ask)).await;
+        responses.into_iter().flatten().filter_map(|response| decode_segment(response, renditions)).collect()
     }
 
-    /// A file that another node has named.
+    /// Fetches a file that another node has listed.
     pub(super) async fn file(&self, file: &MediaFile) -> Option<Bytes> {
-        let question = file_request(self.path.clone(), file).encode();
-        self.first(&question, |answer| Some(answer).filter(|answer| !answer.is_empty())).await
+        let request = file_request(self.path.clone(), file).encode();
+        self.first(&request, |response| Some(response).filter(|response| !response.is_empty())).await
     }
 
-    /// Asks one after the other, the next one already when there is no answer for a while; the first answer that is one.
-    async fn first<T>(&self, question: &[u8], read: impl Fn(Bytes) -> Option<T>) -> Option<T> {
+    /// Tries the nodes in turn, overlapping requests when one is slow, and returns the first usable response.
+    async fn first<T>(&self, request: &[u8], read: impl Fn(Bytes) -> Option<T>) -> Option<T> {
         let mut others = self.others().into_iter();
-        let mut asked = FuturesUnordered::new();
+        let mut pending = FuturesUnordered::new();
         loop {
             if let Some(node) = others.next() {
-                asked.push(self.fabric.ask(node, question.to_vec(), BODY_WITHIN, self.answer_bytes_max()));
+                pending.push(self.fabric.ask(node, request.to_vec(), BODY_TIMEOUT, self.response_bytes_max()));
             }
             let is_last = others.len() == 0;
-            let answer = match is_last {
-                true => asked.next().await,
-                false => timeout(NEXT_AFTER, asked.next()).await.unwrap_or(Some(None)),
+            let response = match is_last {
+                true => pending.next().await,
+                false => timeout(HEDGE_DELAY, pending.next()).await.unwrap_or(Some(None)),
             };
-            match answer {
-                Some(answer) => {
-                    if let Some(found) = answer.and_then(&read) {
+            match response {
+                Some(response) => {
+                    if let Some(found) = response.and_then(&read) {
                         return Some(found);
                     }
                 }
@@ -120,16 +120,16 @@ impl PeerClient {
         }
     }
 
-    fn segment_question(&self, number: u64) -> Vec<u8> {
+    fn segment_request(&self, number: u64) -> Vec<u8> {
         let (path, variant) = (self.path.clone(), variant_number(self.variant));
         HlsRequest::Segment(SegmentRequest { path, variant, number }).encode()
     }
 
-    const fn answer_bytes_max(&self) -> usize {
+    const fn response_bytes_max(&self) -> usize {
         self.segment_bytes_max.saturating_mul(2).saturating_add(HEAD_BYTES_MAX)
     }
 
-    /// Whom to ask, the nearest first.
+    /// The nodes to query, nearest first.
     pub(super) fn others(&self) -> Vec<NodeId> {
         self.fabric.others(&self.path)
     }

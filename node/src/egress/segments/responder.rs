@@ -1,4 +1,4 @@
-//! What the other nodes ask about HLS, answered on the worker that is asked.
+//! Handles HLS requests from other nodes, on the worker that receives them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,20 +19,20 @@ use weft_proto::wire::window::{
 use super::{Muxer, Muxers};
 use crate::worker::Worker;
 
-/// Bytes of a question: a path and a name.
-const QUESTION_BYTES_MAX: usize = 16 << 10;
+/// Maximum request size. A request holds a path and a file name.
+const REQUEST_BYTES_MAX: usize = 16 << 10;
 
-/// How long the asker is let wait for the first segment of a muxer that is begun for its sake, or for the open one.
-const TOLD_WITHIN: Duration = Duration::from_millis(300);
+/// How long a request may wait for the open segment, or for the first segment of a muxer that it started.
+const SEGMENT_WAIT: Duration = Duration::from_millis(300);
 
-/// Answers for a node.
+/// Serves a node's windows, segments and files to other nodes.
 pub struct WindowResponder {
     muxers: Arc<Muxers>,
     fabric: Fabric,
 }
 
 impl WindowResponder {
-    /// Answers with what these have.
+    /// Creates a responder that serves from `muxers`.
     pub const fn new(muxers: Arc<Muxers>, fabric: Fabric) -> Self {
         Self { muxers, fabric }
     }
@@ -42,7 +42,7 @@ impl RequestHandler for WindowResponder {
     fn answer(&self, question: Bytes) -> LocalBoxFuture<'static, Option<Vec<Bytes>>> {
         let (muxers, fabric) = (self.muxers.clone(), self.fabric.clone());
         async move {
-            let frame = WireFrame::read(question, QUESTION_BYTES_MAX).ok()?;
+            let frame = WireFrame::read(question, REQUEST_BYTES_MAX).ok()?;
             match HlsRequest::decode(&frame).ok()?? {
                 HlsRequest::Window(request) => window(&muxers, &fabric, request).await,
                 HlsRequest::Segment(request) => segment(&muxers, &fabric, &request).await,
@@ -53,7 +53,7 @@ impl RequestHandler for WindowResponder {
     }
 }
 
-/// A path's muxer; the owner begins one.
+/// Returns the path's muxer, starting one if this node owns the path.
 async fn muxer_of(muxers: &Arc<Muxers>, fabric: &Fabric, path: &PathName) -> Option<Arc<Muxer>> {
     if let Some(muxer) = muxers.find(path) {
         return Some(muxer);
@@ -72,8 +72,8 @@ async fn window(muxers: &Arc<Muxers>, fabric: &Fabric, request: WindowRequest) -
         true => muxer_of(muxers, fabric, &path).await?,
         false => muxers.find(&path)?,
     };
-    // What the log keeps makes segments at once; where it does not, there is nothing to tell yet.
-    let _ = timeout(TOLD_WITHIN, muxer.settled()).await;
+    // The log's backlog yields segments immediately. Without a backlog there is nothing to report yet.
+    let _ = timeout(SEGMENT_WAIT, muxer.settled()).await;
     let snapshot = muxer.snapshot().filter(|_| variant == variant_number(muxer.variant()))?;
     Some(vec![encode_window(muxer.renditions(), &snapshot).into()])
 }
@@ -81,7 +81,7 @@ async fn window(muxers: &Arc<Muxers>, fabric: &Fabric, request: WindowRequest) -
 async fn segment(muxers: &Arc<Muxers>, fabric: &Fabric, request: &SegmentRequest) -> Option<Vec<Bytes>> {
     let muxer = muxer_of(muxers, fabric, &request.path).await;
     let muxer = muxer.filter(|muxer| request.variant == variant_number(muxer.variant()))?;
-    let _ = timeout(TOLD_WITHIN, muxer.complete(request.number)).await;
+    let _ = timeout(SEGMENT_WAIT, muxer.complete(request.number)).await;
     muxer.with_segment(request.number, encode_segment)
 }
 

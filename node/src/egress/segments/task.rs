@@ -1,4 +1,4 @@
-//! The hidden reader of one path: units out of the log, through the segmenter, into the muxer.
+//! A path's internal reader, which feeds units from the log through the segmenter into the muxer.
 
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -15,13 +15,13 @@ use weft_proto::hls::{Segmenter, SegmenterInput};
 use super::{Muxer, MuxerConfig, Muxers};
 use crate::worker::{ReaderWaker, Worker};
 
-/// How often a muxer looks whether anybody still asks, and whether the stream has ended.
-const ROUND: Duration = Duration::from_secs(1);
+/// How often a muxer checks whether it is idle or the stream has ended.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long viewers wait for what other nodes list to be listed here; then it is listed with its gaps.
-const SETTLED_WITHIN: Duration = Duration::from_secs(5);
+/// How long viewers wait for the segments that other nodes list. After that, missing ones are listed as gaps.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Runs until the stream ends or nobody asks any more.
+/// Runs until the stream ends or the muxer is idle.
 pub(super) async fn run(
     muxers: Arc<Muxers>,
     config: Arc<MuxerConfig>,
@@ -37,7 +37,7 @@ pub(super) async fn run(
     let begun = clock.now();
     let (why, rests) = loop {
         feed(&muxer, &mut subscription, &mut segmenter).await;
-        if muxer.is_settling() && clock.now().since(begun) > SETTLED_WITHIN {
+        if muxer.is_settling() && clock.now().since(begun) > SETTLE_TIMEOUT {
             muxer.settle();
         }
         if muxer.has_open_end() {
@@ -53,8 +53,11 @@ pub(super) async fn run(
         if !muxers.runs_always() && config.close_after.is_some_and(idle) {
             break ("no more requests", false);
         }
-        let _ = tokio::time::timeout(ROUND, poll_fn(|cx| if waker.poll(cx) { Poll::Ready(()) } else { Poll::Pending }))
-            .await;
+        let _ = tokio::time::timeout(
+            CHECK_INTERVAL,
+            poll_fn(|cx| if waker.poll(cx) { Poll::Ready(()) } else { Poll::Pending }),
+        )
+        .await;
     };
     let mut cuts = Vec::new();
     segmenter.finish(&mut cuts);
@@ -64,7 +67,7 @@ pub(super) async fn run(
     info!(path = %muxer.path(), why, "HLS muxer stopped");
 }
 
-/// Does something beside, unless it is being done.
+/// Spawns `work` in the background unless it is already running.
 fn once<F: Future<Output = ()> + 'static>(
     running: &Rc<Cell<bool>>,
     muxer: &Arc<Muxer>,
@@ -79,7 +82,7 @@ fn once<F: Future<Output = ()> + 'static>(
     }
 }
 
-/// Takes all that the log has, a batch at a time: the worker's other sessions get their turns in between.
+/// Drains the log in batches, yielding to the worker's other sessions in between.
 async fn feed(muxer: &Muxer, subscription: &mut Subscription, segmenter: &mut Segmenter) {
     let (mut batch, mut cuts) = (Vec::new(), Vec::new());
     loop {
