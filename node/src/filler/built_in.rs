@@ -1,4 +1,4 @@
-//! The built-in tracks: a picture that says "Offline", and silence. `pictures/generate` makes the pictures.
+//! The built-in tracks: an "Offline" slate and silence. `pictures/generate` creates the video files.
 
 use weft_proto::media::{Codec, G711Law, Payload, Track, TrackId, Unit};
 use weft_proto::time::ClockRate;
@@ -24,7 +24,7 @@ fn silence(codec: &Codec) -> Option<TrackLoop> {
         (hertz, samples, vec![zero; samples as usize * usize::from(sample_bytes)])
     };
     let (hertz, samples, frame) = match codec {
-        // 20 ms of CELT with the silence flag set; the first byte says mono or stereo.
+        // 20 ms of CELT with the silence flag set. The first byte selects mono or stereo.
         Codec::Opus(opus) => (48_000, 960, vec![if opus.channels == 1 { 0xf8 } else { 0xfc }, 0xff, 0xfe]),
         // A single channel or a channel pair without spectral data, then the end element.
         Codec::Aac(aac) if aac.channels == 1 => (aac.sample_rate, 1024, vec![0x01, 0x18, 0x20, 0x07]),

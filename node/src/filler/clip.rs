@@ -1,4 +1,4 @@
-//! A clip: tracks in memory that can be repeated for ever with continuous timestamps.
+//! In-memory tracks that loop indefinitely with continuous timestamps.
 
 use std::io;
 use std::path::Path;
@@ -13,7 +13,7 @@ use super::built_in;
 use crate::config::filler::FillerConfig;
 use crate::limits::FILLER_FILE_BYTES_MAX;
 
-/// What a filler plays.
+/// The media that a filler plays.
 pub(super) struct Clip {
     pub(super) tracks: Tracks,
     pub(super) loops: Vec<TrackLoop>,
@@ -24,7 +24,7 @@ pub(super) struct TrackLoop {
     pub(super) track: Track,
     /// In decoding order; never empty.
     pub(super) units: Vec<Unit>,
-    /// The length of one repetition, in ticks of this clock. All tracks of a file have the same, so they do not drift apart.
+    /// The loop length, in ticks of the given clock. All tracks of a file share it so that they do not drift apart.
     pub(super) period: (i64, ClockRate),
 }
 
@@ -32,7 +32,7 @@ pub(super) struct TrackLoop {
 #[derive(Default)]
 pub(super) struct ClipCache(Mutex<Vec<(FillerConfig, Weak<Clip>)>>);
 
-/// Why a clip cannot be played.
+/// An error loading a clip.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ClipError {
     #[error(transparent)]
@@ -45,11 +45,11 @@ pub(super) enum ClipError {
     NoTrack,
 }
 
-/// Bounds the bitrate of a file whose timestamps hardly advance.
+/// Minimum loop length. It bounds the bitrate of a file whose timestamps barely advance.
 const PERIOD_MICROS_MIN: i64 = 40_000;
 
 impl ClipCache {
-    /// The clip, or a sentence that says why not. Blocks while it reads a file.
+    /// Returns the clip or an error message. Blocks while it reads a file.
     pub(super) fn load(&self, config: &FillerConfig) -> Result<Arc<Clip>, String> {
         let mut clips = self.0.lock();
         clips.retain(|(_, clip)| clip.strong_count() > 0);
@@ -69,7 +69,7 @@ impl ClipCache {
 }
 
 impl Clip {
-    /// The tracks of an MP4 file whose codecs are known, each from its first keyframe on.
+    /// Loads the supported tracks of an MP4 file, each starting at its first keyframe.
     pub(super) fn of_mp4(file: &[u8]) -> Result<Self, ClipError> {
         let mut demuxer = Mp4Demuxer::of_file(file)?;
         let mut units = vec![Vec::new(); demuxer.tracks().len()];
@@ -105,7 +105,7 @@ impl Clip {
 }
 
 impl TrackLoop {
-    /// The last unit is taken to last as long as the one before it, and a single picture for a fifth of a second.
+    /// Assumes that the last unit lasts as long as the previous one, and that a lone frame lasts 200 ms.
     fn new(track: Track, units: Vec<Unit>) -> Option<Self> {
         let rate = track.clock_rate;
         let ticks = match &units[..] {
@@ -116,7 +116,7 @@ impl TrackLoop {
         Some(Self { track, units, period: (ticks.max(rate.from_micros(PERIOD_MICROS_MIN)), rate) })
     }
 
-    /// The unit with this index in the endless repetition, and its decoding time in microseconds.
+    /// Returns the decoding time in microseconds and the unit at `index` of the endless loop.
     pub(super) fn unit(&self, index: usize) -> (i64, Unit) {
         let ((period, period_rate), rate) = (self.period, self.track.clock_rate);
         let (lap, unit) = (index / self.units.len(), &self.units[index % self.units.len()]);

@@ -1,7 +1,7 @@
-//! `alwaysAvailable`: the owner of such a path repeats a clip, the **filler**, while nobody publishes.
+//! `alwaysAvailable`: the path's owner loops a clip, the **filler**, while there is no publisher.
 //!
-//! To the stream a filler is a publisher like any other, so readers, relays and segments continue across the change. `clip` loads
-//! files, `built_in` has the picture and the silence, and `playout` publishes a clip in real time.
+//! The stream treats a filler like any other publisher, so readers, relays and segments continue across the switch.
+//! `clip` loads files, `built_in` provides the slate and silence, and `playout` publishes a clip in real time.
 
 mod built_in;
 mod clip;
@@ -24,7 +24,7 @@ use crate::config::filler::FillerConfig;
 /// The fillers of the paths that are assigned to this node, one task each. Dropping it ends them.
 pub struct Fillers {
     fabric: Fabric,
-    /// The first one gets the next task.
+    /// Used round-robin, starting with the first.
     workers: Vec<ArbiterHandle>,
     clips: Arc<ClipCache>,
     /// A task ends when its channel is closed.
@@ -32,7 +32,7 @@ pub struct Fillers {
 }
 
 impl Fillers {
-    /// None runs yet. There must be a worker.
+    /// Creates an empty set. `workers` must not be empty.
     pub fn new(fabric: Fabric, workers: Vec<ArbiterHandle>) -> Self {
         Self { fabric, workers, clips: Arc::default(), running: BTreeMap::new() }
     }
@@ -59,7 +59,7 @@ impl Fillers {
     }
 }
 
-/// The paths whose fillers this machine cannot play, each with the reason. Blocks while it reads the files.
+/// Returns the paths whose fillers cannot be played on this machine, with the reasons. Blocks while it reads the files.
 pub fn unplayable(config: &Config) -> Vec<(&str, String)> {
     let clips = ClipCache::default();
     let loaded: Vec<_> =

@@ -14,10 +14,10 @@ use crate::config::filler::FillerConfig;
 /// How soon a filler notices that the publisher has left.
 const PUBLISHER_POLL: Duration = Duration::from_millis(100);
 
-/// How often a file that cannot be played is tried again.
+/// Retry interval for a file that fails to load.
 const LOAD_RETRY: Duration = Duration::from_secs(5);
 
-/// A filler that is this late, because the machine was suspended, starts over instead of sending all that it has missed.
+/// A filler that falls this far behind, such as after a system suspend, restarts instead of catching up.
 const LATE_MAX: Duration = Duration::from_secs(5);
 
 /// Fills the gaps of one path until it is dropped.
@@ -31,7 +31,7 @@ pub(super) async fn run(fabric: Fabric, path: PathName, config: FillerConfig, cl
                     play(publication, &clip).await;
                     info!(%path, "filler stopped");
                 }
-                // A publisher was faster, or the path is moving.
+                // A publisher won the race, or the path is moving.
                 Err(error) => debug!(%path, "filler not started: {error}"),
             }
         }

@@ -1,4 +1,4 @@
-//! Clips and their keys. What players make of them is in the whole-system tests.
+//! Tests of clips and their configuration keys. The system tests cover playback.
 
 use super::clip::Clip;
 use super::*;
@@ -16,7 +16,7 @@ fn timestamps_continue_across_repetitions() {
 }
 
 #[test]
-fn a_damaged_file_causes_no_panic() {
+fn damaged_file_does_not_panic() {
     let moov = PICTURE.windows(4).position(|kind| kind == b"moov").unwrap();
     for at in moov..PICTURE.len() {
         assert!(Clip::of_mp4(&PICTURE[..at]).is_err());
@@ -29,7 +29,7 @@ fn a_damaged_file_causes_no_panic() {
 }
 
 #[test]
-fn mistakes_in_fillers_are_named() {
+fn invalid_filler_config_is_reported() {
     let file = tempfile::NamedTempFile::new().unwrap();
     for (name, keys, expected) in [
         ("a", "", "needs `alwaysAvailableFile`"),
@@ -41,10 +41,10 @@ fn mistakes_in_fillers_are_named() {
         ("a", &format!("alwaysAvailableFile: {}", file.path().display()), "not a complete MP4 file"),
     ] {
         std::fs::write(&file, format!("paths: {{{name}: {{alwaysAvailable: yes, {keys}}}}}")).unwrap();
-        let said = match Config::load(&LoadSource::file(file.path())) {
+        let message = match Config::load(&LoadSource::file(file.path())) {
             Ok(loaded) => unplayable(&loaded.config).remove(0).1,
             Err(errors) => errors.to_string(),
         };
-        assert!(said.contains(expected), "{keys}: {said}");
+        assert!(message.contains(expected), "{keys}: {message}");
     }
 }

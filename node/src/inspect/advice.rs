@@ -1,4 +1,4 @@
-//! Judges a stream's figures by what common players can decode. Pure.
+//! Checks a stream's measurements against what common players can decode. Does no I/O.
 
 use super::{Finding, StreamReport, TrackReport};
 
@@ -12,7 +12,7 @@ const USE_H264: &str = "choose H.264 (ffmpeg: -c:v libx264 -pix_fmt yuv420p)";
 const USE_AAC: &str = "choose AAC, or add it as a second track (ffmpeg: -c:a aac)";
 const USE_OPUS: &str = "choose Opus, or add it as a second track (ffmpeg: -c:a libopus)";
 
-/// All that is wrong, in the order of the tracks.
+/// Returns all problems found, in track order.
 pub(super) fn findings(report: &StreamReport) -> Vec<Finding> {
     let mut found = Findings::default();
     let of_kind = |kind| report.tracks.iter().filter(move |track| track.kind == kind);
@@ -23,11 +23,11 @@ pub(super) fn findings(report: &StreamReport) -> Vec<Finding> {
     found.audio(&of_kind("audio").collect::<Vec<_>>());
     of_kind("video").chain(of_kind("audio")).for_each(|track| found.timing(track));
     if report.clock_leaps > 0 {
-        let problem = "the publisher's clock leaps by more than 10 s, which can shift audio against video";
-        found.add(ALL, problem, "let the camera take its time from one NTP server, and from no recorder");
+        let problem = "the publisher's clock jumps by more than 10 s, which can put audio and video out of sync";
+        found.add(ALL, problem, "sync the camera to a single NTP server, and disable time sync from any recorder");
     }
     if report.lost_frames > 0 {
-        let problem = format!("frames are lost or damaged on the way here ({} in all)", report.lost_frames);
+        let problem = format!("frames are lost or damaged in transit ({} in total)", report.lost_frames);
         found.add(ALL, problem, "send over TCP (for a source: `rtspTransport: tcp`), or lower the bitrate");
     }
     found.0
@@ -49,31 +49,39 @@ impl Findings {
                 self.add(DEVICES, problem, "use 8 bits and 4:2:0 (ffmpeg: -pix_fmt yuv420p; OBS: colour format NV12)");
             }
             ("H265", _) => {
-                self.add("Browsers", "H.265 needs a hardware decoder, and over WebRTC Chrome or Safari", USE_H264);
+                self.add(
+                    "Browsers",
+                    "H.265 needs a hardware decoder; over WebRTC it also needs Chrome or Safari",
+                    USE_H264,
+                );
             }
             ("AV1" | "VP9", _) => self.add(SMALL_DEVICES, format!("many cannot decode {}", track.codec), USE_H264),
-            ("VP8", _) => self.add(SEGMENTED, "no picture: HLS cannot carry VP8", USE_H264),
-            (codec, _) => self.add(DEVICES, format!("no picture: neither WebRTC nor HLS carries {codec}"), USE_H264),
+            ("VP8", _) => self.add(SEGMENTED, "no video: HLS cannot carry VP8", USE_H264),
+            (codec, _) => self.add(DEVICES, format!("no video: neither WebRTC nor HLS carries {codec}"), USE_H264),
         }
     }
 
     fn video_settings(&mut self, track: &TrackReport) {
         if track.b_frames {
-            self.add(REAL_TIME, "no picture: the video has B-frames", "turn them off (ffmpeg: -bf 0; OBS: 0 B-frames)");
+            self.add(REAL_TIME, "no video: the stream has B-frames", "turn them off (ffmpeg: -bf 0; OBS: 0 B-frames)");
         }
         if let Some(seconds) = track.keyframe_interval.filter(|seconds| *seconds > KEYFRAME_SECONDS_MAX) {
             let frames = track.frame_rate.unwrap_or(25.0) * 2.0;
             let fix =
                 format!("send one every 2 s (ffmpeg: -g {frames:.0}); in a camera, turn off H.264+ or smart codec");
-            self.add(ALL, format!("{seconds:.1} s pass without a keyframe, which delays starts and recovery"), &fix);
+            self.add(
+                ALL,
+                format!("keyframes are {seconds:.1} s or more apart, which delays startup and recovery"),
+                &fix,
+            );
         }
         let (width, height) = track.width.zip(track.height).unwrap_or_default();
         if u64::from(width) * u64::from(height) > 1920 * 1088 {
             let fix = "also publish 1920x1080 or less, such as the camera's sub stream";
-            self.add(SMALL_DEVICES, format!("{width}x{height} is more than many can decode"), fix);
+            self.add(SMALL_DEVICES, format!("{width}x{height} is too large for many to decode"), fix);
         }
         if let Some(rate) = track.frame_rate.filter(|rate| *rate > 65.0) {
-            self.add(SMALL_DEVICES, format!("{rate:.0} frames per second are more than they show"), "send 60 or fewer");
+            self.add(SMALL_DEVICES, format!("{rate:.0} fps is more than they can display"), "send 60 fps or less");
         }
         if let Some(bits) = track.bits_per_second.filter(|bits| *bits > MOBILE_BITS_MAX) {
             let problem = format!("{} Mbit/s will often stall", bits / 1_000_000);
@@ -81,30 +89,30 @@ impl Findings {
         }
     }
 
-    /// Each player chooses a track that it can decode, so they are judged together.
+    /// Audio tracks are checked together, because each player picks one that it can decode.
     fn audio(&mut self, tracks: &[&TrackReport]) {
         let Some(first) = tracks.first() else { return };
         let has = |codecs: &[&str]| tracks.iter().any(|track| codecs.contains(&track.codec.as_str()));
         let codec = first.codec.replace("MPEG-4 Audio", "AAC");
         if !has(&["Opus", "G711", "G722", "LPCM"]) {
-            self.add(REAL_TIME, format!("no sound: WebRTC cannot carry {codec}"), USE_OPUS);
+            self.add(REAL_TIME, format!("no audio: WebRTC cannot carry {codec}"), USE_OPUS);
         }
         if has(&["MPEG-4 Audio"]) {
             return;
         }
         if has(&["Opus", "FLAC"]) {
-            self.add(SMALL_DEVICES, format!("many play no {codec} over HLS"), USE_AAC);
+            self.add(SMALL_DEVICES, format!("many cannot play {codec} over HLS"), USE_AAC);
         } else if has(&["AC3", "MPEG-1/2 Audio"]) {
             self.add("Browsers over HLS", format!("not all of them play {codec}"), USE_AAC);
         } else {
-            self.add(SEGMENTED, format!("no sound: they cannot play {codec}"), USE_AAC);
+            self.add(SEGMENTED, format!("no audio: they cannot play {codec}"), USE_AAC);
         }
     }
 
     fn timing(&mut self, track: &TrackReport) {
         let kind = &track.kind;
         if track.frames == 0 {
-            let problem = format!("the {kind} track is announced, but nothing that can be decoded comes");
+            let problem = format!("the {kind} track is announced, but no decodable frames arrive");
             self.add(ALL, problem, "turn the track on or off in the encoder; some players wait for it");
         }
         if let Some(seconds) = track.longest_gap {
@@ -116,17 +124,21 @@ impl Findings {
             );
         }
         if track.stuck_frames > STUCK_FRAMES_MAX {
-            let problem = format!("the timestamps of {} {kind} frames stand still or go back", track.stuck_frames);
-            self.add(ALL, problem, "restamp them (ffmpeg: -use_wallclock_as_timestamps 1), or update the camera");
+            let problem = format!("the timestamps of {} {kind} frames repeat or go backwards", track.stuck_frames);
+            self.add(
+                ALL,
+                problem,
+                "regenerate the timestamps (ffmpeg: -use_wallclock_as_timestamps 1), or update the camera's firmware",
+            );
         }
     }
 }
 
-/// Cameras often have 4 s, which players bear.
+/// Cameras often use 4 s, which players tolerate.
 const KEYFRAME_SECONDS_MAX: f64 = 4.5;
 
-/// Above what streaming services send for 1080p.
+/// Higher than the bitrates that streaming services use for 1080p.
 const MOBILE_BITS_MAX: u64 = 10_000_000;
 
-/// Decoding times are derived for RTP, and the first few of a reordered stream lie close together.
+/// Decoding timestamps are derived for RTP, and the first few of a reordered stream are close together.
 const STUCK_FRAMES_MAX: u64 = 4;

@@ -1,4 +1,4 @@
-//! Measures units. Pure.
+//! Computes track statistics from units. Does no I/O.
 
 use weft_cluster::stream::Entry;
 use weft_proto::bitstream::{CodecProp, codec_props};
@@ -53,7 +53,7 @@ impl StreamMeter {
         self.lost = 0;
     }
 
-    /// Whether each track that needs keyframes has had so many.
+    /// Whether every track that needs keyframes has had at least `count`.
     pub(super) fn has_keyframes(&self, count: usize) -> bool {
         self.each().all(|(track, meter)| !track.codec.has_dependent_units() || meter.keyframes().count() >= count)
     }
@@ -91,10 +91,10 @@ impl TrackMeter {
         let mut steps: Vec<f64> = frames.windows(2).map(|pair| pair[1].dts - pair[0].dts).collect();
         steps.sort_by(f64::total_cmp);
         let usual = steps.get(steps.len() / 2).copied().unwrap_or_default();
-        // Data comes when there is some.
+        // Data tracks have no regular rate.
         let regular = if kind == Kind::Data { &[] } else { &steps[..] };
         let gaps = &regular[regular.partition_point(|step| *step <= GAP_SECONDS_MIN.max(3.0 * usual))..];
-        // Keyframes are large, so rates are taken over whole groups where there are any.
+        // Keyframes are large, so measure rates over whole GOPs if there are any.
         let keyframes: Vec<usize> = self.keyframes().collect();
         let whole = if let [first, .., last] = keyframes[..] { &frames[first..=last] } else { frames };
         let per_second = |amount: usize| (span(whole) > 0.0).then(|| amount as f64 / span(whole));
@@ -119,7 +119,7 @@ impl TrackMeter {
     }
 }
 
-/// What the codec's parameters say.
+/// Fills a report from the codec parameters.
 fn described(codec: &Codec) -> TrackReport {
     let props = codec_props(codec);
     let text = |name: &str| match &props.iter().find(|(key, _)| *key == name)?.1 {
@@ -145,7 +145,7 @@ fn described(codec: &Codec) -> TrackReport {
     TrackReport { kind, codec, profile, level, width, height, sample_rate, channel_count, ..TrackReport::default() }
 }
 
-/// A server that starts readers at once squeezes the frames since the last keyframe into a moment. They get the spacing of the rest.
+/// Respaces the initial frames like the rest. Servers with fast start compress the timestamps of the first GOP.
 fn with_even_start(frames: &[FrameSample]) -> Vec<FrameSample> {
     let mut frames = frames.to_vec();
     let seconds = BURST_SECONDS_MAX.min(span(&frames) / 2.0);
@@ -167,14 +167,14 @@ fn rounded(number: f64) -> f64 {
     (number * 100.0).round() / 100.0
 }
 
-/// A minute of Opus in its shortest frames; 768 KB.
+/// One minute of Opus at its shortest frame duration; 768 KB.
 const FRAMES_MAX: usize = 24_000;
 
-/// A burst that is paced takes longer than the usual 0.1 s.
+/// Longest initial burst. A paced burst takes longer than the usual 0.1 s.
 const BURST_SECONDS_MAX: f64 = 1.0;
 
-/// Shorter gaps are the jitter of cheap cameras, which nobody sees.
+/// Shorter gaps are unnoticeable jitter, common with cheap cameras.
 const GAP_SECONDS_MIN: f64 = 0.25;
 
-/// A timestamp that went back was raised to its predecessor's, or to one tick more.
+/// A smaller step marks a timestamp that went backwards and was clamped to the previous one, or one tick past it.
 const STEP_SECONDS_MIN: f64 = 0.0002;

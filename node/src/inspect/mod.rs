@@ -1,6 +1,6 @@
-//! What a stream is, and who cannot play it. `weft inspect` asks a node about a path, or pulls a URL itself.
+//! Analyzes a stream and reports playback problems. `weft inspect` queries a node about a path, or pulls a URL itself.
 //!
-//! [`watch`] reads the stream for some seconds, `meter` measures each track, and `advice` judges the figures.
+//! [`watch`] reads the stream for a few seconds, `meter` measures each track, and `advice` evaluates the results.
 
 mod advice;
 mod meter;
@@ -20,10 +20,10 @@ use weft_proto::id::PathName;
 
 use self::meter::StreamMeter;
 
-/// How long a stream is watched unless somebody says otherwise, in seconds.
+/// Default inspection duration, in seconds.
 pub const SECONDS_DEFAULT: u64 = 5;
 
-/// The most that may be asked for.
+/// Maximum inspection duration, in seconds.
 pub const SECONDS_MAX: u64 = 60;
 
 /// The result of an inspection.
@@ -32,67 +32,67 @@ pub const SECONDS_MAX: u64 = 60;
 pub struct StreamReport {
     /// Seconds of media that were measured.
     pub seconds: f64,
-    /// In the stream's order.
+    /// The tracks, in stream order.
     pub tracks: Vec<TrackReport>,
-    /// Frames of all tracks that were lost or damaged on their way here.
+    /// Frames lost or damaged in transit, across all tracks.
     pub lost_frames: u64,
-    /// How often the publisher's clock leapt by more than 10 s. Only the path's owner sees that.
+    /// Number of times the publisher's clock jumped by more than 10 s. Only the path's owner detects this.
     pub clock_leaps: u64,
-    /// Who will have trouble.
+    /// Problems that will affect viewers.
     pub findings: Vec<Finding>,
 }
 
-/// One track. What does not apply, or could not be measured, is null.
+/// Measurements of one track. Fields that do not apply or could not be measured are null.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TrackReport {
     /// `video`, `audio` or `data`.
     pub kind: String,
-    /// As in the list of paths.
+    /// Codec name, as in the path list.
     pub codec: String,
-    /// Such as `High`.
+    /// Codec profile, such as `High`.
     pub profile: Option<String>,
-    /// Such as `4.1`.
+    /// Codec level, such as `4.1`.
     pub level: Option<String>,
-    /// In pixels.
+    /// Width in pixels.
     pub width: Option<u32>,
-    /// In pixels.
+    /// Height in pixels.
     pub height: Option<u32>,
-    /// In Hz.
+    /// Sample rate in Hz.
     pub sample_rate: Option<u32>,
-    /// Of audio.
+    /// Number of audio channels.
     pub channel_count: Option<u32>,
-    /// Frames that were seen.
+    /// Number of frames received.
     pub frames: u64,
     /// Frames per second.
     pub frame_rate: Option<f64>,
-    /// Without the overhead of a protocol.
+    /// Bitrate, excluding protocol overhead.
     pub bits_per_second: Option<u64>,
     /// The longest time from a keyframe to the next, or to the end of the inspection, in seconds.
     pub keyframe_interval: Option<f64>,
-    /// Frames are shown in another order than they are sent.
+    /// Whether presentation order differs from decoding order.
     pub b_frames: bool,
-    /// How often the timestamps skipped ahead.
+    /// Number of forward jumps in the timestamps.
     pub gaps: u64,
-    /// The longest of these, in seconds.
+    /// The longest jump, in seconds.
     pub longest_gap: Option<f64>,
-    /// Frames whose timestamp stood still or went back.
+    /// Number of frames whose timestamp repeated or went backwards.
     pub stuck_frames: u64,
 }
 
-/// Something that will disappoint somebody.
+/// A problem that affects some viewers.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Finding {
-    /// Who.
+    /// The affected viewers.
     pub audience: String,
-    /// What they will meet.
+    /// A description of the problem.
     pub problem: String,
-    /// What to set in the encoder.
+    /// The encoder setting that fixes it.
     pub fix: String,
 }
 
 impl StreamReport {
-    /// With the finding that the stream ended during the inspection.
+    /// Adds a finding that the stream ended during the inspection.
     pub fn ended_early(mut self, why: &str) -> Self {
         let problem = format!("the stream ended after {:.1} s: {why}", self.seconds);
         let fix = "check the network, and how many clients the camera allows".into();
@@ -101,7 +101,7 @@ impl StreamReport {
     }
 }
 
-/// Reads a path for `duration`, and longer if that has not shown a keyframe interval. Starts a source that is on demand.
+/// Reads a path for `duration`, or longer if needed to see a keyframe interval. Starts an on-demand source.
 pub async fn watch(fabric: &Fabric, path: PathName, duration: Duration) -> Result<StreamReport, SubscribeError> {
     let identity = Identity { user: String::new(), address: None };
     let info = SessionInfo { kind: "hidden", id: uuid::Uuid::new_v4().to_string(), identity };
@@ -119,22 +119,22 @@ pub async fn watch(fabric: &Fabric, path: PathName, duration: Duration) -> Resul
         let has_more = subscription.read(&mut batch).more;
         batch.drain(..).for_each(|delivery| meter.add(&delivery.entry));
         if !is_live {
-            // A reader's start leaves out pictures up to a keyframe, which is no loss. That one may be still to come.
+            // A new reader skips video up to the first keyframe, which may not have arrived yet. That is not loss.
             meter.forget_losses();
             is_live = !has_more && meter.has_keyframes(1);
         }
-        let limit = if meter.has_keyframes(2) { duration } else { duration.max(KEYFRAME_WITHIN) };
+        let limit = if meter.has_keyframes(2) { duration } else { duration.max(KEYFRAME_WAIT) };
         if began.elapsed() >= limit || subscription.ended().is_some() {
             break;
         }
-        sleep(if has_more { Duration::ZERO } else { READ_EVERY }).await;
+        sleep(if has_more { Duration::ZERO } else { POLL_INTERVAL }).await;
     }
     let report = StreamReport { clock_leaps: leaps() - leaps_before, ..meter.report() };
     Ok(StreamReport { findings: advice::findings(&report), ..report })
 }
 
 /// x264 sends a keyframe every 10 s by default.
-const KEYFRAME_WITHIN: Duration = Duration::from_secs(12);
+const KEYFRAME_WAIT: Duration = Duration::from_secs(12);
 
-/// Timestamps are measured, not arrivals, so nothing needs a wake-up.
-const READ_EVERY: Duration = Duration::from_millis(100);
+/// Polling is enough, because the meter uses timestamps rather than arrival times.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);

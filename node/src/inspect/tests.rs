@@ -1,4 +1,4 @@
-//! Made-up frames through the meter and the advice.
+//! Tests of the meter and the advice with synthetic frames.
 
 use bytes::Bytes;
 use weft_proto::media::{Codec, H264Config, Payload, Track, TrackId, Tracks, Unit};
@@ -8,7 +8,7 @@ use super::meter::TrackMeter;
 use super::*;
 use crate::session::testing::{SDP, TestNode, cam, frame, session_info};
 
-/// 160 frames of 1,000 bytes at 25 a second, with keyframes of 11,000. `times` gives a frame's dts and pts, in frames.
+/// Measures 160 frames at 25 fps: 1,000 bytes each, 11,000 for keyframes. `times` returns dts and pts in frame units.
 fn video(group: i64, times: impl Fn(i64) -> (i64, i64)) -> TrackReport {
     let track = Track { codec: Codec::H264(H264Config::default()), clock_rate: ClockRate::VIDEO };
     let mut meter = TrackMeter::default();
@@ -29,7 +29,7 @@ fn audio(codec: &str) -> TrackReport {
 }
 
 #[test]
-fn rates_are_those_of_whole_groups() {
+fn rates_cover_whole_gops() {
     for squeezed in [0, 40] {
         let report = video(50, |n| (n.max(squeezed), n.max(squeezed)));
         assert_eq!((report.frame_rate, report.keyframe_interval, report.stuck_frames), (Some(25.0), Some(2.0), 0));
@@ -45,13 +45,13 @@ fn each_fault_gets_one_finding() {
         (vec![good(), audio("MPEG-4 Audio"), audio("Opus")], ""),
         (vec![audio("MPEG-4 Audio")], "WebRTC cannot carry AAC"),
         (vec![audio("G711")], "cannot play G711"),
-        (vec![video(500, both)], "6.4 s pass without a keyframe"),
+        (vec![video(500, both)], "keyframes are 6.4 s or more apart"),
         (vec![video(50, |n| (n, (n ^ 1) + 1))], "B-frames"),
         (vec![video(50, |n| both(if n < 70 { n } else { n + 24 }))], "jump ahead by up to 1.0 s"),
-        (vec![video(50, |n| both(if n < 70 { n } else { (n - 10).max(69) }))], "10 video frames stand still"),
+        (vec![video(50, |n| both(if n < 70 { n } else { (n - 10).max(69) }))], "10 video frames repeat"),
         (vec![TrackReport { profile: Some("High 4:2:2".into()), ..good() }], "profile High 4:2:2"),
         (vec![TrackReport { width: Some(3840), height: Some(2160), ..good() }], "3840x2160"),
-        (vec![TrackReport { codec: "M-JPEG".into(), ..good() }], "no picture"),
+        (vec![TrackReport { codec: "M-JPEG".into(), ..good() }], "no video"),
         (vec![TrackReport { frames: 0, ..good() }], "announced"),
     ] {
         let found = advice::findings(&StreamReport { tracks, ..StreamReport::default() });
@@ -61,7 +61,7 @@ fn each_fault_gets_one_finding() {
 }
 
 #[test]
-fn loss_and_leaps_of_a_running_stream_are_counted() {
+fn counts_loss_and_clock_jumps() {
     actix_rt::System::new().block_on(async {
         let node = TestNode::start("");
         let mut publication = node.publish().await;
@@ -80,8 +80,8 @@ fn loss_and_leaps_of_a_running_stream_are_counted() {
 }
 
 #[test]
-fn pictures_before_the_first_keyframe_are_not_lost() {
-    // Of 20 pictures 10 are stored, so the keyframe is stored, or comes live.
+fn frames_before_keyframe_are_not_loss() {
+    // The first 10 of 20 frames are in the backlog, so this covers both a stored and a live keyframe.
     for keyframe in [5, 15] {
         actix_rt::System::new().block_on(async {
             let node = TestNode::start("");
@@ -102,7 +102,7 @@ fn pictures_before_the_first_keyframe_are_not_lost() {
                 }
             };
             publish(0..1).await;
-            // The group's head grows old, and the log then begins with sound.
+            // Let the first keyframe expire, so that the log starts with audio.
             sleep(Duration::from_secs(60)).await;
             publish(1..10).await;
             let report = tokio::join!(watch(fabric, cam(), Duration::from_secs(1)), publish(10..20)).0.unwrap();
