@@ -1,4 +1,4 @@
-//! One worker's sockets of a server, and the tasks that serve them until the next reload.
+//! A server's sockets on one worker, and the tasks that serve them until the next reload.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
@@ -20,14 +20,14 @@ use crate::worker::admission::AdmissionGuard;
 use crate::worker::udp::UdpPort;
 use crate::worker::{accept, proxy_protocol};
 
-/// How often a socket of an older configuration checks whether sessions still hold it.
-const HELD_ROUND: Duration = Duration::from_secs(1);
+/// How often a socket from an older configuration checks whether sessions still use it.
+const RELEASE_POLL: Duration = Duration::from_secs(1);
 
-/// Dropping it ends the tasks that its [`Listeners`] have spawned. Sessions are not among them.
+/// Dropping this cancels the tasks spawned by its [`Listeners`]. Sessions are not affected.
 #[derive(Debug, Default)]
 pub struct Generation(watch::Sender<()>);
 
-/// One worker's sockets, by the keys of their addresses. A method does nothing for a key whose listener is not open.
+/// One worker's sockets, indexed by configuration key. Methods do nothing for a key whose listener is not open.
 pub struct Listeners {
     sockets: Vec<(Listener, Socket)>,
     tls: Option<TlsAcceptor>,
@@ -47,7 +47,7 @@ impl Listeners {
         Self { sockets, tls, trusted_proxies, write_timeout, generation: generation.0.subscribe() }
     }
 
-    /// Whether there is nothing to serve: the server is off.
+    /// Whether there are no sockets, which means that the server is disabled.
     pub const fn is_empty(&self) -> bool {
         self.sockets.is_empty()
     }
@@ -57,7 +57,7 @@ impl Listeners {
         self.tls.as_ref()
     }
 
-    /// `writeTimeout` of their configuration, which [`Services`] may not have yet when a server begins to listen.
+    /// The `writeTimeout` of this configuration, which [`Services`] may not have yet when a server starts listening.
     pub const fn write_timeout(&self) -> Duration {
         self.write_timeout
     }
@@ -77,7 +77,7 @@ impl Listeners {
         }
     }
 
-    /// Gives each connection a session in a [`StreamLoop`], after admission, the PROXY header and TLS.
+    /// Runs a session in a [`StreamLoop`] for each connection, after admission, the PROXY header and the TLS handshake.
     pub fn accept_sessions<S: StreamSession>(
         &mut self,
         key: &str,
@@ -92,11 +92,12 @@ impl Listeners {
         self.spawn(logging_failure(declared.name, accepting));
     }
 
-    /// Opens a UDP port and runs `receive` on it: until the next reload, and after that while sessions hold the port, for the kernel
-    /// may prefer an open socket to its successor.
+    /// Opens a UDP port and runs `receive` on it until the next reload, and beyond that while sessions hold the port,
+    /// because the kernel may keep delivering to the old socket.
     ///
-    /// So two tasks may receive at one address for a while: keep the table of peers in the server, not in `receive`. A protocol whose
-    /// sessions begin with a datagram takes new ones only at the address of its present [`Sockets`](super::Sockets::local_addr).
+    /// Two tasks may therefore receive on one address for a while, so keep the peer table in the server, not in
+    /// `receive`. A protocol whose sessions start with a datagram accepts new ones only at the address of its current
+    /// [`Sockets`](super::Sockets::local_addr).
     pub fn receive(
         &mut self,
         key: &str,
@@ -110,7 +111,7 @@ impl Listeners {
             let released = async {
                 until_reload(generation, std::future::pending()).await;
                 while Rc::strong_count(&own) > 1 {
-                    tokio::time::sleep(HELD_ROUND).await;
+                    tokio::time::sleep(RELEASE_POLL).await;
                 }
             };
             tokio::select! {
@@ -127,7 +128,7 @@ impl Listeners {
     }
 }
 
-/// Takes a connection from its accept to its session.
+/// Sets up an accepted connection and runs its session.
 struct SessionAcceptor<F> {
     tls: Option<TlsAcceptor>,
     trusted_proxies: Arc<[IpRange]>,
@@ -143,7 +144,7 @@ impl<S: StreamSession, F: Fn(Accepted) -> S> SessionAcceptor<F> {
         let Ok(local) = stream.local_addr() else { return };
         let accepted = Accepted { peer, local_port: local.port(), is_encrypted: self.tls.is_some() };
         if let Some(tls) = &self.tls {
-            // Boxed, so that plain connections do not carry the room for a handshake.
+            // Boxed so that the futures of plain connections do not reserve space for a handshake.
             let handshake = async move { accept::handshake(tls, stream, peer).await.map(tokio::io::split) };
             let Some((reader, writer)) = Box::pin(handshake).await else { return };
             StreamLoop::new((self.open)(accepted), admitted, reader, writer).run().await;

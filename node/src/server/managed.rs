@@ -1,4 +1,4 @@
-//! The certificate that the node obtains by itself, and the responses to the authority's challenges.
+//! The node's ACME certificate and its responses to the CA's challenges.
 //!
 //! `acme` writes them and listeners read them at each handshake, so a renewal needs no reload.
 
@@ -11,41 +11,41 @@ use parking_lot::Mutex;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 
-/// What an authority offers when it validates (RFC 8737 section 6.2).
+/// The ALPN protocol that a CA offers during validation (RFC 8737 section 6.2).
 pub(super) const CHALLENGE_ALPN: &[u8] = b"acme-tls/1";
 
-/// Longer than any order takes.
+/// How long a challenge response is served, which is longer than any order takes.
 const RESPONSE_LIFETIME: Duration = Duration::from_secs(600);
 
-/// Ten orders with the hundred names that authorities allow. Beyond it the oldest is dropped.
+/// Enough for ten orders at the CAs' limit of 100 names each. Beyond that, the oldest response is dropped.
 const RESPONSES_MAX: usize = 1000;
 
-/// Shared by all listeners of a node.
+/// The current certificate and challenge responses, shared by all listeners of a node.
 #[derive(Debug, Default)]
 pub struct ManagedCertificate {
     current: ArcSwapOption<CertifiedKey>,
-    /// The newest first.
+    /// Newest first.
     responses: Mutex<VecDeque<(Instant, ChallengeResponse)>>,
 }
 
-/// Proves the control of one name.
+/// Proves control of one domain.
 #[derive(Clone, Debug)]
 pub struct ChallengeResponse {
-    /// The name.
+    /// The domain being validated.
     pub domain: String,
     /// For HTTP-01: the token, a dot, and the account's thumbprint (RFC 8555 section 8.1).
     pub key_authorization: String,
-    /// For TLS-ALPN-01.
+    /// The validation certificate for TLS-ALPN-01.
     pub certificate: Arc<CertifiedKey>,
 }
 
 impl ManagedCertificate {
-    /// Serves this one from the next handshake on.
+    /// Serves this certificate from the next handshake on.
     pub fn set(&self, certificate: Arc<CertifiedKey>) {
         self.current.store(Some(certificate));
     }
 
-    /// Answers a challenge for the next minutes.
+    /// Adds a challenge response, which is served for ten minutes.
     pub fn add_response(&self, response: ChallengeResponse) {
         let mut responses = self.responses.lock();
         responses.push_front((Instant::now(), response));
@@ -60,10 +60,10 @@ impl ManagedCertificate {
     }
 }
 
-/// Picks the certificate for a handshake of one server.
+/// Selects the certificate for one server's handshakes.
 #[derive(Debug)]
 pub(super) struct CertificateResolver {
-    /// From the server's own files, if it has such.
+    /// The certificate loaded from the server's own files, if any.
     pub(super) own: Option<Arc<CertifiedKey>>,
     pub(super) managed: Arc<ManagedCertificate>,
 }

@@ -1,8 +1,8 @@
-//! What a node needs of a protocol: a [`ProtocolServer`], and a [`ProtocolClient`] if it pulls sources.
+//! The traits that a protocol implements: [`ProtocolServer`], and [`ProtocolClient`] if it can pull sources.
 //!
-//! A start or reload has two phases. First comes all that can fail, for all servers: the [`Sockets`] that each declares are bound, its
-//! certificate is read, and [`ProtocolServer::prepare`] is called. Then comes all that cannot: [`ProtocolServer::commit`], and
-//! [`ProtocolServer::listen`] on each worker. Sessions, and sockets whose address is unchanged, outlive a reload.
+//! A start or reload has two phases. The fallible phase runs first for all servers: it binds their [`Sockets`], loads
+//! their certificates and calls [`ProtocolServer::prepare`]. The infallible phase calls [`ProtocolServer::commit`],
+//! then [`ProtocolServer::listen`] on each worker. Sessions, and sockets whose address is unchanged, survive a reload.
 //!
 //! Starts, reloads and sources go through `dyn`; sessions and media never do.
 
@@ -35,27 +35,27 @@ use crate::source::{PullContext, SourceEnd};
 use crate::worker::bind::BindError;
 use crate::worker::{Worker, WorkerPool};
 
-/// A protocol's server. All workers share one, which lives as long as the node, also while it is switched off.
+/// A protocol's server. All workers share one instance, which lives as long as the node, even while it is disabled.
 pub trait ProtocolServer: Sized + Send + Sync + 'static {
-    /// Its keys, rules and listeners.
+    /// The server's configuration keys, validation rules and listeners.
     const SECTION: &'static ProtocolSection;
 
-    /// What it makes of a configuration.
+    /// The settings that the server derives from a configuration.
     type Settings;
 
-    /// Does all that can fail with a configuration, and changes nothing.
+    /// Does the fallible part of applying a configuration, without side effects.
     fn prepare(config: &Config, sockets: &Sockets) -> Result<Self::Settings, ServerError>;
 
-    /// A server without sessions, with its first settings.
+    /// Creates the server with its initial settings.
     fn new(services: Arc<Services>, settings: Self::Settings) -> Result<Self, ServerError>;
 
-    /// Puts later settings in force. Sessions stay.
+    /// Applies new settings. Existing sessions continue.
     fn commit(&self, settings: Self::Settings);
 
     /// Serves on one worker, from its thread. Called again after each commit.
     fn listen(self: Arc<Self>, worker: Rc<Worker>, listeners: Listeners);
 
-    /// Its lists in the API.
+    /// The collections that the server exposes in the API.
     fn collections(&self) -> Vec<Collection>;
 
     /// Starts the tasks that last as long as the node. Called once, on the control thread.
@@ -67,19 +67,19 @@ pub trait ProtocolServer: Sized + Send + Sync + 'static {
     }
 }
 
-/// A protocol's client of other servers.
+/// Pulls streams from other servers over one protocol.
 pub trait ProtocolClient: Send + Sync {
-    /// Connects to `pull.url` and publishes what comes, until that ends. Runs on a worker; the caller retries.
+    /// Connects to `pull.url` and publishes the stream until it ends. Runs on a worker; the caller retries.
     fn pull<'a>(&'a self, pull: &'a PullContext) -> LocalBoxFuture<'a, SourceEnd>;
 }
 
-/// Why a server cannot run with a configuration.
+/// An error applying a configuration to a server.
 #[derive(Debug, thiserror::Error)]
 pub enum ServerError {
     /// A port cannot be bound.
     #[error(transparent)]
     Bind(#[from] BindError),
-    /// A certificate cannot be read or made.
+    /// A certificate cannot be loaded or generated.
     #[error("{what}: cannot load the TLS certificate: {error}")]
     Tls {
         /// The listener.
@@ -92,7 +92,7 @@ pub enum ServerError {
     Address {
         /// The listener.
         what: &'static str,
-        /// As it is configured.
+        /// The configured address.
         address: Address,
         /// The cause.
         error: io::Error,

@@ -13,23 +13,23 @@ use crate::worker::WorkerPool;
 
 /// An entry in the list of protocols.
 pub struct Protocol {
-    /// Its part of the configuration.
+    /// The protocol's configuration section.
     pub section: &'static ProtocolSection,
     create: fn(&Arc<Services>, &Sockets) -> CreatedServer,
 }
 
 type CreatedServer = Result<Arc<dyn AnyServer>, ServerError>;
 
-/// A server that listens.
+/// A started server and its sockets.
 pub struct RunningServer {
     section: &'static ProtocolSection,
     server: Arc<dyn AnyServer>,
     sockets: Sockets,
-    /// Replacing it ends the tasks that accept for the configuration before.
+    /// Replacing this cancels the accept tasks of the previous configuration.
     _generation: Generation,
 }
 
-/// A server's next configuration, which can no longer fail. Dropping it changes nothing.
+/// A server's next configuration, ready to commit. Dropping it has no effect.
 pub struct PreparedServer {
     sockets: Sockets,
     commit: Box<dyn FnOnce()>,
@@ -47,12 +47,12 @@ impl Protocol {
         }
     }
 
-    /// Binds its ports. A node does so first of all: one that cannot serve is not to join a cluster.
+    /// Binds the protocol's ports. A node does this first, so that it never joins a cluster while unable to serve.
     pub fn bind(&self, config: &Config, unbound: &Sockets, workers: usize) -> Result<Sockets, ServerError> {
         unbound.reopen(self.section.declaration(&config.protocol_keys), config, workers)
     }
 
-    /// Its client, if it pulls this kind of source, for a program that serves nothing.
+    /// Returns the protocol's client if it handles this kind of source, without starting a server.
     pub fn client_for(&self, kind: &SourceKind, services: &Arc<Services>) -> Option<Arc<dyn ProtocolClient>> {
         self.section.source.as_ref().filter(|own| own.name == kind.name)?;
         (self.create)(services, &Sockets::default()).ok()?.client()
@@ -74,25 +74,25 @@ impl Protocol {
 }
 
 impl RunningServer {
-    /// Does all that can fail with another configuration.
+    /// Does the fallible part of a reload.
     pub fn prepare(&self, config: &Config, workers: usize) -> Result<PreparedServer, ServerError> {
         let sockets = self.sockets.reopen(self.section.declaration(&config.protocol_keys), config, workers)?;
         Ok(PreparedServer { commit: self.server.clone().prepare(config, &sockets)?, sockets })
     }
 
-    /// Goes on with what was prepared.
+    /// Applies a prepared configuration.
     pub fn commit(&mut self, PreparedServer { mut sockets, commit }: PreparedServer, pool: &WorkerPool) {
         commit();
         self._generation = self.server.clone().listen(&mut sockets, pool);
         self.sockets = sockets;
     }
 
-    /// Its lists in the API.
+    /// The collections that the server exposes in the API.
     pub fn collections(&self) -> Vec<Collection> {
         self.server.collections()
     }
 
-    /// Its client, with the name of the kind of source that it pulls.
+    /// Returns the name of the source kind that this protocol pulls, and its client.
     pub fn client(&self) -> Option<(&'static str, Arc<dyn ProtocolClient>)> {
         Some((self.section.source.as_ref()?.name, self.server.clone().client()?))
     }

@@ -1,5 +1,5 @@
-//! Listening sockets that outlive a reload: what a changed configuration leaves alone stays bound, with its queue of
-//! connections, and is handed to the next generation of accepting tasks as a copy of its descriptor.
+//! Listening sockets that survive a reload. A socket whose address is unchanged stays bound and keeps its accept queue;
+//! the next generation of accept tasks gets a duplicate of its descriptor.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -17,7 +17,7 @@ use crate::config::value::Address;
 use crate::config::{Config, Listener};
 use crate::worker::bind::{self, PortSharing};
 
-/// What one server has declared, bound and loaded.
+/// One server's bound sockets, certificate and listener settings.
 #[derive(Default)]
 pub struct Sockets {
     bound: Vec<BoundListener>,
@@ -30,19 +30,19 @@ pub struct Sockets {
 /// One address with a socket for each worker.
 struct BoundListener {
     declared: Listener,
-    /// Keeps the address, and what waits there to be accepted, over generations of tasks.
+    /// Keeps the address bound and its accept queue intact across generations.
     sockets: Arc<[Socket]>,
-    /// For the tasks of the next generation, one for each worker: made with all else that can fail.
+    /// Duplicates for the next generation's tasks, one per worker. Created during the fallible phase.
     copies: Vec<Socket>,
 }
 
 impl Sockets {
-    /// No sockets yet. Those that are opened from these use this certificate where they have no files.
+    /// Creates an empty set. Listeners opened from it use `managed` unless they have certificate files.
     pub fn unbound(managed: Arc<ManagedCertificate>) -> Self {
         Self { managed, ..Self::default() }
     }
 
-    /// The sockets for another declaration: binds what these lack, and reads the certificate again.
+    /// Returns the sockets for a new declaration, binding any missing ones and reloading the certificate.
     pub fn reopen(&self, declared: Declaration, config: &Config, workers: usize) -> Result<Self, ServerError> {
         let encrypted = declared.listeners.iter().find(|listener| listener.is_encrypted);
         let files = declared.certificate.as_ref().filter(|files| !config.is_replaced_by_acme(files));
@@ -60,17 +60,17 @@ impl Sockets {
         })
     }
 
-    /// Where the listener of this key is bound, if it is open.
+    /// The bound address of the listener for `key`, if it is open.
     pub fn local_addr(&self, key: &str) -> Option<SocketAddr> {
         self.find(key)?.local_addr()
     }
 
-    /// The proxies that may name the real client.
+    /// The proxies trusted to report the client's address.
     pub const fn trusted_proxies(&self) -> &Arc<[IpRange]> {
         &self.trusted_proxies
     }
 
-    /// Logs where they listen.
+    /// Logs the listening addresses.
     pub fn announce(&self) {
         for bound in &self.bound {
             if let Some(address) = bound.local_addr() {
@@ -80,7 +80,7 @@ impl Sockets {
         }
     }
 
-    /// The share of the next worker.
+    /// Takes the sockets for the next worker.
     pub fn take_listeners(&mut self, generation: &Generation) -> Listeners {
         let sockets = self.bound.iter_mut().filter_map(|bound| Some((bound.declared.clone(), bound.copies.pop()?)));
         let tls = self.certificate.as_ref().map(Certificate::acceptor);
@@ -108,9 +108,9 @@ impl Sockets {
             old => {
                 let resolved = resolve(what, address)?;
                 match old.and_then(|old| Some((old, old.local_addr()?))) {
-                    // The same in other words.
+                    // The same address, spelled differently.
                     Some((old, local)) if local == resolved => old.sockets.clone(),
-                    // The old sockets go when the new ones are there: a client finds one of the two at any time.
+                    // Bind the new sockets before closing the old ones, so that the port never stops accepting.
                     Some((_, local)) if local.port() == resolved.port() => bind(resolved, PortSharing::Ourselves)?,
                     _ => bind(resolved, PortSharing::Nobody)?,
                 }
@@ -128,7 +128,7 @@ impl BoundListener {
     }
 }
 
-/// The address to bind. On a machine without IPv6 "all addresses" are those of IPv4.
+/// Resolves the address to bind. On a machine without IPv6, the wildcard address falls back to IPv4.
 pub fn resolve(what: &'static str, address: &Address) -> Result<SocketAddr, ServerError> {
     let resolved = address.resolve().map_err(|error| ServerError::Address { what, address: address.clone(), error })?;
     let all = resolved.ip().is_unspecified() && resolved.is_ipv6();

@@ -1,4 +1,4 @@
-//! An HTTP server on a thread of its own, so that its long answers delay neither joins nor media.
+//! An HTTP server on a dedicated thread, so that its slow requests delay neither joins nor media.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -11,34 +11,34 @@ use crate::config::section::Declaration;
 use crate::web::{self, HttpHandler, HttpOptions};
 use crate::worker::admission::Admission;
 
-/// What a [`ThreadedServer`] answers with.
+/// The request handler of a [`ThreadedServer`].
 pub trait ThreadedHandler: HttpHandler + Clone + Send {
-    /// The key of its listener.
+    /// The configuration key of the listen address.
     const ADDRESS_KEY: &'static str;
 
-    /// Its listener and certificate under a configuration.
+    /// Returns the listener and certificate that a configuration specifies.
     fn declaration(config: &Config) -> Declaration;
 
-    /// What bounds its connections.
+    /// The connection limits.
     fn admission(&self) -> Arc<Admission>;
 }
 
-/// The server, whether it is switched on or not.
+/// An HTTP server with its own thread. It exists even while disabled.
 pub struct ThreadedServer<H> {
     handler: H,
     sockets: Sockets,
     generation: Generation,
-    /// Started when the server is first switched on.
+    /// Started when the server is first enabled.
     thread: Option<Arbiter>,
 }
 
 impl<H: ThreadedHandler> ThreadedServer<H> {
-    /// Its sockets under a configuration; keeps those of `old` that fit.
+    /// Binds the sockets for a configuration, reusing those in `old` that still match.
     pub fn bind(config: &Config, old: &Sockets) -> Result<Sockets, ServerError> {
         old.reopen(H::declaration(config), config, 1)
     }
 
-    /// Serves, if it has a socket.
+    /// Starts serving if there is a socket.
     pub fn start(config: &Config, handler: H, sockets: Sockets) -> Self {
         let mut server = Self { handler, sockets: Sockets::default(), generation: Generation::default(), thread: None };
         server.commit(config, sockets);
@@ -50,7 +50,7 @@ impl<H: ThreadedHandler> ThreadedServer<H> {
         Self::bind(config, &self.sockets)
     }
 
-    /// Goes on with other settings and sockets. Answers that are under way go on.
+    /// Applies new settings and sockets. Requests in flight continue.
     pub fn commit(&mut self, config: &Config, sockets: Sockets) {
         (self.sockets, self.generation) = (sockets, Generation::default());
         let mut listeners = self.sockets.take_listeners(&self.generation);

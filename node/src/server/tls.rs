@@ -21,7 +21,7 @@ use crate::config::{Config, Listener, pem};
 pub(super) struct Certificate(Arc<ServerConfig>);
 
 impl Certificate {
-    /// Loads a listener's PEM files; without any it gets the managed certificate.
+    /// Loads a listener's PEM files, or uses the managed certificate if it has none.
     pub(super) fn load(
         listener: &Listener,
         files: Option<&CertificateFiles>,
@@ -31,7 +31,7 @@ impl Certificate {
         let (what, mut own) = (listener.name, None);
         if let Some(CertificateFiles { files: [certificate, key], .. }) = files {
             let loaded = Arc::new(load(certificate, key).map_err(|error| ServerError::Tls { what, error })?);
-            if let Some(ends) = loaded.cert.first().and_then(|first| end_of(first)) {
+            if let Some(ends) = loaded.cert.first().and_then(|first| expiry_of(first)) {
                 actix_rt::spawn(remind(what, certificate.clone(), ends, Arc::downgrade(&loaded)));
             }
             own = Some(loaded);
@@ -45,40 +45,40 @@ impl Certificate {
         Ok(Self(Arc::new(tls)))
     }
 
-    /// Takes connections with it.
+    /// Returns an acceptor that presents this certificate.
     pub(super) fn acceptor(&self) -> TlsAcceptor {
         self.0.clone().into()
     }
 }
 
-/// Whether both files are there and fit, or why not.
+/// Checks that both files can be loaded and that the key matches the certificate.
 pub fn check_certificate(certificate: &Path, key: &Path) -> Result<(), String> {
     load(certificate, key).map(drop)
 }
 
-/// How long before its end a certificate is mentioned: those that renew themselves are renewed by then.
-const SOON: Duration = Duration::from_secs(14 * 86_400);
+/// How long before expiry the warnings start. Automatically renewed certificates have been replaced by then.
+const EXPIRY_WARNING: Duration = Duration::from_secs(14 * 86_400);
 
-/// Says each day that a certificate runs out, while it is used.
+/// Warns daily about an expiring certificate for as long as it is in use.
 async fn remind(what: &'static str, file: PathBuf, ends: SystemTime, used: Weak<CertifiedKey>) {
     while used.strong_count() > 0 {
-        if let Some(words) = running_out(ends, SystemTime::now()) {
-            warn!(file = %file.display(), "the TLS certificate of {what} {words}: renew it, because clients refuse expired certificates");
+        if let Some(notice) = expiry_notice(ends, SystemTime::now()) {
+            warn!(file = %file.display(), "the TLS certificate of {what} {notice}: renew it, because clients refuse expired certificates");
         }
         tokio::time::sleep(Duration::from_secs(86_400)).await;
     }
 }
 
-fn running_out(ends: SystemTime, now: SystemTime) -> Option<String> {
+fn expiry_notice(ends: SystemTime, now: SystemTime) -> Option<String> {
     match ends.duration_since(now) {
-        Ok(left) if left > SOON => None,
+        Ok(left) if left > EXPIRY_WARNING => None,
         Ok(left) => Some(format!("expires in {} days", left.as_secs() / 86_400)),
         Err(since) => Some(format!("expired {} days ago", since.duration().as_secs() / 86_400)),
     }
 }
 
-/// When a certificate ends, where that can be read.
-fn end_of(certificate: &[u8]) -> Option<SystemTime> {
+/// Returns a certificate's expiry time, if it can be parsed.
+fn expiry_of(certificate: &[u8]) -> Option<SystemTime> {
     let (_, certificate) = X509Certificate::from_der(certificate).ok()?;
     let seconds = u64::try_from(certificate.validity().not_after.timestamp()).unwrap_or(0);
     SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(seconds))
@@ -97,12 +97,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_certificate_is_mentioned_two_weeks_before_its_end() {
+    fn warns_two_weeks_before_expiry() {
         let day = |day: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(day * 86_400);
-        assert_eq!(running_out(day(100), day(80)), None);
-        assert_eq!(running_out(day(100), day(90)).unwrap(), "expires in 10 days");
-        assert_eq!(running_out(day(100), day(103)).unwrap(), "expired 3 days ago");
+        assert_eq!(expiry_notice(day(100), day(80)), None);
+        assert_eq!(expiry_notice(day(100), day(90)).unwrap(), "expires in 10 days");
+        assert_eq!(expiry_notice(day(100), day(103)).unwrap(), "expired 3 days ago");
         let made = rcgen::generate_simple_self_signed(vec!["a.example".into()]).unwrap();
-        assert!(end_of(made.cert.der()).unwrap() > SystemTime::now());
+        assert!(expiry_of(made.cert.der()).unwrap() > SystemTime::now());
     }
 }

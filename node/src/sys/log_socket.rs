@@ -1,17 +1,17 @@
-//! The sockets of the system's log daemons.
+//! Sockets for syslog and journald.
 
 use std::io;
 pub use std::os::unix::net::UnixDatagram as LocalDatagramSocket;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Where syslog listens.
+/// The path of the syslog socket.
 pub const SYSLOG: &str = "/dev/log";
 
-/// Where journald listens.
+/// The path of the journald socket.
 pub const JOURNAL: &str = "/run/systemd/journal/socket";
 
-/// Sends to a daemon by the socket's name, so that the daemon may start later or restart.
+/// Sends to a daemon by socket path instead of connecting, so that the daemon can start later or restart.
 #[derive(Debug)]
 pub struct LogSocket {
     socket: LocalDatagramSocket,
@@ -19,14 +19,14 @@ pub struct LogSocket {
 }
 
 impl LogSocket {
-    /// For the daemon at `path`.
+    /// Creates a socket for the daemon at `path`.
     pub fn new(path: impl Into<PathBuf>) -> io::Result<Self> {
         let socket = LocalDatagramSocket::unbound()?;
-        socket.set_write_timeout(Some(SEND_WITHIN))?;
+        socket.set_write_timeout(Some(SEND_TIMEOUT))?;
         Ok(Self { socket, path: path.into() })
     }
 
-    /// Sends one message. A daemon that has failed is not waited for until it takes one again.
+    /// Sends one message. After a failure, sends are non-blocking until one succeeds again.
     pub fn send(&self, message: &[u8]) -> io::Result<()> {
         let sent = self.socket.send_to(message, &self.path);
         self.socket.set_nonblocking(sent.is_err())?;
@@ -35,4 +35,4 @@ impl LogSocket {
 }
 
 /// The kernel queues as few as ten messages, so a burst has to wait for the daemon.
-const SEND_WITHIN: Duration = Duration::from_millis(500);
+const SEND_TIMEOUT: Duration = Duration::from_millis(500);

@@ -1,8 +1,8 @@
-//! What the operating system says of this machine, and what is asked of it.
+//! Queries the host's properties and adjusts process limits.
 
 use std::path::Path;
 
-/// The machine's name.
+/// The host name.
 pub fn host_name() -> String {
     std::fs::read_to_string("/proc/sys/kernel/hostname").map_or_else(|_| "node".into(), |name| name.trim().to_owned())
 }
@@ -22,14 +22,14 @@ pub fn is_container() -> bool {
     ["/.dockerenv", "/run/.containerenv"].iter().any(|file| Path::new(file).exists())
 }
 
-/// Whether a folder is part of a container, and ends with it, for want of a volume.
+/// Whether a directory is on the container's root file system rather than a volume, and so is lost with it.
 pub fn ends_with_its_container(folder: &Path) -> bool {
     use std::os::unix::fs::MetadataExt as _;
     let device = |path: &Path| std::fs::metadata(path).map(|metadata| metadata.dev()).ok();
     is_container() && device(folder).is_some() && device(folder) == device(Path::new("/"))
 }
 
-/// Each connection is a descriptor: the soft limit of 1,024 is a relic, the hard one is what the administrator meant.
+/// Raises the soft limit on open files to the hard limit. Each connection needs one, and the default 1,024 is too low.
 pub fn raise_descriptor_limit() {
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     // SAFETY: both calls get a valid pointer to a `rlimit` that lives for the call.

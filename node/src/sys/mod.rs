@@ -1,4 +1,4 @@
-//! All that differs by operating system. Nothing outside this module uses `std::os`, `libc` or `/proc`.
+//! Platform-specific code. Nothing outside this module uses `std::os`, `libc` or `/proc`.
 
 pub mod fs;
 pub mod log_socket;

@@ -1,8 +1,8 @@
-//! Who holds a port, to say more than "address in use".
+//! Finds the process that holds a port, for a more helpful error than "address in use".
 //!
-//! Linux only, by `/proc`: sockets by port in `/proc/net/*`, then the process whose descriptor has that socket's inode.
-//! Other people's processes can be looked into by root only; then the answer is `None`. Slow (it visits every process):
-//! for messages, not for hot paths.
+//! Linux only. It looks up the port's sockets in `/proc/net/*`, then the process with a descriptor for that inode. Only
+//! root can inspect other users' processes; otherwise the result is `None`. It scans every process, so use it for error
+//! messages and not on hot paths.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -34,20 +34,21 @@ impl fmt::Display for PortOwner {
     }
 }
 
-/// Finds the process that holds an address, or a part of it.
+/// Finds the process that holds this address or an overlapping one.
 pub fn who_holds(address: SocketAddr, proto: IpProtocol) -> Option<PortOwner> {
-    find(&in_the_way(address, proto))
+    find(&conflicting_inodes(address, proto))
 }
 
-/// A sentence as [`taken`] gives it, if another process than this one holds an address or a part of it. Looks at nothing but
-/// the kernel's tables, so a shared port shows as well.
+/// Returns the message of [`taken`] if another process holds this address or an overlapping one. It only reads the
+/// kernel's tables, so it also detects a shared port.
 pub fn taken_by_another(address: SocketAddr, proto: IpProtocol) -> Option<String> {
     let own = format!("/proc/{}", std::process::id());
-    let others: Vec<u64> = in_the_way(address, proto).into_iter().filter(|inode| !holds(&own, &[*inode])).collect();
-    (!others.is_empty()).then(|| sentence(address, proto, find(&others)))
+    let others: Vec<u64> =
+        conflicting_inodes(address, proto).into_iter().filter(|inode| !holds(&own, &[*inode])).collect();
+    (!others.is_empty()).then(|| in_use_message(address, proto, find(&others)))
 }
 
-/// Whether a socket on one host is in the way of one on the other, on the same port. All hosts of IPv6 are those of IPv4 too.
+/// Whether sockets bound to these addresses on the same port conflict. The IPv6 wildcard also covers IPv4.
 pub fn overlap(a: IpAddr, b: IpAddr) -> bool {
     let (a, b) = (a.to_canonical(), b.to_canonical());
     let covers = |all: IpAddr, one: IpAddr| all.is_unspecified() && (all.is_ipv6() || one.is_ipv4());
@@ -69,13 +70,13 @@ pub(super) fn is_connected_by(client: SocketAddr, server_ports: &[u16], pids: &[
     };
     // The kernel may skip a line while other sockets come and go.
     let inodes = std::iter::repeat_with(read).take(2).find(|inodes| !inodes.is_empty());
-    // Connections to different servers can share a local address, so one of them is no proof.
+    // Connections to different servers can share a local address, so all matches must belong to the processes.
     let is_theirs = |inode: u64| pids.iter().any(|pid| holds(&format!("/proc/{pid}"), &[inode]));
     inodes.is_some_and(|inodes| inodes.into_iter().all(is_theirs))
 }
 
-/// The sockets that keep an address from being bound.
-fn in_the_way(address: SocketAddr, proto: IpProtocol) -> Vec<u64> {
+/// Returns the inodes of the sockets that prevent binding an address.
+fn conflicting_inodes(address: SocketAddr, proto: IpProtocol) -> Vec<u64> {
     let sockets = sockets(address.port(), proto).into_iter();
     sockets.filter(|(ip, _)| overlap(*ip, address.ip())).map(|(_, inode)| inode).collect()
 }
@@ -89,12 +90,12 @@ fn find(inodes: &[u64]) -> Option<PortOwner> {
     pids.find(|pid: &u32| holds(&format!("/proc/{pid}"), inodes)).map(|pid| PortOwner { pid, name: name(pid) })
 }
 
-/// A sentence for an address that could not be bound: `port 8554 (TCP) is taken by ffmpeg (pid 123)`.
+/// Describes an address that could not be bound: `port 8554 (TCP) is already in use by ffmpeg (pid 123)`.
 pub fn taken(address: SocketAddr, proto: IpProtocol) -> String {
-    sentence(address, proto, who_holds(address, proto))
+    in_use_message(address, proto, who_holds(address, proto))
 }
 
-fn sentence(address: SocketAddr, proto: IpProtocol, holder: Option<PortOwner>) -> String {
+fn in_use_message(address: SocketAddr, proto: IpProtocol, holder: Option<PortOwner>) -> String {
     let port = address.port();
     let word = match proto {
         IpProtocol::Tcp => "TCP",
@@ -109,7 +110,7 @@ fn sentence(address: SocketAddr, proto: IpProtocol, holder: Option<PortOwner>) -
     }
 }
 
-/// The sockets of all processes on a port: address and inode.
+/// Returns the address and inode of every socket on a port.
 fn sockets(port: u16, proto: IpProtocol) -> Vec<(IpAddr, u64)> {
     // The kernel's names: 0A is LISTEN; 07 is CLOSE, which for UDP means bound and not connected.
     let (tables, state) = match proto {
@@ -122,7 +123,7 @@ fn sockets(port: u16, proto: IpProtocol) -> Vec<(IpAddr, u64)> {
         .collect()
 }
 
-/// `sl local_address rem_address st tx:rx tr:when retrnsmt uid timeout inode …`, all numbers of addresses in hexadecimal.
+/// Parses `sl local_address rem_address st tx:rx tr:when retrnsmt uid timeout inode …`. Addresses are hexadecimal.
 fn socket(line: &str, port: u16, state: &str) -> Option<(IpAddr, u64)> {
     let mut fields = line.split_whitespace();
     let (ip, local_port) = fields.nth(1)?.rsplit_once(':')?;
@@ -131,7 +132,7 @@ fn socket(line: &str, port: u16, state: &str) -> Option<(IpAddr, u64)> {
     Some((address(ip)?, inode))
 }
 
-/// Words of 32 bits, each as the machine keeps it.
+/// Parses an address written as 32-bit words in native byte order.
 fn address(hex: &str) -> Option<IpAddr> {
     let word = |at: usize| Some(u32::from_str_radix(hex.get(at..at + 8)?, 16).ok()?.to_ne_bytes());
     match hex.len() {
@@ -166,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn our_own_ports_lead_to_us() {
+    fn finds_own_process_by_port() {
         let tcp = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let udp = std::net::UdpSocket::bind("[::]:0").unwrap();
         let ports = [(tcp.local_addr(), IpProtocol::Tcp), (udp.local_addr(), IpProtocol::Udp)];
@@ -180,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn who_holds_the_port_on_another_address_is_not_in_the_way() {
+    fn disjoint_addresses_do_not_conflict() {
         let socket = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let at = |ip: &str| SocketAddr::new(ip.parse().unwrap(), socket.local_addr().unwrap().port());
         for (ip, is_held) in
@@ -193,13 +194,13 @@ mod tests {
     }
 
     #[test]
-    fn our_own_sockets_are_no_strangers() {
+    fn own_sockets_are_not_foreign() {
         let own = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         assert_eq!(taken_by_another(own.local_addr().unwrap(), IpProtocol::Tcp), None);
     }
 
     #[test]
-    fn a_line_of_the_kernel() {
+    fn parses_proc_net_line() {
         let line = "   0: 0100007F:216A 00000000:0000 0A 00000000:00000000 00:00000000 00000000  1000 0 12345 1 0 100";
         assert_eq!(socket(line, 0x216A, "0A"), Some(("127.0.0.1".parse().unwrap(), 12345)));
         assert_eq!(socket(line, 0x216A, "07"), None);

@@ -1,4 +1,4 @@
-//! Child processes, each in a process group of its own, so that whatever they start ends with them.
+//! Runs each child in its own process group, so that its descendants are terminated with it.
 
 use std::io;
 use std::net::SocketAddr;
@@ -16,11 +16,11 @@ pub struct ProcessGroup {
     id: ProcessGroupId,
 }
 
-/// The number of a process group.
+/// A process group id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ProcessGroupId(pub(super) i32);
 
-/// How often descendants are looked for after the child has exited. The system reports only the end of children.
+/// Poll interval for descendants after the child has exited. The system only reports the exit of direct children.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl ProcessGroup {
@@ -33,7 +33,7 @@ impl ProcessGroup {
         Ok(Self { leader, id })
     }
 
-    /// Its number.
+    /// The process group id.
     pub const fn id(&self) -> ProcessGroupId {
         self.id
     }
@@ -45,7 +45,7 @@ impl ProcessGroup {
 
     /// Waits until its descendants have exited too. Cancel safe.
     pub async fn emptied(&mut self) {
-        // The status is for `exited`.
+        // `exited` reports the status.
         let _ = self.leader.wait().await;
         while self.id.signal(0)
             && let Some(member) = self.id.members().pop()
@@ -54,12 +54,12 @@ impl ProcessGroup {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
-        // Orphans become the node's children where it is process 1, as in a container.
+        // Orphans are reparented to the node when it runs as PID 1, as in a container.
         // SAFETY: `waitpid` accepts a null pointer for the status, and touches no other memory.
         while unsafe { libc::waitpid(-self.id.0, std::ptr::null_mut(), libc::WNOHANG) } > 0 {}
     }
 
-    /// Sends `SIGINT` to all, and `SIGKILL` to those that are left after `grace`. Returns whether none was left.
+    /// Sends `SIGINT` to the group, then `SIGKILL` after `grace`. Returns whether all processes exited in time.
     pub async fn stop(mut self, grace: Duration) -> bool {
         self.id.signal(libc::SIGINT);
         let has_ended = tokio::time::timeout(grace, self.emptied()).await.is_ok();
@@ -80,7 +80,7 @@ impl Drop for ProcessGroup {
 }
 
 impl ProcessGroupId {
-    /// Whether a member has made the TCP connection from `client` to one of `server_ports`; false where the system does not tell.
+    /// Whether a member opened the TCP connection from `client` to one of `server_ports`; false if that is unknown.
     /// Blocks while it reads `/proc`.
     pub fn has_connection(self, client: SocketAddr, server_ports: &[u16]) -> bool {
         ports::is_connected_by(client, server_ports, &self.members())
@@ -88,7 +88,8 @@ impl ProcessGroupId {
 
     /// Signals all members, and returns whether there are any.
     pub(super) fn signal(self, signal: i32) -> bool {
-        // SAFETY: `kill` takes only numbers. 0 and 1 are excluded, because they would mean this group and all processes.
+        // SAFETY: `kill` takes only numbers. 0 and 1 are excluded, because they would mean this group and all
+        // processes.
         self.0 > 1 && unsafe { libc::kill(-self.0, signal) } == 0
     }
 

@@ -1,7 +1,8 @@
 //! A helper process that ends the node's process groups when the node dies, even by `SIGKILL`.
 //!
-//! `PR_SET_PDEATHSIG` would reach only direct children, not what a script has started. The reaper is this program under another
-//! name, started with the first command. It reads group numbers from a pipe, which the system closes when the node is gone.
+//! `PR_SET_PDEATHSIG` would only reach direct children, not the processes that a script starts. The reaper is this
+//! executable under another name, spawned with the first command. It reads process group ids from a pipe, which closes
+//! when the node exits.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write as _};
@@ -17,7 +18,7 @@ use super::process::ProcessGroupId;
 /// The reaper's `argv[0]`.
 const NAME: &str = "hook-reaper";
 
-/// From `SIGINT` to `SIGKILL`. It is short, because another node is about to start the same commands.
+/// Delay between `SIGINT` and `SIGKILL`. It is short because another node is about to start the same commands.
 const GRACE: Duration = Duration::from_secs(1);
 
 static REAPER: Mutex<Reaper> = Mutex::new(Reaper { process: None, groups: BTreeSet::new() });
@@ -52,7 +53,7 @@ pub fn run_if_requested() -> bool {
     true
 }
 
-/// Starts the reaper unless it runs.
+/// Starts the reaper unless it is already running.
 pub(super) fn start() -> io::Result<()> {
     let mut reaper = REAPER.lock();
     if reaper.process.as_mut().is_some_and(|process| matches!(process.try_wait(), Ok(None))) {
@@ -67,14 +68,14 @@ pub(super) fn start() -> io::Result<()> {
     Ok(())
 }
 
-/// The group is to end with the node.
+/// Registers a group to be terminated when the node dies.
 pub(super) fn watch(group: ProcessGroupId) {
     let mut reaper = REAPER.lock();
     reaper.groups.insert(group);
     reaper.send(group.0);
 }
 
-/// The group has ended, and the system may reuse its number.
+/// Unregisters a group that has exited, because the system may reuse its id.
 pub(super) fn forget(group: ProcessGroupId) {
     let mut reaper = REAPER.lock();
     reaper.groups.remove(&group);
@@ -84,7 +85,7 @@ pub(super) fn forget(group: ProcessGroupId) {
 impl Reaper {
     fn send(&self, number: i32) {
         if let Some(mut pipe) = self.process.as_ref().and_then(|process| process.stdin.as_ref()) {
-            // One write, so that no half of a number arrives. If the reaper is gone, the next `start` replaces it.
+            // A single write keeps the line atomic. If the reaper is gone, the next `start` replaces it.
             let _ = pipe.write_all(format!("{number}\n").as_bytes());
         }
     }

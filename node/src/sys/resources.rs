@@ -7,18 +7,18 @@ use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-/// What a folder lies on.
+/// The file system that contains a directory.
 #[derive(Clone, Copy, Debug)]
 pub struct Volume {
     /// Bytes that an unprivileged user can still write.
     pub free_bytes: u64,
-    /// It is lost when the machine restarts.
+    /// Whether it is a tmpfs, which is lost on reboot.
     pub is_in_memory: bool,
-    /// NFS or SMB.
+    /// Whether it is mounted over NFS or SMB.
     pub is_on_network: bool,
 }
 
-/// A number such as `net.core.somaxconn`. Containers hide some.
+/// Reads a numeric sysctl such as `net.core.somaxconn`. Containers hide some of them.
 pub fn sysctl(name: &str) -> Option<u64> {
     fs::read_to_string(Path::new("/proc/sys/").join(name.replace('.', "/"))).ok()?.trim().parse().ok()
 }
@@ -29,7 +29,7 @@ pub fn descriptor_limit(pid: u32) -> Option<u64> {
     limits.lines().find_map(|line| line.strip_prefix("Max open files"))?.split_whitespace().nth(1)?.parse().ok()
 }
 
-/// Whether a process has a file open that lies directly in this folder.
+/// Whether a process has a file open directly in this directory.
 pub fn has_file_open_in(pid: u32, folder: &Path) -> bool {
     let (Ok(folder), Ok(open)) = (folder.canonicalize(), fs::read_dir(format!("/proc/{pid}/fd"))) else { return false };
     open.flatten().flat_map(|entry| fs::read_link(entry.path())).any(|file| file.parent() == Some(&folder))

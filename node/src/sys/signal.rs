@@ -7,7 +7,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 pub struct ReloadSignal(Option<Signal>);
 
 impl ReloadSignal {
-    /// From now on the signal no longer ends the process.
+    /// Installs the handler, after which the signal no longer terminates the process.
     pub fn listen() -> Self {
         Self(signal(SignalKind::hangup()).ok())
     }
@@ -21,7 +21,7 @@ impl ReloadSignal {
     }
 }
 
-/// Waits until somebody asks the process to end.
+/// Waits for `SIGTERM` or `SIGINT`.
 pub async fn terminated() {
     let (Ok(mut terminate), Ok(mut interrupt)) = (signal(SignalKind::terminate()), signal(SignalKind::interrupt()))
     else {

@@ -7,7 +7,7 @@ use std::os::fd::AsRawFd;
 use libc::{c_int, socklen_t};
 use socket2::{Socket, Type};
 
-/// Sets an option that is a number.
+/// Sets an integer socket option.
 fn set(socket: &impl AsRawFd, (level, name): (c_int, c_int), value: c_int) -> io::Result<()> {
     // SAFETY: the descriptor is open for the call, and the option value is a `c_int` of the length that is passed.
     let set = unsafe {
@@ -16,26 +16,26 @@ fn set(socket: &impl AsRawFd, (level, name): (c_int, c_int), value: c_int) -> io
     if set == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-/// Bounds what the kernel holds of a TCP connection without having sent it.
+/// Limits the unsent data that the kernel buffers for a TCP connection.
 pub fn limit_unsent(socket: &impl AsRawFd, bytes: u32) -> io::Result<()> {
     set(socket, (libc::IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT), c_int::try_from(bytes).unwrap_or(c_int::MAX))
 }
 
-/// Lets datagrams be sent in fragments where the way is too narrow for them. `quinn-udp` forbids it, for QUIC finds out by itself what
-/// a way carries; RTP does not, and its packets would just vanish in a VPN.
+/// Allows fragmentation of datagrams that exceed the path MTU. `quinn-udp` disables it because QUIC discovers the MTU
+/// itself. RTP does not, so its packets would be dropped silently in a VPN.
 pub fn allow_fragments(socket: &impl AsRawFd, is_ipv6: bool) -> io::Result<()> {
     // An IPv6 socket has IPv4 peers as well.
     set(socket, (libc::IPPROTO_IP, libc::IP_MTU_DISCOVER), libc::IP_PMTUDISC_DONT)?;
     if is_ipv6 {
         set(socket, (libc::IPPROTO_IPV6, libc::IPV6_DONTFRAG), 0)?;
-        // Only the sender may cut these: it has to know how narrow the way is.
+        // In IPv6 only the sender can fragment, so it must learn the path MTU.
         set(socket, (libc::IPPROTO_IPV6, libc::IPV6_MTU_DISCOVER), libc::IPV6_PMTUDISC_WANT)?;
     }
     Ok(())
 }
 
-/// Lets a listener bind while connections of an earlier process linger. `share`: several sockets may bind the address, and the
-/// kernel spreads peers over them.
+/// Lets a listener bind while connections of an earlier process linger. With `share`, several sockets may bind the
+/// address, and the kernel distributes peers among them.
 pub fn allow_reuse(socket: &Socket, kind: Type, share: bool) -> io::Result<()> {
     socket.set_reuse_address(kind == Type::STREAM)?;
     socket.set_reuse_port(share)
@@ -56,7 +56,7 @@ pub fn lacks_segmentation(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(libc::EIO | libc::EINVAL | libc::EOPNOTSUPP))
 }
 
-/// Has no checksums made of what is sent.
+/// Disables checksums on outgoing datagrams.
 #[cfg(test)]
 pub fn send_no_checksums(socket: &impl AsRawFd) -> io::Result<()> {
     set(socket, (libc::SOL_SOCKET, libc::SO_NO_CHECK), 1)

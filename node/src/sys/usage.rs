@@ -1,26 +1,26 @@
-//! What this process uses of the machine.
+//! This process's resource usage.
 
 use std::fs;
 
-/// The figures that Prometheus's clients report of a process.
+/// The standard process metrics that Prometheus clients report.
 #[derive(Clone, Copy, Debug)]
 pub struct ProcessUsage {
     /// User and system time.
     pub cpu_seconds: f64,
-    /// Memory in RAM.
+    /// Resident set size.
     pub resident_bytes: u64,
-    /// Address space.
+    /// Virtual memory size.
     pub virtual_bytes: u64,
-    /// Threads.
+    /// Number of threads.
     pub threads: u64,
-    /// Open descriptors; unknown if none is left to count them with.
+    /// Number of open descriptors, or `None` if no descriptor is free for counting them.
     pub descriptors: Option<u64>,
-    /// Their soft limit.
+    /// The soft limit on open descriptors.
     pub descriptors_max: Option<u64>,
 }
 
 impl ProcessUsage {
-    /// Reads them; `None` without procfs.
+    /// Reads the current usage, or returns `None` without procfs.
     pub fn read() -> Option<Self> {
         let stat = fs::read_to_string("/proc/self/stat").ok()?;
         // Numbered as in proc_pid_stat(5). The second field is the program's name, which may hold anything.
@@ -40,7 +40,7 @@ impl ProcessUsage {
     }
 }
 
-/// Since Linux 6.2 the folder's size is their number, which saves listing thousands.
+/// Since Linux 6.2, the directory's size is the descriptor count, which avoids listing thousands of entries.
 fn open_descriptors() -> Option<u64> {
     match fs::metadata("/proc/self/fd").ok()?.len() {
         0 => Some(fs::read_dir("/proc/self/fd").ok()?.count() as u64),

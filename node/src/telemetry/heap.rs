@@ -1,7 +1,7 @@
-//! The live heap: bytes that are allocated and not freed. Unlike resident memory it shows a leak at once.
+//! Counts live heap bytes: allocated and not yet freed. Unlike resident memory, this reveals a leak immediately.
 //!
-//! All threads share one counter, which is too dear for production. So it counts from the first allocation, and only a node
-//! with `chaos: yes` goes on once its configuration is read.
+//! All threads share one counter, which is too expensive for production. Counting starts with the first allocation and
+//! stops once the configuration is loaded, unless it has `chaos: yes`.
 
 use std::alloc::{GlobalAlloc, Layout};
 use std::sync::atomic::Ordering::Relaxed;
@@ -10,17 +10,17 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 static IS_COUNTING: AtomicBool = AtomicBool::new(true);
 static LIVE_BYTES: AtomicUsize = AtomicUsize::new(0);
 
-/// Ends the counting for good.
+/// Stops counting permanently.
 pub fn stop_counting() {
     IS_COUNTING.store(false, Relaxed);
 }
 
-/// The live heap, while it is counted.
+/// Returns the live heap size, or `None` once counting has stopped.
 pub fn live_bytes() -> Option<usize> {
     IS_COUNTING.load(Relaxed).then(|| LIVE_BYTES.load(Relaxed))
 }
 
-/// An allocator whose blocks are counted.
+/// Wraps an allocator and counts its live bytes.
 #[derive(Debug)]
 pub struct CountingAllocator<A>(pub A);
 
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn blocks_count_until_they_are_freed() {
+    fn counts_bytes_until_freed() {
         let allocator = CountingAllocator(std::alloc::System);
         let [small, large] = [100, 300].map(|size| Layout::from_size_align(size, 8).unwrap());
         // SAFETY: one block, with the layout that it has at each step.

@@ -1,7 +1,7 @@
-//! An event as one line: text for people or JSON for programs.
+//! Formats an event as one line of text or JSON.
 //!
-//! Much of what is logged came from the network. Whatever could move a cursor, colour a terminal, begin another line or
-//! turn the direction of writing is escaped, so that nobody forges a log.
+//! Much of the logged data comes from the network. Terminal control sequences, line breaks and bidirectional overrides
+//! are escaped to prevent log injection.
 
 use std::fmt::{self, Write};
 use std::time::SystemTime;
@@ -22,13 +22,13 @@ pub(super) struct LogRecord {
 }
 
 impl LogRecord {
-    /// What the log says of itself.
+    /// Creates a warning about the logging system itself.
     pub(super) fn warning(message: String) -> Self {
         Self { time: SystemTime::now(), level: Level::WARN, fields: LogFields { message, others: Vec::new() } }
     }
 }
 
-/// Fields of an event or span, in order; `message` apart.
+/// The fields of an event or span, in order, with `message` kept separately.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct LogFields {
     message: String,
@@ -36,24 +36,24 @@ pub(super) struct LogFields {
 }
 
 impl LogFields {
-    /// Adds the fields of a span around the event.
+    /// Adds the fields of an enclosing span.
     pub(super) fn extend(&mut self, other: &Self) {
         self.others.extend(other.others.iter().cloned());
     }
 
-    /// Sets a field, as the last one.
+    /// Sets a field and moves it to the end.
     pub(super) fn set(&mut self, name: &'static str, value: Value) {
         self.others.retain(|(have, _)| *have != name);
         self.others.push((name, value));
     }
 
-    /// Says which node writes the line. An event's own `node` is another member of the cluster.
+    /// Adds the local node's name. An existing `node` field refers to another node and is renamed to `member`.
     pub(super) fn set_node(&mut self, node: &str) {
         self.others.iter_mut().filter(|(name, _)| *name == "node").for_each(|(name, _)| *name = "member");
         self.set("node", node.into());
     }
 
-    /// All but the message.
+    /// Iterates over all fields except the message.
     pub(super) fn iter(&self) -> impl Iterator<Item = &(&'static str, Value)> {
         self.others.iter()
     }
@@ -70,7 +70,7 @@ impl LogFields {
 impl Visit for LogFields {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         let text = limited(format_args!("{value:?}"));
-        // The message is text already; fields may be values in the form that programmers read.
+        // The message is already plain text, but other fields may be in `Debug` form.
         let text = if field.name() == "message" { Some(text) } else { plain(&text) };
         if let Some(text) = text {
             self.add(field, Value::String(text));
@@ -98,7 +98,7 @@ impl Visit for LogFields {
     }
 }
 
-/// `Some("timed out")` as `timed out`, `["a", "b"]` as `a, b`; `None` is nothing to write.
+/// Simplifies `Debug` output: `Some("timed out")` becomes `timed out`, `["a", "b"]` becomes `a, b`, `None` is omitted.
 fn plain(text: &str) -> Option<String> {
     if text == "None" {
         return None;
@@ -107,11 +107,11 @@ fn plain(text: &str) -> Option<String> {
     if let Ok(list) = serde_json::from_str::<Vec<String>>(inner) {
         return Some(list.join(", "));
     }
-    // Where a text has more than JSON's escapes it stays in its quotes.
+    // A string with escapes that JSON lacks keeps its quotes.
     Some(serde_json::from_str::<String>(inner).unwrap_or_else(|_| inner.to_owned()))
 }
 
-/// Three letters, as MediaMTX writes them.
+/// Returns the three-letter level name that MediaMTX uses.
 fn word(level: Level) -> &'static str {
     match level {
         Level::ERROR => "ERR",
@@ -154,7 +154,7 @@ pub(super) fn json(LogRecord { time, level, fields }: &LogRecord) -> String {
     object.insert("message".into(), harmless(&fields.message).into());
     for (name, value) in &fields.others {
         let value = if let Value::String(text) = value { harmless(text).into() } else { value.clone() };
-        // A field never takes the place of the three above.
+        // A field must not overwrite the three keys above.
         let name = if object.contains_key(*name) { format!("field_{name}") } else { (*name).to_owned() };
         object.insert(name, value);
     }
@@ -167,7 +167,7 @@ fn is_bare(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|c| c.is_ascii_graphic() && !matches!(c, '"' | '=' | '\\'))
 }
 
-/// Formats a value; what is beyond [`VALUE_BYTES_MAX`] is cut.
+/// Formats a value, truncated to [`VALUE_BYTES_MAX`].
 fn limited(arguments: fmt::Arguments<'_>) -> String {
     struct TruncatingWriter(String);
     impl Write for TruncatingWriter {
@@ -188,5 +188,5 @@ fn limited(arguments: fmt::Arguments<'_>) -> String {
     limited.0
 }
 
-/// Bytes of one value in a log. URLs and SDP lines are shorter.
+/// Maximum length of a logged value. URLs and SDP lines are shorter.
 const VALUE_BYTES_MAX: usize = 4096;

@@ -1,4 +1,4 @@
-//! The log file: rotated by size, and opened anew when somebody has moved it away, as logrotate does.
+//! The log file. It is rotated by size, and reopened if a tool such as logrotate moves it.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -13,22 +13,22 @@ pub(super) struct LogFile {
     rotation: Option<LogRotation>,
     file: File,
     bytes: u64,
-    looked_at: Instant,
+    checked_at: Instant,
 }
 
 impl LogFile {
-    /// Opens it at its end, and makes it if it is not there.
+    /// Opens the file for appending, creating it if necessary.
     pub(super) fn open(path: &Path, rotation: Option<LogRotation>) -> io::Result<Self> {
         let file = OpenOptions::new().append(true).create(true).open(path)?;
-        // `/dev/stdout` is a link, and is not to be renamed.
+        // Only rotate regular files: `/dev/stdout` is a symlink and must not be renamed.
         let rotation = rotation.filter(|_| fs::symlink_metadata(path).is_ok_and(|metadata| metadata.is_file()));
-        Ok(Self { path: path.to_owned(), rotation, bytes: file.metadata()?.len(), file, looked_at: Instant::now() })
+        Ok(Self { path: path.to_owned(), rotation, bytes: file.metadata()?.len(), file, checked_at: Instant::now() })
     }
 
-    /// Where no new file can be had, the old one is better than none.
+    /// Appends a line. If reopening or rotating fails, it keeps writing to the old file.
     pub(super) fn write(&mut self, line: &[u8]) -> io::Result<()> {
-        if self.looked_at.elapsed() >= LOOK_EVERY {
-            self.looked_at = Instant::now();
+        if self.checked_at.elapsed() >= CHECK_INTERVAL {
+            self.checked_at = Instant::now();
             let _ = self.follow_changes();
         }
         let is_full = |rotation: &LogRotation| self.bytes > 0 && self.bytes + line.len() as u64 > rotation.bytes_max;
@@ -50,7 +50,7 @@ impl LogFile {
 
     fn rotate(&mut self, keep: u32) -> io::Result<()> {
         let older = |number: u32| self.path.with_added_extension(number.to_string());
-        // Up to the first free number only, so that a rotation that fails again and again deletes nothing.
+        // Shift only up to the first unused number, so that repeated failures delete nothing.
         let last = (1..keep).find(|number| !older(*number).exists()).unwrap_or(keep);
         (1..last).rev().try_for_each(|number| fs::rename(older(number), older(number + 1)))?;
         fs::rename(&self.path, older(1))?;
@@ -59,8 +59,8 @@ impl LogFile {
     }
 }
 
-/// A line more in a file that was moved does no harm.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// How often to check whether the file was moved. A few extra lines in the old file are harmless.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 #[cfg(test)]
 mod tests {
@@ -71,19 +71,19 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_was_moved_away_is_begun_anew() {
+    fn reopens_moved_file() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("weft.log");
         let mut log = LogFile::open(&path, None).unwrap();
         log.write(b"one").unwrap();
         fs::rename(&path, path.with_added_extension("1")).unwrap();
-        log.looked_at -= LOOK_EVERY;
+        log.checked_at -= CHECK_INTERVAL;
         log.write(b"two").unwrap();
         assert_eq!(contents(&path), ["two", "one", "", ""]);
     }
 
     #[test]
-    fn a_full_file_is_rotated_between_lines_and_across_restarts() {
+    fn rotates_whole_lines_across_restarts() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("weft.log");
         for lines in [&["aa", "bb", "cc"][..], &["dd", "too long", "ee"]] {

@@ -1,6 +1,6 @@
-//! Logs by `tracing`: text or JSON lines, to standard output, a file, syslog and journald, at the configured level.
+//! Logging with `tracing`: text or JSON lines to standard output, a file, syslog and journald.
 //!
-//! Each event is one line, with the fields of the spans around it. [`init`] is called once, before anything is logged.
+//! Each event is one line and includes the fields of its enclosing spans. Call [`init`] once, before logging anything.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -21,30 +21,30 @@ use super::writer::{LogSink, LogWriter};
 use crate::config::{LogConfig, LogLevel};
 use crate::sys::log_socket::{JOURNAL, LogSocket, SYSLOG};
 
-/// Why nothing can be logged.
+/// An error setting up logging.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum LogError {
     /// The file cannot be opened.
     #[error("cannot open log file {path}: {source}", path = path.display())]
     File {
-        /// Which.
+        /// The log file's path.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: std::io::Error,
     },
-    /// The system gives no socket.
-    #[error("cannot open a socket for the system's log: {0}")]
+    /// The socket for syslog or journald cannot be created.
+    #[error("cannot open a socket for the system log: {0}")]
     Socket(std::io::Error),
-    /// The system gives no thread.
+    /// The log thread cannot be spawned.
     #[error("cannot start the log thread: {0}")]
     Thread(std::io::Error),
-    /// Somebody else has set up logging in this process.
-    #[error("logging is set up already")]
+    /// This process already has a global subscriber.
+    #[error("logging is already initialized")]
     Twice,
 }
 
-/// Writes out what is queued when it is dropped. Keep it until the node ends.
+/// Flushes queued lines when dropped. Keep it until the node exits.
 #[must_use]
 pub struct LogGuard {
     lines: LogWriter,
@@ -52,7 +52,7 @@ pub struct LogGuard {
 }
 
 impl LogGuard {
-    /// Changes how much is logged.
+    /// Returns a handle for changing the log level.
     pub fn levels(&self) -> LogLevels {
         self.levels.clone()
     }
@@ -64,12 +64,12 @@ impl Drop for LogGuard {
     }
 }
 
-/// Changes how much is logged while the node runs.
+/// Changes the log level at run time.
 #[derive(Clone)]
 pub struct LogLevels(Arc<dyn Fn(LogLevel) + Send + Sync>);
 
 impl LogLevels {
-    /// From now on this much.
+    /// Sets the log level.
     pub fn set(&self, level: LogLevel) {
         (self.0)(level);
     }
@@ -107,12 +107,12 @@ fn subscriber(config: &LogConfig, sinks: Vec<LogSink>) -> Result<(impl Subscribe
     let layer = LineLayer { lines: lines.clone() };
     let (filter, handle) = reload::Layer::new(targets(config.level));
     let subscriber = Registry::default().with(layer.with_filter(filter));
-    // It fails only when the subscriber is gone, and then nobody logs.
+    // Reloading only fails if the subscriber is gone, and then nothing is logged anyway.
     let levels = LogLevels(Arc::new(move |level| drop(handle.reload(targets(level)))));
     Ok((subscriber, LogGuard { lines, levels }))
 }
 
-/// Ours at the configured level; libraries one level quieter, for they speak of themselves and not of streams.
+/// Logs Weft at the configured level and dependencies one level quieter, because they mostly report internals.
 fn targets(level: LogLevel) -> Targets {
     let (ours, libraries) = match level {
         LogLevel::Error => (LevelFilter::ERROR, LevelFilter::ERROR),
@@ -120,7 +120,7 @@ fn targets(level: LogLevel) -> Targets {
         LogLevel::Info => (LevelFilter::INFO, LevelFilter::WARN),
         LogLevel::Debug => (LevelFilter::DEBUG, LevelFilter::INFO),
     };
-    // Raft warns of every message to a node that is down; what is worth knowing the cluster says itself.
+    // Raft warns about every message to a node that is down, and the cluster crate already logs what matters.
     Targets::new().with_target("weft", ours).with_target("openraft", LevelFilter::ERROR).with_default(libraries)
 }
 
@@ -176,13 +176,13 @@ mod tests {
         text.lines().map(str::to_owned).collect()
     }
 
-    /// The lines without their time and node.
+    /// Strips the timestamp and node from each line.
     fn timeless(lines: &[String]) -> Vec<&str> {
         lines.iter().map(|line| line.split_once(' ').unwrap().1.strip_suffix(" node=a").unwrap()).collect()
     }
 
     #[test]
-    fn text_has_message_fields_and_the_span_around() {
+    fn text_includes_event_and_span_fields() {
         let lines = logged(LogLevel::Info, false, || {
             let _span = tracing::info_span!("session", id = 7u32, peer = "192.0.2.1:5").entered();
             tracing::info!(path = "cam/front", agent = "VLC media player", live = true, "reads");
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_that_repeat_are_folded_with_their_count() {
+    fn repeated_lines_are_folded() {
         let lines = logged(LogLevel::Info, false, || {
             for number in 0..100 {
                 tracing::warn!(node = if number == 50 { "c" } else { "b" }, "unreachable");
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn the_systems_daemons_get_level_and_fields() {
+    fn syslog_and_journald_formats() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("socket");
         let daemon = crate::sys::log_socket::LocalDatagramSocket::bind(&path).unwrap();
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_written_for_people() {
+    fn debug_values_are_simplified() {
         let lines = logged(LogLevel::Info, false, || {
             let (reason, none) = (Some("timed out"), None::<u8>);
             tracing::info!(?reason, ?none, number = ?Some(3), list = ?["a", "b"], forged = ?"x\ny=1", "Some(1) of None");
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_from_the_network_forges_a_line() {
+    fn escapes_log_injection() {
         let evil = "x\n2026 ERR \u{1b}[31mred\u{9b}\u{202e}\" y=\"1";
         let lines = logged(LogLevel::Info, false, || tracing::warn!(agent = evil, "got {evil}"));
         let expected = r#"WAR got x\n2026 ERR \u{1b}[31mred\u{9b}\u{202e}" y="1 agent="x\n2026 ERR \u{1b}[31mred\u{9b}\u{202e}\" y=\"1""#;
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn json_has_types_and_keeps_its_own_names() {
+    fn json_keeps_types_and_reserved_keys() {
         let lines = logged(LogLevel::Debug, true, || tracing::debug!(bytes = 5u64, level = "x", "done"));
         let mut json: serde_json::Value = serde_json::from_str(&lines[0]).unwrap();
         json["timestamp"] = "t".into();
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn the_level_can_be_changed_while_it_runs() {
+    fn level_changes_at_run_time() {
         let memory = Arc::new(Mutex::new(Vec::new()));
         let config = LogConfig { level: LogLevel::Warn, ..config() };
         let (subscriber, guard) = subscriber(&config, vec![LogSink::Memory(memory.clone())]).unwrap();
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn libraries_are_quieter_and_long_values_are_cut() {
+    fn filters_libraries_and_truncates_values() {
         let lines = logged(LogLevel::Info, false, || {
             tracing::info!(target: "hyper", "chatter");
             tracing::warn!(target: "hyper", "trouble");

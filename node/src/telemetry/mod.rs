@@ -1,4 +1,4 @@
-//! What the node tells about itself.
+//! Logging, tracing and runtime diagnostics.
 
 pub mod heap;
 mod lines;

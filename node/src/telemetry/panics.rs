@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 static PANICS: AtomicU64 = AtomicU64::new(0);
 
-/// Counts from now on; panics are still printed.
+/// Installs the counting hook. Panics are still printed.
 pub fn watch() {
     let print = panic::take_hook();
     panic::set_hook(Box::new(move |info| {
@@ -22,7 +22,7 @@ pub fn count() -> u64 {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn a_panic_that_is_caught_counts() {
+    fn caught_panic_is_counted() {
         super::watch();
         std::panic::catch_unwind(|| panic!("on purpose")).unwrap_err();
         assert!(super::count() >= 1);

@@ -1,5 +1,5 @@
-//! Who was refused, and why: a line for the first time, and for all further ones of a minute together. Players ask again every few seconds,
-//! and a log that is full of them tells nothing else.
+//! Logs refused clients: the first refusal immediately, and repeats as one line per minute. Players retry every few
+//! seconds and would otherwise flood the log.
 
 use std::collections::HashMap;
 use std::fmt::Display;
@@ -10,32 +10,32 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tracing::info;
 
-/// How often the same refusal is told.
-const EVERY: Duration = Duration::from_secs(60);
+/// Minimum interval between log lines for the same refusal.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Different refusals that are remembered; beyond that all are told anew.
+/// Number of distinct refusals to track. Beyond that, the table is cleared.
 const KNOWN_MAX: usize = 4096;
 
-/// Refusals by what they are, when each was told last, and how often it came since.
+/// Maps a refusal's hash to when it was last logged and how often it has occurred since.
 type RecentRefusals = HashMap<u64, (Instant, u32)>;
 
 static KNOWN: Mutex<Option<RecentRefusals>> = Mutex::new(None);
 
-/// Somebody who does not get what he asks for.
+/// A client whose request was refused.
 #[derive(Clone, Copy, Debug)]
 pub struct RefusedClient<'a> {
     /// `reader` or `publisher`.
     pub who: &'static str,
-    /// The protocol's name, for people.
+    /// The protocol's display name.
     pub protocol: &'static str,
-    /// What was asked for, as it was written.
+    /// The requested path, as the client sent it.
     pub path: &'a str,
-    /// Who asks.
+    /// The client's address.
     pub peer: SocketAddr,
 }
 
 impl RefusedClient<'_> {
-    /// Says why, unless that was said just now.
+    /// Logs the refusal unless the same one was logged recently.
     pub fn because(&self, why: impl Display) {
         let why = why.to_string();
         let mut hasher = DefaultHasher::new();
@@ -51,11 +51,11 @@ impl RefusedClient<'_> {
     }
 }
 
-/// Whether this is to be told now, and how often it was not.
+/// If the refusal should be logged now, returns the number of repeats since it was last logged.
 fn logged(known: &mut RecentRefusals, what: u64, now: Instant) -> Option<u32> {
     if let Some((last, times)) = known.get_mut(&what) {
         *times += 1;
-        if now.duration_since(*last) < EVERY {
+        if now.duration_since(*last) < LOG_INTERVAL {
             return None;
         }
         *last = now;
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_is_told_once_a_minute() {
+    fn repeats_are_logged_once_per_minute() {
         let (mut known, start) = (RecentRefusals::new(), Instant::now());
         let at = |seconds| start + Duration::from_secs(seconds);
         assert_eq!(logged(&mut known, 1, at(0)), Some(0));

@@ -1,4 +1,4 @@
-//! Folds identical log lines into one with their count. Pure.
+//! Folds identical log lines into one line with a count. Does no I/O.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
@@ -11,9 +11,9 @@ use super::lines::LogRecord;
 pub(super) struct RepeatFolder {
     hasher: RandomState,
     ends_at: Instant,
-    /// How often each line has come, by its hash.
+    /// Occurrences of each line, by hash.
     seen: HashMap<u64, u64>,
-    /// The last one of each line that is held back.
+    /// The latest record of each suppressed line.
     held: HashMap<u64, LogRecord>,
 }
 
@@ -22,7 +22,7 @@ impl RepeatFolder {
         Self { hasher: RandomState::new(), ends_at: now + PERIOD, seen: HashMap::new(), held: HashMap::new() }
     }
 
-    /// The record, unless it is held back.
+    /// Returns the record unless it is suppressed.
     pub(super) fn pass(&mut self, record: LogRecord) -> Option<LogRecord> {
         let key = self.hasher.hash_one((record.level, &record.fields));
         if self.seen.len() >= DISTINCT_MAX && !self.seen.contains_key(&key) {
@@ -42,7 +42,7 @@ impl RepeatFolder {
         self.ends_at
     }
 
-    /// One record for each line that was held back, with the number of lines that it stands for.
+    /// Returns one record per suppressed line, with the number of occurrences that it replaces.
     pub(super) fn end_period(&mut self, now: Instant) -> Vec<LogRecord> {
         let Self { seen, held, .. } = std::mem::replace(self, Self::new(now));
         let mut records = Vec::new();
@@ -57,8 +57,8 @@ impl RepeatFolder {
 
 const PERIOD: Duration = Duration::from_secs(10);
 
-/// So many of a line are written as they come: an operator who tries something a few times sees each try.
+/// Occurrences written before folding starts, so that an operator who retries a few times sees each attempt.
 const UNFOLDED: u64 = 5;
 
-/// Lines that are counted in a period; further ones are never folded.
+/// Maximum distinct lines tracked per period. Further lines are never folded.
 const DISTINCT_MAX: usize = 4096;

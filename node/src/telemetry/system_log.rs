@@ -17,7 +17,7 @@ use crate::text::harmless;
 pub(super) struct RemoteSyslog {
     address: String,
     host_name: String,
-    /// The last look-up of the address.
+    /// The result of the last DNS lookup.
     route: Option<(Instant, io::Result<(UdpSocket, SocketAddr)>)>,
 }
 
@@ -38,12 +38,12 @@ impl RemoteSyslog {
     }
 }
 
-/// RFC 3164, which every local daemon reads. It adds time and host itself.
+/// Sends in RFC 3164 format, which every local daemon accepts. The daemon adds the time and host.
 pub(super) fn send_syslog(socket: &LogSocket, name: &str, level: Level, body: &str) -> io::Result<()> {
     socket.send(format!("<{}>{name}[{}]: {body}", priority(level), std::process::id()).as_bytes())
 }
 
-/// journald's native protocol. No value has a line break, so none needs its binary form.
+/// Sends in journald's native protocol. Values contain no line breaks, so the binary form is never needed.
 pub(super) fn send_journal(socket: &LogSocket, name: &str, record: &LogRecord) -> io::Result<()> {
     let (message, severity) = (lines::body(&record.fields), severity(record.level));
     let mut entry = format!("MESSAGE={message}\nPRIORITY={severity}\nSYSLOG_IDENTIFIER={name}\n");
@@ -60,7 +60,7 @@ fn route(address: &str) -> io::Result<(UdpSocket, SocketAddr)> {
     Ok((UdpSocket::bind(SocketAddr::new(any, 0))?, to))
 }
 
-/// Of the facility `daemon` (RFC 5424 section 6.2.1).
+/// Returns the priority value for the `daemon` facility (RFC 5424 section 6.2.1).
 fn priority(level: Level) -> u8 {
     3 * 8 + severity(level)
 }
@@ -74,5 +74,5 @@ fn severity(level: Level) -> u8 {
     }
 }
 
-/// A collector in a container gets another address when it restarts.
+/// How often the address is resolved again. A containerized collector gets a new address when it restarts.
 const RESOLVE_EVERY: Duration = Duration::from_secs(30);

@@ -13,7 +13,7 @@ use super::system_log::{RemoteSyslog, send_journal, send_syslog};
 use crate::config::LogConfig;
 use crate::sys::log_socket::LogSocket;
 
-/// Where lines go.
+/// A log destination.
 pub(super) enum LogSink {
     Stdout,
     File(LogFile),
@@ -30,7 +30,7 @@ enum LogCommand {
     Flush(SyncSender<()>),
 }
 
-/// Hands lines over; cheap to clone.
+/// Sends records to the log thread. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct LogWriter {
     queue: SyncSender<LogCommand>,
@@ -48,14 +48,14 @@ impl LogWriter {
         Ok(Self { queue, lost })
     }
 
-    /// Queues a line; when the queue is full it is lost, and counted.
+    /// Queues a line. If the queue is full, the line is dropped and counted.
     pub(super) fn send(&self, line: LogRecord) {
         if self.queue.try_send(LogCommand::Line(line)).is_err() {
             self.lost.fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    /// Waits until what was sent is written, or [`FLUSH_MAX`] is over.
+    /// Waits until the queued lines are written or [`FLUSH_MAX`] has elapsed.
     pub(super) fn flush(&self) {
         let (done, wait) = sync_channel(1);
         let mut message = LogCommand::Flush(done);
@@ -75,7 +75,7 @@ impl LogWriter {
 
 struct LogThread {
     config: LogConfig,
-    /// With whether its last write failed.
+    /// Each sink, and whether its last write failed.
     sinks: Vec<(LogSink, bool)>,
 }
 
@@ -99,7 +99,7 @@ impl LogThread {
         }
     }
 
-    /// A destination that fails loses the line. It may be the only one, so standard error is told, once for each outage.
+    /// Writes a record to all sinks. A failing sink may be the only one, so each outage is reported once on stderr.
     fn write(&mut self, mut record: LogRecord) {
         let LogConfig { structured, node, identifier, .. } = &self.config;
         record.fields.set_node(node);
@@ -118,15 +118,15 @@ impl LogThread {
                 LogSink::Memory(memory) => ("memory", memory.lock().write_all(line.as_bytes())),
             };
             if let (false, Err(error)) = (std::mem::replace(is_failing, written.is_err()), written) {
-                let warning = LogRecord::warning(format!("the log destination `{name}` loses its lines: {error}"));
+                let warning = LogRecord::warning(format!("cannot write to the log destination `{name}`: {error}"));
                 let _ = io::stderr().write_all(format(&warning).as_bytes());
             }
         }
     }
 }
 
-/// Lines that wait to be written: a burst of one second at 4,000 lines.
+/// Queue capacity: one second of a burst at 4,000 lines per second.
 const LINES_MAX: usize = 4096;
 
-/// How long an ending node waits for its last lines.
+/// How long a stopping node waits for its last lines to be written.
 const FLUSH_MAX: Duration = Duration::from_secs(1);

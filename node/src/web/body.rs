@@ -1,4 +1,4 @@
-//! Bodies that are shared with other clients: pieces that somebody made once.
+//! Response bodies made of buffers that are shared between clients.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -8,7 +8,7 @@ use bytes::Bytes;
 use http_body::{Frame, SizeHint};
 use smallvec::SmallVec;
 
-/// The pieces that are still to be sent.
+/// A response body that holds the buffers still to be sent.
 #[derive(Debug, Default)]
 pub struct Body {
     pieces: SmallVec<[Bytes; 1]>,

@@ -1,4 +1,4 @@
-//! Accepts connections, within bounds, and lets hyper speak HTTP over them on this worker.
+//! Accepts connections within the admission limits and serves HTTP on them with hyper, on the current worker.
 
 use std::cell::RefCell;
 use std::convert::Infallible;
@@ -27,15 +27,15 @@ use crate::limits::{HANDSHAKE_TIMEOUT, HTTP_HEAD_BYTES_MAX, HTTP_IDLE, HTTP2_STR
 use crate::worker::accept;
 use crate::worker::admission::{Admission, AdmissionGuard};
 
-/// What a server answers over HTTP on one worker.
+/// Handles a server's HTTP requests on one worker.
 pub trait HttpHandler: 'static {
-    /// The server's name, for people.
+    /// The server's display name.
     const NAME: &'static str;
 
-    /// What its answers are made of.
+    /// The response body type.
     type Body: http_body::Body<Data: Send, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + 'static;
 
-    /// Answers a request. `secure`: it came encrypted.
+    /// Handles a request. `secure` is true if it arrived over TLS.
     fn answer(
         self: Rc<Self>,
         request: Request<Incoming>,
@@ -44,29 +44,29 @@ pub trait HttpHandler: 'static {
     ) -> impl Future<Output = Response<Self::Body>> + 'static;
 }
 
-/// How a listener treats its connections. A reload accepts anew, with new options.
+/// Connection options for a listener. A reload restarts the accept loop with new options.
 pub struct HttpOptions {
-    /// Bounds on connections.
+    /// Connection limits.
     pub admission: Arc<Admission>,
-    /// For encrypted connections; without it they are plain.
+    /// The TLS acceptor, or `None` for plain HTTP.
     pub tls: Option<TlsAcceptor>,
-    /// A client that takes nothing for so long is dropped.
+    /// A client that accepts no data for this long is disconnected.
     pub write_timeout: Duration,
 }
 
-/// Accepts for ever.
+/// Runs the accept loop.
 pub async fn accept<S: HttpHandler>(handler: Rc<S>, options: HttpOptions, listener: StdListener) -> io::Result<()> {
     let (admission, options) = (options.admission.clone(), Rc::new(options));
     let serve = |stream, peer, admitted| serve(handler.clone(), options.clone(), stream, peer, admitted);
     accept::connections(S::NAME, listener, admission, serve).await
 }
 
-/// A connection as its requests know it.
+/// State shared by the requests of one connection.
 struct HttpConnection<S> {
     handler: Rc<S>,
     peer: SocketAddr,
     secure: bool,
-    /// Counts against its address until one of its requests was granted.
+    /// Counts against the address's limit until a request succeeds.
     admitted: RefCell<AdmissionGuard>,
 }
 
@@ -77,13 +77,13 @@ async fn serve<S: HttpHandler>(
     peer: SocketAddr,
     admitted: AdmissionGuard,
 ) {
-    // What only encrypted connections need is not to weigh on all others.
+    // Boxed so that the futures of plain connections do not reserve space for TLS state.
     if options.tls.is_some() {
         return Box::pin(serve_encrypted(handler, &options, stream, peer, admitted)).await;
     }
     let stream = WriteTimeout::new(stream, options.write_timeout);
     let connection = HttpConnection { handler, peer, secure: false, admitted: RefCell::new(admitted) };
-    report::<S>(first(stream, connection).await, peer);
+    report::<S>(serve_http1(stream, connection).await, peer);
 }
 
 async fn serve_encrypted<S: HttpHandler>(
@@ -96,10 +96,10 @@ async fn serve_encrypted<S: HttpHandler>(
     let Some(tls) = &options.tls else { return };
     let handshake = async { accept::handshake(tls, redirect_unless_tls(stream).await?, peer).await };
     let Ok(Some(stream)) = Box::pin(timeout(HANDSHAKE_TIMEOUT, handshake)).await else { return };
-    let is_second = stream.get_ref().1.alpn_protocol() == Some(b"h2");
+    let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
     let stream = WriteTimeout::new(stream, options.write_timeout);
     let connection = HttpConnection { handler, peer, secure: true, admitted: RefCell::new(admitted) };
-    if is_second {
+    if is_http2 {
         let mut builder = http2::Builder::new(LocalExecutor);
         builder.timer(TokioTimer::new()).keep_alive_interval(HTTP_IDLE).max_concurrent_streams(HTTP2_STREAMS_MAX);
         builder.max_header_list_size(HTTP_HEAD_BYTES_MAX as u32);
@@ -107,12 +107,12 @@ async fn serve_encrypted<S: HttpHandler>(
         let service = service_fn(move |request| answer(&connection, request));
         report::<S>(builder.serve_connection(TokioIo::new(stream), service).await, peer);
     } else {
-        report::<S>(first(stream, connection).await, peer);
+        report::<S>(serve_http1(stream, connection).await, peer);
     }
 }
 
-/// HTTP/1.1. No `async fn`: that would hold what it is given twice.
-fn first<T, S>(stream: T, connection: HttpConnection<S>) -> impl Future<Output = hyper::Result<()>>
+/// Serves HTTP/1.1. Not an `async fn`, because that would store the arguments twice.
+fn serve_http1<T, S>(stream: T, connection: HttpConnection<S>) -> impl Future<Output = hyper::Result<()>>
 where
     T: AsyncRead + AsyncWrite + Unpin + 'static,
     S: HttpHandler,

@@ -1,31 +1,31 @@
-//! What the pages of all servers have in common: how they look, the screen of a player, and in which words it says what
-//! is wrong. Each server has its own scripts behind these.
+//! Assets shared by the pages of all servers: the style sheet, the player UI and the status messages. Each server
+//! appends its own scripts.
 
 use bytes::Bytes;
 
 use super::Body;
 
-/// A page may run its own scripts and style, and talk to this server and to others of its cluster; nothing else.
+/// The content security policy: own scripts, inline styles, and connections to any host, for other cluster nodes.
 pub const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'unsafe-inline'; connect-src *; \
      media-src * blob:; img-src 'self' data:; base-uri 'none'; form-action 'none'";
 
-/// What scripts of players have before their own: the screen, with what a person does there.
+/// The player UI and controls, included before each player's own scripts.
 pub const SCREEN: [&str; 3] =
     [include_str!("page/ways.js"), include_str!("page/controls.js"), include_str!("page/screen.js")];
 
-/// A page in the common style, for which `{{style}}` stands in it, as `{{login}}` does for the log-in form.
+/// Builds a page, replacing `{{style}}` with the common style sheet and `{{login}}` with the login form.
 pub fn page(html: &str) -> Body {
     Body::from(
         html.replace("{{style}}", include_str!("page/style.css")).replace("{{login}}", include_str!("page/login.html")),
     )
 }
 
-/// The page that plays a path, by a script of this name beside it.
+/// Builds the player page, which loads `script` from the same directory.
 pub fn player(script: &str) -> Body {
     page(&include_str!("page/player.html").replace("{{script}}", script))
 }
 
-/// One script of these, which see each other's names. Nobody else does, for a page may have several scripts.
+/// Concatenates the common scripts and `own` in one private scope, so that several bundles can share a page.
 pub fn script(own: &[&'static str]) -> Body {
     let common = [include_str!("page/trouble.js"), include_str!("page/page.js"), include_str!("page/login.js")];
     let parts = ["'use strict';\n(() => {\n"].into_iter().chain(common).chain(own.iter().copied()).chain(["})();\n"]);

@@ -15,8 +15,8 @@ use tokio::net::TcpStream;
 
 use crate::limits::HTTP_HEAD_BYTES_MAX;
 
-/// Waits for the first byte. If that begins a method and no TLS record, answers one request and gives nothing back. The caller sets
-/// the deadline.
+/// Peeks at the first byte. If it starts an HTTP method rather than a TLS record, serves one redirect and returns
+/// `None`. The caller sets the deadline.
 pub(super) async fn redirect_unless_tls(stream: TcpStream) -> Option<TcpStream> {
     let mut first = [0];
     stream.peek(&mut first).await.ok()?;
@@ -25,13 +25,13 @@ pub(super) async fn redirect_unless_tls(stream: TcpStream) -> Option<TcpStream> 
     }
     let mut builder = http1::Builder::new();
     builder.keep_alive(false).max_buf_size(HTTP_HEAD_BYTES_MAX);
-    // A client that breaks off needs no answer.
+    // Errors only mean that the client disconnected.
     let _ = builder.serve_connection(TokioIo::new(stream), service_fn(redirect)).await;
     None
 }
 
 async fn redirect(request: Request<Incoming>) -> Result<Response, Infallible> {
-    const TEXT: &str = "This port speaks HTTPS: use https:// in the URL.\n";
+    const TEXT: &str = "This port requires HTTPS: use https:// in the URL.\n";
     let location = location(&request);
     // Closing with unread input resets the connection, which may lose the response.
     let _ = to_bytes(Body::new(request.into_body()), HTTP_HEAD_BYTES_MAX).await;

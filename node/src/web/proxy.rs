@@ -1,6 +1,7 @@
 //! Finds the client behind an HTTP proxy.
 //!
-//! A client that cannot be identified gets the address [`UNKNOWN_CLIENT`], never the address and permissions of its proxy.
+//! A client that cannot be identified gets the address [`UNKNOWN_CLIENT`], never the address and permissions of its
+//! proxy.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Once;
@@ -39,7 +40,8 @@ impl ProxyTrust<'_> {
         SocketAddr::new(reported.filter(|client| !client.is_loopback()).unwrap_or(UNKNOWN_CLIENT), peer.port())
     }
 
-    /// The client of the API or the metrics. These admit the local machine by default, so no proxy counts as local, trusted or not.
+    /// The client of the API or the metrics. These admit the local machine by default, so no proxy counts as local,
+    /// trusted or not.
     pub fn admin_client(&self, peer: SocketAddr, version: Version, headers: &HeaderMap) -> SocketAddr {
         let has_own_header = self.header.is_some_and(|name| headers.contains_key(name));
         if self.trusts(peer.ip()) {
@@ -55,8 +57,8 @@ impl ProxyTrust<'_> {
         self.proxies.iter().any(|range| range.contains(address))
     }
 
-    /// Uses whichever of the two common headers is present. A proxy that sets one passes the other through from the client, so
-    /// neither is believed if they disagree.
+    /// Uses whichever of the two common headers is present. A proxy that sets one passes the other through from the
+    /// client, so neither is trusted if they disagree.
     fn guess(&self, headers: &HeaderMap) -> Option<IpAddr> {
         let real_ip = self.chain(headers, &X_REAL_IP).last();
         let Some(forwarded_for) = self.chain(headers, &X_FORWARDED_FOR).last() else { return real_ip.flatten() };
@@ -102,7 +104,7 @@ fn warn_of_conflict() {
     static WARNED: Once = Once::new();
     WARNED.call_once(|| {
         warn!(
-            "`X-Forwarded-For` and `X-Real-IP` name different clients, so neither is believed: set \
+            "`X-Forwarded-For` and `X-Real-IP` name different clients, so neither is trusted: set \
              `clientAddressHeader` to the one that your proxy writes"
         );
     });

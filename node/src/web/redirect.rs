@@ -1,16 +1,16 @@
-//! `sourceRedirect` and `fallback` for players that speak HTTP.
+//! `sourceRedirect` and `fallback` for HTTP-based players.
 
 use weft_proto::id::PathName;
 
 use crate::config::Config;
 use crate::config::redirect::RedirectTarget;
 
-/// The `Location` for a request of `PATH/FILE` that has found no stream. The query, which may contain credentials, is passed on only
-/// within this cluster.
+/// Returns the `Location` for a `PATH/FILE` request that found no stream. The query may contain credentials, so it is
+/// only forwarded within this cluster.
 pub fn location(config: &Config, path: &PathName, file: &str, query: &str) -> Option<String> {
     match config.redirect(path)? {
         RedirectTarget::Path(target) => {
-            // Relative, because a proxy may serve this node below a path of its own.
+            // Relative, because a proxy may serve this node under a path prefix.
             let root = "../".repeat(path.as_str().split('/').count());
             let mark = if query.is_empty() { "" } else { "?" };
             Some(format!("{root}{target}/{file}{mark}{query}"))

@@ -1,7 +1,7 @@
 //! The queue of finished spans, and the loop that sends them.
 //!
-//! The SDK's batch processor would do neither of two things that are needed: wait for a path's birth, and stop recording while the
-//! collector is down.
+//! The SDK's batch processor lacks two required features: waiting for a path's creation time, and pausing recording
+//! while the collector is down.
 
 use std::time::Duration;
 
@@ -18,13 +18,13 @@ use super::ids;
 use super::settings::TraceSettings;
 use super::transport::OtlpTransport;
 
-/// A follower learns that its claim is granted before it applies the entry. It is given this long to do so.
-const BIRTH_WITHIN: Duration = Duration::from_millis(500);
+/// How long to wait for a path's creation time. A follower learns that its claim succeeded before it applies the entry.
+const PATH_CREATION_WAIT: Duration = Duration::from_millis(500);
 
 /// After a failed export, nothing is recorded for this long.
 const FAILURE_PAUSE: Duration = Duration::from_secs(5);
 
-/// Takes spans on any thread and never waits.
+/// Accepts spans from any thread without blocking.
 #[derive(Debug)]
 pub(super) struct SpanQueue(pub(super) mpsc::Sender<SpanData>);
 
@@ -47,14 +47,14 @@ impl SpanProcessor for SpanQueue {
     }
 }
 
-/// The other end of the queue.
+/// Drains the queue and exports the spans.
 pub(super) struct ExportLoop {
     pub(super) transport: OtlpTransport,
     pub(super) queue: mpsc::Receiver<SpanData>,
     pub(super) settings: TraceSettings,
     pub(super) state: SharedState,
     pub(super) stopping: watch::Receiver<bool>,
-    /// The last export failed, and the log has said so.
+    /// The last export failed, and the failure has been logged.
     pub(super) is_failing: bool,
 }
 
@@ -88,16 +88,16 @@ impl ExportLoop {
         let mut spans = vec![first];
         spans.extend(std::iter::from_fn(|| self.queue.try_recv().ok()).take(self.settings.queue_max));
         if spans.iter().any(|span| ids::lacks_birth(span, &self.state)) {
-            self.sleep(BIRTH_WITHIN).await;
+            self.sleep(PATH_CREATION_WAIT).await;
         }
-        // A collector that is down does not delay the node's end.
+        // An unreachable collector must not delay shutdown.
         (!(self.is_failing && *self.stopping.borrow())).then_some(spans)
     }
 
     async fn send(&mut self, batch: Vec<SpanData>) {
         let error = match timeout(self.settings.timeout, self.transport.send(batch)).await {
             Ok(result) => result.err().map(|error| self.settings.redact(&error)),
-            Err(_) => Some("no answer in time".to_owned()),
+            Err(_) => Some("timed out".to_owned()),
         };
         let collector = self.settings.collector();
         match (std::mem::replace(&mut self.is_failing, error.is_some()), error) {

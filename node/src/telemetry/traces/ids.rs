@@ -1,6 +1,7 @@
-//! Gives a finished span the ids that every node works out alike.
+//! Assigns deterministic ids to finished spans, so that all nodes derive the same ones.
 //!
-//! This cannot happen when a span begins: a path's trace id needs the path's birth, which the first claim has yet to commit.
+//! Ids cannot be assigned when a span starts: a path's trace id depends on its creation time, which the first claim has
+//! yet to commit.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -14,14 +15,14 @@ use opentelemetry_sdk::trace::SpanData;
 use weft_cluster::raft::SharedState;
 use weft_cluster::trace::{SpanKey, Trace, fields};
 
-/// Whether the span is about a path whose birth this node does not know.
+/// Whether the span belongs to a path whose creation time this node does not know yet.
 pub(super) fn lacks_birth(span: &SpanData, state: &SharedState) -> bool {
     let trace = span.attributes.iter().find(|attribute| attribute.key.as_str() == fields::TRACE);
     let path = trace.and_then(|trace| Trace::path_in(&trace.value.as_str()));
     path.is_some_and(|path| state.read().paths().get(&path).is_none())
 }
 
-/// Replaces a span's [`fields`] by ids and links. `None` if its trace is not among the `ratio` that is sampled.
+/// Replaces a span's [`fields`] with ids and links. Returns `None` if its trace is not sampled at `ratio`.
 pub(super) fn assign(mut span: SpanData, state: &SharedState, ratio: f64) -> Option<SpanData> {
     let mut take = |field| {
         let index = span.attributes.iter().position(|attribute| attribute.key.as_str() == field)?;
@@ -32,7 +33,7 @@ pub(super) fn assign(mut span: SpanData, state: &SharedState, ratio: f64) -> Opt
         Some(Value::I64(number)) => number.cast_unsigned(),
         _ => 0,
     });
-    // A span about a path that was never born, as of a refused reader, keeps its random ids and is a trace of its own.
+    // If the path was never created, as with a refused reader, the span keeps its random ids and forms its own trace.
     if let Some(id) = trace_id(&trace?.as_str(), state) {
         span.span_context = context(id, SpanKey(key));
         if SpanKey(key) != SpanKey::ROOT {
@@ -51,7 +52,7 @@ fn trace_id(trace: &str, state: &SharedState) -> Option<TraceId> {
         Some(path) => state.read().paths().get(&path)?.born_micros,
         None => 0,
     };
-    // The base of epochs stands for the cluster: it is the microsecond of its formation or restore.
+    // The epoch base identifies the cluster: it is the time of its formation or restore, in microseconds.
     let cluster = state.read().base();
     Some(hash(cluster, trace, born_micros))
 }
@@ -81,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_release_works_out_the_same_ids() {
+    fn ids_are_stable_across_releases() {
         let root = context(hash(1, &Trace::Path(&PathName::new("cam").unwrap()).to_string(), 2), SpanKey::ROOT);
         assert_eq!(
             format!("{} {}", root.trace_id(), root.span_id()),

@@ -1,7 +1,7 @@
-//! Exports the spans of [`weft_cluster::trace`] over OTLP, if the `OTEL_*` variables ask for it.
+//! Exports the spans of [`weft_cluster::trace`] over OTLP, if the `OTEL_*` variables enable it.
 //!
-//! `tracing-opentelemetry` hands each finished span to a bounded queue. A thread of its own (`export`) gives it its `ids`, samples it, and
-//! sends it by the `transport` that the `settings` name.
+//! `tracing-opentelemetry` puts each finished span into a bounded queue. A dedicated thread (`export`) assigns its
+//! `ids`, samples it, and sends it over the `transport` selected in the `settings`.
 
 mod export;
 mod ids;
@@ -25,16 +25,16 @@ use self::export::{ExportLoop, SpanQueue};
 use self::settings::TraceSettings;
 use self::transport::OtlpTransport;
 
-/// How long a node that stops waits for its last spans to be sent.
-const FINISH_WITHIN: Duration = Duration::from_secs(1);
+/// How long a stopping node waits for its last spans to be sent.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The export of traces, whether it is on or not.
+/// A handle to the trace export. It does nothing if tracing is disabled.
 pub struct Traces {
     stopping: watch::Sender<bool>,
 }
 
 impl Traces {
-    /// Starts the export. A mistake in the variables is logged and stops no node.
+    /// Starts the export. Invalid variables are logged and do not prevent the node from starting.
     pub fn start(node: &str, cluster: &Cluster) -> Self {
         let stopping = watch::Sender::new(false);
         match TraceSettings::read(|name| std::env::var(name).ok()) {
@@ -51,8 +51,8 @@ impl Traces {
     /// Sends what is queued, and ends the export.
     pub async fn finish(self) {
         self.stopping.send_replace(true);
-        // What a slow collector has not taken by then is lost.
-        let _ = tokio::time::timeout(FINISH_WITHIN, self.stopping.closed()).await;
+        // Spans that a slow collector has not accepted by then are lost.
+        let _ = tokio::time::timeout(FINISH_TIMEOUT, self.stopping.closed()).await;
     }
 }
 
@@ -93,7 +93,7 @@ fn spawn(
     Ok(())
 }
 
-/// Which process the spans are from. Later attributes override earlier ones.
+/// Describes the process that produces the spans. Later attributes override earlier ones.
 fn resource(settings: &TraceSettings, node: &str, cluster: &Cluster) -> Resource {
     Resource::builder_empty()
         .with_service_name("weft")

@@ -12,15 +12,15 @@ use url::{Position, Url};
 pub(super) struct TraceSettings {
     pub(super) endpoint: Url,
     pub(super) is_grpc: bool,
-    /// A file with the authorities to trust instead of the system's.
+    /// A CA file to trust instead of the system's roots.
     pub(super) certificate: Option<String>,
     pub(super) timeout: Duration,
     pub(super) service_name: Option<String>,
-    /// The share of traces that is kept.
+    /// The fraction of traces to sample.
     pub(super) ratio: f64,
-    /// How long spans are gathered. Shorter than the standard 5 s, because a killed node loses them.
+    /// How long spans are batched. Shorter than the standard 5 s, because a killed node loses them.
     pub(super) delay: Duration,
-    /// Spans that wait; further ones are dropped.
+    /// Queue capacity; further spans are dropped.
     pub(super) queue_max: usize,
     pub(super) batch_max: usize,
 }
@@ -29,7 +29,7 @@ pub(super) struct TraceSettings {
 struct OtelVariables<F>(F);
 
 impl TraceSettings {
-    /// `None` if traces are not asked for.
+    /// Reads the settings, or returns `None` if tracing is not enabled.
     pub(super) fn read(lookup: impl Fn(&str) -> Option<String>) -> Result<Option<Self>, String> {
         let variables = OtelVariables(lookup);
         let is_asked_for = variables.otlp("ENDPOINT").is_some();
@@ -70,7 +70,7 @@ impl TraceSettings {
         &self.endpoint[Position::BeforeHost..Position::AfterPort]
     }
 
-    /// An error of the exporter, without the secrets that the endpoint may hold.
+    /// Formats an exporter error without any secrets from the endpoint URL.
     pub(super) fn redact(&self, error: &impl Display) -> String {
         let secrets =
             [&self.endpoint[Position::BeforeUsername..Position::BeforeHost], &self.endpoint[Position::AfterPath..]];
@@ -134,7 +134,7 @@ impl<F: Fn(&str) -> Option<String>> OtelVariables<F> {
 mod tests {
     use super::*;
 
-    /// From `NAME=value` pairs, without the `OTEL_`.
+    /// Reads settings from `NAME=value` pairs that omit the `OTEL_` prefix.
     fn read(pairs: &str) -> Result<Option<TraceSettings>, String> {
         TraceSettings::read(|name| {
             pairs.split(' ').find_map(|pair| Some(pair.strip_prefix(&name[5..])?.strip_prefix('=')?.to_owned()))
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn traces_are_off_unless_they_are_asked_for() {
+    fn traces_are_off_by_default() {
         assert!(read("EXPORTER_OTLP_ENDPOINT=").unwrap().is_none());
         for off in ["SDK_DISABLED=TRUE", "TRACES_EXPORTER=none", "TRACES_SAMPLER=parentbased_always_off"] {
             assert!(read(&format!("EXPORTER_OTLP_ENDPOINT=http://a {off}")).unwrap().is_none(), "{off}");
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_name_their_variable() {
+    fn errors_name_the_variable() {
         for (name, value) in [
             ("EXPORTER_OTLP_PROTOCOL", "http/json"),
             ("EXPORTER_OTLP_ENDPOINT", "a:4318"),

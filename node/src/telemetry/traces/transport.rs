@@ -1,4 +1,4 @@
-//! The OTLP exporter: over gRPC by tonic, or over HTTP by the node's own client.
+//! The OTLP exporter, which uses tonic for gRPC and the node's own client for HTTP.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use rustls::pki_types::pem::PemObject as _;
 use super::settings::TraceSettings;
 use crate::outbound::{HttpClient, Trust};
 
-/// A collector answers with a count and a message at most.
+/// Maximum response size. A collector returns at most a count and a message.
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
 const CERTIFICATE: &str = "OTEL_EXPORTER_OTLP_CERTIFICATE";
@@ -26,14 +26,14 @@ const CERTIFICATE: &str = "OTEL_EXPORTER_OTLP_CERTIFICATE";
 /// Why the last HTTP request failed. The exporter itself says only "network error".
 type LastFailure = Arc<Mutex<Option<String>>>;
 
-/// The way to the collector.
+/// The connection to the collector.
 pub(super) struct OtlpTransport {
     exporter: SpanExporter,
     failure: LastFailure,
 }
 
 impl OtlpTransport {
-    /// Connects only when there is something to send.
+    /// Creates the transport. It connects lazily, on the first send.
     pub(super) fn new(settings: &TraceSettings, resource: &Resource) -> Result<Self, Box<dyn Error>> {
         let failure = LastFailure::default();
         let mut exporter = exporter(settings, failure.clone())?;
