@@ -57,11 +57,11 @@ fn words_when_there_is_nothing_to_play_and_a_picture_when_there_is() {
     let _limit = Deadline::seconds(120);
     let server = Server::with("hlsVariant: fmp4");
     let browser = Browser::open(&page(&server), &screenshot("hls-waiting"));
-    browser.wait_for("words", 30, |state| state["say"] == "Nobody publishes here yet");
+    browser.wait_for("words", 30, |state| state["say"] == "This stream is not live yet");
     let publisher = ffmpeg::publish(&server, "cam", 1);
     browser.wait_for("a playing stream", 30, plays);
     drop(publisher);
-    browser.wait_for("other words", 40, |state| state["say"] == "The publisher is away");
+    browser.wait_for("other words", 40, |state| state["say"] == "This stream is offline");
     let picture = std::fs::read(browser.screenshot()).expect("a screenshot");
     assert!(picture.len() > 10_000, "the last picture is still there");
 }
@@ -76,7 +76,7 @@ fn words_when_all_places_are_taken_and_a_picture_when_one_is_free() {
         Browser::open_webrtc(Role::Read, &format!("{}/cam/", server.webrtc()), &screenshot("webrtc-only-place"));
     first.wait_for("a playing stream", 40, |state| state["state"] == "playing");
     let second = Browser::open(&page(&server), &screenshot("hls-full"));
-    second.wait_for("words", 30, |state| state["say"] == "All places are taken");
+    second.wait_for("words", 30, |state| state["say"] == "This stream has reached its viewer limit");
     drop(first);
     second.wait_for("a playing stream", 60, plays);
 }
@@ -91,7 +91,7 @@ fn a_sound_that_the_browser_does_not_know_is_named_and_the_picture_plays() {
     let page = server.hls(path).replace("index.m3u8", "");
     let browser = Browser::open(&page, &screenshot("hls-without-sound"));
     browser.wait_for("the picture, and what is missing", 40, |state| {
-        plays(state) && state["note"] == "This browser cannot play the sound (AC-3) here."
+        plays(state) && state["note"] == "This browser cannot play the audio (AC-3) here."
     });
 }
 

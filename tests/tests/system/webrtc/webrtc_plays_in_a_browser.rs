@@ -115,7 +115,7 @@ fn what_is_published_over_rtsp() {
 #[test]
 fn what_is_published_over_rtmp() {
     let mut publisher = None;
-    shows("This browser cannot play the sound (AAC) here.", |server| {
+    shows("This browser cannot play the audio (AAC) here.", |server| {
         publisher = Some(ffmpeg::publish_rtmp(server, PATH, 1));
     });
 }
@@ -190,7 +190,7 @@ fn words_when_nobody_publishes_and_a_picture_when_somebody_does() {
     let server = Server::start();
     let reader = Browser::open_webrtc(Role::Read, &reader_page(&server, &[]), &screenshot("webrtc-waiting"));
     reader.wait_for("words", 30, |state| {
-        state["say"].as_str().is_some_and(|say| say.starts_with("Nobody publishes here yet"))
+        state["say"].as_str().is_some_and(|say| say.starts_with("This stream is not live yet"))
     });
     reader.screenshot();
     let _publisher = ffmpeg::publish_opus(&server, PATH);
