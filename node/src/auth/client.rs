@@ -58,7 +58,11 @@ impl AuthServerClient {
         loop {
             let request = Request::builder().method(&method).uri(url.as_str()).header(CONTENT_TYPE, "application/json");
             let request = request.body(json.clone()).map_err(|_| HttpClientError::Url)?;
-            let response = self.http.send(request, AUTH_RESPONSE_BYTES_MAX).await?;
+            // An endpoint decides by its status, whatever page its framework renders. A JWKS needs the whole body.
+            let response = match method {
+                Method::POST => self.http.send_for_status(request, AUTH_RESPONSE_BYTES_MAX).await?,
+                _ => self.http.send(request, AUTH_RESPONSE_BYTES_MAX).await?,
+            };
             let status = response.status();
             let follows = matches!(status.as_u16(), 307 | 308) || status.is_redirection() && method == Method::GET;
             let next = response.headers().get(LOCATION).and_then(|to| url.join(to.to_str().ok()?).ok());

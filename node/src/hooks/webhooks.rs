@@ -184,7 +184,7 @@ impl WebhookEndpoint {
             .header("webhook-signature", signature(&config.secret, event, timestamp))
             .body(event.body.clone())
             .map_err(|error| error.to_string())?;
-        match tokio::time::timeout(ATTEMPT_TIMEOUT, client.send(request, WEBHOOK_RESPONSE_BYTES_MAX)).await {
+        match tokio::time::timeout(ATTEMPT_TIMEOUT, client.send_for_status(request, WEBHOOK_RESPONSE_BYTES_MAX)).await {
             Ok(response) => response.map(|response| response.status()).map_err(|error| error.to_string()),
             Err(_) => Err(format!("no response within {} s", ATTEMPT_TIMEOUT.as_secs())),
         }

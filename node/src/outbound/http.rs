@@ -77,16 +77,34 @@ impl HttpClient {
 
     /// Sends a request with an absolute URI, whose user and password become Basic credentials. The caller sets the deadline; dropping
     /// the future closes the connection.
-    pub async fn send(&self, mut request: Request<Bytes>, body_max: usize) -> Result<Response<Bytes>, HttpClientError> {
+    pub async fn send(&self, request: Request<Bytes>, body_max: usize) -> Result<Response<Bytes>, HttpClientError> {
+        let (head, body) = self.exchange(request, body_max).await?.into_parts();
+        Ok(Response::from_parts(head, body.ok_or(HttpClientError::Body(body_max))?))
+    }
+
+    /// Like [`Self::send`], for callers that go by the status: an oversized or incomplete body is returned as empty.
+    pub async fn send_for_status(
+        &self,
+        request: Request<Bytes>,
+        body_max: usize,
+    ) -> Result<Response<Bytes>, HttpClientError> {
+        Ok(self.exchange(request, body_max).await?.map(Option::unwrap_or_default))
+    }
+
+    async fn exchange(
+        &self,
+        mut request: Request<Bytes>,
+        body_max: usize,
+    ) -> Result<Response<Option<Bytes>>, HttpClientError> {
         let url = to_origin_form(&mut request).ok_or(HttpClientError::Url)?;
         let mut sender = match self.take_idle(&url.origin()) {
             Some(sender) => sender,
             None => self.connect(&url).await?,
         };
         let (head, body) = sender.send_request(request.map(Body::from)).await?.into_parts();
-        let body = to_bytes(Body::new(body), body_max).await.map_err(|_| HttpClientError::Body(body_max))?;
+        let body = to_bytes(Body::new(body), body_max).await.ok();
         let mut idle = self.idle.lock();
-        if idle.len() < IDLE_MAX {
+        if body.is_some() && idle.len() < IDLE_MAX {
             idle.push(IdleConnection { origin: url.origin(), since: Instant::now(), sender });
         }
         Ok(Response::from_parts(head, body))

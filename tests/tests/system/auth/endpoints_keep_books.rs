@@ -38,6 +38,15 @@ fn endpoint_sees_each_session_once() {
 }
 
 #[test]
+fn large_response_is_judged_by_status() {
+    let _limit = Deadline::seconds(60);
+    let node = Protected::start(Method::Http, "");
+    node.auth.behave(AuthBehaviour::Body("<p>".repeat(100_000).leak()));
+    let _publisher = Publisher::start(node.server.rtsp_address(), PATH).unwrap();
+    node.server.wait_ready(PATH);
+}
+
+#[test]
 fn stream_key_maps_to_public_path() {
     let _limit = Deadline::seconds(90);
     let node = Protected::start(Method::Http, "authHTTPStreamKeys: yes\npathDefaults: {overridePublisher: no}");
