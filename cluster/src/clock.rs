@@ -1,4 +1,4 @@
-//! The node's clocks. No other part of the fabric reads the system time.
+//! The node's clocks. No other part of the fabric reads the wall clock.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
