@@ -1,4 +1,4 @@
-//! What one observer saw of the other nodes.
+//! One node's view of the health of its peers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,22 +7,22 @@ use weft_proto::time::Now;
 
 use crate::ownership::NodeId;
 
-/// When silence means something.
+/// Failure detection timeouts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LivenessTimings {
     /// How often [`FailureDetector::tick`] is called.
     pub tick: Duration,
-    /// An observer whose tick comes this much late has been paused itself: it has seen nothing.
+    /// A tick later than this means that the observer was paused, so its observations are discarded.
     pub late_max: Duration,
-    /// A node that is silent for so long is suspected.
+    /// A node is suspected after this much silence.
     pub suspect_after: Duration,
-    /// A node that is silent for so long is down, in this observer's eyes.
+    /// This observer considers a node down after this much silence.
     pub down_after: Duration,
 }
 
 impl Default for LivenessTimings {
-    /// Heartbeats come every 100 ms. Three that are missing are a suspicion, six are a vote; detection takes 700 ms at the
-    /// most, with a tick and a way across the network.
+    /// Heartbeats arrive every 100 ms. Three missed heartbeats make a node suspect, and six trigger a down vote.
+    /// Detection takes at most 700 ms, including one tick and the network delay.
     fn default() -> Self {
         let ms = Duration::from_millis;
         Self { tick: ms(50), late_max: ms(100), suspect_after: ms(300), down_after: ms(600) }
@@ -30,8 +30,7 @@ impl Default for LivenessTimings {
 }
 
 impl LivenessTimings {
-    /// The same for nodes whose packets take so long there and back: no suspicion before two round trips, no vote before
-    /// four.
+    /// Extends the timeouts to at least two round trips for suspicion and four for a down vote.
     #[must_use]
     pub fn for_round_trip(self, round_trip: Duration) -> Self {
         Self {
@@ -42,23 +41,23 @@ impl LivenessTimings {
     }
 }
 
-/// How a node looks to an observer.
+/// The health of a node as seen by an observer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PeerHealth {
-    /// It was heard of a moment ago, or nothing can be said yet.
+    /// The node was heard from recently, or there is not enough information yet.
     Lives,
-    /// It is silent, or its lifeline broke.
+    /// The node is silent, or its lifeline connection was reset.
     Suspect,
-    /// It has been silent for long enough, all of which this observer has seen.
+    /// The node has been silent for `down_after`, and the observer ran throughout that time.
     Down,
 }
 
-/// One observer's view.
+/// Tracks peer heartbeats for one observer.
 #[derive(Clone, Debug)]
 pub struct FailureDetector {
     timings: LivenessTimings,
     last_tick: Option<Now>,
-    /// Since then no tick came late.
+    /// Start of the observation window. No tick has been late since then.
     since: Now,
     peers: BTreeMap<NodeId, ObservedPeer>,
     interruptions: u64,
@@ -68,25 +67,25 @@ pub struct FailureDetector {
 struct ObservedPeer {
     incarnation: u64,
     heard: Now,
-    /// Its lifeline broke after it was last heard.
+    /// The lifeline connection was reset after the last heartbeat.
     cut: bool,
 }
 
-/// How long it may take until a node is connected that was not before: it is dialed again and again, ever more slowly.
-const FIRST_HEARTBEAT: Duration = Duration::from_secs(1);
+/// Grace period for the first connection to a node, which is dialed with backoff.
+const CONNECT_GRACE: Duration = Duration::from_secs(1);
 
 impl FailureDetector {
-    /// A window that opens now.
+    /// Creates a detector whose observation window starts at `now`.
     pub const fn open(timings: LivenessTimings, now: Now) -> Self {
         Self { timings, last_tick: None, since: now, peers: BTreeMap::new(), interruptions: 0 }
     }
 
-    /// Other times count from now on. The ticks come as often as before.
+    /// Replaces the timeouts. The tick rate does not change.
     pub const fn set_timings(&mut self, timings: LivenessTimings) {
         self.timings = timings;
     }
 
-    /// Must be called every `tick`. A call that comes late shuts the window and opens it again.
+    /// Must be called every `tick`. A late call restarts the observation window.
     pub fn tick(&mut self, now: Now) {
         let late = self.timings.tick + self.timings.late_max;
         if self.last_tick.is_some_and(|last| now.since(last) > late) {
@@ -96,7 +95,7 @@ impl FailureDetector {
         self.last_tick = Some(now);
     }
 
-    /// A sign of life of a node's process. One of an older process is no sign.
+    /// Records a heartbeat. Heartbeats from an older incarnation are ignored.
     pub fn heard(&mut self, node: NodeId, incarnation: u64, now: Now) {
         let peer = self.peers.entry(node).or_insert(ObservedPeer { incarnation, heard: now, cut: false });
         if incarnation >= peer.incarnation {
@@ -104,12 +103,12 @@ impl FailureDetector {
         }
     }
 
-    /// It is agreed that a node's process is up: from now on it should be heard, and its silence counts, even if it
-    /// dies before its first message. A node that this detector has never heard of may have to be connected first.
+    /// Starts monitoring an incarnation that the cluster has marked as up, so that its failure is detected even if it
+    /// never sends a message. An unknown node gets a grace period to connect.
     pub fn expect(&mut self, node: NodeId, incarnation: u64, now: Now) {
         match self.peers.get_mut(&node) {
             None => {
-                let heard = now.after(FIRST_HEARTBEAT);
+                let heard = now.after(CONNECT_GRACE);
                 self.peers.insert(node, ObservedPeer { incarnation, heard, cut: false });
             }
             Some(peer) if peer.incarnation < incarnation => {
@@ -119,26 +118,26 @@ impl FailureDetector {
         }
     }
 
-    /// The idle connection to this process was reset: the kernel of a dead process does that, and it is known at once.
+    /// Records a reset of the idle lifeline connection. The kernel sends one as soon as the process dies.
     pub fn cut(&mut self, node: NodeId, incarnation: u64) {
         if let Some(peer) = self.peers.get_mut(&node).filter(|peer| peer.incarnation == incarnation) {
             peer.cut = true;
         }
     }
 
-    /// A node does not belong to the cluster any more.
+    /// Forgets a node that has left the cluster.
     pub fn forget(&mut self, node: NodeId) {
         self.peers.remove(&node);
     }
 
-    /// How a node's process looks. Of one that was never heard of, or of another process, nothing can be said.
+    /// Returns the health of an incarnation. Unknown nodes and incarnations are assumed to be alive.
     pub fn health(&self, node: NodeId, incarnation: u64, now: Now) -> PeerHealth {
         let Some(peer) = self.peers.get(&node).filter(|peer| peer.incarnation == incarnation) else {
             return PeerHealth::Lives;
         };
-        // Of the silence only what this window saw counts.
+        // Only silence within the observation window counts.
         let silent = now.since(peer.heard.max(self.since));
-        // Since the last tick this observer may have been paused as well.
+        // The observer may also have been paused since its last tick.
         let awake = self.last_tick.is_some_and(|last| now.since(last) <= self.timings.tick + self.timings.late_max);
         match () {
             () if awake && silent >= self.timings.down_after => PeerHealth::Down,
@@ -147,12 +146,12 @@ impl FailureDetector {
         }
     }
 
-    /// The process that was heard of last.
+    /// Returns the latest known incarnation of a node.
     pub fn incarnation(&self, node: NodeId) -> Option<u64> {
         self.peers.get(&node).map(|peer| peer.incarnation)
     }
 
-    /// How often the window was shut because a tick came late.
+    /// Returns how often a late tick has restarted the observation window.
     pub const fn interruptions(&self) -> u64 {
         self.interruptions
     }
@@ -168,108 +167,108 @@ mod tests {
         Now::from_micros(ms * 1000)
     }
 
-    /// A window that ticks from `from` to `to`, all milliseconds.
-    fn run(window: &mut FailureDetector, from: u64, to: u64) {
-        (from..=to).step_by(50).for_each(|ms| window.tick(at(ms)));
+    /// Ticks the detector from `from` to `to`, in milliseconds.
+    fn run(detector: &mut FailureDetector, from: u64, to: u64) {
+        (from..=to).step_by(50).for_each(|ms| detector.tick(at(ms)));
     }
 
     fn watching() -> FailureDetector {
-        let mut window = FailureDetector::open(LivenessTimings::default(), at(0));
-        run(&mut window, 0, 1000);
-        window.heard(B, 1, at(1000));
-        window
+        let mut detector = FailureDetector::open(LivenessTimings::default(), at(0));
+        run(&mut detector, 0, 1000);
+        detector.heard(B, 1, at(1000));
+        detector
     }
 
     #[test]
-    fn who_dies_before_its_first_word_is_down_all_the_same() {
-        let mut window = watching();
-        // Its next process is agreed to be up, and never heard.
-        window.expect(B, 2, at(1000));
-        run(&mut window, 1050, 1550);
+    fn detects_failure_before_first_heartbeat() {
+        let mut detector = watching();
+        // The next incarnation is marked as up but never sends a heartbeat.
+        detector.expect(B, 2, at(1000));
+        run(&mut detector, 1050, 1550);
         assert_eq!(
-            (window.health(B, 2, at(1550)), window.health(B, 1, at(1550))),
+            (detector.health(B, 2, at(1550)), detector.health(B, 1, at(1550))),
             (PeerHealth::Suspect, PeerHealth::Lives)
         );
-        window.expect(B, 2, at(1550));
-        run(&mut window, 1600, 1600);
-        assert_eq!(window.health(B, 2, at(1600)), PeerHealth::Down);
-        // The same of one that this observer has not met since it began.
-        let mut window = FailureDetector::open(LivenessTimings::default(), at(0));
-        run(&mut window, 0, 100);
-        window.expect(B, 1, at(100));
-        run(&mut window, 150, 1650);
-        assert_eq!(window.health(B, 1, at(1650)), PeerHealth::Suspect);
-        run(&mut window, 1700, 1700);
-        assert_eq!(window.health(B, 1, at(1700)), PeerHealth::Down);
-        // What is agreed later than it is heard changes nothing.
-        window.heard(B, 1, at(1700));
-        window.expect(B, 1, at(1750));
-        assert_eq!(window.health(B, 1, at(1750)), PeerHealth::Lives);
+        detector.expect(B, 2, at(1550));
+        run(&mut detector, 1600, 1600);
+        assert_eq!(detector.health(B, 2, at(1600)), PeerHealth::Down);
+        // The same applies to a node that this observer has never seen.
+        let mut detector = FailureDetector::open(LivenessTimings::default(), at(0));
+        run(&mut detector, 0, 100);
+        detector.expect(B, 1, at(100));
+        run(&mut detector, 150, 1650);
+        assert_eq!(detector.health(B, 1, at(1650)), PeerHealth::Suspect);
+        run(&mut detector, 1700, 1700);
+        assert_eq!(detector.health(B, 1, at(1700)), PeerHealth::Down);
+        // `expect` has no effect after a heartbeat.
+        detector.heard(B, 1, at(1700));
+        detector.expect(B, 1, at(1750));
+        assert_eq!(detector.health(B, 1, at(1750)), PeerHealth::Lives);
     }
 
     #[test]
-    fn nodes_that_are_far_away_may_be_silent_for_longer() {
+    fn timeouts_scale_with_round_trip() {
         let (usual, ms) = (LivenessTimings::default(), Duration::from_millis);
         assert_eq!(usual.for_round_trip(ms(40)), usual);
         assert_eq!(usual.for_round_trip(ms(150)), usual);
         let far = usual.for_round_trip(ms(320));
         assert_eq!((far.suspect_after, far.down_after, far.tick), (ms(640), ms(1280), usual.tick));
-        let mut window = watching();
-        window.set_timings(far);
-        run(&mut window, 1050, 1600);
-        assert_eq!(window.health(B, 1, at(1600)), PeerHealth::Lives);
-        run(&mut window, 1650, 2300);
-        assert_eq!(window.health(B, 1, at(2300)), PeerHealth::Down);
+        let mut detector = watching();
+        detector.set_timings(far);
+        run(&mut detector, 1050, 1600);
+        assert_eq!(detector.health(B, 1, at(1600)), PeerHealth::Lives);
+        run(&mut detector, 1650, 2300);
+        assert_eq!(detector.health(B, 1, at(2300)), PeerHealth::Down);
     }
 
     #[test]
-    fn silence_is_a_suspicion_first_and_a_vote_later() {
-        let mut window = watching();
-        run(&mut window, 1050, 1250);
-        assert_eq!(window.health(B, 1, at(1290)), PeerHealth::Lives);
-        run(&mut window, 1300, 1550);
-        assert_eq!(window.health(B, 1, at(1550)), PeerHealth::Suspect);
-        run(&mut window, 1600, 1600);
-        assert_eq!(window.health(B, 1, at(1600)), PeerHealth::Down);
-        window.heard(B, 1, at(1610));
-        assert_eq!(window.health(B, 1, at(1610)), PeerHealth::Lives);
+    fn silent_node_becomes_suspect_then_down() {
+        let mut detector = watching();
+        run(&mut detector, 1050, 1250);
+        assert_eq!(detector.health(B, 1, at(1290)), PeerHealth::Lives);
+        run(&mut detector, 1300, 1550);
+        assert_eq!(detector.health(B, 1, at(1550)), PeerHealth::Suspect);
+        run(&mut detector, 1600, 1600);
+        assert_eq!(detector.health(B, 1, at(1600)), PeerHealth::Down);
+        detector.heard(B, 1, at(1610));
+        assert_eq!(detector.health(B, 1, at(1610)), PeerHealth::Lives);
     }
 
     #[test]
-    fn an_observer_that_slept_has_seen_nothing() {
-        let mut window = watching();
-        // It is stopped for a minute, and goes on before it has read what came meanwhile.
-        window.tick(at(61_000));
-        assert_eq!((window.health(B, 1, at(61_000)), window.interruptions()), (PeerHealth::Lives, 1));
-        run(&mut window, 61_050, 61_550);
-        assert_eq!(window.health(B, 1, at(61_550)), PeerHealth::Suspect, "the silence counts from its waking");
+    fn late_tick_restarts_observation_window() {
+        let mut detector = watching();
+        // The observer is paused for a minute and ticks before it reads the queued heartbeats.
+        detector.tick(at(61_000));
+        assert_eq!((detector.health(B, 1, at(61_000)), detector.interruptions()), (PeerHealth::Lives, 1));
+        run(&mut detector, 61_050, 61_550);
+        assert_eq!(detector.health(B, 1, at(61_550)), PeerHealth::Suspect, "silence counts from the end of the pause");
     }
 
     #[test]
-    fn an_observer_that_is_asked_before_its_late_tick_says_nothing() {
-        let window = watching();
-        assert_eq!(window.health(B, 1, at(61_000)), PeerHealth::Lives);
+    fn no_suspicion_while_tick_is_overdue() {
+        let detector = watching();
+        assert_eq!(detector.health(B, 1, at(61_000)), PeerHealth::Lives);
     }
 
     #[test]
-    fn a_broken_lifeline_is_a_suspicion_at_once_and_no_more() {
-        let mut window = watching();
-        window.cut(B, 1);
-        assert_eq!(window.health(B, 1, at(1001)), PeerHealth::Suspect);
-        window.heard(B, 1, at(1002));
-        assert_eq!(window.health(B, 1, at(1002)), PeerHealth::Lives, "it was the network");
-        window.cut(B, 0);
-        assert_eq!(window.health(B, 1, at(1003)), PeerHealth::Lives, "the lifeline of an older process");
+    fn lifeline_reset_only_causes_suspicion() {
+        let mut detector = watching();
+        detector.cut(B, 1);
+        assert_eq!(detector.health(B, 1, at(1001)), PeerHealth::Suspect);
+        detector.heard(B, 1, at(1002));
+        assert_eq!(detector.health(B, 1, at(1002)), PeerHealth::Lives, "a heartbeat clears the suspicion");
+        detector.cut(B, 0);
+        assert_eq!(detector.health(B, 1, at(1003)), PeerHealth::Lives, "the lifeline of an older process");
     }
 
     #[test]
-    fn what_an_older_process_said_is_no_sign_and_of_a_newer_nothing_is_known() {
-        let mut window = watching();
-        window.heard(B, 2, at(1100));
-        window.heard(B, 1, at(1200));
-        run(&mut window, 1050, 1700);
-        assert_eq!(window.health(B, 2, at(1700)), PeerHealth::Down);
-        assert_eq!(window.health(B, 3, at(1700)), PeerHealth::Lives);
-        assert_eq!(window.incarnation(B), Some(2));
+    fn health_is_tracked_per_incarnation() {
+        let mut detector = watching();
+        detector.heard(B, 2, at(1100));
+        detector.heard(B, 1, at(1200));
+        run(&mut detector, 1050, 1700);
+        assert_eq!(detector.health(B, 2, at(1700)), PeerHealth::Down);
+        assert_eq!(detector.health(B, 3, at(1700)), PeerHealth::Lives);
+        assert_eq!(detector.incarnation(B), Some(2));
     }
 }

@@ -1,8 +1,8 @@
-//! Who lives: what one observer saw of the others, and what a majority of observers makes of it. Pure.
+//! Failure detection: local observations and the majority vote on them. Sans-IO.
 //!
-//! False alarms are the trap: a pause of the observer looks like the silence of everybody else. So each observer looks
-//! through a [`FailureDetector`] that begins anew whenever its own tick came late, and only [`HealthVotes`] of a
-//! majority, each from an uninterrupted window and about the same incarnation, end in a node's being down.
+//! The main risk is false positives, because to a paused observer all other nodes appear silent. Each observer's
+//! [`FailureDetector`] therefore restarts its observation window after a late tick. A node is only declared down when
+//! [`HealthVotes`] has a majority for the same incarnation, with each vote based on an uninterrupted window.
 
 mod detector;
 mod votes;
