@@ -1,7 +1,7 @@
-//! Basic and Digest authentication, both ends (RFC 7617, RFC 2617, RFC 7616).
+//! Basic and Digest authentication for clients and servers (RFC 7617, RFC 2617, RFC 7616).
 //!
-//! Nonces come from whoever drives this; a server's are of one connection, so that an answer overheard elsewhere is of
-//! no use. Secrets are compared in constant time and never printed.
+//! The caller supplies the nonces. A server nonce is valid for one connection, so a captured response cannot be
+//! replayed on another. Secrets are compared in constant time and never printed.
 
 mod challenge;
 mod parameters;
@@ -19,52 +19,52 @@ use parameters::AuthParams;
 
 pub use challenge::{Challenge, basic_challenge, digest_challenge};
 
-/// What an `Authorization` header says.
+/// The contents of an `Authorization` header.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Credentials {
-    /// User and password in the clear.
+    /// A cleartext user name and password.
     Basic {
-        /// The user.
+        /// The user name.
         user: String,
         /// The password.
         password: String,
     },
-    /// Proof of knowing the password.
+    /// A response to a Digest challenge.
     Digest(Digest),
 }
 
-/// Proof of knowing a password (RFC 7616 section 3.4).
+/// Digest credentials (RFC 7616 section 3.4).
 #[derive(Clone, PartialEq, Eq)]
 pub struct Digest {
-    /// The user.
+    /// The user name.
     pub user: String,
-    /// The realm that was answered.
+    /// The realm from the challenge.
     pub realm: String,
-    /// The nonce that was answered.
+    /// The nonce from the challenge.
     pub nonce: String,
-    /// The URI that the proof is for. Players send the stream's or the track's as they like: it is not compared.
+    /// The URI covered by the digest. It is not checked, because players send either the stream URI or the track URI.
     pub uri: String,
-    /// Which hash.
+    /// The hash algorithm.
     pub algorithm: Algorithm,
-    /// Client nonce and count, where the client answers with `qop=auth`.
+    /// The client nonce and nonce count, if the client uses `qop=auth`.
     pub quality: Option<Qop>,
-    /// The proof, in hexadecimal digits.
+    /// The digest in hexadecimal.
     pub response: String,
 }
 
-/// What `qop=auth` adds to a proof.
+/// The additional Digest parameters for `qop=auth`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Qop {
-    /// Random text of the client.
+    /// A random string chosen by the client.
     pub client_nonce: String,
-    /// How often the nonce was used, in hexadecimal digits.
+    /// The number of times the nonce has been used, in hexadecimal.
     pub count: String,
 }
 
-/// The hash of a digest.
+/// A Digest hash algorithm.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Algorithm {
-    /// MD5: what every client knows.
+    /// MD5, which every client supports.
     #[default]
     Md5,
     /// SHA-256 (RFC 7616).
@@ -72,7 +72,7 @@ pub enum Algorithm {
 }
 
 impl Credentials {
-    /// Reads an `Authorization` header; `None` when it is of another scheme or misses something.
+    /// Parses an `Authorization` header. Returns `None` for other schemes and for incomplete credentials.
     pub fn parse(header: &str) -> Option<Self> {
         let (scheme, rest) = header.trim().split_once(char::is_whitespace)?;
         if scheme.eq_ignore_ascii_case("Basic") {
@@ -83,7 +83,7 @@ impl Credentials {
         scheme.eq_ignore_ascii_case("Digest").then(|| Digest::parse(rest)).flatten().map(Self::Digest)
     }
 
-    /// The user they are of.
+    /// Returns the user name.
     pub fn user(&self) -> &str {
         match self {
             Self::Basic { user, .. } => user,
@@ -91,7 +91,7 @@ impl Credentials {
         }
     }
 
-    /// The header's value.
+    /// Formats the credentials as a header value.
     pub fn to_header(&self) -> String {
         match self {
             Self::Basic { user, password } => format!("Basic {}", BASE64.encode(format!("{user}:{password}"))),
@@ -101,7 +101,7 @@ impl Credentials {
 }
 
 impl Digest {
-    /// Whether this proves knowledge of `password` by `user` in answer to `realm` and `nonce`.
+    /// Checks the digest against the given user, password, realm and nonce.
     pub fn verify(&self, method: &Method, user: &str, password: &str, realm: &str, nonce: &str) -> bool {
         let wanted = self.expected(method, user, password, realm, nonce);
         let given = self.response.to_ascii_lowercase();
@@ -109,7 +109,7 @@ impl Digest {
         same.into() && self.realm == realm && self.user == user
     }
 
-    /// RFC 7616 section 3.4.1; without quality RFC 2617 section 3.2.2.1.
+    /// Computes the digest (RFC 7616 section 3.4.1, or RFC 2617 section 3.2.2.1 without `qop`).
     fn expected(&self, method: &Method, user: &str, password: &str, realm: &str, nonce: &str) -> String {
         let hash = |text: String| self.algorithm.hash(&text);
         let secret = hash(format!("{user}:{realm}:{password}"));
@@ -147,7 +147,7 @@ impl Digest {
         let Self { user, realm, nonce, uri, algorithm, quality, response } = self;
         let mut out = format!("Digest username=\"{}\", realm=\"{}\"", escape(user), escape(realm));
         out += &format!(", nonce=\"{}\", uri=\"{}\", response=\"{response}\"", escape(nonce), escape(uri));
-        // Old cameras trip over an algorithm they did not mention.
+        // Old cameras reject an `algorithm` parameter that was not in their challenge.
         if *algorithm != Algorithm::Md5 {
             out += &format!(", algorithm={}", algorithm.name());
         }
@@ -204,7 +204,7 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]).map(|digit| DIGITS[usize::from(digit)] as char).collect()
 }
 
-/// The inside of a quoted string (RFC 7230 section 3.2.6).
+/// Escapes text for use in a quoted string (RFC 7230 section 3.2.6).
 fn escape(text: &str) -> String {
     text.replace('\\', "\\\\").replace('"', "\\\"")
 }

@@ -1,4 +1,4 @@
-//! Requests and responses (RFC 2326 sections 4 to 7), and how they are written.
+//! Requests, responses and their serialisation (RFC 2326 sections 4 to 7).
 
 use std::borrow::Cow;
 
@@ -6,32 +6,32 @@ use bytes::Bytes;
 
 use super::StatusCode;
 
-/// What a request asks for (RFC 2326 section 10).
+/// A request method (RFC 2326 section 10).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Method {
-    /// What can be asked.
+    /// Lists the supported methods.
     Options,
-    /// The description of a stream.
+    /// Requests the description of a stream.
     Describe,
-    /// The description of a stream that the client is to send.
+    /// Describes a stream that the client will publish.
     Announce,
-    /// The transport of one track.
+    /// Negotiates the transport of one track.
     Setup,
-    /// Start sending.
+    /// Starts playback.
     Play,
-    /// Stop sending or recording for a while.
+    /// Pauses playback or recording.
     Pause,
-    /// Start receiving.
+    /// Starts recording.
     Record,
-    /// End the session.
+    /// Ends the session.
     Teardown,
-    /// Read a parameter; keeps a session alive.
+    /// Reads a parameter. Also used as a keepalive.
     GetParameter,
-    /// Set a parameter.
+    /// Sets a parameter.
     SetParameter,
-    /// Go elsewhere; from server to client only.
+    /// Sends the client to another server. Only servers send it.
     Redirect,
-    /// Something we do not know.
+    /// An unknown method.
     Other(String),
 }
 
@@ -44,40 +44,40 @@ pub struct Version {
     pub minor: u8,
 }
 
-/// Header fields in order; names compare without case (RFC 2326 section 4.2).
+/// An ordered list of header fields with case-insensitive names (RFC 2326 section 4.2).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Headers(Vec<(Cow<'static, str>, String)>);
 
 /// A request (RFC 2326 section 6).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
-    /// What is asked.
+    /// The request method.
     pub method: Method,
     /// The request URI as it was sent: absolute, a path, or `*`.
     pub uri: String,
-    /// The version the client speaks.
+    /// The client's protocol version.
     pub version: Version,
     /// Header fields.
     pub headers: Headers,
-    /// What follows the head.
+    /// The message body.
     pub body: Bytes,
 }
 
 /// A response (RFC 2326 section 7).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Response {
-    /// The outcome.
+    /// The status code.
     pub status: StatusCode,
-    /// The words after the number.
+    /// The reason phrase.
     pub reason: Cow<'static, str>,
     /// Header fields.
     pub headers: Headers,
-    /// What follows the head.
+    /// The message body.
     pub body: Bytes,
 }
 
 impl Method {
-    /// The method with this name. Names are case-sensitive by the RFC; we let that pass.
+    /// Parses a method name, ignoring case although the RFC makes names case-sensitive.
     pub fn from_name(name: &str) -> Self {
         KNOWN
             .iter()
@@ -95,12 +95,12 @@ impl Method {
 }
 
 impl Version {
-    /// RTSP/1.0, the only version we speak.
+    /// RTSP/1.0, the only supported version.
     pub const V1_0: Version = Version { major: 1, minor: 0 };
 }
 
 impl Headers {
-    /// No field.
+    /// Creates an empty header list.
     pub const fn new() -> Self {
         Self(Vec::new())
     }
@@ -115,34 +115,34 @@ impl Headers {
         self.iter().filter(move |(n, _)| n.eq_ignore_ascii_case(name)).map(|(_, value)| value)
     }
 
-    /// The parts between commas of all fields with this name, trimmed, empty ones left out.
+    /// Iterates over the trimmed, non-empty, comma-separated items of all fields with this name.
     pub fn list<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
         self.get_all(name).flat_map(|value| value.split(',')).map(str::trim).filter(|part| !part.is_empty())
     }
 
-    /// Adds a field after the others.
+    /// Appends a field.
     pub fn push(&mut self, name: impl Into<Cow<'static, str>>, value: impl Into<String>) {
         self.0.push((name.into(), value.into()));
     }
 
-    /// Puts a field in the place of all with this name.
+    /// Replaces all fields with this name.
     pub fn set(&mut self, name: impl Into<Cow<'static, str>>, value: impl Into<String>) {
         let name = name.into();
         self.remove(&name);
         self.push(name, value);
     }
 
-    /// Puts a field before all others.
+    /// Prepends a field.
     pub(super) fn push_front(&mut self, name: &'static str, value: String) {
         self.0.insert(0, (Cow::Borrowed(name), value));
     }
 
-    /// Takes out all fields with this name.
+    /// Removes all fields with this name.
     pub fn remove(&mut self, name: &str) {
         self.0.retain(|(n, _)| !n.eq_ignore_ascii_case(name));
     }
 
-    /// Names and values in order.
+    /// Iterates over the names and values in order.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &str)> {
         self.0.iter().map(|(name, value)| (&**name, &**value))
     }
@@ -152,12 +152,12 @@ impl Headers {
         self.0.len()
     }
 
-    /// Whether there is none.
+    /// Whether there are no fields.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Appends to the last field's value, as folded lines do (RFC 2326 section 15.1). Says whether there was one.
+    /// Appends a folded line to the last field (RFC 2326 section 15.1). Returns `false` if there is no field.
     pub(super) fn fold(&mut self, more: &str) -> bool {
         let Some((_, value)) = self.0.last_mut() else { return false };
         if !value.is_empty() && !more.is_empty() {
@@ -169,19 +169,19 @@ impl Headers {
 }
 
 impl Request {
-    /// A request of version 1.0 without header fields and body.
+    /// Creates an RTSP/1.0 request with no headers or body.
     pub fn new(method: Method, uri: impl Into<String>) -> Self {
         Self { method, uri: uri.into(), version: Version::V1_0, headers: Headers::new(), body: Bytes::new() }
     }
 
-    /// The same with one more header field.
+    /// Adds a header field.
     #[must_use]
     pub fn with(mut self, name: impl Into<Cow<'static, str>>, value: impl Into<String>) -> Self {
         self.headers.push(name, value);
         self
     }
 
-    /// The same with a body and its type.
+    /// Sets the body and its content type.
     #[must_use]
     pub fn with_body(mut self, content_type: &str, body: impl Into<Bytes>) -> Self {
         self.headers.set("Content-Type", content_type);
@@ -189,7 +189,7 @@ impl Request {
         self
     }
 
-    /// Appends the request to `out`. The length of the body is filled in; line breaks inside values become spaces.
+    /// Appends the request to `out`. Sets `Content-Length` and replaces line breaks in values with spaces.
     pub fn write(&self, out: &mut Vec<u8>) {
         push_clean(out, self.method.name());
         out.push(b' ');
@@ -200,19 +200,19 @@ impl Request {
 }
 
 impl Response {
-    /// A response without header fields and body.
+    /// Creates a response with no headers or body.
     pub fn new(status: StatusCode) -> Self {
         Self { status, reason: Cow::Borrowed(status.reason()), headers: Headers::new(), body: Bytes::new() }
     }
 
-    /// The same with one more header field.
+    /// Adds a header field.
     #[must_use]
     pub fn with(mut self, name: impl Into<Cow<'static, str>>, value: impl Into<String>) -> Self {
         self.headers.push(name, value);
         self
     }
 
-    /// The same with a body and its type.
+    /// Sets the body and its content type.
     #[must_use]
     pub fn with_body(mut self, content_type: &str, body: impl Into<Bytes>) -> Self {
         self.headers.set("Content-Type", content_type);
@@ -220,7 +220,7 @@ impl Response {
         self
     }
 
-    /// Appends the response to `out`. The length of the body is filled in; line breaks inside values become spaces.
+    /// Appends the response to `out`. Sets `Content-Length` and replaces line breaks in values with spaces.
     pub fn write(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(b"RTSP/1.0 ");
         push_clean(out, &self.status.code().to_string());
@@ -247,7 +247,7 @@ fn write_rest(out: &mut Vec<u8>, headers: &Headers, body: &[u8]) {
     out.extend_from_slice(body);
 }
 
-/// What a client sent may come back in a response: a line break in it must not make a header field of its own.
+/// Replaces line breaks and NUL with spaces, so that echoed client input cannot inject header fields.
 fn push_clean(out: &mut Vec<u8>, text: &str) {
     out.extend(text.bytes().map(|byte| if matches!(byte, b'\r' | b'\n' | 0) { b' ' } else { byte }));
 }
@@ -271,7 +271,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_is_written_with_its_length() {
+    fn write_sets_content_length() {
         let mut out = Vec::new();
         Request::new(Method::Announce, "rtsp://h/a")
             .with("CSeq", "3")
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn methods_have_names_both_ways() {
+    fn method_names_round_trip() {
         for (method, name) in KNOWN {
             assert_eq!((method.name(), &Method::from_name(&name.to_lowercase())), (*name, method));
         }
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn header_names_compare_without_case() {
+    fn header_names_are_case_insensitive() {
         let mut headers = Headers::new();
         headers.push("require", "a, b");
         headers.push("Require", "c,");

@@ -1,12 +1,12 @@
-//! RTSP 1.0 (RFC 2326): messages, transports, URIs, authentication and the state machines of both ends.
+//! RTSP 1.0 (RFC 2326): messages, transports, URIs, authentication, and the client and server state machines.
 //!
-//! Tolerant in what it reads, strict in what it writes. The driving loop of a session:
-//! 1. read the socket into [`MessageReader::buffer`];
-//! 2. take what is complete with [`MessageReader::next`] until it says `None`;
-//! 3. hand interleaved data to the track that [`machine::ServerMachine::track_of_channel`] names;
-//! 4. hand requests to [`machine::ServerMachine::request`];
-//! 5. write the response of [`machine::Action::Respond`], or decide and get it from [`machine::ServerMachine::answer`];
-//! 6. close after [`machine::Action::Teardown`] or a [`ReadError`].
+//! Parsing is lenient and output is strict. To drive a session:
+//! 1. read from the socket into [`MessageReader::buffer`];
+//! 2. call [`MessageReader::next`] until it returns `None`;
+//! 3. pass interleaved data to the track returned by [`machine::ServerMachine::track_of_channel`];
+//! 4. pass requests to [`machine::ServerMachine::request`];
+//! 5. write the response from [`machine::Action::Respond`], or build one with [`machine::ServerMachine::answer`];
+//! 6. close the connection after [`machine::Action::Teardown`] or a [`ReadError`].
 
 pub mod auth;
 pub mod machine;

@@ -1,10 +1,10 @@
-//! Takes messages and interleaved frames out of a stream of bytes (RFC 2326 sections 4, 10.12).
+//! Parses messages and interleaved frames from a byte stream (RFC 2326 sections 4, 10.12).
 //!
-//! Lenient, because encoders and cameras are: bare line feeds, folded and misspaced fields, blank lines between
-//! messages. Interleaved frames are slices of the buffer, never copied.
+//! The parser tolerates what encoders and cameras send: bare line feeds, folded fields, irregular whitespace and blank
+//! lines between messages. Interleaved frames are slices of the buffer and are never copied.
 //!
-//! A client may also skip what is neither ([`MessageReader::skipping_junk`]): Tapo cameras and Hikvision doorbells put
-//! stray bytes between packets, and a camera that cannot keep up cuts packets short.
+//! A client can also skip junk ([`MessageReader::skipping_junk`]): Tapo cameras and Hikvision doorbells insert stray
+//! bytes between packets, and overloaded cameras truncate packets.
 
 mod resync;
 
@@ -15,56 +15,56 @@ use super::status::StatusCode;
 use crate::limits::{RTSP_BODY_BYTES_MAX, RTSP_HEAD_BYTES_MAX, RTSP_HEADERS_MAX};
 use resync::ResyncState;
 
-/// Cuts a byte stream into [`RtspMessage`]s.
+/// Splits a byte stream into [`RtspMessage`]s.
 #[derive(Debug, Default)]
 pub struct MessageReader {
     buffer: BytesMut,
-    /// Bytes at the front of the buffer where no head ends, so that none is looked at twice.
+    /// The number of bytes already searched for the end of the head, to avoid rescanning them.
     scanned: usize,
-    /// A message whose head is complete and whose body is not.
+    /// A message whose body is still incomplete, and the body length.
     open: Option<(RtspMessage, usize)>,
     junk: ResyncState,
 }
 
-/// What arrives on an RTSP connection.
+/// A message or interleaved frame received on an RTSP connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RtspMessage {
-    /// The peer asks.
+    /// A request from the peer.
     Request(Request),
-    /// The peer answers.
+    /// A response from the peer.
     Response(Response),
-    /// RTP or RTCP inside the connection.
+    /// An interleaved RTP or RTCP packet.
     Interleaved {
-        /// The channel it came on.
+        /// The channel number.
         channel: u8,
         /// One packet.
         data: Bytes,
     },
 }
 
-/// Why a connection cannot be read further. It is to be closed, after a response with [`ReadError::status`].
+/// A fatal parse error. Respond with [`ReadError::status`], then close the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReadError {
-    /// Not RTSP.
+    /// The input is not valid RTSP.
     #[error("malformed RTSP message")]
     Syntax,
-    /// The first line does not end within the bound of a head.
-    #[error("request line above {RTSP_HEAD_BYTES_MAX} bytes")]
+    /// The first line exceeds the size limit of the head.
+    #[error("request line exceeds {RTSP_HEAD_BYTES_MAX} bytes")]
     UriTooLarge,
-    /// The head does not end within its bound.
-    #[error("message head above {RTSP_HEAD_BYTES_MAX} bytes")]
+    /// The head exceeds its size limit.
+    #[error("message head exceeds {RTSP_HEAD_BYTES_MAX} bytes")]
     HeadTooLarge,
     /// Too many header fields.
     #[error("more than {RTSP_HEADERS_MAX} header fields")]
     TooManyHeaders,
-    /// The body's announced length is above its bound.
-    #[error("body above {RTSP_BODY_BYTES_MAX} bytes")]
+    /// `Content-Length` exceeds the body size limit.
+    #[error("body exceeds {RTSP_BODY_BYTES_MAX} bytes")]
     BodyTooLarge,
 }
 
 impl ReadError {
-    /// The status to answer before closing.
+    /// The status to respond with before closing.
     pub const fn status(self) -> StatusCode {
         match self {
             Self::Syntax | Self::HeadTooLarge | Self::TooManyHeaders => StatusCode::BAD_REQUEST,
@@ -75,27 +75,27 @@ impl ReadError {
 }
 
 impl MessageReader {
-    /// A reader at the beginning of a connection.
+    /// Creates a reader for a new connection.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The same for a client: once the server has said something, bytes that begin no message and no frame are skipped.
+    /// Makes a client skip bytes that start neither a message nor a frame, once the server has sent valid RTSP.
     #[must_use]
     pub fn skipping_junk(mut self) -> Self {
-        self.junk = ResyncState::Unheard;
+        self.junk = ResyncState::AwaitingFirstMessage;
         self
     }
 
-    /// Where arriving bytes are appended. The caller reserves room and reads the socket into it, nothing else; it holds
-    /// at most one incomplete item once [`MessageReader::next`] has said `None`: 64 KiB of frame or body, or 16 KiB of
-    /// head.
+    /// Returns the receive buffer. The caller must only reserve capacity and append data from the socket. After
+    /// [`MessageReader::next`] returns `None`, it holds at most one incomplete item: up to 64 KiB of a frame or body,
+    /// or 16 KiB of a head.
     pub const fn buffer(&mut self) -> &mut BytesMut {
         &mut self.buffer
     }
 
-    /// The next complete item; `None` when more bytes are needed. After an error the connection is of no more use.
-    #[expect(clippy::should_implement_trait, reason = "fallible and not final: None means not yet")]
+    /// Returns the next complete item, or `None` if more bytes are needed. Errors are fatal to the connection.
+    #[expect(clippy::should_implement_trait, reason = "fallible, and None means that more input is needed")]
     pub fn next(&mut self) -> Result<Option<RtspMessage>, ReadError> {
         if self.open.is_none() {
             self.skip_blank();
@@ -109,7 +109,7 @@ impl MessageReader {
                     self.junk.end(frame.is_some());
                     return Ok(frame);
                 }
-                // A TLS hello or plain noise is told from a method at its first byte.
+                // The first byte is enough to distinguish a TLS hello or garbage from a method.
                 Some(byte) if !byte.is_ascii_alphabetic() => return Err(ReadError::Syntax),
                 Some(_) => {
                     self.open = self.head()?;
@@ -160,7 +160,7 @@ impl MessageReader {
             return None;
         }
         if length > 0 {
-            // Copied, so that a description kept for long does not keep the receive buffer.
+            // Copy the body so that a long-lived description does not pin the receive buffer.
             let bytes = Bytes::copy_from_slice(&self.buffer[..length]);
             self.buffer.advance(length);
             match &mut message {
@@ -173,13 +173,13 @@ impl MessageReader {
     }
 }
 
-/// The four bytes before an interleaved packet (RFC 2326 section 10.12); `None` when it is too long for the field.
+/// Builds the four-byte interleaved header (RFC 2326 section 10.12). Returns `None` if the packet is too long.
 pub fn write_interleaved_header(channel: u8, bytes: usize) -> Option<[u8; FRAME_HEADER_BYTES]> {
     let [high, low] = u16::try_from(bytes).ok()?.to_be_bytes();
     Some([b'$', channel, high, low])
 }
 
-/// The index after the blank line that ends a head. `scanned` moves on to the last line break not yet decided.
+/// Returns the index after the blank line that ends a head. Advances `scanned` to where the search must resume.
 fn head_end(bytes: &[u8], scanned: &mut usize) -> Option<usize> {
     while let Some(found) = bytes[*scanned..].iter().position(|byte| *byte == b'\n') {
         let line_end = *scanned + found;
@@ -217,7 +217,7 @@ fn parse_first_line(line: &str) -> Option<RtspMessage> {
         response.reason = reason.trim().to_owned().into();
         return Some(RtspMessage::Response(response));
     }
-    // Cameras and people put spaces into URIs: all between method and version is the URI.
+    // Cameras and users put spaces in URIs, so the URI is everything between the method and the version.
     let (uri, version) = rest.trim().rsplit_once(|c: char| c.is_ascii_whitespace())?;
     let mut request = Request::new(Method::from_name(first), uri.trim());
     request.version = parse_version(version)?;
@@ -237,7 +237,7 @@ fn parse_fields<'a>(lines: impl Iterator<Item = &'a str>) -> Result<Headers, Rea
         if line.starts_with([' ', '\t']) && headers.fold(line.trim()) {
             continue;
         }
-        // Lines without a colon are noise that we pass over.
+        // Ignore lines without a colon.
         let Some((name, value)) = line.split_once(':') else { continue };
         if headers.len() == RTSP_HEADERS_MAX {
             return Err(ReadError::TooManyHeaders);

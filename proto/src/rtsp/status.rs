@@ -11,7 +11,7 @@ macro_rules! statuses {
         impl StatusCode {
             $(#[doc = concat!($code, " ", $reason, ".")] pub const $name: StatusCode = StatusCode($code);)*
 
-            /// The phrase that goes with the code; that of its class when the code is unknown.
+            /// Returns the reason phrase, or the name of the status class for an unknown code.
             pub const fn reason(self) -> &'static str {
                 match self.0 {
                     $($code => $reason,)*
@@ -77,7 +77,7 @@ statuses! {
 }
 
 impl StatusCode {
-    /// The status with this code; `None` when it has not three digits.
+    /// Returns `None` unless `code` has three digits.
     pub const fn new(code: u16) -> Option<Self> {
         match code {
             100..=999 => Some(Self(code)),
@@ -85,17 +85,17 @@ impl StatusCode {
         }
     }
 
-    /// The number.
+    /// Returns the numeric code.
     pub const fn code(self) -> u16 {
         self.0
     }
 
-    /// Whether it is a 2xx.
+    /// Whether this is a 2xx status.
     pub const fn is_success(self) -> bool {
         matches!(self.0, 200..=299)
     }
 
-    /// Whether it is a 3xx.
+    /// Whether this is a 3xx status.
     pub const fn is_redirect(self) -> bool {
         matches!(self.0, 300..=399)
     }
@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn codes_are_of_three_digits_and_ascend() {
+    fn codes_are_sorted_and_validated() {
         assert!(ALL.windows(2).all(|pair| pair[0] < pair[1]));
         assert_eq!(StatusCode::new(99), None);
         assert_eq!(StatusCode::new(454), Some(StatusCode::SESSION_NOT_FOUND));

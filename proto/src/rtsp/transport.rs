@@ -7,9 +7,9 @@ use core::fmt;
 pub struct Transport {
     /// Plain or encrypted RTP.
     pub profile: Profile,
-    /// What RTP goes over.
+    /// The underlying transport protocol.
     pub lower: LowerTransport,
-    /// To one or to many. Who says nothing means one; the RFC's default of multicast is followed by nobody.
+    /// Unicast or multicast. Defaults to unicast, because implementations ignore the RFC's default of multicast.
     pub delivery: Delivery,
     /// UDP ports of the client.
     pub client_port: Option<Ports>,
@@ -17,17 +17,17 @@ pub struct Transport {
     pub server_port: Option<Ports>,
     /// UDP ports of a multicast group.
     pub port: Option<Ports>,
-    /// Channels inside the RTSP connection.
+    /// Interleaved channels on the RTSP connection.
     pub interleaved: Option<Channels>,
-    /// Which way media goes.
+    /// The direction of the media.
     pub mode: Option<Mode>,
     /// The synchronisation source that the sender will use.
     pub ssrc: Option<u32>,
-    /// Where the media goes to. Never send there because a client says so.
+    /// The destination address. Never send media to an address supplied by a client.
     pub destination: Option<String>,
-    /// Where the media comes from.
+    /// The source address.
     pub source: Option<String>,
-    /// Hops of a multicast group.
+    /// The multicast time to live.
     pub ttl: Option<u8>,
 }
 
@@ -41,7 +41,7 @@ pub enum Profile {
     Savp,
 }
 
-/// What RTP goes over.
+/// The protocol that carries RTP.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LowerTransport {
     /// UDP.
@@ -51,50 +51,50 @@ pub enum LowerTransport {
     Tcp,
 }
 
-/// To one or to many.
+/// Unicast or multicast delivery.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Delivery {
-    /// To the client.
+    /// Media is sent to one client.
     #[default]
     Unicast,
-    /// To a group.
+    /// Media is sent to a multicast group.
     Multicast,
 }
 
-/// Which way media goes.
+/// The direction of the media.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
     /// From server to client.
     Play,
-    /// From client to server; some say `receive` for it.
+    /// From client to server. Some clients call this mode `receive`.
     Record,
 }
 
 /// A pair of UDP ports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ports {
-    /// The port of RTP.
+    /// The RTP port.
     pub rtp: u16,
-    /// The port of RTCP.
+    /// The RTCP port.
     pub rtcp: u16,
 }
 
 /// A pair of channels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Channels {
-    /// The channel of RTP.
+    /// The RTP channel.
     pub rtp: u8,
-    /// The channel of RTCP.
+    /// The RTCP channel.
     pub rtcp: u8,
 }
 
 impl Transport {
-    /// The alternatives that a header lists, best first; those not of RTP over UDP or TCP are left out.
+    /// Parses the alternatives of a header in order of preference, skipping any that are not RTP over UDP or TCP.
     pub fn parse_list(header: &str) -> Vec<Transport> {
         split_unquoted(header, ',').filter_map(Self::parse).take(ALTERNATIVES_MAX).collect()
     }
 
-    /// One alternative. Parameters we do not know or that make no sense are passed over.
+    /// Parses one alternative, ignoring unknown and invalid parameters.
     pub fn parse(text: &str) -> Option<Transport> {
         let mut parts = split_unquoted(text, ';').map(str::trim);
         let (profile, lower) = parse_spec(parts.next()?)?;
@@ -179,7 +179,7 @@ fn parse_spec(text: &str) -> Option<(Profile, LowerTransport)> {
     }
 }
 
-/// `a-b`, or `a` alone, which means `a` and the next.
+/// Parses `a-b`, or `a` as shorthand for `a` and `a + 1`.
 fn ports(text: &str) -> Option<Ports> {
     let (rtp, rtcp) = pair::<u16>(text)?;
     Some(Ports { rtp, rtcp: rtcp.or_else(|| rtp.checked_add(1))? }).filter(|ports| ports.rtp != 0)
@@ -205,7 +205,7 @@ fn mode(text: &str) -> Option<Mode> {
     }
 }
 
-/// The parts of `text` between separators that are not inside quotes.
+/// Splits `text` at separators outside quotes.
 pub(super) fn split_unquoted(text: &str, separator: char) -> impl Iterator<Item = &str> {
     let mut quoted = false;
     text.split(move |c| {
@@ -214,7 +214,7 @@ pub(super) fn split_unquoted(text: &str, separator: char) -> impl Iterator<Item 
     })
 }
 
-/// Nobody offers more than a handful of alternatives.
+/// Real clients offer only a few alternatives.
 const ALTERNATIVES_MAX: usize = 16;
 
 #[cfg(test)]
@@ -222,7 +222,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_is_read_in_order_and_strangers_left_out() {
+    fn list_skips_unsupported_transports() {
         let list = Transport::parse_list(
             "RTP/AVP/TCP;unicast;interleaved=0-1;mode=\"PLAY,RECORD\", MP2T/H2221/UDP;unicast,RTP/AVP;multicast;ttl=16 ,RAW",
         );
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn parameters_are_read_in_any_spelling() {
+    fn parameters_are_parsed_leniently() {
         let t = Transport::parse("rtp/avp/udp; Unicast; client_port=5000;mode=\"RECORD\"; ssrc= 00A1b2C3;x=y").unwrap();
         assert_eq!(t.client_port, Some(Ports { rtp: 5000, rtcp: 5001 }));
         assert_eq!((t.mode, t.ssrc, t.lower), (Some(Mode::Record), Some(0x00a1_b2c3), LowerTransport::Udp));
@@ -241,14 +241,14 @@ mod tests {
     }
 
     #[test]
-    fn numbers_out_of_range_are_passed_over() {
+    fn out_of_range_numbers_are_ignored() {
         let t =
             Transport::parse("RTP/AVP;client_port=65535;server_port=0-1;interleaved=255;port=1-99999;ttl=300").unwrap();
         assert_eq!(t, Transport::default());
     }
 
     #[test]
-    fn what_is_written_is_read() {
+    fn transport_round_trips() {
         for text in [
             "RTP/AVP;unicast;client_port=5000-5001;server_port=8000-8001;ssrc=00001234;mode=play",
             "RTP/AVP/TCP;unicast;interleaved=2-3;mode=record",

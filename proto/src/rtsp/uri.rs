@@ -1,52 +1,53 @@
-//! Request URIs (RFC 2326 section 3.2): which stream, which track, and who asks.
+//! Parses request URIs into stream path, track and credentials (RFC 2326 section 3.2).
 //!
-//! Clients join the base of a description and a track's control in several ways. All of these name track 1 of `cam`:
-//! `rtsp://h/cam/trackID=1`, `rtsp://h/cam/trackID=1?a=b`, `rtsp://h/cam?a=b/trackID=1`, `rtsp://h/cam/?a=b/streamid=1`.
+//! Clients join the base URL and a track's control attribute in different ways. All of these mean track 1 of `cam`:
+//! `rtsp://h/cam/trackID=1`, `rtsp://h/cam/trackID=1?a=b`, `rtsp://h/cam?a=b/trackID=1`,
+//! `rtsp://h/cam/?a=b/streamid=1`.
 
-/// A request URI in its parts.
+/// A parsed request URI.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RequestUri {
     /// `rtsp` or `rtsps`; `None` for a bare path or `*`.
     pub scheme: Option<Scheme>,
     /// Host and port as they were sent; empty when the URI had none.
     pub authority: String,
-    /// User and password that stood before the host.
+    /// The credentials before the host.
     pub user_info: Option<UserInfo>,
-    /// The path, percent-decoded, without slashes at its ends; empty for `*`.
+    /// The percent-decoded path without leading or trailing slashes; empty for `*`.
     pub path: String,
-    /// The query as it was sent, without `?`, control and slashes at its end.
+    /// The raw query, without the `?`, the control suffix and trailing slashes.
     pub query: String,
-    /// The track that the control part names.
+    /// The track number from the control suffix.
     pub track: Option<usize>,
 }
 
-/// How a URI says that the connection is encrypted.
+/// The URI scheme.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scheme {
-    /// Plain.
+    /// Unencrypted RTSP.
     Rtsp,
-    /// Inside TLS.
+    /// RTSP over TLS.
     Rtsps,
 }
 
-/// What stood before the host of a URI.
+/// The credentials in a URI.
 #[derive(Clone, PartialEq, Eq)]
 pub struct UserInfo {
-    /// The user.
+    /// The user name.
     pub user: String,
     /// The password; empty when there was none.
     pub password: String,
 }
 
-/// Why a URI is refused.
+/// An error from parsing a request URI.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum UriError {
-    /// A scheme that is not RTSP.
+    /// The scheme is not an RTSP scheme.
     #[error("URI scheme is not rtsp")]
     Scheme,
-    /// Percent-encoding that is no UTF-8 text, or has control characters.
-    #[error("URI is badly encoded")]
+    /// The percent-decoded text is not UTF-8 or contains control characters.
+    #[error("invalid percent-encoding in URI")]
     Encoding,
 }
 
@@ -57,7 +58,7 @@ impl core::fmt::Debug for UserInfo {
 }
 
 impl RequestUri {
-    /// Takes a URI apart.
+    /// Parses a request URI.
     pub fn parse(uri: &str) -> Result<Self, UriError> {
         let uri = uri.trim();
         if uri == "*" {
@@ -84,7 +85,7 @@ impl RequestUri {
     }
 }
 
-/// The URI without user and password, to be sent back to whoever asked.
+/// Strips the credentials from a URI so that it can be echoed to the client.
 pub(super) fn without_user_info(uri: &str) -> String {
     let Ok((Some(_), rest)) = split_scheme(uri) else { return uri.to_owned() };
     let scheme = &uri[..uri.len() - rest.len()];
@@ -109,13 +110,13 @@ fn split_scheme(uri: &str) -> Result<(Option<Scheme>, &str), UriError> {
 }
 
 fn split_user_info(authority: &str) -> Result<(Option<UserInfo>, &str), UriError> {
-    // Passwords with an unencoded @ are common: the last one counts.
+    // Passwords often contain an unencoded @, so split at the last one.
     let Some((info, host)) = authority.rsplit_once('@') else { return Ok((None, authority)) };
     let (user, password) = info.split_once(':').unwrap_or((info, ""));
     Ok((Some(UserInfo { user: decode(user)?, password: decode(password)? }), host))
 }
 
-/// Takes `trackID=n` or `streamid=n` from the end. In a query it must follow a slash, else it is a parameter.
+/// Splits off a trailing `trackID=n` or `streamid=n`. In a query it must follow a slash, or it is a parameter.
 fn split_control(text: &str, alone: bool) -> (&str, Option<usize>) {
     let (rest, last) = match text.rsplit_once('/') {
         Some(parts) => parts,
@@ -129,7 +130,7 @@ fn split_control(text: &str, alone: bool) -> (&str, Option<usize>) {
     if track.is_some() { (rest, track) } else { (text, None) }
 }
 
-/// Resolves percent-encoding (RFC 3986 section 2.1); a `%` that begins none stands for itself.
+/// Decodes percent-encoding (RFC 3986 section 2.1). A `%` that starts no valid escape is kept as is.
 fn decode(text: &str) -> Result<String, UriError> {
     let bytes = text.as_bytes();
     let mut out = Vec::with_capacity(bytes.len());
@@ -151,7 +152,7 @@ fn decode(text: &str) -> Result<String, UriError> {
     if decoded.chars().any(char::is_control) { Err(UriError::Encoding) } else { Ok(decoded) }
 }
 
-/// What clients append: ours and live555's; FFmpeg's and GStreamer's as publishers.
+/// Control names: `trackID` is used by Weft and live555, the others by FFmpeg and GStreamer when publishing.
 const CONTROL_NAMES: [&str; 3] = ["trackID", "streamid", "stream"];
 
 #[cfg(test)]
@@ -164,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn control_is_found_wherever_clients_put_it() {
+    fn control_suffix_is_found_in_any_position() {
         for (uri, path, query, track) in [
             ("rtsp://h:8554/cam/front", "cam/front", "", None),
             ("rtsp://h/cam/", "cam", "", None),
@@ -189,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn user_info_is_taken_out_and_decoded() {
+    fn user_info_is_extracted_and_decoded() {
         let uri = RequestUri::parse("RTSPS://joe:p%40ss@w@[::1]:8322/a%20b").unwrap();
         assert_eq!(uri.user_info, Some(UserInfo { user: "joe".into(), password: "p@ss@w".into() }));
         assert_eq!((uri.scheme, uri.authority.as_str(), uri.path.as_str()), (Some(Scheme::Rtsps), "[::1]:8322", "a b"));
@@ -199,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_encoding_and_foreign_schemes_are_refused() {
+    fn bad_encoding_and_scheme_are_rejected() {
         assert_eq!(RequestUri::parse("rtsp://h/%ff%fe"), Err(UriError::Encoding));
         assert_eq!(RequestUri::parse("rtsp://h/a%0d%0ab"), Err(UriError::Encoding));
         assert_eq!(RequestUri::parse("http://h/a"), Err(UriError::Scheme));
@@ -208,7 +209,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn any_text_is_taken_apart_without_panic(text in "\\PC{0,60}") {
+        fn arbitrary_text_does_not_panic(text in "\\PC{0,60}") {
             let _ = RequestUri::parse(&text);
             let _ = RequestUri::parse(&format!("rtsp://{text}"));
             let _ = without_user_info(&format!("rtsp://{text}"));

@@ -1,44 +1,44 @@
-//! `WWW-Authenticate`: asking for credentials, and answering.
+//! Builds and answers `WWW-Authenticate` challenges.
 
 use super::parameters::AuthParams;
 use super::{Algorithm, Credentials, Digest, Qop, escape};
 use crate::rtsp::Method;
 
-/// A `WWW-Authenticate` value that asks for Basic credentials.
+/// Builds a Basic challenge for `WWW-Authenticate`.
 pub fn basic_challenge(realm: &str) -> String {
     format!("Basic realm=\"{}\"", escape(realm))
 }
 
-/// A `WWW-Authenticate` value that asks for a Digest. Without `qop`: many players and cameras know RFC 2069 only.
+/// Builds a Digest challenge. It omits `qop`, because many players and cameras only support RFC 2069.
 pub fn digest_challenge(realm: &str, nonce: &str, algorithm: Algorithm) -> String {
     let (realm, nonce) = (escape(realm), escape(nonce));
     match algorithm {
-        // Old players trip over the parameter, and it is the default.
+        // MD5 is the default, and old players reject the `algorithm` parameter.
         Algorithm::Md5 => format!("Digest realm=\"{realm}\", nonce=\"{nonce}\""),
         Algorithm::Sha256 => format!("Digest realm=\"{realm}\", nonce=\"{nonce}\", algorithm=SHA-256"),
     }
 }
 
-/// What a server asks for, seen from the client.
+/// A challenge received from a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Challenge {
-    /// User and password in the clear.
+    /// Basic authentication.
     Basic,
-    /// A proof.
+    /// Digest authentication.
     Digest {
         /// The realm.
         realm: String,
         /// The server's nonce.
         nonce: String,
-        /// Which hash.
+        /// The hash algorithm.
         algorithm: Algorithm,
-        /// Whether `qop=auth` is wanted.
+        /// Whether the server offers `qop=auth`.
         quality: bool,
     },
 }
 
 impl Challenge {
-    /// The best of several `WWW-Authenticate` values: SHA-256, then MD5, then Basic.
+    /// Picks the strongest of several `WWW-Authenticate` values: SHA-256, then MD5, then Basic.
     pub fn choose<'a>(values: impl IntoIterator<Item = &'a str>) -> Option<Self> {
         values.into_iter().filter_map(Self::parse).max_by_key(|challenge| match challenge {
             Self::Basic => 0,
@@ -47,7 +47,7 @@ impl Challenge {
         })
     }
 
-    /// Reads one `WWW-Authenticate` value.
+    /// Parses one `WWW-Authenticate` value.
     pub fn parse(value: &str) -> Option<Self> {
         let (scheme, rest) = value.trim().split_once(char::is_whitespace).unwrap_or((value.trim(), ""));
         if scheme.eq_ignore_ascii_case("Basic") {
@@ -66,7 +66,7 @@ impl Challenge {
         })
     }
 
-    /// Credentials that answer it. `client_nonce` is random text, `count` how often the nonce has been answered.
+    /// Builds credentials for this challenge. `client_nonce` is a random string, and `count` is the nonce count.
     pub fn answer(
         &self,
         method: &Method,

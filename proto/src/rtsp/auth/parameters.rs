@@ -1,10 +1,10 @@
-//! `name=value` and `name="value"` between commas (RFC 7235 section 2.1).
+//! Comma-separated `name=value` and `name="value"` parameters (RFC 7235 section 2.1).
 
 /// The parameters of a challenge or of credentials.
 pub(super) struct AuthParams(Vec<(String, String)>);
 
 impl AuthParams {
-    /// Reads them; what is none is passed over.
+    /// Parses a parameter list, skipping malformed input.
     pub(super) fn parse(text: &str) -> Self {
         let mut rest = text;
         let mut out = Vec::new();
@@ -26,7 +26,7 @@ impl AuthParams {
     }
 }
 
-/// The value at the front, and what follows it.
+/// Splits the leading value from the rest of the text.
 fn value(text: &str) -> (String, &str) {
     let Some(quoted) = text.strip_prefix('"') else {
         let end = text.find(',').unwrap_or(text.len());
@@ -44,5 +44,5 @@ fn value(text: &str) -> (String, &str) {
     (out, "")
 }
 
-/// RFC 7616 knows a dozen.
+/// RFC 7616 defines about a dozen parameters.
 const PARAMETERS_MAX: usize = 32;

@@ -1,10 +1,10 @@
-//! The examples of the RFCs, and both ends against each other.
+//! Tests with the RFC examples and client-server round trips.
 
 use super::*;
 
 /// RFC 7616 section 3.9.1 and RFC 2617 section 3.5.
 #[test]
-fn examples_of_the_standards_verify() {
+fn rfc_examples_verify() {
     let head = r#"Digest username="Mufasa", realm="http-auth@example.org", uri="/dir/index.html", qop=auth, nc=00000001,
         nonce="7ypf/xlj9XXwfDPEoM4URrv/xwf94BcCAzFZH4GiTo0v", cnonce="f2/wE4q74E6zIJEtWaHKaf5wv/H5QzzpXusqGemxURZJ""#;
     let md5 = format!(r#"{head}, algorithm=MD5, response="8ca523f5e9506fed4657c9700eebdbec""#);
@@ -23,7 +23,7 @@ fn examples_of_the_standards_verify() {
 }
 
 #[test]
-fn what_a_client_answers_the_server_accepts() {
+fn server_accepts_client_digest() {
     for algorithm in [Algorithm::Md5, Algorithm::Sha256] {
         let header = digest_challenge("we\"ft", "n0nce", algorithm);
         let challenge = Challenge::parse(&header).unwrap();
@@ -37,7 +37,7 @@ fn what_a_client_answers_the_server_accepts() {
 }
 
 #[test]
-fn basic_goes_both_ways_and_passwords_may_have_colons() {
+fn basic_round_trips_password_with_colon() {
     let basic = Credentials::Basic { user: "joe".into(), password: "a:b".into() };
     assert_eq!(basic.to_header(), "Basic am9lOmE6Yg==");
     assert_eq!(Credentials::parse("basic  am9lOmE6Yg=="), Some(basic));
@@ -64,7 +64,7 @@ fn secrets_are_not_printed() {
 
 proptest::proptest! {
     #[test]
-    fn any_text_is_read_without_panic(text in "\\PC{0,80}") {
+    fn arbitrary_text_does_not_panic(text in "\\PC{0,80}") {
         let _ = Credentials::parse(&text);
         let _ = Credentials::parse(&format!("Digest {text}"));
         let _ = Challenge::parse(&format!("Digest {text}"));

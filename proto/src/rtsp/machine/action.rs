@@ -1,26 +1,26 @@
-//! What a server's machine says to the application, and what it is told.
+//! The types exchanged between the server state machine and the application.
 
 use bytes::Bytes;
 
 use super::super::auth::Credentials;
 use super::super::{Method, Request, RequestUri, Response, StatusCode, Transport};
 
-/// Where a session stands (RFC 2326 appendix A).
+/// The state of a session (RFC 2326 appendix A).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
     /// No session yet.
     Init,
     /// A reader with at least one track set up.
     ReadyToPlay,
-    /// A publisher whose description was taken.
+    /// A publisher whose description was accepted.
     ReadyToRecord,
-    /// Media goes to the client.
+    /// The server is sending media.
     Playing,
-    /// Media comes from the client.
+    /// The server is receiving media.
     Recording,
 }
 
-/// A request that waits for the application's decision.
+/// A request awaiting the application's decision.
 #[derive(Debug)]
 pub struct PendingRequest {
     pub(super) method: Method,
@@ -30,133 +30,133 @@ pub struct PendingRequest {
     pub(super) cseq: Option<String>,
     /// The track of a SETUP.
     pub(super) track: usize,
-    /// It takes another way than the tracks that were set up before: these are over.
-    pub(super) begins_anew: bool,
+    /// The SETUP switches to another transport, which discards the tracks set up so far.
+    pub(super) switches_transport: bool,
 }
 
-/// What to do about a request.
+/// The action that the application must take for a request.
 #[derive(Debug)]
 pub enum Action {
-    /// Send this; nothing else.
+    /// Send this response.
     Respond(Response),
-    /// Send this, then end the session and close the connection.
+    /// Send this response, then end the session and close the connection.
     Teardown(Response),
-    /// A reader asks for the description. Answer [`Outcome::Described`] or [`Outcome::Refused`].
+    /// A reader requests the description. Answer with [`Outcome::Described`] or [`Outcome::Refused`].
     Describe {
-        /// To be answered.
+        /// The request to answer.
         pending: PendingRequest,
-        /// The stream's path as it was asked for, decoded, not yet proven to be a legal name.
+        /// The decoded stream path, not yet validated.
         path: String,
         /// The query as it was sent.
         query: String,
-        /// Who asks.
+        /// The client's credentials.
         authorization: Option<Credentials>,
     },
-    /// A publisher describes what it is to send. Answer [`Outcome::Announced`] or [`Outcome::Refused`].
+    /// A publisher announces its stream. Answer with [`Outcome::Announced`] or [`Outcome::Refused`].
     Announce {
-        /// To be answered.
+        /// The request to answer.
         pending: PendingRequest,
         /// The stream's path.
         path: String,
         /// The query.
         query: String,
-        /// Who asks.
+        /// The client's credentials.
         authorization: Option<Credentials>,
         /// The description.
         sdp: Bytes,
     },
-    /// A transport for a track. Answer [`Outcome::SetUp`] or [`Outcome::Refused`].
+    /// The client sets up a track. Answer with [`Outcome::SetUp`] or [`Outcome::Refused`].
     Setup {
-        /// To be answered.
+        /// The request to answer.
         pending: PendingRequest,
         /// The stream's path.
         path: String,
         /// The query.
         query: String,
-        /// Who asks.
+        /// The client's credentials.
         authorization: Option<Credentials>,
-        /// The index that the control names. `None` means the only track, index 0; refuse it with
+        /// The track index from the control URL. `None` means the only track, index 0; refuse it with
         /// [`StatusCode::AGGREGATE_NOT_ALLOWED`] when the stream has several.
         track: Option<usize>,
-        /// The first transport we can serve, with channels or server ports filled in. SSRC, multicast group and
-        /// addresses are the application's to add.
+        /// The first supported transport, with channels or server ports filled in. The application adds the SSRC,
+        /// multicast group and addresses.
         transport: Transport,
-        /// Whether the client is to send.
+        /// Whether the client is publishing.
         record: bool,
     },
-    /// Start, or go on, sending. Answer [`Outcome::Playing`] or [`Outcome::Refused`].
+    /// Start or resume sending. Answer with [`Outcome::Playing`] or [`Outcome::Refused`].
     Play {
-        /// To be answered.
+        /// The request to answer.
         pending: PendingRequest,
         /// The query.
         query: String,
-        /// Who asks.
+        /// The client's credentials.
         authorization: Option<Credentials>,
         /// The `Range` header.
         range: Option<String>,
-        /// Whether the session was playing already: nothing is to be started, the request is a sign of life.
+        /// Whether the session is already playing, in which case the request is only a keepalive.
         again: bool,
     },
-    /// Start receiving. Answer [`Outcome::Accepted`] or [`Outcome::Refused`].
+    /// Start receiving. Answer with [`Outcome::Accepted`] or [`Outcome::Refused`].
     Record {
-        /// To be answered.
+        /// The request to answer.
         pending: PendingRequest,
         /// The query.
         query: String,
-        /// Who asks.
+        /// The client's credentials.
         authorization: Option<Credentials>,
     },
-    /// Stop for a while. Answer [`Outcome::Accepted`] or [`Outcome::Refused`].
+    /// Pause the session. Answer with [`Outcome::Accepted`] or [`Outcome::Refused`].
     Pause {
-        /// To be answered.
+        /// The request to answer.
         pending: PendingRequest,
     },
 }
 
-/// What the application decided.
+/// The application's decision on a pending request.
 #[derive(Clone, Debug)]
 pub enum Outcome {
     /// The description of the stream.
     Described {
-        /// Its text.
+        /// The SDP text.
         sdp: String,
     },
-    /// The publisher's description was taken.
+    /// The publisher's description was accepted.
     Announced {
-        /// The control of each track, empty where it has none. Numbers in them are the publisher's, not our indices.
+        /// The control attribute of each track, or an empty string. Numbers in them need not match track indices.
         controls: Vec<String>,
     },
     /// The track's final transport.
     SetUp {
-        /// As proposed, with what the application adds.
+        /// The proposed transport with the application's additions.
         transport: Transport,
     },
     /// Media will follow.
     Playing {
-        /// Where each track begins, for `RTP-Info`.
+        /// The start position of each track, for `RTP-Info`.
         rtp_info: Vec<RtpInfo>,
         /// The `Range` header of the response.
         range: Option<String>,
     },
-    /// Yes.
+    /// The request was accepted.
     Accepted,
-    /// No, with header fields such as `WWW-Authenticate` or `Location`.
+    /// The request was refused, possibly with headers such as `WWW-Authenticate` or `Location`.
     Refused {
-        /// Why.
+        /// The response status.
         status: StatusCode,
-        /// More header fields.
+        /// Additional header fields.
         headers: Vec<(&'static str, String)>,
     },
 }
 
-/// Where a track stands when PLAY is answered (RFC 2326 section 12.33).
+/// The position of a track in the PLAY response (RFC 2326 section 12.33).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RtpInfo {
     /// Index of the track.
     pub track: usize,
-    /// The sequence number of its next packet, where that is certain.
+    /// The sequence number of the next packet, if known.
     pub sequence: Option<u16>,
-    /// Its RTP timestamp at an instant that all tracks have in common.
+    /// The RTP timestamp at a reference time shared by all tracks.
     pub timestamp: u32,
 }
 
@@ -176,7 +176,7 @@ impl PendingRequest {
             query: uri.query.clone(),
             cseq: request.headers.get("CSeq").map(str::to_owned),
             track: 0,
-            begins_anew: false,
+            switches_transport: false,
         }
     }
 }

@@ -1,11 +1,11 @@
-//! What is wrong with a request before anybody looks at what it asks.
+//! Request validation that runs before method dispatch.
 
 use super::super::{Method, Request, Response, StatusCode};
 use super::action::State;
 use super::server::ServerMachine;
 
 impl ServerMachine {
-    /// Version, method, options and session, in this order.
+    /// Checks the version, method, options, session and state, in that order.
     pub(super) fn check(&self, request: &Request) -> Result<(), Response> {
         if request.version.major != 1 {
             return Err(Response::new(StatusCode::VERSION_NOT_SUPPORTED));
@@ -20,15 +20,15 @@ impl ServerMachine {
         self.check_state(&request.method)
     }
 
-    /// RFC 2326 section 12.37: who says a session must say ours, and from PLAY on it must be said.
+    /// A `Session` header must match this session, and is required from PLAY onwards (RFC 2326 section 12.37).
     fn check_session(&self, request: &Request) -> Result<(), Response> {
         let open = self.state() != State::Init;
-        let said = request.headers.get("Session").map(|value| value.split(';').next().unwrap_or_default().trim());
-        let known = match said {
+        let provided = request.headers.get("Session").map(|value| value.split(';').next().unwrap_or_default().trim());
+        let known = match provided {
             Some(id) => open && id == self.session_id(),
             None => !open || !needs_session(&request.method),
         };
-        // Players ask OPTIONS and DESCRIBE with whatever they remember.
+        // Players may send a stale session id with OPTIONS and DESCRIBE.
         if known || matches!(request.method, Method::Options | Method::Describe) {
             return Ok(());
         }
@@ -39,18 +39,18 @@ impl ServerMachine {
         if self.allowed().contains(method) { Ok(()) } else { Err(self.not_in_this_state()) }
     }
 
-    /// The methods that make sense now (RFC 2326 appendix A.2).
+    /// The methods that are valid in the current state (RFC 2326 appendix A.2).
     fn allowed(&self) -> Vec<Method> {
         let now: &[Method] = match (self.state(), self.tracks().is_empty()) {
             (State::Init, _) => &[Method::Announce, Method::Setup],
             (State::ReadyToPlay, _) => &[Method::Setup, Method::Play, Method::Pause],
             (State::ReadyToRecord, true) => &[Method::Setup],
             (State::ReadyToRecord, false) => &[Method::Setup, Method::Record, Method::Pause],
-            // PLAY while playing keeps some players' sessions alive.
+            // Some players repeat PLAY as a keepalive.
             (State::Playing, _) => &[Method::Play, Method::Pause],
             (State::Recording, _) => &[Method::Record, Method::Pause],
         };
-        [ALWAYS, now].concat()
+        [ALWAYS_ALLOWED, now].concat()
     }
 
     pub(super) fn not_in_this_state(&self) -> Response {
@@ -59,8 +59,8 @@ impl ServerMachine {
     }
 }
 
-/// RFC 2326 section 12.32; we know no option. Who asks for ONVIF's back channel gets the description, which has none: go2rtc would
-/// connect a second time to ask without it.
+/// Rejects required options, since none are supported (RFC 2326 section 12.32). The exception is the ONVIF back
+/// channel: the client gets a description without one, because go2rtc would otherwise reconnect and retry.
 fn check_options(request: &Request) -> Result<(), Response> {
     let required = request.headers.list("Require").chain(request.headers.list("Proxy-Require"));
     let unknown = required.filter(|option| !option.eq_ignore_ascii_case(BACK_CHANNEL)).collect::<Vec<_>>().join(", ");
@@ -70,7 +70,7 @@ fn check_options(request: &Request) -> Result<(), Response> {
     Err(Response::new(StatusCode::OPTION_NOT_SUPPORTED).with("Unsupported", unknown))
 }
 
-/// Whether the client can take a description (RFC 2326 section 12.1).
+/// Whether the client accepts SDP (RFC 2326 section 12.1).
 pub(super) fn accepts_sdp(request: &Request) -> bool {
     let mut accepted = request.headers.list("Accept").map(|media| media.split(';').next().unwrap_or_default().trim());
     let none = request.headers.get("Accept").is_none_or(|value| value.trim().is_empty());
@@ -78,7 +78,7 @@ pub(super) fn accepts_sdp(request: &Request) -> bool {
         .any(|media| ["application/sdp", "application/*", "*/*"].iter().any(|ok| ok.eq_ignore_ascii_case(media)))
 }
 
-/// Whether an announced body is a description. Who does not say its type means one.
+/// Whether the request body is SDP, which is assumed if `Content-Type` is missing.
 pub(super) fn is_sdp(request: &Request) -> bool {
     let content_type = request.headers.get("Content-Type").unwrap_or(SDP_TYPE);
     content_type.split(';').next().unwrap_or_default().trim().eq_ignore_ascii_case(SDP_TYPE)
@@ -92,15 +92,15 @@ fn not_implemented(status: StatusCode) -> Response {
     Response::new(status).with("Allow", PUBLIC)
 }
 
-const ALWAYS: &[Method] =
+const ALWAYS_ALLOWED: &[Method] =
     &[Method::Options, Method::Describe, Method::GetParameter, Method::SetParameter, Method::Teardown];
 
 /// ONVIF Streaming Specification, section 5.3.
 const BACK_CHANNEL: &str = "www.onvif.org/ver20/backchannel";
 
-/// What we can do (RFC 2326 section 10.1).
+/// The supported methods (RFC 2326 section 10.1).
 pub(super) const PUBLIC: &str =
     "DESCRIBE, ANNOUNCE, SETUP, PLAY, RECORD, PAUSE, GET_PARAMETER, SET_PARAMETER, TEARDOWN, OPTIONS";
 
-/// The only description we read and write.
+/// The only supported description format.
 pub(super) const SDP_TYPE: &str = "application/sdp";

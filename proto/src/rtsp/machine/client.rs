@@ -1,7 +1,7 @@
-//! The client's end of a session: builds requests, answers challenges, remembers the session.
+//! The client state machine: builds requests, answers challenges and tracks the session.
 //!
-//! Lenient about what servers say of it: answers without a number, sessions without a name or with several, bases that are
-//! no URLs. What a track or the whole session is asked by is in [`urls`].
+//! It tolerates responses without `CSeq`, missing or multiple session ids, and bases that are not valid URLs. See
+//! [`urls`] for how track and session URLs are resolved.
 
 mod urls;
 
@@ -15,8 +15,8 @@ use super::super::{Method, Request, RequestUri, Response, StatusCode, Transport,
 use super::checks::SDP_TYPE;
 use urls::SessionUrls;
 
-/// Requests of one session, one at a time: send what a builder gives, hand what comes back to
-/// [`ClientMachine::response`], send what it asks to be sent again.
+/// The client side of one session, with one request in flight at a time. Send the request that a builder method
+/// returns, pass the response to [`ClientMachine::response`], and send any retry that it returns.
 #[derive(Debug)]
 pub struct ClientMachine {
     urls: SessionUrls,
@@ -33,30 +33,30 @@ pub struct ClientMachine {
 struct ClientSession {
     id: String,
     timeout: Duration,
-    /// A track is set up in it.
+    /// Whether a track has been set up in this session.
     is_set_up: bool,
 }
 
 #[derive(Debug)]
 struct InFlightRequest {
     request: Request,
-    /// How often it has been sent with credentials.
-    answers: u32,
+    /// The number of times the request has been sent with credentials.
+    auth_attempts: u32,
 }
 
-/// What came of a request.
+/// The result of handling a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClientEvent {
-    /// The server wants credentials: send this.
+    /// The server requires authentication. Send this request.
     Retry(Request),
-    /// The response to the request, whatever its status.
+    /// The final response to the request, with any status.
     Done(Method, Response),
-    /// A response to nothing we asked; to be passed over.
+    /// An unsolicited or provisional response, which should be ignored.
     Stray,
 }
 
 impl ClientMachine {
-    /// A client of the stream at `uri`, which may bear user and password. `client_nonce` is random text.
+    /// Creates a client for `uri`, which may contain credentials. `client_nonce` is a random string.
     pub fn new(uri: &str, client_nonce: impl Into<String>) -> Self {
         Self {
             urls: SessionUrls::of(&without_user_info(uri)),
@@ -70,67 +70,66 @@ impl ClientMachine {
         }
     }
 
-    /// The same, which says in each request what it is: some cameras let nobody in who does not.
+    /// Sends `User-Agent` with every request. Some cameras reject requests without it.
     #[must_use]
     pub fn with_agent(mut self, agent: impl Into<String>) -> Self {
         self.agent = Some(agent.into());
         self
     }
 
-    /// The URL that a response sends the client of `from` to, if it does (RFC 2326 section 11.3). User and password go along
-    /// where the host is the same, and where the new URL has none of its own.
+    /// Returns the target URL if `response` is a redirect (RFC 2326 section 11.3). The credentials in `from` are kept
+    /// if the host is the same and the new URL has none of its own.
     pub fn moved(from: &str, response: &Response) -> Option<String> {
         urls::moved(from, response)
     }
 
-    /// What can be asked.
+    /// Builds an OPTIONS request.
     pub fn options(&mut self) -> Request {
         self.send(Request::new(Method::Options, self.urls.stream()))
     }
 
-    /// The description.
+    /// Builds a DESCRIBE request.
     pub fn describe(&mut self) -> Request {
         self.send(Request::new(Method::Describe, self.urls.stream()).with("Accept", SDP_TYPE))
     }
 
-    /// Takes the control of the session as a whole from the description: the URL that PLAY and all after it are for.
+    /// Sets the description's session-level control attribute, which gives the URL for PLAY and later requests.
     pub fn described(&mut self, control: Option<&str>) {
         self.urls.set_session(control);
     }
 
-    /// What is asked of the session from now on is asked by another URL that may be meant as well; false when there is none.
+    /// Switches to the next candidate session URL. Returns `false` if there is none.
     pub fn try_other_session_url(&mut self) -> bool {
         self.urls.try_other_session()
     }
 
-    /// The URLs that the track with this control may be known by, the likeliest first; one at least.
+    /// Returns the candidate URLs for a track's control attribute, most likely first. There is at least one.
     pub fn track_urls(&self, control: &str) -> Vec<String> {
         self.urls.track(control)
     }
 
-    /// Describes what is to be sent.
+    /// Builds an ANNOUNCE request.
     pub fn announce(&mut self, sdp: impl Into<Bytes>) -> Request {
         self.send(Request::new(Method::Announce, self.urls.stream()).with_body(SDP_TYPE, sdp))
     }
 
-    /// Sets up the track with this control of the description.
+    /// Builds a SETUP request for the track with this control attribute.
     pub fn setup(&mut self, control: &str, transport: &Transport) -> Request {
         let url = self.urls.track(control).swap_remove(0);
         self.setup_at(&url, transport)
     }
 
-    /// Sets up the track with this URL.
+    /// Builds a SETUP request for the track at this URL.
     pub fn setup_at(&mut self, url: &str, transport: &Transport) -> Request {
         self.send(Request::new(Method::Setup, url).with("Transport", transport.to_string()))
     }
 
-    /// Starts receiving.
+    /// Builds a PLAY request.
     pub fn play(&mut self) -> Request {
         self.play_from(None, None)
     }
 
-    /// Starts receiving from somewhere else than the present, or at another speed: the headers `Range` and `Scale`
-    /// (RFC 2326 sections 12.29 and 12.34).
+    /// Builds a PLAY request with a start position (`Range`) and speed (`Scale`) (RFC 2326 sections 12.29 and 12.34).
     pub fn play_from(&mut self, range: Option<&str>, scale: Option<&str>) -> Request {
         let mut request = Request::new(Method::Play, self.urls.session()).with("Range", range.unwrap_or("npt=0-"));
         if let Some(scale) = scale {
@@ -139,32 +138,32 @@ impl ClientMachine {
         self.send(request)
     }
 
-    /// Starts sending.
+    /// Builds a RECORD request.
     pub fn record(&mut self) -> Request {
         self.send(Request::new(Method::Record, self.urls.session()).with("Range", "npt=0-"))
     }
 
-    /// Stops for a while.
+    /// Builds a PAUSE request.
     pub fn pause(&mut self) -> Request {
         self.send(Request::new(Method::Pause, self.urls.session()))
     }
 
-    /// A sign of life.
+    /// Builds a keepalive request.
     pub fn keep_alive(&mut self) -> Request {
         self.send(Request::new(Method::GetParameter, self.urls.session()))
     }
 
-    /// Ends the session.
+    /// Builds a TEARDOWN request.
     pub fn teardown(&mut self) -> Request {
         self.send(Request::new(Method::Teardown, self.urls.session()))
     }
 
-    /// The id of the session, once there is one.
+    /// The session id, once the server has assigned one.
     pub fn session_id(&self) -> Option<&str> {
         self.session.as_ref().map(|session| session.id.as_str())
     }
 
-    /// How long the server waits for a sign of life; 60 seconds when it does not say (RFC 2326 section 12.37).
+    /// The server's session timeout, which defaults to 60 seconds (RFC 2326 section 12.37).
     pub fn session_timeout(&self) -> Duration {
         self.session.as_ref().map_or(DEFAULT_TIMEOUT, |session| session.timeout)
     }
@@ -172,7 +171,7 @@ impl ClientMachine {
     /// Handles a response.
     pub fn response(&mut self, response: Response) -> ClientEvent {
         let cseq = response.headers.get("CSeq").and_then(|cseq| cseq.trim().parse().ok());
-        // Who sends no number answers the last request.
+        // A response without `CSeq` belongs to the last request.
         let Some(waiting) = self.waiting.take_if(|_| cseq.is_none_or(|cseq: u32| cseq == self.cseq)) else {
             return ClientEvent::Stray;
         };
@@ -183,7 +182,7 @@ impl ClientMachine {
         if let Some(retry) = self.retry(&waiting, &response) {
             return ClientEvent::Retry(retry);
         }
-        self.learn(&waiting.request.method, &response);
+        self.update_state(&waiting.request.method, &response);
         ClientEvent::Done(waiting.request.method, response)
     }
 
@@ -197,20 +196,22 @@ impl ClientMachine {
         });
         let challenge = Challenge::choose(response.headers.get_all("WWW-Authenticate"))?;
         let same = self.challenge.as_ref().is_some_and(|(known, _)| *known == challenge);
-        // Answered already and not merely too late: the password is wrong.
-        if waiting.answers > 0 && (same || !stale && waiting.answers > 1) || waiting.answers >= ANSWERS_MAX {
+        // Credentials were already sent and the nonce is not just stale, so the password is wrong.
+        if waiting.auth_attempts > 0 && (same || !stale && waiting.auth_attempts > 1)
+            || waiting.auth_attempts >= AUTH_ATTEMPTS_MAX
+        {
             return None;
         }
         self.challenge = Some((challenge, 0));
-        Some(self.send_again(waiting.request.clone(), waiting.answers))
+        Some(self.send_again(waiting.request.clone(), waiting.auth_attempts))
     }
 
-    fn learn(&mut self, method: &Method, response: &Response) {
+    fn update_state(&mut self, method: &Method, response: &Response) {
         if !response.status.is_success() {
             return;
         }
         if let Some(value) = response.headers.get("Session") {
-            self.learn_session(value, *method == Method::Setup);
+            self.update_session(value, *method == Method::Setup);
         }
         match method {
             Method::Describe => {
@@ -225,9 +226,9 @@ impl ClientMachine {
         }
     }
 
-    /// Some servers name the timeout in one answer only, and some give each track a session of its own: the first one that a
-    /// track was set up in is kept, as FFmpeg does it.
-    fn learn_session(&mut self, value: &str, is_set_up: bool) {
+    /// Some servers send the timeout in only one response, and some create a session per track. Like FFmpeg, this keeps
+    /// the first session in which a track was set up.
+    fn update_session(&mut self, value: &str, is_set_up: bool) {
         let mut parts = value.split(';').map(str::trim);
         let id = parts.next().unwrap_or_default();
         if id.is_empty() {
@@ -250,7 +251,7 @@ impl ClientMachine {
         self.send_again(request, 0)
     }
 
-    fn send_again(&mut self, mut request: Request, answers: u32) -> Request {
+    fn send_again(&mut self, mut request: Request, auth_attempts: u32) -> Request {
         self.cseq = self.cseq.wrapping_add(1);
         request.headers.set("CSeq", self.cseq.to_string());
         if let Some(agent) = &self.agent {
@@ -260,7 +261,8 @@ impl ClientMachine {
             request.headers.set("Session", session.id.clone());
         }
         let answered = self.authorize(&mut request);
-        self.waiting = Some(InFlightRequest { request: request.clone(), answers: answers + u32::from(answered) });
+        self.waiting =
+            Some(InFlightRequest { request: request.clone(), auth_attempts: auth_attempts + u32::from(answered) });
         request
     }
 
@@ -277,8 +279,8 @@ impl ClientMachine {
     }
 }
 
-/// A nonce may have run out, or belong to an earlier connection; a server that goes on asking does not want us.
-const ANSWERS_MAX: u32 = 3;
+/// Allows retries for a nonce that expired or came from an earlier connection. Further challenges count as a refusal.
+const AUTH_ATTEMPTS_MAX: u32 = 3;
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 

@@ -1,6 +1,6 @@
-//! The state machines of both ends of an RTSP session (RFC 2326 appendix A).
+//! The client and server state machines of an RTSP session (RFC 2326 appendix A).
 //!
-//! Pure: requests and decisions in, actions and responses out. Media, timers and sockets stay with the session.
+//! Sans-IO: they turn requests and decisions into actions and responses. The caller handles media, timers and sockets.
 
 mod action;
 mod checks;

@@ -1,8 +1,8 @@
-//! The server's end of a session.
+//! The server state machine.
 //!
-//! One machine a connection, one session a machine. [`ServerMachine::request`] either answers by itself or says what is
-//! asked, with a [`PendingRequest`]; once the application has decided, [`ServerMachine::answer`] makes the response and
-//! the state follows. Answer before handing in the next request.
+//! Each connection has one machine and one session. [`ServerMachine::request`] returns either a response or an action
+//! with a [`PendingRequest`]. Once the application has decided, [`ServerMachine::answer`] builds the response and
+//! updates the state. Answer each request before passing in the next.
 
 use super::super::auth::Credentials;
 use super::super::uri::without_user_info;
@@ -19,31 +19,31 @@ pub struct ServerMachine {
     capabilities: ServerCapabilities,
     state: State,
     path: String,
-    /// Path and query of the last description.
-    asked: (String, String),
-    /// Controls of the tracks that a publisher announced.
+    /// The path and query of the last DESCRIBE or ANNOUNCE.
+    last_target: (String, String),
+    /// The control attributes of the announced tracks.
     controls: Vec<String>,
     tracks: Vec<SetUpTrack>,
-    /// With these tracks.
+    /// Whether PLAY has succeeded with the current tracks.
     has_played: bool,
 }
 
 impl ServerMachine {
-    /// A machine for a new connection. The id must be unguessable.
+    /// Creates a machine for a new connection. The session id must be unguessable.
     pub fn new(session_id: String, capabilities: ServerCapabilities) -> Self {
         Self {
             session_id,
             capabilities,
             state: State::Init,
             path: String::new(),
-            asked: (String::new(), String::new()),
+            last_target: (String::new(), String::new()),
             controls: Vec::new(),
             tracks: Vec::new(),
             has_played: false,
         }
     }
 
-    /// Where the session stands.
+    /// The current session state.
     pub const fn state(&self) -> State {
         self.state
     }
@@ -58,12 +58,12 @@ impl ServerMachine {
         &self.path
     }
 
-    /// The tracks that were set up, in that order.
+    /// The tracks in the order they were set up.
     pub fn tracks(&self) -> &[SetUpTrack] {
         &self.tracks
     }
 
-    /// The track whose RTP (`false`) or RTCP (`true`) goes over an interleaved channel.
+    /// Returns the track that uses an interleaved channel, and whether the channel carries RTCP.
     pub fn track_of_channel(&self, channel: u8) -> Option<(usize, bool)> {
         self.tracks.iter().find_map(|track| {
             let channels = track.transport.interleaved?;
@@ -73,15 +73,15 @@ impl ServerMachine {
         })
     }
 
-    /// Handles a request and says what to do.
+    /// Handles a request and returns the action to take.
     pub fn request(&mut self, request: &Request) -> Action {
         self.try_request(request).unwrap_or_else(|response| self.respond(request, response))
     }
 
-    /// Makes the response to a pending request and moves the state on. An outcome that does not fit is a 500.
+    /// Builds the response to a pending request and advances the state. A mismatched outcome yields a 500.
     #[expect(clippy::needless_pass_by_value, reason = "a request is answered once")]
     pub fn answer(&mut self, pending: PendingRequest, outcome: Outcome) -> Response {
-        let response = self.settle(&pending, outcome);
+        let response = self.apply_outcome(&pending, outcome);
         self.finish(response, pending.cseq.as_deref())
     }
 
@@ -131,9 +131,9 @@ impl ServerMachine {
         self.check_same_path(&uri)?;
         let track = uri.track.unwrap_or(0);
         let others: Vec<SetUpTrack> = self.tracks.iter().filter(|known| known.track != track).cloned().collect();
-        // A reader to whom no packets came over UDP pauses, and sets all up anew over TCP (FFmpeg and all that use it).
-        let may_begin_anew = self.state == State::ReadyToPlay && self.has_played;
-        if others.len() < self.tracks.len() && !may_begin_anew {
+        // FFmpeg-based readers that receive nothing over UDP pause and set up all tracks again over TCP.
+        let may_switch = self.state == State::ReadyToPlay && self.has_played;
+        if others.len() < self.tracks.len() && !may_switch {
             return Err(self.not_in_this_state());
         }
         if track >= if record { self.controls.len() } else { TRACKS_MAX } {
@@ -144,19 +144,19 @@ impl ServerMachine {
         if offers.iter().any(|offer| offer.mode == Some(unwanted)) {
             return Err(self.not_in_this_state());
         }
-        let beside = choose(offers.clone(), &self.capabilities, &others, record);
-        let begins_anew = beside.is_none() && may_begin_anew;
-        let transport = beside
-            .or_else(|| choose(offers, &self.capabilities, &[], record).filter(|_| begins_anew))
+        let compatible = choose(offers.clone(), &self.capabilities, &others, record);
+        let switches_transport = compatible.is_none() && may_switch;
+        let transport = compatible
+            .or_else(|| choose(offers, &self.capabilities, &[], record).filter(|_| switches_transport))
             .ok_or_else(|| Response::new(StatusCode::UNSUPPORTED_TRANSPORT))?;
         let mut pending = PendingRequest::new(request, &uri);
-        (pending.track, pending.begins_anew) = (track, begins_anew);
+        (pending.track, pending.switches_transport) = (track, switches_transport);
         let authorization = credentials(request, &uri);
         let track = uri.track;
         Ok(Action::Setup { pending, path: uri.path, query: uri.query, authorization, track, transport, record })
     }
 
-    /// PLAY, RECORD and PAUSE act on the whole session; the track that some old players name is passed over.
+    /// PLAY, RECORD and PAUSE apply to the whole session, so the track that some old players specify is ignored.
     fn control(&self, request: &Request, uri: RequestUri) -> Result<Action, Response> {
         self.check_same_path(&uri)?;
         let (pending, authorization) = (PendingRequest::new(request, &uri), credentials(request, &uri));
@@ -179,7 +179,7 @@ impl ServerMachine {
         Action::Teardown(response)
     }
 
-    /// A session is of one stream (RFC 2326 section 11.3.11). `*` and an empty path stand for it.
+    /// A session covers one stream (RFC 2326 section 11.3.11). `*` and an empty path refer to that stream.
     fn check_same_path(&self, uri: &RequestUri) -> Result<(), Response> {
         if self.state == State::Init || uri.path.is_empty() || uri.path == self.path {
             return Ok(());
@@ -187,21 +187,21 @@ impl ServerMachine {
         Err(Response::new(StatusCode::AGGREGATE_NOT_ALLOWED))
     }
 
-    /// GStreamer drops the query, and a token in it, when it joins base and control.
+    /// Restores the query, which may hold a token. GStreamer drops it when joining the base and control URLs.
     fn restore_query(&self, method: &Method, uri: &mut RequestUri) {
         let follows = matches!(method, Method::Setup | Method::Play | Method::Record);
-        if follows && uri.query.is_empty() && uri.path == self.asked.0 {
-            uri.query.clone_from(&self.asked.1);
+        if follows && uri.query.is_empty() && uri.path == self.last_target.0 {
+            uri.query.clone_from(&self.last_target.1);
         }
     }
 
-    fn settle(&mut self, pending: &PendingRequest, outcome: Outcome) -> Response {
+    fn apply_outcome(&mut self, pending: &PendingRequest, outcome: Outcome) -> Response {
         match (&pending.method, outcome) {
             (_, Outcome::Refused { status, headers }) => {
                 headers.into_iter().fold(Response::new(status), |response, (name, value)| response.with(name, value))
             }
             (Method::Describe, Outcome::Described { sdp }) => {
-                self.asked = (pending.path.clone(), pending.query.clone());
+                self.last_target = (pending.path.clone(), pending.query.clone());
                 Response::new(StatusCode::OK).with("Content-Base", content_base(&pending.uri)).with_body(SDP_TYPE, sdp)
             }
             // Init => ReadyToRecord
@@ -209,10 +209,10 @@ impl ServerMachine {
                 self.controls = controls;
                 self.state = State::ReadyToRecord;
                 self.path.clone_from(&pending.path);
-                self.asked = (pending.path.clone(), pending.query.clone());
+                self.last_target = (pending.path.clone(), pending.query.clone());
                 Response::new(StatusCode::OK)
             }
-            (Method::Setup, Outcome::SetUp { transport }) => self.settle_setup(pending, transport),
+            (Method::Setup, Outcome::SetUp { transport }) => self.apply_setup(pending, transport),
             // ReadyToPlay | Playing => Playing
             (Method::Play, Outcome::Playing { rtp_info, range }) => {
                 (self.state, self.has_played) = (State::Playing, true);
@@ -237,9 +237,9 @@ impl ServerMachine {
     }
 
     /// Init | ReadyToPlay => ReadyToPlay, ReadyToRecord stays
-    fn settle_setup(&mut self, pending: &PendingRequest, transport: Transport) -> Response {
-        self.tracks.retain(|known| known.track != pending.track && !pending.begins_anew);
-        self.has_played &= !pending.begins_anew;
+    fn apply_setup(&mut self, pending: &PendingRequest, transport: Transport) -> Response {
+        self.tracks.retain(|known| known.track != pending.track && !pending.switches_transport);
+        self.has_played &= !pending.switches_transport;
         let fits = self.tracks.iter().all(|track| same_transport(&track.transport, &transport));
         if !fits || transport.interleaved.is_some_and(|wanted| !channels_free(&self.tracks, wanted)) {
             return Response::new(StatusCode::INTERNAL_SERVER_ERROR);
@@ -277,7 +277,7 @@ impl ServerMachine {
         Action::Respond(self.finish(response, request.headers.get("CSeq")))
     }
 
-    /// Every response bears the request's number and, once there is one, the session.
+    /// Adds `CSeq` to a response, and `Session` once a session exists.
     fn finish(&self, mut response: Response, cseq: Option<&str>) -> Response {
         if self.state != State::Init {
             let timeout = self.capabilities.session_timeout.as_secs();
@@ -290,8 +290,8 @@ impl ServerMachine {
     }
 }
 
-/// The base for controls: the slash stands before the query. Players that resolve by RFC 3986 (GStreamer) lose the query
-/// and would lose the path's last segment otherwise; those that join text (FFmpeg, live555) keep both.
+/// Builds `Content-Base` with the trailing slash before the query. Players that follow RFC 3986 (GStreamer) drop the
+/// query, and without the slash also the last path segment. Players that concatenate (FFmpeg, live555) keep both.
 fn content_base(uri: &str) -> String {
     let uri = without_user_info(uri);
     match uri.split_once('?') {
@@ -300,7 +300,7 @@ fn content_base(uri: &str) -> String {
     }
 }
 
-/// Those of the header, else those of the URI.
+/// Returns the credentials from the `Authorization` header, falling back to those in the URI.
 fn credentials(request: &Request, uri: &RequestUri) -> Option<Credentials> {
     request.headers.get("Authorization").and_then(Credentials::parse).or_else(|| {
         let info = uri.user_info.clone()?;

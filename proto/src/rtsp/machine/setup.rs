@@ -4,18 +4,18 @@ use core::time::Duration;
 
 use super::super::{Channels, Delivery, LowerTransport, Ports, Profile, RequestUri, Transport};
 
-/// What a server can do on a connection.
+/// The transports and settings that a server offers on a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ServerCapabilities {
-    /// The UDP ports of RTP and RTCP, if UDP is open.
+    /// The RTP and RTCP ports, if UDP is enabled.
     pub udp: Option<Ports>,
-    /// Whether media may go inside the connection.
+    /// Whether interleaved TCP transport is allowed.
     pub tcp: bool,
-    /// Whether readers may ask for multicast.
+    /// Whether readers may request multicast.
     pub multicast: bool,
-    /// Whether the connection is encrypted. Media outside of it must be, too, then.
+    /// Whether the connection is encrypted. If so, media sent over UDP must also be encrypted.
     pub encrypted: bool,
-    /// How long a session lives without a sign of life.
+    /// How long a session lasts without a keepalive.
     pub session_timeout: Duration,
 }
 
@@ -24,13 +24,13 @@ pub struct ServerCapabilities {
 pub struct SetUpTrack {
     /// Index of the track.
     pub track: usize,
-    /// What was agreed.
+    /// The negotiated transport.
     pub transport: Transport,
-    /// The URI it was set up by, for `RTP-Info`.
+    /// The URI of the SETUP request, for `RTP-Info`.
     pub(super) uri: String,
 }
 
-/// The first of `offers` that we can serve, filled in as far as the machine knows; `None` when there is none.
+/// Returns the first supported offer, with channels or server ports filled in.
 pub(super) fn choose(
     offers: Vec<Transport>,
     capabilities: &ServerCapabilities,
@@ -40,22 +40,22 @@ pub(super) fn choose(
     offers
         .into_iter()
         .filter(|offer| supported(offer, capabilities, record))
-        // All tracks of a session go one way.
+        // All tracks of a session use the same transport.
         .filter(|offer| tracks.iter().all(|track| same_transport(&track.transport, offer)))
         .find_map(|offer| fill_in(&offer, capabilities, tracks))
 }
 
-/// The announced track that a publisher's SETUP means, and the stream's part of the URI's path.
+/// Returns the index of the announced track that a publisher's SETUP refers to.
 ///
-/// Publishers name tracks as they like: FFmpeg from `streamid=0`, GStreamer from `stream=0`, others from `trackID=1` or
-/// by words. The number in a control says nothing, the place of the control in the description does.
+/// Control names vary: FFmpeg starts at `streamid=0`, GStreamer at `stream=0`, and others use `trackID=1` or words.
+/// The index therefore comes from the control's position in the description, not from the number in it.
 pub(super) fn announced_track(controls: &[String], uri: &str, path: &str) -> Option<usize> {
     let (before_query, _) = uri.split_once('?').unwrap_or((uri, ""));
     let names = |control: &str| {
         let control = control.trim_matches('/');
         let ends = |text: &str| {
             let stem = text.trim_end_matches('/').strip_suffix(control).and_then(|stem| stem.strip_suffix('/'));
-            // `rtsp://h/cam/a/b` is track `b` of `cam/a`, not track `a/b` of `cam`, if that was announced.
+            // If `cam/a` was announced, `rtsp://h/cam/a/b` is its track `b`, not track `a/b` of `cam`.
             stem.is_some_and(|stem| {
                 let stem = RequestUri::parse(stem).map(|uri| uri.path).unwrap_or_default();
                 stem == path
@@ -68,12 +68,12 @@ pub(super) fn announced_track(controls: &[String], uri: &str, path: &str) -> Opt
     controls.iter().position(|control| names(control))
 }
 
-/// Whether two tracks of a session may be transported so.
+/// Whether two transports can be used in the same session.
 pub(super) fn same_transport(a: &Transport, b: &Transport) -> bool {
     (a.lower, a.delivery, a.profile) == (b.lower, b.delivery, b.profile)
 }
 
-/// Whether no track uses one of the channels.
+/// Whether both channels are unused.
 pub(super) fn channels_free(tracks: &[SetUpTrack], wanted: Channels) -> bool {
     let mut used = tracks.iter().filter_map(|track| track.transport.interleaved);
     !used.any(|Channels { rtp, rtcp }| [rtp, rtcp].iter().any(|used| [wanted.rtp, wanted.rtcp].contains(used)))
@@ -93,7 +93,7 @@ fn supported(offer: &Transport, capabilities: &ServerCapabilities, record: bool)
     }
 }
 
-/// Leaves out what the client has no say in (addresses, SSRC) and puts in what the server decides.
+/// Drops the parameters that the client may not choose (addresses, SSRC) and adds the server's.
 fn fill_in(offer: &Transport, capabilities: &ServerCapabilities, tracks: &[SetUpTrack]) -> Option<Transport> {
     let mut chosen = Transport {
         profile: offer.profile,
@@ -108,13 +108,13 @@ fn fill_in(offer: &Transport, capabilities: &ServerCapabilities, tracks: &[SetUp
             chosen.client_port = offer.client_port;
             chosen.server_port = capabilities.udp;
         }
-        // Group and ports are the application's to say.
+        // The application chooses the group and ports.
         (LowerTransport::Udp, Delivery::Multicast) => {}
     }
     Some(chosen)
 }
 
-/// The client's pair when it is an even channel and the next and both are free; else the lowest free pair.
+/// Returns the client's channels if they are a free, consecutive even-odd pair, and otherwise the lowest free pair.
 fn channels(wanted: Option<Channels>, tracks: &[SetUpTrack]) -> Option<Channels> {
     let is_pair = |pair: &Channels| pair.rtp.is_multiple_of(2) && pair.rtcp == pair.rtp + 1;
     wanted.filter(|pair| is_pair(pair) && channels_free(tracks, *pair)).or_else(|| {

@@ -1,38 +1,38 @@
-//! Bytes between messages and frames that are neither: where the next one begins.
+//! Skips junk to find the start of the next message or frame.
 
 use bytes::{Buf, BytesMut};
 
 use super::ReadError;
 use crate::limits::TRACKS_MAX;
 
-/// Whether junk is skipped, and how much of it has been.
+/// Whether junk is skipped, and how much has been skipped so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum ResyncState {
-    /// It is an error: who speaks another protocol is to be told at once.
+    /// Junk is an error, so that a peer using another protocol is rejected immediately.
     #[default]
     Refused,
-    /// It will be skipped once the server has said something that is RTSP.
-    Unheard,
-    /// It is skipped; so many bytes of it since the last message or frame.
+    /// Junk will be skipped once the server has sent valid RTSP.
+    AwaitingFirstMessage,
+    /// Junk is skipped. Holds the number of bytes skipped since the last message or frame.
     Skipped(usize),
 }
 
-/// A camera that cuts a packet short makes its reader lose step for two frames of 64 KiB at most. Who has twice that to say
-/// which is no RTSP does not speak it any more.
+/// A truncated packet desynchronises the reader for at most two 64 KiB frames. After twice that much junk, the peer is
+/// assumed to have stopped sending RTSP.
 const JUNK_BYTES_MAX: usize = 256 << 10;
 
 impl ResyncState {
-    /// A message or a frame was read.
+    /// Resets the junk count if a message or frame was read.
     pub(super) fn end(&mut self, is_read: bool) {
         if is_read && *self != Self::Refused {
             *self = Self::Skipped(0);
         }
     }
 
-    /// Drops junk from the front. False while nobody can tell whether more of it follows.
+    /// Drops junk from the front of the buffer. Returns `false` if more bytes are needed to find its end.
     pub(super) fn skip(&mut self, buffer: &mut BytesMut) -> Result<bool, ReadError> {
         let Self::Skipped(skipped) = self else { return Ok(true) };
-        // In step, a frame is taken whatever is in it.
+        // While in sync, accept a frame regardless of its contents.
         if *skipped == 0 && buffer.first() == Some(&b'$') {
             return Ok(true);
         }
@@ -47,28 +47,28 @@ impl ResyncState {
     }
 }
 
-/// Whether a message, or a frame with a packet, begins here; `None` when that takes more bytes to tell.
+/// Whether `bytes` starts with a message or an RTP or RTCP frame. Returns `None` if more bytes are needed.
 fn begins(bytes: &[u8]) -> Option<bool> {
     match bytes {
         [b'$', channel, ..] if usize::from(*channel) >= 2 * TRACKS_MAX => Some(false),
-        // RTP and RTCP begin with their version, and their smallest packets have 8 bytes.
+        // RTP and RTCP packets start with the version and are at least 8 bytes long.
         [b'$', _, high, low, first, ..] => Some((*high > 0 || *low >= 8) && first >> 6 == 2),
         [b'$', ..] => None,
         _ => {
-            let begins = |word: &&[u8]| {
-                let common = word.len().min(bytes.len());
-                word[..common].eq_ignore_ascii_case(&bytes[..common])
+            let begins = |prefix: &&[u8]| {
+                let common = prefix.len().min(bytes.len());
+                prefix[..common].eq_ignore_ascii_case(&bytes[..common])
             };
-            WORDS
+            MESSAGE_PREFIXES
                 .iter()
-                .find(|word| begins(word))
-                .map_or(Some(false), |word| (bytes.len() >= word.len()).then_some(true))
+                .find(|prefix| begins(prefix))
+                .map_or(Some(false), |prefix| (bytes.len() >= prefix.len()).then_some(true))
         }
     }
 }
 
-/// What a server's answers and requests begin with.
-const WORDS: [&[u8]; 8] = [
+/// The prefixes of the responses and requests that a server can send.
+const MESSAGE_PREFIXES: [&[u8]; 8] = [
     b"RTSP/",
     b"OPTIONS ",
     b"GET_PARAMETER ",
@@ -84,7 +84,7 @@ mod tests {
     use super::super::{MessageReader, RtspMessage};
     use super::*;
 
-    /// Channels of the frames, and lines of the messages, however the bytes are cut.
+    /// Summarises each parsed frame and message, and checks that chunking does not affect the result.
     fn read(bytes: &[u8]) -> Result<Vec<String>, ReadError> {
         let mut found = Vec::new();
         for step in [1, 2, 7, bytes.len()] {
@@ -105,38 +105,39 @@ mod tests {
         Ok(found.swap_remove(0))
     }
 
-    const ANSWER: &[u8] = b"RTSP/1.0 200 OK\r\nCSeq: 1\r\n\r\n";
+    const RESPONSE: &[u8] = b"RTSP/1.0 200 OK\r\nCSeq: 1\r\n\r\n";
     const FRAME: &[u8] = b"$\x02\0\x0c\x80234567890ab";
 
     #[test]
     fn junk_between_frames_and_messages_is_skipped() {
         let junk: [&[u8]; 6] = [b"\0\0\0", b"a=x\r\n", b"\0$\xff\0\x01", b"\0$\x01\0\x20\0\0", b"RTS", b"\xff$"];
         for junk in junk {
-            let bytes = [ANSWER, junk, FRAME, FRAME, junk, b"OPTIONS * RTSP/1.0\r\n\r\n", junk, ANSWER, FRAME].concat();
+            let bytes =
+                [RESPONSE, junk, FRAME, FRAME, junk, b"OPTIONS * RTSP/1.0\r\n\r\n", junk, RESPONSE, FRAME].concat();
             assert_eq!(read(&bytes).unwrap(), ["200", "2: 12", "2: 12", "OPTIONS", "200", "2: 12"], "{junk:?}");
         }
     }
 
     #[test]
-    fn a_frame_that_was_cut_short_costs_those_that_it_swallows() {
+    fn resyncs_after_truncated_frame() {
         let short = &FRAME[..7];
-        let bytes = [ANSWER, FRAME, short, FRAME, FRAME, FRAME, ANSWER].concat();
+        let bytes = [RESPONSE, FRAME, short, FRAME, FRAME, FRAME, RESPONSE].concat();
         let read = read(&bytes).unwrap();
         assert_eq!(read.first().map(String::as_str), Some("200"));
         assert_eq!(read[read.len() - 2..], ["2: 12", "200"]);
     }
 
     #[test]
-    fn who_speaks_another_protocol_is_told_from_a_camera() {
+    fn other_protocols_are_rejected() {
         assert_eq!(read(b"HTTP/1.1 400 Bad Request\r\n\r\n"), Err(ReadError::Syntax));
         assert_eq!(read(b"\x15\x03\x01"), Err(ReadError::Syntax));
-        assert_eq!(read(&[ANSWER, &vec![0; JUNK_BYTES_MAX + 1]].concat()), Err(ReadError::Syntax));
+        assert_eq!(read(&[RESPONSE, &vec![0; JUNK_BYTES_MAX + 1]].concat()), Err(ReadError::Syntax));
     }
 
     proptest::proptest! {
         #[test]
-        fn however_junk_is_cut_the_same_is_found_in_it(junk in proptest::collection::vec(proptest::num::u8::ANY, 0..99)) {
-            let _ = read(&[ANSWER, &junk, FRAME, b"$\x01", &junk, FRAME, ANSWER].concat());
+        fn resync_is_independent_of_chunking(junk in proptest::collection::vec(proptest::num::u8::ANY, 0..99)) {
+            let _ = read(&[RESPONSE, &junk, FRAME, b"$\x01", &junk, FRAME, RESPONSE].concat());
         }
     }
 }

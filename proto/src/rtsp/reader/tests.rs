@@ -1,4 +1,4 @@
-//! What the reader takes, byte by byte.
+//! Tests of the message reader.
 
 use super::*;
 
@@ -53,7 +53,7 @@ fn messages_and_frames_come_out_in_order() {
 }
 
 #[test]
-fn any_split_of_the_bytes_gives_the_same() {
+fn parsing_is_independent_of_chunking() {
     let whole = read_all(MIXED).unwrap();
     for step in 1..MIXED.len() {
         let mut reader = MessageReader::new();
@@ -78,7 +78,7 @@ fn frames_share_the_buffer() {
 }
 
 #[test]
-fn odd_spelling_is_understood() {
+fn irregular_syntax_is_accepted() {
     let request = only_request(
         b"describe   rtsp://h/my cam?x=1/trackID=1   rtsp/1.0\ncseq :  7 \naccept:application/sdp,\n\t text/plain\nnoise\n\n",
     );
@@ -88,7 +88,7 @@ fn odd_spelling_is_understood() {
 }
 
 #[test]
-fn other_versions_are_told_and_other_protocols_refused() {
+fn parses_version_and_rejects_other_protocols() {
     assert_eq!(only_request(b"OPTIONS * RTSP/2.0\r\n\r\n").version, Version { major: 2, minor: 0 });
     for bad in [&b"GET / HTTP/1.1\r\n\r\n"[..], b"\x16\x03\x01\x02", b"hello\n\n", b"OPTIONS *\n\n", b"RTSP/1.0 9\n\n"]
     {
@@ -97,7 +97,7 @@ fn other_versions_are_told_and_other_protocols_refused() {
 }
 
 #[test]
-fn a_head_that_never_ends_is_refused_at_the_bound() {
+fn oversized_head_is_rejected() {
     let line = [&b"OPTIONS "[..], &[b'a'; RTSP_HEAD_BYTES_MAX]].concat();
     assert_eq!(read_all(&line), Err(ReadError::UriTooLarge));
     let fields = [&b"OPTIONS * RTSP/1.0\r\nX: "[..], &[b'a'; RTSP_HEAD_BYTES_MAX]].concat();
@@ -107,7 +107,7 @@ fn a_head_that_never_ends_is_refused_at_the_bound() {
 }
 
 #[test]
-fn the_length_of_a_body_is_bounded_and_a_number() {
+fn invalid_content_length_is_rejected() {
     let with = |length: &str| format!("ANNOUNCE * RTSP/1.0\r\nContent-Length: {length}\r\n\r\n").into_bytes();
     assert_eq!(read_all(&with("65537")), Err(ReadError::BodyTooLarge));
     assert_eq!(read_all(&with("99999999999999999999999")), Err(ReadError::BodyTooLarge));
@@ -124,7 +124,7 @@ proptest::proptest! {
     }
 
     #[test]
-    fn what_is_written_is_read(cseq in "[0-9]{1,9}", value in "[!-~]{1,40}", body in proptest::collection::vec(proptest::num::u8::ANY, 0..99)) {
+    fn request_round_trips(cseq in "[0-9]{1,9}", value in "[!-~]{1,40}", body in proptest::collection::vec(proptest::num::u8::ANY, 0..99)) {
         let mut request = Request::new(Method::Setup, "rtsp://h/a").with("CSeq", cseq).with("X-Value", value);
         request.body = body.into();
         let mut bytes = Vec::new();
@@ -136,7 +136,7 @@ proptest::proptest! {
 }
 
 #[test]
-fn an_interleaved_header_fits_its_length() {
+fn interleaved_header_checks_length() {
     assert_eq!(write_interleaved_header(3, 0x1234), Some([b'$', 3, 0x12, 0x34]));
     assert_eq!(write_interleaved_header(3, 65_536), None);
 }

@@ -1,4 +1,4 @@
-//! The client against canned answers.
+//! Tests of the client with canned responses.
 
 use super::*;
 
@@ -11,7 +11,7 @@ fn unauthorized(request: &Request, challenge: &str) -> Response {
 }
 
 #[test]
-fn a_session_is_remembered_and_the_base_used() {
+fn uses_session_and_content_base() {
     let mut client = ClientMachine::new("rtsp://h/cam", "c");
     let describe = client.describe();
     assert_eq!((describe.uri.as_str(), describe.headers.get("CSeq")), ("rtsp://h/cam", Some("1")));
@@ -38,11 +38,11 @@ fn a_challenge_is_answered_once() {
 }
 
 #[test]
-fn a_server_that_always_finds_nonces_stale_is_given_up() {
+fn gives_up_on_repeated_stale_nonces() {
     let mut client = ClientMachine::new("rtsp://joe:pw@h/cam", "c");
     let mut request = client.options();
     for nonce in 0.. {
-        assert!(nonce < 10, "endless");
+        assert!(nonce < 10, "too many retries");
         let challenge = format!("Digest realm=\"x\", nonce=\"{nonce}\", stale=true");
         match client.response(unauthorized(&request, &challenge)) {
             ClientEvent::Retry(again) => request = again,
@@ -52,7 +52,7 @@ fn a_server_that_always_finds_nonces_stale_is_given_up() {
 }
 
 #[test]
-fn answers_to_nothing_are_stray() {
+fn unsolicited_responses_are_stray() {
     let mut client = ClientMachine::new("rtsp://h/cam", "c");
     assert_eq!(client.response(Response::new(StatusCode::OK)), ClientEvent::Stray);
     let request = client.options();
@@ -61,7 +61,7 @@ fn answers_to_nothing_are_stray() {
 }
 
 #[test]
-fn each_request_says_who_asks() {
+fn every_request_has_user_agent() {
     let mut client = ClientMachine::new("rtsp://joe:pw@h/cam", "c").with_agent("x/1");
     let first = client.options();
     let ClientEvent::Retry(second) = client.response(unauthorized(&first, "Basic realm=\"x\"")) else { panic!() };
@@ -71,7 +71,7 @@ fn each_request_says_who_asks() {
 }
 
 #[test]
-fn the_first_session_of_a_track_stays_and_so_does_its_timeout() {
+fn keeps_first_session_and_timeout() {
     let mut client = ClientMachine::new("rtsp://h/cam", "c");
     let mut learn = |ask: fn(&mut ClientMachine) -> Request, session: &str| {
         let request = ask(&mut client);
@@ -88,13 +88,13 @@ fn the_first_session_of_a_track_stays_and_so_does_its_timeout() {
 }
 
 #[test]
-fn nonces_may_run_out_at_every_request_but_a_wrong_password_is_told() {
+fn renews_nonces_but_limits_retries() {
     let mut client = ClientMachine::new("rtsp://joe:pw@h/cam", "c");
     let challenge = |nonce: u32, stale: &str| format!("Digest realm=\"x\", nonce=\"{nonce}\"{stale}");
     for nonce in 0..50 {
         let request = if nonce == 0 { client.describe() } else { client.keep_alive() };
         let ClientEvent::Retry(again) = client.response(unauthorized(&request, &challenge(nonce, ""))) else {
-            panic!("given up at nonce {nonce}")
+            panic!("gave up at nonce {nonce}")
         };
         assert!(again.headers.get("Authorization").unwrap().contains(&format!("nonce=\"{nonce}\"")));
         assert!(matches!(client.response(ok(&again)), ClientEvent::Done(..)));
@@ -104,6 +104,6 @@ fn nonces_may_run_out_at_every_request_but_a_wrong_password_is_told() {
         while let ClientEvent::Retry(again) = client.response(unauthorized(&request, &challenge(100 + tries, stale))) {
             (request, tries) = (again, tries + 1);
         }
-        assert!(tries <= 3, "a camera locks out who guesses: {tries}");
+        assert!(tries <= 3, "{tries} retries could trigger a camera's lockout");
     }
 }

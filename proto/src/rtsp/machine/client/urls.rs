@@ -1,21 +1,22 @@
-//! By which URLs a client asks for a session and its tracks, and where a server sends it to. Text only, for what stands in
-//! cameras' answers is often no URL: `/live/`, `rtsp://rtsp://host/`, a host that nobody can reach.
+//! Resolves session, track and redirect URLs for the client. It works on strings, because cameras often send unusable
+//! URLs: `/live/`, `rtsp://rtsp://host/`, or an unreachable host.
 //!
-//! RFC 2326 appendix C.1.1 leaves open what a track's control is relative to when the session has one too. FFmpeg and live555
-//! take the session's, others the base of the description. So there may be several URLs for one thing, the likeliest first.
+//! RFC 2326 appendix C.1.1 does not specify the base of a track's control attribute when the session also has one.
+//! FFmpeg and live555 use the session's control URL, while others use the base of the description. There can therefore
+//! be several candidate URLs, ordered with the most likely first.
 
 use super::super::super::uri::without_user_info;
 use super::super::super::{Response, StatusCode};
 
-/// The URLs of one stream, without users and passwords.
+/// The URLs of one stream, without credentials.
 #[derive(Debug)]
 pub(super) struct SessionUrls {
     stream: String,
-    /// What the description says that it is relative to.
+    /// The base URL of the description.
     base: String,
-    /// The control of the session, where it is a URL.
+    /// The session-level control attribute, if it is an absolute URL.
     control: Option<String>,
-    /// By which the session is asked for, the one in use first.
+    /// Candidate session URLs. The first is in use.
     session: Vec<String>,
 }
 
@@ -33,13 +34,13 @@ impl SessionUrls {
         self.session.first().unwrap_or(&self.stream)
     }
 
-    /// `Content-Base` or `Content-Location` of a description.
-    pub(super) fn set_base(&mut self, said: &str) {
-        self.base = self.absolute(said);
+    /// Sets the base from `Content-Base` or `Content-Location`.
+    pub(super) fn set_base(&mut self, raw: &str) {
+        self.base = self.absolute(raw);
         self.session = distinct([self.base.clone(), self.stream.clone()]);
     }
 
-    /// The description's `a=control` outside of all sections.
+    /// Applies the session-level `a=control` attribute.
     pub(super) fn set_session(&mut self, control: Option<&str>) {
         let control = control.map(str::trim).filter(|control| !matches!(*control, "" | "*"));
         let Some(control) = control else { return };
@@ -48,7 +49,7 @@ impl SessionUrls {
         self.session = distinct([url, self.base.clone(), self.stream.clone()]);
     }
 
-    /// Takes the next of the URLs for the session; false when there is none.
+    /// Switches to the next candidate session URL. Returns `false` if there is none.
     pub(super) fn try_other_session(&mut self) -> bool {
         let others = self.session.len() > 1;
         if others {
@@ -70,21 +71,21 @@ impl SessionUrls {
         distinct(bases.map(|base| join(base, control)).chain(root))
     }
 
-    /// What a server says as a URL of its own.
-    fn absolute(&self, said: &str) -> String {
-        let mut said = said.trim();
-        // "rtsp://rtsp://host/": the first one is not meant.
-        while let Some((_, rest)) = said.split_once("://").filter(|(_, rest)| has_scheme(rest)) {
-            said = rest;
+    /// Makes a URL from the server absolute.
+    fn absolute(&self, raw: &str) -> String {
+        let mut raw = raw.trim();
+        // Strip a duplicated scheme, as in "rtsp://rtsp://host/".
+        while let Some((_, rest)) = raw.split_once("://").filter(|(_, rest)| has_scheme(rest)) {
+            raw = rest;
         }
-        if has_scheme(said) {
-            return without_user_info(said);
+        if has_scheme(raw) {
+            return without_user_info(raw);
         }
-        format!("{}/{}", origin(&self.stream), said.trim_start_matches('/'))
+        format!("{}/{}", origin(&self.stream), raw.trim_start_matches('/'))
     }
 }
 
-/// A base and what is relative to it, with one slash between them; a query follows without one.
+/// Joins a base and a relative control with one slash, or with none if the control is a query.
 fn join(base: &str, control: &str) -> String {
     if control.starts_with('?') {
         return format!("{base}{control}");
@@ -102,13 +103,13 @@ fn distinct(urls: impl IntoIterator<Item = String>) -> Vec<String> {
     out
 }
 
-/// Whether a text begins as a URL does: "/to?url=rtsp://x" does not.
+/// Whether `text` starts with a scheme. "/to?url=rtsp://x" does not.
 fn has_scheme(text: &str) -> bool {
     let scheme = text.split_once("://").map(|(scheme, _)| scheme);
     scheme.is_some_and(|scheme| !scheme.is_empty() && scheme.bytes().all(|byte| byte.is_ascii_alphanumeric()))
 }
 
-/// `rtsp://host:port` of a URL, user and password included.
+/// Returns the `rtsp://host:port` part of a URL, including any credentials.
 fn origin(url: &str) -> &str {
     let host = url.find("://").map_or(0, |colon| colon + 3);
     let end = url[host..].find(['/', '?']).map_or(url.len(), |slash| host + slash);
@@ -143,7 +144,7 @@ pub(super) fn moved(from: &str, response: &Response) -> Option<String> {
     }
 }
 
-/// Those of RFC 2326 section 11.3 that name another place, and 307 and 308, which servers have from HTTP.
+/// The redirects of RFC 2326 section 11.3 that carry a location, plus 307 and 308, which servers borrow from HTTP.
 const fn is_redirect(status: StatusCode) -> bool {
     matches!(status.code(), 301 | 302 | 303 | 305 | 307 | 308)
 }
@@ -162,22 +163,22 @@ mod tests {
     }
 
     #[test]
-    fn a_base_that_is_no_url_is_made_one() {
-        for (said, base) in [
+    fn malformed_base_is_normalised() {
+        for (raw, base) in [
             ("/live/", "rtsp://h:8554/live/"),
             ("rtsp://rtsp://h/x/", "rtsp://h/x/"),
             (" rtsp://me:pw@h/x ", "rtsp://h/x"),
             ("live", "rtsp://h:8554/live"),
         ] {
-            let urls = urls(said, "*");
+            let urls = urls(raw, "*");
             assert_eq!(urls.session(), base);
             assert_eq!(urls.track("t1")[0], format!("{}/t1", base.trim_end_matches('/')));
-            assert_eq!(urls.track("t1")[1], "rtsp://h:8554/cam/t1", "if that base was not meant");
+            assert_eq!(urls.track("t1")[1], "rtsp://h:8554/cam/t1", "falls back to the stream URL");
         }
     }
 
     #[test]
-    fn the_session_is_asked_for_by_its_own_control() {
+    fn session_control_url_is_preferred() {
         let mut urls = urls("rtsp://h/cam/", "rtsp://10.0.0.1/all?a=b");
         assert_eq!(urls.session(), "rtsp://10.0.0.1/all?a=b");
         assert_eq!(urls.track("rtsp://10.0.0.1/t1"), ["rtsp://10.0.0.1/t1"]);
@@ -189,17 +190,17 @@ mod tests {
     }
 
     #[test]
-    fn a_control_may_be_relative_in_several_ways() {
+    fn relative_controls_are_resolved() {
         let urls = urls("", "all");
         assert_eq!(urls.session(), "rtsp://h:8554/cam/all");
-        assert_eq!(urls.track("t1"), ["rtsp://h:8554/cam/t1"], "the session's is no base unless it is a URL");
+        assert_eq!(urls.track("t1"), ["rtsp://h:8554/cam/t1"], "a relative session control is not a base");
         assert_eq!(urls.track("?track=1"), ["rtsp://h:8554/cam?track=1"]);
         assert_eq!(urls.track("/t1"), ["rtsp://h:8554/cam/t1", "rtsp://h:8554/t1"]);
         assert_eq!(urls.track("")[0], "rtsp://h:8554/cam");
     }
 
     #[test]
-    fn a_password_goes_along_to_the_same_host_only() {
+    fn redirect_keeps_credentials_on_same_host() {
         let to = |location: &str| {
             let response = Response::new(StatusCode::new(302).unwrap()).with("Location", location);
             moved("rtsp://me:p%40ss@cam.lan:554/a", &response)

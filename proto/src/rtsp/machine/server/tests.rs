@@ -1,4 +1,4 @@
-//! The machine as lists of requests and what comes of them.
+//! Tests of the server state machine with request sequences.
 
 use core::time::Duration;
 
@@ -22,7 +22,7 @@ fn capabilities() -> ServerCapabilities {
     }
 }
 
-/// `METHOD uri` with header fields `Name: value`, numbered 7.
+/// Builds a request with `CSeq: 7` from `METHOD uri` and `Name: value` headers.
 fn request(line: &str, headers: &[&str]) -> Request {
     let (method, uri) = line.split_once(' ').unwrap();
     headers.iter().fold(Request::new(Method::from_name(method), uri).with("CSeq", "7"), |request, header| {
@@ -31,8 +31,8 @@ fn request(line: &str, headers: &[&str]) -> Request {
     })
 }
 
-/// Sends a request, agrees to whatever is asked, and tells the response.
-fn agree(machine: &mut ServerMachine, line: &str, headers: &[&str]) -> Response {
+/// Sends a request, accepts the resulting action and returns the response.
+fn accept(machine: &mut ServerMachine, line: &str, headers: &[&str]) -> Response {
     let (pending, outcome) = match machine.request(&request(line, headers)) {
         Action::Respond(response) | Action::Teardown(response) => return response,
         Action::Describe { pending, .. } => (pending, Outcome::Described { sdp: "v=0\r\n".into() }),
@@ -49,10 +49,10 @@ fn agree(machine: &mut ServerMachine, line: &str, headers: &[&str]) -> Response 
     machine.answer(pending, outcome)
 }
 
-/// Runs `(line, headers, wanted status)` in order.
+/// Runs `(line, headers, expected status)` steps in order.
 fn run(machine: &mut ServerMachine, steps: &[(&str, &[&str], u16)]) {
     for (line, headers, wanted) in steps {
-        let response = agree(machine, line, headers);
+        let response = accept(machine, line, headers);
         assert_eq!(response.status.code(), *wanted, "{line} {headers:?}");
         assert_eq!(response.headers.get("CSeq"), Some("7"), "{line}");
     }
@@ -64,7 +64,7 @@ fn transport(track: usize, text: &str) -> (String, String) {
 
 fn set_up(machine: &mut ServerMachine, track: usize, text: &str) -> Response {
     let (line, header) = transport(track, text);
-    agree(machine, &line, &[&header])
+    accept(machine, &line, &[&header])
 }
 
 const SESSION: &[&str] = &["Session: abc;timeout=60"];
@@ -72,13 +72,13 @@ const SESSION: &[&str] = &["Session: abc;timeout=60"];
 #[test]
 fn a_reader_goes_from_describe_to_teardown() {
     let mut m = machine();
-    let described = agree(&mut m, "DESCRIBE rtsp://u:p@h/cam?a=b", &["Accept: application/sdp"]);
+    let described = accept(&mut m, "DESCRIBE rtsp://u:p@h/cam?a=b", &["Accept: application/sdp"]);
     assert_eq!(described.headers.get("Content-Base"), Some("rtsp://h/cam/?a=b"));
     assert_eq!(described.headers.get("Session"), None);
     let ready = set_up(&mut m, 0, UDP);
     assert_eq!(ready.headers.get("Session"), Some("abc;timeout=60"));
     assert_eq!(ready.headers.get("Transport"), Some("RTP/AVP;unicast;client_port=5000-5001;server_port=8000-8001"));
-    let playing = agree(&mut m, "PLAY rtsp://h/cam/", SESSION);
+    let playing = accept(&mut m, "PLAY rtsp://h/cam/", SESSION);
     assert_eq!(playing.headers.get("RTP-Info"), Some("url=rtsp://h/cam/trackID=0;seq=5;rtptime=9"));
     assert_eq!(m.state(), State::Playing);
     run(
@@ -99,11 +99,11 @@ fn a_reader_goes_from_describe_to_teardown() {
     assert_eq!((m.state(), m.tracks().len()), (State::Init, 0));
 }
 
-/// GStreamer 1.22 asks for `rtsp://h/cam/trackID=0` after a description of `rtsp://h/cam?token=x`.
+/// GStreamer 1.22 requests `rtsp://h/cam/trackID=0` after describing `rtsp://h/cam?token=x`.
 #[test]
-fn a_query_that_a_player_drops_is_remembered() {
+fn dropped_query_is_restored() {
     let mut m = machine();
-    agree(&mut m, "DESCRIBE rtsp://h/cam?token=x", &[]);
+    accept(&mut m, "DESCRIBE rtsp://h/cam?token=x", &[]);
     let asked = |m: &mut ServerMachine, line: &str| match m.request(&request(line, &["Transport: RTP/AVP/TCP"])) {
         Action::Setup { query, .. } => query,
         other => panic!("{other:?}"),
@@ -135,7 +135,7 @@ fn a_publisher_records_the_tracks_it_set_up() {
 }
 
 #[test]
-fn publishers_name_tracks_as_they_like() {
+fn publisher_controls_map_to_tracks() {
     let track = |controls: &[&str], uri: &str| {
         let mut m = machine();
         let Action::Announce { pending, .. } = m.request(&request("ANNOUNCE rtsp://h/cam?t=x", &[])) else { panic!() };
@@ -160,7 +160,7 @@ fn publishers_name_tracks_as_they_like() {
 }
 
 #[test]
-fn sessions_must_be_ours() {
+fn session_id_must_match() {
     let mut m = machine();
     run(&mut m, &[("PLAY rtsp://h/cam", &[], 455), ("PLAY rtsp://h/cam", SESSION, 454)]);
     set_up(&mut m, 0, TCP);
@@ -178,7 +178,7 @@ fn sessions_must_be_ours() {
 }
 
 #[test]
-fn requests_that_make_no_sense_are_told_why() {
+fn invalid_requests_get_specific_status() {
     let mut m = machine();
     run(
         &mut m,
@@ -195,9 +195,9 @@ fn requests_that_make_no_sense_are_told_why() {
             ("OPTIONS *", &[], 200),
         ],
     );
-    let back_channel = agree(&mut m, "DESCRIBE rtsp://h/cam", &["Require: www.onvif.org/ver20/backchannel"]);
-    assert_eq!(back_channel.status, StatusCode::OK, "there is none, as the description says");
-    let refused = agree(&mut m, "DESCRIBE rtsp://h/cam", &["Require: funky-feature, www.onvif.org/ver20/backchannel"]);
+    let back_channel = accept(&mut m, "DESCRIBE rtsp://h/cam", &["Require: www.onvif.org/ver20/backchannel"]);
+    assert_eq!(back_channel.status, StatusCode::OK, "the back channel option is tolerated");
+    let refused = accept(&mut m, "DESCRIBE rtsp://h/cam", &["Require: funky-feature, www.onvif.org/ver20/backchannel"]);
     assert_eq!(
         (refused.status, refused.headers.get("Unsupported")),
         (StatusCode::OPTION_NOT_SUPPORTED, Some("funky-feature"))
@@ -208,7 +208,7 @@ fn requests_that_make_no_sense_are_told_why() {
     let mut new = request("OPTIONS *", &[]);
     new.version.major = 2;
     assert!(matches!(m.request(&new), Action::Respond(r) if r.status == StatusCode::VERSION_NOT_SUPPORTED));
-    let allowed = agree(&mut m, "PLAY rtsp://h/cam", &[]);
+    let allowed = accept(&mut m, "PLAY rtsp://h/cam", &[]);
     assert_eq!(
         allowed.headers.get("Allow"),
         Some("OPTIONS, DESCRIBE, GET_PARAMETER, SET_PARAMETER, TEARDOWN, ANNOUNCE, SETUP")
@@ -216,12 +216,12 @@ fn requests_that_make_no_sense_are_told_why() {
 }
 
 #[test]
-fn one_session_has_one_stream_and_one_kind_of_transport() {
+fn session_has_one_stream_and_transport() {
     let mut m = machine();
     assert_eq!(set_up(&mut m, 0, TCP).status, StatusCode::OK);
-    assert_eq!(set_up(&mut m, 0, TCP).status.code(), 455, "twice the same track");
+    assert_eq!(set_up(&mut m, 0, TCP).status.code(), 455, "duplicate track");
     assert_eq!(set_up(&mut m, 1, UDP).status.code(), 461, "mixed transports");
-    assert_eq!(set_up(&mut m, 1, &format!("{UDP},RTP/AVP/TCP")).status, StatusCode::OK, "the one that fits is taken");
+    assert_eq!(set_up(&mut m, 1, &format!("{UDP},RTP/AVP/TCP")).status, StatusCode::OK, "the matching offer is used");
     let other = "Transport: RTP/AVP/TCP";
     run(
         &mut m,
@@ -234,7 +234,7 @@ fn one_session_has_one_stream_and_one_kind_of_transport() {
 }
 
 #[test]
-fn who_got_nothing_over_udp_begins_anew_over_tcp() {
+fn reader_falls_back_from_udp_to_tcp() {
     for with_session in [false, true] {
         let mut m = machine();
         set_up(&mut m, 0, UDP);
@@ -243,7 +243,7 @@ fn who_got_nothing_over_udp_begins_anew_over_tcp() {
         for (track, wanted) in [(0, TCP), (1, "RTP/AVP/TCP;unicast;interleaved=2-3")] {
             let (line, header) = transport(track, wanted);
             let session = if with_session { SESSION } else { &[] };
-            let response = agree(&mut m, &line, &[&[header.as_str()], session].concat());
+            let response = accept(&mut m, &line, &[&[header.as_str()], session].concat());
             assert_eq!((response.status, response.headers.get("Transport")), (StatusCode::OK, Some(wanted)));
         }
         run(&mut m, &[("PLAY rtsp://h/cam", SESSION, 200)]);
@@ -252,7 +252,7 @@ fn who_got_nothing_over_udp_begins_anew_over_tcp() {
 }
 
 #[test]
-fn channels_are_the_clients_choice_while_pairs_are_free() {
+fn requested_channels_are_used_if_free() {
     let mut m = machine();
     let given = |m: &mut ServerMachine, track, wanted: &str| {
         assert_eq!(set_up(m, track, &format!("RTP/AVP/TCP{wanted}")).status, StatusCode::OK);
@@ -267,7 +267,7 @@ fn channels_are_the_clients_choice_while_pairs_are_free() {
 }
 
 #[test]
-fn encrypted_connections_take_no_plain_udp() {
+fn encrypted_connection_rejects_plain_udp() {
     let mut m = ServerMachine::new("abc".into(), ServerCapabilities { encrypted: true, ..capabilities() });
     assert_eq!(set_up(&mut m, 0, UDP).status.code(), 461);
     assert_eq!(set_up(&mut m, 0, TCP).status, StatusCode::OK);
@@ -276,7 +276,7 @@ fn encrypted_connections_take_no_plain_udp() {
 }
 
 #[test]
-fn refusals_leave_the_state_and_bear_their_headers() {
+fn refusal_keeps_state_and_adds_headers() {
     let mut m = machine();
     let asked = request("ANNOUNCE rtsp://joe:pw@h/cam?x=1", &[]);
     let Action::Announce { pending, path, query, authorization, .. } = m.request(&asked) else { panic!() };
