@@ -1,4 +1,4 @@
-//! Lists of attributes (section 4.2): `NAME=value,NAME="value, with comma"`.
+//! Attribute lists (section 4.2): `NAME=value,NAME="value, with comma"`.
 
 /// A list of attributes.
 #[derive(Clone, Copy, Debug)]
@@ -24,7 +24,7 @@ impl<'a> IntoIterator for AttributeList<'a> {
     }
 }
 
-/// Names and values; ends where it makes no sense any more.
+/// Iterates over names and values, stopping at the first malformed attribute.
 pub(super) struct AttributePairs<'a>(&'a str);
 
 impl<'a> Iterator for AttributePairs<'a> {

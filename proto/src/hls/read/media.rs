@@ -1,4 +1,4 @@
-//! Playlists that name segments (sections 4.3.2 and 4.3.3).
+//! Media playlists (sections 4.3.2 and 4.3.3).
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -8,91 +8,91 @@ use super::{PlaylistError, tag};
 use crate::limits::{HLS_PLAYLIST_LINES_MAX, HLS_PLAYLIST_URI_BYTES_MAX};
 use crate::time::{WallClock, parse_iso8601};
 
-/// A playlist of segments.
+/// A parsed media playlist.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RemoteMedia {
-    /// `EXT-X-TARGETDURATION`: no segment is longer.
+    /// `EXT-X-TARGETDURATION`: the maximum segment duration.
     pub target: Duration,
     /// The segments in order.
     pub segments: Vec<MediaSegment>,
-    /// `EXT-X-ENDLIST`: no segment will follow.
+    /// `EXT-X-ENDLIST`: no more segments will be added.
     pub is_ended: bool,
-    /// `EXT-X-PLAYLIST-TYPE:VOD`: all is there, from the beginning.
+    /// `EXT-X-PLAYLIST-TYPE:VOD`: the playlist lists the whole stream.
     pub is_on_demand: bool,
-    /// `CAN-BLOCK-RELOAD`: the server answers when there is something new, if it is asked to.
+    /// `CAN-BLOCK-RELOAD`: the server supports blocking playlist reloads.
     pub can_block: bool,
-    /// `EXT-X-PART-INF`: no part is longer; none where segments have no parts.
+    /// `EXT-X-PART-INF`: the maximum part duration, if segments have parts.
     pub part_target: Option<Duration>,
-    /// The segment that is not complete, where parts of it are listed: its duration is theirs, and its bytes are nowhere.
+    /// The incomplete segment, if any of its parts are listed. It has their total duration and an empty URI.
     pub open: Option<Box<MediaSegment>>,
-    /// `EXT-X-PRELOAD-HINT`: what the next part will be. Only where its end is known.
+    /// `EXT-X-PRELOAD-HINT`: the next part, unless its byte range is open-ended.
     pub hint: Option<Resource>,
 }
 
 /// A segment.
 #[derive(Clone, Debug, PartialEq)]
 pub struct MediaSegment {
-    /// Its number.
+    /// The media sequence number.
     pub sequence: u64,
-    /// The number of the run of times that it belongs to: another one has other times.
+    /// The discontinuity sequence number. Timestamps are only continuous while it stays the same.
     pub discontinuity: u64,
-    /// Its bytes.
+    /// The location of the segment.
     pub resource: Resource,
-    /// How long it lasts.
+    /// The duration of the segment.
     pub duration: Duration,
-    /// What must be read before it, for fragmented MP4 (`EXT-X-MAP`).
+    /// The initialisation segment for fragmented MP4 (`EXT-X-MAP`).
     pub map: Option<Arc<Resource>>,
-    /// How it is encrypted.
+    /// The key of the segment, if it is encrypted.
     pub key: Option<Arc<EncryptionKey>>,
-    /// How its map is encrypted.
+    /// The key of the initialisation segment, if it is encrypted.
     pub map_key: Option<Arc<EncryptionKey>>,
-    /// When its first picture was taken.
+    /// The wall-clock time of the first frame.
     pub date: Option<WallClock>,
-    /// It is missing (`EXT-X-GAP`).
+    /// Whether the segment is missing (`EXT-X-GAP`).
     pub is_gap: bool,
-    /// Its parts (`EXT-X-PART`), where they are listed.
+    /// The listed parts (`EXT-X-PART`).
     pub parts: Vec<MediaPart>,
 }
 
 /// A part of a segment (RFC 8216bis section 4.4.4.9).
 #[derive(Clone, Debug, PartialEq)]
 pub struct MediaPart {
-    /// Its bytes.
+    /// The location of the part.
     pub resource: Resource,
-    /// How long it lasts.
+    /// The duration of the part.
     pub duration: Duration,
-    /// Decoding may begin with it.
+    /// Whether decoding can start at this part.
     pub is_independent: bool,
-    /// It is missing.
+    /// Whether the part is missing.
     pub is_gap: bool,
 }
 
-/// Bytes that a server has.
+/// A URI with an optional byte range.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Resource {
-    /// Where, mostly in relation to the playlist.
+    /// The URI, usually relative to the playlist.
     pub uri: String,
-    /// Which of them: where they begin, and how many. All, where it is not said.
+    /// The offset and length, or `None` for the whole resource.
     pub range: Option<(u64, u64)>,
 }
 
 /// How segments are encrypted (`EXT-X-KEY`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EncryptionKey {
-    /// In which way.
+    /// The encryption method.
     pub method: EncryptionMethod,
-    /// Where the key is.
+    /// The URI of the key.
     pub uri: String,
-    /// The initialisation vector; the segment's number where none is said.
+    /// The initialisation vector. Defaults to the segment's sequence number.
     pub vector: Option<[u8; 16]>,
 }
 
-/// Ways of encryption.
+/// A segment encryption method.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EncryptionMethod {
-    /// The whole segment with AES-128 in CBC mode.
+    /// AES-128 in CBC mode over the whole segment.
     Aes128,
-    /// Another one, by its name.
+    /// Any other method, identified by name.
     Other(String),
 }
 
@@ -103,7 +103,7 @@ impl EncryptionKey {
     }
 }
 
-/// What holds for segments that follow.
+/// Parser state that applies to subsequent segments.
 #[derive(Debug, Default)]
 struct MediaPlaylistParser {
     playlist: RemoteMedia,
@@ -111,16 +111,16 @@ struct MediaPlaylistParser {
     discontinuity: u64,
     map: Option<(Arc<Resource>, Option<Arc<EncryptionKey>>)>,
     key: Option<Arc<EncryptionKey>>,
-    /// Of the next segment alone.
+    /// Applies to the next segment only.
     duration: Option<Duration>,
     range: Option<(u64, Option<u64>)>,
     date: Option<WallClock>,
     is_gap: bool,
     parts: Vec<MediaPart>,
-    /// Where the range before ended, and of what.
+    /// The URI and end offset of the previous byte range.
     range_end: Option<(String, u64)>,
     part_range_end: Option<(String, u64)>,
-    /// Parts listed so far.
+    /// The number of parts listed so far.
     all_parts: usize,
 }
 
@@ -141,7 +141,7 @@ impl MediaPlaylistParser {
         let number = |name| value.trim().parse::<u64>().map_err(|_| PlaylistError::Tag(name));
         match name {
             "#EXT-X-TARGETDURATION" => {
-                // A whole number, which some write as another one.
+                // This should be an integer, but some servers write a decimal.
                 self.playlist.target = seconds(value).ok_or(PlaylistError::Tag("EXT-X-TARGETDURATION"))?;
             }
             "#EXT-X-MEDIA-SEQUENCE" if self.playlist.segments.is_empty() => {
@@ -160,11 +160,11 @@ impl MediaPlaylistParser {
             "#EXT-X-GAP" => self.is_gap = true,
             "#EXT-X-KEY" => self.key = key(AttributeList::new(value))?.map(Arc::new),
             "#EXT-X-MAP" => self.map = Some((map(AttributeList::new(value))?.into(), self.key.clone())),
-            // What was skipped counts: only whoever asked for it gets such a playlist.
+            // Delta updates are never requested, and ignoring the tag would misnumber the segments.
             "#EXT-X-SKIP" => return Err(PlaylistError::Tag("EXT-X-SKIP")),
             "#EXT-X-PART-INF" => {
                 let target = AttributeList::new(value).get("PART-TARGET").and_then(seconds);
-                // Segments can be read without.
+                // An invalid value is not fatal, because whole segments can still be read.
                 self.playlist.part_target = target.filter(|target| !target.is_zero());
             }
             "#EXT-X-SERVER-CONTROL" => {
@@ -181,7 +181,7 @@ impl MediaPlaylistParser {
 
     fn segment(&mut self, uri: &str) -> Result<(), PlaylistError> {
         let range = self.range.take();
-        let range = place(range, &mut self.range_end, uri).ok_or(PlaylistError::Tag("EXT-X-BYTERANGE"))?;
+        let range = resolve_range(range, &mut self.range_end, uri).ok_or(PlaylistError::Tag("EXT-X-BYTERANGE"))?;
         let duration = self.duration.take().unwrap_or(self.playlist.target);
         let segment = self.take(Resource { uri: uri.to_owned(), range }, duration);
         self.playlist.segments.push(segment);
@@ -208,11 +208,11 @@ impl MediaPlaylistParser {
     fn part(&mut self, attributes: AttributeList<'_>) -> Result<(), PlaylistError> {
         const TAG: PlaylistError = PlaylistError::Tag("EXT-X-PART");
         let uri = attributes.get("URI").ok_or(TAG)?;
-        let said = match attributes.get("BYTERANGE") {
+        let declared = match attributes.get("BYTERANGE") {
             Some(text) => Some(range(text).ok_or(TAG)?),
             None => None,
         };
-        let range = place(said, &mut self.part_range_end, uri).ok_or(TAG)?;
+        let range = resolve_range(declared, &mut self.part_range_end, uri).ok_or(TAG)?;
         let duration = attributes.get("DURATION").and_then(seconds).ok_or(TAG)?;
         let is = |name| attributes.get(name) == Some("YES");
         self.all_parts += 1;
@@ -224,19 +224,19 @@ impl MediaPlaylistParser {
         Ok(())
     }
 
-    /// What is listed behind the last segment is one that is not complete.
+    /// Parts after the last segment form the incomplete segment.
     fn finish(mut self) -> Result<RemoteMedia, PlaylistError> {
         if !self.parts.is_empty() {
             let duration = self.parts.iter().map(|part| part.duration).sum();
-            let nowhere = Resource { uri: String::new(), range: None };
-            self.playlist.open = Some(Box::new(self.take(nowhere, duration)));
+            let placeholder = Resource { uri: String::new(), range: None };
+            self.playlist.open = Some(Box::new(self.take(placeholder, duration)));
         }
         Ok(self.playlist)
     }
 }
 
-/// Where a range is: one that does not say where it begins does so where the one before ended, if that was of the same resource.
-fn place(
+/// Resolves a byte range. A range without an offset continues the previous one, which must have the same URI.
+fn resolve_range(
     range: Option<(u64, Option<u64>)>,
     before: &mut Option<(String, u64)>,
     uri: &str,
@@ -250,7 +250,7 @@ fn place(
     Some(range)
 }
 
-/// The next part. One that only says where it begins goes on with parts that nobody knows yet.
+/// Parses a preload hint for a part. Open-ended ranges are ignored, because they may span later parts.
 fn hint(attributes: AttributeList<'_>) -> Option<Resource> {
     if attributes.get("TYPE") != Some("PART") {
         return None;
@@ -264,14 +264,14 @@ fn hint(attributes: AttributeList<'_>) -> Option<Resource> {
     }
 }
 
-/// A duration in seconds; a day at most.
+/// Parses a duration in seconds, up to one day.
 fn seconds(text: &str) -> Option<Duration> {
     const DAY: f64 = 86_400.0;
     let seconds: f64 = text.trim().parse().ok()?;
     (0.0..=DAY).contains(&seconds).then(|| Duration::from_secs_f64(seconds))
 }
 
-/// `length[@start]`.
+/// Parses `length[@start]`.
 fn range(text: &str) -> Option<(u64, Option<u64>)> {
     let text = text.trim();
     match text.split_once('@') {

@@ -1,8 +1,7 @@
-//! Playlists of others (RFC 8216): text in, values out.
+//! Parses playlists from remote servers (RFC 8216).
 //!
-//! Read by hand and not with a crate: `m3u8-rs` ends at the first line that it does not understand and gives out what it
-//! has, so that half a playlist looks like a whole one. Here a line that nobody knows is passed over, and one that makes no
-//! sense is an error.
+//! This does not use `m3u8-rs`, which stops at the first line it cannot parse and returns a partial playlist that looks
+//! complete. This parser skips unknown lines and reports malformed ones as errors.
 
 mod attributes;
 mod media;
@@ -18,38 +17,38 @@ use crate::limits::{HLS_PLAYLIST_LINES_MAX, HLS_PLAYLIST_URI_BYTES_MAX};
 /// A playlist.
 #[derive(Clone, Debug, PartialEq)]
 pub enum RemotePlaylist {
-    /// One that names others.
+    /// A playlist that lists other playlists.
     Multivariant(RemoteMultivariant),
-    /// One that names segments.
+    /// A playlist that lists segments.
     Media(RemoteMedia),
 }
 
-/// Why a playlist cannot be read.
+/// An error from parsing a playlist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PlaylistError {
-    /// It is none.
+    /// The `#EXTM3U` header is missing.
     #[error("not a playlist: it does not begin with #EXTM3U")]
     NotOne,
-    /// It is no text.
+    /// The input is not valid UTF-8.
     #[error("the playlist is not valid UTF-8")]
     NotText,
-    /// It has too many lines, or too long ones.
+    /// The playlist has too many lines, or a URI is too long.
     #[error("the playlist is too large")]
     TooLarge,
-    /// A tag has no value that makes sense.
+    /// A tag has an invalid value.
     #[error("invalid {0} in the playlist")]
     Tag(&'static str),
 }
 
 impl RemotePlaylist {
-    /// Reads a playlist.
+    /// Parses a playlist.
     ///
     /// # Errors
-    /// When it is none, or more than can be taken.
+    /// Fails if the input is not a valid playlist or exceeds the size limits.
     pub fn parse(bytes: &[u8]) -> Result<Self, PlaylistError> {
         let text = core::str::from_utf8(bytes).map_err(|_| PlaylistError::NotText)?;
-        // Section 4.1 forbids the mark, and editors write it.
+        // Section 4.1 forbids a byte order mark, but some editors add one.
         let text = text.trim_start_matches('\u{feff}');
         let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
         if !lines.next().is_some_and(|line| line.starts_with("#EXTM3U")) {
@@ -67,7 +66,7 @@ impl RemotePlaylist {
     }
 }
 
-/// A tag and its value, or `None` for URIs and comments.
+/// Splits a line into tag and value. Returns `None` for URIs and comments.
 fn tag(line: &str) -> Option<(&str, &str)> {
     line.starts_with("#EXT").then(|| line.split_once(':').unwrap_or((line, "")))
 }

@@ -31,13 +31,13 @@ fn taken(tracker: &mut PlaylistTracker) -> Vec<(u64, bool)> {
 }
 
 #[test]
-fn live_streams_begin_near_their_end_and_are_asked_again() {
+fn live_stream_starts_near_end_and_reloads() {
     let mut tracker = PlaylistTracker::default();
     tracker.take(playlist(5..15, false), at(0), at(100));
     assert_eq!(taken(&mut tracker), [(12, false), (13, false), (14, false)]);
     assert_eq!(tracker.step(), TrackerAction::Reload(at(2_000)));
     tracker.take(playlist(5..15, false), at(2_000), at(2_100));
-    assert_eq!(tracker.step(), TrackerAction::Reload(at(3_000)), "half, for nothing has changed");
+    assert_eq!(tracker.step(), TrackerAction::Reload(at(3_000)), "an unchanged playlist halves the interval");
     tracker.take(playlist(6..16, false), at(3_000), at(3_100));
     assert_eq!(tracker.ahead(), Duration::from_secs(2));
     assert_eq!(taken(&mut tracker), [(15, false)]);
@@ -47,7 +47,7 @@ fn live_streams_begin_near_their_end_and_are_asked_again() {
 }
 
 #[test]
-fn finished_streams_are_read_from_the_beginning() {
+fn ended_stream_starts_at_beginning() {
     let mut tracker = PlaylistTracker::default();
     tracker.take(playlist(0..5, true), at(0), at(0));
     assert_eq!(taken(&mut tracker).len(), 5);
@@ -55,12 +55,12 @@ fn finished_streams_are_read_from_the_beginning() {
     let (mut early, mut tracker) = (playlist(0..0, false), PlaylistTracker::default());
     early.target = Duration::ZERO;
     tracker.take(early, at(0), at(0));
-    assert_eq!(tracker.step(), TrackerAction::Reload(at(200)), "nothing is there yet");
-    assert!(!tracker.is_stalled(at(1_000), Duration::from_secs(1)), "nor need it be");
+    assert_eq!(tracker.step(), TrackerAction::Reload(at(200)), "the playlist is still empty");
+    assert!(!tracker.is_stalled(at(1_000), Duration::from_secs(1)), "the timeout has not expired");
 }
 
 #[test]
-fn who_is_too_late_or_hears_other_numbers_begins_near_the_end_again() {
+fn rejoins_after_lag_or_sequence_reset() {
     let mut tracker = PlaylistTracker::default();
     tracker.take(playlist(0..5, false), at(0), at(0));
     taken(&mut tracker);
@@ -72,7 +72,7 @@ fn who_is_too_late_or_hears_other_numbers_begins_near_the_end_again() {
 
 const PART: Duration = Duration::from_millis(200);
 
-/// Segments up to `open`, of which there are so many parts, and which parts of the last two begin with a key picture.
+/// Builds a playlist whose segment `open` has `parts` parts. `independent` lists the parts that start with a keyframe.
 fn in_parts(open: u64, parts: usize, independent: &[usize]) -> RemoteMedia {
     let part = |sequence: u64, number: usize| MediaPart {
         resource: Resource { uri: format!("{sequence}.{number}.mp4"), range: None },
@@ -92,7 +92,7 @@ fn in_parts(open: u64, parts: usize, independent: &[usize]) -> RemoteMedia {
     RemoteMedia { target, segments: all, open: unfinished, hint, can_block, part_target, ..RemoteMedia::default() }
 }
 
-/// What is read, by its bytes, and whether it follows.
+/// Returns the URI and `jumped` flag of everything that the tracker fetches.
 fn read(tracker: &mut PlaylistTracker) -> Vec<(String, bool)> {
     let mut all = Vec::new();
     while let TrackerAction::Segment { segment, jumped, .. } = tracker.step() {
@@ -106,7 +106,7 @@ fn named(names: &[&str]) -> Vec<(String, bool)> {
 }
 
 #[test]
-fn parts_are_begun_at_the_last_key_picture_and_waited_for() {
+fn parts_start_at_last_keyframe() {
     let mut tracker = PlaylistTracker::default();
     tracker.take(in_parts(9, 3, &[0]), at(0), at(0));
     assert_eq!(read(&mut tracker), named(&["9.0.mp4", "9.1.mp4", "9.2.mp4"]));
@@ -120,57 +120,57 @@ fn parts_are_begun_at_the_last_key_picture_and_waited_for() {
     tracker.take(in_parts(10, 1, &[0]), at(1_400), at(1_400));
     let rest: Vec<String> = (4..10).map(|part| format!("9.{part}.mp4")).chain(["10.0.mp4".into()]).collect();
     assert_eq!(read(&mut tracker), named(&rest.iter().map(String::as_str).collect::<Vec<_>>()));
-    // Nothing of the next one is there yet.
+    // The next segment has no parts yet.
     tracker.take(in_parts(11, 0, &[0]), at(3_200), at(3_200));
     assert_eq!(read(&mut tracker).len(), 9);
     assert_eq!(
         tracker.step(),
         TrackerAction::Await { at: at(3_300), sequence: 11, part: 0, hint: None },
-        "nobody knows what"
+        "no hint without an open segment"
     );
 }
 
 #[test]
-fn a_server_that_does_not_wait_is_not_asked_at_once() {
+fn non_blocking_server_is_polled() {
     let mut tracker = PlaylistTracker::default();
     tracker.take(in_parts(9, 3, &[0]), at(0), at(0));
     read(&mut tracker);
     tracker.take(in_parts(9, 3, &[0]), at(10), at(10));
     assert_eq!(tracker.step(), TrackerAction::Reload(at(210)));
-    // Nor is one that says now this and now that.
+    // The same applies to a server that alternates between playlist versions.
     for (millis, parts) in [(250, 2), (500, 3), (750, 2)] {
         tracker.take(in_parts(9, parts, &[0]), at(millis), at(millis));
         assert_eq!(tracker.step(), TrackerAction::Reload(at(millis + 200)));
     }
-    assert!(tracker.is_stalled(at(20_000), Duration::ZERO), "which adds nothing");
-    let mut unable = in_parts(9, 3, &[0]);
-    unable.can_block = false;
+    assert!(tracker.is_stalled(at(20_000), Duration::ZERO), "alternating versions are not progress");
+    let mut non_blocking = in_parts(9, 3, &[0]);
+    non_blocking.can_block = false;
     let mut tracker = PlaylistTracker::default();
-    tracker.take(unable, at(0), at(0));
+    tracker.take(non_blocking, at(0), at(0));
     assert_eq!(read(&mut tracker), named(&["6.ts", "7.ts", "8.ts"]));
 }
 
 #[test]
-fn a_beginning_is_looked_for_in_what_is_complete_too() {
-    let begun = |media: RemoteMedia| {
+fn start_search_includes_complete_segments() {
+    let first_uri = |media: RemoteMedia| {
         let mut tracker = PlaylistTracker::default();
         tracker.take(media, at(0), at(0));
         read(&mut tracker)[0].0.clone()
     };
-    assert_eq!(begun(in_parts(9, 3, &[7])), "8.7.mp4", "in the middle of a segment");
-    assert_eq!(begun(in_parts(9, 3, &[])), "7.ts", "where no part is listed");
-    assert_eq!(begun(in_parts(9, 0, &[0])), "8.ts", "as a whole");
-    let mut secret = in_parts(9, 3, &[0]);
+    assert_eq!(first_uri(in_parts(9, 3, &[7])), "8.7.mp4", "in the middle of a segment");
+    assert_eq!(first_uri(in_parts(9, 3, &[])), "7.ts", "a segment without listed parts");
+    assert_eq!(first_uri(in_parts(9, 0, &[0])), "8.ts", "a complete segment is fetched whole");
+    let mut encrypted_media = in_parts(9, 3, &[0]);
     let key = crate::hls::EncryptionKey { method: crate::hls::EncryptionMethod::Aes128, uri: "k".into(), vector: None };
-    secret.open.as_mut().unwrap().key = Some(key.into());
-    assert_eq!(begun(secret.clone()), "8.ts", "what is encrypted comes as a whole");
-    secret.segments.last_mut().unwrap().parts = in_parts(9, 3, &[0, 1]).open.unwrap().parts;
-    secret.segments.last_mut().unwrap().key = secret.open.as_ref().unwrap().key.clone();
-    assert_eq!(begun(secret), "8.ts", "also where its parts are listed");
+    encrypted_media.open.as_mut().unwrap().key = Some(key.into());
+    assert_eq!(first_uri(encrypted_media.clone()), "8.ts", "encrypted segments are fetched whole");
+    encrypted_media.segments.last_mut().unwrap().parts = in_parts(9, 3, &[0, 1]).open.unwrap().parts;
+    encrypted_media.segments.last_mut().unwrap().key = encrypted_media.open.as_ref().unwrap().key.clone();
+    assert_eq!(first_uri(encrypted_media), "8.ts", "even if their parts are listed");
 }
 
 #[test]
-fn parts_that_cannot_be_read_are_left_for_segments() {
+fn failed_part_falls_back_to_segments() {
     let after = |parts: usize, partly| {
         let mut tracker = PlaylistTracker::default();
         tracker.take(in_parts(9, parts, &[0]), at(0), at(0));
@@ -186,7 +186,7 @@ fn parts_that_cannot_be_read_are_left_for_segments() {
 }
 
 #[test]
-fn what_is_missing_costs_the_rest_of_its_segment() {
+fn gap_skips_rest_of_segment() {
     let mut tracker = PlaylistTracker::default();
     let mut media = in_parts(9, 3, &[0]);
     media.open.as_mut().unwrap().parts[1].is_gap = true;
@@ -194,7 +194,7 @@ fn what_is_missing_costs_the_rest_of_its_segment() {
     assert_eq!(read(&mut tracker), named(&["9.0.mp4", "9.1.mp4"]));
     tracker.take(in_parts(10, 1, &[0]), at(2_000), at(2_000));
     assert_eq!(read(&mut tracker), named(&["10.0.mp4"]));
-    // Parts of a segment are listed no more: the rest of it is missed.
+    // The segment's parts are no longer listed, so the rest of it is skipped.
     let mut late = in_parts(12, 1, &[0]);
     late.segments.iter_mut().for_each(|segment| segment.parts.clear());
     tracker.take(late, at(6_000), at(6_000));
