@@ -1,4 +1,4 @@
-//! Connections and sessions as the API lists them. Names and order are MediaMTX's: today's names, then the older ones.
+//! API listings of connections and sessions. Field names and order follow MediaMTX: current names, then legacy ones.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,7 +14,7 @@ use crate::session::record::{
 pub(super) static PLAIN: SessionKind = SessionKind { name: "rtspSession", protocol: "RTSP" };
 pub(super) static ENCRYPTED: SessionKind = SessionKind { name: "rtspsSession", protocol: "RTSPS" };
 
-/// One record stands for a connection and its session; the connection's id is its `parent`.
+/// One record represents both a connection and its session. The record's `parent` is the connection id.
 #[derive(Debug, Default)]
 pub(super) struct Details {
     /// An ANNOUNCE or a SETUP has succeeded. Until then only the connection is listed.
@@ -138,7 +138,7 @@ mod tests {
     use crate::session::testing::sample_record;
 
     #[test]
-    fn sessions_and_connections_have_the_known_shapes() {
+    fn json_shapes_match_mediamtx() {
         let record = sample_record(&PLAIN, Details { has_session: true.into(), transport: Some("TCP").into() });
         let expected = concat!(
             r#"{"id":"00000000-0000-0000-0000-000000000009","created":"1970-01-01T00:00:00Z","#,

@@ -1,4 +1,4 @@
-//! Basic and Digest credentials on their way to a permit, and refusals on their way back.
+//! Authenticates requests with Basic or Digest credentials, and maps refusals to RTSP responses.
 
 use std::time::Duration;
 
@@ -13,13 +13,13 @@ use super::session::Session;
 use crate::auth::{AuthError, Credentials};
 use crate::session::permit::{Permit, PermitRequest, Refusal, Role};
 
-/// The realm of challenges, as MediaMTX names it.
+/// The authentication realm, which matches MediaMTX's.
 const REALM: &str = "mediamtx";
 
 /// How long after its DESCRIBE a client may send SETUP without being authenticated again.
-const SETUP_WITHIN: Duration = Duration::from_secs(30);
+const PERMIT_REUSE_WINDOW: Duration = Duration::from_secs(30);
 
-/// The reader's latest permit. DESCRIBE and each SETUP need one, but an endpoint must see each session only once.
+/// The reader's latest permit. DESCRIBE and each SETUP need one, but an auth endpoint must see each session only once.
 pub(super) struct ReaderPermit {
     request: AccessRequest,
     permit: Permit,
@@ -29,7 +29,7 @@ pub(super) struct ReaderPermit {
 /// The parts of a request that decide whether it is allowed.
 #[derive(Clone)]
 pub(super) struct AccessRequest {
-    /// Part of a digest.
+    /// Needed to verify a digest.
     pub(super) method: Method,
     pub(super) path: String,
     pub(super) query: String,
@@ -37,7 +37,7 @@ pub(super) struct AccessRequest {
 }
 
 impl Session {
-    /// A permit to read. It reuses the last one if the client presents the same path, query and credentials.
+    /// Gets a permit to read, reusing the last one if the path, query and credentials are unchanged.
     pub(super) fn reader_permit(
         &self,
         request: AccessRequest,
@@ -46,7 +46,7 @@ impl Session {
         let is_reusable = |last: &&ReaderPermit| {
             let AccessRequest { path, query, authorization, .. } = &last.request;
             (path, query, authorization) == (&request.path, &request.query, &request.authorization)
-                && (self.place.is_some() || now.since(last.granted_at) < SETUP_WITHIN)
+                && (self.reader_slot.is_some() || now.since(last.granted_at) < PERMIT_REUSE_WINDOW)
                 && !last.permit.is_revoked()
         };
         let reused = last.borrow().as_ref().filter(is_reusable).map(|last| last.permit.clone());
@@ -61,7 +61,7 @@ impl Session {
         }
     }
 
-    /// Asks for a permit.
+    /// Requests a permit.
     pub(super) fn permit(
         &self,
         role: Role,
@@ -77,7 +77,7 @@ impl Session {
                 Some(auth::Credentials::Basic { user, password }) if has_basic => {
                     Some(Credentials::Password { user, password })
                 }
-                // A client that reconnects answers the nonce of its last connection first.
+                // A reconnecting client first tries the nonce from its previous connection.
                 Some(auth::Credentials::Digest(digest)) if has_digest && digest.nonce == nonce => {
                     proof = |password: &str| digest.verify(method, &digest.user, password, REALM, &nonce);
                     Some(Credentials::Proof { user: &digest.user, proof: &proof })
@@ -90,9 +90,9 @@ impl Session {
         }
     }
 
-    /// Logs a refusal and says it in RTSP.
+    /// Logs a refusal and converts it to an RTSP outcome.
     pub(super) fn refuse(&self, role: Role, path: &str, refusal: &Refusal) -> Outcome {
-        // Every client asks without credentials first.
+        // Clients always try without credentials first, so that is not logged.
         if *refusal != Refusal::Auth(AuthError::NoCredentials) {
             self.record.log_refusal(role.as_str(), self.connection.services.loggable_path(role, path), refusal);
         }
@@ -123,7 +123,7 @@ impl Session {
         Outcome::Refused { status: StatusCode::UNAUTHORIZED, headers }
     }
 
-    /// Whether Basic and Digest are offered. The cluster may have hashed its users although this node's file asks for Digest.
+    /// Whether Basic and Digest are offered. The cluster may hash its passwords even if this node enables Digest.
     fn auth_methods(&self) -> (bool, bool) {
         let settings = self.local.server.settings.load();
         (settings.basic, settings.digest && self.connection.services.config.load().auth.accepts_proofs())

@@ -1,4 +1,4 @@
-//! The keys of RTSP, their rules, and the server's settings.
+//! RTSP configuration keys, their validation and the server settings.
 
 use super::source;
 use crate::config::keys::Kind::{self, Address, Bool, Choices, MulticastRange, Port, Text, Texts};
@@ -47,21 +47,21 @@ static KEYS: &[Key] = &[
 /// The server's settings.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// Clients may ask for interleaved transport.
+    /// Whether clients may use interleaved TCP.
     pub(super) tcp: bool,
-    /// Clients may ask for unicast UDP.
+    /// Whether clients may use unicast UDP.
     pub(super) udp: bool,
-    /// Clients may ask for multicast.
+    /// Whether clients may use multicast.
     pub(super) multicast: bool,
-    /// Challenges offer Basic.
+    /// Whether Basic authentication is offered.
     pub(super) basic: bool,
-    /// Challenges offer Digest.
+    /// Whether Digest authentication is offered.
     pub(super) digest: bool,
-    /// Groups are taken from here.
+    /// The address range for multicast groups.
     pub(super) multicast_groups: Ipv4Range,
-    /// Their RTP port; RTCP has the next.
+    /// The multicast RTP port. RTCP uses the next port.
     pub(super) multicast_rtp_port: u16,
-    /// Largest RTP packet with its header, in bytes.
+    /// The maximum RTP packet size in bytes, including the header.
     pub(super) packet_bytes_max: usize,
 }
 
@@ -98,7 +98,7 @@ fn declare(keys: &KeySet) -> Declaration {
     }
 }
 
-/// Whether a transport over UDP is offered: only beside plain RTSP, for there is no SRTP yet.
+/// Whether a UDP transport is offered. This requires plain RTSP, because SRTP is not supported yet.
 fn offers(keys: &KeySet, transport: &str) -> bool {
     keys.encryption("rtspEncryption") != Encryption::Strict && keys.lists("rtspTransports", transport)
 }
@@ -110,7 +110,7 @@ fn check(keys: &KeySet) -> Vec<Violation> {
     found.into_iter().flatten().collect()
 }
 
-/// RTP's port is even and RTCP's is the next one (RFC 3550 section 11).
+/// Checks that the RTP port is even and that RTCP uses the next port (RFC 3550 section 11).
 fn port_pair([rtp_key, rtcp_key]: [&'static str; 2], port: impl Fn(&str) -> u16) -> Option<Violation> {
     let (rtp, rtcp) = (port(rtp_key), port(rtcp_key));
     if rtp % 2 != 0 {

@@ -1,7 +1,7 @@
 //! RTSP and RTSPS: publish and read, over TCP, UDP and multicast.
 //!
-//! `server` is what all sessions share. `session` is one connection and `request` does what it asks for; `record` is its publishing
-//! half, `play` its reading half. `api` lists them. `source` is the client that pulls cameras.
+//! `server` holds the state shared by all sessions. `session` runs one connection, and `request` handles its requests.
+//! `record` implements publishing and `play` reading. `api` lists sessions. `source` is the client that pulls cameras.
 
 mod api;
 mod auth;

@@ -1,4 +1,4 @@
-//! Multicast: one sender per path and node, kept by the readers that joined its group.
+//! Multicast: one sender per path and node, kept alive by the readers in its group.
 
 use std::collections::HashMap;
 use std::future::poll_fn;
@@ -25,45 +25,45 @@ use crate::session::reading::Reading;
 use crate::session::record::SessionCounters;
 use crate::worker::tcp::WriteQueue;
 
-/// The groups of a node.
+/// The multicast groups of a node.
 #[derive(Debug, Default)]
 pub(super) struct MulticastGroups {
     groups: Mutex<HashMap<PathName, Weak<MulticastGroup>>>,
 }
 
-/// A group that a path is sent to, as long as somebody holds it.
+/// The multicast group of a path. Sending stops when the last reference is dropped.
 #[derive(Debug)]
 pub(super) struct MulticastGroup {
     /// The group's address.
     pub(super) address: Ipv4Addr,
-    /// RTP port of track 0; each track has the next two.
+    /// The RTP port of track 0. Each further track uses the next pair of ports.
     pub(super) rtp_port: u16,
-    /// Clock and timestamp at zero of path time, by track.
+    /// The clock rate of each track, and its RTP timestamp at path time zero.
     clocks: Vec<(ClockRate, u32)>,
-    /// Tells the sender of new members, and ends it when dropped; the sender lets go of its end when it ends first.
+    /// Notifies the sender of new members, and stops it when dropped. The channel closes if the sender stops first.
     members: watch::Sender<()>,
 }
 
 impl MulticastGroup {
-    /// Whether nothing is sent any more.
+    /// Whether the sender has stopped.
     pub(super) fn has_ended(&self) -> bool {
         self.members.is_closed()
     }
 
-    /// Somebody has joined and wants to know how the tracks stand to each other: reports follow soon.
-    pub(super) fn welcome(&self) {
+    /// Schedules early sender reports so that a new member can synchronise the tracks.
+    pub(super) fn schedule_reports(&self) {
         self.members.send_replace(());
     }
 
-    /// Where all tracks stand at `path_micros`. Members join between two reports, so this is how they tie the tracks
-    /// together at first.
+    /// Returns the RTP timestamp of each track at `path_micros`. New members use these to synchronise the tracks until
+    /// the next sender report.
     pub(super) fn rtp_info(&self, path_micros: i64) -> Vec<RtpInfo> {
         let at = |(rate, offset): &(ClockRate, u32)| (rate.from_micros(path_micros) as u32).wrapping_add(*offset);
         let info = |(track, clock)| RtpInfo { track, sequence: None, timestamp: at(clock) };
         self.clocks.iter().enumerate().map(info).collect()
     }
 
-    /// Where a track is sent.
+    /// Returns the destination of a track.
     pub(super) fn target(&self, track: usize) -> UdpTarget {
         let rtp = self.rtp_port.wrapping_add(2 * track as u16);
         let at = |port| SocketAddr::from((self.address, port));
@@ -72,7 +72,7 @@ impl MulticastGroup {
 }
 
 impl MulticastGroups {
-    /// The group of a path, and its sender on this worker if there is none yet.
+    /// Returns the group of a path. If there is none yet, creates it and starts its sender on this worker.
     pub(super) async fn join(
         &self,
         local: &LocalServer,
@@ -87,7 +87,7 @@ impl MulticastGroups {
             id: uuid::Uuid::new_v4().to_string(),
             identity: Identity { user: String::new(), address: None },
         };
-        // A group has readers at different times: it starts live.
+        // Readers join a group at different times, so it starts at the live edge.
         let join = Join { from: Start::Live, times: Times::True, pace: None };
         let subscription =
             server.services.fabric.subscribe_internal(path.clone(), info, join, local.worker.gate()).await?;
@@ -99,7 +99,7 @@ impl MulticastGroups {
         let used: Vec<Ipv4Addr> = groups.values().filter_map(Weak::upgrade).map(|group| group.address).collect();
         let address =
             free_address(server.settings.load().multicast_groups, &used).ok_or(SubscribeError::Unavailable)?;
-        let (members, news) = watch::channel(());
+        let (members, joins_rx) = watch::channel(());
         let tracks = subscription.tracks().clone();
         let egress = server.egresses.of(subscription.stream(), &tracks, server.settings.load().packet_bytes_max);
         let rtp_streams = egress.rtp_streams_of(&tracks);
@@ -112,7 +112,7 @@ impl MulticastGroups {
         groups.insert(path.clone(), Arc::downgrade(&group));
         drop(groups);
         let sender = sender(local, &group, subscription, (egress, rtp_streams));
-        actix_rt::spawn(send(sender, path.clone(), address, news));
+        actix_rt::spawn(send(sender, path.clone(), address, joins_rx));
         Ok(group)
     }
 
@@ -151,11 +151,11 @@ fn sender(
     Some(Player::new(Reading::new(subscription, &local.worker), reader, media_transport))
 }
 
-/// When reports follow a member's join: its sockets are open by then.
-const WELCOME: std::time::Duration = std::time::Duration::from_millis(250);
+/// The delay between a join and the next sender reports, which gives the member time to open its sockets.
+const JOIN_REPORT_DELAY: std::time::Duration = std::time::Duration::from_millis(250);
 
 /// Sends until the last reader leaves the group or the stream ends.
-async fn send(player: Option<Player>, path: PathName, address: Ipv4Addr, mut news: watch::Receiver<()>) {
+async fn send(player: Option<Player>, path: PathName, address: Ipv4Addr, mut joins_rx: watch::Receiver<()>) {
     let Some(mut player) = player else { return };
     info!(%path, %address, "multicast started");
     let (mut write_queue, counters) = (WriteQueue::default(), SessionCounters::default());
@@ -163,8 +163,8 @@ async fn send(player: Option<Player>, path: PathName, address: Ipv4Addr, mut new
     loop {
         let woken = poll_fn(|cx| if player.reading.poll_woken(cx) { Poll::Ready(()) } else { Poll::Pending });
         tokio::select! {
-            joined = news.changed() => match joined {
-                Ok(()) => reports.reset_after(WELCOME),
+            joined = joins_rx.changed() => match joined {
+                Ok(()) => reports.reset_after(JOIN_REPORT_DELAY),
                 Err(_) => break,
             },
             _ = reports.tick() => player.send_reports(&mut write_queue, &counters),

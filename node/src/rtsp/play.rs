@@ -1,4 +1,4 @@
-//! The reading half of a session: deliveries of the fabric to packets on the wire.
+//! The reading side of a session: sends the fabric's deliveries as RTP packets.
 
 use std::collections::VecDeque;
 use std::io;
@@ -22,31 +22,31 @@ use crate::session::record::SessionCounters;
 use crate::worker::tcp::WriteQueue;
 use crate::worker::udp::{UdpPort, gso_runs};
 
-/// Where a track's packets go over UDP.
+/// The UDP destination of a track.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct UdpTarget {
-    /// RTP.
+    /// The destination of RTP packets.
     pub(super) rtp: SocketAddr,
-    /// RTCP.
+    /// The destination of RTCP packets.
     pub(super) rtcp: SocketAddr,
 }
 
 /// How packets reach the reader.
 pub(super) enum MediaTransport {
-    /// Inside the RTSP connection.
+    /// Interleaved on the RTSP connection.
     Interleaved,
-    /// By UDP, each track to its own ports.
+    /// Over UDP, with separate ports for each track.
     Udp {
         /// The worker's sockets.
         sockets: Rc<UdpPair>,
-        /// By joined track.
+        /// Destinations indexed by track, or `None` for tracks that are not set up.
         targets: Vec<Option<UdpTarget>>,
-        /// What the socket did not take yet.
+        /// Sends waiting for the socket to become writable.
         pending: VecDeque<UdpSend>,
     },
 }
 
-/// One send that had to wait.
+/// A queued UDP send.
 pub(super) struct UdpSend {
     rtcp: bool,
     to: SocketAddr,
@@ -54,12 +54,12 @@ pub(super) struct UdpSend {
     segment: Option<usize>,
 }
 
-/// A session that reads.
+/// The state of a playing session.
 pub(super) struct Player {
     pub(super) reading: Reading,
     reader: RtpReader,
     media_transport: MediaTransport,
-    /// The first batch, taken before the reply to PLAY, and when the next is due.
+    /// The first batch, read before the PLAY response, and the time when the next is due.
     first: Option<(Vec<Delivery>, Option<Now>)>,
     started: bool,
 }
@@ -69,8 +69,8 @@ impl Player {
         Self { reading, reader, media_transport, first: None, started: false }
     }
 
-    /// Takes what comes first and says where all tracks stand then; at `now_micros` of path time where nothing is here yet. Players of
-    /// several tracks want to know it before the first packet (RFC 2326 section 12.33).
+    /// Reads the first batch and returns each track's RTP timestamp at its start, or at path time `now_micros` if it is
+    /// empty. Multi-track players need these before the first packet (RFC 2326 section 12.33).
     pub(super) fn begin(&mut self, now_micros: i64) -> Vec<RtpInfo> {
         let batch = self.reading.read();
         let rate = |track| self.reader.tracks().find(|(id, _)| *id == track).map(|(_, track)| track.rate);
@@ -102,7 +102,7 @@ impl Player {
         for delivery in batch.drain(..) {
             let Some((id, rewritten)) = self.reader.rewrite(&delivery) else { continue };
             if !core::mem::replace(&mut self.started, true) {
-                // Players need both clocks before the first packet, or lips go out of sync.
+                // Players need the NTP-to-RTP mapping before the first packet for lip sync.
                 self.send_reports(write_queue, counters);
             }
             sent += self.send(id, &rewritten, write_queue, counters);
@@ -130,12 +130,12 @@ impl Player {
                 let Some(target) = targets.get(usize::from(id.0)).copied().flatten() else { return 0 };
                 let plain = match rewritten {
                     ReaderPackets::Shared(packed) => packed.plain().clone(),
-                    ReaderPackets::Own(framed, _) => without_frames(framed),
+                    ReaderPackets::Own(framed, _) => strip_interleaved_headers(framed),
                 };
                 for (range, segment) in gso_runs(packed.packets().map(<[u8]>::len)) {
                     let bytes = plain.slice(range);
                     let send = UdpSend { rtcp: false, to: target.rtp, bytes, segment };
-                    send_or_keep(sockets, pending, send);
+                    send_or_queue(sockets, pending, send);
                 }
             }
         }
@@ -153,7 +153,7 @@ impl Player {
         }
     }
 
-    /// Says that the stream is over.
+    /// Sends an RTCP BYE for each track.
     pub(super) fn send_byes(&mut self, write_queue: &mut WriteQueue) {
         for (id, track) in self.reader.tracks() {
             let mut packet = Vec::new();
@@ -162,7 +162,7 @@ impl Player {
         }
     }
 
-    /// Whether all that was sent has left; only UDP holds anything back here.
+    /// Flushes queued UDP sends. Always ready for interleaved transport.
     pub(super) fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let MediaTransport::Udp { sockets, pending, .. } = &mut self.media_transport else {
             return Poll::Ready(Ok(()));
@@ -178,18 +178,18 @@ impl Player {
         Poll::Ready(Ok(()))
     }
 
-    /// Whether packets go inside the connection.
+    /// Whether packets are interleaved on the RTSP connection.
     pub(super) const fn is_interleaved(&self) -> bool {
         matches!(self.media_transport, MediaTransport::Interleaved)
     }
 
-    /// Whether something waits for the UDP socket.
+    /// Whether sends are waiting for the UDP socket.
     pub(super) fn is_blocked(&self) -> bool {
         matches!(&self.media_transport, MediaTransport::Udp { pending, .. } if !pending.is_empty())
     }
 }
 
-/// The canonical name in reports. One for all: it says nothing about the machine.
+/// The RTCP CNAME. It is a constant so that it reveals nothing about the host.
 pub(super) const CNAME: &str = "weft";
 
 fn send_rtcp(
@@ -208,12 +208,12 @@ fn send_rtcp(
         MediaTransport::Udp { sockets, targets, pending } => {
             let Some(target) = targets.get(usize::from(id.0)).copied().flatten() else { return };
             let send = UdpSend { rtcp: true, to: target.rtcp, bytes: packet.into(), segment: None };
-            send_or_keep(sockets, pending, send);
+            send_or_queue(sockets, pending, send);
         }
     }
 }
 
-fn send_or_keep(sockets: &UdpPair, pending: &mut VecDeque<UdpSend>, mut send: UdpSend) {
+fn send_or_queue(sockets: &UdpPair, pending: &mut VecDeque<UdpSend>, mut send: UdpSend) {
     let port: &UdpPort = if send.rtcp { &sockets.rtcp } else { &sockets.rtp };
     if pending.is_empty()
         && let Ok(sent) = port.try_send(send.to, &send.bytes, send.segment)
@@ -225,8 +225,8 @@ fn send_or_keep(sockets: &UdpPair, pending: &mut VecDeque<UdpSend>, mut send: Ud
     }
 }
 
-/// The packets of a framed buffer one behind the other.
-fn without_frames(framed: &[u8]) -> Bytes {
+/// Strips the interleaved headers and concatenates the packets.
+fn strip_interleaved_headers(framed: &[u8]) -> Bytes {
     let mut plain = Vec::with_capacity(framed.len());
     let mut rest = framed;
     while let Some((frame, after)) = rest.split_first_chunk::<FRAME_BYTES>() {
@@ -242,7 +242,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn frames_are_taken_off() {
-        assert_eq!(without_frames(b"$\x00\x00\x02ab$\x00\x00\x01c"), &b"abc"[..]);
+    fn interleaved_headers_are_stripped() {
+        assert_eq!(strip_interleaved_headers(b"$\x00\x00\x02ab$\x00\x00\x01c"), &b"abc"[..]);
     }
 }

@@ -1,4 +1,4 @@
-//! Sending a client away: to another path, to another node, or for good.
+//! Redirects a client to another path or node, or terminates its session.
 
 use std::sync::atomic::Ordering;
 
@@ -17,7 +17,7 @@ use crate::session::permit::Refusal;
 const REDIRECT_CSEQ: &str = "1";
 const TEARDOWN_CSEQ: &str = "2";
 
-/// Whether a reader was permitted, but the path has nothing for it.
+/// Whether the reader was authorised but the path has no stream.
 pub(super) const fn is_missing_stream(refusal: &Refusal) -> bool {
     matches!(refusal, Refusal::Subscribe(SubscribeError::NoStream | SubscribeError::NotConfigured))
 }
@@ -28,7 +28,7 @@ impl Session {
         let config = self.connection.services.config.load();
         let location = match config.redirect(&PathName::new(&request.path).ok()?)? {
             RedirectTarget::Url(url) => url.scheme().starts_with("rtsp").then(|| url.to_string())?,
-            // Players need an absolute URL, and only they know under which name they reach this node.
+            // Players need an absolute URL, and only the request URI has the host name that they use for this node.
             RedirectTarget::Path(path) => {
                 let mut url = url::Url::parse(uri).ok()?;
                 url.set_path(path.as_str());
@@ -38,23 +38,23 @@ impl Session {
         Some(Outcome::Refused { status: StatusCode::MOVED_TEMPORARILY, headers: vec![("Location", location)] })
     }
 
-    /// The node is being drained. RFC 2326 section 10.10 lets a server name another one; whoever does not understand that stays
-    /// until it is sent away. Where nobody has said under what name clients reach the other nodes, nothing is asked.
-    pub(super) fn redirect(&mut self, who: &str) {
+    /// Redirects the client to another node during a drain (RFC 2326 section 10.10). Clients that ignore REDIRECT stay
+    /// until they are disconnected. Nothing is sent if no other node has a public host name configured.
+    pub(super) fn redirect(&mut self, role: &str) {
         let Some(host) = self.connection.services.fabric.elsewhere() else { return };
         let port = self.connection.accepted.local_port;
         let scheme = if self.connection.accepted.is_encrypted { "rtsps" } else { "rtsp" };
-        // An IPv6 address stands in brackets (RFC 3986 section 3.2.2).
+        // IPv6 addresses are enclosed in brackets (RFC 3986 section 3.2.2).
         let host = if host.contains(':') { format!("[{host}]") } else { host };
         let at = |path: &str| format!("{scheme}://{host}:{port}/{path}");
         // The client's own path may be a stream key.
         let (location, path) = (at(self.machine.path()), self.record.status().path);
-        info!(path, session = %self.record.id, peer = %self.record.peer, location = %at(&path), "{who} redirected to another node");
+        info!(path, session = %self.record.id, peer = %self.record.peer, location = %at(&path), "{role} redirected to another node");
         self.send_request(Request::new(Method::Redirect, location.clone()).with("Location", location), REDIRECT_CSEQ);
     }
 
-    /// Tells a session that it was kicked or lost its right. RTSP 1.0 has no word for that, so this is the one of RFC 7826 section
-    /// 13.7.2; a client that does not know it sees the connection close.
+    /// Notifies the client that it was kicked or its access was revoked. RTSP 1.0 has no such message, so this uses the
+    /// TEARDOWN of RFC 7826 section 13.7.2. Clients that do not support it just see the connection close.
     pub(super) fn tear_down(&mut self) {
         if self.record.stopped().is_some() && self.record.details.has_session.load(Ordering::Relaxed) {
             let request = Request::new(Method::Teardown, "*".to_owned()).with("Terminate-Reason", "Server-Admin");

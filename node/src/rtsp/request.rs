@@ -1,6 +1,6 @@
-//! What a session does about the requests that its machine passes on.
+//! Handles the requests that the state machine passes to the session.
 //!
-//! Most have two steps: one that waits for the authenticator or the fabric, and one that changes the session and replies.
+//! Most take two steps: wait for the authenticator or the fabric, then update the session and reply.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -33,8 +33,8 @@ use crate::session::reading::Reading;
 use crate::source::labels;
 use crate::worker::bind::MULTICAST_TTL;
 
-/// Pace of a join burst over UDP. A default socket buffer holds about 90 packets; at 8 MB/s 24 packets come every 4 ms,
-/// which any player has read by then, and a group of 2 MB takes 250 ms.
+/// The pacing rate of the join burst over UDP. A default socket buffer holds about 90 packets. At 8 MB/s, 24 packets
+/// arrive every 4 ms, which any player can keep up with, and a 2 MB GOP takes 250 ms.
 const UDP_BURST_BYTES_PER_SECOND: u32 = 8 << 20;
 
 impl Session {
@@ -75,9 +75,9 @@ impl Session {
             Action::Play { pending, again: true, .. } => {
                 self.reply(pending, Outcome::Playing { rtp_info: Vec::new(), range: None });
             }
-            Action::Play { pending, .. } => match (self.place.clone(), self.group.clone()) {
-                (Some(place), Some(group)) => self.attend(pending, place, &group),
-                (Some(place), None) => self.play(pending, place),
+            Action::Play { pending, .. } => match (self.reader_slot.clone(), self.group.clone()) {
+                (Some(reader_slot), Some(group)) => self.play_multicast(pending, reader_slot, &group),
+                (Some(reader_slot), None) => self.play(pending, reader_slot),
                 (None, _) => self.reply(pending, Outcome::refused(StatusCode::BAD_REQUEST)),
             },
             Action::Record { pending, .. } if matches!(self.activity, Activity::Recording(_)) => {
@@ -107,7 +107,7 @@ impl Session {
         });
     }
 
-    /// Replies with what `finish` makes of the result of `work`, or with the refusal. `role` and `path` are for the log.
+    /// Awaits `work`, then replies with the outcome of `finish` or with the refusal. `role` and `path` are for logging.
     fn reply_later<T: 'static>(
         &mut self,
         pending: PendingRequest,
@@ -127,7 +127,7 @@ impl Session {
         });
     }
 
-    /// The permit to read a path, and its tracks.
+    /// Gets a permit to read a path, and the path's tracks.
     fn readable_tracks(
         &self,
         request: AccessRequest,
@@ -142,7 +142,7 @@ impl Session {
         }
     }
 
-    /// Leaves the session's own permit alone: a client may describe one path while it plays another.
+    /// Does not change the session's own permit, because a client may describe one path while playing another.
     fn describe(&mut self, pending: PendingRequest, uri: &str, request: AccessRequest) {
         let fallback = self.fallback(uri, &request);
         let (path, readable) = (request.path.clone(), self.readable_tracks(request));
@@ -153,7 +153,7 @@ impl Session {
                 readable => readable?,
             };
             if !tracks.iter().any(|(_, track)| sdp::is_described(&track.codec)) {
-                return Err(Refusal::Unsupported(format!("RTSP can carry none of the tracks ({})", labels(&tracks))));
+                return Err(Refusal::Unsupported(format!("RTSP supports none of the tracks ({})", labels(&tracks))));
             }
             let sdp = sdp::write(&WriteParams { title: permit.path.as_str(), tracks: &tracks, delivery });
             Ok(Outcome::Described { sdp })
@@ -185,19 +185,19 @@ impl Session {
     ) {
         let (path, readable) = (request.path.clone(), self.readable_tracks(request));
         let (local, is_multicast) = (self.local.clone(), transport.delivery == Delivery::Multicast);
-        let (place, info) = (self.place.clone(), self.record.info());
+        let (reader_slot, info) = (self.reader_slot.clone(), self.record.info());
         let work = async move {
             let (permit, tracks) = readable.await?;
             let index = track_index(track, tracks.len());
-            let place = match place {
-                Some(place) => place,
+            let reader_slot = match reader_slot {
+                Some(reader_slot) => reader_slot,
                 None => Arc::new(local.server.services.fabric.attend(permit.path.clone(), info).await?),
             };
             let joins = is_multicast && index.is_ok();
             let group = if joins { Some(local.server.groups.join(&local, &permit.path).await?) } else { None };
-            Ok((permit, index, group, place))
+            Ok((permit, index, group, reader_slot))
         };
-        self.reply_later(pending, Role::Reader, path, work, |session, (permit, index, group, place)| {
+        self.reply_later(pending, Role::Reader, path, work, |session, (permit, index, group, reader_slot)| {
             let index = match index {
                 Ok(index) => index,
                 Err(status) => return Outcome::refused(status),
@@ -212,7 +212,7 @@ impl Session {
             session.group = group;
             let outcome = session.set_up(index, transport, false);
             if matches!(outcome, Outcome::SetUp { .. }) {
-                session.place = Some(place);
+                session.reader_slot = Some(reader_slot);
             }
             outcome
         });
@@ -230,7 +230,7 @@ impl Session {
         Outcome::SetUp { transport }
     }
 
-    /// Takes the client's UDP ports. Media never goes to another address than the connection's.
+    /// Registers the client's UDP ports. Media is only ever sent to the connection's peer address.
     fn open_routes(&mut self, track: usize, transport: &Transport, record: bool) -> Result<(), Outcome> {
         let Some(ports) = transport.client_port.filter(|_| transport.delivery == Delivery::Unicast) else {
             return Ok(());
@@ -269,11 +269,12 @@ impl Session {
         });
     }
 
-    fn play(&mut self, pending: PendingRequest, place: Arc<ReaderHandle>) {
+    fn play(&mut self, pending: PendingRequest, reader_slot: Arc<ReaderHandle>) {
         let (status, pace) = (self.record.status(), self.uses_udp().then_some(UDP_BURST_BYTES_PER_SECOND));
         let join = ClientLibrary::by(&status.user_agent).join(&status.query, pace);
         let local = self.local.clone();
-        let work = async move { Ok(local.server.services.fabric.subscribe_at(place, join, local.worker.gate())?) };
+        let work =
+            async move { Ok(local.server.services.fabric.subscribe_at(reader_slot, join, local.worker.gate())?) };
         self.reply_later(pending, Role::Reader, status.path, work, Self::start_playing);
     }
 
@@ -296,17 +297,17 @@ impl Session {
         Outcome::Playing { rtp_info, range: None }
     }
 
-    /// Becomes a reader of a multicast group, which has a sender already.
-    fn attend(&mut self, pending: PendingRequest, place: Arc<ReaderHandle>, group: &MulticastGroup) {
-        let rtp_info = group.rtp_info(self.path_micros(place.stream()));
-        self.activity = Activity::Attending(Attending::at(place, self.record.clone()));
-        group.welcome();
+    /// Starts playback as a member of a multicast group, whose sender is already running.
+    fn play_multicast(&mut self, pending: PendingRequest, reader_slot: Arc<ReaderHandle>, group: &MulticastGroup) {
+        let rtp_info = group.rtp_info(self.path_micros(reader_slot.stream()));
+        self.activity = Activity::Attending(Attending::at(reader_slot, self.record.clone()));
+        group.schedule_reports();
         let (path, peer, protocol) = (self.machine.path(), self.record.peer, self.record.kind.protocol);
         info!(%path, session = %self.record.id, %peer, protocol, group = %group.address, transport = self.transport(), "reader joined");
         self.reply(pending, Outcome::Playing { rtp_info, range: None });
     }
 
-    /// Where a stream stands now, in path time.
+    /// Returns the current path time of a stream.
     fn path_micros(&self, stream: &Stream) -> i64 {
         i64::try_from(stream.age(self.connection.now()).as_micros()).unwrap_or(0)
     }
@@ -354,7 +355,7 @@ impl Session {
     }
 }
 
-/// Which of `count` tracks a SETUP means. Without a number it means the only one.
+/// Resolves the track of a SETUP among `count` tracks. The index may be omitted if there is only one.
 const fn track_index(track: Option<usize>, count: usize) -> Result<usize, StatusCode> {
     match track {
         Some(index) if index < count => Ok(index),
@@ -364,7 +365,7 @@ const fn track_index(track: Option<usize>, count: usize) -> Result<usize, Status
     }
 }
 
-/// The address to say in a description: the unspecified one of the client's family.
+/// Returns the unspecified address of the client's address family, for use in SDP.
 fn unspecified(peer: IpAddr) -> IpAddr {
     if peer.to_canonical().is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() }
 }

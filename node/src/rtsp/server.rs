@@ -1,4 +1,4 @@
-//! What all RTSP sessions of a node share, and what those of one worker do.
+//! RTSP server state shared per node and per worker.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -26,12 +26,12 @@ use crate::worker::udp::UdpPort;
 /// The RTSP server.
 pub struct RtspServer {
     pub(super) services: Arc<Services>,
-    /// Sessions follow a change at their next request.
+    /// Sessions pick up changes on their next request.
     pub(super) settings: ArcSwap<Settings>,
     pub(super) sessions: Arc<SessionTable<Details>>,
     /// Packets shared by readers.
     pub(super) egresses: RtpEgresses,
-    /// Which UDP sender belongs to which session.
+    /// Maps UDP senders to sessions.
     pub(super) routers: RtspRouters,
     /// Multicast groups in use.
     pub(super) groups: MulticastGroups,
@@ -41,7 +41,7 @@ pub struct RtspServer {
 pub(super) struct LocalServer {
     pub(super) server: Arc<RtspServer>,
     pub(super) worker: Rc<Worker>,
-    /// Its UDP sockets, unless UDP is off.
+    /// The worker's UDP sockets, unless UDP is disabled.
     pub(super) udp: Option<Rc<UdpPair>>,
 }
 
@@ -107,13 +107,13 @@ impl ProtocolClient for RtspServer {
 }
 
 impl LocalServer {
-    /// What a session may offer.
+    /// Returns the transports that a session may offer.
     pub(super) fn capabilities(&self, secure: bool) -> ServerCapabilities {
         let settings = self.server.settings.load();
         let port = |port: &UdpPort| port.local_addr().map_or(0, |address| address.port());
         let ports = self.udp.as_ref().map(|udp| Ports { rtp: port(&udp.rtp), rtcp: port(&udp.rtcp) });
         ServerCapabilities {
-            // Over TLS media must not leave it: SRTP is not offered yet.
+            // With TLS, media must stay on the connection, because SRTP is not supported yet.
             udp: ports.filter(|_| settings.udp && !secure),
             tcp: settings.tcp,
             multicast: settings.multicast && !secure,

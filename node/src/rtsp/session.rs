@@ -1,4 +1,4 @@
-//! One RTSP connection: feeds its machine, and moves media between the client and the fabric.
+//! One RTSP connection: drives its state machine and moves media between the client and the fabric.
 
 use std::cell::RefCell;
 use std::io;
@@ -32,10 +32,10 @@ use crate::session::record::{Registration, SessionCounters, SessionRecord};
 use crate::session::stream_loop::{Accepted, Connection, StreamSession};
 use crate::worker::udp::{Datagram, UdpInbox};
 
-/// How often sender and receiver reports go out (RFC 3550 section 6.2: 5 s).
+/// The interval between sender or receiver reports (RFC 3550 section 6.2: 5 s).
 pub(super) const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
-/// When the first reports follow the burst of a join, which takes 100 ms or a little more.
+/// The delay of the first reports, which follow the join burst. The burst takes 100 ms or slightly more.
 const FIRST_REPORT: Duration = Duration::from_millis(250);
 
 /// One connection.
@@ -46,32 +46,32 @@ pub(super) struct Session {
     pub(super) local: Rc<LocalServer>,
     reader: MessageReader,
     pub(super) machine: ServerMachine,
-    /// Of its Digest challenges.
+    /// The nonce for Digest challenges.
     pub(super) nonce: String,
-    /// Shared with the deferred work that asks for it.
+    /// Shared with the deferred task that requests the permit.
     pub(super) last_permit: Rc<RefCell<Option<ReaderPermit>>>,
-    /// What a publisher has announced.
+    /// The media sections that a publisher announced.
     pub(super) media: Vec<MediaDescription>,
     pub(super) inbox: Arc<UdpInbox<TrackPort>>,
-    /// The client's UDP ports that lead to `inbox`.
+    /// The client's UDP ports that are routed to `inbox`.
     pub(super) routes: Vec<(PortKind, SocketAddr)>,
     pub(super) group: Option<Arc<MulticastGroup>>,
-    /// Counts for `maxReaders` from the first SETUP on, also during a pause.
-    pub(super) place: Option<Arc<ReaderHandle>>,
+    /// Counts towards `maxReaders` from the first SETUP, even while paused.
+    pub(super) reader_slot: Option<Arc<ReaderHandle>>,
     report_at: Now,
-    /// Last request or datagram: the session lives.
+    /// The time of the last request or datagram, for the session timeout.
     pub(super) alive_at: Now,
 }
 
-/// What a session does with media.
+/// The media activity of a session.
 pub(super) enum Activity {
-    /// Nothing.
+    /// No media is flowing.
     Idle,
-    /// Reads.
+    /// The client is reading over unicast.
     Playing(Box<Player>),
-    /// Is served by the sender of a multicast group.
+    /// The client is reading from a multicast group.
     Attending(Attending),
-    /// Publishes.
+    /// The client is publishing.
     Recording(Box<Publisher>),
 }
 
@@ -83,7 +83,7 @@ impl Session {
         let record = local.server.sessions.add(record);
         let connection = Connection::new(local.server.services.clone(), record.clone(), accepted);
         let now = connection.now();
-        // What clients must show is another secret than the id that the API lists.
+        // The RTSP session id is a secret, so it differs from the id that the API lists.
         let secret = || Uuid::new_v4().simple().to_string();
         Self {
             activity: Activity::Idle,
@@ -98,7 +98,7 @@ impl Session {
             inbox: Arc::default(),
             routes: Vec::new(),
             group: None,
-            place: None,
+            reader_slot: None,
             report_at: now.after(REPORT_INTERVAL),
             alive_at: now,
         }
@@ -129,7 +129,7 @@ impl Session {
 
     fn send_reports(&mut self, now: Now) {
         match &mut self.activity {
-            // Nothing is added for a reader that takes nothing.
+            // Do not queue reports for a blocked reader.
             Activity::Playing(player) if !self.connection.is_blocked() => {
                 player.send_reports(&mut self.connection.write_queue, &self.record.counters);
             }
@@ -152,14 +152,14 @@ impl Session {
                 }
             }
             (None, Some(ports), Some(udp)) => {
-                // A report that does not leave now is worth nothing later.
+                // Drop the report if the socket is full, because it would be stale later.
                 let _ = udp.rtcp.try_send(SocketAddr::new(self.record.peer.ip(), ports.rtcp), packet, None);
             }
             _ => {}
         }
     }
 
-    /// Players that were given squeezed times learn the true relation of the tracks soon, not after a whole interval.
+    /// Schedules early reports, so that players resynchronise quickly after the join burst's compressed timestamps.
     pub(super) fn report_soon(&mut self) {
         self.report_at = self.connection.now().after(FIRST_REPORT);
     }
@@ -243,7 +243,9 @@ impl StreamSession for Session {
                 recording.count();
             }
             Activity::Attending(attending) if let Some(end) = attending.ended() => return Err(end),
-            Activity::Idle if let Some(reason) = self.place.as_ref().and_then(|place| place.ended()) => {
+            Activity::Idle
+                if let Some(reason) = self.reader_slot.as_ref().and_then(|reader_slot| reader_slot.ended()) =>
+            {
                 return Err(SessionEnd::Fabric(reason));
             }
             _ => {}
@@ -258,7 +260,7 @@ impl StreamSession for Session {
     fn check_idle(&mut self, now: Now) -> Result<(), SessionEnd> {
         match &self.activity {
             Activity::Recording(recording) => self.connection.check_publisher(recording.last_media(), now),
-            // A reader over TCP shows that it lives by taking what is written.
+            // A TCP reader counts as alive as long as it accepts data.
             Activity::Playing(player) if player.is_interleaved() => Ok(()),
             _ if now.since(self.alive_at) <= RTSP_SESSION_TIMEOUT => Ok(()),
             Activity::Playing(_) | Activity::Attending(_) => {
@@ -273,7 +275,7 @@ impl StreamSession for Session {
     }
 
     fn poll_receive_datagrams(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), SessionEnd>> {
-        // Packets that overtake the answer to RECORD wait in the inbox.
+        // Packets that arrive before the RECORD response is sent wait in the inbox.
         if self.routes.is_empty() || self.connection.is_waiting() && matches!(self.activity, Activity::Idle) {
             return Poll::Pending;
         }
@@ -281,7 +283,7 @@ impl StreamSession for Session {
         ready!(self.inbox.poll(cx, &mut datagrams));
         let now = self.connection.now();
         self.alive_at = now;
-        // Their sender cannot be made to wait.
+        // UDP has no backpressure, so drop the datagrams.
         if self.connection.is_throttled() {
             datagrams.clear();
         }
@@ -304,7 +306,7 @@ impl StreamSession for Session {
             Activity::Recording(recording) => {
                 recording.byes().into_iter().for_each(|(track, packet)| self.send_receiver_rtcp(track, &packet));
             }
-            // An idle session has no RTCP, and a BYE to a group would end all its members.
+            // An idle session has no RTCP, and a BYE to a group would disconnect all its members.
             Activity::Idle | Activity::Attending(_) => self.tear_down(),
         }
     }
@@ -318,7 +320,7 @@ impl Drop for Session {
     }
 }
 
-/// An unguessable number.
+/// Returns an unpredictable random number.
 pub(super) fn random_u32() -> u32 {
     Uuid::new_v4().as_u128() as u32
 }

@@ -21,12 +21,12 @@ use crate::session::testing::{FRAME_BYTES, SDP, TestClient, TestConnection, Test
 struct RtspTestClient {
     connection: TestConnection,
     reader: MessageReader,
-    /// Header lines that go with each request.
+    /// Header lines sent with every request.
     headers: String,
 }
 
 impl RtspTestClient {
-    /// `rest`: further header lines, the empty line, and the body.
+    /// Sends a request. `rest` holds any further header lines, the blank line and the body.
     async fn send(&mut self, method: &str, path: &str, rest: &str) {
         let request = format!("{method} rtsp://localhost/{path} RTSP/1.0\r\nCSeq: 1\r\n{}{rest}", self.headers);
         self.connection.stream.write_all(request.as_bytes()).await.unwrap();
@@ -110,7 +110,7 @@ impl TestClient for RtspTestClient {
 shared_cases!(RtspTestClient);
 
 #[actix::test]
-async fn media_and_a_drain_reach_a_reader_whose_request_waits() {
+async fn pending_request_blocks_neither_media_nor_drain() {
     let node = TestNode::start("");
     let mut publication = node.publish().await;
     let mut client = RtspTestClient::connect(&node).await;
@@ -130,7 +130,7 @@ async fn media_and_a_drain_reach_a_reader_whose_request_waits() {
 }
 
 #[actix::test]
-async fn a_script_that_closes_its_half_gets_its_replies_in_order() {
+async fn half_closed_client_gets_ordered_responses() {
     let node = TestNode::start("");
     *node.backend.auth_delay.lock() = Duration::from_millis(500);
     let mut client = RtspTestClient::connect(&node).await;
@@ -141,7 +141,7 @@ async fn a_script_that_closes_its_half_gets_its_replies_in_order() {
 }
 
 #[actix::test]
-async fn a_client_that_always_has_a_request_waiting_meets_the_deadline() {
+async fn pipelining_does_not_extend_handshake_timeout() {
     let node = TestNode::start("");
     *node.backend.auth_delay.lock() = Duration::from_millis(770);
     let mut client = RtspTestClient::connect(&node).await;

@@ -1,4 +1,4 @@
-//! The routes of RTSP's two UDP ports.
+//! Routes datagrams from the RTP and RTCP ports to sessions.
 
 use std::net::SocketAddr;
 
@@ -29,7 +29,7 @@ impl RtspRouters {
         }
     }
 
-    /// Hands a datagram to the sender's session, if it has one.
+    /// Delivers a datagram to the sender's session, if there is one.
     pub(super) fn route(&self, port: PortKind, sender: SocketAddr, bytes: &[u8]) {
         let Some((inbox, tag)) = self.of(port).find(sender) else { return };
         match port {
