@@ -12,7 +12,7 @@ use weft_proto::time::ClockRate;
 #[derive(Arbitrary, Debug)]
 struct Input<'a> {
     with_init: bool,
-    portion: u16,
+    chunk_size: u16,
     bytes: &'a [u8],
 }
 
@@ -20,17 +20,17 @@ fuzz_target!(|input: Input<'_>| {
     if let Ok(mut file) = Mp4Demuxer::of_file(input.bytes) {
         drain(&mut file);
     }
-    play(input.bytes, usize::from(input.portion));
+    play(input.bytes, usize::from(input.chunk_size));
     let mut reader = Mp4Demuxer::new();
     if input.with_init {
         let rate = ClockRate::new(48_000).expect("not zero");
         let aac = config_from_asc(build_asc(2, 48_000, 2).expect("valid")).expect("valid");
         let codecs = [Codec::Aac(aac), Codec::Opus(OpusConfig { channels: 2 })];
         let tracks = codecs.map(|codec| Track { codec, clock_rate: rate });
-        reader.push(&init(&tracks).expect("known")).expect("our own");
+        reader.push(&init(&tracks).expect("supported codecs")).expect("valid init segment");
     }
-    for portion in input.bytes.chunks(usize::from(input.portion).max(1)) {
-        if reader.push(portion).is_err() {
+    for chunk in input.bytes.chunks(usize::from(input.chunk_size).max(1)) {
+        if reader.push(chunk).is_err() {
             break;
         }
         drain(&mut reader);

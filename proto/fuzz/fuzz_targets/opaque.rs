@@ -55,6 +55,6 @@ fn run(input: Input) {
     let known = assembler.track(&track);
     init([&known]);
     let units: Vec<&Unit> = whole.iter().collect();
-    let lasting = durations(&known, &units, None);
-    fragment(1, &[TrackRun { number: 1, track: &known, units: &units, durations: &lasting }]);
+    let sample_durations = durations(&known, &units, None);
+    fragment(1, &[TrackRun { number: 1, track: &known, units: &units, durations: &sample_durations }]);
 }

@@ -8,10 +8,10 @@ use weft_proto::time::Now;
 fuzz_target!(|bytes: &[u8]| {
     let (mut reader, mut machine, mut receiver) = (ChunkReader::new(), ServerMachine::new(), Receiver::new());
     // The first byte sets the chunk size for the rest of the input.
-    let portion = usize::from(bytes.first().copied().unwrap_or(1)).max(1);
+    let chunk_size = usize::from(bytes.first().copied().unwrap_or(1)).max(1);
     let mut now = Now::from_micros(0);
     let mut total = 0;
-    for chunk in bytes.get(1..).unwrap_or_default().chunks(portion) {
+    for chunk in bytes.get(1..).unwrap_or_default().chunks(chunk_size) {
         now = Now::from_micros(now.micros() + 10_000);
         total += chunk.len() as u64;
         reader.buffer().extend_from_slice(chunk);

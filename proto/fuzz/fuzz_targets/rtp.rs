@@ -10,9 +10,9 @@ fuzz_target!(|datagram: &[u8]| {
     assert!(bytes <= datagram.len());
     let _ = rtx::restore(Bytes::copy_from_slice(datagram), 96, 1);
     if let Ok(packet) = Packet::parse(Bytes::copy_from_slice(datagram)) {
-        let repair = rtx::repair(datagram, 97, 2, 3).expect("it is a packet");
-        let restored = rtx::restore(repair, packet.payload_type, packet.ssrc).expect("it is a repair");
-        let again = Packet::parse(restored).expect("it was a packet");
+        let repair = rtx::repair(datagram, 97, 2, 3).expect("valid RTP packet");
+        let restored = rtx::restore(repair, packet.payload_type, packet.ssrc).expect("valid RTX packet");
+        let again = Packet::parse(restored).expect("the restored packet parses");
         assert_eq!(again, packet);
     }
 });

@@ -12,12 +12,12 @@ fuzz_target!(|bytes: &[u8]| {
     let mut machine = ServerMachine::new("session".into(), capabilities());
     let mut reader = MessageReader::new();
     // The first byte sets the chunk size for the rest of the input.
-    let portion = usize::from(bytes.first().copied().unwrap_or(1)).max(1);
-    for chunk in bytes.get(1..).unwrap_or_default().chunks(portion) {
+    let chunk_size = usize::from(bytes.first().copied().unwrap_or(1)).max(1);
+    for chunk in bytes.get(1..).unwrap_or_default().chunks(chunk_size) {
         reader.buffer().extend_from_slice(chunk);
         loop {
             match reader.next() {
-                Ok(Some(RtspMessage::Request(request))) => read_back(&agree(&mut machine, &request)),
+                Ok(Some(RtspMessage::Request(request))) => read_back(&accept(&mut machine, &request)),
                 Ok(Some(RtspMessage::Interleaved { channel, .. })) => _ = machine.track_of_channel(channel),
                 Ok(Some(RtspMessage::Response(_))) => {}
                 Ok(None) => break,
@@ -42,7 +42,7 @@ fn handle_input(bytes: &[u8]) {
     }
 }
 
-fn agree(machine: &mut ServerMachine, request: &Request) -> Response {
+fn accept(machine: &mut ServerMachine, request: &Request) -> Response {
     let (pending, outcome) = match machine.request(request) {
         Action::Respond(response) | Action::Teardown(response) => return response,
         Action::Describe { pending, .. } => (pending, Outcome::Described { sdp: "v=0\r\n".into() }),
@@ -57,7 +57,7 @@ fn agree(machine: &mut ServerMachine, request: &Request) -> Response {
         Action::Record { pending, .. } | Action::Pause { pending } => (pending, Outcome::Accepted),
     };
     let response = machine.answer(pending, outcome);
-    assert_ne!(response.status.code(), 500, "the machine refused what it asked for");
+    assert_ne!(response.status.code(), 500, "the machine rejected a matching outcome");
     response
 }
 

@@ -6,6 +6,6 @@ use weft_proto::wire::token::Token;
 
 fuzz_target!(|text: &str| {
     let Ok(token) = text.parse::<Token>() else { return };
-    let again: Token = token.to_string().parse().expect("what is written can be read");
+    let again: Token = token.to_string().parse().expect("a formatted token parses");
     assert_eq!((again.secret.0, again.authority, again.addresses), (token.secret.0, token.authority, token.addresses));
 });

@@ -13,22 +13,22 @@ fuzz_target!(|input: (Vec<(Vec<u8>, u16)>, bool)| {
     let (mut now, mut number, mut out) = (Now::default(), 0_u64, Vec::new());
     client.permit([[192, 0, 2, 1].into()], now);
     for (mut bytes, step) in input {
-        let mut names = || {
+        let mut next_id = || {
             number += 1;
-            let mut name = [0; 12];
-            name[..8].copy_from_slice(&number.to_be_bytes());
-            name
+            let mut id = [0; 12];
+            id[..8].copy_from_slice(&number.to_be_bytes());
+            id
         };
         now = now.after(Duration::from_millis(step.into()));
-        client.handle_timeout(now, &mut names, &mut out);
+        client.handle_timeout(now, &mut next_id, &mut out);
         client.bind(([192, 0, 2, 1], 5000).into(), now);
         // Give the response the transaction ID of the request.
-        if let (Some(asked), Some(name)) = (out.first(), bytes.get_mut(4..20)) {
-            name.copy_from_slice(&asked[4..20]);
+        if let (Some(request), Some(id)) = (out.first(), bytes.get_mut(4..20)) {
+            id.copy_from_slice(&request[4..20]);
         }
         let _ = stream_length(&bytes);
         if let Some(TurnMessage::Message(message)) = read(&bytes) {
-            client.handle_input(&message, now, &mut names);
+            client.handle_input(&message, now, &mut next_id);
         }
         while client.poll_event().is_some() {}
         assert!(out.len() <= 4);

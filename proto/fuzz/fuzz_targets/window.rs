@@ -12,7 +12,7 @@ fuzz_target!(|input: (bool, u8, Vec<u8>)| {
     if is_window {
         window(&bytes);
     } else if let Some(segment) = decode_segment(Bytes::from(bytes), usize::from(count)) {
-        let encoded = encode_segment(&segment).expect("all of it is here").concat();
+        let encoded = encode_segment(&segment).expect("the segment is complete").concat();
         assert_eq!(decode_segment(encoded.into(), usize::from(count)), Some(segment));
     }
 });

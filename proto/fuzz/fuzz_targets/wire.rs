@@ -37,6 +37,6 @@ fn read_back<M: PartialEq + core::fmt::Debug>(
     encode: impl Fn(&M) -> Vec<u8>,
 ) {
     let Ok(Some(message)) = decode(frame) else { return };
-    let written = WireFrame::read(encode(&message).into(), usize::MAX).expect("what is written is a frame");
+    let written = WireFrame::read(encode(&message).into(), usize::MAX).expect("an encoded message is a valid frame");
     assert_eq!(decode(&written), Ok(Some(message)));
 }
