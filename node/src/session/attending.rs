@@ -1,4 +1,4 @@
-//! A viewer of what is packed once for all, such as segments or a multicast group.
+//! A viewer of output that all viewers share, such as segments or a multicast group.
 
 use std::sync::Arc;
 
@@ -10,8 +10,8 @@ use super::SessionEnd;
 use super::permit::Role;
 use super::record::SessionRecord;
 
-/// A place among a path's readers. It is listed and counts for `maxReaders`, but has no cursor and is never woken: its owner asks
-/// [`Self::ended`] now and then.
+/// A reader slot on a path. It is listed and counts toward `maxReaders`, but has no cursor and is never woken: its
+/// owner polls [`Self::ended`].
 #[derive(Debug)]
 pub struct Attending {
     handle: Arc<ReaderHandle>,
@@ -19,23 +19,23 @@ pub struct Attending {
 }
 
 impl Attending {
-    /// Takes a place for a session.
+    /// Takes a reader slot for a session.
     pub async fn begin(fabric: &Fabric, path: PathName, record: Arc<SessionRecord>) -> Result<Self, SubscribeError> {
         Ok(Self::at(Arc::new(fabric.attend(path, record.info()).await?), record))
     }
 
-    /// Uses a place that the session has taken before.
+    /// Uses a slot that the session already holds.
     pub fn at(handle: Arc<ReaderHandle>, record: Arc<SessionRecord>) -> Self {
         record.set_role(Some(Role::Reader));
         Self { handle, record }
     }
 
-    /// The stream that is viewed.
+    /// The stream being viewed.
     pub fn stream(&self) -> &Arc<Stream> {
         self.handle.stream()
     }
 
-    /// Why the viewer is served no more, if so.
+    /// Why the viewer was ended, if it was.
     pub fn ended(&self) -> Option<SessionEnd> {
         self.record.stopped().map(SessionEnd::Stopped).or_else(|| self.handle.ended().map(SessionEnd::Fabric))
     }

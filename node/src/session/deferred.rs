@@ -1,4 +1,4 @@
-//! Slow work, such as a permit or a claim, that a session loop polls beside its I/O.
+//! Slow work, such as a permit or a claim, that a session loop polls alongside its I/O.
 
 use std::task::{Context, Poll, ready};
 

@@ -10,7 +10,7 @@ use super::record::StopReason;
 /// Why a session ended.
 #[derive(Debug, thiserror::Error)]
 pub enum SessionEnd {
-    /// The client said so.
+    /// The client requested a teardown.
     #[error("torn down by the client")]
     Teardown,
     /// The client closed the connection.
@@ -28,7 +28,7 @@ pub enum SessionEnd {
     /// Something took too long.
     #[error("timed out: {0}")]
     TimedOut(&'static str),
-    /// The client was refused, and has been told.
+    /// The client was refused and has been notified.
     #[error("refused")]
     Refused,
     /// The fabric ended it.
@@ -40,7 +40,7 @@ pub enum SessionEnd {
 }
 
 impl SessionEnd {
-    /// Whether the server ends a healthy session, and should say so in the client's protocol.
+    /// Whether the server is ending a healthy session and should notify the client.
     pub const fn needs_goodbye(&self) -> bool {
         matches!(self, Self::Fabric(_) | Self::Stopped(_))
     }

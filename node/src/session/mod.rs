@@ -1,11 +1,11 @@
-//! What the sessions of all protocols are made of. A protocol takes the parts that it needs:
+//! Building blocks for the sessions of all protocols. Each protocol uses the ones it needs:
 //!
 //! - [`record`]: the session as the API lists it, and the one way to stop it;
 //! - [`permit`]: whether a client may publish or read;
-//! - [`reading`]: a cursor in a stream's log; or [`attending`]: a viewer of what is packed once for all;
-//! - [`stream_loop`]: the event loop of a connection over TCP or TLS; or [`datagram_loop`]: that of a session over UDP.
+//! - [`reading`]: a cursor in a stream's log; or [`attending`]: a viewer of shared output;
+//! - [`stream_loop`]: the event loop for TCP and TLS; or [`datagram_loop`]: the one for UDP.
 //!
-//! Only the loops know a transport, and none knows a protocol.
+//! Only the loops depend on a transport, and no part depends on a protocol.
 
 pub mod attending;
 pub mod datagram_loop;
@@ -32,18 +32,18 @@ use crate::config::Config;
 use crate::hooks::Hooks;
 use crate::worker::admission::Admission;
 
-/// What a node gives every protocol server and its sessions.
+/// The node-wide services available to every protocol server and its sessions.
 pub struct Services {
     /// Where streams are published and read.
     pub fabric: Fabric,
-    /// Who may do what. Sessions ask it through [`Self::permit`].
+    /// Authorizes clients. Sessions call it through [`Self::permit`].
     pub authenticator: Arc<dyn Authenticator>,
-    /// The configuration in force.
+    /// The current configuration.
     pub config: Arc<ArcSwap<Config>>,
-    /// Bounds on the connections of all protocols together.
+    /// Connection limits, shared by all protocols.
     pub admission: Arc<Admission>,
     /// Commands and webhooks for events.
     pub hooks: Arc<Hooks>,
-    /// What chaos experiments do to the datagrams of clients.
+    /// Faults that chaos experiments inject into client datagrams.
     pub faults: Option<Faults>,
 }

@@ -1,6 +1,6 @@
-//! May this client publish or read? One question and one set of refusals for all protocols.
+//! Decides whether a client may publish or read, with one request type and one set of refusals for all protocols.
 //!
-//! The answer may take seconds, so a session waits for it beside its other work. Once it is
+//! A decision may take seconds, so a session awaits it alongside its other work. Once a permit is
 //! [granted](super::record::SessionRecord::grant) to a session, revoking it stops that session.
 
 use std::net::{IpAddr, SocketAddr};
@@ -19,33 +19,33 @@ use crate::auth::{Access, Action, AuthDecision, AuthError, AuthRequest, Credenti
 use crate::config::KeySet;
 use crate::limits::{PERMIT_TIMEOUT, QUERY_CHARS_MAX};
 
-/// What a client does with a path.
+/// A client's role on a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// It reads.
+    /// Reads the stream.
     Reader,
-    /// It publishes.
+    /// Publishes the stream.
     Publisher,
 }
 
-/// What a client asks for, as it wrote it.
+/// A client's request, not yet validated.
 #[derive(Debug)]
 pub struct PermitRequest<'a> {
     /// Read or publish.
     pub role: Role,
     /// The path, not checked yet.
     pub path: &'a str,
-    /// What follows `?` in the URL.
+    /// The URL's query string.
     pub query: &'a str,
-    /// The protocol, without regard to TLS.
+    /// The protocol name, the same with or without TLS.
     pub protocol: &'static str,
     /// The client.
     pub peer: SocketAddr,
-    /// What it shows by the protocol's own means. Without that, the query may hold credentials.
+    /// Credentials sent through the protocol's own mechanism. If there are none, the query may hold some.
     pub credentials: Option<Credentials<'a>>,
     /// The connection or session, as the API lists it; none for a page.
     pub id: Option<Uuid>,
-    /// The client's name for itself.
+    /// The client's user agent.
     pub user_agent: &'a str,
 }
 
@@ -54,12 +54,12 @@ pub struct PermitRequest<'a> {
 pub struct Permit {
     /// The path. For a stream key, this is the public path and not the requested one.
     pub path: PathName,
-    /// The query, cut to its limit.
+    /// The query, truncated to its limit.
     pub query: String,
-    /// The user; empty for anybody.
+    /// The user; empty if anonymous.
     pub user: String,
-    /// The protocols' keys of the path, such as a passphrase that the handshake must prove. `None` if the path is not configured:
-    /// the fabric will refuse it.
+    /// The path's protocol settings, such as a passphrase that the handshake must verify. `None` if the path is not
+    /// configured, in which case the fabric will refuse it.
     pub path_keys: Option<KeySet>,
     pub(super) lease: Option<Lease>,
 }
@@ -70,22 +70,22 @@ pub enum Refusal {
     /// The path's name, the query or the description is malformed.
     #[error("{0}")]
     Malformed(String),
-    /// The authenticator does not let the client in.
+    /// The authenticator rejected the client.
     #[error(transparent)]
     Auth(#[from] AuthError),
     /// The client and the stream have no codec in common.
     #[error("{0}")]
     Unsupported(String),
-    /// The fabric does not take the publisher.
+    /// The fabric rejected the publisher.
     #[error(transparent)]
     Publish(#[from] PublishError),
-    /// The fabric does not take the reader.
+    /// The fabric rejected the reader.
     #[error(transparent)]
     Subscribe(#[from] SubscribeError),
 }
 
 impl Permit {
-    /// What a client that comes back must prove, for [`Services::resume_permit`].
+    /// The grant that a returning client must prove, for [`Services::resume_permit`].
     pub fn grant(&self) -> &Grant {
         self.lease.as_ref().map_or(&Grant::Anonymous, |lease| &lease.grant)
     }
@@ -95,7 +95,7 @@ impl Permit {
         self.lease.clone().is_some_and(|lease| lease.revoked().now_or_never().is_some())
     }
 
-    /// Waits until it is taken away, for a client that has no session.
+    /// Waits until the permit is revoked. For clients that have no session.
     pub async fn revoked(self) {
         match self.lease {
             Some(lease) => lease.revoked().await,
@@ -105,7 +105,7 @@ impl Permit {
 }
 
 impl Role {
-    /// As logs name it.
+    /// The name used in logs.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Reader => "reader",
@@ -115,12 +115,12 @@ impl Role {
 }
 
 impl Services {
-    /// Asks the authenticator, for [`PERMIT_TIMEOUT`] at most.
+    /// Queries the authenticator, waiting at most [`PERMIT_TIMEOUT`].
     pub async fn permit(&self, request: PermitRequest<'_>) -> Result<Permit, Refusal> {
         self.permit_action(if request.role == Role::Reader { Action::Read } else { Action::Publish }, request).await
     }
 
-    /// The same for an action that the role does not tell, as that of a reader of recordings.
+    /// Like [`Self::permit`], for an action that the role does not imply, such as playing back recordings.
     pub async fn permit_action(&self, action: Action, request: PermitRequest<'_>) -> Result<Permit, Refusal> {
         let PermitRequest { path, query, protocol, peer, credentials, id, user_agent, .. } = request;
         let path = PathName::new(path).map_err(|error| Refusal::Malformed(error.to_string()))?;
@@ -138,19 +138,19 @@ impl Services {
         }
     }
 
-    /// Puts a reader's permit under an earlier decision, which the client has proved with a signed token.
+    /// Attaches a reader's permit to an earlier decision, which the client has proved with a signed token.
     pub fn resume_permit(&self, permit: Permit, grant: Grant, address: IpAddr) -> Result<Permit, AuthError> {
         let access = Access { action: Action::Read, path: Some(&permit.path), address };
         let lease = self.authenticator.resume(grant, &access).ok_or(AuthError::SessionOver)?;
         Ok(Permit { lease: Some(lease), ..permit })
     }
 
-    /// A requested path as the log may show it.
+    /// Redacts a requested path for the log if it may be a stream key.
     pub fn loggable_path<'a>(&self, role: Role, path: &'a str) -> &'a str {
         if role == Role::Publisher && self.config.load().auth.has_stream_keys() { "<stream key>" } else { path }
     }
 
-    /// The permit of a client that the protocol has checked itself. Nothing revokes it.
+    /// Creates a permit for a client that the protocol has checked itself. It cannot be revoked.
     pub fn unchecked_permit(&self, path: PathName, query: &str, user: &str) -> Permit {
         let path_keys = self.config.load().path(&path).map(|(_, config)| config.protocol_keys.clone());
         let query = query.chars().take(QUERY_CHARS_MAX).collect();
@@ -158,7 +158,7 @@ impl Services {
     }
 }
 
-/// The rank of a publisher whose query asks to stand by.
+/// The standby rank that a publisher's query requests, if any.
 pub fn standby_rank(query: &str) -> Result<Option<NonZeroU8>, Refusal> {
     let standby = StandbyRequest::of(query).map_err(|error| Refusal::Malformed(error.to_string()))?;
     Ok(standby.map(|standby| standby.rank.unwrap_or(STANDBY_RANK)))

@@ -12,7 +12,7 @@ use weft_proto::time::Now;
 use super::record::SessionRecord;
 use crate::worker::{ReaderWaker, WakerRegistration, Worker};
 
-/// Deliveries whose room is kept between batches.
+/// Largest batch capacity that is kept for reuse.
 const BATCH_KEPT: usize = 8;
 
 /// A subscription, read by a task of one worker.
@@ -31,7 +31,7 @@ pub struct Reading {
 }
 
 impl Reading {
-    /// Reads on the worker whose gate the subscription was made with. The first batch is ready at once.
+    /// `worker` must be the one whose waker the subscription was made with. The first batch is ready immediately.
     pub fn new(subscription: Subscription, worker: &Rc<Worker>) -> Self {
         let waker = ReaderWaker::new();
         let _waker_registration = worker.listen(subscription.key(), &waker);
@@ -52,24 +52,24 @@ impl Reading {
         !self.is_paused && self.resume_at.is_none() && self.poll_woken(cx)
     }
 
-    /// The same without regard to pacing, for a reader that paces its tracks apart.
+    /// Like [`Self::poll_readable`], but ignores pacing. For readers that pace each track separately.
     pub fn poll_woken(&self, cx: &Context<'_>) -> bool {
         self.waker.poll(cx)
     }
 
-    /// Has the reader look at the log again.
+    /// Makes the reader check the log again.
     pub fn wake(&self) {
         self.waker.wake();
     }
 
-    /// Goes on, if `resume_at` has come.
+    /// Resumes reading if `resume_at` has passed.
     pub fn resume(&mut self, now: Now) {
         if self.resume_at.take_if(|at| *at <= now).is_some() {
             self.wake();
         }
     }
 
-    /// Reads nothing while the client has paused.
+    /// Pauses or resumes reading at the client's request.
     pub fn set_paused(&mut self, is_paused: bool) {
         self.is_paused = is_paused;
         self.wake();
@@ -86,12 +86,12 @@ impl Reading {
         batch
     }
 
-    /// Room for a batch, for a caller that reads the subscription itself.
+    /// An empty batch buffer, for callers that read the subscription directly.
     pub fn empty_batch(&mut self) -> Vec<Delivery> {
         std::mem::take(&mut self.batch)
     }
 
-    /// Keeps a batch's room for the next one, unless it was a burst: thousands of readers must not keep theirs.
+    /// Keeps a batch's buffer for reuse, unless a burst has grown it. Large buffers add up over many readers.
     pub fn recycle(&mut self, mut batch: Vec<Delivery>) {
         if batch.capacity() <= BATCH_KEPT {
             batch.clear();
@@ -99,7 +99,7 @@ impl Reading {
         }
     }
 
-    /// The socket has taken all that was read.
+    /// Records that the socket has accepted everything read so far.
     pub fn note_written(&mut self) {
         if let Some(sample) = self.subscription.take_latency_sample() {
             sample.finish();

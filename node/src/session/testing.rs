@@ -27,7 +27,7 @@ use crate::config::{Config, LoadSource};
 use crate::server::{ProtocolServer, Sockets};
 use crate::worker::Worker;
 
-/// Where clients claim to come from. Nothing is sent there.
+/// The address of all test clients. Nothing is sent to it.
 pub(crate) const PEER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 5000);
 
 /// Bytes that an in-memory connection holds in each direction.
@@ -37,7 +37,7 @@ const PIPE_BYTES: usize = 8 << 10;
 pub(crate) const SDP: &str =
     "v=0\r\no=- 0 0 IN IP4 0.0.0.0\r\ns=-\r\nt=0 0\r\nm=audio 0 RTP/AVP 0\r\na=control:trackID=0\r\n";
 
-/// Bytes, and ticks, of one of its frames.
+/// Length of one frame, in bytes and in ticks.
 pub(crate) const FRAME_BYTES: usize = 160;
 
 /// A fabric and one worker, on the test's thread.
@@ -47,12 +47,12 @@ pub(crate) struct TestNode {
     pub(crate) backend: Arc<TestBackend>,
 }
 
-/// Stands for the authenticator and the cluster.
+/// Stands in for the authenticator and the cluster.
 #[derive(Default)]
 pub(crate) struct TestBackend {
     pub(crate) auth_delay: Mutex<Duration>,
     pub(crate) claim_delay: Mutex<Duration>,
-    /// What users must know; `None` lets anybody in.
+    /// The required password; `None` admits everyone.
     pub(crate) password: Mutex<Option<&'static str>>,
     pub(crate) revoker: tokio::sync::watch::Sender<()>,
 }
@@ -64,18 +64,18 @@ pub(crate) struct TestConnection {
     pub(crate) task: JoinHandle<SessionEnd>,
 }
 
-/// What the tests that hold for all protocols need of a client. It uses the path `cam`.
+/// A protocol client for the shared test cases. It uses the path `cam`.
 pub(crate) trait TestClient: Sized {
     /// Connects, up to the first request that needs a permit.
     async fn connect(node: &TestNode) -> Self;
 
-    /// Reads or publishes, as `joe` if there is a password. Whether the server accepts.
+    /// Starts reading or publishing, as `joe` if there is a password. Returns whether the server accepted.
     async fn begin(&mut self, role: Role, password: Option<&str>) -> bool;
 
     /// Publishes a frame whose bytes are all `number`.
     async fn send_frame(&mut self, number: u8);
 
-    /// The number of the next frame; `None` when the server says that the stream is over.
+    /// The number of the next frame; `None` when the server ends the stream.
     async fn next_frame(&mut self) -> Option<u8>;
 
     /// A request that is always answered.
@@ -128,7 +128,7 @@ impl TestNode {
 }
 
 impl TestConnection {
-    /// Why the session ends, which it must within so many seconds.
+    /// Waits up to `seconds` for the session to end, and returns the reason.
     pub(crate) async fn ended_within(&mut self, seconds: u64) -> SessionEnd {
         tokio::time::timeout(Duration::from_secs(seconds), &mut self.task).await.expect("the session ends").unwrap()
     }
@@ -181,7 +181,7 @@ pub(crate) fn cam() -> PathName {
     PathName::new("cam").unwrap()
 }
 
-/// A session of no protocol.
+/// Session info for a dummy protocol.
 pub(crate) fn session_info() -> SessionInfo {
     SessionRecord::new(&SessionKind { name: "test", protocol: "test" }, PEER, ()).info()
 }
@@ -206,7 +206,7 @@ pub(crate) fn push_frame(publication: &mut Publication, number: u8) {
     publication.flush().unwrap();
 }
 
-/// The configuration of a file with this text.
+/// Loads a configuration from YAML text.
 pub(crate) fn config(yaml: &str) -> Config {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, yaml).unwrap();

@@ -36,12 +36,12 @@ impl SessionTimer {
         }
     }
 
-    /// Ready from the time it was armed for until it is armed anew.
+    /// Ready from the deadline until the timer is rearmed.
     pub fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         self.sleep.as_mut().poll(cx)
     }
 
-    /// Whether a tick is due; true once for each.
+    /// Returns true once per tick.
     pub fn take_tick(&mut self, now: Now) -> bool {
         let is_due = self.tick_at <= now;
         if is_due {

@@ -17,11 +17,11 @@ pub struct DatagramLoop<S: DatagramSession> {
     timer: SessionTimer,
     /// Swapped with the inbox's queue, so that neither is allocated again.
     datagrams: Vec<Datagram<S::Tag>>,
-    /// The last step handled datagrams, so the worker's other sessions are next.
+    /// The last step handled datagrams, so the worker's other sessions run next.
     must_yield: bool,
 }
 
-/// Ready when something was done, or the session is over.
+/// Ready when a step made progress or the session has ended.
 type DatagramStep = Poll<Result<(), SessionEnd>>;
 
 impl<S: DatagramSession> DatagramLoop<S> {
@@ -46,7 +46,7 @@ impl<S: DatagramSession> DatagramLoop<S> {
         end
     }
 
-    /// Does the most urgent thing. Input comes last, so that a flood delays nothing else.
+    /// Runs the most urgent step. Input comes last, so that a flood delays nothing else.
     fn poll_step(&mut self, cx: &mut Context<'_>) -> DatagramStep {
         let is_drained = self.poll_transmit(cx)?.is_ready();
         if let Poll::Ready(reason) = self.session.flow().record.poll_stopped(cx) {

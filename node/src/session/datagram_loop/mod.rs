@@ -1,13 +1,14 @@
 //! The event loop of a session over datagrams: the counterpart of [`super::stream_loop`].
 //!
-//! A protocol implements [`DatagramSession`] and keeps a [`Flow`]; [`DatagramLoop`] calls it. No callback awaits anything. Slow work,
-//! such as a permit or a claim, is [deferred](Flow::defer), and the session keeps receiving and sending meanwhile.
+//! A protocol implements [`DatagramSession`] and keeps a [`Flow`]; [`DatagramLoop`] calls it. No callback awaits
+//! anything. Slow work, such as a permit or a claim, is [deferred](Flow::defer), and the session keeps receiving and
+//! sending meanwhile.
 //!
-//! The loop holds the guards, so that no protocol can lack one:
+//! The loop enforces these guarantees for every protocol:
 //!
-//! - a flood of datagrams starves neither the timer, nor a kick, nor the worker's other sessions;
-//! - media leaves the log only when the socket has taken all before it;
-//! - a session whose socket takes nothing for `writeTimeout` ends.
+//! - a flood of datagrams does not starve the timer, a kick or the worker's other sessions;
+//! - media is read from the log only after the socket has accepted all earlier media;
+//! - a session ends if its socket stays blocked for `writeTimeout`.
 
 mod driver;
 #[cfg(test)]
@@ -33,7 +34,7 @@ pub trait DatagramSession: Sized + 'static {
     /// Identifies where a datagram came from.
     type Tag;
 
-    /// The part that all protocols have.
+    /// The state shared with the loop.
     fn flow(&mut self) -> &mut Flow<Self>;
 
     /// Handles one datagram.
@@ -59,7 +60,8 @@ pub trait DatagramSession: Sized + 'static {
         Poll::Pending
     }
 
-    /// The node is being drained. A protocol that cannot redirect ends the session, so that the client reconnects elsewhere.
+    /// The node is being drained. A protocol that cannot redirect ends the session, so that the client reconnects
+    /// elsewhere.
     fn on_drain(&mut self) -> Result<(), SessionEnd> {
         Err(SessionEnd::Fabric(EndReason::Drained))
     }
@@ -79,12 +81,12 @@ pub trait DatagramSession: Sized + 'static {
 
 /// The state that a session `S` shares with its loop.
 pub struct Flow<S: DatagramSession> {
-    /// The node.
+    /// The node's services.
     pub services: Arc<Services>,
     record: Arc<SessionRecord>,
     inbox: Arc<UdpInbox<S::Tag>>,
     deferred: Deferred<S>,
-    /// The socket has taken nothing since then.
+    /// When the socket became blocked.
     blocked_since: Option<Now>,
 }
 
@@ -95,8 +97,8 @@ impl<S: DatagramSession> Flow<S> {
         Self { services, record, inbox, deferred: Deferred::idle(), blocked_since: None }
     }
 
-    /// Runs `work` beside the session, then hands its result to `finish`. `work` must have a deadline of its own; it is dropped if
-    /// the session ends first.
+    /// Runs `work` concurrently with the session, then passes its result to `finish`. `work` must have its own
+    /// deadline; it is dropped if the session ends first.
     pub fn defer<T: 'static>(
         &mut self,
         work: impl Future<Output = T> + 'static,

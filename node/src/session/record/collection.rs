@@ -8,11 +8,11 @@ use uuid::Uuid;
 
 use super::{SessionRecord, SessionTable, StopReason};
 
-/// A list, and where this node's rows of it come from.
+/// A list and the source of this node's rows.
 pub struct Collection {
     /// Which list it is.
     pub kind: CollectionKind,
-    /// The key of a listener: the list has routes while that one is open.
+    /// The configuration key of a listener. The list has routes only while that listener is open.
     pub listener: &'static str,
     /// This node's rows, in any order.
     pub rows: Box<dyn Fn() -> Vec<CollectionRow> + Send + Sync>,
@@ -20,16 +20,16 @@ pub struct Collection {
     pub kick: Box<dyn Fn(Uuid) -> bool + Send + Sync>,
 }
 
-/// What the API must know of a list.
+/// Describes a list to the API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CollectionKind {
-    /// As it stands in URLs. Other nodes are asked by this name, so a released one never changes.
+    /// The name in URLs. Nodes also query each other by this name, so it must not change once released.
     pub name: &'static str,
-    /// What errors call one item.
+    /// The word for one item in error messages.
     pub noun: &'static str,
-    /// Items go by the name of a path instead of an id.
+    /// Items are identified by path name instead of id.
     pub is_named: bool,
-    /// Who is told of a kick; `None` if items cannot be kicked.
+    /// The nodes that receive a kick; `None` if items cannot be kicked.
     pub kick: Option<KickScope>,
     /// The fields of an item, for `/openapi.json`.
     pub fields: RowFields,
@@ -49,7 +49,7 @@ pub enum FieldType {
     Texts,
     /// A string in RFC 3339.
     Time,
-    /// A whole number from 0.
+    /// A non-negative integer.
     Count,
     /// Any number.
     Number,
@@ -60,9 +60,9 @@ pub enum FieldType {
 /// Which nodes a kick goes to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KickScope {
-    /// The one that has the session.
+    /// The node that has the session.
     OneNode,
-    /// All: the client may send its next request to any of them.
+    /// All nodes, because the client may send its next request to any of them.
     AllNodes,
 }
 
@@ -70,9 +70,9 @@ pub enum KickScope {
 pub struct CollectionRow {
     /// Orders the list: the creation time in nanoseconds since 1970 (0 in a list by name), then the id or name.
     pub key: (u64, String),
-    /// Makes its JSON. Called only for the page that is asked for.
+    /// Renders the item as JSON. Called only for the requested page.
     pub render: Box<dyn Fn() -> Value + Send + Sync>,
-    /// The session behind it, which metrics read without making JSON.
+    /// The underlying session, which metrics read without rendering JSON.
     pub record: Option<Arc<SessionRecord>>,
 }
 
@@ -112,12 +112,12 @@ impl CollectionKind {
         Self { name, noun, is_named: false, kick: Some(KickScope::OneNode), fields: &[] }
     }
 
-    /// A list of items that go by the name of their path.
+    /// A list of items that are identified by path name.
     pub const fn by_path(name: &'static str, noun: &'static str) -> Self {
         Self { name, noun, is_named: true, kick: None, fields: &[] }
     }
 
-    /// With items that have these fields.
+    /// Sets the fields of the items.
     pub const fn with_fields(self, fields: RowFields) -> Self {
         Self { fields, ..self }
     }
@@ -133,13 +133,13 @@ impl CollectionRow {
         Self { record: Some(record.clone()), ..Self::dated(record.created, id, move || render(&record)) }
     }
 
-    /// An item of a list that begins with the oldest.
+    /// An item of a list sorted oldest first.
     pub fn dated(created: SystemTime, id: Uuid, render: impl Fn() -> Value + Send + Sync + 'static) -> Self {
         let nanos = created.duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
         Self { key: (u64::try_from(nanos).unwrap_or(u64::MAX), id.to_string()), render: Box::new(render), record: None }
     }
 
-    /// An item of a list in the order of names.
+    /// An item of a list sorted by name.
     pub fn named(name: String, render: impl Fn() -> Value + Send + Sync + 'static) -> Self {
         Self { key: (0, name), render: Box::new(render), record: None }
     }

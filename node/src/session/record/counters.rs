@@ -1,8 +1,8 @@
-//! What sessions count.
+//! Per-session traffic counters.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A protocol counts what applies to it.
+/// Traffic counters. Each protocol updates the ones that apply to it.
 #[derive(Debug, Default)]
 pub struct SessionCounters<T = AtomicU64> {
     /// Bytes read from the connection and from UDP.
@@ -11,23 +11,23 @@ pub struct SessionCounters<T = AtomicU64> {
     pub outbound_bytes: T,
     /// RTP packets received.
     pub inbound_packets: T,
-    /// RTP packets that never came.
+    /// RTP packets lost.
     pub inbound_lost: T,
-    /// Packets that were no RTP, or broken.
+    /// Packets that were not valid RTP.
     pub inbound_in_error: T,
     /// Interarrival jitter in ticks, the mean of the tracks, as the bits of an `f64`.
     pub inbound_jitter: T,
     /// RTCP packets received.
     pub inbound_rtcp: T,
-    /// Packets on a place for RTCP that were none.
+    /// Packets on an RTCP channel that were not valid RTCP.
     pub inbound_rtcp_in_error: T,
     /// RTP packets sent.
     pub outbound_packets: T,
     /// Of these, retransmissions.
     pub outbound_repeated: T,
-    /// Lost packets as the reader reports them.
+    /// Packets that the reader reports as lost.
     pub outbound_reported_lost: T,
-    /// Units that the reader was too slow for.
+    /// Units skipped because the reader was too slow.
     pub outbound_discarded: T,
     /// RTCP packets sent.
     pub outbound_rtcp: T,
@@ -39,7 +39,7 @@ impl SessionCounters {
         counter.fetch_add(count as u64, Ordering::Relaxed);
     }
 
-    /// The counters as they are now.
+    /// The current values.
     pub fn snapshot(&self) -> SessionCounters<u64> {
         let get = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         SessionCounters {
@@ -59,7 +59,7 @@ impl SessionCounters {
         }
     }
 
-    /// Counts an RTCP packet that came in, with the items that were found in it.
+    /// Counts a received RTCP packet. One with no `items` counts as an error.
     pub fn saw_rtcp(&self, items: usize) {
         let counter = if items == 0 { &self.inbound_rtcp_in_error } else { &self.inbound_rtcp };
         Self::add(counter, 1);

@@ -1,4 +1,4 @@
-//! What a session tells the node's hooks.
+//! Reports session events to the node's hooks.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ impl<D: ?Sized> SessionRecord<D> {
         self.update_hooks();
     }
 
-    /// Begins `runOnConnect` for the connection that carries the session.
+    /// Starts `runOnConnect` for the connection that carries the session.
     pub(in crate::session) fn connect_hook(&self, hooks: &Arc<Hooks>) -> Option<Box<ActiveHook>> {
         let (kind, id) = (self.kind.protocol.to_lowercase() + "Conn", self.parent.unwrap_or(self.id).to_string());
         hooks.connected(HookClient { kind, id, peer: Some(self.peer), ..HookClient::default() })

@@ -1,4 +1,4 @@
-//! A session as others see it: a row for the API, a name in the log, and one way to stop it.
+//! The shared view of a session: its API row, its identity in the log and its stop signal.
 
 mod collection;
 mod counters;
@@ -28,7 +28,7 @@ use crate::hooks::SessionHooks;
 use crate::limits::USER_AGENT_CHARS_MAX;
 use crate::telemetry::refusals::RefusedClient;
 
-/// What kind of session it is. Both are texts, so that nobody needs a list of protocols.
+/// The kind of a session. Both fields are strings, so that no code needs a list of all protocols.
 #[derive(Debug, PartialEq, Eq)]
 pub struct SessionKind {
     /// MediaMTX's name for it among a path's readers.
@@ -37,12 +37,12 @@ pub struct SessionKind {
     pub protocol: &'static str,
 }
 
-/// One session. `D` is what only its protocol knows of it; a reference to any record coerces to `&SessionRecord`.
+/// One session. `D` holds the protocol-specific details; a reference to any record coerces to `&SessionRecord`.
 #[derive(Debug)]
 pub struct SessionRecord<D: ?Sized = dyn Any + Send + Sync> {
     /// Its public id.
     pub id: Uuid,
-    /// The connection that carries it, where the API lists that apart.
+    /// The connection that carries it, if the API lists that separately.
     pub parent: Option<Uuid>,
     /// Its kind.
     pub kind: &'static SessionKind,
@@ -50,7 +50,7 @@ pub struct SessionRecord<D: ?Sized = dyn Any + Send + Sync> {
     pub created: SystemTime,
     /// The client.
     pub peer: SocketAddr,
-    /// What it counts.
+    /// Traffic counters.
     pub counters: Arc<SessionCounters>,
     status: Mutex<SessionStatus>,
     hooks: Mutex<Option<SessionHooks>>,
@@ -61,18 +61,18 @@ pub struct SessionRecord<D: ?Sized = dyn Any + Send + Sync> {
     pub details: D,
 }
 
-/// What changes over a session's life.
+/// The mutable state of a session.
 #[derive(Clone, Debug, Default)]
 pub struct SessionStatus {
-    /// What it does; `None` while it is idle.
+    /// The current role; `None` while idle.
     pub role: Option<Role>,
     /// The path, once there is one.
     pub path: String,
     /// The query of its URL.
     pub query: String,
-    /// The user; empty for anybody.
+    /// The user; empty if anonymous.
     pub user: String,
-    /// The client's name for itself.
+    /// The client's user agent.
     pub user_agent: String,
 }
 
@@ -94,7 +94,7 @@ struct StopSignal {
 }
 
 impl<D> SessionRecord<D> {
-    /// An idle session that begins now, under a new id.
+    /// Creates an idle session with a new id.
     pub fn new(kind: &'static SessionKind, peer: SocketAddr, details: D) -> Self {
         Self {
             id: Uuid::new_v4(),
@@ -113,7 +113,7 @@ impl<D> SessionRecord<D> {
 }
 
 impl<D: ?Sized> SessionRecord<D> {
-    /// What it does now.
+    /// The current status.
     pub fn status(&self) -> SessionStatus {
         self.status.lock().clone()
     }
@@ -123,14 +123,14 @@ impl<D: ?Sized> SessionRecord<D> {
         self.status.lock().role
     }
 
-    /// It begins to read or publish, or becomes idle.
+    /// Sets the role; `None` makes the session idle.
     pub fn set_role(&self, role: Option<Role>) {
         if std::mem::replace(&mut self.status.lock().role, role) != role {
             self.update_hooks();
         }
     }
 
-    /// Keeps the first name that the client gives itself.
+    /// Sets the user agent. Only the first one is kept.
     pub fn set_user_agent(&self, agent: &str) {
         let known = &mut self.status.lock().user_agent;
         if known.is_empty() {
@@ -138,7 +138,7 @@ impl<D: ?Sized> SessionRecord<D> {
         }
     }
 
-    /// The session acts under this permit from now on, and is stopped if it is revoked.
+    /// Applies a permit to the session. Revoking the permit stops the session.
     pub fn grant(&self, permit: &Permit) {
         let mut status = self.status.lock();
         status.path = permit.path.to_string();
@@ -157,13 +157,13 @@ impl<D: ?Sized> SessionRecord<D> {
         }));
     }
 
-    /// The session as the fabric knows it.
+    /// Describes the session to the fabric.
     pub fn info(&self) -> SessionInfo {
         let identity = Identity { user: self.status.lock().user.clone(), address: Some(self.peer.ip().to_canonical()) };
         SessionInfo { kind: self.kind.name, id: self.id.to_string(), identity }
     }
 
-    /// Ends the session, whatever it does, from any thread. The first reason counts.
+    /// Stops the session in any state, from any thread. The first reason wins.
     pub fn stop(&self, reason: StopReason) {
         self.stop.raise(reason);
     }
@@ -179,7 +179,7 @@ impl<D: ?Sized> SessionRecord<D> {
         self.stopped().map_or(Poll::Pending, Poll::Ready)
     }
 
-    /// Logs that the client is refused; repeats are folded.
+    /// Logs a refusal. Repeated messages are deduplicated.
     pub fn log_refusal(&self, who: &'static str, path: &str, why: impl Display) {
         RefusedClient { who, protocol: self.kind.protocol, path, peer: self.peer }.because(why);
     }
@@ -208,7 +208,7 @@ impl<D: ?Sized> Drop for SessionRecord<D> {
 }
 
 impl SessionStatus {
-    /// The API's word for what the session does.
+    /// The state as the API names it.
     pub const fn state(&self) -> &'static str {
         match self.role {
             None => "idle",
@@ -219,7 +219,7 @@ impl SessionStatus {
 }
 
 impl StopReason {
-    /// The reason in words.
+    /// A human-readable description.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Kicked => EndReason::Kicked.as_str(),

@@ -11,10 +11,10 @@ use uuid::Uuid;
 
 use super::SessionRecord;
 
-/// Records that a listing takes at once. A new session waits for the lock that long: a few microseconds.
+/// Records copied per lock acquisition while listing. This delays a new session by a few microseconds at most.
 const RECORDS_PER_LOCK: usize = 128;
 
-/// Records by a key: the session's id, or a secret by which its client finds it again.
+/// Session records, keyed by session id or by a secret that the client uses to address its session.
 #[derive(Debug)]
 pub struct SessionTable<D>(Mutex<BTreeMap<Uuid, Arc<SessionRecord<D>>>>);
 
@@ -26,7 +26,7 @@ pub struct Registration<D> {
     record: Arc<SessionRecord<D>>,
 }
 
-/// All records of a table, in no order.
+/// All records of a table, in no particular order.
 pub type SessionRecords<'a, D> = Values<'a, Uuid, Arc<SessionRecord<D>>>;
 
 impl<D> SessionTable<D> {
@@ -42,12 +42,12 @@ impl<D> SessionTable<D> {
         Registration { table: self.clone(), key, record }
     }
 
-    /// The session with this key. One that was stopped is gone at once, though its task may not have noticed yet.
+    /// Looks up a session. A stopped one is never returned, even if its task is still running.
     pub fn get(&self, key: Uuid) -> Option<Arc<SessionRecord<D>>> {
         self.0.lock().get(&key).filter(|record| record.stopped().is_none()).cloned()
     }
 
-    /// All records, without holding up sessions that begin or end meanwhile. Those may be missing.
+    /// Iterates over all records without blocking sessions that start or end meanwhile. Such sessions may be missed.
     pub fn records(&self) -> impl Iterator<Item = Arc<SessionRecord<D>>> {
         let mut after = Unbounded;
         let pieces = std::iter::from_fn(move || {
@@ -60,7 +60,7 @@ impl<D> SessionTable<D> {
         pieces.flatten().map(|(_, record)| record)
     }
 
-    /// Looks at all records while the table is locked, which every new session waits for.
+    /// Runs `scan` on all records with the table locked, which blocks new sessions.
     pub fn scan<T>(&self, scan: impl FnOnce(SessionRecords<'_, D>) -> T) -> T {
         scan(self.0.lock().values())
     }
@@ -93,19 +93,19 @@ mod tests {
     use crate::session::testing::PEER;
 
     #[test]
-    fn a_stopped_session_is_not_found_while_its_task_still_runs() {
+    fn stopped_session_is_not_found() {
         let table = Arc::<SessionTable<()>>::default();
         let session = table.add(SessionRecord::new(&SessionKind { name: "test", protocol: "test" }, PEER, ()));
         table.get(session.id).unwrap().stop(StopReason::Deleted);
         assert!(table.get(session.id).is_none());
         session.stop(StopReason::Kicked);
-        assert_eq!(session.stopped(), Some(StopReason::Deleted), "the first reason counts");
+        assert_eq!(session.stopped(), Some(StopReason::Deleted), "the first reason wins");
         drop(session);
         assert_eq!(table.scan(|all| all.len()), 0);
     }
 
     #[test]
-    fn sessions_come_and_go_while_they_are_listed() {
+    fn listing_tolerates_concurrent_changes() {
         let table = Arc::<SessionTable<()>>::default();
         let add = || table.add(SessionRecord::new(&SessionKind { name: "test", protocol: "test" }, PEER, ()));
         let staying: Vec<_> = (0..2 * RECORDS_PER_LOCK + 1).map(|_| add()).collect();

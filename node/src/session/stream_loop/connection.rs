@@ -14,27 +14,27 @@ use crate::worker::tcp::WriteQueue;
 /// A connection that is past its PROXY header and TLS handshake.
 #[derive(Clone, Copy, Debug)]
 pub struct Accepted {
-    /// The client, also where a trusted proxy connects for it.
+    /// The client's address, even behind a trusted proxy.
     pub peer: SocketAddr,
-    /// The port that it has connected to.
+    /// The port that the client connected to.
     pub local_port: u16,
-    /// It came over TLS.
+    /// Whether the connection uses TLS.
     pub is_encrypted: bool,
 }
 
-/// The part of a session `S` that all protocols have.
+/// The protocol-independent state of a session `S`.
 pub struct Connection<S> {
-    /// The node.
+    /// The node's services.
     pub services: Arc<Services>,
-    /// Who has connected, and how.
+    /// The client's address and transport.
     pub accepted: Accepted,
-    /// What waits to be written. Replies go in by [`WriteQueue::answer`], which bounds them.
+    /// Pending output. Add replies with [`WriteQueue::answer`], which bounds them.
     pub write_queue: WriteQueue,
     pub(in crate::session) record: Arc<SessionRecord>,
     pub(super) deferred: Deferred<S>,
     pub(super) read_bytes: u64,
     pub(super) read_at: Now,
-    /// The client has taken nothing since then.
+    /// When a blocked write last made progress.
     pub(super) blocked_since: Option<Now>,
     pub(super) is_throttled: bool,
     pub(super) is_established: bool,
@@ -42,7 +42,7 @@ pub struct Connection<S> {
 }
 
 impl<S: 'static> Connection<S> {
-    /// A connection from which nothing was read yet.
+    /// Creates the state of a new connection.
     pub fn new(services: Arc<Services>, record: Arc<SessionRecord>, accepted: Accepted) -> Self {
         let read_at = services.fabric.clock().now();
         let write_queue = WriteQueue::default();
@@ -62,8 +62,9 @@ impl<S: 'static> Connection<S> {
         }
     }
 
-    /// Runs `work` beside the connection, then hands its result to `finish`. No further message is handled meanwhile, so replies keep
-    /// the order of their requests. `work` must have a deadline of its own; it is dropped if the session ends first.
+    /// Runs `work` concurrently with the connection, then passes its result to `finish`. No further message is handled
+    /// meanwhile, so replies stay in request order. `work` must have its own deadline; it is dropped if the session
+    /// ends first.
     pub fn defer<T: 'static>(
         &mut self,
         work: impl Future<Output = T> + 'static,
@@ -77,32 +78,32 @@ impl<S: 'static> Connection<S> {
         self.deferred.is_running()
     }
 
-    /// The client was granted something: it no longer counts as half open.
+    /// Marks the client as authorized, so that it no longer counts as half open.
     pub const fn establish(&mut self) {
         self.is_established = true;
     }
 
-    /// The present.
+    /// The current time.
     pub fn now(&self) -> Now {
         self.services.fabric.clock().now()
     }
 
-    /// Bytes read since the beginning.
+    /// Total bytes read.
     pub const fn read_bytes(&self) -> u64 {
         self.read_bytes
     }
 
-    /// When bytes were read last, or the client last waited for the server.
+    /// When bytes were last read, or deferred work last finished.
     pub const fn read_at(&self) -> Now {
         self.read_at
     }
 
-    /// Whether the client does not take what is written.
+    /// Whether writes are blocked because the client is not reading.
     pub const fn is_blocked(&self) -> bool {
         self.blocked_since.is_some()
     }
 
-    /// Whether the client is not read because incomplete frames fill the node's room for them.
+    /// Whether reading is suspended because the node's budget for incomplete frames is used up.
     pub const fn is_throttled(&self) -> bool {
         self.is_throttled
     }

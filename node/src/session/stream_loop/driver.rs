@@ -1,4 +1,4 @@
-//! Polls all that a connection can wait for, and calls its session.
+//! Polls everything that a connection can wait for, and calls its session.
 
 use std::future::poll_fn;
 use std::sync::atomic::Ordering;
@@ -17,10 +17,10 @@ use crate::session::{SessionEnd, SessionTimer};
 use crate::worker::admission::AdmissionGuard;
 use crate::worker::tcp::poll_read_chunk;
 
-/// Time for the last bytes to leave.
+/// How long to keep flushing output after the session ends.
 const LINGER: Duration = Duration::from_millis(500);
 
-/// How long a request still waits after the client has closed its half: scripts close it and then read the reply.
+/// How long a pending request survives a half-close. Scripts close their write half and then read the reply.
 const HALF_CLOSE_GRACE: Duration = Duration::from_secs(1);
 
 /// Runs a session over a read half and a write half, which may belong to two connections.
@@ -31,19 +31,19 @@ pub struct StreamLoop<S, R, W> {
     admitted: AdmissionGuard,
     timer: SessionTimer,
     opened_at: Now,
-    /// When the client hung up while a request waited.
+    /// When the client hung up while a request was pending.
     closed_at: Option<Now>,
     /// The input may hold a complete message.
     has_input: bool,
-    /// Bytes read and written that the record has counted.
+    /// Bytes read and written that were already added to the record.
     counted: (u64, u64),
 }
 
-/// Ready when something was done, or the session is over.
+/// Ready when a step made progress or the session has ended.
 type StepPoll = Poll<Result<(), SessionEnd>>;
 
 impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S, R, W> {
-    /// A loop for a session that has just begun.
+    /// Creates the loop for a new session.
     pub fn new(mut session: S, admitted: AdmissionGuard, reader: R, writer: W) -> Self {
         let connection = session.connection();
         debug!(peer = %connection.record.peer, "{} connection opened", connection.record.kind.protocol);
@@ -63,7 +63,7 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
         if end.needs_goodbye() {
             self.session.say_goodbye();
         }
-        // The path is free at once, however slowly the client takes the last bytes.
+        // Release the path immediately, however slowly the client reads the last bytes.
         let mut write_queue = std::mem::take(&mut self.session.connection().write_queue);
         drop(self.session);
         if !matches!(end, SessionEnd::Closed | SessionEnd::Broken(_)) {
@@ -72,7 +72,7 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
         end
     }
 
-    /// Does the most urgent thing. Input comes last: a client that never stops sending must not keep the rest from happening.
+    /// Runs the most urgent step. Input comes last, so that a client that never stops sending cannot starve the rest.
     fn poll_step(&mut self, cx: &mut Context<'_>) -> StepPoll {
         let is_drained = self.poll_write(cx)?.is_ready();
         if let Some(reason) = self.session.connection().record.stopped() {
@@ -89,7 +89,7 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
         if has_acted { Poll::Ready(Ok(())) } else { Poll::Pending }
     }
 
-    /// Writes what waits. Ready when nothing is left.
+    /// Writes pending output. Ready when nothing is left.
     fn poll_write(&mut self, cx: &mut Context<'_>) -> StepPoll {
         let datagrams = self.session.poll_send_datagrams(cx)?;
         let connection = self.session.connection();
@@ -107,7 +107,7 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
         Poll::Pending
     }
 
-    /// Keeps the node's bounds informed of this connection.
+    /// Reports this connection's state to admission control.
     fn update_admission(&mut self) {
         let incomplete = self.session.incomplete_bytes();
         let connection = self.session.connection();
@@ -130,7 +130,7 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
         self.session.on_timeout(now)?;
         if self.timer.take_tick(now) {
             self.count();
-            // A reader that is paused or blocked reads no media, and must end with its stream all the same.
+            // A paused or blocked reader takes no media, but must still end with its stream.
             self.check_subscription()?;
             self.check_timeouts(now)?;
         }
@@ -144,7 +144,7 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
         connection.read_at = now;
         self.has_input = true;
         finish(&mut self.session)?;
-        // Here as well, or a client that always has a request waiting would never meet the deadline.
+        // Check here too, or a client that always has a request pending would never time out.
         Poll::Ready(self.check_handshake(now))
     }
 
@@ -161,7 +161,7 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
         match ready!(publication.poll_event(cx)) {
             PublisherEvent::Ended(reason) => return Poll::Ready(Err(SessionEnd::Fabric(reason))),
             PublisherEvent::Drain => self.session.on_drain(Role::Publisher),
-            // Encoders that push over TCP honour no request for a keyframe.
+            // Encoders that push over TCP do not support keyframe requests.
             PublisherEvent::KeyframeWanted | PublisherEvent::DemandGone => {}
         }
         Poll::Ready(Ok(()))
@@ -187,7 +187,7 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
         Poll::Ready(self.session.flush())
     }
 
-    /// Reads a little ahead while a request waits, only to see the connection's end.
+    /// Reads a little ahead while a request is pending, only to detect a hang-up.
     fn poll_hang_up(&mut self, cx: &mut Context<'_>) -> StepPoll {
         if self.closed_at.is_some() || self.session.input().len() >= READ_AHEAD_BYTES_MAX {
             return Poll::Pending;
@@ -234,7 +234,7 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
         if self.admitted.is_endless(now) {
             return Err(SessionEnd::TimedOut("incomplete message"));
         }
-        // A source on demand may take longer to start than a client may be silent.
+        // An on-demand source may take longer to start than the idle timeout.
         if connection.is_waiting() {
             return Ok(());
         }

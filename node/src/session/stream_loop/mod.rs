@@ -1,14 +1,14 @@
 //! The event loop of a connection over TCP or TLS.
 //!
-//! A protocol implements [`StreamSession`] and keeps a [`Connection`]; [`StreamLoop`] calls it. No callback awaits anything. What takes
-//! time, such as a permit or a claim, is [deferred](Connection::defer) and polled beside reading, writing, media, the timer and the
-//! stop signal.
+//! A protocol implements [`StreamSession`] and keeps a [`Connection`]; [`StreamLoop`] calls it. No callback awaits
+//! anything. Slow work, such as a permit or a claim, is [deferred](Connection::defer) and polled alongside I/O, media,
+//! the timer and the stop signal.
 //!
-//! The guards live here, so that no protocol can lack one:
+//! The loop enforces these guarantees for every protocol:
 //!
-//! - a client is read no further than it takes its answers, or than there is room for its incomplete frames;
-//! - media leaves the log only when all before it is written;
-//! - a client that is granted nothing, takes nothing, or never completes a frame is dropped.
+//! - reading pauses while a client leaves its replies unread, or there is no budget for its incomplete frames;
+//! - media is read from the log only after all earlier media is written;
+//! - a client is dropped if it is never authorized, stops reading, or never completes a frame.
 
 mod connection;
 mod driver;
@@ -28,9 +28,9 @@ use super::SessionEnd;
 use super::permit::Role;
 use super::reading::Reading;
 
-/// What is special about a protocol's connection. Returning an error ends it.
+/// The protocol-specific part of a connection. Returning an error ends it.
 pub trait StreamSession: Sized + 'static {
-    /// The part that all protocols have.
+    /// The state shared with the loop.
     fn connection(&mut self) -> &mut Connection<Self>;
 
     /// Bytes from the client that are not parsed yet. The loop appends to it.
@@ -39,12 +39,12 @@ pub trait StreamSession: Sized + 'static {
     /// Handles one message of the input; false if there is no complete one.
     fn on_message(&mut self) -> Result<bool, SessionEnd>;
 
-    /// Publishes what a run of messages has brought.
+    /// Publishes the media from a batch of messages.
     fn flush(&mut self) -> Result<(), SessionEnd> {
         Ok(())
     }
 
-    /// Bytes held of frames that are not complete.
+    /// Bytes buffered for incomplete frames.
     fn incomplete_bytes(&self) -> usize {
         0
     }
@@ -75,19 +75,19 @@ pub trait StreamSession: Sized + 'static {
         Ok(())
     }
 
-    /// Drops a client that is silent for too long. Called once a second, unless it is the client that waits for the server.
+    /// Drops a client that has been idle for too long. Called once a second, except while deferred work is running.
     fn check_idle(&mut self, now: Now) -> Result<(), SessionEnd>;
 
-    /// Sends datagrams that go beside the connection. Ready when none wait.
+    /// Sends the session's datagrams, if it also uses UDP. Ready when none are pending.
     fn poll_send_datagrams(&mut self, _cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))
     }
 
-    /// Handles datagrams that come beside the connection. Ready when there were some.
+    /// Handles the session's incoming datagrams, if it also uses UDP. Ready if there were any.
     fn poll_receive_datagrams(&mut self, _cx: &mut Context<'_>) -> Poll<Result<(), SessionEnd>> {
         Poll::Pending
     }
 
-    /// Queues the protocol's words for "the server ends this session".
+    /// Queues the protocol's closing messages.
     fn say_goodbye(&mut self) {}
 }

@@ -1,6 +1,6 @@
-//! What holds for every protocol on the stream loop. Each runs these cases with its own client: see [`shared_cases`].
+//! Test cases that every protocol on the stream loop runs with its own client: see [`shared_cases`].
 //!
-//! Time is the runtime's paused clock, so seconds cost nothing and are exact.
+//! The runtime's clock is paused, so waits are instant and exact.
 
 use std::time::Duration;
 
@@ -17,29 +17,29 @@ use crate::session::testing::{FRAME_BYTES, TestClient, TestNode, cam, frame, pus
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Makes a test of each case for one [`TestClient`].
+/// Generates a test from each case for one [`TestClient`].
 macro_rules! shared_cases {
     ($client:ty) => {
         $crate::session::stream_loop::tests::shared_cases!($client:
-            frames_go_from_publisher_to_reader,
-            a_client_that_asks_and_never_reads_is_read_no_further,
-            a_slow_authenticator_is_waited_for,
-            an_authenticator_that_hangs_is_given_up,
-            the_timer_runs_while_the_authenticator_thinks,
-            a_kick_works_while_the_authenticator_thinks,
-            a_hang_up_is_noticed_while_the_authenticator_thinks,
-            a_flood_is_not_read_while_the_authenticator_thinks,
-            a_drain_does_not_wait_for_the_authenticator,
-            only_the_right_password_is_let_in,
-            a_revoked_permit_ends_the_session,
-            a_publisher_that_leaves_during_its_claim_leaves_nothing_behind,
-            a_reader_that_leaves_before_its_source_starts_leaves_nothing_behind,
-            a_source_on_demand_may_take_longer_than_a_handshake,
-            a_silent_client_is_dropped,
-            a_silent_publisher_is_dropped,
-            a_reader_that_takes_nothing_is_dropped,
-            latency_lasts_until_the_socket_takes_the_frame,
-            readers_are_told_when_the_publisher_stays_away
+            frames_reach_the_reader,
+            unread_replies_apply_backpressure,
+            slow_authenticator_is_awaited,
+            hung_authenticator_times_out,
+            timer_runs_during_auth,
+            kick_works_during_auth,
+            hang_up_is_detected_during_auth,
+            flood_is_not_read_during_auth,
+            drain_does_not_wait_for_auth,
+            only_correct_password_is_accepted,
+            revoked_permit_ends_the_session,
+            kick_during_claim_frees_the_path,
+            early_hang_up_leaves_no_reader,
+            on_demand_start_outlasts_handshake_timeout,
+            idle_client_is_dropped,
+            idle_publisher_is_dropped,
+            stalled_reader_is_dropped,
+            latency_includes_socket_wait,
+            readers_end_when_publisher_is_gone
         );
     };
     ($client:ty: $($case:ident),*) => {$(
@@ -52,7 +52,7 @@ macro_rules! shared_cases {
 }
 pub(crate) use shared_cases;
 
-async fn begun<C: TestClient>(node: &TestNode, role: Role) -> C {
+async fn started<C: TestClient>(node: &TestNode, role: Role) -> C {
     let mut client = C::connect(node).await;
     assert!(client.begin(role, None).await);
     client
@@ -65,24 +65,24 @@ fn slow_node() -> TestNode {
     node
 }
 
-/// A reader whose request has waited for half a second.
+/// A reader whose request has been pending for half a second.
 async fn waiting<C: TestClient>(node: &TestNode) -> C {
     let mut client = C::connect(node).await;
     timeout(SECOND / 2, client.begin(Reader, None)).await.expect_err("no answer yet");
     client
 }
 
-/// Sends requests until the server takes none for a second, which must be soon.
+/// Sends requests until a write blocks for a second, which must happen soon.
 async fn flood<C: TestClient>(client: &mut C) {
     let (ping, mut sent) = (C::ping(), 0);
     while let Ok(written) = timeout(SECOND, client.connection().stream.write_all(&ping)).await {
         written.unwrap();
         sent += ping.len();
-        assert!(sent < 64 << 10, "the server reads on");
+        assert!(sent < 64 << 10, "the server keeps reading");
     }
 }
 
-/// Publishes five seconds, more than any protocol needs to know the tracks.
+/// Publishes five seconds of media, enough for any protocol to detect the tracks.
 async fn send_frames<C: TestClient>(client: &mut C) {
     for number in 0..250 {
         client.send_frame(number).await;
@@ -90,14 +90,14 @@ async fn send_frames<C: TestClient>(client: &mut C) {
     }
 }
 
-pub(crate) async fn frames_go_from_publisher_to_reader<C: TestClient>() {
+pub(crate) async fn frames_reach_the_reader<C: TestClient>() {
     let node = TestNode::start("");
     *node.backend.claim_delay.lock() = SECOND / 2;
-    let mut publisher: C = begun(&node, Publisher).await;
+    let mut publisher: C = started(&node, Publisher).await;
     send_frames(&mut publisher).await;
     let path = node.services.fabric.describe(&cam()).unwrap();
-    assert_eq!(path.inbound_bytes, 250 * FRAME_BYTES as u64, "nothing is lost while the claim waits");
-    let mut reader: C = begun(&node, Reader).await;
+    assert_eq!(path.inbound_bytes, 250 * FRAME_BYTES as u64, "nothing is lost while the claim is pending");
+    let mut reader: C = started(&node, Reader).await;
     publisher.send_frame(250).await;
     while reader.next_frame().await.unwrap() < 250 {}
     for number in 251..=255 {
@@ -108,22 +108,22 @@ pub(crate) async fn frames_go_from_publisher_to_reader<C: TestClient>() {
     assert_eq!(states, ["publish", "read"]);
 }
 
-pub(crate) async fn a_client_that_asks_and_never_reads_is_read_no_further<C: TestClient>() {
+pub(crate) async fn unread_replies_apply_backpressure<C: TestClient>() {
     let node = TestNode::start("writeTimeout: 3s");
     let mut client = C::connect(&node).await;
     flood(&mut client).await;
     assert!(matches!(client.connection().ended_within(5).await, SessionEnd::TimedOut(_)));
 }
 
-pub(crate) async fn a_slow_authenticator_is_waited_for<C: TestClient>() {
+pub(crate) async fn slow_authenticator_is_awaited<C: TestClient>() {
     let node = slow_node();
     let mut publication = node.publish().await;
-    let mut reader: C = begun(&node, Reader).await;
+    let mut reader: C = started(&node, Reader).await;
     push_frame(&mut publication, 1);
     assert_eq!(reader.next_frame().await, Some(1));
 }
 
-pub(crate) async fn an_authenticator_that_hangs_is_given_up<C: TestClient>() {
+pub(crate) async fn hung_authenticator_times_out<C: TestClient>() {
     let node = TestNode::start("");
     *node.backend.auth_delay.lock() = 3600 * SECOND;
     let asked = Instant::now();
@@ -131,7 +131,7 @@ pub(crate) async fn an_authenticator_that_hangs_is_given_up<C: TestClient>() {
     assert_eq!(asked.elapsed().as_secs(), PERMIT_TIMEOUT.as_secs());
 }
 
-pub(crate) async fn the_timer_runs_while_the_authenticator_thinks<C: TestClient>() {
+pub(crate) async fn timer_runs_during_auth<C: TestClient>() {
     let mut client: C = waiting(&slow_node()).await;
     let counters = client.connection().record.counters.clone();
     assert_eq!(counters.snapshot().inbound_bytes, 0);
@@ -139,7 +139,7 @@ pub(crate) async fn the_timer_runs_while_the_authenticator_thinks<C: TestClient>
     assert!(counters.snapshot().inbound_bytes > 0, "the tick counts what was read");
 }
 
-pub(crate) async fn a_kick_works_while_the_authenticator_thinks<C: TestClient>() {
+pub(crate) async fn kick_works_during_auth<C: TestClient>() {
     let mut client: C = waiting(&slow_node()).await;
     let kicked = Instant::now();
     client.connection().record.stop(StopReason::Kicked);
@@ -147,17 +147,17 @@ pub(crate) async fn a_kick_works_while_the_authenticator_thinks<C: TestClient>()
     assert_eq!(kicked.elapsed(), Duration::ZERO);
 }
 
-pub(crate) async fn a_hang_up_is_noticed_while_the_authenticator_thinks<C: TestClient>() {
+pub(crate) async fn hang_up_is_detected_during_auth<C: TestClient>() {
     let mut client: C = waiting(&slow_node()).await;
     client.connection().stream.shutdown().await.unwrap();
     assert!(matches!(client.connection().ended_within(2).await, SessionEnd::Closed));
 }
 
-pub(crate) async fn a_flood_is_not_read_while_the_authenticator_thinks<C: TestClient>() {
+pub(crate) async fn flood_is_not_read_during_auth<C: TestClient>() {
     flood(&mut waiting::<C>(&slow_node()).await).await;
 }
 
-pub(crate) async fn a_drain_does_not_wait_for_the_authenticator<C: TestClient>() {
+pub(crate) async fn drain_does_not_wait_for_auth<C: TestClient>() {
     let node = slow_node();
     let mut client = C::connect(&node).await;
     let drain = async {
@@ -168,7 +168,7 @@ pub(crate) async fn a_drain_does_not_wait_for_the_authenticator<C: TestClient>()
     assert_eq!(tokio::join!(client.begin(Publisher, None), drain), (false, Occupants::default()));
 }
 
-pub(crate) async fn only_the_right_password_is_let_in<C: TestClient>() {
+pub(crate) async fn only_correct_password_is_accepted<C: TestClient>() {
     let node = TestNode::start("");
     *node.backend.password.lock() = Some("secret");
     let _publication = node.publish().await;
@@ -181,17 +181,17 @@ pub(crate) async fn only_the_right_password_is_let_in<C: TestClient>() {
     }
 }
 
-pub(crate) async fn a_revoked_permit_ends_the_session<C: TestClient>() {
+pub(crate) async fn revoked_permit_ends_the_session<C: TestClient>() {
     let node = TestNode::start("");
     let _publication = node.publish().await;
-    let mut reader: C = begun(&node, Reader).await;
+    let mut reader: C = started(&node, Reader).await;
     node.backend.revoker.send_replace(());
     assert!(matches!(reader.connection().ended_within(1).await, SessionEnd::Stopped(StopReason::Revoked)));
     assert_eq!(reader.next_frame().await, None);
     assert_eq!(node.services.fabric.occupants().readers, 0);
 }
 
-pub(crate) async fn a_publisher_that_leaves_during_its_claim_leaves_nothing_behind<C: TestClient>() {
+pub(crate) async fn kick_during_claim_frees_the_path<C: TestClient>() {
     let node = TestNode::start("");
     *node.backend.claim_delay.lock() = 8 * SECOND;
     let mut client = C::connect(&node).await;
@@ -206,11 +206,11 @@ pub(crate) async fn a_publisher_that_leaves_during_its_claim_leaves_nothing_behi
     assert_eq!(node.services.fabric.occupants(), Occupants::default());
 }
 
-/// Nobody pulls it: the tests publish in its place.
+/// Nothing pulls this source: the tests publish to the path instead.
 const ON_DEMAND: &str =
     "paths: {cam: {source: 'rtsp://localhost/x', sourceOnDemand: yes, sourceOnDemandStartTimeout: 30s}}";
 
-pub(crate) async fn a_reader_that_leaves_before_its_source_starts_leaves_nothing_behind<C: TestClient>() {
+pub(crate) async fn early_hang_up_leaves_no_reader<C: TestClient>() {
     let node = TestNode::start(ON_DEMAND);
     drop(waiting::<C>(&node).await);
     sleep(3 * SECOND).await;
@@ -219,36 +219,36 @@ pub(crate) async fn a_reader_that_leaves_before_its_source_starts_leaves_nothing
     assert!(!publication.is_read());
 }
 
-pub(crate) async fn a_source_on_demand_may_take_longer_than_a_handshake<C: TestClient>() {
+pub(crate) async fn on_demand_start_outlasts_handshake_timeout<C: TestClient>() {
     let node = TestNode::start(ON_DEMAND);
     let source = async {
         sleep(2 * HANDSHAKE_TIMEOUT).await;
         node.publish().await
     };
-    let (mut reader, mut publication) = tokio::join!(begun::<C>(&node, Reader), source);
+    let (mut reader, mut publication) = tokio::join!(started::<C>(&node, Reader), source);
     push_frame(&mut publication, 1);
     assert_eq!(reader.next_frame().await, Some(1));
 }
 
-pub(crate) async fn a_silent_client_is_dropped<C: TestClient>() {
+pub(crate) async fn idle_client_is_dropped<C: TestClient>() {
     let mut client = C::connect(&TestNode::start("")).await;
     let end = client.connection().ended_within(HANDSHAKE_TIMEOUT.as_secs() + 2).await;
     assert!(matches!(end, SessionEnd::TimedOut(_)));
 }
 
-pub(crate) async fn a_silent_publisher_is_dropped<C: TestClient>() {
+pub(crate) async fn idle_publisher_is_dropped<C: TestClient>() {
     let node = TestNode::start("readTimeout: 4s");
-    let mut publisher: C = begun(&node, Publisher).await;
+    let mut publisher: C = started(&node, Publisher).await;
     send_frames(&mut publisher).await;
     assert_eq!(node.services.fabric.occupants().publishers, 1);
     assert!(matches!(publisher.connection().ended_within(6).await, SessionEnd::TimedOut(_)));
     assert_eq!(node.services.fabric.occupants().publishers, 0);
 }
 
-pub(crate) async fn a_reader_that_takes_nothing_is_dropped<C: TestClient>() {
+pub(crate) async fn stalled_reader_is_dropped<C: TestClient>() {
     let node = TestNode::start("writeTimeout: 2s");
     let mut publication = node.publish().await;
-    let mut reader: C = begun(&node, Reader).await;
+    let mut reader: C = started(&node, Reader).await;
     for number in 0..100 {
         push_frame(&mut publication, number);
         sleep(SECOND / 50).await;
@@ -256,7 +256,7 @@ pub(crate) async fn a_reader_that_takes_nothing_is_dropped<C: TestClient>() {
     assert!(matches!(reader.connection().ended_within(4).await, SessionEnd::TimedOut(_)));
 }
 
-pub(crate) async fn latency_lasts_until_the_socket_takes_the_frame<C: TestClient>() {
+pub(crate) async fn latency_includes_socket_wait<C: TestClient>() {
     let seconds = || {
         let families = weft_cluster::metrics::gather();
         let family = families.iter().find(|family| family.name() == "weft_frame_latency_seconds").unwrap();
@@ -264,9 +264,9 @@ pub(crate) async fn latency_lasts_until_the_socket_takes_the_frame<C: TestClient
     };
     let node = TestNode::start("writeTimeout: 60s");
     let mut publication = node.publish().await;
-    let (mut reader, before): (C, _) = (begun(&node, Reader).await, seconds());
+    let (mut reader, before): (C, _) = (started(&node, Reader).await, seconds());
     sleep(SECOND).await;
-    // One batch, which is more than the connection holds.
+    // A single batch that exceeds the connection's buffer.
     (0..100).for_each(|number| publication.push(frame(number)));
     publication.flush().unwrap();
     sleep(21 * SECOND).await;
@@ -274,10 +274,10 @@ pub(crate) async fn latency_lasts_until_the_socket_takes_the_frame<C: TestClient
     assert!(seconds() - before > 20.0);
 }
 
-pub(crate) async fn readers_are_told_when_the_publisher_stays_away<C: TestClient>() {
+pub(crate) async fn readers_end_when_publisher_is_gone<C: TestClient>() {
     let node = TestNode::start("");
     let publication = node.publish().await;
-    let mut reader: C = begun(&node, Reader).await;
+    let mut reader: C = started(&node, Reader).await;
     drop(publication);
     assert_eq!(reader.next_frame().await, None);
     assert!(matches!(reader.connection().ended_within(1).await, SessionEnd::Fabric(EndReason::PublisherGone)));
