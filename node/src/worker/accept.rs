@@ -1,4 +1,4 @@
-//! Accepts connections, within bounds, and hands each to its server on this worker.
+//! Accepts connections, subject to admission control, and serves each on this worker.
 
 use std::future::Future;
 use std::io;
@@ -16,10 +16,10 @@ use super::admission::{Admission, AdmissionGuard};
 use super::tcp::MaybeTlsStream;
 use crate::limits::HANDSHAKE_TIMEOUT;
 
-/// Pause after an accept that failed for want of descriptors or memory: trying at once would only burn the core.
+/// Pause after `accept` fails for lack of descriptors or memory. Retrying immediately would spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Accepts for ever. `serve` runs one connection from here to its end, in a task of its own.
+/// Accepts connections forever, and runs `serve` for each in its own task.
 pub async fn connections<F>(
     what: &'static str,
     listener: StdListener,
@@ -33,7 +33,7 @@ where
     loop {
         match listener.accept().await {
             Ok((stream, peer)) => {
-                // Who came by IPv4 to an IPv6 socket is known by the address that people know.
+                // Report IPv4 clients of a dual-stack socket by their plain IPv4 address.
                 let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
                 let Some(admitted) = admission.admit(peer.ip()) else {
                     debug!(%peer, "connection refused: too many unauthenticated connections");
@@ -52,7 +52,7 @@ where
     }
 }
 
-/// Does the TLS handshake, in the time that it may take; `None` where it fails.
+/// Performs the TLS handshake; `None` if it fails or times out.
 pub async fn handshake(tls: &TlsAcceptor, stream: TcpStream, peer: SocketAddr) -> Option<TlsStream<TcpStream>> {
     match timeout(HANDSHAKE_TIMEOUT, tls.accept(stream)).await {
         Ok(Ok(stream)) => return Some(stream),

@@ -1,4 +1,4 @@
-//! Who may connect: bounds on connections that have not proven anything yet, and on all together.
+//! Admission control: limits on unauthenticated connections and on the total.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -17,11 +17,11 @@ use crate::limits::{
 #[derive(Debug, Default)]
 pub struct Admission {
     half_open: Mutex<AddressCounts>,
-    /// Clients that wait for the authenticator. Each makes room for another half-open one. Locked after `half_open`.
+    /// Clients waiting for the authenticator. Each raises the half-open limit by one. Locked after `half_open`.
     waiting: Mutex<AddressCounts>,
     all: AtomicU32,
-    /// Bytes that publishers have begun beyond what each has for itself.
-    begun: AtomicUsize,
+    /// Bytes of incomplete frames that publishers hold beyond their individual allowances.
+    incomplete: AtomicUsize,
 }
 
 #[derive(Debug, Default)]
@@ -34,13 +34,13 @@ struct AddressCounts {
 #[derive(Debug)]
 pub struct AdmissionGuard {
     admission: Arc<Admission>,
-    /// The address, while nothing is proven.
+    /// The client's address, while the connection is half open.
     half_open: Option<IpAddr>,
-    /// What this one has of [`Admission::begun`], and since when it wants some.
-    begun: (usize, Option<Now>),
+    /// This connection's share of [`Admission::incomplete`], and when it first needed one.
+    incomplete: (usize, Option<Now>),
 }
 
-/// A place among the clients that wait for the authenticator; counts until dropped.
+/// A slot for a client that is waiting for the authenticator; released on drop.
 #[derive(Debug)]
 pub struct WaitGuard {
     admission: Arc<Admission>,
@@ -67,7 +67,7 @@ impl AddressCounts {
 }
 
 impl Admission {
-    /// Admits a connection that has proven nothing yet, if the bounds allow it.
+    /// Admits a new, unauthenticated connection if the limits allow it.
     pub fn admit(self: &Arc<Self>, address: IpAddr) -> Option<AdmissionGuard> {
         let mut half_open = self.half_open.lock();
         let waiting = self.waiting.lock();
@@ -79,7 +79,7 @@ impl Admission {
         }
         half_open.add(address);
         self.all.fetch_add(1, Ordering::Relaxed);
-        Some(AdmissionGuard { admission: self.clone(), half_open: Some(address), begun: (0, None) })
+        Some(AdmissionGuard { admission: self.clone(), half_open: Some(address), incomplete: (0, None) })
     }
 
     /// Lets a client wait for a slow decision, if the bounds allow it.
@@ -92,7 +92,7 @@ impl Admission {
         Some(WaitGuard { admission: self.clone(), address })
     }
 
-    /// How many clients wait.
+    /// Number of waiting clients.
     pub fn waiting(&self) -> u32 {
         self.waiting.lock().total
     }
@@ -112,15 +112,15 @@ impl AdmissionGuard {
         }
     }
 
-    /// Takes note of how much of what this one sends is begun and not ended. Whether more of it may be read: else nobody would be kept
-    /// from filling the memory with what is never complete.
+    /// Accounts for the bytes of incomplete frames that this connection buffers. Returns whether it may keep reading.
+    /// This stops clients from exhausting memory with frames that they never complete.
     pub fn hold(&mut self, bytes: usize, now: impl FnOnce() -> Now) -> bool {
-        let (held, since) = &mut self.begun;
+        let (held, since) = &mut self.incomplete;
         let wanted = bytes.saturating_sub(BEGUN_BYTES);
         if wanted <= *held {
-            // All workers share the counter: readers, who hold nothing, leave it alone.
+            // All workers share the counter, so avoid writing to it for readers, which hold nothing.
             if wanted < *held {
-                self.admission.begun.fetch_sub(*held - wanted, Ordering::Relaxed);
+                self.admission.incomplete.fetch_sub(*held - wanted, Ordering::Relaxed);
             }
             *held = wanted;
             *since = since.filter(|_| wanted > 0);
@@ -128,20 +128,20 @@ impl AdmissionGuard {
         }
         since.get_or_insert_with(now);
         let more = wanted - *held;
-        if self.admission.begun.fetch_add(more, Ordering::Relaxed) + more > BEGUN_SHARED_BYTES_MAX {
-            self.admission.begun.fetch_sub(more, Ordering::Relaxed);
+        if self.admission.incomplete.fetch_add(more, Ordering::Relaxed) + more > BEGUN_SHARED_BYTES_MAX {
+            self.admission.incomplete.fetch_sub(more, Ordering::Relaxed);
             return false;
         }
         *held = wanted;
         true
     }
 
-    /// Whether what was begun has been so for longer than anything takes.
+    /// Whether a large frame has been incomplete for too long.
     pub fn is_endless(&self, now: Now) -> bool {
-        self.begun.1.is_some_and(|since| now.since(since) > BEGUN_WITHIN)
+        self.incomplete.1.is_some_and(|since| now.since(since) > BEGUN_WITHIN)
     }
 
-    /// Whether it got that far.
+    /// Whether [`Self::establish`] was called.
     pub const fn is_established(&self) -> bool {
         self.half_open.is_none()
     }
@@ -150,7 +150,7 @@ impl AdmissionGuard {
 impl Drop for AdmissionGuard {
     fn drop(&mut self) {
         self.establish();
-        self.admission.begun.fetch_sub(self.begun.0, Ordering::Relaxed);
+        self.admission.incomplete.fetch_sub(self.incomplete.0, Ordering::Relaxed);
         self.admission.all.fetch_sub(1, Ordering::Relaxed);
     }
 }
@@ -160,24 +160,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_begun_and_never_ended_has_an_end() {
+    fn incomplete_frames_are_bounded() {
         let admission = Arc::new(Admission::default());
         let admit = || admission.admit("10.0.0.1".parse().unwrap()).unwrap();
         let (mut greedy, mut modest) = (admit(), admit());
         let at = |seconds: u64| Now::from_micros(seconds * 1_000_000);
         assert!(greedy.hold(BEGUN_SHARED_BYTES_MAX, || at(1)));
-        assert!(modest.hold(BEGUN_BYTES, || at(1)), "each has something for itself");
-        assert!(!modest.hold(BEGUN_BYTES + (1 << 20), || at(2)), "and all share the rest");
+        assert!(modest.hold(BEGUN_BYTES, || at(1)), "each has its own allowance");
+        assert!(!modest.hold(BEGUN_BYTES + (1 << 20), || at(2)), "the rest is shared");
         assert!(!greedy.is_endless(at(2)));
         assert!(greedy.is_endless(at(30)));
         drop(greedy);
         assert!(modest.hold(BEGUN_BYTES + (1 << 20), || at(3)));
-        assert!(modest.hold(0, || at(4)) && !modest.is_endless(at(90)), "it was ended");
-        assert_eq!(admission.begun.load(Ordering::Relaxed), 0);
+        assert!(modest.hold(0, || at(4)) && !modest.is_endless(at(90)), "the frame was completed");
+        assert_eq!(admission.incomplete.load(Ordering::Relaxed), 0);
     }
 
     #[test]
-    fn clients_that_wait_have_a_pool_of_their_own() {
+    fn waiting_clients_have_separate_limits() {
         let admission = Arc::new(Admission::default());
         let host = |number: u32| IpAddr::from(number.to_be_bytes());
         let wait = |address| admission.admit(address).zip(admission.wait(address));
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn one_address_cannot_take_the_place_of_others() {
+    fn one_address_cannot_starve_others() {
         let admission = Arc::new(Admission::default());
         let (greedy, other) = ("10.0.0.1".parse().unwrap(), "10.0.0.2".parse().unwrap());
         let mut held: Vec<AdmissionGuard> =

@@ -1,4 +1,4 @@
-//! Binds what several workers listen on together, and says who holds a port that is taken.
+//! Binds ports that several workers share, and identifies the holder of a port that is in use.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
@@ -8,7 +8,7 @@ use socket2::{Domain, Protocol, Socket, Type};
 use crate::sys::ports::{self, IpProtocol};
 use crate::sys::socket::allow_reuse;
 
-/// Connections that wait to be accepted; the kernel cuts it to `somaxconn`.
+/// The listen backlog; the kernel caps it at `somaxconn`.
 pub const BACKLOG: i32 = 4096;
 
 /// A port could not be bound.
@@ -19,7 +19,7 @@ pub enum BindError {
     Taken {
         /// Which listener.
         what: &'static str,
-        /// Who holds it, in words.
+        /// A description of the process that holds it.
         holder: String,
     },
     /// Something else is wrong with the address.
@@ -27,19 +27,19 @@ pub enum BindError {
     Other {
         /// Which listener.
         what: &'static str,
-        /// Where.
+        /// The requested address.
         address: SocketAddr,
-        /// What the system said.
+        /// The OS error.
         error: io::Error,
     },
 }
 
-/// Who may hold the port already.
+/// Which process may already hold the port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PortSharing {
-    /// Nobody.
+    /// The port must be free.
     Nobody,
-    /// This process, on another host of the machine: its sockets are to be followed by those that are bound now.
+    /// This process, on another local address. The new sockets will replace the old ones.
     Ourselves,
 }
 
@@ -53,12 +53,12 @@ pub fn tcp(
     let wrap = |error| refuse(what, address, IpProtocol::Tcp, error);
     let address = match holders {
         PortSharing::Nobody => {
-            // `SO_REUSEPORT` would let a second server share the port in silence: first ask for it alone.
+            // `SO_REUSEPORT` would silently share the port with another server, so try an exclusive bind first.
             let probe = socket(address, Type::STREAM, Protocol::TCP, false).map_err(wrap)?;
             probe.bind(&address.into()).and_then(|()| probe.listen(1)).map_err(wrap)?;
             local(&probe, address)
         }
-        PortSharing::Ourselves => not_of_others(what, address, IpProtocol::Tcp)?,
+        PortSharing::Ourselves => ensure_no_other_holder(what, address, IpProtocol::Tcp)?,
     };
     (0..workers)
         .map(|_| {
@@ -86,12 +86,12 @@ pub fn udp(
             probe.bind(&address.into()).map_err(wrap)?;
             local(&probe, address)
         }
-        PortSharing::Ourselves => not_of_others(what, address, IpProtocol::Udp)?,
+        PortSharing::Ourselves => ensure_no_other_holder(what, address, IpProtocol::Udp)?,
     };
     (0..workers)
         .map(|_| {
             let socket = socket(address, Type::DGRAM, Protocol::UDP, true)?;
-            // Bursts of several publishers, or to several readers, wait here. The kernel cuts it to its own maximum.
+            // Absorbs bursts from several publishers or to several readers. The kernel caps the size.
             socket.set_recv_buffer_size(read_buffer_bytes.unwrap_or(UDP_BUFFER_BYTES))?;
             socket.set_send_buffer_size(UDP_BUFFER_BYTES)?;
             socket.set_multicast_ttl_v4(MULTICAST_TTL)?;
@@ -102,10 +102,10 @@ pub fn udp(
         .map_err(wrap)
 }
 
-/// Hops of multicast packets: this site, not the world.
+/// TTL of multicast packets, which keeps them within the site.
 pub const MULTICAST_TTL: u32 = 16;
 
-/// Buffer of UDP sockets: 4 MB are 16 ms of 2 Gbit/s, and what Linux commonly allows.
+/// UDP socket buffer size. 4 MB holds 16 ms at 2 Gbit/s, and Linux commonly allows it.
 pub const UDP_BUFFER_BYTES: usize = 4 << 20;
 
 fn socket(address: SocketAddr, kind: Type, protocol: Protocol, share: bool) -> io::Result<Socket> {
@@ -118,15 +118,15 @@ fn socket(address: SocketAddr, kind: Type, protocol: Protocol, share: bool) -> i
     Ok(socket)
 }
 
-/// Where asking for the port alone would meet only ourselves.
-fn not_of_others(what: &'static str, address: SocketAddr, proto: IpProtocol) -> Result<SocketAddr, BindError> {
+/// Checks that no other process holds the port. An exclusive bind would conflict with our own sockets.
+fn ensure_no_other_holder(what: &'static str, address: SocketAddr, proto: IpProtocol) -> Result<SocketAddr, BindError> {
     match ports::taken_by_another(address, proto) {
         Some(holder) => Err(BindError::Taken { what, holder }),
         None => Ok(address),
     }
 }
 
-/// The address with the port that the system chose where 0 was asked for.
+/// The bound address, including the port that the OS chose if 0 was requested.
 fn local(socket: &Socket, asked: SocketAddr) -> SocketAddr {
     socket.local_addr().ok().and_then(|address| address.as_socket()).unwrap_or(asked)
 }
@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn workers_share_a_port_and_others_are_told_who_holds_it() {
+    fn shared_port_rejects_other_servers() {
         let any: SocketAddr = "127.0.0.1:0".parse().unwrap();
         let listeners = tcp("RTSP", any, 2, PortSharing::Nobody).unwrap();
         let address = listeners[0].local_addr().unwrap();
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn our_own_port_can_be_had_on_another_host_too() {
+    fn own_port_rebinds_on_another_address() {
         let listeners = tcp("RTSP", "0.0.0.0:0".parse().unwrap(), 2, PortSharing::Nobody).unwrap();
         let port = listeners[0].local_addr().unwrap().port();
         let narrow = SocketAddr::from(([127, 0, 0, 1], port));

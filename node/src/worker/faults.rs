@@ -1,6 +1,6 @@
-//! Faults where a server's UDP port meets the network: packets that are lost, late, doubled or turned, for experiments.
+//! Fault injection on a server's UDP port, for experiments: packet loss, delay, duplication and corruption.
 //!
-//! Where faults are not enabled none of it is in the way; where none is in force it is one look.
+//! This is bypassed when faults are disabled, and costs a single check when none is active.
 
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
@@ -12,16 +12,16 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use weft_cluster::Clock;
 use weft_cluster::mesh::faults::{Arrival, FaultDirection, Faults};
 
-/// A datagram with its sender and the address of this machine that it was sent to.
+/// A datagram with its sender and its local destination address.
 pub(super) type ReceivedDatagram = (SocketAddr, Option<IpAddr>, Bytes);
 
-/// What happens to a port's packets.
+/// Applies faults to a port's packets.
 #[derive(Debug)]
 pub(super) struct UdpFaults {
     faults: Faults,
     clock: Clock,
     late: UnboundedSender<ReceivedDatagram>,
-    /// Taken by whoever receives.
+    /// Delayed datagrams, read by the receive loop.
     arrives: Mutex<UnboundedReceiver<ReceivedDatagram>>,
 }
 
@@ -31,12 +31,12 @@ impl UdpFaults {
         Self { faults, clock, late, arrives: Mutex::new(arrives) }
     }
 
-    /// Whether anything may happen.
+    /// Whether any fault is active.
     pub(super) fn is_any(&self) -> bool {
         self.faults.is_any()
     }
 
-    /// Sends what is not lost, now or later.
+    /// Sends a packet, unless a fault drops it. A fault may also delay it.
     pub(super) fn send(&self, to: SocketAddr, packet: &[u8], send: impl Fn(&[u8]) + Clone + 'static) {
         for arrival in self.faults.pass(to, FaultDirection::Out, packet.len()) {
             let (bytes, send) = (turned(packet, arrival), send.clone());
@@ -50,7 +50,7 @@ impl UdpFaults {
         }
     }
 
-    /// Gives on what is not lost, at once or, through [`Self::arrival`], later.
+    /// Delivers a packet, unless a fault drops it. Delayed packets come through [`Self::arrival`].
     pub(super) fn receive(
         &self,
         (from, to, packet): ReceivedDatagram,
@@ -71,11 +71,11 @@ impl UdpFaults {
         }
     }
 
-    /// Waits for a datagram that was late.
+    /// Waits for a delayed datagram.
     pub(super) async fn arrival(self: Rc<Self>) -> ReceivedDatagram {
         match self.arrives.lock().await.recv().await {
             Some(received) => received,
-            // This end is held here.
+            // Unreachable: `self` holds the sender.
             None => std::future::pending().await,
         }
     }

@@ -39,7 +39,7 @@ impl WorkerPool {
         self.arbiters.len()
     }
 
-    /// Whether there is no worker; never.
+    /// Always false: there is at least one worker.
     pub const fn is_empty(&self) -> bool {
         self.arbiters.is_empty()
     }
@@ -56,40 +56,40 @@ impl WorkerPool {
         }
     }
 
-    /// Ways to run something on one of them.
+    /// Handles for spawning work on individual workers.
     pub fn handles(&self) -> Vec<ArbiterHandle> {
         self.arbiters.iter().map(Arbiter::handle).collect()
     }
 
-    /// Ends the threads once their present tasks yield. One that waits for work that it has given away, such as a name that
-    /// nobody answers for, is not waited for: it ends with the process.
+    /// Stops the threads once their current tasks yield. A thread stuck on blocking work, such as a hung DNS lookup, is
+    /// left to end with the process.
     pub fn stop(self) {
         for arbiter in &self.arbiters {
             arbiter.stop();
         }
-        let (tell, ended) = mpsc::channel();
+        let (done, ended) = mpsc::channel();
         let waiting = thread::Builder::new().name("stop".into()).spawn(move || {
             for arbiter in self.arbiters {
                 let _ = arbiter.join();
             }
-            let _ = tell.send(());
+            let _ = done.send(());
         });
-        if waiting.is_err() || ended.recv_timeout(STOP_WITHIN).is_err() {
+        if waiting.is_err() || ended.recv_timeout(STOP_TIMEOUT).is_err() {
             tracing::debug!("a worker has not ended yet; not waiting for it");
         }
     }
 }
 
-/// Long for what is left to do once all sessions are closed, and short for who waits for the node's end.
-const STOP_WITHIN: Duration = Duration::from_millis(500);
+/// Ample for cleanup once all sessions are closed, yet short enough not to delay shutdown noticeably.
+const STOP_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Worker {
-    /// The worker of this thread, if it is one's.
+    /// The current thread's worker, if any.
     pub fn current() -> Option<Rc<Self>> {
         WORKER.with(|worker| worker.get().cloned())
     }
 
-    /// The worker of this thread, started when it is asked for first.
+    /// The current thread's worker, started on first use.
     fn of_this_thread(index: usize) -> Rc<Self> {
         WORKER.with(|worker| worker.get_or_init(|| Self::start(index)).clone())
     }
@@ -101,12 +101,12 @@ impl Worker {
         worker
     }
 
-    /// Counts from 0.
+    /// The zero-based index.
     pub const fn index(&self) -> usize {
         self.index
     }
 
-    /// What streams wake when they have more for this worker's sessions.
+    /// The waker that streams signal when they have data for this worker's sessions.
     pub const fn gate(&self) -> &Arc<WorkerWaker> {
         &self.gate
     }
@@ -161,18 +161,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_end_does_not_wait_for_a_name_that_nobody_answers_for() {
+    fn stop_ignores_hung_dns_lookups() {
         actix_rt::System::new().block_on(async {
             let pool = WorkerPool::start(2);
-            let (begun, has_begun) = mpsc::channel();
-            pool.run(vec![begun.clone(), begun], |_, begun| {
-                // Names are looked up like this: on a thread that waits.
+            let (started, has_started) = mpsc::channel();
+            pool.run(vec![started.clone(), started], |_, started| {
+                // DNS lookups run like this, on a blocking thread.
                 actix_rt::task::spawn_blocking(move || {
-                    begun.send(()).unwrap();
+                    started.send(()).unwrap();
                     thread::sleep(Duration::from_secs(10));
                 });
             });
-            (0..2).for_each(|_| has_begun.recv().unwrap());
+            (0..2).for_each(|_| has_started.recv().unwrap());
             let asked = Instant::now();
             pool.stop();
             assert!(asked.elapsed() < Duration::from_secs(5), "{:?}", asked.elapsed());

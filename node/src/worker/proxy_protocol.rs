@@ -1,8 +1,8 @@
-//! The PROXY protocol (HAProxy's `proxy-protocol.txt`, versions 1 and 2): a proxy that is trusted says in front of a
-//! connection for whom it was made.
+//! The PROXY protocol (HAProxy's `proxy-protocol.txt`, versions 1 and 2): a trusted proxy prefixes a connection with
+//! the client's address.
 //!
-//! The header is read to its last byte and no further, so that what follows, TLS or RTMP or RTSP, finds the connection as a
-//! client would have left it. A trusted address that sends none speaks for itself.
+//! Exactly the header is consumed, so TLS, RTMP or RTSP sees the bytes that the client sent. A trusted peer that sends
+//! no header is treated as the client.
 
 use std::io;
 use std::net::SocketAddr;
@@ -18,16 +18,16 @@ use crate::limits::{HANDSHAKE_TIMEOUT, PROXY_HEADER_BYTES_MAX};
 /// The longest header of version 1 (section 2.1).
 const LINE_BYTES_MAX: usize = 107;
 
-/// The client at the far end of a connection: `peer`, or whom it speaks for where it is trusted.
+/// Returns the client's address: the one in the PROXY header if `peer` is trusted, otherwise `peer`.
 ///
 /// # Errors
-/// When a header is cut, too slow or makes no sense: then nothing that follows can be believed.
+/// If the header is truncated, too slow or malformed, because the rest of the connection cannot be trusted.
 pub async fn client(stream: &mut TcpStream, peer: SocketAddr, trusted: &[IpRange]) -> io::Result<SocketAddr> {
     if !trusted.iter().any(|range| range.contains(peer.ip())) {
         return Ok(peer);
     }
-    let said = timeout(HANDSHAKE_TIMEOUT, read(stream)).await.map_err(|_| io::ErrorKind::TimedOut)??;
-    let Some(client) = said else { return Ok(SocketAddr::new(peer.ip().to_canonical(), peer.port())) };
+    let parsed = timeout(HANDSHAKE_TIMEOUT, read(stream)).await.map_err(|_| io::ErrorKind::TimedOut)??;
+    let Some(client) = parsed else { return Ok(SocketAddr::new(peer.ip().to_canonical(), peer.port())) };
     // A forwarded loopback address may belong to another machine.
     let address = Some(client.ip().to_canonical()).filter(|address| !address.is_loopback());
     Ok(SocketAddr::new(address.unwrap_or(UNKNOWN_CLIENT), client.port()))
@@ -37,14 +37,14 @@ async fn read(stream: &mut TcpStream) -> io::Result<Option<SocketAddr>> {
     let mut first = [0];
     stream.peek(&mut first).await?;
     match first {
-        // No request and no handshake begins so: RTSP has a `P` in PLAY and PAUSE, which come later.
+        // No handshake or first request starts with these bytes: RTSP's PLAY and PAUSE only come later.
         [b'P'] => line(stream).await,
         [b'\r'] => block(stream).await,
         _ => Ok(None),
     }
 }
 
-/// Version 1: a line, read byte by byte, for nothing says how long it is.
+/// Version 1: a text line, read byte by byte because it has no length prefix.
 async fn line(stream: &mut TcpStream) -> io::Result<Option<SocketAddr>> {
     let mut line = Vec::with_capacity(LINE_BYTES_MAX);
     while !line.ends_with(b"\r\n") {
@@ -61,7 +61,7 @@ async fn line(stream: &mut TcpStream) -> io::Result<Option<SocketAddr>> {
     })
 }
 
-/// Version 2: a head that says how much follows.
+/// Version 2: a fixed header that gives the length of the rest.
 async fn block(stream: &mut TcpStream) -> io::Result<Option<SocketAddr>> {
     const HEAD_BYTES: usize = 16;
     let mut block = vec![0; HEAD_BYTES];
@@ -73,7 +73,7 @@ async fn block(stream: &mut TcpStream) -> io::Result<Option<SocketAddr>> {
     block.resize(HEAD_BYTES + length, 0);
     stream.read_exact(&mut block[HEAD_BYTES..]).await?;
     let header = v2::Header::try_from(&block[..]).map_err(invalid)?;
-    // The proxy's own connections, to see whether we are well, are its own.
+    // LOCAL marks the proxy's own connections, such as health checks.
     Ok(match header.addresses {
         _ if header.command == v2::Command::Local => None,
         v2::Addresses::IPv4(both) => Some((both.source_address, both.source_port).into()),
@@ -93,8 +93,8 @@ mod tests {
 
     use super::*;
 
-    /// What is made of these bytes, and what is left for whoever comes next.
-    async fn said(bytes: &[u8], trusted: &str) -> (io::Result<String>, Vec<u8>) {
+    /// Returns the client address parsed from these bytes, and the unread rest.
+    async fn parsed(bytes: &[u8], trusted: &str) -> (io::Result<String>, Vec<u8>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut proxy = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (mut stream, peer) = listener.accept().await.unwrap();
@@ -111,33 +111,33 @@ mod tests {
     const LOCALHOST: &str = "127.0.0.0/8";
 
     #[tokio::test]
-    async fn both_versions_say_who_the_client_is_and_leave_the_rest() {
+    async fn both_versions_consume_only_the_header() {
         let line = b"PROXY TCP4 203.0.113.7 192.0.2.1 56324 1935\r\n\x03rest";
-        let (client, rest) = said(line, LOCALHOST).await;
+        let (client, rest) = parsed(line, LOCALHOST).await;
         assert_eq!((client.unwrap().as_str(), &rest[..]), ("203.0.113.7:56324", &b"\x03rest"[..]));
         let head = b"\r\n\r\n\0\r\nQUIT\n\x21\x11\x00\x0c";
         let addresses = [203, 0, 113, 7, 192, 0, 2, 1, 0xdc, 0x04, 0x07, 0x8f];
-        let (client, rest) = said(&[&head[..], &addresses, b"\x03rest"].concat(), LOCALHOST).await;
+        let (client, rest) = parsed(&[&head[..], &addresses, b"\x03rest"].concat(), LOCALHOST).await;
         assert_eq!((client.unwrap().as_str(), &rest[..]), ("203.0.113.7:56324", &b"\x03rest"[..]));
     }
 
     #[tokio::test]
-    async fn who_is_not_trusted_is_not_listened_to_and_who_says_nothing_speaks_for_itself() {
+    async fn untrusted_or_missing_header_keeps_peer() {
         let line = b"PROXY TCP4 203.0.113.7 192.0.2.1 56324 1935\r\n";
-        let (client, rest) = said(line, "10.0.0.0/8").await;
+        let (client, rest) = parsed(line, "10.0.0.0/8").await;
         assert_eq!((client.unwrap().as_str(), &rest[..]), ("itself", &line[..]));
-        let (client, rest) = said(b"\x03handshake", LOCALHOST).await;
+        let (client, rest) = parsed(b"\x03handshake", LOCALHOST).await;
         assert_eq!((client.unwrap().as_str(), rest.len()), ("itself", 10));
         let local = b"\r\n\r\n\0\r\nQUIT\n\x20\x00\x00\x00";
-        assert_eq!(said(local, LOCALHOST).await.0.unwrap(), "itself");
+        assert_eq!(parsed(local, LOCALHOST).await.0.unwrap(), "itself");
     }
 
     #[tokio::test]
-    async fn nonsense_ends_the_connection() {
+    async fn malformed_header_is_an_error() {
         let long = [&b"PROXY TCP4 "[..], &[b'1'; 200]].concat();
         let much = b"\r\n\r\n\0\r\nQUIT\n\x21\x11\xff\xff";
         for bytes in [&b"PROXY TCP4 x y 1 2\r\n"[..], b"PROXY", &long, much, b"\r\n\r\n\0\r\nQUIX\n\x21\x11\0\0"] {
-            assert!(said(bytes, LOCALHOST).await.0.is_err(), "{bytes:?}");
+            assert!(parsed(bytes, LOCALHOST).await.0.is_err(), "{bytes:?}");
         }
     }
 
@@ -145,7 +145,7 @@ mod tests {
     async fn unnamed_and_loopback_clients_are_unknown() {
         let unspecified = b"\r\n\r\n\0\r\nQUIT\n\x21\x00\x00\x00rest";
         for bytes in [&b"PROXY UNKNOWN\r\nrest"[..], b"PROXY TCP4 127.0.0.1 127.0.0.1 1 1935\r\nrest", unspecified] {
-            let (client, rest) = said(bytes, LOCALHOST).await;
+            let (client, rest) = parsed(bytes, LOCALHOST).await;
             assert!(client.unwrap().starts_with("0.0.0.0:") && rest == b"rest", "{bytes:?}");
         }
     }

@@ -1,4 +1,4 @@
-//! Datagrams that the system refused to send: counted, and named once in a while.
+//! Counts datagrams that the OS refused to send, and logs them at a limited rate.
 
 use std::cell::Cell;
 use std::io;
@@ -7,14 +7,14 @@ use std::time::{Duration, Instant};
 
 use tracing::{debug, warn};
 
-/// Errors of a port that are named: one line says what is wrong, and thousands a second would say no more.
-const EVERY: Duration = Duration::from_secs(10);
+/// Minimum interval between log lines for one port.
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-/// What a port could not send.
+/// The send errors of one port.
 #[derive(Debug)]
 pub(super) struct SendErrors {
     port: SocketAddr,
-    /// Since the last line.
+    /// Datagrams lost since the last log line.
     count: Cell<usize>,
     logged_at: Cell<Option<Instant>>,
 }
@@ -24,7 +24,7 @@ impl SendErrors {
         Self { port, count: Cell::new(0), logged_at: Cell::new(None) }
     }
 
-    /// Counts some, and says so if it has not just done it.
+    /// Counts lost datagrams, and logs the error unless one was logged recently.
     pub(super) fn add(&self, to: SocketAddr, datagrams: usize, error: &io::Error) {
         if error.kind() == io::ErrorKind::ConnectionRefused {
             // The client has closed its port; its session notices by itself.
@@ -32,7 +32,7 @@ impl SendErrors {
             return;
         }
         self.count.set(self.count.get() + datagrams);
-        if self.logged_at.get().is_none_or(|logged| logged.elapsed() >= EVERY) {
+        if self.logged_at.get().is_none_or(|logged| logged.elapsed() >= LOG_INTERVAL) {
             self.logged_at.set(Some(Instant::now()));
             let lost = self.count.replace(0);
             warn!(port = %self.port, %to, lost, "datagrams cannot be sent: {error}");

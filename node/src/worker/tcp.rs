@@ -16,15 +16,15 @@ use crate::sys;
 /// Slices handed to one `writev`. A batch is rarely longer: a 4K keyframe is one slice.
 const SLICES_MAX: usize = 64;
 
-/// Unsent bytes that the kernel holds for a connection. More would be a delay that no skip rule can undo: 256 KB are 1 s
-/// of 2 Mbit/s, and enough for 1 Gbit/s at a round trip of 2 ms.
+/// Limit on a connection's unsent bytes in the kernel. More would add delay that skipping cannot undo: 256 KB is 1 s at
+/// 2 Mbit/s, and enough for 1 Gbit/s at a round trip of 2 ms.
 const UNSENT_BYTES_MAX: u32 = 256 << 10;
 
-/// Room for one packet of Ethernet's size.
-const ROOM_BYTES: usize = 2048;
+/// Space for one Ethernet-sized packet.
+const SPARE_BYTES_MIN: usize = 2048;
 
-/// Answers that may wait for a peer that takes none, before it is listened to no more. A player asks for some hundred bytes at a
-/// time, and the largest answer is a description of some kilobytes.
+/// Bytes of unread replies at which we stop reading from a peer. A typical reply is a few hundred bytes, and the
+/// largest is an SDP of a few kilobytes.
 const ANSWER_BYTES_MAX: usize = 8 << 10;
 
 /// A connection, plain or encrypted.
@@ -37,7 +37,7 @@ pub enum MaybeTlsStream {
 }
 
 impl MaybeTlsStream {
-    /// Sets what every media connection wants: no Nagle, little unsent data in the kernel.
+    /// Sets the socket options for media: no Nagle, keep-alive, and little unsent data in the kernel.
     pub fn tune(stream: &TcpStream) -> io::Result<()> {
         stream.set_nodelay(true)?;
         socket2::SockRef::from(stream).set_keepalive(true)?;
@@ -52,7 +52,7 @@ impl MaybeTlsStream {
         }
     }
 
-    /// Its addresses: this end's, the other one's.
+    /// The local and the remote address.
     pub fn addresses(&self) -> io::Result<(SocketAddr, SocketAddr)> {
         let stream = match self {
             Self::Plain(stream) => stream,
@@ -61,7 +61,7 @@ impl MaybeTlsStream {
         Ok((stream.local_addr()?, stream.peer_addr()?))
     }
 
-    /// What an [`WriteQueue`] is drained into.
+    /// The writer to drain a [`WriteQueue`] into.
     pub fn writer(&mut self) -> &mut (dyn AsyncWrite + Unpin) {
         match self {
             Self::Plain(stream) => stream,
@@ -70,15 +70,15 @@ impl MaybeTlsStream {
     }
 }
 
-/// Reads what is there into `buffer`; 0 is the end. When less than a packet's room is left, `chunk` more bytes are
-/// allocated: packets lie one behind the other in their chunk and share it.
+/// Reads available bytes into `buffer`; 0 means EOF. Allocates `chunk` more bytes when there is no space for a packet,
+/// so consecutive packets share one allocation.
 pub fn poll_read_chunk(
     reader: &mut (impl AsyncRead + Unpin),
     cx: &mut Context<'_>,
     buffer: &mut BytesMut,
     chunk: usize,
 ) -> Poll<io::Result<usize>> {
-    if buffer.capacity() - buffer.len() < chunk.min(ROOM_BYTES) {
+    if buffer.capacity() - buffer.len() < chunk.min(SPARE_BYTES_MIN) {
         buffer.reserve(chunk);
     }
     let mut target = ReadBuf::uninit(buffer.spare_capacity_mut());
@@ -91,13 +91,13 @@ pub fn poll_read_chunk(
     Poll::Ready(Ok(count))
 }
 
-/// What waits to be written. Media waits in the stream's log, so this holds one batch at most.
+/// Pending output. Media waits in the stream's log, so this holds at most one batch.
 #[derive(Debug, Default)]
 pub struct WriteQueue {
     queue: VecDeque<Bytes>,
     written: u64,
     flushing: bool,
-    /// Bytes of answers since nothing waited last.
+    /// Bytes of replies queued since the queue was last empty.
     answers: usize,
 }
 
@@ -109,24 +109,24 @@ impl WriteQueue {
         }
     }
 
-    /// Adds what the peer has asked for.
+    /// Appends a reply to a request.
     pub fn answer(&mut self, bytes: Bytes) {
         self.answers += bytes.len();
         self.push(bytes);
     }
 
-    /// Whether the peer has asked for so much without taking it that nothing more of it is to be read: whoever only asks would
-    /// fill the memory otherwise.
+    /// Whether so many replies are unread that reading from the peer must pause. Otherwise a peer that sends requests
+    /// and never reads would exhaust memory.
     pub const fn is_owed(&self) -> bool {
         self.answers >= ANSWER_BYTES_MAX
     }
 
-    /// Whether all is written.
+    /// Whether everything has been written.
     pub fn is_empty(&self) -> bool {
         self.queue.is_empty() && !self.flushing
     }
 
-    /// Bytes written since the beginning.
+    /// Total bytes written.
     pub const fn written(&self) -> u64 {
         self.written
     }
@@ -157,7 +157,7 @@ impl WriteQueue {
             self.flushing = false;
         }
         self.answers = 0;
-        self.give_back();
+        self.shrink();
         Poll::Ready(Ok(()))
     }
 
@@ -173,8 +173,8 @@ impl WriteQueue {
         }
     }
 
-    /// A burst leaves a large queue behind; thousands of readers must not keep theirs.
-    fn give_back(&mut self) {
+    /// Frees the capacity left by a burst, which would add up over thousands of readers.
+    fn shrink(&mut self) {
         if self.queue.capacity() > SLICES_MAX {
             self.queue = VecDeque::new();
         }

@@ -1,4 +1,4 @@
-//! How a worker's pump tells a session that its stream has more, without atomics: both live on one thread.
+//! Lets a worker's pump wake a session when its stream has data. Both run on one thread, so no atomics are needed.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -25,7 +25,7 @@ impl ReaderWaker {
         }
     }
 
-    /// Takes the wake-up; when there was none, wakes `cx` at the next.
+    /// Consumes a pending wake-up. If there is none, registers `cx` for the next.
     pub fn poll(&self, cx: &Context<'_>) -> bool {
         if self.woken.take() {
             return true;

@@ -1,4 +1,5 @@
-//! UDP ports that all sessions of a node share. A [`UdpPort`] sends and receives in batches (GSO, GRO); a [`UdpRouter`] finds the session.
+//! UDP ports that all sessions of a node share. A [`UdpPort`] sends and receives in batches (GSO, GRO); a [`UdpRouter`]
+//! finds the session.
 
 mod router;
 
@@ -29,7 +30,7 @@ const READS_PER_TURN: usize = 64;
 #[derive(Debug)]
 pub struct UdpPort {
     own: Rc<RawUdpSocket>,
-    /// What experiments do to its packets.
+    /// Faults that experiments inject into its packets.
     faulty: Option<Rc<UdpFaults>>,
 }
 
@@ -40,18 +41,18 @@ struct RawUdpSocket {
     state: UdpSocketState,
     /// Bound to an IPv6 address, so that IPv4 peers have mapped ones.
     is_ipv6: bool,
-    /// Bound to all of the machine's addresses; otherwise there is nothing to say of which one it sends from.
+    /// Bound to the wildcard address. Otherwise the source address is fixed.
     is_wildcard: bool,
-    /// Where the way is narrower than packets are: the kernel cuts single ones, and none of several that it is given at once.
-    narrow: RefCell<HashSet<IpAddr>>,
+    /// Destinations whose path MTU is below our packet size. The kernel fragments single packets, but not GSO batches.
+    small_mtu: RefCell<HashSet<IpAddr>>,
     failures: SendErrors,
 }
 
-/// Destinations behind narrow ways that are remembered; beyond that it is found out anew.
-const NARROW_MAX: usize = 1024;
+/// Maximum number of small-MTU destinations to remember. The set is cleared when it is full.
+const SMALL_MTU_MAX: usize = 1024;
 
 impl RawUdpSocket {
-    /// Sends a datagram, or several of `segment` bytes; says how many bytes have left or never will.
+    /// Sends a datagram, or several of `segment` bytes. Returns how many bytes were sent or dropped.
     fn try_send(
         &self,
         from: Option<IpAddr>,
@@ -60,12 +61,12 @@ impl RawUdpSocket {
         segment: Option<usize>,
     ) -> io::Result<usize> {
         let size = segment.unwrap_or(contents.len()).max(1);
-        if size < contents.len() && self.takes_several(to) {
+        if size < contents.len() && self.supports_gso(to) {
             match self.send(from, to, contents, segment) {
                 Ok(()) => return Ok(contents.len()),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Err(error),
-                // The card, the driver or the way takes no several at once: the same again, one by one.
-                Err(error) if sys::socket::exceeds_mtu(&error) => self.is_narrow(to),
+                // The NIC, driver or route cannot handle GSO: retry one packet at a time.
+                Err(error) if sys::socket::exceeds_mtu(&error) => self.mark_small_mtu(to),
                 Err(error) if sys::socket::lacks_segmentation(&error) => {}
                 Err(error) => {
                     self.failures.add(to, contents.len().div_ceil(size), &error);
@@ -86,17 +87,17 @@ impl RawUdpSocket {
         Ok(sent)
     }
 
-    /// Whether datagrams can be given to the kernel several at once (GSO). `quinn-udp` notes where the machine refuses that.
-    fn takes_several(&self, to: SocketAddr) -> bool {
-        self.state.max_gso_segments() > 1 && !self.narrow.borrow().contains(&to.ip())
+    /// Whether GSO can be used for this destination. `quinn-udp` detects hosts that do not support it.
+    fn supports_gso(&self, to: SocketAddr) -> bool {
+        self.state.max_gso_segments() > 1 && !self.small_mtu.borrow().contains(&to.ip())
     }
 
-    fn is_narrow(&self, to: SocketAddr) {
-        let mut narrow = self.narrow.borrow_mut();
-        if narrow.len() >= NARROW_MAX {
-            narrow.clear();
+    fn mark_small_mtu(&self, to: SocketAddr) {
+        let mut small_mtu = self.small_mtu.borrow_mut();
+        if small_mtu.len() >= SMALL_MTU_MAX {
+            small_mtu.clear();
         }
-        narrow.insert(to.ip());
+        small_mtu.insert(to.ip());
     }
 
     fn send(&self, from: Option<IpAddr>, to: SocketAddr, contents: &[u8], segment: Option<usize>) -> io::Result<()> {
@@ -118,29 +119,30 @@ impl UdpPort {
         let (is_ipv6, is_wildcard) = (local.is_ipv6(), local.ip().is_unspecified());
         sys::socket::allow_fragments(&socket, is_ipv6)?;
         let (socket, failures) = (UdpSocket::from_std(socket)?, SendErrors::of(local));
-        let own = RawUdpSocket { socket, state, is_ipv6, is_wildcard, narrow: RefCell::default(), failures };
+        let own = RawUdpSocket { socket, state, is_ipv6, is_wildcard, small_mtu: RefCell::default(), failures };
         Ok(Self { own: Rc::new(own), faulty: None })
     }
 
-    /// The same, with whatever these faults do to its packets.
+    /// Like [`Self::new`], with fault injection.
     pub fn with_faults(socket: std::net::UdpSocket, faults: Faults, clock: Clock) -> io::Result<Self> {
         let faulty = Some(Rc::new(UdpFaults::new(faults, clock)));
         Ok(Self { faulty, ..Self::new(socket)? })
     }
 
-    /// Where it is bound.
+    /// The bound address.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         self.own.socket.local_addr()
     }
 
-    /// Sends one datagram, or several of `segment` bytes (the last may be shorter), in one call where that can be. Says how many of the
-    /// bytes are done with; the rest is to be sent when [`Self::poll_writable`] says so. The only error is that nothing can be sent now:
-    /// others are counted, and logged here.
+    /// Sends one datagram, or several of `segment` bytes (the last may be shorter), in one system call if possible.
+    /// Returns the number of bytes consumed; send the rest once [`Self::poll_writable`] is ready. The only error is
+    /// `WouldBlock`: others are counted and logged here.
     pub fn try_send(&self, to: SocketAddr, contents: &[u8], segment: Option<usize>) -> io::Result<usize> {
         self.try_send_from(None, to, contents, segment)
     }
 
-    /// The same from one of the machine's addresses: a client that has asked another one does not take the answer.
+    /// Like [`Self::try_send`], from a given local address. Clients ignore replies from an address they did not
+    /// contact.
     pub fn try_send_from(
         &self,
         from: Option<IpAddr>,
@@ -163,7 +165,8 @@ impl UdpPort {
         self.own.socket.poll_send_ready(cx)
     }
 
-    /// Receives until the socket fails. Passes each datagram to `route`, with its sender and the local address that it was sent to.
+    /// Receives until the socket fails. Passes each datagram to `route`, with its sender and the local address that it
+    /// was sent to.
     pub async fn receive(&self, mut route: impl FnMut(SocketAddr, Option<IpAddr>, &[u8])) {
         let mut buffer = vec![0; RECEIVE_BYTES];
         loop {
@@ -207,7 +210,7 @@ impl UdpPort {
                 match faulty {
                     Some(faulty) => faulty
                         .receive((from, to, Bytes::copy_from_slice(bytes)), &mut |from, to, bytes| {
-                            route(from, to, &bytes);
+                            route(from, to, &bytes)
                         }),
                     None => route(from, to, bytes),
                 }
@@ -216,13 +219,13 @@ impl UdpPort {
     }
 }
 
-/// Segments of one GSO send; the kernel takes 64 at most, and 64 KB together.
+/// Segments per GSO send. The kernel accepts at most 64, and 64 KB in total.
 const SEGMENTS_MAX: usize = 64;
 
 /// Bytes of one GSO send.
 const SEND_BYTES_MAX: usize = 64_000;
 
-/// Runs of packets that can leave in one GSO send: all of one size but the last, which may be shorter.
+/// Groups packets into runs for one GSO send each: all of equal size except the last, which may be shorter.
 pub fn gso_runs(sizes: impl Iterator<Item = usize>) -> impl Iterator<Item = (Range<usize>, Option<usize>)> {
     let (mut sizes, mut end) = (sizes.peekable(), 0);
     std::iter::from_fn(move || {
@@ -238,13 +241,13 @@ pub fn gso_runs(sizes: impl Iterator<Item = usize>) -> impl Iterator<Item = (Ran
     })
 }
 
-/// Bytes of datagrams that the kernel may put together: what a length of UDP can say.
+/// Size of the receive buffer. The UDP length field limits coalesced datagrams to 64 KB.
 const RECEIVE_BYTES: usize = 64 << 10;
 
 /// An IPv4 client of an IPv6 socket has a mapped address; sessions know it by its plain one.
 pub fn canonical(address: SocketAddr) -> SocketAddr {
     match address.ip().to_canonical() {
-        // An address of one link keeps the link that it is of.
+        // Keep the scope id of a link-local address.
         IpAddr::V6(_) => address,
         v4 => SocketAddr::new(v4, address.port()),
     }
@@ -254,7 +257,7 @@ pub fn canonical(address: SocketAddr) -> SocketAddr {
 mod tests {
     use super::*;
 
-    /// What comes to a socket within a second.
+    /// Receives up to `count` datagrams, waiting at most a second for each.
     fn arrived(socket: &std::net::UdpSocket, count: usize) -> Vec<Vec<u8>> {
         socket.set_read_timeout(Some(std::time::Duration::from_secs(1))).unwrap();
         let mut buffer = [0; 2000];
@@ -263,11 +266,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn packets_leave_one_by_one_where_the_system_takes_no_several() {
+    async fn falls_back_when_gso_is_unsupported() {
         let reader = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
         let own = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
         own.set_nonblocking(true).unwrap();
-        // Linux refuses segmentation offload without checksums, as it does where a card cannot make them.
+        // Linux refuses GSO without checksums, as it does when the NIC cannot compute them.
         sys::socket::send_no_checksums(&own).unwrap();
         let port = UdpPort::new(own).unwrap();
         port.own.socket.writable().await.unwrap();
@@ -276,12 +279,13 @@ mod tests {
             let sent = port.try_send(reader.local_addr().unwrap(), &packets.concat(), Some(100)).unwrap();
             assert_eq!((sent, arrived(&reader, 3)), (240, packets.map(<[u8]>::to_vec).to_vec()));
         }
-        assert_eq!(port.own.state.max_gso_segments(), 1, "the system has refused it");
+        assert_eq!(port.own.state.max_gso_segments(), 1, "the kernel refused GSO");
     }
 
     #[tokio::test]
     async fn coalesced_datagrams_are_split() {
-        let [sender, receiver] = [(); 2].map(|()| UdpPort::new(std::net::UdpSocket::bind("127.0.0.1:0").unwrap()).unwrap());
+        let [sender, receiver] =
+            [(); 2].map(|()| UdpPort::new(std::net::UdpSocket::bind("127.0.0.1:0").unwrap()).unwrap());
         sender.own.socket.writable().await.unwrap();
         sender.try_send(receiver.local_addr().unwrap(), &[7; 240], Some(100)).unwrap();
         let (sizes, mut received) = tokio::sync::mpsc::unbounded_channel();
@@ -292,13 +296,13 @@ mod tests {
     }
 
     #[test]
-    fn equal_packets_and_one_shorter_leave_together() {
+    fn gso_run_ends_at_shorter_packet() {
         let runs: Vec<_> = gso_runs([30, 1400, 1400, 600, 1400, 1400].into_iter()).collect();
         assert_eq!(runs, [(0..30, None), (30..3430, Some(1400)), (3430..6230, Some(1400))]);
     }
 
     #[test]
-    fn a_run_ends_at_what_the_kernel_takes() {
+    fn gso_run_respects_kernel_limits() {
         let runs = gso_runs(std::iter::repeat_n(100, 130));
         assert_eq!(runs.map(|(range, _)| range.len()).collect::<Vec<_>>(), [6400, 6400, 200]);
         assert!(gso_runs(std::iter::repeat_n(1400, 100)).all(|(range, _)| range.len() <= SEND_BYTES_MAX));

@@ -1,7 +1,7 @@
 //! Routes the datagrams of a shared port to sessions, by sender address.
 //!
-//! The kernel picks the worker whose socket gets a datagram, and the session may run on another one. Routers and inboxes are therefore
-//! shared between threads.
+//! The kernel picks the worker whose socket gets a datagram, and the session may run on another one. Routers and
+//! inboxes are therefore shared between threads.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -94,8 +94,8 @@ impl<T> UdpInbox<T> {
         self.push(tag, bytes, |_| Bytes::copy_from_slice(bytes));
     }
 
-    /// Queues a datagram whose payload may stay in a stream's log. Such copies share a chunk, but only within one session: otherwise
-    /// a frame that is kept for long would pin the memory of other streams.
+    /// Queues a datagram whose payload may stay in a stream's log. Such copies share a chunk, but only within one
+    /// session: otherwise a frame that is kept for long would pin the memory of other streams.
     pub fn deliver_retained(&self, tag: T, bytes: &[u8]) {
         self.push(tag, bytes, |chunk| {
             if chunk.capacity() < bytes.len() {
